@@ -232,14 +232,7 @@ impl Store {
     ) -> Result<()> {
         for (range, span) in ranges {
             let descriptor = RangeDescriptor::founding(*range, span.clone(), founders);
-            let place = descriptor.replica_on(self.node()).ok_or_else(|| {
-                ReplicationError::Refused(format!("{} is not a founder", self.node()))
-            })?;
-            // One that is here may have been stopped before it heard of its members.
-            let replica = match self.group(*range) {
-                Some(present) => present,
-                None => self.create_replica(*range, place.replica, Some(&descriptor)).await?,
-            };
+            let replica = self.founders_replica(&descriptor).await?;
             let members = descriptor
                 .replicas
                 .iter()
@@ -255,6 +248,34 @@ impl Store {
             }
         }
         Ok(())
+    }
+
+    /// As [`bootstrap`](Self::bootstrap), for a founder that finds the cluster at work: its replicas wait to hear of
+    /// their members. Who founds campaigns without asking first, and would depose the leaders with all their locks.
+    pub async fn bootstrap_late(
+        self: &Arc<Self>,
+        founders: &[(NodeId, String)],
+        ranges: &[(RangeId, Span)],
+    ) -> Result<()> {
+        for (range, span) in ranges {
+            self.founders_replica(&RangeDescriptor::founding(*range, span.clone(), founders))
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn founders_replica(
+        self: &Arc<Self>,
+        descriptor: &RangeDescriptor,
+    ) -> Result<Arc<Replica>> {
+        let place = descriptor.replica_on(self.node()).ok_or_else(|| {
+            ReplicationError::Refused(format!("{} is not a founder", self.node()))
+        })?;
+        // One that is here may have been stopped before it heard of its members.
+        match self.group(descriptor.range) {
+            Some(present) => Ok(present),
+            None => self.create_replica(descriptor.range, place.replica, Some(descriptor)).await,
+        }
     }
 
     /// Tells where nodes listen now. Groups may have no other way to find each other: to be told before there is a quorum.

@@ -392,7 +392,12 @@ async fn found_ranges(store: &Arc<Store>, engine: &dyn Engine, saved: &mut Saved
         (SYSTEM_RANGE, Span::new(Key::MIN, tables.clone())),
         (TABLES_RANGE, Span::new(tables, Key::MIN)),
     ];
-    store.bootstrap(&founders, &ranges).await.context("founding the first ranges")?;
+    // Several founders agree on the cluster's number once it has a leader.
+    let founded = match founders.len() > 1 && saved.identity.cluster.is_some() {
+        true => store.bootstrap_late(&founders, &ranges).await,
+        false => store.bootstrap(&founders, &ranges).await,
+    };
+    founded.context("founding the first ranges")?;
     saved.founded = true;
     identity::save(engine, saved)
 }

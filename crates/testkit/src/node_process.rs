@@ -46,11 +46,14 @@ impl NodeProcess {
 
     /// Starts new nodes that join each other; does not wait for them.
     pub fn start_together(nodes: &mut [Self]) {
+        Self::introduce(nodes);
+        nodes.iter_mut().for_each(Self::start);
+    }
+
+    /// They will join each other when they are started.
+    pub fn introduce(nodes: &mut [Self]) {
         let join: Vec<String> = nodes.iter().map(Self::rpc_address).collect();
-        for node in nodes {
-            node.join.clone_from(&join);
-            node.start();
-        }
+        nodes.iter_mut().for_each(|node| node.join.clone_from(&join));
     }
 
     /// A node inside each namespace of `network`, joined to each other; ready.
@@ -61,9 +64,8 @@ impl NodeProcess {
             node
         };
         let mut nodes: Vec<Self> = network.nodes().map(new).collect();
-        let join: Vec<String> = nodes.iter().map(Self::rpc_address).collect();
+        Self::introduce(&mut nodes);
         for (node, place) in nodes.iter_mut().zip(network.nodes()) {
-            node.join.clone_from(&join);
             network.inside(place, || node.start());
         }
         for (node, place) in nodes.iter_mut().zip(network.nodes()) {

@@ -3,6 +3,7 @@
 use crate::binary;
 use crate::consistency::has_three_replicas;
 use std::time::{Duration, Instant};
+use testkit::simple_client::SimpleClient;
 use testkit::{NodeProcess, Server};
 
 /// psql's answer, or its error.
@@ -66,4 +67,28 @@ fn three_nodes_form_one_cluster_and_survive_each_ones_loss() {
                 .map(|count| count == written.to_string())
         });
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_founder_that_comes_late_costs_nobody_a_lock() {
+    let mut nodes = [(); 3].map(|()| NodeProcess::new(binary(), Vec::new(), &[]));
+    // Within a term, Raft ranks candidates by their places on the list: the last would depose the others.
+    nodes.sort_by_key(|node| node.rpc_port.to_string());
+    NodeProcess::introduce(&mut nodes);
+    let [early @ .., late] = &mut nodes;
+    early.iter_mut().for_each(NodeProcess::start);
+    early.iter_mut().for_each(NodeProcess::wait_ready);
+    let mut client = SimpleClient::connect(&early[0].server()).await.unwrap();
+    client.query("BEGIN; CREATE TABLE t (id int); INSERT INTO t VALUES (1)").await.unwrap();
+    late.start();
+    late.wait_ready();
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(client.query("COMMIT").await.unwrap(), ["COMMIT"]);
+
+    // It takes part all the same.
+    has_three_replicas(&late.server());
+    early[0].kill9();
+    until("it makes a majority", Duration::from_secs(30), || {
+        ask(&late.server(), "UPDATE t SET id = 2 RETURNING id").map(|id| id == "2")
+    });
 }
