@@ -9,13 +9,13 @@
 //!
 //! Only for few keys in few parts, and only where nothing has to be validated (protocol.md, rule 5).
 
-use crate::commit::{Commit, Failure, PART_BYTES_MAX, PARTS_AT_ONCE, Part};
+use crate::commit::{Commit, Failure, PART_BYTES_MAX, Part};
 use crate::coordinator::Shared;
 use crate::held_locks::{Leftover, Touched};
 use crate::transaction::Transaction;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{Key, KvError, KvResult, Timestamp, TxnId, TxnStatus};
-use futures::{FutureExt, StreamExt};
+use futures::FutureExt;
 use replication::evaluate::{AsyncPrewrite, RangeError, RangeRequest, RangeResponse};
 use std::sync::atomic::Ordering;
 
@@ -85,8 +85,8 @@ impl Commit {
             }));
             prewrites.push(self.send_prewrite(part, request).boxed());
         }
-        let answers: Vec<Result<Timestamp, Failure>> =
-            futures::stream::iter(prewrites).buffered(PARTS_AT_ONCE).collect().await;
+        // All at once, or it would be several rounds: together they are no larger than one entry.
+        let answers = futures::future::join_all(prewrites).await;
         // Of the answers alone, which are what lies on disk: whoever recovers the transaction finds the
         // same. Intents of an earlier attempt keep the floor that they were prewritten with.
         let none = Timestamp::ZERO;

@@ -82,19 +82,24 @@ async fn a_transaction_asks_for_its_id_only_to_write_and_not_by_itself() {
 
 /// All ranges are led here; what takes time is to hear of the other replicas.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_commit_over_two_ranges_waits_for_one_round_of_consensus() {
+async fn a_commit_over_six_ranges_waits_for_one_round_of_consensus() {
     // Within the interval of heartbeats, so that leases hold.
     const LATE: Duration = Duration::from_millis(30);
     let cluster = Cluster::start(&[1, 2, CLIENT]).await;
     let kv = cluster.kv(CLIENT);
-    kv.split_at(&key("m")).await.unwrap();
+    let names = ["a", "b", "c", "d", "e", "f"];
+    for name in &names[1..] {
+        kv.split_at(&key(name)).await.unwrap();
+    }
     lead(&cluster, CLIENT, CLIENT).await;
-    cluster.transfer(cluster.range_of("z"), CLIENT).await;
+    for name in names {
+        cluster.transfer(cluster.range_of(name), CLIENT).await;
+    }
     [1, 2].into_iter().for_each(|node| cluster.net.slow_down(&address(node), LATE));
     let mut least = Duration::MAX;
     for _ in 0..5 {
         let txn = begin(&kv).await;
-        for name in ["a", "z"] {
+        for name in names {
             add(&txn, name, 1).await.unwrap();
         }
         let started = Instant::now();
