@@ -27,8 +27,8 @@ pub struct MemoryNetwork {
     cut_off: Mutex<HashSet<String>>,
     /// Pairs, both ways round.
     cut_links: Mutex<HashSet<(String, String)>>,
-    /// What calls to these nodes take longer.
-    delays: Mutex<HashMap<String, Duration>>,
+    /// What calls to these nodes take longer: those of one service, or all.
+    delays: Mutex<HashMap<(String, Option<&'static str>), Duration>>,
     /// By who called and the service.
     calls: Mutex<HashMap<(String, &'static str), usize>>,
 }
@@ -64,7 +64,12 @@ impl MemoryNetwork {
 
     /// Calls to this node take so much longer from now on.
     pub fn slow_down(&self, address: &str, by: Duration) {
-        self.delays.lock().insert(address.to_owned(), by);
+        self.delays.lock().insert((address.to_owned(), None), by);
+    }
+
+    /// The same for one of its services.
+    pub fn slow_down_service(&self, address: &str, service: &'static str, by: Duration) {
+        self.delays.lock().insert((address.to_owned(), Some(service)), by);
     }
 
     /// How often the node at `address` has called `service` anywhere.
@@ -109,7 +114,9 @@ impl Transport for MemoryTransport {
         let Some(handler) = handler.filter(|_| !cut()) else {
             return Err(TransportError::Unreachable { address, reason: "cut off".into() });
         };
-        let delay = self.network.delays.lock().get(&address).copied();
+        let delay_of =
+            |service| self.network.delays.lock().get(&(address.clone(), service)).copied();
+        let delay = delay_of(Some(service)).or_else(|| delay_of(None));
         let answering = async {
             if let Some(delay) = delay {
                 tokio::time::sleep(delay).await;

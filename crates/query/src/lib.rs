@@ -15,7 +15,8 @@
 //! intents.rs       other transactions' leftovers in the way
 //! orphans.rs       whose node has died
 //! size_splits.rs   ranges that grow too large are split
-//! closing.rs       reads at any replica, causal and eventual ones
+//! closing.rs       closed timestamps go round
+//! follower_reads.rs reads at any replica, causal and eventual ones
 //! quiescence.rs    ranges that nobody uses rest, and their nodes speak for them
 //! nearest.rs       which other node answers them where no replica is here
 //! draws.rs         how old a snapshot is
@@ -50,6 +51,7 @@ mod commit;
 mod coordinator;
 mod draws;
 mod erasing;
+mod follower_reads;
 mod handoff;
 mod heard;
 mod held_hints;

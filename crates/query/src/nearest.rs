@@ -1,4 +1,4 @@
-//! Reads of ranges without a replica here: the nearest node that can answers.
+//! Reads of ranges without a replica here: the nearest node that can answers, and a slow one is hedged.
 //!
 //! ```text
 //! here: region=eu,zone=a    n1 eu,a 0.4 ms ─▶ n2 eu,b 0.9 ms ─▶ n3 eu,b 1.2 ms ─▶ n4 us,a 80 ms
@@ -6,8 +6,10 @@
 //! ```
 //!
 //! Any replica of a range can answer, so nothing but time depends on the order. Nodes that say that they
-//! are slow come last, and those that say nothing are not asked. Only for single keys is another node asked before the
-//! first has failed: a page of a scan may take its time, and would be sent twice.
+//! are slow come last, and those that say nothing are not asked. A page of a scan may take longer than a key
+//! before it is asked for twice.
+//!
+//! A replica that is here, and slow to get as far as a session's token, is hedged by its leader (`follower_reads.rs`).
 
 use crate::closing::CLOSE_INTERVAL;
 use crate::coordinator::Shared;
@@ -28,6 +30,9 @@ const ROUND_TRIPS_MAX: u32 = 4;
 const PATIENCE_MIN: Duration = Duration::from_millis(10);
 /// One that has not answered yet has no usual round trip.
 const NEW_PATIENCE: Duration = Duration::from_millis(100);
+
+/// What reading and sending a page of rows may take beyond a round trip.
+const PAGE_PATIENCE: Duration = Duration::from_millis(50);
 
 /// How far a node is; the least is the nearest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -96,15 +101,31 @@ impl Shared {
         descriptor: &RangeDescriptor,
         request: &RangeRequest,
     ) -> Option<(RangeResponse, NodeId)> {
+        let work = match request {
+            RangeRequest::Get { .. } => Duration::ZERO,
+            _ => PAGE_PATIENCE,
+        };
+        self.hedged(descriptor, work, |place| self.read_at(place, descriptor.range, request)).await
+    }
+
+    /// The first answer of the replicas elsewhere, which are asked by their distance. One that takes longer than its
+    /// round trips and `work` gets company, once.
+    async fn hedged<T, F: Future<Output = Option<T>>>(
+        &self,
+        descriptor: &RangeDescriptor,
+        work: Duration,
+        ask: impl Fn(ReplicaPlace) -> F,
+    ) -> Option<T> {
         let mut places = self.within_reach(descriptor).into_iter();
         let mut asked = FuturesUnordered::new();
         let mut patience = None;
-        let mut may_hedge = matches!(request, RangeRequest::Get { .. });
+        let mut may_hedge = true;
         loop {
             if asked.is_empty() {
                 let (distance, place) = places.next()?;
-                asked.push(self.read_at(place, descriptor.range, request));
-                patience = Some(distance.patience()).filter(|_| may_hedge && places.len() > 0);
+                asked.push(ask(place));
+                patience =
+                    Some(distance.patience() + work).filter(|_| may_hedge && places.len() > 0);
             }
             let answer = match patience {
                 None => asked.next().await,
@@ -119,8 +140,7 @@ impl Shared {
                 None => {
                     may_hedge = false;
                     patience = None;
-                    let next = places.next().map(|(_, place)| place);
-                    asked.extend(next.map(|place| self.read_at(place, descriptor.range, request)));
+                    asked.extend(places.next().map(|(_, place)| ask(place)));
                 }
             }
         }
@@ -134,13 +154,21 @@ impl Shared {
         if let Some((_, served)) = known.filter(|(asked, _)| asked.elapsed() < CLOSE_INTERVAL) {
             return Some(served);
         }
-        for (_, place) in self.within_reach(descriptor) {
-            if let Some(served) = self.served_at(&place, range).await {
-                self.served_there.lock().insert(range, (Instant::now(), served));
-                return Some(served);
-            }
+        let ask = |place| self.served_at(place, range);
+        let served = self.hedged(descriptor, Duration::ZERO, ask).await?;
+        self.served_there.lock().insert(range, (Instant::now(), served));
+        Some(served)
+    }
+
+    /// How long replicas that are here are waited for alone: they hear what they lack from the other nodes.
+    pub(crate) fn own_patience(&self) -> Duration {
+        if self.sender.vitals.lock().is_slow {
+            return PATIENCE_MIN;
         }
-        None
+        let heard = self.sender.heard.lock();
+        let round_trips = heard.values().filter(|heard| !heard.is_silent());
+        let longest = round_trips.map(|heard| heard.round_trip).max().unwrap_or_default();
+        CLOSE_INTERVAL + longest.saturating_mul(ROUND_TRIPS_MAX)
     }
 }
 

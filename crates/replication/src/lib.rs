@@ -52,6 +52,7 @@ pub use descriptor::{RangeDescriptor, ReplicaPlace, ReplicaRole, SYSTEM_RANGE};
 pub use error::{ReplicationError, Result};
 pub use hints::HintDisk;
 pub use log::{LogTrace, NoTrace};
+pub use network::RAFT_SERVICE;
 pub use observer::{Deaf, Observer};
 pub use probes::{ApplyBacklog, LogDelay};
 pub use replica::{Leadership, Others, Replica, Resting, Word};

@@ -53,7 +53,7 @@ impl Transaction {
             let snapshot = self.start_strong().await?;
             let hints = self.hints_over(wish, snapshot);
             let mut state = self.state.lock();
-            state.guarantee.asked = wish.level;
+            (state.guarantee.asked, state.guarantee.waited) = (wish.level, started.elapsed());
             if hints.is_some() {
                 (state.level, state.guarantee.served) = (wish.level, wish.level);
                 state.hints = hints;
