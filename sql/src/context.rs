@@ -1,5 +1,6 @@
 //! What one execution of a statement works with.
 
+use crate::displaced::{self, Displaced};
 use crate::error::{Notice, SqlResult};
 use crate::lock_view::LocksSeen;
 use crate::outcome::Row;
@@ -10,7 +11,9 @@ use crate::session::{Deadline, SessionCore};
 use crate::write::Unseen;
 use catalog::Catalog;
 use catalog::virtual_tables::{CursorInfo, PreparedInfo};
-use core_domain::{Key, KvTransaction, Timestamp, WaitPolicy};
+use core_domain::{
+    Key, KvResult, KvTransaction, ReadAt, ScanOptions, ScanPage, Span, Timestamp, WaitPolicy,
+};
 use datum::{Datum, TypeContext};
 use expr::{EvalContext, OwnedContext, SessionFacts as _};
 use planner::{CteId, RowLockWait};
@@ -60,6 +63,8 @@ pub struct ExecContext {
     pub(crate) named: Option<Arc<Named>>,
     /// `txn` again, in a statement whose WITH queries write.
     pub(crate) unseen: Option<Arc<Unseen>>,
+    /// If `txn` keeps its snapshot.
+    pub(crate) displaced: Option<Arc<Displaced>>,
 }
 
 impl ExecContext {
@@ -110,7 +115,8 @@ impl ExecContext {
 
     /// A copy that reads by `txn`, however long its own transaction lasts.
     pub(crate) fn apart(&self, txn: Arc<dyn KvTransaction>) -> Self {
-        Self { txn, ..self.with_limits(Limits { transaction: None, ..self.limits }) }
+        let limits = Limits { transaction: None, ..self.limits };
+        Self { txn, displaced: None, ..self.with_limits(limits) }
     }
 
     /// A copy that works on a changed catalog; nobody else knows `new_sequences` yet.
@@ -144,7 +150,42 @@ impl ExecContext {
             current_row: self.current_row.clone(),
             named: self.named.clone(),
             unseen: self.unseen.clone(),
+            displaced: self.displaced.clone(),
         }
+    }
+
+    /// The displaced rows, if a read of `span` meets one.
+    pub(crate) fn displaced_in(&self, span: &Span, read_at: ReadAt) -> Option<&Displaced> {
+        self.displaced.as_deref().filter(|rows| read_at == ReadAt::Snapshot && rows.touches(span))
+    }
+
+    pub(crate) fn is_displaced(&self, key: &Key) -> bool {
+        self.displaced.as_ref().is_some_and(|rows| rows.has(key))
+    }
+
+    /// For who is about to lock rows, and knows only their keys.
+    ///
+    /// # Errors
+    /// 40001 if one of them may be a displaced one.
+    pub(crate) fn refuse_displaced<'k>(
+        &self,
+        keys: impl IntoIterator<Item = &'k Key>,
+    ) -> KvResult<()> {
+        let found = keys.into_iter().find(|key| self.is_displaced(key));
+        found.map_or(Ok(()), |key| Err(displaced::changed(key)))
+    }
+
+    /// One page of a table's rows, displaced ones among them.
+    ///
+    /// # Errors
+    /// As [`Displaced::scan`].
+    pub(crate) async fn scan_rows(&self, span: &Span, options: ScanOptions) -> SqlResult<ScanPage> {
+        let Some(displaced) = self.displaced_in(span, options.read_at) else {
+            return Ok(self.txn.scan(span, options).await?);
+        };
+        let (shown, rest) = displaced.scan(&*self.txn, span, options).await?;
+        let rows = shown.into_iter().map(|(key, shown)| (key, shown.into_value())).collect();
+        Ok(ScanPage { rows, rest })
     }
 
     pub fn notice(&self, notice: Notice) {

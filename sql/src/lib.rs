@@ -10,6 +10,7 @@
 //! error.rs         SqlError, Notice: SQLSTATE, position, detail, hint
 //! oltp/            point and short-range reads, straight on KvTransaction
 //! write/           the one Write operator: constraints, indexes, foreign keys, RETURNING
+//! displaced.rs     rows of a kept snapshot whose unique values the transaction has used again
 //! ddl/             schema changes as transactions, with their backfills
 //! copy/            COPY: text, csv and binary, both ways
 //! relational/      everything else: DataFusion
@@ -48,6 +49,7 @@ mod catalog_cache;
 pub mod context;
 mod copy;
 mod ddl;
+mod displaced;
 pub mod error;
 mod explain;
 mod guarantees;

@@ -8,7 +8,7 @@ use crate::session::{PointPlan, PointWrite};
 use catalog::Catalog;
 use datum::{ColumnType, SqlType};
 use parking_lot::RwLock;
-use planner::{Plan, Planned, Tag};
+use planner::{Plan, Planned, TableLockMode, Tag};
 use std::sync::Arc;
 
 /// One statement of a simple query's text.
@@ -50,7 +50,7 @@ pub(crate) struct VersionedPlan {
     pub made_for: PlanKey,
     pub catalog: Arc<Catalog>,
     /// What the transaction that runs it holds: no schema change may come between.
-    pub shared_tables: Box<[u32]>,
+    pub shared_tables: Box<[(u32, TableLockMode)]>,
     /// Other tables that it reads.
     pub read_tables: Box<[u32]>,
     /// If it is one read by key.

@@ -262,8 +262,9 @@ pub trait KvTransaction: Send + Sync {
     /// Answers in the order of `keys`.
     async fn multi_get(&self, keys: &[Key], at: ReadAt) -> KvResult<Vec<Option<Value>>>;
 
-    /// Which of `keys` the snapshot shows. A SERIALIZABLE commit does not look at that again.
-    async fn was_there(&self, keys: &[Key]) -> KvResult<Vec<bool>>;
+    /// As [`multi_get`](Self::multi_get) at the snapshot, for what the client is not shown: a SERIALIZABLE commit does
+    /// not look at it again.
+    async fn peek(&self, keys: &[Key]) -> KvResult<Vec<Option<Value>>>;
 
     /// Whether a SERIALIZABLE transaction that may write has read `key`, or found it missing.
     fn has_read(&self, key: &Key) -> bool;
@@ -273,7 +274,7 @@ pub trait KvTransaction: Send + Sync {
 
     /// Locks `keys` in their order and answers in it. Under REPEATABLE READ and SERIALIZABLE a key
     /// whose newest version is younger than the snapshot is a `Conflict`; asked for `KeyShare`, one
-    /// that was deleted since.
+    /// that was deleted since. What the transaction has written itself never is.
     async fn lock(
         &self,
         keys: &[Key],
@@ -281,9 +282,14 @@ pub trait KvTransaction: Send + Sync {
         wait: WaitPolicy,
     ) -> KvResult<Vec<LockedValue>>;
 
-    /// Locks `keys` as [`lock`](Self::lock) does, exclusively and whatever the snapshot shows: whether a unique value
+    /// Locks `keys` as [`lock`](Self::lock) does, but whatever the snapshot shows: whether a unique value
     /// is free is asked of the present.
-    async fn claim(&self, keys: &[Key], wait: WaitPolicy) -> KvResult<Vec<LockedValue>>;
+    async fn claim(
+        &self,
+        keys: &[Key],
+        mode: LockMode,
+        wait: WaitPolicy,
+    ) -> KvResult<Vec<LockedValue>>;
 
     /// Frees advisory locks before the end of the transaction, and whatever else is not needed any more. Keys with a
     /// buffered write stay locked; what was not locked is passed over.
@@ -382,6 +388,11 @@ pub trait KvTransaction: Send + Sync {
 
     /// Whether it has written `key` after that place. What a large transaction has sent ahead does not count.
     fn has_written(&self, key: &Key, since: u64) -> bool;
+
+    /// Whether it is so large that some of its writes have left its buffer ahead of the commit.
+    fn has_sent_ahead(&self) -> bool {
+        false
+    }
 
     /// Bytes and keys buffered, for limits.
     fn buffered_bytes(&self) -> u64;

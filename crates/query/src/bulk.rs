@@ -10,8 +10,10 @@
 //! From the first part on, memory is bounded by the parts under way and by what is buffered since.
 //! Own reads of what was sent go through `OwnGet` and `OwnScan`, after all parts have arrived.
 //!
-//! What it does not do: SERIALIZABLE transactions (their reads are validated at one place only), and
-//! `ROLLBACK TO SAVEPOINT` behind a part that was sent: both stay within the budget or are refused.
+//! What a SERIALIZABLE one has read is validated between the preparation of its ranges and the decision, as in any
+//! commit of two phases (validate.rs), also where it has one range only.
+//!
+//! What it does not do: `ROLLBACK TO SAVEPOINT` behind a part that was sent. That is refused.
 
 use crate::commit::{Commit, Failure};
 use crate::coordinator::Shared;
@@ -20,8 +22,8 @@ use crate::transaction::{Transaction, surprise};
 use core_domain::key::TABLE_KEY_HEADER;
 use core_domain::kv::insert_by_locks;
 use core_domain::{
-    CommitReceipt, IsolationLevel, Key, KvError, KvResult, LockMode, RangeId, Span, Timestamp,
-    TxnId, TxnStatus, Value, WaitPolicy,
+    CommitReceipt, Key, KvError, KvResult, LockMode, RangeId, Span, Timestamp, TxnId, TxnStatus,
+    Value, WaitPolicy,
 };
 use parking_lot::Mutex;
 use replication::RangeDescriptor;
@@ -104,11 +106,7 @@ impl Bulk {
 }
 
 impl Transaction {
-    pub(crate) fn may_bulk(&self) -> bool {
-        self.options.isolation != IsolationLevel::Serializable
-    }
-
-    /// From how many bytes on it does so: not before it must, while somebody may want to go back to
+    /// From how many bytes on it writes ahead: not before it must, while somebody may want to go back to
     /// a savepoint.
     fn bulk_from(&self, bytes_min: u64) -> u64 {
         let bytes_max = self.memory_bytes_max();
@@ -116,6 +114,13 @@ impl Transaction {
             Some(_) => bytes_max,
             None => bytes_min.min(bytes_max),
         }
+    }
+
+    /// Whether it writes ahead, and has no savepoint since the last part that somebody could still go back to.
+    fn is_sending(&self) -> bool {
+        let state = self.state.lock();
+        self.bulk.get().is_some()
+            && state.buffer.last_savepoint().is_none_or(|last| last.0 < state.sent_upto)
     }
 
     /// What the buffer and the locks take.
@@ -128,24 +133,17 @@ impl Transaction {
     /// Keeps the transaction within its memory.
     pub(crate) async fn relieve_memory(&self) -> KvResult<()> {
         let bytes_max = self.memory_bytes_max();
-        if self.bulk.get().is_some() {
+        if self.is_sending() {
             let bytes = self.state.lock().buffer.bytes();
             if bytes >= SPILL_BYTES.min(bytes_max) {
                 self.spill().await?;
             }
             return Ok(());
         }
-        let bytes = self.memory();
-        if self.may_bulk() {
-            return match bytes <= self.bulk_from(EARLY_BYTES) {
-                true => Ok(()),
-                false => self.spill().await,
-            };
+        match self.memory() <= self.bulk_from(EARLY_BYTES) {
+            true => Ok(()),
+            false => self.spill().await,
         }
-        if bytes <= bytes_max {
-            return Ok(());
-        }
-        Err(KvError::OverBudget { bytes, bytes_max })
     }
 
     pub(crate) async fn insert_rows(
@@ -155,12 +153,12 @@ impl Transaction {
     ) -> KvResult<Option<Key>> {
         let bytes: usize = rows.iter().map(|(key, value)| key.len() + value.len()).sum();
         let buffered = self.state.lock().buffer.bytes();
-        if self.bulk.get().is_none() {
+        if !self.is_sending() {
             if rows.is_empty() {
                 return Ok(None);
             }
             let small = buffered + (bytes as u64) < self.bulk_from(BULK_BYTES_MIN);
-            if !self.may_bulk() || small {
+            if small {
                 return insert_by_locks(self, rows, wait).await;
             }
         }
@@ -172,9 +170,6 @@ impl Transaction {
         };
         if deleted_before || rows.is_empty() {
             self.spill().await?;
-        }
-        if self.bulk.get().is_none() && rows.is_empty() {
-            return Ok(None);
         }
         let bulk = self.go_bulk();
         if rows.is_empty() {
@@ -416,7 +411,7 @@ impl Transaction {
             primary: primary.clone(),
             writes: Arc::default(),
             locked: Arc::new(locked),
-            reads: Arc::default(),
+            reads: self.take_reads().into(),
             sent: Arc::default(),
             asynchronous: Arc::default(),
             by_quorum: self.is_by_quorum(),
@@ -518,8 +513,9 @@ impl Commit {
             let spans = bulk.state.lock().spans.clone();
             let ranges = ranges_of(&self.shared, &spans).await;
             let ranges = ranges.map_err(|error| self.failure(error))?;
+            let has_all = |span: &Span| self.locked.iter().all(|locked| span.contains(&locked.key));
             let one = match ranges.as_slice() {
-                [one] if self.locked.iter().all(|locked| one.span.contains(&locked.key)) => one,
+                [one] if self.reads.is_empty() && has_all(&one.span) => one,
                 _ => return self.bulk_over_ranges(bulk, started).await,
             };
             let floor = self.draw().await.map_err(|error| self.failure(error))?;
@@ -626,25 +622,16 @@ impl Commit {
                 Err(error) => return Err(self.failure(kv_error(descriptor.range, error))),
             }
         }
-        let mut commit = None;
+        self.decide_validated(highest, |at| self.commit_prepared(at, started)).await
+    }
+
+    async fn commit_prepared(&self, at: Timestamp, started: Instant) -> Result<Timestamp, Failure> {
         loop {
-            let at = match commit {
-                Some(at) => at,
-                None => {
-                    let drawn = self.draw_at_least(highest).await;
-                    drawn.map_err(|error| self.failure(error))?
-                }
-            };
-            commit = Some(at);
             let primary = self.shared.sender.locate(&self.primary).await;
             let primary = primary.map_err(|error| self.failure(error))?;
             let request = self.bulk_commit(Timestamp::ZERO, BulkScope::Prepared(at), Vec::new());
             match self.decide(&primary, request, started).await {
                 Err(Failure::Moved) => {}
-                Err(Failure::Pushed { above }) => {
-                    highest = highest.max(above.next());
-                    commit = None;
-                }
                 outcome => return outcome,
             }
         }

@@ -106,7 +106,7 @@ pub(crate) enum Failure {
 
 impl Transaction {
     pub(crate) async fn commit_buffer(&self) -> KvResult<CommitReceipt> {
-        let large = self.may_bulk() && self.state.lock().buffer.bytes() > BULK_BYTES_MIN;
+        let large = self.state.lock().buffer.bytes() > BULK_BYTES_MIN;
         if large {
             self.go_bulk();
         }
@@ -470,7 +470,8 @@ impl Commit {
             Ok(min_commit) => min_commit,
             Err(failure) => return self.roll_back(failure, &parts).await,
         };
-        let committed = self.decide_two_phases(&parts[0], prewritten, started).await;
+        let decide = |at| self.commit_primary(&parts[0], at, started);
+        let committed = self.decide_validated(prewritten, decide).await;
         match committed {
             Ok(at) => {
                 let others: Vec<Part> = parts.into_iter().skip(1).collect();
@@ -487,12 +488,11 @@ impl Commit {
         }
     }
 
-    /// Draws a commit timestamp and decides, until nobody has read that it would not.
-    async fn decide_two_phases(
+    /// Draws a commit timestamp, validates, and has it decided, until nobody has read that it would not be.
+    pub(crate) async fn decide_validated<F: Future<Output = Result<Timestamp, Failure>>>(
         &self,
-        part: &Part,
         prewritten: Timestamp,
-        started: Instant,
+        decide: impl Fn(Timestamp) -> F,
     ) -> Result<Timestamp, Failure> {
         let mut min_commit = prewritten;
         let mut redraws = 0;
@@ -502,7 +502,7 @@ impl Commit {
             if !self.reads.is_empty() {
                 Box::pin(self.validate(commit, redraws)).await?;
             }
-            match self.commit_primary(part, commit, started).await {
+            match decide(commit).await {
                 Err(Failure::Pushed { above })
                     if self.reads.is_empty() || redraws < REDRAWS_MAX =>
                 {

@@ -119,6 +119,17 @@ impl TxnState {
         Ok(())
     }
 
+    /// How many of `keys`, from the first, go into one request, and by which snapshot it judges them. What was claimed
+    /// and written is the transaction's own, however young the deletion below it is.
+    fn judged_alike(&self, keys: &[Key], snapshot: Timestamp) -> (usize, Option<Timestamp>) {
+        let is_own = |key: &Key| {
+            self.locked.get(key).is_some_and(|held| held.seen > snapshot)
+                && self.buffer.get(key).is_some()
+        };
+        let first = is_own(&keys[0]);
+        (keys.iter().take_while(|key| is_own(key) == first).count(), (!first).then_some(snapshot))
+    }
+
     /// Those of `keys` whose locks may guard more than their rows. Advisory ones are asserted.
     fn held_among(&self, keys: &[Key]) -> Vec<Key> {
         if self.locked.is_empty() {
@@ -200,6 +211,10 @@ impl Transaction {
             let left = &keys[answers.len()..];
             let descriptor = self.shared.sender.locate(&left[0]).await?;
             let run = left.iter().take_while(|key| descriptor.span.contains(key)).count().max(1);
+            let (run, snapshot) = match snapshot {
+                Some(snapshot) => self.state.lock().judged_alike(&left[..run], snapshot),
+                None => (run, None),
+            };
             self.note_steps(&left[..run], mode);
             let Some(locked) =
                 self.lock_in_range(&descriptor, &left[..run], mode, wait, snapshot).await?

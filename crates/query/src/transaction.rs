@@ -302,8 +302,8 @@ impl Transaction {
         if state.ended {
             return Err(KvError::Aborted { txn: self.id() });
         }
-        // Whoever can relieve itself does so between two chunks of rows.
-        let bytes_max = self.memory_bytes_max() << u32::from(self.may_bulk());
+        // It is relieved between two chunks of rows.
+        let bytes_max = self.memory_bytes_max().saturating_mul(2);
         if state.buffer.bytes() + size > bytes_max {
             return Err(KvError::OverBudget { bytes: state.buffer.bytes() + size, bytes_max });
         }
@@ -453,7 +453,7 @@ impl KvTransaction for Transaction {
         Ok(own.into_iter().map(|own| own.unwrap_or_else(|| read.next().flatten())).collect())
     }
 
-    async fn was_there(&self, keys: &[Key]) -> KvResult<Vec<bool>> {
+    async fn peek(&self, keys: &[Key]) -> KvResult<Vec<Option<Value>>> {
         self.running()?;
         let at = self.timestamp(ReadAt::Snapshot).await?;
         let committed = self.read(keys, at).await?;
@@ -461,7 +461,7 @@ impl KvTransaction for Transaction {
         let there = |(key, committed): (&Key, Option<Value>)| {
             let hinted = || state.hints.as_ref().and_then(|hints| hints.get(key));
             let laid_over = state.buffer.get(key).or_else(hinted);
-            laid_over.map_or(committed.is_some(), Option::is_some)
+            laid_over.cloned().unwrap_or(committed)
         };
         Ok(keys.iter().zip(committed).map(there).collect())
     }
@@ -472,6 +472,10 @@ impl KvTransaction for Transaction {
 
     fn has_written(&self, key: &Key, since: u64) -> bool {
         self.state.lock().buffer.has_written(key, since)
+    }
+
+    fn has_sent_ahead(&self) -> bool {
+        self.bulk.get().is_some()
     }
 
     fn has_read(&self, key: &Key) -> bool {
@@ -506,8 +510,13 @@ impl KvTransaction for Transaction {
         self.lock_all(keys, mode, wait, snapshot).await
     }
 
-    async fn claim(&self, keys: &[Key], wait: WaitPolicy) -> KvResult<Vec<LockedValue>> {
-        self.lock_all(keys, LockMode::Exclusive, wait, None).await
+    async fn claim(
+        &self,
+        keys: &[Key],
+        mode: LockMode,
+        wait: WaitPolicy,
+    ) -> KvResult<Vec<LockedValue>> {
+        self.lock_all(keys, mode, wait, None).await
     }
 
     async fn unlock(&self, keys: &[Key]) -> KvResult<()> {

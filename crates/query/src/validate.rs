@@ -46,7 +46,7 @@ impl Transaction {
         let snapshot = state.snapshot.unwrap_or_default();
         let newest_locked = state.locked.values().map(|held| held.seen).max().unwrap_or_default();
         let only_snapshot = reads.latest() <= snapshot && newest_locked <= snapshot;
-        match state.buffer.is_empty() && only_snapshot {
+        match state.buffer.is_empty() && !self.has_sent_ahead() && only_snapshot {
             true => Vec::new(),
             false => reads.into_spans(),
         }
@@ -136,7 +136,8 @@ impl Commit {
     /// transaction was pushed.
     pub(crate) async fn validate(&self, at: Timestamp, redraws: u32) -> Result<(), Failure> {
         let mut left: Vec<ReadSpan> = self.reads.to_vec();
-        let mut passed = Vec::new();
+        // What it has written ahead of its commit is in nobody's way here: others' versions lie below.
+        let mut passed = vec![self.txn];
         let mut attempt = 0;
         while let Some(first) = left.first() {
             let located = self.shared.sender.locate(&first.span.start).await;

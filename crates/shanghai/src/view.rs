@@ -166,6 +166,12 @@ pub fn metrics(store: &Store, coordinator: &TxnCoordinator, server: &sql::Server
             server.provisional_copies_repaired() as f64,
         ),
     ];
+    let stored = store.engine().metrics().into_iter();
+    metrics.extend(
+        stored.map(|(name, value)| {
+            Metric::gauge(name, "As the storage engine tells it.", value as f64)
+        }),
+    );
     metrics.extend(statements.chain(waits).chain(waited));
     metrics.extend(conflicts.into_iter().map(|(strategy, count)| {
         let help = "Conflicts of provisional writes that this node has put on record.";

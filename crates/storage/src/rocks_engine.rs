@@ -394,19 +394,19 @@ impl Engine for RocksEngine {
         let of_all = |property| self.of_all(property);
         let (row_cache_bytes, row_cache_hits) = self.rows.metrics();
         vec![
-            ("storage_row_cache_bytes", row_cache_bytes),
-            ("storage_row_cache_hits", row_cache_hits),
-            ("storage_block_cache_bytes", self.cache.get_usage() as u64),
-            ("storage_memtable_bytes", of_all("rocksdb.cur-size-all-mem-tables")),
-            ("storage_sst_bytes", of_all("rocksdb.live-sst-files-size")),
+            ("shanghai_storage_row_cache_bytes", row_cache_bytes),
+            ("shanghai_storage_row_cache_hits", row_cache_hits),
+            ("shanghai_storage_block_cache_bytes", self.cache.get_usage() as u64),
+            ("shanghai_storage_memtable_bytes", of_all("rocksdb.cur-size-all-mem-tables")),
+            ("shanghai_storage_sst_bytes", of_all("rocksdb.live-sst-files-size")),
             (
-                "storage_pending_compaction_bytes",
+                "shanghai_storage_pending_compaction_bytes",
                 of_all("rocksdb.estimate-pending-compaction-bytes"),
             ),
-            ("storage_garbage_dropped", self.garbage.dropped()),
-            ("storage_versions_stepped_over", self.garbage.stepped()),
-            ("storage_gc_threshold_ms", self.garbage.threshold().physical_ms()),
-            ("storage_keys_estimated", of_all("rocksdb.estimate-num-keys")),
+            ("shanghai_storage_garbage_dropped", self.garbage.dropped()),
+            ("shanghai_storage_versions_stepped_over", self.garbage.stepped()),
+            ("shanghai_storage_gc_threshold_ms", self.garbage.threshold().physical_ms()),
+            ("shanghai_storage_keys_estimated", of_all("rocksdb.estimate-num-keys")),
         ]
     }
 }

@@ -163,12 +163,25 @@ impl Conversation {
     /// # Errors
     /// Every step that went otherwise than the transcript says.
     pub async fn check(&self, server: &Server, side: Side) -> Result<(), String> {
+        self.check_by(server, side, |line| line).await
+    }
+
+    /// As [`check`](Self::check), comparing only the `gist` of each line.
+    ///
+    /// # Errors
+    /// Likewise.
+    pub async fn check_by(
+        &self,
+        server: &Server,
+        side: Side,
+        gist: fn(&str) -> &str,
+    ) -> Result<(), String> {
         let mut talk = Talk::new(server);
         let mut differences = String::new();
         for step in self.steps() {
             let expected: Vec<&str> = step.heard.iter().filter_map(|l| side.own(l)).collect();
             let heard = talk.say(step, Until::as_promised(step, &expected)).await;
-            if heard != expected {
+            if !heard.iter().map(|line| gist(line)).eq(expected.iter().map(|line| gist(line))) {
                 let (expected, heard) = (expected.join("\n    "), heard.join("\n    "));
                 let _ = writeln!(
                     differences,

@@ -410,6 +410,7 @@ impl MemoryTransaction {
         let newest = state.newest(key);
         if let (Some((commit, other, value)), Some(snapshot)) = (&newest, snapshot)
             && *commit > snapshot
+            && own.buffer.get(key).is_none()
             && (mode != LockMode::KeyShare || value.is_none())
         {
             return Err(KvError::Conflict { key: key.clone(), other: *other });
@@ -490,13 +491,13 @@ impl KvTransaction for MemoryTransaction {
         Ok(values)
     }
 
-    async fn was_there(&self, keys: &[Key]) -> KvResult<Vec<bool>> {
+    async fn peek(&self, keys: &[Key]) -> KvResult<Vec<Option<Value>>> {
         self.alive()?;
         let at = self.timestamp(ReadAt::Snapshot);
         let own = self.own.lock();
         let state = self.shared.state.lock();
         let there = |key| own.buffer.get(key).cloned().unwrap_or_else(|| state.read(key, at));
-        Ok(keys.iter().map(|key| there(key).is_some()).collect())
+        Ok(keys.iter().map(there).collect())
     }
 
     fn mark(&self) -> u64 {
@@ -541,12 +542,17 @@ impl KvTransaction for MemoryTransaction {
         Ok(locked)
     }
 
-    async fn claim(&self, keys: &[Key], wait: WaitPolicy) -> KvResult<Vec<LockedValue>> {
+    async fn claim(
+        &self,
+        keys: &[Key],
+        mode: LockMode,
+        wait: WaitPolicy,
+    ) -> KvResult<Vec<LockedValue>> {
         self.alive()?;
         self.own.lock().fresh.clear();
         let mut locked = Vec::with_capacity(keys.len());
         for key in keys {
-            locked.push(self.lock_one(key, LockMode::Exclusive, wait, None).await?);
+            locked.push(self.lock_one(key, mode, wait, None).await?);
         }
         Ok(locked)
     }

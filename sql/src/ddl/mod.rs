@@ -113,9 +113,12 @@ async fn hold_table(
     ctx: &ExecContext,
 ) -> SqlResult<()> {
     let server = ctx.server.clone();
+    // A fence refuses those, too, who only hold rows, as children do their parents: here they can be waited for.
+    let is_fenced = mode.keeps_writers_out() && !ctx.txn.is_alone().await?;
+    let mode = if is_fenced { mode.max(TableLockMode::Exclusive) } else { mode };
     let guards = session.txn.guards(&server, ctx.txn.id().0);
     guards.hold(table, mode, &ctx.session, ctx.limits).await?;
-    if !mode.keeps_writers_out() {
+    if !is_fenced {
         return Ok(());
     }
     let Some(table) = ctx.catalog.table(table) else { return Ok(()) };

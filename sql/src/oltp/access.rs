@@ -5,12 +5,13 @@
 //! do: filters, locks, order by anything else.
 
 use crate::context::ExecContext;
+use crate::displaced::{self, Displaced, Shown};
 use crate::error::{SqlError, SqlResult};
 use crate::oltp::passes;
 use crate::outcome::Row;
 use crate::table_code::{IndexCode, TableCode};
 use catalog::keys::IndexKeys;
-use core_domain::{Key, ReadAt, ScanOptions, Span, Value};
+use core_domain::{Key, KvResult, ReadAt, ScanOptions, Span, Value};
 use datum::Datum;
 use expr::{EvalContext, Expr};
 use planner::{Access, KeyList, KeyPart, KeyRange};
@@ -27,6 +28,23 @@ const PAGE_KEYS: usize = 1000;
 pub(crate) struct Found {
     pub key: Key,
     pub row: Row,
+    /// The key is another row's by now, or one of its unique values is.
+    is_displaced: bool,
+}
+
+impl Found {
+    pub fn new(key: Key, row: Row) -> Self {
+        Self { key, row, is_displaced: false }
+    }
+
+    /// # Errors
+    /// 40001 for a displaced row: the lock would be another row's.
+    pub fn key_to_lock(&self) -> KvResult<Key> {
+        match self.is_displaced {
+            true => Err(displaced::changed(&self.key)),
+            false => Ok(self.key.clone()),
+        }
+    }
 }
 
 pub(crate) struct Cursor {
@@ -88,7 +106,10 @@ impl Cursor {
                         let entry = index.keys.prefix_of(&key)?;
                         through = Some((at, Span::point(entry.clone())));
                         match ctx.txn.get(&entry, read_at).await? {
-                            Some(_) if ctx.txn.sees_hints() => {
+                            value
+                                if value.is_some() && ctx.txn.sees_hints()
+                                    || ctx.is_displaced(&entry) =>
+                            {
                                 // Its row is looked at more closely.
                                 let rest = Some(Span::point(entry));
                                 let (reverse, covering) = (false, false);
@@ -159,6 +180,9 @@ impl Cursor {
         wanted: &[usize],
         rows_hint: usize,
     ) -> SqlResult<Option<Vec<Found>>> {
+        if let Some(displaced) = self.meets_displaced(ctx) {
+            return Box::pin(self.next_beside(displaced, ctx, wanted, rows_hint)).await;
+        }
         let page_rows = rows_hint.clamp(1, PAGE_ROWS);
         match &mut self.source {
             Source::Keys(keys) => {
@@ -212,6 +236,61 @@ impl Cursor {
         }
     }
 
+    fn meets_displaced<'c>(&self, ctx: &'c ExecContext) -> Option<&'c Displaced> {
+        match &self.source {
+            // An entry that is not displaced has led here, and means the row that is stored.
+            Source::Keys(_) if self.through.is_some() => None,
+            Source::Keys(keys) => {
+                let key =
+                    keys.as_slice().iter().take(PAGE_KEYS).find(|key| ctx.is_displaced(key))?;
+                ctx.displaced_in(&Span::point(key.clone()), self.read_at)
+            }
+            Source::Rows { rest, .. } | Source::Entries { rest, .. } => {
+                ctx.displaced_in(rest.as_ref()?, self.read_at)
+            }
+        }
+    }
+
+    /// As [`next`](Self::next), where a key may stand for two rows.
+    async fn next_beside(
+        &mut self,
+        displaced: &Displaced,
+        ctx: &ExecContext,
+        wanted: &[usize],
+        rows_hint: usize,
+    ) -> SqlResult<Option<Vec<Found>>> {
+        let mut point;
+        let (rest, reverse, index) = match &mut self.source {
+            Source::Keys(keys) => {
+                point = keys.next().map(Span::point);
+                (&mut point, false, None)
+            }
+            Source::Rows { rest, reverse } => (rest, *reverse, None),
+            Source::Entries { rest, reverse, index, .. } => (rest, *reverse, Some(*index)),
+        };
+        let Some(span) = rest.take() else { return Ok(None) };
+        let rows_max = rows_hint.clamp(1, PAGE_ROWS);
+        let options = ScanOptions { reverse, rows_max, ..ScanOptions::default() };
+        let (page, left) = displaced.scan(&*ctx.txn, &span, options).await?;
+        *rest = left;
+        let (mut found, mut to_fetch) = (Vec::with_capacity(page.len()), Vec::new());
+        for (key, shown) in page {
+            match (shown, index) {
+                (Shown::Stored(value), None) => found.push(self.found(key, &value, wanted)?),
+                (Shown::Stored(value), Some(index)) => {
+                    to_fetch.push(self.code.indexes[index].keys.row_key(&key, &value)?);
+                }
+                (Shown::Displaced(old), _) => {
+                    found.extend(self.fetch(ctx, std::mem::take(&mut to_fetch), wanted).await?);
+                    let old = self.found(old.key, &old.value, wanted)?;
+                    found.push(Found { is_displaced: true, ..old });
+                }
+            }
+        }
+        found.extend(self.fetch(ctx, to_fetch, wanted).await?);
+        Ok(Some(found))
+    }
+
     /// The next page as it is stored, if a span of rows is read; `None` at the end.
     pub async fn stored(
         &mut self,
@@ -226,7 +305,7 @@ impl Cursor {
             rows_max: rows_max.clamp(1, PAGE_ROWS),
             ..ScanOptions::default()
         };
-        let page = ctx.txn.scan(&span, options).await?;
+        let page = ctx.scan_rows(&span, options).await?;
         *rest = page.rest;
         Ok(Some(page.rows))
     }
@@ -270,14 +349,14 @@ impl Cursor {
             let row = self.code.decode_all(&stored)?;
             let is_in = passes(predicate.as_ref(), &row, &ctx.eval())?;
             if is_in && index.entry(&row, &key)?.key == entry {
-                found.push(Found { row, key });
+                found.push(Found::new(key, row));
             }
         }
         Ok(found)
     }
 
     fn found(&self, key: Key, value: &Value, wanted: &[usize]) -> SqlResult<Found> {
-        Ok(Found { row: self.code.decode(value, wanted)?, key })
+        Ok(Found::new(key, self.code.decode(value, wanted)?))
     }
 
     /// A row made of an index entry alone.
@@ -294,7 +373,7 @@ impl Cursor {
         for (ordinal, datum) in index.ordinals.iter().zip(index.keys.decode(entry)?) {
             row[*ordinal] = datum;
         }
-        Ok(Found { key, row })
+        Ok(Found::new(key, row))
     }
 }
 

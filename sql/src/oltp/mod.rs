@@ -323,24 +323,11 @@ async fn lock(
         return Ok(found);
     }
     let eval = ctx.eval();
-    let keys: Vec<_> = found.iter().map(|f| f.key.clone()).collect();
-    let (locked, has_waited) = match row_locks::lock(ctx, &keys, wanted).await {
-        Ok(locked) => locked,
-        Err(error) => {
-            return Err(Box::pin(row_locks::refused(ctx, &code.table, false, error)).await);
-        }
-    };
+    let keys = found.iter().map(Found::key_to_lock).collect::<Result<Vec<_>, _>>()?;
+    let locked = row_locks::lock(ctx, code, &keys, wanted).await?;
     let mut kept = Vec::with_capacity(found.len());
-    let mut gone = Vec::new();
-    for (found, locked) in found.into_iter().zip(locked) {
-        let (value, committed_at) = match locked {
-            LockedValue::Locked { value: Some(value), committed_at, .. } => (value, committed_at),
-            LockedValue::Locked { value: None, .. } => {
-                gone.push(found.key);
-                continue;
-            }
-            LockedValue::Skipped => continue,
-        };
+    for (found, (locked, has_waited)) in found.into_iter().zip(locked) {
+        let LockedValue::Locked { value: Some(value), committed_at, .. } = locked else { continue };
         let row = code.decode_all(&value)?;
         if wanted.mode == LockMode::KeyShare
             && committed_at > ctx.snapshot
@@ -353,10 +340,9 @@ async fn lock(
         }
         // The access's own conditions are not in `filter`.
         if cursor.admits(&found.key, &row)? && passes(plan.filter.as_ref(), &row, &eval)? {
-            kept.push(Found { key: found.key, row });
+            kept.push(Found::new(found.key, row));
         }
     }
-    row_locks::let_go(ctx, &gone).await?;
     Ok(kept)
 }
 

@@ -157,7 +157,7 @@ impl Lowering {
                     }
                     let names = self.names(&rel.fields);
                     let provider = TableScan::new(
-                        self.context.exec.txn.clone(),
+                        self.context.exec.clone(),
                         table.clone(),
                         columns.clone(),
                         *row_id,

@@ -4,12 +4,13 @@ use super::batch::ColumnBuilder;
 use super::fault::into_datafusion;
 use super::kernel::Slot;
 use super::lower::schema_of;
+use crate::context::ExecContext;
 use crate::error::{SqlError, SqlResult};
 use async_trait::async_trait;
 use catalog::TableDescriptor;
 use catalog::keys::RowKeys;
 use catalog::rows::RowDecoder;
-use core_domain::{KvTransaction, ScanOptions, Span};
+use core_domain::{ScanOptions, Span};
 use datafusion::arrow::datatypes::{Schema, SchemaRef};
 use datafusion::arrow::record_batch::{RecordBatch, RecordBatchOptions};
 use datafusion::catalog::Session;
@@ -34,7 +35,7 @@ const PAGE_BYTES: usize = 1 << 20;
 /// The columns of one table that a query reads.
 #[derive(Clone)]
 pub struct TableScan {
-    transaction: Arc<dyn KvTransaction>,
+    exec: Arc<ExecContext>,
     table: Arc<TableDescriptor>,
     columns: Arc<[Column]>,
     schema: SchemaRef,
@@ -52,7 +53,7 @@ enum Column {
 impl TableScan {
     /// `columns` are ordinals; with `row_id` the hidden row id comes last.
     pub fn new(
-        transaction: Arc<dyn KvTransaction>,
+        exec: Arc<ExecContext>,
         table: Arc<TableDescriptor>,
         columns: Vec<usize>,
         row_id: bool,
@@ -70,7 +71,7 @@ impl TableScan {
             .map(|ordinal| Column::Stored(ordinal, table.columns[ordinal].ty.ty.clone()))
             .chain(row_id.then_some(Column::RowId))
             .collect();
-        Ok(Self { transaction, table, columns, schema: Arc::new(schema_of(slots)) })
+        Ok(Self { exec, table, columns, schema: Arc::new(schema_of(slots)) })
     }
 }
 
@@ -198,7 +199,8 @@ impl Pages {
         let Some(span) = self.rest.take().filter(|_| self.left > 0) else { return Ok(None) };
         let options =
             ScanOptions { rows_max: self.left, bytes_max: PAGE_BYTES, ..ScanOptions::default() };
-        let page = self.scan.transaction.scan(&span, options).await?;
+        let mut page = self.scan.exec.scan_rows(&span, options).await?;
+        page.rows.truncate(self.left);
         self.left -= page.rows.len();
         self.rest = page.rest;
         let count = page.rows.len();

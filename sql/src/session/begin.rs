@@ -13,17 +13,18 @@
 use super::facts::{Deadline, Facts};
 use super::limits::Limits;
 use super::provisional::resolves;
+use super::tables::mode_of_reading;
 use super::transaction::Block;
 use super::{Session, now_micros};
 use crate::context::ExecContext;
 use crate::error::{SqlError, SqlResult};
 use crate::lock_view::LocksSeen;
 use crate::prepared::{Prepared, VersionedPlan};
-use catalog::{Catalog, FIRST_NORMAL_OID, TableDescriptor};
+use catalog::FIRST_NORMAL_OID;
 use core_domain::{ConsistencyLevel, Key, KvTransaction, ReadWish, Span, Timestamp, TxnId};
 use datum::{Datum, TypeContext};
-use planner::{ConflictAction, CopyDirection, Plan, Planned, TableLockMode, WriteOp, WritePlan};
-use std::collections::{HashMap, HashSet};
+use planner::TableLockMode;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::time::Instant;
@@ -112,9 +113,9 @@ impl Session {
         loop {
             let owner = self.open_transaction(&plan).await?.id().0;
             let limits = self.limits();
-            for table in &plan.shared_tables {
+            for (table, mode) in &plan.shared_tables {
                 let guards = self.txn.guards(&self.server, owner);
-                guards.hold(*table, TableLockMode::RowExclusive, &self.core, limits).await?;
+                guards.hold(*table, *mode, &self.core, limits).await?;
             }
             let mode = mode_of_reading(&plan.planned.plan);
             if self.txn.is_explicit()
@@ -227,10 +228,9 @@ impl Session {
 
     /// The guarantee that this session asks for when it reads.
     pub(super) fn read_wish(&self, plan: &VersionedPlan) -> ReadWish {
-        let tables = plan.read_tables.iter().chain(&plan.shared_tables);
         let floor = match (self.effective.consistency, self.txn.isolation.keeps_snapshot()) {
             (ConsistencyLevel::Strong, _) => Timestamp::ZERO,
-            (_, false) => self.server.catalog.since(tables),
+            (_, false) => self.server.catalog.since(plan.tables()),
             (_, true) => self.server.catalog.since_all(),
         };
         let keeps_snapshot =
@@ -342,119 +342,24 @@ impl Session {
             current_row,
             named: reads_system.then(|| Arc::new(self.named())),
             unseen: None,
+            displaced: self.txn.displaced.clone(),
         }))
     }
 }
 
 impl VersionedPlan {
+    fn tables(&self) -> impl Iterator<Item = &u32> {
+        self.read_tables.iter().chain(self.shared_tables.iter().map(|(table, _)| table))
+    }
+
     /// Whether one of its tables takes provisional writes, which leaders do not have yet.
     fn meets_hints(&self) -> SqlResult<bool> {
-        let mut tables = self.read_tables.iter().chain(&self.shared_tables);
-        tables.try_fold(false, |meets, table| Ok(meets || resolves(&self.catalog, *table)?))
+        self.tables().try_fold(false, |meets, table| Ok(meets || resolves(&self.catalog, *table)?))
     }
 
     /// Where the rows are that running it looks at.
     fn read_spans(&self) -> Vec<Span> {
-        let tables = self.read_tables.iter().chain(&self.shared_tables);
-        let tables = tables.filter_map(|oid| self.catalog.table(*oid));
+        let tables = self.tables().filter_map(|oid| self.catalog.table(*oid));
         tables.map(|table| Span::prefix(Key::table_prefix(table.id))).collect()
-    }
-}
-
-/// How the tables are held that `plan` only reads.
-fn mode_of_reading(plan: &Plan) -> TableLockMode {
-    match plan {
-        Plan::WithValues { body, .. } => mode_of_reading(body),
-        // FOR UPDATE and its kin.
-        Plan::Oltp(_) | Plan::Query(_) | Plan::DeclareCursor(_) if plan.writes() => {
-            TableLockMode::RowShare
-        }
-        Plan::Write(write) if write.locks_what_it_reads() => TableLockMode::RowShare,
-        _ => TableLockMode::AccessShare,
-    }
-}
-
-/// The tables that running `plan` writes, and those whose keys that looks up: parents of what is
-/// written, and children of what is changed.
-pub(super) fn shared_tables(plan: &Plan, catalog: &Catalog) -> Box<[u32]> {
-    let mut shared = Vec::new();
-    match plan {
-        Plan::Write(write) => add_written(write, catalog, &mut shared),
-        Plan::WithWrites { writes, body } => {
-            writes.iter().for_each(|(_, write)| add_written(write, catalog, &mut shared));
-            shared.extend(shared_tables(body, catalog));
-        }
-        Plan::WithValues { body, .. } => return shared_tables(body, catalog),
-        Plan::Copy(copy) => {
-            if let CopyDirection::From(from) = &copy.direction {
-                add_with_parents(&from.table, &mut shared);
-            }
-        }
-        Plan::Explain(explain) if explain.options.analyze => {
-            return shared_tables(&explain.plan.plan, catalog);
-        }
-        // Who changes the schema has tables alone; the others write no rows.
-        Plan::Ddl(_)
-        | Plan::Explain(_)
-        | Plan::Empty
-        | Plan::Oltp(_)
-        | Plan::Query(_)
-        | Plan::Txn(_)
-        | Plan::Session(_)
-        | Plan::Utility(_)
-        | Plan::Ranges(_)
-        | Plan::Prepare(_)
-        | Plan::Execute(_)
-        | Plan::Deallocate(_)
-        | Plan::DeclareCursor(_)
-        | Plan::Fetch(_)
-        | Plan::CloseCursor(_)
-        | Plan::Listen(_)
-        | Plan::Unlisten(_)
-        | Plan::Notify { .. } => {}
-    }
-    shared.sort_unstable();
-    shared.dedup();
-    shared.into()
-}
-
-/// The tables that running `planned` reads, those left out that it writes.
-pub(super) fn read_tables(planned: &Planned, written: &[u32], catalog: &Catalog) -> Box<[u32]> {
-    if matches!(planned.plan, Plan::Ddl(_)) {
-        return Box::default();
-    }
-    let used = planned.uses.iter().map(|used| used.relation);
-    used.filter(|oid| catalog.table(*oid).is_some() && !written.contains(oid)).collect()
-}
-
-fn add_written(write: &WritePlan, catalog: &Catalog, shared: &mut Vec<u32>) {
-    // Whether children may have to follow.
-    let changes_rows = match &write.op {
-        WriteOp::Insert(insert) => {
-            let conflict = insert.on_conflict.as_ref();
-            conflict.is_some_and(|c| matches!(c.action, ConflictAction::Update { .. }))
-        }
-        WriteOp::Update(update) => update.changes_key || !write.generated.is_empty(),
-        WriteOp::Delete(_) => true,
-    };
-    match changes_rows {
-        true => add_with_children(&write.table, catalog, shared),
-        false => add_with_parents(&write.table, shared),
-    }
-}
-
-fn add_with_parents(table: &TableDescriptor, shared: &mut Vec<u32>) {
-    shared.push(table.oid);
-    shared.extend(table.foreign_keys().map(|(_, key)| key.referenced_table));
-}
-
-fn add_with_children(table: &TableDescriptor, catalog: &Catalog, shared: &mut Vec<u32>) {
-    // Not by `shared`: that has parents whose children are still to come.
-    let (mut seen, mut open) = (HashSet::new(), vec![table]);
-    while let Some(table) = open.pop() {
-        if seen.insert(table.oid) {
-            add_with_parents(table, shared);
-            open.extend(catalog.referenced_by(table.oid).map(|(holder, ..)| &**holder));
-        }
     }
 }

@@ -53,6 +53,7 @@ pub(crate) mod provisional;
 mod ranges;
 mod resolve;
 pub(crate) mod statement;
+mod tables;
 pub(crate) mod transaction;
 mod unavailable;
 

@@ -1,10 +1,10 @@
 //! From text to plan: the plan cache, and planning again when the catalog has moved.
 
 use super::Session;
-use super::begin::{read_tables, shared_tables};
 use super::point::PointPlan;
 use super::point_write::PointWrite;
 use super::statement::failed_block;
+use super::tables::{read_tables, shared_tables};
 use crate::error::{SqlError, SqlResult};
 use crate::literals;
 use crate::plan_cache::CacheKey;

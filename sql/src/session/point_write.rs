@@ -19,8 +19,8 @@ use datum::{ColumnType, Datum, SqlType};
 use expr::{EvalContext, Expr, NoSession, Volatility};
 use futures::FutureExt;
 use planner::{
-    Access, InsertOp, InsertSource, Plan, Planned, TableLockMode, TargetSource, TxnModes, TxnPlan,
-    UpdateOp, WriteOp, WritePlan,
+    Access, InsertOp, InsertSource, Plan, Planned, TargetSource, TxnModes, TxnPlan, UpdateOp,
+    WriteOp, WritePlan,
 };
 use std::sync::{Arc, OnceLock};
 
@@ -179,11 +179,7 @@ impl Session {
             return None;
         }
         let guards = self.txn.guards(&self.server, kv.id().0);
-        if !plan
-            .shared_tables
-            .iter()
-            .all(|table| guards.hold_now(*table, TableLockMode::RowExclusive))
-        {
+        if !plan.shared_tables.iter().all(|(table, mode)| guards.hold_now(*table, *mode)) {
             return None;
         }
         let snapshot = kv.try_begin_writing()?;

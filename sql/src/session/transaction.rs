@@ -10,6 +10,7 @@
 //! In `None` every statement is its own transaction and may be executed again from its start when
 //! it loses a race. The key-value transaction is begun by the first statement that needs one.
 
+use crate::displaced::Displaced;
 use crate::server::Server;
 use crate::table_locks::TableGuards;
 use crate::write::deferred;
@@ -36,6 +37,8 @@ pub(crate) struct Transaction {
     /// Set by a row stream that failed after its statement had answered.
     pub stream_failed: Arc<AtomicBool>,
     pub kv: Option<Arc<dyn KvTransaction>>,
+    /// Of `kv`, if that keeps its snapshot.
+    pub displaced: Option<Arc<Displaced>>,
     pub isolation: IsolationLevel,
     pub read_only: bool,
     /// Whether what it writes is provisional; `None`: nothing written yet.
@@ -106,6 +109,7 @@ impl Transaction {
         let kv = server.kv.begin(options).await?;
         server.opened(&kv);
         self.kv = Some(kv.clone());
+        self.displaced = isolation.keeps_snapshot().then(Arc::default);
         // Savepoints made before have nothing to undo: they are at the start.
         if self.savepoints.iter().any(|s| s.kv.is_none()) {
             let start = kv.savepoint();

@@ -2,12 +2,13 @@
 
 use super::lock_refused;
 use super::referential::Effects;
-use super::writer::{Change, Occupied, Placed, Rules, Writer, exclusive_keys};
+use super::unique::{Occupied, exclusive_keys};
+use super::writer::{Change, Placed, Rules, Writer};
 use crate::error::{SqlError, SqlResult};
 use crate::oltp::passes;
 use crate::outcome::Row;
 use catalog::table::{IndexId, ROWS_INDEX};
-use core_domain::{Key, LockMode, LockedValue, ReadAt, Value, WaitPolicy};
+use core_domain::{Key, KvError, LockMode, LockedValue, ReadAt, Value, WaitPolicy};
 use datum::Datum;
 use expr::Expr;
 use planner::{Check, ConflictAction, OnConflict};
@@ -62,14 +63,6 @@ pub(super) async fn insert(
         }
     }
     Ok((out, updated))
-}
-
-/// For INSERT without the clause: claims places, or finds the rows in their way.
-pub(super) async fn survey(writer: &Writer<'_>, placed: &[&Placed]) -> SqlResult<Occupied> {
-    let clause = OnConflict { arbiters: None, action: ConflictAction::Nothing };
-    let mut ground = Ground::new(writer, &clause);
-    ground.prepare(placed).await?;
-    Ok(ground.occupied)
 }
 
 struct Action<'a> {
@@ -173,7 +166,8 @@ impl<'a> Ground<'a> {
         wait: WaitPolicy,
     ) -> SqlResult<Vec<&'p Placed>> {
         let (ctx, code) = (self.writer.ctx, &self.writer.code);
-        self.meet(places.iter().filter_map(|(_, row)| row.clone()).collect(), wait).await?;
+        let rows = places.iter().filter_map(|(_, row)| row.clone()).collect();
+        let mut newer = self.meet(rows, wait).await?;
         let mut aside = Vec::new();
         for (place, row) in places {
             let Some(row) = row else { continue };
@@ -188,6 +182,12 @@ impl<'a> Ground<'a> {
         if !aside.is_empty() && matches!(self.clause.action, ConflictAction::Update { .. }) {
             ctx.txn.give_up(&aside).await?;
         }
+        newer.retain(|row| self.kept.contains(row));
+        if !newer.is_empty() && ctx.txn.options().isolation.keeps_snapshot() {
+            // Refused, unless they are the transaction's own.
+            ctx.txn.lock(&newer, LockMode::Unchanged, wait).await?;
+        }
+        self.announce_changes(places, wait).await?;
         let mut free = Vec::new();
         for (place, _) in places {
             if self.in_the_way(place, &self.occupied)?.is_none() {
@@ -212,19 +212,65 @@ impl<'a> Ground<'a> {
         Ok(late)
     }
 
+    /// Of the rows in the way that are only held, locks those for their change that WHERE is going to let through: in
+    /// one request instead of one for each.
+    async fn announce_changes(
+        &mut self,
+        places: &[(&Placed, Option<Key>)],
+        wait: WaitPolicy,
+    ) -> SqlResult<()> {
+        let ctx = self.writer.ctx;
+        let (filter, changes_key) = match &self.clause.action {
+            ConflictAction::Update { filter: Some(filter), changes_key, .. }
+                if !filter.is_volatile() =>
+            {
+                (filter, *changes_key)
+            }
+            ConflictAction::Update { .. } | ConflictAction::Nothing => return Ok(()),
+        };
+        let mut rows = Vec::new();
+        for (place, row) in places {
+            let Some((key, old)) = row.as_ref().and_then(|row| self.met.get_key_value(row)) else {
+                continue;
+            };
+            let both = [&old[..], &place.row[..]].concat();
+            // An error comes again when it is this row's turn.
+            if passes(Some(filter), &both, &ctx.eval()).unwrap_or(false)
+                && self.only_held.remove(key)
+            {
+                rows.push(key.clone());
+            }
+        }
+        rows.sort_unstable();
+        ctx.txn.lock(&rows, changing(changes_key), wait).await?;
+        Ok(())
+    }
+
     /// Claims places where nothing is shown in the way as the clause has it. By another unique key a row may be: who
     /// only holds that row is not waited for.
     async fn claim(&self, free: &[&Placed], wait: WaitPolicy) -> SqlResult<Occupied> {
         let keys = exclusive_keys(&self.writer.code, free.iter().copied());
         let arbiters: Vec<Key> = free.iter().flat_map(|place| self.arbiters(place)).collect();
-        if arbiters.len() == keys.len() || wait == WaitPolicy::NoWait {
+        if arbiters.len() == keys.len() && (keys.len() <= 1 || wait == WaitPolicy::NoWait) {
             return self.writer.claim(keys, wait).await;
         }
-        match self.writer.claim(keys.clone(), WaitPolicy::NoWait).await {
-            Err(error) if error.sqlstate == "55P03" => {}
-            claimed => return claimed,
+        if let Some(claimed) = self.writer.try_claim(&keys).await?
+            && keys.iter().all(|key| claimed.get(key).is_none())
+        {
+            return Ok(claimed);
+        }
+        if wait == WaitPolicy::NoWait {
+            return Err(KvError::LockNotAvailable { key: keys[0].clone() }.into());
         }
         self.writer.ctx.txn.give_up(&keys).await?;
+        if arbiters.len() > 1 {
+            // Who waits for one of them holds none of the others.
+            for key in &arbiters {
+                if let Some(found) = self.writer.settled(key, wait).await? {
+                    return Ok(Occupied::from_iter([(key.clone(), Some(found))]));
+                }
+            }
+        }
         let mut claimed = self.writer.claim(arbiters, wait).await?;
         let mut open = Vec::new();
         for place in free {
@@ -263,38 +309,36 @@ impl<'a> Ground<'a> {
         Ok(None)
     }
 
-    async fn meet(&mut self, mut rows: Vec<Key>, wait: WaitPolicy) -> SqlResult<()> {
+    /// Locks `rows` and notes what they are by now. Answers those that have changed since the snapshot.
+    async fn meet(&mut self, mut rows: Vec<Key>, wait: WaitPolicy) -> SqlResult<Vec<Key>> {
+        let mut newer = Vec::new();
         if rows.is_empty() {
-            return Ok(());
+            return Ok(newer);
         }
         rows.sort_unstable();
         rows.dedup();
         let ctx = self.writer.ctx;
-        let locked = match self.clause.action {
-            ConflictAction::Nothing => ctx.txn.lock(&rows, LockMode::Unchanged, wait).await?,
-            // Whether it changes the row, WHERE has yet to say. Of many, to ask for each once more would take too long.
-            ConflictAction::Update { changes_key, filter: Some(_), .. } if rows.len() == 1 => {
+        let mode = match self.clause.action {
+            ConflictAction::Nothing => LockMode::Unchanged,
+            // Whether it changes them, WHERE has yet to say.
+            ConflictAction::Update { changes_key, filter: Some(_), .. } => {
                 self.only_held.extend(rows.iter().cloned());
-                let mode = match changes_key {
-                    true => LockMode::ForUpdate,
-                    false => LockMode::ForNoKeyUpdate,
-                };
-                ctx.txn.lock(&rows, mode, wait).await?
+                if changes_key { LockMode::ForUpdate } else { LockMode::ForNoKeyUpdate }
             }
-            ConflictAction::Update { changes_key, .. } => {
-                ctx.txn.lock(&rows, changing(changes_key), wait).await?
-            }
+            ConflictAction::Update { changes_key, .. } => changing(changes_key),
         };
+        let locked = ctx.txn.claim(&rows, mode, wait).await?;
         for (key, locked) in rows.into_iter().zip(locked) {
             match locked {
-                LockedValue::Locked { value: Some(value), .. } => {
+                LockedValue::Locked { value: Some(value), committed_at, .. } => {
+                    newer.extend((committed_at > ctx.snapshot).then(|| key.clone()));
                     self.met.insert(key, self.writer.code.decode_all(&value)?);
                 }
                 LockedValue::Locked { value: None, .. } => _ = self.met.remove(&key),
                 LockedValue::Skipped => return Err(lock_refused()),
             }
         }
-        Ok(())
+        Ok(newer)
     }
 
     /// Notes what the newest version of a row still occupies of `place`, if anything.

@@ -3,7 +3,7 @@
 //! ```text
 //! find targets (targets.rs)  snapshot read or pinned keys ─▶ lock ─▶ newest version ─▶ look again
 //! new rows                   defaults, SET, generated columns, NOT NULL, CHECK
-//! change them (writer.rs)    lock what must be unique ─▶ look ─▶ put row and index entries
+//! change them (writer.rs)    claim what must be unique (unique.rs) ─▶ put row and index entries
 //!   ON CONFLICT (conflict.rs)
 //! afterwards (referential.rs) parents exist (locked KeyShare); children of changed parents follow
 //!                            or at COMMIT, if their constraints say so (deferred.rs)
@@ -21,6 +21,7 @@ mod conflict;
 pub(crate) mod deferred;
 mod referential;
 mod targets;
+mod unique;
 mod unseen;
 pub(crate) mod violation;
 mod writer;

@@ -18,6 +18,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::oltp::access::{Cursor, Found};
 use crate::outcome::Row;
 use crate::relational::{Kept, row_bytes};
+use crate::row_locks::refuse_changed_keys;
 use crate::table_code::TableCode;
 use catalog::table::ROWS_INDEX;
 use catalog::{
@@ -445,8 +446,8 @@ pub(super) async fn held_where_there(
     let late: Vec<usize> = (0..keys.len()).filter(late).collect();
     if ctx.txn.options().isolation.keeps_snapshot() && !late.is_empty() {
         let wanted: Vec<Key> = late.iter().map(|at| keys[*at].clone()).collect();
-        let was_there = ctx.txn.was_there(&wanted).await?;
-        late.into_iter().zip(was_there).for_each(|(at, was_there)| there[at] = was_there);
+        let shown = ctx.txn.peek(&wanted).await?;
+        late.into_iter().zip(shown).for_each(|(at, shown)| there[at] = shown.is_some());
     }
     Ok(there)
 }
@@ -487,11 +488,15 @@ async fn hold_where_there(
         let rows = wanted.len();
         wanted.extend(keys.iter().zip(&there).filter(|(_, there)| **there).map(|(k, _)| k.clone()));
         let locked = ctx.txn.lock(&wanted, LockMode::KeyShare, ctx.wait()).await?;
+        refuse_changed_keys(ctx, parent, &wanted[..rows], &locked).await?;
         let mut locked = locked.into_iter().skip(rows).map(there_since);
         return there.into_iter().map(|there| next_where(there, &mut locked)).collect();
     }
     match ctx.txn.lock(keys, LockMode::KeyShare, WaitPolicy::NoWait).await {
-        Ok(locked) => return locked.into_iter().map(there_since).collect(),
+        Ok(locked) => {
+            refuse_changed_keys(ctx, parent, keys, &locked).await?;
+            return locked.into_iter().map(there_since).collect();
+        }
         Err(KvError::LockNotAvailable { .. }) => {}
         Err(error) => return Err(error.into()),
     }
@@ -499,6 +504,7 @@ async fn hold_where_there(
     let wanted = keys.iter().zip(&newest).filter(|(_, newest)| newest.is_some());
     let wanted: Vec<Key> = wanted.map(|(key, _)| key.clone()).collect();
     let locked = ctx.txn.lock(&wanted, LockMode::KeyShare, ctx.wait()).await?;
+    refuse_changed_keys(ctx, parent, &wanted, &locked).await?;
     let mut locked = locked.into_iter().map(there_since);
     newest.iter().map(|newest| next_where(newest.is_some(), &mut locked)).collect()
 }
@@ -605,7 +611,7 @@ impl Children<'_> {
                         LockedValue::Locked { value: Some(value), .. } => {
                             let row = self.code.decode_all(&value)?;
                             match self.have(&row) {
-                                true => locked.push(Found { key, row }),
+                                true => locked.push(Found::new(key, row)),
                                 false => has_moved = true,
                             }
                         }

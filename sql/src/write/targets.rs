@@ -61,6 +61,10 @@ pub(super) struct Targets<'p> {
     question: Question<'p>,
     /// The only key found is what the statement names; nobody has looked for its row.
     pinned: bool,
+    /// Keys of displaced rows under which the transaction's own row was found, and not the old one.
+    displacing: HashSet<Key>,
+    /// Among the transaction's writes, if there are several chunks: one may move a row to a key of the next.
+    found_at: Option<u64>,
     code: Arc<TableCode>,
     ctx: Arc<ExecContext>,
     mode: LockMode,
@@ -121,8 +125,14 @@ pub(super) async fn find<'p>(
             (vec![(key, Row::new())], Question::Condition(None), true)
         }
     };
+    let mut displacing = HashSet::new();
+    if !pinned && matches!(question, Question::Condition(_)) {
+        displacing
+            .extend(found.iter().map(|(key, _)| key).filter(|key| ctx.is_displaced(key)).cloned());
+    }
+    let found_at = (found.len() > CHUNK_ROWS).then(|| ctx.txn.mark());
     let (code, ctx, found) = (code.clone(), ctx.clone(), found.into_iter());
-    Ok(Targets { found, question, pinned, code, ctx, mode, _kept: kept })
+    Ok(Targets { found, question, pinned, displacing, found_at, code, ctx, mode, _kept: kept })
 }
 
 /// Assignments to key columns that can be tried out before the row is locked: who writes a key as it was, as ORMs
@@ -172,7 +182,12 @@ async fn passing(
                     !new.is_ok_and(|new| is_same(ty, &row.row[*ordinal], &new))
                 });
                 kept.bytes(size_of::<(Key, Row)>() + row.key.len())?;
-                found.push((row.key, Row::new()));
+                match row.key_to_lock() {
+                    Ok(key) => found.push((key, Row::new())),
+                    Err(error) => {
+                        return Err(Box::pin(refused(ctx, &code.table, true, error)).await);
+                    }
+                }
             }
         }
     }
@@ -246,30 +261,32 @@ impl Targets<'_> {
             return Ok(None);
         }
         let keys: Vec<Key> = chunk.iter().map(|(key, _)| key.clone()).collect();
-        let locked = match self.pinned {
-            true => self.lock_pinned(&keys).await,
-            false => ctx.txn.lock(&keys, self.mode, ctx.wait()).await,
+        let may_be_old = |key: &&Key| !self.displacing.contains(*key);
+        let allowed = ctx.refuse_displaced(keys.iter().filter(may_be_old));
+        let locked = match allowed {
+            Ok(()) if self.pinned => self.lock_pinned(&keys).await,
+            Ok(()) => ctx.txn.lock(&keys, self.mode, ctx.wait()).await,
+            Err(error) => Err(error),
         };
         let locked = match locked {
             Ok(locked) => locked,
             Err(error) => return Err(Box::pin(refused(ctx, &self.code.table, true, error)).await),
         };
-        let mut gone = Vec::new();
+        let_go(ctx, &keys, &locked).await?;
         let mut changed = Vec::new();
         let mut targets = Vec::with_capacity(chunk.len());
         for ((key, mut row), locked) in chunk.into_iter().zip(locked) {
             // A row that another part of the statement has changed is left alone.
-            if ctx.unseen.as_ref().is_some_and(|unseen| unseen.wrote(&key)) {
+            if ctx.unseen.as_ref().is_some_and(|unseen| unseen.wrote(&key))
+                || self.found_at.is_some_and(|found_at| ctx.txn.has_written(&key, found_at))
+            {
                 continue;
             }
             let (value, committed_at) = match locked {
                 LockedValue::Locked { value: Some(value), committed_at, .. } => {
                     (value, committed_at)
                 }
-                LockedValue::Locked { value: None, .. } => {
-                    gone.push(key);
-                    continue;
-                }
+                LockedValue::Locked { value: None, .. } => continue,
                 LockedValue::Skipped => return Err(lock_refused()),
             };
             let old = self.code.decode_all(&value)?;
@@ -290,7 +307,6 @@ impl Targets<'_> {
             };
             targets.push(Target { key, old, extra });
         }
-        let_go(ctx, &gone).await?;
         if !changed.is_empty() {
             targets.extend(self.ask_again(changed).await?);
             let places: HashMap<&Key, usize> = keys.iter().zip(0..).collect();

@@ -130,9 +130,9 @@ impl KvTransaction for Unseen {
         self.inner.multi_get(keys, at).await
     }
 
-    async fn was_there(&self, keys: &[Key]) -> KvResult<Vec<bool>> {
+    async fn peek(&self, keys: &[Key]) -> KvResult<Vec<Option<Value>>> {
         self.show()?;
-        self.inner.was_there(keys).await
+        self.inner.peek(keys).await
     }
 
     fn mark(&self) -> u64 {
@@ -141,6 +141,10 @@ impl KvTransaction for Unseen {
 
     fn has_written(&self, key: &Key, since: u64) -> bool {
         self.inner.has_written(key, since)
+    }
+
+    fn has_sent_ahead(&self) -> bool {
+        self.inner.has_sent_ahead()
     }
 
     fn has_read(&self, key: &Key) -> bool {
@@ -162,9 +166,14 @@ impl KvTransaction for Unseen {
         self.inner.lock(keys, mode, wait).await
     }
 
-    async fn claim(&self, keys: &[Key], wait: WaitPolicy) -> KvResult<Vec<LockedValue>> {
+    async fn claim(
+        &self,
+        keys: &[Key],
+        mode: LockMode,
+        wait: WaitPolicy,
+    ) -> KvResult<Vec<LockedValue>> {
         self.show()?;
-        self.inner.claim(keys, wait).await
+        self.inner.claim(keys, mode, wait).await
     }
 
     async fn unlock(&self, keys: &[Key]) -> KvResult<()> {

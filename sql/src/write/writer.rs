@@ -1,19 +1,18 @@
 //! Rows and index entries of one table: the level below SQL's statements.
 
 use super::referential::Effects;
-use super::{conflict, lock_refused, violation};
+use super::unique::Occupied;
+use super::violation;
 use crate::context::ExecContext;
-use crate::error::{READ_WRITE_DEPENDENCIES, SqlError, SqlResult};
+use crate::error::{SqlError, SqlResult};
 use crate::outcome::Row;
 use crate::table_code::{IndexCode, TableCode};
 use catalog::keys::IndexEntry;
-use core_domain::{
-    IsolationLevel, Key, KvError, LockMode, LockedValue, ReadAt, TxnId, Value, WaitPolicy,
-};
+use core_domain::{Key, KvError};
 use datum::Datum;
 use expr::Expr;
 use planner::Check;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::sync::Arc;
 
 pub(crate) struct Writer<'a> {
@@ -43,38 +42,6 @@ pub(super) struct Placed {
     pub entries: Vec<Option<IndexEntry>>,
 }
 
-/// Which keys hold something now, as far as this statement has locked or written them.
-#[derive(Clone, Default)]
-pub(super) struct Occupied(HashMap<Key, Option<Value>>);
-
-impl FromIterator<(Key, Option<Value>)> for Occupied {
-    fn from_iter<I: IntoIterator<Item = (Key, Option<Value>)>>(keys: I) -> Self {
-        Self(keys.into_iter().collect())
-    }
-}
-
-impl Occupied {
-    pub fn extend(&mut self, other: Occupied) {
-        self.0.extend(other.0);
-    }
-
-    pub fn forget(&mut self, key: &Key) {
-        self.0.remove(key);
-    }
-
-    pub fn knows(&self, key: &Key) -> bool {
-        self.0.contains_key(key)
-    }
-
-    pub fn set(&mut self, key: Key, value: Option<Value>) {
-        self.0.insert(key, value);
-    }
-
-    pub fn get(&self, key: &Key) -> Option<&Value> {
-        self.0.get(key).and_then(Option::as_ref)
-    }
-}
-
 impl<'a> Writer<'a> {
     pub fn new(ctx: &'a Arc<ExecContext>, code: Arc<TableCode>) -> Self {
         Self { ctx, code }
@@ -91,17 +58,7 @@ impl<'a> Writer<'a> {
         effects: &mut Effects,
     ) -> SqlResult<Vec<Row>> {
         let placed = self.place(rows, rules).await?;
-        let looked_for = self.looked_for(&placed);
-        let mut occupied = self.claim_places(&placed.iter().collect::<Vec<_>>()).await?;
-        self.refuse_newer(looked_for, &occupied).await?;
-        let mut inserted = Vec::with_capacity(placed.len());
-        for place in placed {
-            self.refuse_duplicate(&place, &occupied)?;
-            inserted.push(self.put(place, &mut occupied)?);
-        }
-        effects.rows_written(self, inserted.iter().map(|row| (None, row))).await?;
-        self.ctx.txn.relieve().await?;
-        Ok(inserted)
+        self.claim_and_put(placed, effects).await
     }
 
     /// Inserts rows that nobody asks back: COPY. A duplicate may be found late, at the latest by
@@ -132,13 +89,14 @@ impl<'a> Writer<'a> {
             }
         }
         if !new.is_empty() {
-            match self.ctx.txn.insert(new, self.ctx.wait()).await.map_err(SqlError::from) {
+            match self.ctx.txn.insert(new, self.ctx.wait()).await {
                 Ok(None) => {}
                 Ok(Some(key)) => return Err(self.duplicate(&placed, &key)?),
-                Err(error) if error.sqlstate == "40001" => {
-                    return Err(Box::pin(self.duplicate_since(&placed, error)).await);
+                // A place was taken or freed since a snapshot that is kept: what counts is what is there now.
+                Err(KvError::Conflict { .. }) if !self.ctx.txn.has_sent_ahead() => {
+                    return Box::pin(self.claim_and_put(placed, effects)).await.map(drop);
                 }
-                Err(error) => return Err(error),
+                Err(error) => return Err(error.into()),
             }
         }
         self.ctx.txn.relieve().await?;
@@ -198,16 +156,23 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// REPEATABLE READ could not lock a place, since it has changed after the snapshot. If another
-    /// row is there now, that is the answer: trying again would not help.
-    async fn duplicate_since(&self, placed: &[Placed], conflict: SqlError) -> SqlError {
-        let keys = exclusive_keys(&self.code, placed);
-        let Ok(values) = self.ctx.txn.multi_get(&keys, ReadAt::Latest).await else {
-            return conflict;
-        };
-        let occupied = keys.into_iter().zip(values).collect();
-        let found = placed.iter().find_map(|place| self.refuse_duplicate(place, &occupied).err());
-        found.unwrap_or(conflict)
+    /// Writes rows whose places may be taken.
+    async fn claim_and_put(
+        &self,
+        placed: Vec<Placed>,
+        effects: &mut Effects,
+    ) -> SqlResult<Vec<Row>> {
+        let looked_for = self.looked_for(&placed);
+        let mut occupied = self.claim_places(&placed.iter().collect::<Vec<_>>()).await?;
+        self.refuse_newer(looked_for, &occupied).await?;
+        let mut inserted = Vec::with_capacity(placed.len());
+        for place in placed {
+            self.refuse_duplicate(&place, &occupied)?;
+            inserted.push(self.put(place, &mut occupied)?);
+        }
+        effects.rows_written(self, inserted.iter().map(|row| (None, row))).await?;
+        self.ctx.txn.relieve().await?;
+        Ok(inserted)
     }
 
     /// Replaces rows; answers the new ones with generated columns filled in.
@@ -236,7 +201,7 @@ impl<'a> Writer<'a> {
         }
         // What each change removes and adds: (position of the index, old entry, new entry).
         let mut plans = Vec::with_capacity(changes.len());
-        let mut to_lock = Vec::new();
+        let (mut to_lock, mut left) = (Vec::new(), HashSet::new());
         // Others may move the entry while this row is still laid over theirs.
         let leaves_all = self.ctx.is_provisional;
         for change in &changes {
@@ -249,19 +214,22 @@ impl<'a> Writer<'a> {
                 if before == after && !leaves_all {
                     continue;
                 }
-                let unique = before.iter().chain(&after).filter(|entry| entry.exclusive);
-                let unlocked = to_lock.len();
-                to_lock.extend(unique.map(|entry| entry.key.clone()));
+                let is_unique = before.iter().chain(&after).any(|entry| entry.exclusive);
                 // No foreign key refers to a partial index: its entries' own locks are enough.
-                changes_key |= to_lock.len() > unlocked && index.predicate.is_none();
+                changes_key |= is_unique && index.predicate.is_none();
                 entries.push((at, before, after));
             }
+            // The row may have been locked as one whose keys stay.
+            let row = changes_key.then(|| change.key.clone());
+            for old in row.into_iter().chain(entries.iter().filter_map(|(_, e, _)| unique_key(e))) {
+                to_lock.push(old.clone());
+                left.insert(old);
+            }
             to_lock.extend(key.clone());
-            // It may have been locked as one whose keys stay.
-            to_lock.extend(changes_key.then(|| change.key.clone()));
+            to_lock.extend(entries.iter().filter_map(|(_, _, after)| unique_key(after)));
             plans.push((key, entries));
         }
-        occupied.extend(self.claim_for(&changes, to_lock).await?);
+        occupied.extend(self.claim_in_turn(&to_lock, &left).await?);
         for (change, (moved, entries)) in changes.iter().zip(plans) {
             let types = &self.ctx.types;
             if let Some(new_key) = &moved {
@@ -396,114 +364,6 @@ impl<'a> Writer<'a> {
         Ok(placed)
     }
 
-    /// Of the places of new rows, those where a SERIALIZABLE transaction has looked.
-    fn looked_for(&self, placed: &[Placed]) -> Vec<Key> {
-        if self.ctx.txn.options().isolation != IsolationLevel::Serializable {
-            return Vec::new();
-        }
-        let mut keys = exclusive_keys(&self.code, placed);
-        keys.retain(|key| self.ctx.txn.has_read(key));
-        keys
-    }
-
-    /// Whoever has looked for a row, and found none, has to begin anew if there is one by now: it would not insert it.
-    ///
-    /// # Errors
-    /// 40001.
-    async fn refuse_newer(&self, mut looked_for: Vec<Key>, occupied: &Occupied) -> SqlResult<()> {
-        looked_for.retain(|key| occupied.get(key).is_some());
-        if looked_for.is_empty() {
-            return Ok(());
-        }
-        let there = self.ctx.txn.was_there(&looked_for).await?;
-        match looked_for.into_iter().zip(there).find(|(_, was_there)| !was_there) {
-            Some((key, _)) => {
-                let mut error = SqlError::from(KvError::Conflict { key, other: TxnId(0) });
-                error.message = READ_WRITE_DEPENDENCIES.to_owned();
-                Err(error)
-            }
-            None => Ok(()),
-        }
-    }
-
-    /// Claims where new rows go. Who only holds a row that is there already, for a foreign key say, is not waited
-    /// for; who changes it is.
-    pub(super) async fn claim_places(&self, placed: &[&Placed]) -> SqlResult<Occupied> {
-        let keys = exclusive_keys(&self.code, placed.iter().copied());
-        match self.claim(keys.clone(), WaitPolicy::NoWait).await {
-            Ok(occupied) => {
-                let has_row = |place: &&Placed| occupied.get(&place.key).is_some();
-                let is_free = keys.iter().all(|key| occupied.get(key).is_none());
-                if is_free || (!self.code.row_keys.is_hidden() && placed.iter().any(has_row)) {
-                    return Ok(occupied);
-                }
-                // Whoever changes that row may want its index entries, too.
-                self.ctx.txn.give_up(&keys).await?;
-            }
-            Err(error) if error.sqlstate == "55P03" => self.ctx.txn.give_up(&keys).await?,
-            Err(error) => return Err(error),
-        }
-        match Box::pin(conflict::survey(self, placed)).await {
-            // The row has changed or gone since the snapshot: what counts is what is there now.
-            Err(error) if error.sqlstate == "40001" => self.claim(keys, self.ctx.wait()).await,
-            surveyed => surveyed,
-        }
-    }
-
-    /// Claims what `changes` need. If another row has one of these values, and somebody is changing that row, it may be
-    /// free in a moment.
-    async fn claim_for(&self, changes: &[Change], keys: Vec<Key>) -> SqlResult<Occupied> {
-        let (ctx, wait) = (self.ctx, self.ctx.wait());
-        let occupied = self.claim(keys.clone(), wait).await?;
-        let own: HashSet<&Key> = changes.iter().map(|change| &change.key).collect();
-        let mut others = Vec::new();
-        for key in &keys {
-            if let (Some(value), Some(index)) = (occupied.get(key), self.code.index_of(key)) {
-                others.push(index.keys.row_key(key, value)?);
-            }
-        }
-        others.retain(|row| !own.contains(row));
-        if others.is_empty() {
-            return Ok(occupied);
-        }
-        // Whoever changes such a row may want its index entries, too.
-        ctx.txn.give_up(&keys).await?;
-        match ctx.txn.lock(&others, LockMode::Unchanged, wait).await {
-            // Changed since a snapshot that is kept: what counts is whether the value is free.
-            Ok(_) | Err(KvError::Conflict { .. }) => self.claim(keys, wait).await,
-            Err(error) => Err(error.into()),
-        }
-    }
-
-    /// Locks places of unique values, in key order, so that two statements do not wait for each other crosswise.
-    ///
-    /// # Errors
-    /// 40001 for a place that has become free since a snapshot that is kept: what is written there would hide what
-    /// the snapshot shows.
-    pub(super) async fn claim(&self, mut keys: Vec<Key>, wait: WaitPolicy) -> SqlResult<Occupied> {
-        let mut occupied = Occupied::default();
-        if keys.is_empty() {
-            return Ok(occupied);
-        }
-        keys.sort_unstable();
-        keys.dedup();
-        let isolation = self.ctx.txn.options().isolation;
-        let keeps_snapshot = isolation.keeps_snapshot() && !self.ctx.is_provisional;
-        let locked = self.ctx.txn.claim(&keys, wait).await?;
-        for (key, locked) in keys.into_iter().zip(locked) {
-            match locked {
-                LockedValue::Locked { value: None, committed_at, .. }
-                    if committed_at > self.ctx.snapshot && keeps_snapshot =>
-                {
-                    return Err(KvError::Conflict { key, other: TxnId(0) }.into());
-                }
-                LockedValue::Locked { value, .. } => occupied.set(key, value),
-                LockedValue::Skipped => return Err(lock_refused()),
-            }
-        }
-        Ok(occupied)
-    }
-
     /// Writes a row at its place, which is free.
     pub(super) fn put(&self, place: Placed, occupied: &mut Occupied) -> SqlResult<Row> {
         let value = self.code.encoder.encode(&place.row);
@@ -564,18 +424,6 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// Where another row may be in the way of `placed`.
-pub(super) fn exclusive_keys<'p>(
-    code: &TableCode,
-    placed: impl IntoIterator<Item = &'p Placed>,
-) -> Vec<Key> {
-    let mut keys = Vec::new();
-    for place in placed {
-        if !code.row_keys.is_hidden() {
-            keys.push(place.key.clone());
-        }
-        let exclusive = place.entries.iter().flatten().filter(|entry| entry.exclusive);
-        keys.extend(exclusive.map(|entry| entry.key.clone()));
-    }
-    keys
+fn unique_key(entry: &Option<IndexEntry>) -> Option<Key> {
+    entry.as_ref().filter(|entry| entry.exclusive).map(|entry| entry.key.clone())
 }

@@ -172,9 +172,9 @@ async fn repeatable_read_keeps_its_snapshot_and_reports_lost_races() {
     a.expect(&[("rollback", "ROLLBACK"), ("select n from t", "11\nSELECT 1")]).await;
 }
 
-/// A row in the place of one that the snapshot still shows would hide it, or come in its stead by an index.
+/// A row in the place of one that the snapshot still shows neither hides it, nor comes in its stead by an index.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_kept_snapshot_takes_no_place_that_was_freed_after_it() {
+async fn a_kept_snapshot_shows_the_rows_whose_places_it_has_taken() {
     let db = Database::new();
     let mut a = db.connect().await;
     let mut b = db.connect().await;
@@ -186,13 +186,21 @@ async fn a_kept_snapshot_takes_no_place_that_was_freed_after_it() {
         "update t set id = 1 where id = 2",
         "update t set a = 1 where id = 2",
     ] {
-        a.run("delete from t; insert into t values (1, 1, 1), (2, 2, 2)").await;
-        b.run("begin isolation level repeatable read").await;
-        b.expect(&[("select n from t where a = 1", "1\nSELECT 1")]).await;
-        a.run("delete from t where id = 1").await;
-        let got = b.run(write).await;
-        assert!(got.starts_with("ERROR 40001"), "{write}: {got}");
-        b.run("rollback").await;
+        // No serial order has both rows.
+        for (level, shown) in [("repeatable read", "1\nSELECT 1"), ("serializable", "ERROR 40001")]
+        {
+            a.run("delete from t; insert into t values (1, 1, 1), (2, 2, 2)").await;
+            b.run(&format!("begin isolation level {level}")).await;
+            b.expect(&[("select n from t where id = 2", "2\nSELECT 1")]).await;
+            a.run("delete from t where id = 1").await;
+            let got = b.run(write).await;
+            assert!(["INSERT 0 1", "UPDATE 1"].contains(&got.as_str()), "{write}: {got}");
+            let got = b
+                .run("select min(n) from t where a = 1 intersect select min(n) from t where id = 1")
+                .await;
+            assert!(got.starts_with(shown), "{level}, {write}: {got}");
+            b.run("rollback").await;
+        }
     }
 }
 

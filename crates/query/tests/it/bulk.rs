@@ -445,3 +445,63 @@ async fn planted_a_split_forgets_records() {
     kv.split_at(&row(8_000).0).await.unwrap();
     assert_eq!(count(&begin(&kv).await, false).await, 8_000);
 }
+
+/// Has read `span`, and written far more than its memory holds.
+async fn serializable_load(kv: &TxnCoordinator, span: &Span, from: u32) -> Arc<dyn KvTransaction> {
+    let options = TxnOptions { isolation: IsolationLevel::Serializable, ..TxnOptions::default() };
+    let txn = kv.begin(options).await.unwrap();
+    txn.limit_memory(256 << 10);
+    txn.begin_writing().await.unwrap();
+    txn.scan(span, ScanOptions::default()).await.unwrap();
+    load(&txn, from, from + 10_000).await;
+    txn
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_large_serializable_transaction_commits_unless_what_it_read_has_changed() {
+    let (_cluster, kv) = cluster().await;
+    let refused = serializable_load(&kv, &all(), 0).await;
+    put(&kv, &[("row9", "a phantom")]).await.unwrap();
+    let error = refused.commit().await.unwrap_err();
+    assert!(matches!(&error, KvError::Conflict { key: at, .. } if *at == key("row9")), "{error}");
+    assert_eq!(count(&begin(&kv).await, false).await, 1);
+
+    let writer = serializable_load(&kv, &all(), 0).await;
+    put(&kv, &[("other", "not read")]).await.unwrap();
+    writer.commit().await.unwrap();
+    assert_eq!(count(&begin(&kv).await, false).await, 10_001);
+}
+
+/// Each has found empty what the other one fills.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn large_serializable_transactions_have_no_write_skew() {
+    let cluster = Cluster::start(&[1, 2, 3]).await;
+    let (here, there) = (cluster.kv(1), cluster.kv(2));
+    for round in 0..4 {
+        let [low, middle, high] = [0, 10_000, 20_000].map(|n| round * 20_000 + n);
+        if round % 2 == 0 {
+            here.split_at(&row(middle).0).await.unwrap();
+        }
+        let a = serializable_load(&here, &Span::new(row(middle).0, row(high).0), low).await;
+        let b = serializable_load(&there, &Span::new(row(low).0, row(middle).0), middle).await;
+        let before = count(&begin(&here).await, false).await;
+        let (a, b) = tokio::join!(a.commit(), b.commit());
+        assert!(a.is_ok() != b.is_ok(), "{a:?}, {b:?}");
+        assert_eq!(count(&begin(&here).await, false).await, before + 10_000);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_savepoint_after_what_was_written_ahead_can_be_returned_to() {
+    let (_cluster, kv) = cluster().await;
+    let writer = begin(&kv).await;
+    load(&writer, 0, 15_000).await;
+    assert!(writer.has_sent_ahead());
+    let savepoint = writer.savepoint();
+    load(&writer, 15_000, 30_000).await;
+    assert_eq!(writer.insert(vec![row(7)], WAIT).await.unwrap(), Some(row(7).0));
+    writer.rollback_to(savepoint).unwrap();
+    writer.release_since(savepoint).await.unwrap();
+    writer.commit().await.unwrap();
+    assert_eq!(count(&begin(&kv).await, false).await, 15_000);
+}

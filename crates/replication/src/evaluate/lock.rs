@@ -4,7 +4,7 @@ use super::concluded::Concluded;
 use super::deadlock::{Victim, WaitReport};
 use super::hidden::{Met, Reading, Stage, View, fates};
 use super::intents::refuse;
-use super::lock_table::{Acquired, Ticket, Wake};
+use super::lock_table::{Acquired, Standing, Ticket, Wake};
 use super::{Admission, Evaluator, Place, RangeError, RangeResponse, check_keys};
 use crate::replica::Leadership;
 use core_domain::{
@@ -13,6 +13,9 @@ use core_domain::{
 use std::time::Duration;
 use storage::mvcc::{PointReader, Version};
 use tokio::sync::oneshot;
+
+/// How often a waiter with a snapshot of its own looks whether its row has gone to another waiter, changed.
+const LOOK_INTERVAL: Duration = Duration::from_millis(25);
 
 impl Place<'_> {
     pub(super) async fn lock(
@@ -61,7 +64,15 @@ impl Place<'_> {
             }
             self.refuse_lost(txn, held_before)?;
             let mut held: Vec<bool> = Vec::with_capacity(keys.len());
-            for key in keys {
+            let mut judged = 0;
+            for (at, key) in keys.iter().enumerate() {
+                // Who will be refused for a row that it has does not wait for the next.
+                if let Some(snapshot) = snapshot.filter(|_| at > 0 && self.is_busy(txn, key, mode))
+                {
+                    for earlier in &keys[std::mem::replace(&mut judged, at)..at] {
+                        self.refuse_changed(earlier, mode, snapshot)?;
+                    }
+                }
                 let asked = deadline.map(|_| self.now());
                 match self.acquire(txn, key, mode, (snapshot, wait), deadline).await? {
                     Held::Yes => {
@@ -126,6 +137,10 @@ impl Place<'_> {
                 return Ok(RangeResponse::Locked(values));
             }
         }
+    }
+
+    fn is_busy(&self, txn: TxnId, key: &Key, mode: LockMode) -> bool {
+        matches!(self.evaluator.locks.lock().standing(txn, key, mode), Standing::Behind(_))
     }
 
     /// Once a lost lock is taken again, nothing tells of the gap.
@@ -210,9 +225,13 @@ impl Place<'_> {
             Acquired::Deadlock { holder } => {
                 Err(KvError::Deadlock { key: key.clone(), waiter: txn, holder }.into())
             }
-            Acquired::Queued { ticket, wake, .. } => {
+            Acquired::Queued { ticket, wake, holder } => {
                 let waiting = Waiting { evaluator: self.evaluator, txn, key, ticket };
-                let woken = self.while_led(self.wait(wake, deadline)).await;
+                let woken = tokio::select! {
+                    biased;
+                    woken = self.while_led(self.wait(wake, deadline)) => woken,
+                    changed = self.changed_by(holder, key, mode, snapshot) => Err(changed),
+                };
                 drop(waiting);
                 match woken? {
                     Some(Wake::Granted) => Ok(Held::Yes),
@@ -222,6 +241,25 @@ impl Place<'_> {
                     }
                     None => Err(KvError::LockTimeout { key: key.clone() }.into()),
                 }
+            }
+        }
+    }
+
+    /// Ends when `holder` has let `key` go, and it is not what `snapshot` shows any more: those ahead in the queue need
+    /// not be waited for then.
+    async fn changed_by(
+        &self,
+        holder: TxnId,
+        key: &Key,
+        mode: LockMode,
+        snapshot: Option<Timestamp>,
+    ) -> RangeError {
+        let Some(snapshot) = snapshot else { return std::future::pending().await };
+        loop {
+            tokio::time::sleep(LOOK_INTERVAL).await;
+            let is_held = self.evaluator.locks.lock().holds(holder, key, LockMode::KeyShare);
+            if !is_held && let Err(changed) = self.refuse_changed(key, mode, snapshot) {
+                return changed;
             }
         }
     }

@@ -165,22 +165,27 @@ fn a_large_transaction_keeps_to_its_memory() {
     assert_eq!(psql(&server, "SELECT count(*) FROM t").trim(), "0");
 }
 
-/// A gigabyte in one transaction, and then in another.
+/// A gigabyte in one transaction, and then in others. The store's caches fill meanwhile, up to limits of their own.
 #[test]
 #[ignore = "takes a minute: `make soak` runs it"]
-fn a_million_rows_are_changed_in_less_memory_than_they_take() {
+fn a_million_rows_are_changed_within_the_memory_of_a_transaction() {
     const ROWS: u64 = 1_000_000;
     const ROW_BYTES: u64 = 1000;
     let node = node();
     let server = node.server();
-    let resident = || node.metric("process_resident_memory_bytes") as u64;
+    let resident = || {
+        let cached = |cache| node.metric(&format!("shanghai_storage_{cache}_bytes"));
+        let caches: f64 = ["row_cache", "block_cache", "memtable"].map(cached).iter().sum();
+        (node.metric("process_resident_memory_bytes") - caches) as u64
+    };
     psql(&server, "CREATE TABLE big (id int PRIMARY KEY, n int, filler text)");
     let filler = format!("left(repeat(md5(n::text), {}), {ROW_BYTES})", ROW_BYTES / 32 + 1);
     let fill = format!("COPY (SELECT n, 0, {filler} FROM generate_series(1, {ROWS}) n) TO STDOUT");
     let copy = format!("psql -Xqc \"{fill}\" | psql -Xqv ON_ERROR_STOP=1 -c 'COPY big FROM STDIN'");
-    for command in [copy, "psql -Xqc \"UPDATE big SET n = n + 1, filler = reverse(filler)\"".into()]
-    {
-        let before = resident();
+    let update = "UPDATE big SET n = n + 1, filler = reverse(filler)";
+    let update = |level| format!("psql -Xqc 'BEGIN ISOLATION LEVEL {level}; {update}; COMMIT'");
+    let before = resident();
+    for command in [copy, update("READ COMMITTED"), update("SERIALIZABLE")] {
         let mut changing = server.command("sh").args(["-c", &command]).spawn().unwrap();
         let mut highest = before;
         let status = loop {
@@ -193,9 +198,9 @@ fn a_million_rows_are_changed_in_less_memory_than_they_take() {
         assert!(status.success(), "{command}");
         let took = highest - before;
         println!("{} MB more: {command:.60}", took >> 20);
-        assert!(took < ROWS * ROW_BYTES / 2, "{took} bytes more");
+        assert!(took < 256 << 20, "{took} bytes more");
     }
-    assert_eq!(psql(&server, "SELECT sum(n) FROM big").trim(), ROWS.to_string());
+    assert_eq!(psql(&server, "SELECT sum(n) FROM big").trim(), (2 * ROWS).to_string());
 }
 
 /// What is in memory, and what compactions write, must still find room.

@@ -1,9 +1,4 @@
 //! Random sessions side by side: PostgreSQL writes the transcript, and Shanghai must say the same.
-//!
-//! Left out is what is known to differ. Under REPEATABLE READ, PostgreSQL takes a unique value that was freed since the
-//! snapshot, and who waits behind another for a row that has changed is refused before that one ends. FOR KEY SHARE of several
-//! rows shows those as they were that it had before it waited for the next. And of two violated keys, it names the one that it
-//! comes to first, while it waits for others.
 
 use crate::{node, soak};
 use std::fmt::Write;
@@ -23,8 +18,8 @@ const SETUP: &str = "CREATE TABLE t (id int PRIMARY KEY, u int UNIQUE, g int, n 
      INSERT INTO t VALUES (1, 10, 1, 1), (2, 20, 1, 2), (3, 30, 2, 3), (4, 40, 2, 4); \
      INSERT INTO c VALUES (1, 1), (2, 2)";
 
-/// What a session says at any level. `{old}` and `{other}` are there at the start, unless somebody deletes them; `{new}` is not.
-const STATEMENTS: [&str; 23] = [
+/// What a session says. `{old}` and `{other}` are there at the start, unless somebody deletes them; `{new}` is not.
+const STATEMENTS: &[&str] = &[
     "UPDATE t SET n = n + {v} WHERE id = {old}",
     "UPDATE t SET n = n + {v} WHERE id = {old} RETURNING *",
     "UPDATE t SET n = n + {v} WHERE id IN ({old}, {other})",
@@ -44,14 +39,19 @@ const STATEMENTS: [&str; 23] = [
     "SELECT * FROM t WHERE n > {v} ORDER BY id FOR NO KEY UPDATE",
     "SELECT id FROM t WHERE g = {g} ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED",
     "SELECT * FROM t WHERE u = {old}0 FOR UPDATE NOWAIT",
-    "SELECT * FROM t ORDER BY id",
+    "SELECT * FROM t ORDER BY id, u, g, n",
     "SELECT g, sum(n) FROM t GROUP BY g ORDER BY g",
     "SELECT c.id, t.n FROM c JOIN t ON t.id = c.t ORDER BY 1 FOR SHARE OF t",
     "SELECT pg_advisory_xact_lock({g})",
-];
-
-/// Only under READ COMMITTED.
-const NEW_VALUES: [&str; 9] = [
+    "SELECT * FROM t WHERE n > {v} ORDER BY id FOR KEY SHARE",
+    "SELECT * FROM t WHERE u = {old}0 ORDER BY id, g, n",
+    "SELECT * FROM t WHERE g = {g} ORDER BY id, u, n",
+    "INSERT INTO t VALUES ({old}, {other}0, {g}, {v})",
+    "INSERT INTO t VALUES ({new}, {old}0, {g}, {v})",
+    "INSERT INTO t VALUES ({old}, {other}0, {g}, {v}) ON CONFLICT DO NOTHING",
+    "INSERT INTO t VALUES ({new}, {old}0, {g}, {v}) ON CONFLICT (id) DO NOTHING",
+    "INSERT INTO t VALUES ({old}, {old}0, 1, {v}), ({other}, {other}0, 1, 3) ON CONFLICT (id) DO UPDATE SET n = 5 WHERE t.n < excluded.n",
+    "UPDATE t SET u = {other}0 WHERE id = {old}",
     "INSERT INTO t VALUES ({new}, {new}0, {g}, {v})",
     "INSERT INTO t VALUES ({new}, {new}0, {g}, {v}) ON CONFLICT DO NOTHING",
     "INSERT INTO t VALUES ({new}, {new}0, {g}, {v}) ON CONFLICT (id) DO UPDATE SET n = t.n + excluded.n",
@@ -65,12 +65,8 @@ const NEW_VALUES: [&str; 9] = [
 
 const LOCKS: [&str; 4] = ["UPDATE", "NO KEY UPDATE", "SHARE", "KEY SHARE"];
 
-fn statement(random: &mut Random, keeps_snapshot: bool) -> String {
-    let templates = match keeps_snapshot || random.below(3) > 0 {
-        true => STATEMENTS.as_slice(),
-        false => NEW_VALUES.as_slice(),
-    };
-    let mut sql = (*random.choose(templates)).to_owned();
+fn statement(random: &mut Random) -> String {
+    let mut sql = (*random.choose(STATEMENTS)).to_owned();
     let numbers =
         [("{old}", 1, 4), ("{other}", 1, 4), ("{new}", 5, 3), ("{g}", 1, 3), ("{v}", 1, 9)];
     for (name, least, count) in numbers {
@@ -84,25 +80,23 @@ fn statement(random: &mut Random, keeps_snapshot: bool) -> String {
 fn script(seed: u64) -> String {
     let mut random = Random::new(seed);
     let names = &["A", "B", "C"][..2 + random.below(2) as usize];
-    // By session: the savepoints of its block, and whether that keeps its snapshot.
-    let mut blocks: Vec<Option<(u64, bool)>> = vec![None; names.len()];
+    // By session: whether its block has a savepoint.
+    let mut blocks: Vec<Option<bool>> = vec![None; names.len()];
     let mut script = format!("# Seed {seed}.\n> setup: {SETUP}\n");
     for _ in 0..12 + random.below(10) {
         let at = random.below(names.len() as u64) as usize;
         let (sql, block) = match (blocks[at], random.below(20)) {
-            (None, 0..4) => (statement(&mut random, false), None),
-            (None, 4..8) if names.len() == 2 => {
+            (None, 0..4) => (statement(&mut random), None),
+            (None, 4..10) => {
                 let begin = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM c";
-                (begin.to_owned(), Some((0, true)))
+                (begin.to_owned(), Some(false))
             }
-            (None, _) => ("BEGIN".to_owned(), Some((0, false))),
+            (None, _) => ("BEGIN".to_owned(), Some(false)),
             (Some(_), 0..2) => ("COMMIT".to_owned(), None),
             (Some(_), 2) => ("ROLLBACK".to_owned(), None),
-            (Some((savepoints, keeps)), 3) => {
-                ("SAVEPOINT s".to_owned(), Some((savepoints + 1, keeps)))
-            }
-            (Some(block @ (1.., _)), 4..6) => ("ROLLBACK TO s".to_owned(), Some(block)),
-            (Some(block), _) => (statement(&mut random, block.1), Some(block)),
+            (Some(_), 3) => ("SAVEPOINT s".to_owned(), Some(true)),
+            (Some(true), 4..6) => ("ROLLBACK TO s".to_owned(), Some(true)),
+            (block, _) => (statement(&mut random), block),
         };
         blocks[at] = block;
         let _ = writeln!(script, "> {}: {sql}", names[at]);
@@ -137,12 +131,18 @@ fn without_lost_rows(transcript: &str) -> String {
     kept.join("\n") + "\n"
 }
 
+/// Of a row that was updated and then deleted, PostgreSQL's 40001 names the first and Shanghai's the last.
+fn without_cause(line: &str) -> &str {
+    line.split_once(" due to concurrent ").map_or(line, |(refusal, _)| refusal)
+}
+
 /// # Errors
 /// The transcript, and where Shanghai differs.
 async fn compare(seed: u64, postgres: &Server, shanghai: &Server) -> Result<(), String> {
     let written = Conversation::parse(&script(seed))?.bless(postgres).await?;
     let transcript = without_lost_rows(&written);
-    let checked = Conversation::parse(&transcript)?.check(shanghai, Side::Shanghai).await;
+    let checked =
+        Conversation::parse(&transcript)?.check_by(shanghai, Side::Shanghai, without_cause).await;
     checked.map_err(|differences| format!("{transcript}\n{differences}"))
 }
 

@@ -133,12 +133,9 @@ async fn lock_source(
         wanted.sort_unstable();
     }
     let keys: Vec<Key> = wanted.iter().map(|(key, _)| key.clone()).collect();
-    let (locked, has_waited) = match row_locks::lock(exec, &keys, *lock).await {
-        Ok(locked) => locked,
-        Err(error) => return Err(row_locks::refused(exec, table, false, error).await),
-    };
-    let mut gone = Vec::new();
-    for ((key, rows), locked) in wanted.into_iter().zip(locked) {
+    exec.refuse_displaced(&keys)?;
+    let locked = row_locks::lock(exec, &code, &keys, *lock).await?;
+    for ((key, rows), (locked, has_waited)) in wanted.into_iter().zip(locked) {
         let is_own = found_at.is_some_and(|found_at| exec.txn.has_written(&key, found_at));
         let newest = match locked {
             _ if is_own => None,
@@ -153,11 +150,7 @@ async fn lock_source(
                 }
                 Some(newest)
             }
-            LockedValue::Locked { value: None, .. } => {
-                gone.push(key);
-                None
-            }
-            LockedValue::Skipped => None,
+            LockedValue::Locked { value: None, .. } | LockedValue::Skipped => None,
         };
         for at in rows {
             match &newest {
@@ -171,7 +164,7 @@ async fn lock_source(
             }
         }
     }
-    row_locks::let_go(exec, &gone).await
+    Ok(())
 }
 
 /// The key of a table's row; `None` on the empty side of an outer join.

@@ -1,0 +1,142 @@
+//! Which tables a plan holds while it runs, and in which of PostgreSQL's modes (`table_locks.rs`).
+//!
+//! ```text
+//! RowExclusive   what it writes, and children that a foreign key's action may change
+//! RowShare       parents and children in which a foreign key only looks; what FOR UPDATE reads
+//! AccessShare    what else it reads
+//! ```
+//!
+//! All are held before the statement's snapshot, so relatives also where no row turns out to need them.
+
+use catalog::{Catalog, ForeignKeyAction, TableDescriptor};
+use expr::Expr;
+use planner::{ConflictAction, CopyDirection, Plan, Planned, TableLockMode, WriteOp, WritePlan};
+use std::cmp::Reverse;
+use std::collections::HashSet;
+
+/// A table's oid, and how it is held.
+type Shared = (u32, TableLockMode);
+
+/// How the tables are held that `plan` only reads.
+pub(super) fn mode_of_reading(plan: &Plan) -> TableLockMode {
+    match plan {
+        Plan::WithValues { body, .. } => mode_of_reading(body),
+        // FOR UPDATE and its kin.
+        Plan::Oltp(_) | Plan::Query(_) | Plan::DeclareCursor(_) if plan.writes() => {
+            TableLockMode::RowShare
+        }
+        Plan::Write(write) if write.locks_what_it_reads() => TableLockMode::RowShare,
+        _ => TableLockMode::AccessShare,
+    }
+}
+
+/// The tables that running `plan` writes, and those whose keys that looks up: parents of what is
+/// written, and children of what is changed.
+pub(super) fn shared_tables(plan: &Plan, catalog: &Catalog) -> Box<[Shared]> {
+    let mut shared = Vec::new();
+    match plan {
+        Plan::Write(write) => add_written(write, catalog, &mut shared),
+        Plan::WithWrites { writes, body } => {
+            writes.iter().for_each(|(_, write)| add_written(write, catalog, &mut shared));
+            shared.extend(shared_tables(body, catalog));
+        }
+        Plan::WithValues { body, .. } => return shared_tables(body, catalog),
+        Plan::Copy(copy) => {
+            if let CopyDirection::From(from) = &copy.direction {
+                add_with_parents(&from.table, |_| true, &mut shared);
+            }
+        }
+        Plan::Explain(explain) if explain.options.analyze => {
+            return shared_tables(&explain.plan.plan, catalog);
+        }
+        // Who changes the schema has tables alone; the others write no rows.
+        Plan::Ddl(_)
+        | Plan::Explain(_)
+        | Plan::Empty
+        | Plan::Oltp(_)
+        | Plan::Query(_)
+        | Plan::Txn(_)
+        | Plan::Session(_)
+        | Plan::Utility(_)
+        | Plan::Ranges(_)
+        | Plan::Prepare(_)
+        | Plan::Execute(_)
+        | Plan::Deallocate(_)
+        | Plan::DeclareCursor(_)
+        | Plan::Fetch(_)
+        | Plan::CloseCursor(_)
+        | Plan::Listen(_)
+        | Plan::Unlisten(_)
+        | Plan::Notify { .. } => {}
+    }
+    shared.sort_unstable_by_key(|(table, mode)| (*table, Reverse(*mode)));
+    shared.dedup_by_key(|(table, _)| *table);
+    shared.into()
+}
+
+/// The tables that running `planned` reads, those left out that it has `shared`.
+pub(super) fn read_tables(planned: &Planned, shared: &[Shared], catalog: &Catalog) -> Box<[u32]> {
+    if matches!(planned.plan, Plan::Ddl(_)) {
+        return Box::default();
+    }
+    let used = planned.uses.iter().map(|used| used.relation);
+    used.filter(|oid| catalog.table(*oid).is_some() && shared.iter().all(|(table, _)| table != oid))
+        .collect()
+}
+
+fn add_written(write: &WritePlan, catalog: &Catalog, shared: &mut Vec<Shared>) {
+    let assigns = |set: &[(usize, Expr)], ordinal| {
+        set.iter().chain(&write.generated).any(|(assigned, _)| *assigned == ordinal)
+    };
+    let gets_value = |ordinal| match &write.op {
+        WriteOp::Insert(_) => true,
+        WriteOp::Update(update) => assigns(&update.set, ordinal),
+        WriteOp::Delete(_) => false,
+    };
+    let loses_value = |ordinal| match &write.op {
+        WriteOp::Insert(insert) => match insert.on_conflict.as_ref().map(|clause| &clause.action) {
+            Some(ConflictAction::Update { set, .. }) => assigns(set, ordinal),
+            Some(ConflictAction::Nothing) | None => false,
+        },
+        WriteOp::Update(update) => assigns(&update.set, ordinal),
+        WriteOp::Delete(_) => true,
+    };
+    add_with_parents(&write.table, gets_value, shared);
+    add_children(&write.table, &loses_value, catalog, &mut HashSet::new(), shared);
+}
+
+fn add_with_parents(
+    table: &TableDescriptor,
+    gets_value: impl Fn(usize) -> bool,
+    shared: &mut Vec<Shared>,
+) {
+    shared.push((table.oid, TableLockMode::RowExclusive));
+    for (_, key) in table.foreign_keys() {
+        if table.ordinals(key.columns.iter().copied()).into_iter().any(&gets_value) {
+            shared.push((key.referenced_table, TableLockMode::RowShare));
+        }
+    }
+}
+
+/// `followed`: children whose own relatives are added already.
+fn add_children(
+    table: &TableDescriptor,
+    loses_value: &dyn Fn(usize) -> bool,
+    catalog: &Catalog,
+    followed: &mut HashSet<u32>,
+    shared: &mut Vec<Shared>,
+) {
+    let refuses =
+        |action| matches!(action, ForeignKeyAction::NoAction | ForeignKeyAction::Restrict);
+    for (child, _, key) in catalog.referenced_by(table.oid) {
+        if !table.ordinals(key.referenced_columns.iter().copied()).into_iter().any(loses_value) {
+            continue;
+        }
+        if refuses(key.on_update) && refuses(key.on_delete) {
+            shared.push((child.oid, TableLockMode::RowShare));
+        } else if followed.insert(child.oid) {
+            add_with_parents(child, |_| true, shared);
+            add_children(child, &|_| true, catalog, followed, shared);
+        }
+    }
+}
