@@ -10,12 +10,23 @@
 //! somebody is suspected. Others hear of it with its heartbeats, and suspect it sooner (phi.rs). Another probe is
 //! another implementation of [`Probe`].
 
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
 /// Looks in a row.
 const TURNS_SLOW: u32 = 2;
 const TURNS_WELL: u32 = 30;
 
 /// Less of the machine's memory should never be free.
 const MEMORY_FREE_MIN: f64 = 0.02;
+
+/// How often it is looked whether the process runs.
+const TICK: Duration = Duration::from_millis(100);
+/// A longer stall is over for good, as a rule, and elections have seen to the leaders.
+const STALL_MAX: Duration = Duration::from_secs(1);
+/// A greater part of the time should not be lost.
+const STALLED_PART_MAX: f64 = 0.5;
 
 /// One thing that can make a node slow.
 pub trait Probe: Send + Sync {
@@ -81,10 +92,50 @@ fn memory_strain(meminfo: &str) -> f64 {
     }
 }
 
+/// For how much of the time the process stands still, never for long enough to be missed: throttled, swapped out, or on a
+/// crowded host. A thread that only sleeps notes how late it wakes.
+pub struct Stalls {
+    /// Since when, and what was lost.
+    lost: Arc<Mutex<(Instant, Duration)>>,
+}
+
+impl Stalls {
+    /// Watches until it is dropped.
+    ///
+    /// # Errors
+    /// There is no thread for it.
+    pub fn watch() -> std::io::Result<Self> {
+        let lost = Arc::new(Mutex::new((Instant::now(), Duration::ZERO)));
+        let watched = Arc::downgrade(&lost);
+        std::thread::Builder::new().name("stalls".into()).spawn(move || {
+            while let Some(lost) = watched.upgrade() {
+                let asleep = Instant::now();
+                std::thread::sleep(TICK);
+                let late = asleep.elapsed().saturating_sub(TICK);
+                if late < STALL_MAX {
+                    lost.lock().1 += late;
+                }
+            }
+        })?;
+        Ok(Self { lost })
+    }
+}
+
+impl Probe for Stalls {
+    fn name(&self) -> &'static str {
+        "stalls"
+    }
+
+    fn strain(&self) -> f64 {
+        let anew = (Instant::now(), Duration::ZERO);
+        let (since, lost) = std::mem::replace(&mut *self.lost.lock(), anew);
+        lost.div_duration_f64(since.elapsed().max(TICK)) / STALLED_PART_MAX
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::Arc;
     use std::sync::atomic::{AtomicU32, Ordering};
 
     struct Percent(Arc<AtomicU32>);

@@ -28,7 +28,7 @@ pub mod transport;
 pub use events::Events;
 pub use formation::{Greeter, Hello, Identity, Step};
 pub use grpc::GrpcTransport;
-pub use health::{Health, Memory, Probe};
+pub use health::{Health, Memory, Probe, Stalls};
 pub use membership::{INCARNATIONS_PER_START, Member, MemberView, Membership, Peer};
 pub use memory::{MemoryNetwork, MemoryTransport};
 pub use transport::{Handler, Transport, TransportError};

@@ -39,13 +39,14 @@ impl RangeSender {
         payload: Bytes,
         timeout: Duration,
     ) -> Result<Reply, Miss> {
-        let (address, payload) = (address.to_owned(), payload.to_vec());
+        let payload = payload.to_vec();
         let has_rows = service == ROWS_SERVICE;
-        let question = encode(&Envelope::Relay { address, has_rows, payload, timeout });
+        let question =
+            encode(&Envelope::Relay { address: address.into(), has_rows, payload, timeout });
         let answer = match self.transport.call(between, service, question, timeout).await {
             Ok(bytes) => decode(&bytes).map_err(Miss::Maybe)?,
             Err(error @ TransportError::TimedOut { .. }) => {
-                return Err(Miss::Maybe(error.to_string()));
+                return Err(Miss::Maybe(format!("on the way to {address}: {error}")));
             }
             Err(error) => return Err(Miss::Not(error.to_string())),
         };

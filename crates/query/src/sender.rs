@@ -406,6 +406,10 @@ impl RangeSender {
         if others.is_empty() {
             return local.map(|replica| Target::Here(replica as Arc<dyn Group>));
         }
+        // One that hangs would use up the time. Should it lead, the others say so.
+        let heard = others.iter().copied().filter(|place| !self.is_silent(place.node));
+        let heard: Vec<&ReplicaPlace> = heard.collect();
+        let others = if heard.is_empty() { others } else { heard };
         let place = others[attempt as usize % others.len()].clone();
         Some(Target::There(self.where_now(place)))
     }
@@ -469,12 +473,7 @@ impl RangeSender {
         let reply = tokio::select! {
             biased;
             reply = self.call_service(&place.address, service, payload, timeout) => reply?,
-            leader = self.another_leader(range, place.node) => {
-                return Err(Miss::Moved(format!(
-                    "{} does not answer, and {leader} leads now",
-                    place.node
-                )));
-            }
+            miss = self.another_leader(range, place.node) => return Err(miss),
             () = self.falls_silent(place.node), if is_in_queue => {
                 return Err(Miss::Maybe(format!("{} has fallen silent", place.node)));
             }
@@ -487,7 +486,7 @@ impl RangeSender {
 
     /// Ends once the replica here, or another node if there is none, hears of a new leader that is not on `node`. A
     /// node that hangs keeps its connections: without this, its calls would be waited for until they time out.
-    async fn another_leader(&self, range: RangeId, node: NodeId) -> NodeId {
+    async fn another_leader(&self, range: RangeId, node: NodeId) -> Miss {
         let led_by = || match self.store.group(range) {
             Some(replica) => replica.leader(),
             // Hearsay: not while the node itself is heard.
@@ -500,8 +499,14 @@ impl RangeSender {
                 self.ask_peers(Envelope::LocateRange { range }).await;
             }
             let now = led_by().map(|place| place.node);
-            if let Some(leader) = now.filter(|leader| now != before && *leader != node) {
-                return leader;
+            let Some(leader) = now.filter(|leader| *leader != node) else { continue };
+            let reason = format!("{node} does not answer, and {leader} leads now");
+            if now != before {
+                return Miss::Moved(reason);
+            }
+            // It was asked on a guess, or by the word of one who had not heard of the election.
+            if self.is_silent(node) && !self.is_silent(leader) {
+                return Miss::Maybe(reason);
             }
         }
     }

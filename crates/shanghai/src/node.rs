@@ -17,7 +17,7 @@ use anyhow::{Context, Result};
 use cluster::formation::HELLO_SERVICE;
 use cluster::{
     Events, Greeter, GrpcTransport, INCARNATIONS_PER_START, Identity, Member, MemberView,
-    Membership, Memory, Peer, Probe, Step, Transport, discovery,
+    Membership, Memory, Peer, Probe, Stalls, Step, Transport, discovery,
 };
 use core_domain::key::TABLE_PREFIX;
 use core_domain::{
@@ -229,6 +229,7 @@ impl Started {
             Box::new(LogDelay(store.clone())),
             Box::new(ApplyBacklog(store.clone())),
             Box::new(Memory),
+            Box::new(Stalls::watch()?),
         ];
         coordinator.place_leaders(Attraction::default(), probes);
         coordinator.close_timestamps(CLOSE_INTERVAL);

@@ -51,13 +51,40 @@ async fn a_leader_that_dies_is_soon_succeeded() {
 async fn a_leader_that_stands_still_is_soon_succeeded() {
     let mut cluster = Cluster::start(new_nodes()).await;
     let limit = limit(Duration::from_secs(3));
+    // Each asks at another moment of the election; some by a guess at who leads.
+    let mut readers = JoinSet::new();
+    for reader in 0..if soak() { 8 } else { 0 } {
+        readers.spawn(read_until_refused(cluster.nodes[reader % LEADER].server()));
+    }
     for _ in 0..if soak() { 10 } else { 1 } {
         let gap = cluster.gap(limit, |leader| leader.pause()).await;
         println!("stopped: {gap:?}");
         assert!(gap <= limit, "{gap:?}");
         cluster.nodes[LEADER].resume();
     }
+    let refused = readers.try_join_next();
+    assert!(refused.is_none(), "{refused:?}");
     cluster.has_everything().await;
+}
+
+/// Never for so long that anybody else is elected.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_stands_still_again_and_again_gives_way() {
+    let mut cluster = Cluster::start(new_nodes()).await;
+    cluster.clients.shutdown().await;
+    cluster.gather_leaders();
+    let led = "SELECT count(*) FROM shanghai.ranges WHERE leader_node";
+    let led = format!("{led} = {}", cluster.leader);
+    let started = Instant::now();
+    while !ask(&cluster.nodes[0].server(), &led).0.is_ok_and(|count| count == "0") {
+        assert!(started.elapsed() < Duration::from_secs(30), "it goes on leading");
+        for _ in 0..8 {
+            cluster.nodes[LEADER].pause();
+            std::thread::sleep(Duration::from_millis(400));
+            cluster.nodes[LEADER].resume();
+            std::thread::sleep(Duration::from_millis(50));
+        }
+    }
 }
 
 /// It still hears and answers everybody, or half of it does: nobody misses it.
@@ -198,5 +225,16 @@ async fn write(server: Server, first: u64, told: Told) {
             told.lock().unwrap().push((row, Instant::now()));
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+}
+
+async fn read_until_refused(server: Server) -> Vec<String> {
+    let mut client = SimpleClient::connect(&server).await.expect("the node lives");
+    loop {
+        let answer = client.query("SELECT id FROM written WHERE id = -1").await.expect("it lives");
+        if answer != ["SELECT 0"] {
+            return answer;
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
