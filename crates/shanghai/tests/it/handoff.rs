@@ -9,8 +9,9 @@ use testkit::check::hand_off::{Outcome, misplaced};
 use testkit::simple_client::SimpleClient;
 use testkit::{NodeProcess, Server};
 
-const FISH: &str = "CREATE TABLE fish (id int PRIMARY KEY, name text, n int CHECK (n < 100)) \
-                    WITH (conflict_resolution = 'merge_columns', merge.n = 'sum')";
+const FISH: &str = "CREATE TABLE fish (id int PRIMARY KEY, name text, n int CHECK (n < 100)); \
+                    ALTER TABLE fish WITH (conflict_resolution = 'merge_columns'); \
+                    ALTER TABLE fish ALTER n SET (merge = 'sum')";
 const LAMP: &str = "CREATE TABLE lamp (id int PRIMARY KEY, is_on bool) \
                     WITH (conflict_resolution = 'last_write_wins')";
 

@@ -118,15 +118,8 @@ impl Parser<'_> {
             let column = self.name()?;
             return self.alter_column(column);
         }
-        if self.at_word("set") && self.peek_at(1) == &Tok::LParen {
-            self.advance();
-            let options = self.storage_options()?;
-            return Ok(A::SetOptions(options.into_iter().map(|(k, v)| (k, Some(v))).collect()));
-        }
-        if self.at_word("reset") && self.peek_at(1) == &Tok::LParen {
-            self.advance();
-            let names = self.parenthesised(|p| p.list(|p| p.option_name()))?;
-            return Ok(A::SetOptions(names.into_iter().map(|name| (name, None)).collect()));
+        if let Some(options) = self.changed_options()? {
+            return Ok(A::SetOptions(options));
         }
         for (words, what) in [
             (&["set", "logged"][..], A::Nothing),
@@ -150,6 +143,21 @@ impl Parser<'_> {
             }
         }
         Err(self.unexpected())
+    }
+
+    /// `SET (name = value, …)`, also with WITH as in CREATE TABLE; `RESET (name, …)` has no values.
+    fn changed_options(&mut self) -> Result<Option<Vec<(String, Option<String>)>>> {
+        if self.at_one_of(&["set", "with"]) && self.peek_at(1) == &Tok::LParen {
+            self.advance();
+            let options = self.storage_options()?;
+            return Ok(Some(options.into_iter().map(|(k, v)| (k, Some(v))).collect()));
+        }
+        if self.at_word("reset") && self.peek_at(1) == &Tok::LParen {
+            self.advance();
+            let names = self.parenthesised(|p| p.list(|p| p.option_name()))?;
+            return Ok(Some(names.into_iter().map(|name| (name, None)).collect()));
+        }
+        Ok(None)
     }
 
     fn skip_action(&mut self, action: AlterTableAction) -> Result<AlterTableAction> {
@@ -210,10 +218,12 @@ impl Parser<'_> {
         if self.at_one_of(&["set", "reset"])
             && (self.word_at(1, "statistics")
                 || self.word_at(1, "storage")
-                || self.word_at(1, "compression")
-                || self.peek_at(1) == &Tok::LParen)
+                || self.word_at(1, "compression"))
         {
             return self.skip_action(A::Nothing);
+        }
+        if let Some(options) = self.changed_options()? {
+            return column_options(&column, options);
         }
         if self.at_word("restart") {
             return Err(crate::PlanError::unsupported("ALTER COLUMN ... RESTART"));
@@ -334,4 +344,28 @@ impl Parser<'_> {
         let (name, value) = self.stored_setting()?;
         Ok(Stmt::AlterSystem { name, value })
     }
+}
+
+/// How a column is merged is an option of its table; hints for PostgreSQL's statistics mean nothing here.
+fn column_options(
+    column: &Ident,
+    options: Vec<(String, Option<String>)>,
+) -> Result<AlterTableAction> {
+    let mut action = AlterTableAction::Nothing;
+    for (name, value) in options {
+        match name.as_str() {
+            "merge" => {
+                action =
+                    AlterTableAction::SetOptions(vec![(format!("merge.{}", column.name), value)])
+            }
+            "n_distinct" | "n_distinct_inherited" => {}
+            _ => {
+                return Err(crate::PlanError::new(
+                    "22023",
+                    format!("unrecognized parameter \"{name}\""),
+                ));
+            }
+        }
+    }
+    Ok(action)
 }
