@@ -205,10 +205,13 @@ impl From<KvError> for SqlError {
             ),
             KvError::Deadlock { .. } => ("deadlock detected".to_owned(), Some(error.to_string())),
             KvError::LockNotAvailable { .. } => ("could not obtain lock on row".to_owned(), None),
+            KvError::OutcomeUnknown { txn } => (
+                format!("the outcome of the commit of transaction {} is unknown", txn.0),
+                Some(format!("SELECT txid_status({}) tells it once it is known.", txn.0)),
+            ),
             KvError::LockTimeout { .. }
             | KvError::Unavailable { .. }
             | KvError::Behind(_)
-            | KvError::OutcomeUnknown { .. }
             | KvError::SnapshotTooOld { .. }
             | KvError::TooLarge { .. }
             | KvError::OverBudget { .. }

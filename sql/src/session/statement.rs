@@ -221,6 +221,10 @@ impl Session {
         let first = !alone && self.is_untouched();
         let said_before = first.then(|| self.core.pending.lock().mark());
         let locked_before = self.core.advisory.session_locks();
+        // What the session itself holds stays, and would close the same circle again.
+        let may_pass = |error: &SqlError| {
+            error.retryable && (error.sqlstate != "40P01" || locked_before.is_empty())
+        };
         let mut attempt = 0;
         loop {
             attempt += 1;
@@ -228,7 +232,7 @@ impl Session {
             match result {
                 Err(error) if alone => {
                     self.abort().await;
-                    if !error.retryable
+                    if !may_pass(&error)
                         || attempt == ATTEMPTS_MAX
                         || !self.core.advisory.back_to(&locked_before).await
                     {
@@ -238,7 +242,7 @@ impl Session {
                 }
                 Err(error)
                     if first
-                        && error.retryable
+                        && may_pass(&error)
                         && attempt < ATTEMPTS_MAX
                         && self.core.advisory.back_to(&locked_before).await =>
                 {

@@ -274,8 +274,8 @@ async fn what_became_of_a_transaction_is_told_by_its_id() {
         let running = c.run(&format!("select txid_status({id})")).await;
         assert_eq!(running, "in progress\nSELECT 1");
         c.run(end).await;
-        for function in ["txid_status", "pg_xact_status"] {
-            let ended = c.run(&format!("select {function}({id})")).await;
+        for function in [format!("txid_status({id})"), format!("pg_xact_status('{id}'::xid8)")] {
+            let ended = c.run(&format!("select {function}")).await;
             assert_eq!(ended, format!("{status}\nSELECT 1"), "{function} after {end}");
         }
     }

@@ -99,3 +99,21 @@ async fn rows_of_cursors_and_prepared_statements_are_described() {
         assert_eq!((row.get::<_, i32>("a"), row.get::<_, &str>("b")), (a, b), "{statement}");
     }
 }
+
+/// Running its statement again would give nothing back.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deadlock_through_a_lock_of_the_session_is_told_at_once() {
+    let node = node();
+    let mut a = SimpleClient::connect(&node.server()).await.expect("a connection");
+    let mut b = SimpleClient::connect(&node.server()).await.expect("a connection");
+    run(&mut a, "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0)").await;
+    run(&mut a, "SELECT pg_advisory_lock(1)").await;
+    run(&mut b, "BEGIN; UPDATE t SET n = 1").await;
+    let waiting = tokio::spawn(async move { run(&mut b, "SELECT pg_advisory_lock(1)").await });
+    let waiters = "SELECT count(*) FROM pg_locks WHERE NOT granted";
+    until("it waits", &node.server(), waiters, |count| count == "1");
+    let told =
+        tokio::time::timeout(Duration::from_secs(3), run(&mut a, "UPDATE t SET n = 2")).await;
+    assert_eq!(told.expect("in time"), ["ERROR 40P01: deadlock detected"]);
+    waiting.abort();
+}

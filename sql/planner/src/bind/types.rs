@@ -28,6 +28,8 @@ impl Binder<'_> {
         // `"char"` and char are different types: the keyword became bpchar in the parser.
         let found = match word {
             "char" => Some(SqlType::Char),
+            // As the functions about transactions take and give their ids here.
+            "xid8" => Some(SqlType::Int8),
             _ => SqlType::from_name(word),
         };
         let Some(ty) = found else { return Err(self.no_type(name)) };
@@ -75,7 +77,6 @@ impl Binder<'_> {
             "regcollation",
             "tid",
             "cid",
-            "xid8",
             "jsonpath",
             "hstore",
             "citext",
