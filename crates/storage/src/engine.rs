@@ -134,6 +134,8 @@ pub struct IterOptions {
     pub one_key: bool,
     /// A long scan that should not push out what point reads need.
     pub bulk: bool,
+    /// It may give up where one step would pass more deleted keys than this: see [`EngineIterator::has_given_up`].
+    pub deleted_max: Option<u64>,
 }
 
 /// A cursor over one family, pinned to the moment of its creation. Starts unpositioned.
@@ -155,6 +157,10 @@ pub trait EngineIterator {
     /// Only when valid.
     fn value(&self) -> &[u8];
     fn status(&self) -> StorageResult<()>;
+    /// Whether it is not valid because of [`IterOptions::deleted_max`]. `status` is an error then.
+    fn has_given_up(&self) -> bool {
+        false
+    }
 }
 
 /// What the live engine and a pinned snapshot have in common.

@@ -7,6 +7,9 @@
 //! stored  b  d  h         asked  a → stands on b: no      b → yes      c → stands on d: no
 //!                                e, f, g → stands on h: no, without moving
 //! ```
+//!
+//! What a large transaction leaves when it is rolled back is a long run of deleted keys, and every seek into it would go
+//! to its end. There the keys are read by themselves again.
 
 use crate::engine::{Cf, EngineIterator, EngineReader, IterOptions};
 use crate::error::StorageResult;
@@ -16,22 +19,29 @@ use bytes::Bytes;
 const MANY: usize = 16;
 /// Stored keys stepped over before a seek is cheaper.
 const STEPS_MAX: usize = 3;
+/// Deleted keys that one step may pass: to read a key by itself costs as much.
+const DELETED_MAX: u64 = 64;
 
 /// A cursor for targets that mostly ascend.
 pub(crate) struct Ascending<'a> {
+    reader: &'a dyn EngineReader,
+    cf: Cf,
     cursor: Box<dyn EngineIterator + 'a>,
     /// The cursor stands on the first key that is not below it; nothing was sought yet if `None`.
     last: Option<Vec<u8>>,
+    /// The cursor is one for a single key by now.
+    is_by_key: bool,
 }
 
 impl<'a> Ascending<'a> {
     pub fn new(reader: &'a dyn EngineReader, cf: Cf) -> Self {
-        Self { cursor: reader.iter(cf, IterOptions::default()), last: None }
+        let options = IterOptions { deleted_max: Some(DELETED_MAX), ..IterOptions::default() };
+        Self { reader, cf, cursor: reader.iter(cf, options), last: None, is_by_key: false }
     }
 
-    /// The first stored key that is not below `target`, and its value.
+    /// The first stored key that is not below `target`, and its value. Perhaps none if that is of another user key.
     pub fn seek(&mut self, target: &[u8]) -> StorageResult<Option<(&[u8], &[u8])>> {
-        let ascends = self.last.as_deref().is_some_and(|last| last <= target);
+        let ascends = !self.is_by_key && self.last.as_deref().is_some_and(|last| last <= target);
         let mut steps = 0;
         while ascends && steps < STEPS_MAX && self.cursor.valid() && self.cursor.key() < target {
             self.cursor.next();
@@ -39,6 +49,11 @@ impl<'a> Ascending<'a> {
         }
         // Past the end there is nothing for any later target either.
         if !ascends || (self.cursor.valid() && self.cursor.key() < target) {
+            self.cursor.seek(target);
+        }
+        if !self.cursor.valid() && self.cursor.has_given_up() {
+            let options = IterOptions { one_key: true, ..IterOptions::default() };
+            (self.cursor, self.is_by_key) = (self.reader.iter(self.cf, options), true);
             self.cursor.seek(target);
         }
         let last = self.last.get_or_insert_default();
@@ -104,6 +119,25 @@ mod tests {
                     assert_eq!(many.get(&[n]).unwrap(), single.get(&[n]).unwrap(), "{n}");
                 }
             }
+        }
+    }
+
+    /// Each seek to the run's end would make it a billion steps.
+    #[test]
+    fn a_long_run_of_deleted_keys_is_not_walked_for_each_key() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
+        let key = |n: u32| crate::keyspace::txn_key(&n.to_be_bytes(), core_domain::TxnId(1));
+        let mut batch = WriteBatch::new();
+        batch.put(Cf::Txn, key(0), vec![1]);
+        (1..100_000).for_each(|n| batch.delete(Cf::Txn, key(n)));
+        batch.put(Cf::Txn, key(100_000), vec![1]);
+        engine.write(batch, false).unwrap();
+        let started = std::time::Instant::now();
+        let mut lookup = Lookup::new(&engine, Cf::Txn, 20_000);
+        for n in (0..10_000).flat_map(|n| [n, 100_000 - n]) {
+            assert_eq!(lookup.get(&key(n)).unwrap().is_some(), n % 100_000 == 0, "{n}");
+            assert!(started.elapsed().as_secs() < 10, "as far as {n}");
         }
     }
 }

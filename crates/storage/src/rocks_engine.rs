@@ -251,6 +251,9 @@ fn read_options(cf: Cf, options: IterOptions) -> ReadOptions {
     if let Some(upper) = options.upper {
         read.set_iterate_upper_bound(upper);
     }
+    if let Some(deleted_max) = options.deleted_max {
+        read.set_max_skippable_internal_keys(deleted_max);
+    }
     if options.bulk {
         read.fill_cache(false);
         read.set_readahead_size(1 << 20);
@@ -299,6 +302,10 @@ impl EngineIterator for RocksIterator<'_> {
 
     fn status(&self) -> StorageResult<()> {
         self.0.status().map_err(classify)
+    }
+
+    fn has_given_up(&self) -> bool {
+        self.0.status().is_err_and(|error| error.kind() == rocksdb::ErrorKind::Incomplete)
     }
 }
 
