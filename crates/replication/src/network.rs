@@ -16,7 +16,7 @@
 use crate::descriptor::RangeDescriptor;
 use crate::replica::Pulse;
 use crate::snapshot::{LiveSnapshot, SnapshotData};
-use crate::types::{Place, SnapshotMeta, TypeConfig, Vote, VoteRequest};
+use crate::types::{LogId, Place, SnapshotMeta, TypeConfig, Vote, VoteRequest};
 use bytes::{BufMut, Bytes, BytesMut};
 use cluster::{Peer, Transport, TransportError};
 use core_domain::{Generation, NodeId, RangeId, ReplicaId};
@@ -37,6 +37,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::time::Instant;
 
 /// The transport service that carries this.
 pub const RAFT_SERVICE: &str = "raft";
@@ -48,7 +49,7 @@ const FRAMES_IN_FLIGHT_MAX: usize = 8;
 /// Before a frame leaves, other tasks have so many turns to add to it.
 const TURNS: usize = 2;
 const SNAPSHOT_CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
-/// So long a follower may wait to hear that entries are committed: the next ones tell it along with themselves.
+/// So long a follower may wait to hear that entries are committed: later ones tell it along with themselves.
 const COMMIT_PATIENCE: Duration = Duration::from_millis(20);
 /// Installing rewrites a whole range.
 const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
@@ -387,35 +388,52 @@ fn expect_done(reply: Reply) -> Result<(), StreamingError<TypeConfig>> {
 
 type Answers<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
-/// Leaves out requests that only tell how far the log is committed if the next one comes soon. Nothing is asked of
-/// `requests` while an answer is awaited: openraft dates leases by that.
+/// Tells how far the log is committed no more often than every [`COMMIT_PATIENCE`], unless somebody waits for it: the
+/// follower then applies several entries at once, and requests that say nothing else are left out if the next one comes
+/// soon. Nothing is asked of `requests` while an answer is awaited: openraft dates leases by that.
 fn gather_commits(
     requests: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin,
     wanted: watch::Receiver<u64>,
 ) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> {
-    // With what was told last.
-    let state = (Some(requests), wanted, 0);
-    futures::stream::unfold(state, |(requests, mut wanted, told)| async move {
-        let mut requests = requests?;
+    let told = Told { committed: None, stands_until: Instant::now() };
+    futures::stream::unfold(Some((requests, wanted, told)), |state| async move {
+        let (mut requests, mut wanted, mut told) = state?;
         let mut next = requests.next().await?;
         let patience = tokio::time::sleep(COMMIT_PATIENCE);
         let mut patience = std::pin::pin!(patience);
         while next.entries.is_empty() {
             let is_wanted = async {
-                let _ = wanted.wait_for(|wanted| *wanted > told).await;
+                let _ = wanted.wait_for(|wanted| told.lacks(*wanted)).await;
             };
             next = tokio::select! {
                 later = requests.next() => match later {
                     Some(later) => later,
-                    None => return Some((next, (None, wanted, told))),
+                    None => return Some((next, None)),
                 },
                 () = &mut patience => break,
                 () = is_wanted => break,
             };
         }
-        let told = next.leader_commit.index().unwrap_or(0);
-        Some((next, (Some(requests), wanted, told)))
+        let now = Instant::now();
+        // What is held back comes at the latest when these entries are committed.
+        if next.entries.is_empty() || now >= told.stands_until || told.lacks(*wanted.borrow()) {
+            told = Told { committed: next.leader_commit, stands_until: now + COMMIT_PATIENCE };
+        }
+        next.leader_commit = told.committed;
+        Some((next, Some((requests, wanted, told))))
     })
+}
+
+/// How far a follower has heard that the log is committed.
+struct Told {
+    committed: Option<LogId>,
+    stands_until: Instant,
+}
+
+impl Told {
+    fn lacks(&self, index: u64) -> bool {
+        index > self.committed.index().unwrap_or(0)
+    }
 }
 
 impl RaftNetworkV2<TypeConfig> for Link {

@@ -82,6 +82,8 @@ pub type Done = oneshot::Sender<io::Result<()>>;
 /// Before a round that will not be the first of its kind: a transaction over several ranges writes to
 /// all of them within this time, and one sync does for all.
 const GATHERING: Duration = Duration::from_micros(200);
+/// Between two such rounds, at least: where they follow each other closely, fewer and fuller ones cost less.
+const SPACING: Duration = Duration::from_millis(1);
 
 pub struct LogWriter {
     queue: Arc<Queue>,
@@ -237,9 +239,10 @@ impl Worker {
         // The last round was of several ranges.
         let mut shared = false;
         loop {
+            let ended = Instant::now();
             self.queue.await_some();
             if shared {
-                std::thread::sleep(GATHERING);
+                std::thread::sleep(GATHERING.max(SPACING.saturating_sub(ended.elapsed())));
             }
             let requests = self.queue.take();
             shared = are_of_several(&requests);
