@@ -269,6 +269,11 @@ pub trait KvTransaction: Send + Sync {
     /// Whether a SERIALIZABLE transaction that may write has read `key`, or found it missing.
     fn has_read(&self, key: &Key) -> bool;
 
+    /// Who has changed `key` since the snapshot, as far as that can be found out: for errors to name.
+    async fn changed_by(&self, _key: &Key) -> Option<TxnId> {
+        None
+    }
+
     /// One page; call again with `rest`.
     async fn scan(&self, span: &Span, options: ScanOptions) -> KvResult<ScanPage>;
 
@@ -343,6 +348,13 @@ pub trait KvTransaction: Send + Sync {
     }
 
     fn savepoint(&self) -> SavepointId;
+
+    /// A savepoint for [`release_since`](Self::release_since) alone, which is called before anything is written: no writes
+    /// are kept in memory for its sake.
+    fn savepoint_of_locks(&self) -> SavepointId {
+        self.savepoint()
+    }
+
     /// Undoes every write buffered since; the savepoint itself stays. Locks stay: see
     /// [`release_since`](Self::release_since).
     fn rollback_to(&self, savepoint: SavepointId) -> KvResult<()>;

@@ -110,7 +110,7 @@ impl Transaction {
     /// a savepoint.
     fn bulk_from(&self, bytes_min: u64) -> u64 {
         let bytes_max = self.memory_bytes_max();
-        match self.state.lock().buffer.last_savepoint() {
+        match self.state.lock().may_return_to {
             Some(_) => bytes_max,
             None => bytes_min.min(bytes_max),
         }
@@ -119,8 +119,7 @@ impl Transaction {
     /// Whether it writes ahead, and has no savepoint since the last part that somebody could still go back to.
     fn is_sending(&self) -> bool {
         let state = self.state.lock();
-        self.bulk.get().is_some()
-            && state.buffer.last_savepoint().is_none_or(|last| last.0 < state.sent_upto)
+        self.bulk.get().is_some() && state.may_return_to.is_none_or(|last| last.0 < state.sent_upto)
     }
 
     /// What the buffer and the locks take.
@@ -692,6 +691,7 @@ impl crate::transaction::TxnState {
     /// What is written until now can no longer be taken back by itself.
     fn mark_sent(&mut self) {
         self.sent_upto = self.buffer.mark();
+        self.lock_steps.clear();
     }
 }
 

@@ -78,6 +78,8 @@ pub(crate) struct TxnState {
     pub newest_met: Timestamp,
     /// What the buffer's writes up to here wrote is sent: no savepoint before it can be gone back to.
     pub sent_upto: u64,
+    /// The latest savepoint that writes may be undone to.
+    pub may_return_to: Option<SavepointId>,
     /// Every range where locks were asked for: where to release.
     pub touched: HashMap<RangeId, Touched>,
     /// What a SERIALIZABLE transaction that may write has read.
@@ -130,6 +132,7 @@ impl Transaction {
                 newest_met: Timestamp::ZERO,
                 touched: HashMap::new(),
                 sent_upto: 0,
+                may_return_to: None,
                 reads: tracks_reads(options).then(Box::default),
                 held: Some(held),
                 fenced: None,
@@ -482,6 +485,11 @@ impl KvTransaction for Transaction {
         self.state.lock().reads.as_ref().is_some_and(|reads| reads.covers(key))
     }
 
+    async fn changed_by(&self, key: &Key) -> Option<TxnId> {
+        let snapshot = self.state.lock().snapshot?;
+        self.writer_since(key, snapshot).await
+    }
+
     async fn scan(&self, span: &Span, options: ScanOptions) -> KvResult<ScanPage> {
         self.running()?;
         if span.is_empty() {
@@ -563,6 +571,12 @@ impl KvTransaction for Transaction {
     }
 
     fn savepoint(&self) -> SavepointId {
+        let mut state = self.state.lock();
+        let savepoint = state.buffer.savepoint();
+        *state.may_return_to.insert(savepoint)
+    }
+
+    fn savepoint_of_locks(&self) -> SavepointId {
         self.state.lock().buffer.savepoint()
     }
 
@@ -571,6 +585,7 @@ impl KvTransaction for Transaction {
         let mut state = self.state.lock();
         check_savepoint(state.sent_upto, savepoint.0)?;
         state.buffer.rollback_to(savepoint);
+        state.may_return_to = Some(savepoint);
         Ok(())
     }
 

@@ -94,12 +94,20 @@ impl Transaction {
     pub(crate) async fn name_the_other(&self, error: KvError) -> KvError {
         let KvError::Conflict { key, other: UNKNOWN } = &error else { return error };
         let since = self.state.lock().locked.get(key).map(|held| held.seen).unwrap_or_default();
-        let Ok(at) = self.shared.oracle.draw().await else { return error };
+        match self.writer_since(key, since).await {
+            Some(other) => KvError::Conflict { key: key.clone(), other },
+            None => error,
+        }
+    }
+
+    /// Who has written `key` after `since`; `None`: nobody, or its leader does not say.
+    pub(crate) async fn writer_since(&self, key: &Key, since: Timestamp) -> Option<TxnId> {
+        let at = self.shared.oracle.draw().await.ok()?;
         let reads = vec![ReadSpan { span: Span::point(key.clone()), since }];
         let request = RangeRequest::Validate { txn: self.id(), at, reads, passed: Vec::new() };
         match self.shared.at_key(key, request).await {
-            Err(named @ KvError::Conflict { .. }) => named,
-            Ok(_) | Err(_) => error,
+            Err(KvError::Conflict { other, .. }) => Some(other),
+            Ok(_) | Err(_) => None,
         }
     }
 }

@@ -20,12 +20,13 @@ mod role;
 use crate::catalog_cache;
 use crate::context::ExecContext;
 use crate::error::{SqlError, SqlResult};
+use crate::outcome::RowStream;
 use crate::server::Server;
 use crate::session::Session;
 use crate::session::statement::{Produced, run_rows};
 use crate::session::transaction::{AtCommit, Block};
 use crate::table_code::TableCode;
-use crate::write::{Effects, Rules, Writer};
+use crate::write::{CHUNK_ROWS, Effects, Rules, Writer};
 use catalog::keys::{SequenceState, sequence_key};
 use catalog::{Catalog, CatalogUpdate, TableDescriptor, persistence};
 use core_domain::{Key, KvTransaction, LockMode, LockedValue, ReadAt, Span, WaitPolicy};
@@ -221,25 +222,21 @@ async fn fill_table(
     catalog: &Arc<catalog::Catalog>,
     ctx: &Arc<ExecContext>,
 ) -> SqlResult<u64> {
-    let rows = match run_rows(&query.plan, query.tag, ctx).await? {
-        Produced::Stream(mut stream) => stream.collect().await?,
-        Produced::Written(written) => written.rows,
+    let mut rows = match run_rows(&query.plan, query.tag, ctx).await? {
+        Produced::Stream(stream) => stream,
+        Produced::Written(written) => RowStream::ready(written.rows).keeping(written.kept),
     };
     let ctx = Arc::new(ctx.with_catalog(catalog.clone(), &[]));
     let code = code_of(table, &ctx)?;
     let writer = Writer::new(&ctx, code);
     let rules = Rules { checks: &[], generated: &[] };
     let mut effects = Effects::default();
-    let count = rows.len() as u64;
-    let mut rows = rows.into_iter();
-    loop {
-        let chunk: Vec<_> = rows.by_ref().take(1000).collect();
-        if chunk.is_empty() {
-            return Ok(count);
-        }
+    let mut count = 0;
+    while let Some(chunk) = rows.next(CHUNK_ROWS).await? {
         ctx.check_cancel()?;
-        writer.insert(chunk, &rules, &mut effects).await?;
+        count += writer.insert(chunk, &rules, &mut effects).await?.len() as u64;
     }
+    Ok(count)
 }
 
 fn code_of(table: u32, ctx: &ExecContext) -> SqlResult<Arc<TableCode>> {

@@ -11,7 +11,7 @@ use super::by_key::{LOOKED_UP_ROWS_MAX, looked_up, short};
 use super::fault::into_sql;
 use super::kernel::{self, Slot, column, comparable};
 use super::memory::{self, Kept};
-use super::operators;
+use super::operators::{self, Unlocked};
 use super::pausing::Pausing;
 use super::rules;
 use super::scan::TableScan;
@@ -222,14 +222,13 @@ impl Lowering {
                 RelNode::Limit { input, limit, offset, ties: None } => {
                     let skip = self.count(offset.as_ref(), "OFFSET")?.unwrap_or(0);
                     let fetch = self.count(limit.as_ref(), "LIMIT")?;
-                    let input = match (&input.node, fetch) {
+                    let input = match fetch.zip(Unlocked::of(input)) {
                         // Only what is returned is locked.
-                        (RelNode::LockRows { input: rows, sources }, Some(fetch)) => {
-                            let rows_max = skip.saturating_add(fetch);
-                            let rows = operators::lock_rows(self, rows, sources, rows_max).await?;
+                        Some((fetch, mut unlocked)) => {
+                            let rows = unlocked.first(self, skip.saturating_add(fetch)).await?;
                             self.table(&input.fields, &rows)?
                         }
-                        _ => self.lower(input).await?,
+                        None => self.lower(input).await?,
                     };
                     let plan = build(LogicalPlanBuilder::from(input.plan).limit(skip, fetch))?;
                     Ok(Lowered { plan, slots: input.slots })
@@ -307,7 +306,7 @@ impl Lowering {
                     self.table(&rel.fields, &rows)
                 }
                 RelNode::LockRows { input, sources } => {
-                    let rows = operators::lock_rows(self, input, sources, usize::MAX).await?;
+                    let rows = Unlocked::new(input, sources).first(self, usize::MAX).await?;
                     self.table(&rel.fields, &rows)
                 }
             }

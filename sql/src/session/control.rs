@@ -133,7 +133,9 @@ impl Session {
             self.txn.isolation = isolation;
         }
         if let Some(read_only) = modes.read_only {
-            let too_late = self.txn.snapshot_catalog.is_some() || self.txn.as_of.is_some();
+            let too_late = self.txn.snapshot_catalog.is_some()
+                || self.txn.as_of.is_some()
+                || self.txn.kv.as_ref().is_some_and(|kv| kv.options().read_only);
             let is_within = self.txn.savepoints.last().is_some_and(|outer| outer.read_only);
             if self.txn.read_only && !read_only && (too_late || is_within) {
                 let message = match is_within {

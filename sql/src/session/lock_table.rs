@@ -26,6 +26,7 @@ impl Session {
             let message = "LOCK TABLE can only be used in transaction blocks";
             return Err(SqlError::new("25P01", message));
         }
+        self.txn.has_locked_tables = true;
         let kv = self.open_transaction(plan).await?;
         if mode > TableLockMode::RowExclusive && !kv.is_alone().await? {
             let what = "LOCK TABLE in this mode in a cluster of several nodes";
@@ -33,7 +34,6 @@ impl Session {
             return Err(SqlError::unsupported(what).with_hint(hint));
         }
         self.go_by(kv.id());
-        self.txn.has_locked_tables = true;
         let (core, server, limits) = (self.core.clone(), self.server.clone(), self.limits());
         for table in tables {
             let guards = self.txn.guards(&server, kv.id().0);

@@ -42,18 +42,22 @@ impl Session {
         }
     }
 
-    /// Says what a lost race was about, in the words of tables.
-    pub(super) fn explain_conflict(&self, mut error: SqlError) -> SqlError {
-        let Some(about) = error.about.take() else { return error };
-        let catalog = self.txn.snapshot_catalog.clone().or_else(|| self.server.catalog.known());
-        match (about, catalog) {
-            (About::Race(lost), Some(catalog)) => {
-                describe(&mut error, &lost, &catalog, &self.effective.types);
-            }
-            (About::Table(id), Some(catalog)) => name_full_table(&mut error, id, &catalog),
-            (about, _) => error.about = Some(about),
+    /// Finds out to whom a race was lost, if `error` does not say.
+    pub(super) async fn name_the_winner(&self, error: &mut SqlError) {
+        if let Some(About::Race(LostRace { key, how: Loss::ChangedBy(by) })) = &mut error.about
+            && *by == UNKNOWN
+            && let Some(kv) = &self.txn.kv
+        {
+            *by = kv.changed_by(key).await.unwrap_or(UNKNOWN);
         }
-        error
+    }
+
+    /// Says what a lost race was about, in the words of tables.
+    pub(super) fn explain_conflict(&self, error: SqlError) -> SqlError {
+        match self.txn.snapshot_catalog.clone().or_else(|| self.server.catalog.known()) {
+            Some(catalog) => explain(error, &catalog, &self.effective.types),
+            None => error,
+        }
     }
 
     /// A commit that was refused: under SERIALIZABLE nearly always for what was read.
@@ -70,6 +74,16 @@ impl Session {
         }
         self.explain_conflict(error)
     }
+}
+
+/// As [`Session::explain_conflict`], for rows that come after their statement has answered.
+pub(super) fn explain(mut error: SqlError, catalog: &Catalog, types: &TypeContext) -> SqlError {
+    match error.about.take() {
+        Some(About::Race(lost)) => describe(&mut error, &lost, catalog, types),
+        Some(About::Table(id)) => name_full_table(&mut error, id, catalog),
+        about => error.about = about,
+    }
+    error
 }
 
 pub(super) fn describe(

@@ -16,7 +16,7 @@ use super::facts::Deadline;
 use super::limits::timed_out;
 use super::planning::describe;
 use super::transaction::Block;
-use super::{Receipt, Session, now_micros};
+use super::{Receipt, Session, lost_race, now_micros};
 use crate::context::ExecContext;
 use crate::error::{SqlError, SqlResult};
 use crate::outcome::{Outcome, Row, RowSource, RowStream};
@@ -27,7 +27,7 @@ use crate::{copy, ddl, explain, oltp, relational, write};
 use async_trait::async_trait;
 use catalog::Catalog;
 use core_domain::{ConsistencyLevel, Guarantee, KvTransaction, WaitPolicy};
-use datum::Datum;
+use datum::{Datum, TypeContext};
 use planner::{CopyDirection, CteId, Plan, Tag, UtilityPlan, WritePlan};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -76,7 +76,10 @@ impl Session {
         let had_failed = self.has_failed();
         let shown = self.shown_text.take();
         self.note_activity("active", Some(shown.as_ref().unwrap_or(&prepared.text)));
-        let outcome = self.execute_prepared(prepared, params).await;
+        let mut outcome = self.execute_prepared(prepared, params).await;
+        if let Err(error) = &mut outcome {
+            Box::pin(self.name_the_winner(error)).await;
+        }
         let mut outcome = outcome
             .map_err(|error| self.explain_unavailable(self.explain_conflict(error), prepared));
         if let Err(error) = &outcome
@@ -321,7 +324,7 @@ impl Session {
         }
         self.saw(ctx.snapshot);
         if !alone {
-            self.keep_apart(&mut outcome);
+            self.keep_apart(&mut outcome, &ctx);
             return Ok(outcome);
         }
         let only_reads = !plan.planned.plan.writes() && !plan.planned.acts_until_end;
@@ -410,12 +413,13 @@ impl Session {
     }
 
     /// In a block, rows that are still to come survive the block's next statement.
-    fn keep_apart(&mut self, outcome: &mut Outcome) {
+    fn keep_apart(&mut self, outcome: &mut Outcome, ctx: &ExecContext) {
         let Some(rows) = rows_to_come(outcome) else { return };
         let open_stream = &mut self.open_stream;
         rows.wrap(|inner| {
             let state = tokio::sync::Mutex::new(SharedState { stream: inner, failed: None });
-            let shared = Arc::new(SharedStream { state });
+            let (catalog, types) = (ctx.catalog.clone(), ctx.types.clone());
+            let shared = Arc::new(SharedStream { state, catalog, types });
             *open_stream = Some(Arc::downgrade(&shared));
             Box::new(SharedSource(shared))
         });
@@ -722,6 +726,9 @@ fn run_utility(plan: &UtilityPlan, tag: Tag, ctx: &ExecContext) -> SqlResult<Out
 /// A stream that the session can read to its end when it must.
 pub(super) struct SharedStream {
     state: tokio::sync::Mutex<SharedState>,
+    /// To explain its errors.
+    catalog: Arc<Catalog>,
+    types: Arc<TypeContext>,
 }
 
 struct SharedState {
@@ -735,9 +742,10 @@ struct SharedSource(Arc<SharedStream>);
 impl RowSource for SharedSource {
     async fn next(&mut self, rows_max: usize) -> SqlResult<Option<Vec<Row>>> {
         let mut state = self.0.state.lock().await;
-        if let Some(error) = state.failed.take() {
-            return Err(error);
-        }
-        state.stream.next(rows_max).await
+        let rows = match state.failed.take() {
+            Some(error) => Err(error),
+            None => state.stream.next(rows_max).await,
+        };
+        rows.map_err(|error| lost_race::explain(error, &self.0.catalog, &self.0.types))
     }
 }

@@ -104,7 +104,10 @@ impl Transaction {
         if let Some(kv) = &self.kv {
             return Ok(kv.clone());
         }
-        let (isolation, read_only, as_of) = (self.isolation, self.read_only, self.as_of);
+        let (isolation, as_of) = (self.isolation, self.as_of);
+        // Of one that only reads, SERIALIZABLE notes nothing: it must never come to write.
+        let may_be_lifted = self.has_locked_tables || self.savepoints.iter().any(|s| !s.read_only);
+        let read_only = self.read_only && (as_of.is_some() || !may_be_lifted);
         let options = TxnOptions { isolation, read_only, as_of };
         let kv = server.kv.begin(options).await?;
         server.opened(&kv);

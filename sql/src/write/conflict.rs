@@ -7,6 +7,7 @@ use super::writer::{Change, Placed, Rules, Writer};
 use crate::error::{SqlError, SqlResult};
 use crate::oltp::passes;
 use crate::outcome::Row;
+use crate::relational::Kept;
 use catalog::table::{IndexId, ROWS_INDEX};
 use core_domain::{Key, KvError, LockMode, LockedValue, ReadAt, Value, WaitPolicy};
 use datum::Datum;
@@ -19,7 +20,17 @@ const RACES_MAX: usize = 20;
 
 /// Keys of rows that this statement has inserted or updated: not to be updated again.
 #[derive(Default)]
-pub(super) struct Touched(HashSet<Key>);
+pub(super) struct Touched {
+    keys: HashSet<Key>,
+    kept: Kept,
+}
+
+impl Touched {
+    fn note(&mut self, key: Key) -> SqlResult<()> {
+        let bytes = 2 * size_of::<Key>() + key.len();
+        if self.keys.insert(key) { self.kept.bytes(bytes) } else { Ok(()) }
+    }
+}
 
 /// Inserts a chunk; answers the rows inserted or updated, and which of them are the latter.
 pub(super) async fn insert(
@@ -40,28 +51,32 @@ pub(super) async fn insert(
             ground.prepare(&[&place]).await?;
         }
         match (ground.in_the_way(&place, &ground.occupied)?, &clause.action) {
-            (None, _) => {
+            (None, action) => {
                 writer.refuse_duplicate(&place, &ground.occupied)?;
-                touched.0.insert(place.key.clone());
+                if matches!(action, ConflictAction::Update { .. }) {
+                    touched.note(place.key.clone())?;
+                }
                 let row = writer.put(place, &mut ground.occupied)?;
                 effects.rows_written(writer, std::iter::once((None, &row))).await?;
                 out.push(row);
             }
             (Some(_), ConflictAction::Nothing) => {}
             (Some(existing), ConflictAction::Update { set, filter, checks, .. }) => {
-                if touched.0.contains(&existing) {
+                if touched.keys.contains(&existing) {
                     return Err(twice());
                 }
                 let action = Action { set, filter: filter.as_ref(), checks };
                 let changed = ground.update(&existing, place.row, &action, rules, effects).await?;
                 if let Some((key, row)) = changed {
-                    touched.0.extend([existing, key]);
+                    touched.note(existing)?;
+                    touched.note(key)?;
                     updated.insert(out.len());
                     out.push(row);
                 }
             }
         }
     }
+    writer.ctx.txn.relieve().await?;
     Ok((out, updated))
 }
 
@@ -147,7 +162,7 @@ impl<'a> Ground<'a> {
         places: &[(&'p Placed, Option<Key>)],
     ) -> SqlResult<Option<Vec<&'p Placed>>> {
         let txn = &self.writer.ctx.txn;
-        let before = txn.savepoint();
+        let before = txn.savepoint_of_locks();
         let ground = (self.occupied.clone(), self.met.clone(), self.kept.clone());
         match self.take(places, WaitPolicy::NoWait).await {
             Err(error) if error.sqlstate == "55P03" => {

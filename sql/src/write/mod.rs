@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! find targets (targets.rs)  snapshot read or pinned keys ─▶ lock ─▶ newest version ─▶ look again
-//! new rows                   defaults, SET, generated columns, NOT NULL, CHECK
+//! new rows (new_rows.rs)     defaults, SET, generated columns, NOT NULL, CHECK
 //! change them (writer.rs)    claim what must be unique (unique.rs) ─▶ put row and index entries
 //!   ON CONFLICT (conflict.rs)
 //! afterwards (referential.rs) parents exist (locked KeyShare); children of changed parents follow
@@ -14,11 +14,12 @@
 //! Locks are asked for in batches, one round for as many rows as a chunk holds. Everything is
 //! buffered in the key-value transaction until its commit, so a failed statement leaves nothing.
 //!
-//! A statement does not see its own rows: what it inserts is read, and which rows it changes is known
-//! by their keys, before its first write. That counts as memory of the relational engine's (53200).
+//! A statement does not see its own rows. Where it could come across them, what it inserts is read, and which rows
+//! it changes is known by their keys, before its first write. That counts as memory of the relational engine's (53200).
 
 mod conflict;
 pub(crate) mod deferred;
+mod new_rows;
 mod referential;
 mod targets;
 mod unique;
@@ -30,11 +31,11 @@ use crate::context::ExecContext;
 use crate::error::{SqlError, SqlResult};
 use crate::oltp::project;
 use crate::outcome::Row;
-use crate::relational::{self, Kept, row_bytes};
-use core_domain::LockMode;
+use crate::relational::{Kept, row_bytes};
 use datum::Datum;
 use expr::Expr;
-use planner::{InsertOp, InsertSource, UpdateOp, WriteOp, WritePlan};
+use new_rows::NewRows;
+use planner::{InsertOp, UpdateOp, WriteOp, WritePlan};
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -43,7 +44,7 @@ pub(crate) use unseen::Unseen;
 pub(crate) use writer::{Change, Rules, Writer};
 
 /// Rows handled between two rounds of locks.
-const CHUNK_ROWS: usize = 1000;
+pub(crate) const CHUNK_ROWS: usize = 1000;
 
 /// What a write did.
 pub(crate) struct Written {
@@ -86,8 +87,7 @@ pub(crate) async fn execute(plan: &WritePlan, ctx: &Arc<ExecContext>) -> SqlResu
         WriteOp::Insert(op) => insert(plan, op, &writer, &mut effects, &mut written).await?,
         WriteOp::Update(op) => update(plan, op, &writer, &mut effects, &mut written).await?,
         WriteOp::Delete(op) => {
-            let mode = LockMode::Exclusive;
-            let mut targets = targets::find(&op.source, &[], &writer.code, ctx, mode).await?;
+            let mut targets = targets::find(plan, &op.source, &writer.code, ctx).await?;
             let kept = Kept::new();
             while let Some(chunk) = targets.next(&kept).await? {
                 let rows = chunk.iter().map(|t| (t.key.clone(), t.old.clone())).collect();
@@ -101,7 +101,7 @@ pub(crate) async fn execute(plan: &WritePlan, ctx: &Arc<ExecContext>) -> SqlResu
         }
     }
     match &ctx.unseen {
-        Some(statement) => statement.defer(effects),
+        Some(statement) => statement.defer(effects)?,
         None => effects.finish(ctx).await?,
     }
     Ok(written)
@@ -116,39 +116,11 @@ async fn insert(
 ) -> SqlResult<()> {
     let ctx = writer.ctx;
     let rules = Rules { checks: &plan.checks, generated: &plan.generated };
-    let kept = Kept::new();
-    let mut rows: Vec<Row> = Vec::new();
-    let mut keep = |row: Row| -> SqlResult<()> {
-        kept.bytes(row_bytes(&row))?;
-        rows.push(row);
-        Ok(())
-    };
-    match &op.source {
-        InsertSource::Values(source) => {
-            let eval = ctx.eval();
-            for exprs in source {
-                keep(project(exprs, &[], &eval)?)?;
-            }
-        }
-        InsertSource::Query { rel, project: exprs } => {
-            let mut stream = relational::execute(rel, ctx).await?;
-            while let Some(batch) = stream.next(CHUNK_ROWS).await? {
-                let eval = ctx.eval();
-                for row in batch {
-                    keep(project(exprs, &row, &eval)?)?;
-                }
-            }
-        }
-    }
-    let mut rows = rows.into_iter();
+    let mut new = NewRows::open(&op.source, &plan.table, ctx).await?;
     let mut touched = conflict::Touched::default();
     let returned = plan.returning.iter().flat_map(|returning| &returning.exprs);
     let shows_xmax = returned.flat_map(Expr::columns).any(|at| at == plan.table.columns.len());
-    loop {
-        let chunk: Vec<Row> = rows.by_ref().take(CHUNK_ROWS).collect();
-        if chunk.is_empty() {
-            return Ok(());
-        }
+    while let Some(chunk) = new.next(ctx).await? {
         ctx.check_cancel()?;
         let (rows, updated) = match &op.on_conflict {
             None => (writer.insert(chunk, &rules, effects).await?, HashSet::new()),
@@ -163,6 +135,7 @@ async fn insert(
             written.returning(plan, row, extra, ctx)?;
         }
     }
+    Ok(())
 }
 
 async fn update(
@@ -174,8 +147,7 @@ async fn update(
 ) -> SqlResult<()> {
     let ctx = writer.ctx;
     let rules = Rules { checks: &plan.checks, generated: &plan.generated };
-    let mode = op.lock_mode();
-    let mut targets = targets::find(&op.source, &op.set, &writer.code, ctx, mode).await?;
+    let mut targets = targets::find(plan, &op.source, &writer.code, ctx).await?;
     let kept = Kept::new();
     while let Some(chunk) = targets.next(&kept).await? {
         let mut changes = Vec::with_capacity(chunk.len());
@@ -187,6 +159,7 @@ async fn update(
         }
         written.count += changes.len() as u64;
         let new = writer.update(changes, &rules, effects).await?;
+        targets.note_changed(&new)?;
         for (row, extra) in new.iter().zip(&extras) {
             written.returning(plan, row, extra, ctx)?;
         }

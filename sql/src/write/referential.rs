@@ -27,6 +27,7 @@ use catalog::{
 use core_domain::{Key, KvError, LockMode, LockedValue, ReadAt, Timestamp, TxnId, WaitPolicy};
 use datum::{ColumnType, Datum, SqlType, eq_as};
 use expr::{BoundCast, CoercionContext};
+use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
@@ -44,6 +45,8 @@ pub(crate) struct Effects {
     without_actions: bool,
     /// No check waits for the transaction's end.
     at_once: bool,
+    /// Counts `missing` and `changed`.
+    kept: Kept,
 }
 
 struct Missing {
@@ -55,13 +58,25 @@ struct Missing {
     error: SqlError,
 }
 
+/// Of its rows, only the unique columns: nothing else can be referred to.
 struct Changed {
     code: Arc<TableCode>,
     old: Row,
     new: Option<Row>,
 }
 
+impl Changed {
+    fn bytes(&self) -> usize {
+        size_of::<Self>() + row_bytes(&self.old) + self.new.as_deref().map_or(0, row_bytes)
+    }
+}
+
 impl Missing {
+    fn bytes(&self) -> usize {
+        let said = self.error.message.len() + self.error.detail.as_ref().map_or(0, String::len);
+        size_of::<Self>() + size_of_val(&*self.error) + row_bytes(&self.values) + said
+    }
+
     /// Whether some row still refers to it.
     async fn is_wanted(&self, ctx: &ExecContext) -> SqlResult<bool> {
         let Self { child: code, columns, values, .. } = self;
@@ -128,13 +143,14 @@ impl Effects {
         for (parent_key, _) in keys.into_iter().zip(there).filter(|(_, there)| !there) {
             let row = wanted[&parent_key];
             let error = no_parent(ctx, &writer.code, constraint, key, &parent, row);
-            self.missing.entry((constraint.oid, parent_key)).or_insert_with(|| Missing {
+            let missing = Missing {
                 parent: parent.clone(),
                 child: writer.code.clone(),
                 columns: ordinals.clone(),
                 values: values(row),
                 error,
-            });
+            };
+            self.note_missing((constraint.oid, parent_key), missing)?;
         }
         Ok(())
     }
@@ -145,28 +161,54 @@ impl Effects {
     }
 
     /// A row was updated or deleted: its children may care.
-    pub fn row_changed(&mut self, writer: &Writer<'_>, old: &Row, new: Option<&Row>) {
+    ///
+    /// # Errors
+    /// 53200.
+    pub fn row_changed(
+        &mut self,
+        writer: &Writer<'_>,
+        old: &Row,
+        new: Option<&Row>,
+    ) -> SqlResult<()> {
         let code = &writer.code;
         let catalog = &writer.ctx.catalog;
         let matters = catalog.referenced_by(code.table.oid).any(|(_, _, key)| {
             let ordinals = code.table.ordinals(key.referenced_columns.iter().copied());
             new.is_none_or(|new| !same(&code.table, &ordinals, old, new))
         });
-        if matters {
-            self.changed.push_back(Changed {
-                code: code.clone(),
-                old: old.clone(),
-                new: new.cloned(),
-            });
+        if !matters {
+            return Ok(());
         }
+        let keys = code.table.key_ordinals();
+        let keys_of = |row: &Row| {
+            let mut kept = vec![Datum::Null; keys.iter().max().map_or(0, |last| last + 1)];
+            keys.iter().for_each(|at| kept[*at] = row[*at].clone());
+            kept
+        };
+        self.note_changed(Changed { code: code.clone(), old: keys_of(old), new: new.map(keys_of) })
     }
 
     /// Adds what another write of the same statement demands.
-    pub fn append(&mut self, other: Self) {
-        for (key, missing) in other.missing {
-            self.missing.entry(key).or_insert(missing);
+    ///
+    /// # Errors
+    /// 53200.
+    pub fn append(&mut self, other: Self) -> SqlResult<()> {
+        drop(other.kept);
+        other.missing.into_iter().try_for_each(|(key, missing)| self.note_missing(key, missing))?;
+        other.changed.into_iter().try_for_each(|changed| self.note_changed(changed))
+    }
+
+    fn note_missing(&mut self, key: (u32, Key), missing: Missing) -> SqlResult<()> {
+        if let Entry::Vacant(vacant) = self.missing.entry(key) {
+            self.kept.bytes(vacant.insert(missing).bytes())?;
         }
-        self.changed.extend(other.changed);
+        Ok(())
+    }
+
+    fn note_changed(&mut self, changed: Changed) -> SqlResult<()> {
+        self.kept.bytes(changed.bytes())?;
+        self.changed.push_back(changed);
+        Ok(())
     }
 
     /// At the end of the statement.

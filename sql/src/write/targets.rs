@@ -9,6 +9,9 @@
 //! A row that the snapshot does not show, or not as one that matches, is neither waited for nor held
 //! (PostgreSQL's manual, 13.2.1). Where the key is the whole condition the row is nearly always there,
 //! and the lock answers it: whether the snapshot has it is asked only if the answer leaves a doubt.
+//!
+//! A scan that cannot meet what is written behind it finds a chunk at a time, too: such a statement may change more
+//! rows than there is memory for their keys.
 
 use super::referential::is_same;
 use super::{CHUNK_ROWS, lock_refused};
@@ -24,7 +27,7 @@ use core_domain::{Key, KvError, KvResult, LockMode, LockedValue, ReadAt};
 use datum::Datum;
 use expr::Expr;
 use planner::plan::{Rel, SourceId, SourceRows};
-use planner::{Access, TargetSource};
+use planner::{Access, TargetSource, WriteOp, WritePlan};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,81 +61,95 @@ enum Question<'p> {
 pub(super) struct Targets<'p> {
     /// With what a query answered: [row key][columns of other tables].
     found: std::vec::IntoIter<(Key, Row)>,
+    /// Finds more, when these have been changed.
+    scan: Option<Box<Scan<'p>>>,
+    /// Further answers of a query that cannot be asked again, for a row that it has found beside several.
+    partners: HashMap<Key, Vec<Row>>,
     question: Question<'p>,
     /// The only key found is what the statement names; nobody has looked for its row.
     pinned: bool,
     /// Keys of displaced rows under which the transaction's own row was found, and not the old one.
     displacing: HashSet<Key>,
-    /// Among the transaction's writes, if there are several chunks: one may move a row to a key of the next.
-    found_at: Option<u64>,
+    /// The primary key is assigned.
+    may_move: bool,
+    /// Where rows of earlier chunks have been moved to: somebody may have deleted the row that was found there.
+    moved_to: HashSet<Key>,
     code: Arc<TableCode>,
     ctx: Arc<ExecContext>,
     mode: LockMode,
     /// Counts `found`.
-    _kept: Kept,
+    kept: Kept,
 }
 
-/// `set`: what an UPDATE assigns.
+/// Begins to find the rows of `plan`, an UPDATE or DELETE.
 pub(super) async fn find<'p>(
+    plan: &'p WritePlan,
     source: &'p TargetSource,
-    set: &[(usize, Expr)],
     code: &Arc<TableCode>,
     ctx: &Arc<ExecContext>,
-    mut mode: LockMode,
 ) -> SqlResult<Targets<'p>> {
-    let kept = Kept::new();
-    let to_keys = assigned_to_keys(set, code, mode);
-    let (found, question, pinned) = match source {
+    let (set, mode) = match &plan.op {
+        WriteOp::Update(update) => (&update.set[..], update.lock_mode()),
+        WriteOp::Insert(_) | WriteOp::Delete(_) => (&[][..], LockMode::Exclusive),
+    };
+    let mut targets = Targets {
+        found: Vec::new().into_iter(),
+        scan: None,
+        partners: HashMap::new(),
+        question: Question::Condition(None),
+        pinned: false,
+        displacing: HashSet::new(),
+        may_move: moves_rows(plan),
+        moved_to: HashSet::new(),
+        code: code.clone(),
+        ctx: ctx.clone(),
+        mode,
+        kept: Kept::new(),
+    };
+    match source {
         TargetSource::Keys { access, filter, recheck } => {
-            let pinned = match filter {
-                // In WITH, reads and locks take turns (unseen.rs).
-                None if ctx.unseen.is_none() && to_keys.is_empty() => {
-                    pinned_key(access, code, &ctx.eval())?
-                }
-                None | Some(_) => None,
-            };
-            match pinned {
-                Some(key) => (vec![(key, Row::new())], Question::Condition(None), true),
-                None => {
-                    let (found, changes_key) =
-                        passing(access, filter.as_ref(), &to_keys, code, ctx, &kept).await?;
-                    if !to_keys.is_empty() && !changes_key {
-                        mode = LockMode::NoKeyExclusive;
-                    }
-                    (found, Question::Condition(recheck.as_ref().or(filter.as_ref())), false)
-                }
+            let to_keys = assigned_to_keys(set, code, mode);
+            // In WITH, reads and locks take turns (unseen.rs).
+            let is_plain = ctx.unseen.is_none() && to_keys.is_empty();
+            if is_plain
+                && filter.is_none()
+                && let Some(key) = pinned_key(access, code, &ctx.eval())?
+            {
+                return Ok(targets.only(key));
+            }
+            targets.question = Question::Condition(recheck.as_ref().or(filter.as_ref()));
+            let mut scan = Scan::open(access, filter.as_ref(), to_keys, code, ctx).await?;
+            // An UPDATE may put index entries anywhere.
+            let stays_behind =
+                set.is_empty() || matches!(access, Access::PkRange(_)) && !targets.may_move;
+            if is_plain && stays_behind {
+                targets.scan = Some(Box::new(scan));
+                return Ok(targets);
+            }
+            targets.scan_on(&mut scan, usize::MAX).await?;
+            if !scan.to_keys.is_empty() && !scan.changes_key {
+                targets.mode = LockMode::NoKeyExclusive;
             }
         }
         TargetSource::Rel { rel, key_width, joined, target } => {
-            let mut stream = relational::execute(rel, ctx).await?;
-            let mut found = Vec::new();
-            let mut seen = HashSet::new();
-            while let Some(rows) = stream.next(CHUNK_ROWS).await? {
-                for row in rows {
-                    let key = row_key(code, &row[..*key_width])?;
-                    if seen.insert(key.clone()) {
-                        kept.bytes(2 * size_of::<Key>() + key.len() + row_bytes(&row))?;
-                        found.push((key, row));
-                    }
-                }
-            }
             let (key_width, joined, target) = (*key_width, *joined, *target);
-            (found, Question::Query { rel, key_width, joined, target }, false)
+            targets.question = Question::Query { rel, key_width, joined, target };
+            targets.query(rel, key_width, target.is_none()).await?;
         }
         TargetSource::CurrentOf(_) => {
             let key = ctx.current_row.clone();
             let key = key.ok_or_else(|| SqlError::unsupported("WHERE CURRENT OF here"))?;
-            (vec![(key, Row::new())], Question::Condition(None), true)
+            return Ok(targets.only(key));
         }
-    };
-    let mut displacing = HashSet::new();
-    if !pinned && matches!(question, Question::Condition(_)) {
-        displacing
-            .extend(found.iter().map(|(key, _)| key).filter(|key| ctx.is_displaced(key)).cloned());
     }
-    let found_at = (found.len() > CHUNK_ROWS).then(|| ctx.txn.mark());
-    let (code, ctx, found) = (code.clone(), ctx.clone(), found.into_iter());
-    Ok(Targets { found, question, pinned, displacing, found_at, code, ctx, mode, _kept: kept })
+    Ok(targets)
+}
+
+/// Whether a column of the primary key gets a value.
+fn moves_rows(plan: &WritePlan) -> bool {
+    let WriteOp::Update(update) = &plan.op else { return false };
+    let is_of_key = |(at, _): &(usize, Expr)| plan.table.row_key_ordinals().contains(at);
+    update.changes_key && update.set.iter().any(is_of_key) || plan.generated.iter().any(is_of_key)
 }
 
 /// Assignments to key columns that can be tried out before the row is locked: who writes a key as it was, as ORMs
@@ -153,45 +170,58 @@ fn assigned_to_keys<'s>(
     }
 }
 
-/// The keys found, and whether `to_keys` changes one of their rows.
-async fn passing(
-    access: &Access,
-    filter: Option<&Expr>,
-    to_keys: &[&(usize, Expr)],
-    code: &Arc<TableCode>,
-    ctx: &Arc<ExecContext>,
-    kept: &Kept,
-) -> SqlResult<(Vec<(Key, Row)>, bool)> {
-    let mut wanted = filter.map(Expr::columns).unwrap_or_default();
-    wanted.extend(
-        to_keys.iter().flat_map(|(ordinal, expr)| [expr.columns(), vec![*ordinal]].concat()),
-    );
-    wanted.sort_unstable();
-    wanted.dedup();
-    let mut changes_key = false;
-    let mut cursor = Cursor::open(access, code, ctx, ReadAt::Snapshot).await?;
-    let mut found = Vec::new();
-    while let Some(page) = cursor.next(ctx, &wanted, usize::MAX).await? {
+/// The rows of the snapshot that an access finds and a condition lets pass.
+struct Scan<'p> {
+    cursor: Cursor,
+    filter: Option<&'p Expr>,
+    to_keys: Vec<&'p (usize, Expr)>,
+    /// The columns that these two look at.
+    wanted: Vec<usize>,
+    /// `to_keys` changes a row that was found.
+    changes_key: bool,
+}
+
+impl<'p> Scan<'p> {
+    async fn open(
+        access: &Access,
+        filter: Option<&'p Expr>,
+        to_keys: Vec<&'p (usize, Expr)>,
+        code: &Arc<TableCode>,
+        ctx: &ExecContext,
+    ) -> SqlResult<Self> {
+        let mut wanted = filter.map(Expr::columns).unwrap_or_default();
+        wanted.extend(
+            to_keys.iter().flat_map(|(ordinal, expr)| [expr.columns(), vec![*ordinal]].concat()),
+        );
+        wanted.sort_unstable();
+        wanted.dedup();
+        let cursor = Cursor::open(access, code, ctx, ReadAt::Snapshot).await?;
+        Ok(Self { cursor, filter, to_keys, wanted, changes_key: false })
+    }
+
+    /// The keys of the next page, which may be none; `None` at the end.
+    async fn next(&mut self, code: &TableCode, ctx: &ExecContext) -> SqlResult<Option<Vec<Key>>> {
+        let Some(page) = self.cursor.next(ctx, &self.wanted, usize::MAX).await? else {
+            return Ok(None);
+        };
         ctx.check_cancel()?;
-        let eval = ctx.eval();
+        let (eval, mut keys) = (ctx.eval(), Vec::new());
         for row in page {
-            if passes(filter, &row.row, &eval)? {
-                changes_key |= to_keys.iter().any(|(ordinal, expr)| {
-                    let ty = &code.table.columns[*ordinal].ty.ty;
-                    let new = expr.eval(&row.row, &eval);
-                    !new.is_ok_and(|new| is_same(ty, &row.row[*ordinal], &new))
-                });
-                kept.bytes(size_of::<(Key, Row)>() + row.key.len())?;
-                match row.key_to_lock() {
-                    Ok(key) => found.push((key, Row::new())),
-                    Err(error) => {
-                        return Err(Box::pin(refused(ctx, &code.table, true, error)).await);
-                    }
-                }
+            if !passes(self.filter, &row.row, &eval)? {
+                continue;
+            }
+            self.changes_key |= self.to_keys.iter().any(|(ordinal, expr)| {
+                let ty = &code.table.columns[*ordinal].ty.ty;
+                let new = expr.eval(&row.row, &eval);
+                !new.is_ok_and(|new| is_same(ty, &row.row[*ordinal], &new))
+            });
+            match row.key_to_lock() {
+                Ok(key) => keys.push(key),
+                Err(error) => return Err(Box::pin(refused(ctx, &code.table, true, error)).await),
             }
         }
+        Ok(Some(keys))
     }
-    Ok((found, changes_key))
 }
 
 fn row_key(code: &TableCode, key: &[Datum]) -> SqlResult<Key> {
@@ -205,6 +235,51 @@ fn row_key(code: &TableCode, key: &[Datum]) -> SqlResult<Key> {
 }
 
 impl Targets<'_> {
+    /// The row that the statement names.
+    fn only(mut self, key: Key) -> Self {
+        (self.found, self.pinned) = (vec![(key, Row::new())].into_iter(), true);
+        self
+    }
+
+    /// Finds `rows` more, or what there is; whether `scan` may have others.
+    async fn scan_on(&mut self, scan: &mut Scan<'_>, rows: usize) -> SqlResult<bool> {
+        self.kept.give_back();
+        let mut found = Vec::new();
+        while found.len() < rows
+            && let Some(keys) = scan.next(&self.code, &self.ctx).await?
+        {
+            for key in keys {
+                self.kept.bytes(size_of::<(Key, Row)>() + key.len())?;
+                if self.ctx.is_displaced(&key) {
+                    self.displacing.insert(key.clone());
+                }
+                found.push((key, Row::new()));
+            }
+        }
+        self.found = found.into_iter();
+        Ok(self.found.len() >= rows)
+    }
+
+    /// Finds what `rel` answers. `keeps_partners`: also what it answers for a row after the first time.
+    async fn query(&mut self, rel: &Rel, key_width: usize, keeps_partners: bool) -> SqlResult<()> {
+        let mut stream = relational::execute(rel, &self.ctx).await?;
+        let (mut found, mut seen) = (Vec::new(), HashSet::new());
+        while let Some(rows) = stream.next(CHUNK_ROWS).await? {
+            for row in rows {
+                let key = row_key(&self.code, &row[..key_width])?;
+                let bytes = 2 * size_of::<Key>() + key.len() + row_bytes(&row);
+                match seen.insert(key.clone()) {
+                    true => found.push((key, row)),
+                    false if keeps_partners => self.partners.entry(key).or_default().push(row),
+                    false => continue,
+                }
+                self.kept.bytes(bytes)?;
+            }
+        }
+        self.found = found.into_iter();
+        Ok(())
+    }
+
     /// Locks a key before anybody has looked for its row. Empty: the snapshot has none.
     async fn lock_pinned(&self, keys: &[Key]) -> KvResult<Vec<LockedValue>> {
         let ctx = &self.ctx;
@@ -254,6 +329,12 @@ impl Targets<'_> {
 
     /// The next rows, locked; `kept` counts them. `None`: there are no more.
     pub async fn next(&mut self, kept: &Kept) -> SqlResult<Option<Vec<Target>>> {
+        if self.found.len() == 0
+            && let Some(mut scan) = self.scan.take()
+            && Box::pin(self.scan_on(&mut scan, CHUNK_ROWS)).await?
+        {
+            self.scan = Some(scan);
+        }
         let ctx = &self.ctx;
         ctx.check_cancel()?;
         let chunk: Vec<(Key, Row)> = self.found.by_ref().take(CHUNK_ROWS).collect();
@@ -278,7 +359,7 @@ impl Targets<'_> {
         for ((key, mut row), locked) in chunk.into_iter().zip(locked) {
             // A row that another part of the statement has changed is left alone.
             if ctx.unseen.as_ref().is_some_and(|unseen| unseen.wrote(&key))
-                || self.found_at.is_some_and(|found_at| ctx.txn.has_written(&key, found_at))
+                || self.moved_to.contains(&key)
             {
                 continue;
             }
@@ -315,6 +396,22 @@ impl Targets<'_> {
         Ok(Some(targets))
     }
 
+    /// `new` is what has become of the last chunk's rows: none is changed once more, under whatever key.
+    ///
+    /// # Errors
+    /// 53200.
+    pub fn note_changed(&mut self, new: &[Row]) -> SqlResult<()> {
+        if !self.may_move || self.found.len() == 0 {
+            return Ok(());
+        }
+        for row in new {
+            let key = self.code.row_keys.of_row(row)?;
+            self.kept.bytes(2 * size_of::<Key>() + key.len())?;
+            self.moved_to.insert(key);
+        }
+        Ok(())
+    }
+
     /// Those of the rows that the query still finds, beside rows of other tables that it found them beside before.
     /// `changed`: key, newest version, and what it answered before.
     async fn ask_again(&self, changed: Vec<(Key, Row, Row)>) -> SqlResult<Vec<Target>> {
@@ -334,7 +431,8 @@ impl Targets<'_> {
         for ((key, newest, answer), seen) in changed.into_iter().zip(seen) {
             if let Some(seen) = seen {
                 versions.insert(key.clone(), (self.code.decode_all(&seen)?, newest));
-                answers.push((key, answer));
+                let others = self.partners.get(&key).into_iter().flatten().cloned();
+                answers.extend([answer].into_iter().chain(others).map(|row| (key.clone(), row)));
             }
         }
         if let Some(target) = target {

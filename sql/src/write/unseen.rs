@@ -9,6 +9,7 @@
 //! What its writes demand of other tables is looked at when all of them are done.
 
 use super::Effects;
+use crate::error::SqlResult;
 use async_trait::async_trait;
 use core_domain::{
     CommitReceipt, Guarantee, Key, KvResult, KvTransaction, LockMode, LockedValue, ReadAt,
@@ -47,8 +48,8 @@ impl Unseen {
     }
 
     /// Leaves a write's foreign keys to the end of the statement.
-    pub fn defer(&self, effects: Effects) {
-        self.state.lock().effects.append(effects);
+    pub fn defer(&self, effects: Effects) -> SqlResult<()> {
+        self.state.lock().effects.append(effects)
     }
 
     pub fn take_effects(&self) -> Effects {

@@ -269,7 +269,7 @@ impl<'a> Writer<'a> {
         self.ctx.txn.relieve().await?;
         effects.rows_written(self, changes.iter().map(|c| (Some(&c.old), &c.new))).await?;
         for change in &changes {
-            effects.row_changed(self, &change.old, Some(&change.new));
+            effects.row_changed(self, &change.old, Some(&change.new))?;
         }
         Ok(changes.into_iter().map(|change| change.new).collect())
     }
@@ -296,7 +296,7 @@ impl<'a> Writer<'a> {
         }
         self.ctx.txn.relieve().await?;
         for (_, row) in &rows {
-            effects.row_changed(self, row, None);
+            effects.row_changed(self, row, None)?;
         }
         Ok(())
     }
@@ -335,7 +335,7 @@ impl<'a> Writer<'a> {
         effects.rows_written(self, before.iter().map(Option::as_ref).zip(&new)).await?;
         for (old, new) in before.iter().zip(&new) {
             if let Some(old) = old {
-                effects.row_changed(self, old, Some(new));
+                effects.row_changed(self, old, Some(new))?;
             }
         }
         Ok(())

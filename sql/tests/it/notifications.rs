@@ -121,6 +121,8 @@ async fn a_commit_of_unknown_outcome_is_heard_if_it_happened() {
     let answer = c.run("commit").await;
     assert!(answer.starts_with("ERROR 40003: "), "{answer}");
     assert_eq!(next(&c).await, "a: x");
+    let question = answer.split(['[', ')']).nth(1).expect("it says how to find out");
+    assert_eq!(c.run(&format!("{question})")).await, "committed\nSELECT 1");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -113,3 +113,32 @@ async fn a_series_makes_the_numbers_that_are_asked_for() {
         stream(&mut c, "select * from generate_series(9223372036854775807, 0, -1)").await;
     assert_eq!(rows.next(5).await.unwrap().unwrap().len(), 5);
 }
+
+/// Each is several times what the node's statements may keep.
+#[tokio::test(flavor = "multi_thread")]
+async fn rows_are_written_while_more_are_found() {
+    let (db, _alone) = small().await;
+    let mut c = db.connect().await;
+    let numbers = "select g, repeat('x', 50) from generate_series(1, 200000) g";
+    c.expect(&[
+        ("create table t (id int primary key, name text)", "CREATE TABLE"),
+        (&format!("insert into t {numbers}"), "INSERT 0 200000"),
+        ("update t set name = name || id % 10", "UPDATE 200000"),
+        ("create table copy as select * from t", "SELECT 200000"),
+        ("delete from t where id > 1", "DELETE 199999"),
+        ("select count(*), max(length(name)) from copy", "200000|51\nSELECT 1"),
+    ])
+    .await;
+    // These would come across their own rows.
+    c.expect(&[
+        ("insert into t select * from copy where id between 2 and 3000", "INSERT 0 2999"),
+        ("insert into t select id + 3000, name from t", "INSERT 0 3000"),
+        ("update t set id = id + 10000", "UPDATE 6000"),
+        ("create index on t (name)", "CREATE INDEX"),
+        ("update t set name = name || 'y' where name between 'a' and 'z'", "UPDATE 6000"),
+        ("select min(id), max(id), max(length(name)) from t", "10001|16000|52\nSELECT 1"),
+    ])
+    .await;
+    let refused = c.run("insert into copy select * from copy").await;
+    assert!(refused.starts_with("ERROR 53200"), "{refused}");
+}

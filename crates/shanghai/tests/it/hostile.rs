@@ -167,7 +167,7 @@ fn a_large_transaction_keeps_to_its_memory() {
 
 /// A gigabyte in one transaction, and then in others. The store's caches fill meanwhile, up to limits of their own.
 #[test]
-#[ignore = "takes a minute: `make soak` runs it"]
+#[ignore = "takes minutes: `make soak` runs it"]
 fn a_million_rows_are_changed_within_the_memory_of_a_transaction() {
     const ROWS: u64 = 1_000_000;
     const ROW_BYTES: u64 = 1000;
@@ -180,12 +180,16 @@ fn a_million_rows_are_changed_within_the_memory_of_a_transaction() {
     };
     psql(&server, "CREATE TABLE big (id int PRIMARY KEY, n int, filler text)");
     let filler = format!("left(repeat(md5(n::text), {}), {ROW_BYTES})", ROW_BYTES / 32 + 1);
-    let fill = format!("COPY (SELECT n, 0, {filler} FROM generate_series(1, {ROWS}) n) TO STDOUT");
+    let numbers = format!("SELECT n, 0, {filler} FROM generate_series(1, {ROWS}) n");
+    let fill = format!("COPY ({numbers}) TO STDOUT");
     let copy = format!("psql -Xqc \"{fill}\" | psql -Xqv ON_ERROR_STOP=1 -c 'COPY big FROM STDIN'");
     let update = "UPDATE big SET n = n + 1, filler = reverse(filler)";
     let update = |level| format!("psql -Xqc 'BEGIN ISOLATION LEVEL {level}; {update}; COMMIT'");
+    let others = format!("psql -Xqc 'CREATE TABLE others (n, zero, filler) AS {numbers}'");
+    let insert = "INSERT INTO big SELECT -n, zero, filler FROM others ON CONFLICT DO NOTHING";
+    let insert = format!("psql -Xqc '{insert}'");
     let before = resident();
-    for command in [copy, update("READ COMMITTED"), update("SERIALIZABLE")] {
+    for command in [copy, update("READ COMMITTED"), update("SERIALIZABLE"), others, insert] {
         let mut changing = server.command("sh").args(["-c", &command]).spawn().unwrap();
         let mut highest = before;
         let status = loop {
@@ -200,7 +204,10 @@ fn a_million_rows_are_changed_within_the_memory_of_a_transaction() {
         println!("{} MB more: {command:.60}", took >> 20);
         assert!(took < 256 << 20, "{took} bytes more");
     }
-    assert_eq!(psql(&server, "SELECT sum(n) FROM big").trim(), (2 * ROWS).to_string());
+    assert_eq!(
+        psql(&server, "SELECT count(*), sum(n) FROM big").trim(),
+        format!("{0}|{0}", 2 * ROWS)
+    );
 }
 
 /// What is in memory, and what compactions write, must still find room.

@@ -16,7 +16,7 @@ async fn run(client: &mut SimpleClient, sql: &str) -> Vec<String> {
 }
 
 /// Sends every connection to another one of the nodes, in turn; its port.
-async fn balance(nodes: &[Server]) -> u16 {
+pub async fn balance(nodes: &[Server]) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let port = listener.local_addr().expect("it listens").port();
     let ports: Vec<u16> = nodes.iter().map(|node| node.port).collect();
@@ -116,4 +116,45 @@ async fn a_deadlock_through_a_lock_of_the_session_is_told_at_once() {
         tokio::time::timeout(Duration::from_secs(3), run(&mut a, "UPDATE t SET n = 2")).await;
     assert_eq!(told.expect("in time"), ["ERROR 40P01: deadlock detected"]);
     waiting.abort();
+}
+
+/// Also where SQL finds the conflict and not a leader, and where rows have been sent before it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_serialization_failure_names_the_table_the_key_and_the_other() {
+    let node = node();
+    let mut other = SimpleClient::connect(&node.server()).await.expect("a connection");
+    run(&mut other, "CREATE TABLE t (id int PRIMARY KEY, n int)").await;
+    run(&mut other, "INSERT INTO t SELECT generate_series(1, 3000), 0").await;
+    let (client, connection) = tokio_postgres::connect(&node.server().url(), NoTls).await.unwrap();
+    tokio::spawn(connection);
+    for (id, change, refused) in [
+        (0, "INSERT INTO t VALUES (0, 1)", "INSERT INTO t VALUES (0, 2)"),
+        (1, "UPDATE t SET n = 1 WHERE id = 1", "DELETE FROM t WHERE id = 1"),
+        (2500, "UPDATE t SET n = 1 WHERE id = 2500", "SELECT * FROM t WHERE id > 1 FOR UPDATE"),
+    ] {
+        let look = "ROLLBACK; BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT FROM t WHERE id = 0";
+        client.batch_execute(look).await.unwrap();
+        let by = run(&mut other, &format!("SELECT txid_current(); {change}")).await.swap_remove(0);
+        let error = client.batch_execute(refused).await.expect_err(refused);
+        let said = format!("Key (id)=({id}) of table \"t\" was changed by transaction {by}.");
+        assert_eq!(error.as_db_error().and_then(|error| error.detail()), Some(said.as_str()));
+    }
+}
+
+/// No conversation: PostgreSQL 15 commits both.
+#[tokio::test(flavor = "multi_thread")]
+async fn what_was_read_while_read_only_counts_against_write_skew() {
+    let node = node();
+    let mut a = SimpleClient::connect(&node.server()).await.expect("a connection");
+    let mut b = SimpleClient::connect(&node.server()).await.expect("a connection");
+    run(&mut a, "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1), (2, 1)")
+        .await;
+    let look = "SAVEPOINT s; SET TRANSACTION READ ONLY; SELECT sum(n) FROM t; RELEASE s";
+    for (client, id) in [(&mut a, 1), (&mut b, 2)] {
+        run(client, &format!("BEGIN ISOLATION LEVEL SERIALIZABLE; {look}")).await;
+        assert_eq!(run(client, &format!("UPDATE t SET n = 0 WHERE id = {id}")).await, ["UPDATE 1"]);
+    }
+    assert_eq!(run(&mut a, "COMMIT").await, ["COMMIT"]);
+    let refused = run(&mut b, "COMMIT").await;
+    assert!(refused[0].starts_with("ERROR 40001"), "{refused:?}");
 }

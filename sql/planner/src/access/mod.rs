@@ -16,13 +16,3 @@ pub use oltp::oltp_plan;
 pub use path::{AccessPath, choose};
 pub(crate) use simplify::equal_pair;
 pub use simplify::simplify;
-
-use crate::plan::{Rel, RelNode};
-
-/// Whether the tree locks rows.
-pub(crate) fn locks_rows(rel: &Rel) -> bool {
-    let mut rel = rel.clone();
-    let mut found = false;
-    rel.walk_mut(0, &mut |node, _| found |= matches!(node.node, RelNode::LockRows { .. }));
-    found
-}

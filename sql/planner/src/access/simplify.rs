@@ -257,6 +257,12 @@ fn push_into(input: &mut Rel, conjuncts: Vec<Expr>) -> Vec<Expr> {
             }
             filter_by(below, moved);
         }
+        // What the query around a subquery does not want is not locked (PostgreSQL's manual, SELECT, the locking clause).
+        RelNode::LockRows { input: below, .. } | RelNode::Sort { input: below, .. } => {
+            let (moved, stay): (Vec<Expr>, Vec<Expr>) = conjuncts.into_iter().partition(is_movable);
+            filter_by(below, moved);
+            kept = stay;
+        }
         RelNode::SetOp { op: SetOperator::Union, left, right, .. } => {
             let (moved, stay): (Vec<Expr>, Vec<Expr>) = conjuncts.into_iter().partition(is_movable);
             filter_by(left, moved.clone());

@@ -56,6 +56,7 @@ impl Binder<'_> {
         let id = self.fresh_cte();
         let is_recursive = recursive && mentions(query, &def.name.name);
         let mut rel = if is_recursive { self.recursive(def, query)? } else { self.query(query)? };
+        keep_conditions_out(&mut rel);
         self.rename(&mut rel.fields, &def.columns, &def.name)?;
         for field in &mut rel.fields {
             field.qualifier = None;
@@ -239,6 +240,21 @@ fn mentions(query: &Query, name: &str) -> bool {
     // The tree prints its names; a false alarm only asks for the UNION form.
     matches!(query.body, SetExpr::SetOp { .. })
         && format!("{query:?}").contains(&format!("name: \"{name}\""))
+}
+
+/// What a WITH query locks does not depend on the conditions of who reads it, also if it is put in their place: none passes
+/// a LIMIT, though it be ALL.
+fn keep_conditions_out(rel: &mut Rel) {
+    match &mut rel.node {
+        RelNode::Project { input, .. } => keep_conditions_out(input),
+        RelNode::LockRows { .. } => {
+            let fields = rel.fields.clone();
+            let input = Box::new(std::mem::replace(rel, super::one_row()));
+            *rel =
+                Rel::new(RelNode::Limit { input, limit: None, offset: None, ties: None }, fields);
+        }
+        _ => {}
+    }
 }
 
 fn count(rel: &mut Rel, id: CteId) -> usize {

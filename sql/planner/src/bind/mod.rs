@@ -374,7 +374,7 @@ fn query_plan(rel: Rel) -> Plan {
 
 fn relational_plan(rel: Rel) -> Plan {
     let rel = crate::access::simplify(rel);
-    let locks_rows = crate::access::locks_rows(&rel);
+    let locks_rows = rel.locks_rows();
     Plan::Query(Box::new(QueryPlan { rel, locks_rows }))
 }
 

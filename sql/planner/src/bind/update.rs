@@ -109,9 +109,9 @@ impl Binder<'_> {
             let body = std::mem::replace(rel, super::from::one_row());
             *rel = self.close_with(open, body);
         }
-        // Asked twice, they may answer others.
+        // Asked twice, they may answer others: all partners are kept from the first time.
         if let TargetSource::Rel { rel, target, .. } = source
-            && (is_volatile(rel) || crate::access::locks_rows(rel))
+            && (is_volatile(rel) || rel.locks_rows())
         {
             *target = None;
         }

@@ -4,6 +4,7 @@ use super::{
     AggregateCall, ApplyKind, FrameBound, ProjectItem, Rel, RelNode, SetCall, SortKey,
     TableFunctionSource, WindowFunction,
 };
+use catalog::Oid;
 use expr::Expr;
 
 impl Rel {
@@ -165,6 +166,22 @@ impl Rel {
 
     pub fn width(&self) -> usize {
         self.fields.len()
+    }
+
+    /// Whether the rows of `table` are read anywhere in it.
+    pub fn reads(&self, table: Oid) -> bool {
+        self.has(|node| matches!(node, RelNode::Scan { table: own, .. } if own.oid == table))
+    }
+
+    /// Whether rows are locked anywhere in it.
+    pub fn locks_rows(&self) -> bool {
+        self.has(|node| matches!(node, RelNode::LockRows { .. }))
+    }
+
+    fn has(&self, is_wanted: impl Fn(&RelNode) -> bool) -> bool {
+        let mut found = false;
+        self.clone().walk_mut(0, &mut |rel, _| found |= is_wanted(&rel.node));
+        found
     }
 
     /// Every node, top down.

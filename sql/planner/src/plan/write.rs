@@ -30,7 +30,7 @@ pub struct WritePlan {
 impl WritePlan {
     /// Whether FOR UPDATE or its kin stands in what finds the rows.
     pub fn locks_what_it_reads(&self) -> bool {
-        self.op.rel().is_some_and(crate::access::locks_rows)
+        self.op.rel().is_some_and(Rel::locks_rows)
     }
 }
 

@@ -12,10 +12,12 @@
 //!
 //! Under REPEATABLE READ a changed row is a conflict, raised by the lock itself.
 //!
-//! A cursor finds its rows when it is declared, and locks those that are fetched ([`ToLock`]).
+//! No more rows are locked than are wanted, also through subqueries that pass them on one by one ([`Unlocked`]). A
+//! cursor finds its rows when it is declared, and locks those that are fetched ([`ToLock`]).
 
 use crate::context::ExecContext;
 use crate::error::{SqlError, SqlResult};
+use crate::oltp::passes;
 use crate::outcome::Row;
 use crate::relational::QueryContext;
 use crate::relational::lower::Lowering;
@@ -27,6 +29,7 @@ use datum::Datum;
 use expr::Expr;
 use planner::RowLock;
 use planner::plan::{Rel, RelNode, RowSource, SourceId, SourceRows};
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -39,47 +42,89 @@ struct Fate {
     changed: HashMap<SourceId, Row>,
 }
 
-/// The first `rows_max` rows of `input` that can be had, locked.
-pub async fn lock_rows(
-    lowering: &mut Lowering,
-    input: &Rel,
-    sources: &[RowSource],
-    rows_max: usize,
-) -> SqlResult<Vec<Row>> {
-    let mut rest = lowering.rows(input).await?.into_iter();
-    lock_next(lowering, input, sources, &mut rest, rows_max, None).await
+/// The rows that a query has found, and not locked yet.
+pub struct Unlocked {
+    /// What found them.
+    input: Rel,
+    sources: Vec<RowSource>,
+    /// What becomes of a locked row, in this order.
+    steps: Vec<Step>,
+    rest: std::vec::IntoIter<Row>,
+    /// What the transaction itself has written since is left out.
+    found_at: Option<u64>,
+    /// The last row that was answered, as `input` has it.
+    last: Option<Row>,
 }
 
-/// The next `rows_max` of the `rest` of `input`'s rows that can be had. What the transaction itself has written since
-/// `found_at` is left out.
-async fn lock_next(
-    lowering: &mut Lowering,
-    input: &Rel,
-    sources: &[RowSource],
-    rest: &mut std::vec::IntoIter<Row>,
-    rows_max: usize,
-    found_at: Option<u64>,
-) -> SqlResult<Vec<Row>> {
-    let exec = lowering.context.exec.clone();
-    let mut kept = Vec::new();
-    loop {
-        // No more than are still wanted: of those, some may drop out.
-        let found: Vec<Row> = rest.by_ref().take(rows_max.saturating_sub(kept.len())).collect();
-        if found.is_empty() {
-            return Ok(kept);
+enum Step {
+    Project(Vec<Expr>),
+    Filter(Expr),
+}
+
+impl Unlocked {
+    /// Of a LockRows, with nothing found yet.
+    pub fn new(input: &Rel, sources: &[RowSource]) -> Self {
+        let (input, sources, rest) = (input.clone(), sources.to_vec(), Vec::new().into_iter());
+        Self { input, sources, steps: Vec::new(), rest, found_at: None, last: None }
+    }
+
+    /// The same of `rel`. `None`: it does not pass on locked rows one by one.
+    pub fn of(rel: &Rel) -> Option<Self> {
+        let (mut unlocked, step) = match &rel.node {
+            RelNode::LockRows { input, sources } => return Some(Self::new(input, sources)),
+            RelNode::Limit { input, limit: None, offset: None, .. } => return Self::of(input),
+            RelNode::Project { input, exprs } => (Self::of(input)?, Step::Project(exprs.clone())),
+            RelNode::Filter { input, predicate } => {
+                (Self::of(input)?, Step::Filter(predicate.clone()))
+            }
+            _ => return None,
+        };
+        unlocked.steps.push(step);
+        Some(unlocked)
+    }
+
+    /// Finds the rows, and answers the first `wanted` that can be had, locked.
+    ///
+    /// # Errors
+    /// What the query and the locks meet.
+    pub async fn first(&mut self, lowering: &mut Lowering, wanted: usize) -> SqlResult<Vec<Row>> {
+        self.rest = lowering.rows(&self.input).await?.into_iter();
+        self.next(lowering, wanted).await
+    }
+
+    /// Fewer at the end.
+    async fn next(&mut self, lowering: &mut Lowering, wanted: usize) -> SqlResult<Vec<Row>> {
+        let mut answers = Vec::new();
+        loop {
+            // No more than are still wanted: of those, some may drop out.
+            let left = wanted.saturating_sub(answers.len());
+            let found: Vec<Row> = self.rest.by_ref().take(left).collect();
+            if found.is_empty() {
+                return Ok(answers);
+            }
+            for row in self.lock(lowering, found).await? {
+                if let Some(answer) = self.answer(&row, &lowering.context)? {
+                    answers.push(answer);
+                    self.last = Some(row);
+                }
+            }
         }
+    }
+
+    /// What is left of `found`, in the newest versions.
+    async fn lock(&self, lowering: &mut Lowering, found: Vec<Row>) -> SqlResult<Vec<Row>> {
+        let Self { input, sources, found_at, .. } = self;
+        let exec = lowering.context.exec.clone();
         let mut fates = vec![Fate::default(); found.len()];
         for source in sources {
             if let (Some(table), Some(lock)) = (&source.table, source.lock) {
-                let in_order = is_sorted(input);
+                let (in_order, found_at) = (is_sorted(input), *found_at);
                 let source = Locked { source, table, lock, in_order, found_at };
                 lock_source(&exec, &source, &found, &mut fates).await?;
             }
         }
-        for (row, fate) in found.into_iter().zip(fates) {
-            if fate.is_out {
-                continue;
-            }
+        let mut kept = Vec::with_capacity(found.len());
+        for (row, fate) in found.into_iter().zip(fates).filter(|(_, fate)| !fate.is_out) {
             if fate.changed.is_empty() {
                 kept.push(row);
                 continue;
@@ -88,6 +133,20 @@ async fn lock_next(
             let new = rows_of(sources, &row, &fate.changed);
             kept.extend(lowering.rows(&input.over_changed_rows(&old, &new, &[])).await?);
         }
+        Ok(kept)
+    }
+
+    /// `None`: a condition does not let it pass.
+    fn answer(&self, row: &Row, context: &QueryContext) -> SqlResult<Option<Row>> {
+        let mut row = Cow::Borrowed(row);
+        for step in &self.steps {
+            match step {
+                Step::Project(exprs) => row = Cow::Owned(super::values(exprs, &row, context)?),
+                Step::Filter(test) if passes(Some(test), &row, &context.eval.borrow())? => {}
+                Step::Filter(_) => return Ok(None),
+            }
+        }
+        Ok(Some(row.into_owned()))
     }
 }
 
@@ -95,7 +154,9 @@ async fn lock_next(
 fn is_sorted(input: &Rel) -> bool {
     match &input.node {
         RelNode::Sort { .. } => true,
-        RelNode::Project { input, .. } | RelNode::Limit { input, .. } => is_sorted(input),
+        RelNode::Project { input, .. }
+        | RelNode::Filter { input, .. }
+        | RelNode::Limit { input, .. } => is_sorted(input),
         _ => false,
     }
 }
@@ -198,15 +259,7 @@ fn rows_of(sources: &[RowSource], row: &[Datum], changed: &HashMap<SourceId, Row
 /// What a cursor FOR UPDATE has found.
 pub struct ToLock {
     lowering: Lowering,
-    input: Rel,
-    sources: Vec<RowSource>,
-    found: std::vec::IntoIter<Row>,
-    /// Among the transaction's writes.
-    found_at: u64,
-    /// Over `input`'s columns; `None`: these.
-    answer: Option<Vec<Expr>>,
-    /// The row that the cursor is on, as `input` has it.
-    current: Option<Row>,
+    rows: Unlocked,
     fetched: usize,
 }
 
@@ -220,20 +273,14 @@ impl ToLock {
             RelNode::With { ctes, body } => (&ctes[..], &**body),
             _ => (&[][..], rel),
         };
-        let (answer, body) = match &body.node {
-            RelNode::Project { input, exprs } => (Some(exprs.clone()), &**input),
-            _ => (None, body),
-        };
-        let RelNode::LockRows { input, sources } = &body.node else { return Ok(None) };
+        let Some(mut rows) = Unlocked::of(body) else { return Ok(None) };
         let mut lowering = Lowering::new(QueryContext::new(exec.clone()));
         for cte in ctes {
             lowering.define(cte).await?;
         }
-        let found = lowering.rows(input).await?.into_iter();
-        let (input, sources, found_at) = ((**input).clone(), sources.clone(), exec.txn.mark());
-        let (current, fetched) = (None, 0);
-        let found = Self { lowering, input, sources, found, found_at, answer, current, fetched };
-        Ok(Some(found))
+        rows.first(&mut lowering, 0).await?;
+        rows.found_at = Some(exec.txn.mark());
+        Ok(Some(Self { lowering, rows, fetched: 0 }))
     }
 
     /// What it was found with.
@@ -252,20 +299,17 @@ impl ToLock {
     /// What the locks meet, and the query where it is asked again.
     pub async fn next(&mut self, exec: ExecContext, wanted: usize) -> SqlResult<Vec<Row>> {
         self.lowering.context = QueryContext::new(Arc::new(exec));
-        let Self { lowering, input, sources, found, found_at, .. } = self;
-        let rows = lock_next(lowering, input, sources, found, wanted, Some(*found_at)).await?;
+        let rows = self.rows.next(&mut self.lowering, wanted).await?;
         self.fetched += rows.len();
-        self.current = rows.last().filter(|_| rows.len() == wanted).cloned();
-        let context = &self.lowering.context;
-        match &self.answer {
-            None => Ok(rows),
-            Some(exprs) => rows.iter().map(|row| super::values(exprs, row, context)).collect(),
+        if rows.len() < wanted {
+            self.rows.last = None;
         }
+        Ok(rows)
     }
 
     /// Whether `catalog` has the tables as they were.
     pub fn fits(&self, catalog: &Catalog) -> bool {
-        let mut tables = self.sources.iter().filter_map(|source| source.table.as_ref());
+        let mut tables = self.rows.sources.iter().filter_map(|source| source.table.as_ref());
         tables.all(|table| catalog.table(table.oid) == Some(table))
     }
 
@@ -275,7 +319,7 @@ impl ToLock {
     /// 24000: it is on none, or does not say on which.
     pub fn current_key(&self, cursor: &str, table: &TableDescriptor) -> SqlResult<Key> {
         let refused = |what: String| SqlError::new("24000", format!("cursor \"{cursor}\" {what}"));
-        let locked = self.sources.iter().filter(|source| source.lock.is_some());
+        let locked = self.rows.sources.iter().filter(|source| source.lock.is_some());
         let mut meant = locked.filter_map(|source| {
             let table = source.table.as_ref().filter(|own| own.oid == table.oid)?;
             Some((table, source.columns.clone()))
@@ -293,7 +337,7 @@ impl ToLock {
         };
         let exec = self.context();
         let code = exec.server.codes.get(table, &exec.catalog)?;
-        let key = match &self.current {
+        let key = match &self.rows.last {
             Some(row) => key_of(&code, &row[columns])?,
             None => None,
         };

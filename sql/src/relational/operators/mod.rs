@@ -17,7 +17,7 @@ mod window;
 
 pub use apply::apply;
 pub use functions::{project_set, table_function};
-pub use locks::{ToLock, lock_rows};
+pub use locks::{ToLock, Unlocked};
 pub use recursion::recurse;
 pub use sets::{distinct_on, intersect_or_except, limit_with_ties, sample};
 pub use window::window;
