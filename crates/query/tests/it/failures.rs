@@ -289,6 +289,31 @@ async fn a_leader_that_one_node_does_not_reach_is_asked_by_way_of_another() {
     assert_eq!(get(&cluster.kv(2), "a").await.as_deref(), Some("2"));
 }
 
+/// Its own replica never hears of that election, and goes on naming the leader before.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_lock_is_waited_for_at_a_new_leader_that_is_out_of_reach() {
+    let mut cluster = Cluster::start(&[1, 2, 3]).await;
+    for range in [SYSTEM_RANGE, DATA_RANGE] {
+        cluster.transfer(range, 2).await;
+    }
+    cluster.close_timestamps(Duration::from_millis(50));
+    put(&cluster.kv(1), &[("a", "1")]).await.unwrap();
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    cluster.net.cut_link(&address(1), &address(3));
+    cluster.transfer(DATA_RANGE, 3).await;
+    tokio::time::sleep(Duration::from_millis(1500)).await;
+    let holder = begin(&cluster.kv(2)).await;
+    holder.lock(&[key("a")], LockMode::Exclusive, WAIT).await.unwrap();
+    let (waiter, keys) = (begin(&cluster.kv(1)).await, [key("a")]);
+    let holding = async {
+        tokio::time::sleep(2 * query::SendTuning::default().unavailable_timeout).await;
+        holder.rollback().await;
+    };
+    let waiting = waiter.lock(&keys, LockMode::Exclusive, WaitPolicy::Wait(None));
+    let (locked, ()) = tokio::join!(waiting, holding);
+    locked.expect("its leader is well, and can be asked");
+}
+
 /// A leader hangs that a node knows by hearsay only: it has no replica that would hear of the next one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_without_replicas_soon_finds_the_next_leader() {

@@ -19,6 +19,9 @@ use testkit::workload::write_skew::WriteSkew;
 use testkit::workload::{Load, Nodes};
 
 const LISTS: u64 = 8;
+/// Nodes, and what happens to them.
+const CASES: [(&[u64], &[Fault]); 3] =
+    [(&[1], &[Fault::Kill]), (&[1, 2, 3], &[]), (&[1, 2, 3], &ALL)];
 
 fn load(seconds: u64) -> Load {
     let duration = Duration::from_secs(seconds);
@@ -167,9 +170,9 @@ async fn money(ids: &[u64], faults: &[Fault]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn two_writes_are_seen_in_one_order_on_three_nodes() {
-    for faults in [&[] as &[Fault], &ALL] {
-        let mut cluster = cluster(&[1, 2, 3], LongFork::key(1)).await;
+async fn two_writes_are_seen_in_one_order() {
+    for (ids, faults) in CASES {
+        let mut cluster = cluster(ids, LongFork::key(1)).await;
         let nodes = cluster.clients();
         let load = Load { clients: 4, ..load(if faults.is_empty() { 3 } else { 6 }) };
         let workload = LongFork { load, isolation: RepeatableRead };
@@ -197,14 +200,15 @@ async fn skews(ids: &[u64], isolation: IsolationLevel, faults: &[Fault]) -> (usi
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn anomaly_write_skew_under_repeatable_read() {
-    let (skews, won) = skews(&[1], RepeatableRead, &[]).await;
-    assert!(skews > 0 && won > 5, "{skews} skews, {won} pairs taken");
+    for ids in [&[1][..], &[1, 2, 3]] {
+        let (skews, won) = skews(ids, RepeatableRead, &[]).await;
+        assert!(skews > 0 && won > 5, "{skews} skews, {won} pairs taken on {ids:?}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn write_skew_is_absent_under_serializable() {
-    let cases: [(&[u64], &[Fault]); 3] = [(&[1], &[]), (&[1, 2, 3], &[]), (&[1, 2, 3], &ALL)];
-    for (ids, faults) in cases {
+    for (ids, faults) in CASES {
         let (skews, won) = skews(ids, Serializable, faults).await;
         let case = format!("on {ids:?} with {faults:?}; {}", replay());
         assert!(skews == 0 && won > 5, "{skews} skews, {won} pairs taken {case}");

@@ -193,9 +193,12 @@ fn each_level_gives_what_it_promises_while_nodes_die() {
             receipt.contains("asked=eventual served=eventual")
                 && receipt.contains(&format!("replicas=n{id} "))
         });
-        let plan = "SET consistency = 'eventual'; EXPLAIN SELECT * FROM fish";
-        let (planned, _) = ask(server, plan);
-        assert!(planned.unwrap().contains(&format!("replicas=n{id} ")));
+        for explain in ["EXPLAIN", "EXPLAIN ANALYZE"] {
+            let plan = format!("SET consistency = 'eventual'; {explain} SELECT * FROM fish");
+            let plan = testkit::psql(server, &plan);
+            assert!(plan.contains("asked=eventual served=eventual"), "{plan}");
+            assert!(plan.contains(&format!("replicas=n{id} ")), "{plan}");
+        }
         let planned = ask(server, "EXPLAIN SELECT * FROM fish").0.unwrap();
         assert!(planned.contains("asked=strong served=strong"), "{planned}");
         assert!(planned.contains("replicas=n"), "{planned}");
@@ -229,6 +232,8 @@ fn each_level_gives_what_it_promises_while_nodes_die() {
     assert!(took < Duration::from_secs(1), "{took:?}");
     let block = "BEGIN; SET LOCAL consistency = 'eventual'; SELECT count(*) FROM fish; COMMIT";
     assert_eq!(ask(survivor, block).0.as_deref(), Ok("1"));
+    let bounded = format!("SET max_staleness = '1h'; {read}");
+    assert_eq!(ask(survivor, &bounded).0.as_deref(), Ok("carp 9"), "until the bound is passed");
     for sql in [
         "SELECT * FROM fish WHERE id = 1",
         "SET consistency = 'eventual'; UPDATE fish SET name = 'x' WHERE id = 1",
@@ -240,6 +245,8 @@ fn each_level_gives_what_it_promises_while_nodes_die() {
         assert!(took < Duration::from_secs(6), "{sql}: {took:?}");
         if !sql.contains("max_staleness") {
             assert!(refused.contains("\"fish\""), "{sql}: {refused}");
+            let missing = refused.split_once("missing replicas: ").expect(&refused).1;
+            assert_eq!(missing.matches(" on n").count(), 2, "{sql}: {refused}");
             assert!(
                 took >= Duration::from_secs(3),
                 "{sql}: an election may take that long: {took:?}"

@@ -3,11 +3,13 @@
 //! `UPDATE_GOLDENFILES=1` writes the transcripts anew, from PostgreSQL: what Shanghai answers never
 //! becomes what is expected.
 
-use crate::{file, node};
+use crate::consistency::has_three_replicas;
+use crate::sessions::balance;
+use crate::{binary, file, node, soak};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use testkit::conversation::{Conversation, Side};
-use testkit::{Postgres, Server, psql};
+use testkit::{NodeProcess, Postgres, Server, psql};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
@@ -33,14 +35,14 @@ fn name(script: &Path) -> String {
     script.file_stem().unwrap().to_string_lossy().into_owned()
 }
 
-async fn run_all(server: &Server, side: Side) {
+async fn run_all(server: &Server, side: Side, scripts: Vec<PathBuf>) {
     let bless = side == Side::Postgresql && std::env::var_os("UPDATE_GOLDENFILES").is_some();
     let turns = Arc::new(Semaphore::new(AT_ONCE));
     let mut running = JoinSet::new();
-    for script in scripts() {
-        psql(server, &format!("CREATE DATABASE \"{}\"", name(&script)));
+    for script in &scripts {
+        psql(server, &format!("CREATE DATABASE \"{}\"", name(script)));
     }
-    for script in scripts() {
+    for script in scripts {
         let (server, turns) = (server.with_database(&name(&script)), turns.clone());
         running.spawn(async move {
             let turns_needed = if changes_schema(&script) { AT_ONCE } else { 1 };
@@ -76,7 +78,24 @@ async fn run(server: &Server, side: Side, script: &Path, bless: bool) -> Result<
 #[tokio::test(flavor = "multi_thread")]
 async fn conversations_go_as_on_postgresql() {
     let node = node();
-    run_all(&node.server(), Side::Shanghai).await;
+    run_all(&node.server(), Side::Shanghai, scripts()).await;
+}
+
+/// Each session is at another node than the one before. Locks on tables are left out: they are one node's (README).
+#[tokio::test(flavor = "multi_thread")]
+async fn conversations_between_nodes_go_as_on_postgresql() {
+    let mut nodes = NodeProcess::cluster(binary(), 3, &[]);
+    nodes.iter_mut().for_each(NodeProcess::wait_ready);
+    let servers: Vec<Server> = nodes.iter().map(NodeProcess::server).collect();
+    has_three_replicas(&servers[0]);
+    let any = Server { port: balance(&servers).await, ..servers[0].clone() };
+    let is_chosen = |script: &PathBuf| {
+        let is_of = |kind| name(script).starts_with(kind);
+        let locks_tables = std::fs::read_to_string(script).unwrap().contains(": LOCK ");
+        (soak() || ["deadlock", "advisory", "anomalies"].into_iter().any(is_of))
+            && !(changes_schema(script) || locks_tables)
+    };
+    run_all(&any, Side::Shanghai, scripts().into_iter().filter(is_chosen).collect()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -86,7 +105,7 @@ async fn conversations_are_postgresqls() {
     // A second of waiting before each circle is found would be most of the test.
     psql(&server, "ALTER SYSTEM SET deadlock_timeout = '50ms'");
     psql(&server, "SELECT pg_reload_conf()");
-    run_all(&server, Side::Postgresql).await;
+    run_all(&server, Side::Postgresql, scripts()).await;
 }
 
 #[test]

@@ -34,7 +34,7 @@ async fn a_leader_that_dies_is_soon_succeeded() {
             let receipt = reader.join().unwrap().expect("it waits for the next leader");
             let waited = receipt.split("waited_ms=").nth(1).and_then(|rest| rest.split(' ').next());
             let waited: u32 = waited.and_then(|waited| waited.parse().ok()).expect("a time");
-            assert!(waited > 100, "{receipt}");
+            assert!(waited > 100 && !receipt.contains("redirects=0"), "{receipt}");
         };
         gaps.push(cluster.gap(limit, kill).await);
         cluster.nodes[LEADER].start();

@@ -10,6 +10,8 @@
 //!   40003             it may be there
 //!   any other error   it is not
 //! ```
+//!
+//! How all their statements ended is a table of node, level and kind, which is printed and held against the promises.
 
 use crate::consistency::{has_three_replicas, until};
 use crate::{binary, file, soak};
@@ -17,8 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::Write;
 use std::process::Command;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use testkit::simple_client::BlockingClient;
 use testkit::{Link, Network, NodeProcess};
@@ -87,7 +89,8 @@ fn the_table_of_promises_holds_on_both_sides_of_a_cut() {
         let mut minority = cluster.session(LAST, "eventual");
         for id in 7..10 {
             majority.number(&add(10, "merged", id)).unwrap();
-            minority.number(&add(1, "merged", id)).unwrap();
+            let notice = minority.ask(&add(1, "merged", id)).swap_remove(0);
+            assert!(notice.ends_with("kept on 1 of the cluster's nodes"), "{notice}");
         }
     });
     let sums = |table| {
@@ -165,7 +168,10 @@ fn only_strong_statements_wait_for_other_regions() {
             }
         }
         let mut session = cluster.session(node, "eventual");
-        // By default, one copy in another region is waited for.
+        // By default, one copy is waited for, though it is in another region.
+        assert!(session.ask(&add(1, "merged", 1))[0].ends_with("kept on 2 of the cluster's nodes"));
+        let took = session.times(3, &add(1, "merged", 1))[0];
+        assert!(took >= round_trip, "{took:?}");
         session.ask("SET handoff_copies = 0");
         let took = session.times(11, &add(1, "merged", 1))[5];
         println!("beside node {node}, a provisional write: {took:?}; a sync: {sync:?}");
@@ -195,6 +201,26 @@ fn the_demo_shows_both_sides_of_a_cut() {
         ["ERROR:  ", " | mirror carp |  93", " | carp |  80", " | mirror carp |  73", "   450\n"]
     {
         assert!(shown.contains(line), "{line}:\n{shown}");
+    }
+}
+
+/// `done`, `provisional`, or an SQLSTATE.
+fn outcome(answer: &[String]) -> &str {
+    match answer.iter().find_map(|line| line.strip_prefix("ERROR ")) {
+        Some(error) => &error[..5],
+        None if answer.iter().any(|line| line.contains("writes are provisional")) => "provisional",
+        None => "done",
+    }
+}
+
+/// The number in the last row.
+///
+/// # Errors
+/// The server's, as one line.
+fn number(mut answer: Vec<String>) -> Result<u64, String> {
+    match answer.iter().position(|line| line.starts_with("ERROR")) {
+        Some(error) => Err(answer.swap_remove(error)),
+        None => Ok(answer[answer.len() - 2].parse().expect("a number")),
     }
 }
 
@@ -229,13 +255,14 @@ fn times(count: usize, mut act: impl FnMut()) -> Vec<Duration> {
 struct Cluster {
     nodes: Vec<NodeProcess>,
     network: Network,
+    outcomes: Arc<Outcomes>,
 }
 
 impl Cluster {
     fn start() -> Self {
         let network = Network::new(3);
         let nodes = NodeProcess::cluster_on(&network, binary());
-        let cluster = Self { nodes, network };
+        let cluster = Self { nodes, network, outcomes: Arc::default() };
         let mut session = cluster.session(LAST, "strong");
         let rows = "SELECT id, 0 FROM generate_series(0, 9) id";
         let made = session.ask(&format!(
@@ -270,10 +297,11 @@ impl Cluster {
     }
 
     /// A client on the same machine as its node.
-    fn session(&self, node: usize, level: &str) -> Session {
+    fn session(&self, node: usize, level: &'static str) -> Session {
         let server = self.nodes[node].server();
         let connect = || BlockingClient::connect(&server, STATEMENT_MAX);
-        let mut session = Session(self.network.inside(node, connect).expect("the node lives"));
+        let client = self.network.inside(node, connect).expect("the node lives");
+        let mut session = Session { client, node, level, outcomes: self.outcomes.clone() };
         session.ask(&format!("SET consistency = '{level}'"));
         session
     }
@@ -292,7 +320,7 @@ impl Cluster {
     }
 
     /// A read, and a write to either table: each has to end as promised, in time.
-    fn try_all(&self, node: usize, level: &str, id: u32, promised: [&str; 3]) {
+    fn try_all(&self, node: usize, level: &'static str, id: u32, promised: [&str; 3]) {
         let mut session = self.session(node, level);
         let read = format!("SELECT n FROM plain_sum WHERE id = {id}");
         let statements = [read, add(1, "plain", id), add(1, "merged", id)];
@@ -301,11 +329,7 @@ impl Cluster {
             let answer = session.ask(sql);
             let took = started.elapsed();
             println!("beside node {node}, {level}: {sql}: {} after {took:?}", answer[0]);
-            let found = match answer[0].split(' ').collect::<Vec<_>>()[..] {
-                ["ERROR", code, ..] => code.trim_end_matches(':'),
-                ["NOTICE", _, "the", "writes", "are", "provisional", ..] => "provisional",
-                _ => "done",
-            };
+            let found = outcome(&answer);
             assert_eq!(found, promised, "beside node {node}, {level}: {sql}: {answer:?}");
             if found == "done" && sql.starts_with("SELECT") {
                 let receipt = session.ask("SHOW last_guarantee").swap_remove(0);
@@ -323,21 +347,22 @@ impl Cluster {
         // Provisional writes of several nodes come into their tables in turns, some ten in a second and fewer
         // over bad links.
         let rarely_ms = if soak() { 2000 } else { 500 };
-        let strong = Writers::new("strong", "plain", 20);
-        let all = [strong, Writers::new("eventual", "merged", rarely_ms)];
+        let plain = Writers::new(&["strong", "causal", "eventual"], "plain", 20);
+        let all = [plain, Writers::new(&["eventual"], "merged", rarely_ms)];
         let is_over = AtomicBool::new(false);
         let seen = Mutex::default();
         std::thread::scope(|scope| {
             for node in self.network.nodes() {
                 for writers in &all {
-                    let (session, is_over) = (self.session(node, writers.level), &is_over);
-                    scope.spawn(move || writers.write(node, session, is_over));
+                    let sessions = writers.levels.iter().map(|level| self.session(node, level));
+                    let (sessions, is_over) = (sessions.collect(), &is_over);
+                    scope.spawn(move || writers.write(node, sessions, is_over));
                 }
             }
             for node in self.network.nodes() {
                 for level in ["causal", "eventual"] {
                     let (session, seen, is_over) = (self.session(node, level), &seen, &is_over);
-                    scope.spawn(move || read(level, session, seen, is_over));
+                    scope.spawn(move || read(session, seen, is_over));
                 }
             }
             let faults = scope.spawn(faults).join();
@@ -345,6 +370,7 @@ impl Cluster {
             is_over.store(true, Ordering::Relaxed);
             faults.expect("the cluster does as it promises");
         });
+        self.outcomes.are_as_promised();
         let waiting = "SELECT count(*) FROM shanghai.provisional_writes";
         for node in self.network.nodes() {
             self.until(node, "provisional writes are in their tables", waiting, "0");
@@ -377,7 +403,8 @@ impl Cluster {
 
 /// Each statement has whole transactions. Causal sessions take each other's token, and find what it stands for:
 /// `seen` is the latest one, and the sum that its session had read.
-fn read(level: &str, mut session: Session, seen: &Mutex<(String, u64)>, is_over: &AtomicBool) {
+fn read(mut session: Session, seen: &Mutex<(String, u64)>, is_over: &AtomicBool) {
+    let level = session.level;
     session.ask("SET causal_timeout = '1s'");
     let mut newest = 0;
     while !is_over.load(Ordering::Relaxed) {
@@ -394,9 +421,8 @@ fn read(level: &str, mut session: Session, seen: &Mutex<(String, u64)>, is_over:
         }
         let both =
             "SELECT (SELECT count(*) FROM plain_rows), (SELECT n FROM plain_sum WHERE id = 0)";
-        let answer = session.ask(both).swap_remove(0);
+        let answer = session.note("read", both).swap_remove(0);
         if answer.starts_with("ERROR") {
-            assert!(answer.starts_with("ERROR 58030"), "{level}: {answer}");
             continue;
         }
         let (rows, sum) = answer.split_once('|').expect("two numbers");
@@ -410,9 +436,10 @@ fn read(level: &str, mut session: Session, seen: &Mutex<(String, u64)>, is_over:
     }
 }
 
-/// Clients of one level, one beside each node, and what they were told.
+/// Clients of one table, one beside each node, and what they were told.
 struct Writers {
-    level: &'static str,
+    /// They write at each in turn, and read at the first.
+    levels: &'static [&'static str],
     table: &'static str,
     /// Between two transactions.
     pause: Duration,
@@ -423,18 +450,19 @@ struct Writers {
 }
 
 impl Writers {
-    fn new(level: &'static str, table: &'static str, pause_ms: u64) -> Self {
+    fn new(levels: &'static [&'static str], table: &'static str, pause_ms: u64) -> Self {
         let pause = Duration::from_millis(pause_ms);
-        Self { level, table, pause, told: Mutex::default(), newest: AtomicU64::new(0) }
+        Self { levels, table, pause, told: Mutex::default(), newest: AtomicU64::new(0) }
     }
 
-    fn write(&self, node: usize, mut session: Session, is_over: &AtomicBool) {
-        let Self { table, told, .. } = self;
+    fn write(&self, node: usize, mut sessions: Vec<Session>, is_over: &AtomicBool) {
+        let Self { levels, table, told, .. } = self;
         for number in 0.. {
-            let _ = self.sum(&mut session, &format!("SELECT n FROM {table}_sum WHERE id = 0"));
+            let read = format!("SELECT n FROM {table}_sum WHERE id = 0");
+            let _ = self.sum(&mut sessions[0], "read", &read);
             let row = format!("{node}-{number}");
-            let insert = format!("INSERT INTO {table}_rows VALUES ('{row}')");
-            match self.sum(&mut session, &format!("{insert}; {}", add(1, table, 0))) {
+            let write = format!("INSERT INTO {table}_rows VALUES ('{row}'); {}", add(1, table, 0));
+            match self.sum(&mut sessions[number % levels.len()], table, &write) {
                 Err(error) if !error.contains("40003") => {}
                 answer => {
                     told.lock().unwrap().insert(row, answer.is_ok());
@@ -447,33 +475,68 @@ impl Writers {
         }
     }
 
-    /// What strong clients see never goes back.
-    fn sum(&self, session: &mut Session, sql: &str) -> Result<u64, String> {
+    /// What leaders answer never goes back.
+    fn sum(&self, session: &mut Session, kind: &'static str, sql: &str) -> Result<u64, String> {
         let before = self.newest.load(Ordering::SeqCst);
-        let sum = session.number(sql)?;
-        assert!(self.level != "strong" || sum >= before, "{sql}: {sum}, after {before}");
+        let sum = number(session.note(kind, sql))?;
+        assert!(self.table != "plain" || sum >= before, "{sql}: {sum}, after {before}");
         self.newest.fetch_max(sum, Ordering::SeqCst);
         Ok(sum)
     }
 }
 
-struct Session(BlockingClient);
+/// A node, a level, and `read` or the table that is written to.
+type Cell = (usize, &'static str, &'static str);
+
+/// Of the clients that go on during faults: how often each outcome was, and how long it took at most.
+#[derive(Default)]
+struct Outcomes(Mutex<BTreeMap<Cell, BTreeMap<String, (usize, Duration)>>>);
+
+impl Outcomes {
+    /// Which side a node is on changes as the faults do: what needs a majority may be refused, nothing else.
+    fn are_as_promised(&self) {
+        let cells = self.0.lock().unwrap();
+        for ((node, level, kind), outcomes) in &*cells {
+            println!("beside node {node}, {level}, {kind}: {outcomes:.1?}");
+            let promised: &[&str] = match (*level, *kind) {
+                ("eventual", "read") => &["done"],
+                // Two blocks may change the sum at the same time.
+                ("eventual", "merged") => &["provisional", "40001"],
+                (_, "read") => &["done", "58030"],
+                _ => &["done", "58030", "40001", "40003"],
+            };
+            let is_promised = outcomes.keys().all(|outcome| promised.contains(&outcome.as_str()));
+            assert!(is_promised, "beside node {node}, {level}, {kind}: {outcomes:?}");
+        }
+    }
+}
+
+struct Session {
+    client: BlockingClient,
+    node: usize,
+    level: &'static str,
+    outcomes: Arc<Outcomes>,
+}
 
 impl Session {
     fn ask(&mut self, sql: &str) -> Vec<String> {
-        self.0.query(sql).unwrap_or_else(|error| panic!("{sql}: {error}"))
+        self.client.query(sql).unwrap_or_else(|error| panic!("{sql}: {error}"))
     }
 
-    /// The number in the last row.
-    ///
-    /// # Errors
-    /// The server's, as one line.
+    /// The same, for the table of outcomes.
+    fn note(&mut self, kind: &'static str, sql: &str) -> Vec<String> {
+        let started = Instant::now();
+        let answer = self.ask(sql);
+        let took = started.elapsed();
+        let mut cells = self.outcomes.0.lock().unwrap();
+        let cell = cells.entry((self.node, self.level, kind)).or_default();
+        let (count, longest) = cell.entry(outcome(&answer).to_owned()).or_default();
+        (*count, *longest) = (*count + 1, took.max(*longest));
+        answer
+    }
+
     fn number(&mut self, sql: &str) -> Result<u64, String> {
-        let mut answer = self.ask(sql);
-        match answer.iter().position(|line| line.starts_with("ERROR")) {
-            Some(error) => Err(answer.swap_remove(error)),
-            None => Ok(answer[answer.len() - 2].parse().expect("a number")),
-        }
+        number(self.ask(sql))
     }
 
     fn times(&mut self, count: usize, sql: &str) -> Vec<Duration> {
