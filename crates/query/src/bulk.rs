@@ -246,6 +246,9 @@ impl Transaction {
             if state.ended {
                 return Err(KvError::Aborted { txn: self.id() });
             }
+            if state.buffer.is_empty() {
+                return Ok(());
+            }
             state.mark_sent();
             let state = &mut *state;
             let mut writes = Vec::with_capacity(state.buffer.len());
@@ -257,9 +260,6 @@ impl Transaction {
             }
             (writes, mode)
         };
-        if writes.is_empty() {
-            return Ok(());
-        }
         let bulk = self.go_bulk();
         // What is overwritten must have arrived.
         self.send_open(&bulk).await?;

@@ -415,8 +415,11 @@ fn gather_commits(
             };
         }
         let now = Instant::now();
-        // What is held back comes at the latest when these entries are committed.
-        if next.entries.is_empty() || now >= told.stands_until || told.lacks(*wanted.borrow()) {
+        // What is held back comes at the latest when the last of these entries is committed. If it is already, as for
+        // the slower follower, openraft has no more to say.
+        let more_comes =
+            next.entries.last().is_some_and(|last| next.leader_commit < Some(last.log_id));
+        if !more_comes || now >= told.stands_until || told.lacks(*wanted.borrow()) {
             told = Told { committed: next.leader_commit, stands_until: now + COMMIT_PATIENCE };
         }
         next.leader_commit = told.committed;

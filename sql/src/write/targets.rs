@@ -134,7 +134,8 @@ pub(super) async fn find<'p>(
         TargetSource::Rel { rel, key_width, joined, target } => {
             let (key_width, joined, target) = (*key_width, *joined, *target);
             targets.question = Question::Query { rel, key_width, joined, target };
-            targets.query(rel, key_width, target.is_none()).await?;
+            let looks_again = !ctx.txn.options().isolation.keeps_snapshot();
+            targets.query(rel, key_width, looks_again && target.is_none()).await?;
         }
         TargetSource::CurrentOf(_) => {
             let key = ctx.current_row.clone();
