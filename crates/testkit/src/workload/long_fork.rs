@@ -31,6 +31,7 @@ impl LongFork {
         let mut glances = Vec::new();
         let mut round = 0;
         while Instant::now() < deadline {
+            nodes.await_one().await;
             let pair = [2 * round, 2 * round + 1];
             glances.extend(self.round(nodes, pair, &mut random).await);
             round += 1;

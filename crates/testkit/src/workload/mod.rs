@@ -67,6 +67,13 @@ impl Nodes {
         self.live.lock().remove(&node);
     }
 
+    /// Until one lives.
+    async fn await_one(&self) {
+        while self.live.lock().is_empty() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+
     /// The client's own node, now and then another; whichever lives.
     fn choose(&self, client: usize, random: &mut Random) -> Option<Arc<dyn KvStore>> {
         let live = self.live.lock();

@@ -42,6 +42,7 @@ impl WriteSkew {
         let mut taken = Taken::default();
         let mut pairs = 0;
         while Instant::now() < deadline {
+            nodes.await_one().await;
             taken.takes.extend(self.round(nodes, pairs, &mut random).await);
             pairs += 1;
         }
