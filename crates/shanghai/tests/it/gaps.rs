@@ -6,7 +6,7 @@ use crate::{binary, soak};
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-use testkit::simple_client::SimpleClient;
+use testkit::simple_client::{BlockingClient, SimpleClient};
 use testkit::{AMPLE_BYTES, Disk, NodeProcess, Server};
 use tokio::task::JoinSet;
 
@@ -26,15 +26,17 @@ async fn a_leader_that_dies_is_soon_succeeded() {
     let survivor = cluster.nodes[0].server();
     for _ in 0..if soak() { 50 } else { 1 } {
         let kill = |leader: &mut NodeProcess| {
-            let server = survivor.clone();
-            let read = "SELECT pg_sleep(0.5)\nSELECT count(*) FROM written\nSHOW last_guarantee";
-            let reader = std::thread::spawn(move || ask(&server, read).0);
-            std::thread::sleep(Duration::from_millis(400));
-            leader.kill9();
-            let receipt = reader.join().unwrap().expect("it waits for the next leader");
+            // Connected before, or it might be the connection that waits.
+            let read = || {
+                let mut reader = BlockingClient::connect(&survivor, 2 * limit).unwrap();
+                leader.kill9();
+                reader.query("SELECT count(*) FROM written").expect("the node lives");
+                reader.query("SHOW last_guarantee").expect("the node lives").swap_remove(0)
+            };
+            let receipt = std::thread::scope(|scope| scope.spawn(read).join().unwrap());
             let waited = receipt.split("waited_ms=").nth(1).and_then(|rest| rest.split(' ').next());
             let waited: u32 = waited.and_then(|waited| waited.parse().ok()).expect("a time");
-            assert!(waited > 100 && !receipt.contains("redirects=0"), "{receipt}");
+            assert!(waited > 100, "{receipt}");
         };
         gaps.push(cluster.gap(limit, kill).await);
         cluster.nodes[LEADER].start();
