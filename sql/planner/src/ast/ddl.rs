@@ -168,6 +168,11 @@ pub enum AlterTableAction {
         column: Ident,
     },
     SetOptions(Vec<(String, Option<String>)>),
+    /// Those of the table that are said of `column`; none for what means nothing here.
+    SetColumnOptions {
+        column: Ident,
+        options: Vec<(String, Option<String>)>,
+    },
     Owner(RoleSpec),
     /// Accepted without effect: SET STATISTICS, CLUSTER ON, REPLICA IDENTITY, SET LOGGED, ...
     Nothing,

@@ -187,6 +187,13 @@ impl Binder<'_> {
                 AlterTable::DropExpression { column: column.name.clone() }
             }
             A::SetOptions(options) => AlterTable::SetOptions(options.clone()),
+            A::SetColumnOptions { column, options } => {
+                self.row_column(row, column, table)?;
+                if options.is_empty() {
+                    return Ok(None);
+                }
+                AlterTable::SetOptions(options.clone())
+            }
             A::Owner(role) => AlterTable::Owner(self.role(role)?),
             A::Nothing => return Ok(None),
             A::Unsupported(feature) => return Err(PlanError::unsupported(feature)),

@@ -220,10 +220,10 @@ impl Parser<'_> {
                 || self.word_at(1, "storage")
                 || self.word_at(1, "compression"))
         {
-            return self.skip_action(A::Nothing);
+            return self.skip_action(A::SetColumnOptions { column, options: Vec::new() });
         }
         if let Some(options) = self.changed_options()? {
-            return column_options(&column, options);
+            return column_options(column, options);
         }
         if self.at_word("restart") {
             return Err(crate::PlanError::unsupported("ALTER COLUMN ... RESTART"));
@@ -348,16 +348,13 @@ impl Parser<'_> {
 
 /// How a column is merged is an option of its table; hints for PostgreSQL's statistics mean nothing here.
 fn column_options(
-    column: &Ident,
+    column: Ident,
     options: Vec<(String, Option<String>)>,
 ) -> Result<AlterTableAction> {
-    let mut action = AlterTableAction::Nothing;
+    let mut of_table = Vec::new();
     for (name, value) in options {
         match name.as_str() {
-            "merge" => {
-                action =
-                    AlterTableAction::SetOptions(vec![(format!("merge.{}", column.name), value)])
-            }
+            "merge" => of_table.push((format!("merge.{}", column.name), value)),
             "n_distinct" | "n_distinct_inherited" => {}
             _ => {
                 return Err(crate::PlanError::new(
@@ -367,5 +364,5 @@ fn column_options(
             }
         }
     }
-    Ok(action)
+    Ok(AlterTableAction::SetColumnOptions { column, options: of_table })
 }
