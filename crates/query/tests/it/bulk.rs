@@ -505,3 +505,19 @@ async fn a_savepoint_after_what_was_written_ahead_can_be_returned_to() {
     writer.commit().await.unwrap();
     assert_eq!(count(&begin(&kv).await, false).await, 15_000);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_savepoint_of_locks_frees_them_and_keeps_no_writes_in_memory() {
+    let (_cluster, kv) = cluster().await;
+    let (writer, other) = (begin(&kv).await, begin(&kv).await);
+    let locked = [key("locked")];
+    let savepoint = writer.savepoint_of_locks();
+    writer.lock(&locked, LockMode::Exclusive, WAIT).await.unwrap();
+    writer.release_since(savepoint).await.unwrap();
+    other.lock(&locked, LockMode::Exclusive, WaitPolicy::NoWait).await.unwrap();
+    load(&writer, 0, 15_000).await;
+    assert!(writer.has_sent_ahead());
+    other.savepoint();
+    load(&other, 15_000, 30_000).await;
+    assert!(!other.has_sent_ahead());
+}
