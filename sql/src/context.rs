@@ -8,6 +8,7 @@ use crate::server::Server;
 use crate::session::facts::Facts;
 use crate::session::limits::Limits;
 use crate::session::{Deadline, SessionCore};
+use crate::table_code::TableCode;
 use crate::write::Unseen;
 use catalog::Catalog;
 use catalog::virtual_tables::{CursorInfo, PreparedInfo};
@@ -41,6 +42,8 @@ pub struct ExecContext {
     /// The statement has been begun: reads see its snapshot.
     pub txn: Arc<dyn KvTransaction>,
     pub snapshot: Timestamp,
+    /// How queries read at `snapshot`.
+    pub(crate) read_at: ReadAt,
     /// The catalog the plan was made for.
     pub catalog: Arc<Catalog>,
     /// `now` is the transaction's start.
@@ -113,6 +116,22 @@ impl ExecContext {
         Self { facts, deadline, limits, lock_timeout, ..self.shallow_clone() }
     }
 
+    /// A copy that waits for rows as long as the session says by now.
+    pub(crate) fn with_current_lock_timeout(&self) -> Self {
+        Self { lock_timeout: self.session.effective().lock_timeout, ..self.shallow_clone() }
+    }
+
+    /// A copy whose queries go on seeing what they see now, whatever statements follow.
+    pub(crate) fn for_later(&self) -> Self {
+        let mark = self.txn.savepoint_of_locks().0;
+        Self { read_at: ReadAt::Earlier { snapshot: self.snapshot, mark }, ..self.shallow_clone() }
+    }
+
+    /// Whether a later statement of the transaction has written `key`.
+    pub(crate) fn is_written_since(&self, key: &Key) -> bool {
+        matches!(self.read_at, ReadAt::Earlier { mark, .. } if self.txn.has_written(key, mark))
+    }
+
     /// A copy that reads by `txn`, however long its own transaction lasts.
     pub(crate) fn apart(&self, txn: Arc<dyn KvTransaction>) -> Self {
         let limits = Limits { transaction: None, ..self.limits };
@@ -136,6 +155,7 @@ impl ExecContext {
             schemas: self.schemas.clone(),
             txn: self.txn.clone(),
             snapshot: self.snapshot,
+            read_at: self.read_at,
             catalog: self.catalog.clone(),
             types: self.types.clone(),
             params: self.params.clone(),
@@ -161,6 +181,19 @@ impl ExecContext {
 
     pub(crate) fn is_displaced(&self, key: &Key) -> bool {
         self.displaced.as_ref().is_some_and(|rows| rows.has(key))
+    }
+
+    /// Whether `row`, which a query has found under `key`, is a displaced one, and not what has taken its place.
+    ///
+    /// # Errors
+    /// The displaced one is damaged.
+    pub(crate) fn is_displaced_row(
+        &self,
+        code: &TableCode,
+        key: &Key,
+        row: &[Datum],
+    ) -> SqlResult<bool> {
+        self.displaced.as_ref().map_or(Ok(false), |rows| rows.has_row(code, key, row))
     }
 
     /// For who is about to lock rows, and knows only their keys.

@@ -10,13 +10,15 @@
 //! A key holds one value, and the transaction's own write hides the snapshot's. So the old row and its index entries are
 //! kept here from the moment when their place is claimed, and scans of the snapshot show them before what has taken it.
 //!
-//! Such a row has changed since the snapshot: locking it is 40001, and so is seeing both under SERIALIZABLE. Joins lock by
-//! keys, and are refused for either of the two.
+//! Such a row has changed since the snapshot: locking it is 40001, and so is seeing both under SERIALIZABLE. A join tells
+//! it from the transaction's own row by its values: if these are the same, it finds both.
 
 use crate::error::SqlResult;
 use crate::relational::Kept;
+use crate::table_code::TableCode;
 use core_domain::write_buffer::covered_span;
 use core_domain::{IsolationLevel, Key, KvError, KvTransaction, ScanOptions, Span, TxnId, Value};
+use datum::Datum;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 
@@ -48,11 +50,12 @@ impl Displaced {
     ///
     /// # Errors
     /// 53200.
-    pub fn keep(&self, row: OldRow, entries: Vec<Key>) -> SqlResult<()> {
+    pub fn keep(&self, txn: &dyn KvTransaction, row: OldRow, entries: Vec<Key>) -> SqlResult<()> {
         self.kept.bytes(row.value.len())?;
         let mut rows = self.rows.lock();
         for key in entries.into_iter().chain([row.key.clone()]) {
             self.kept.bytes(size_of::<(Key, OldRow)>() + key.len())?;
+            txn.watch_writes(&key);
             rows.insert(key, row.clone());
         }
         Ok(())
@@ -62,6 +65,17 @@ impl Displaced {
         self.rows.lock().contains_key(key)
     }
 
+    /// Whether `row` is the one that is kept under `key`.
+    ///
+    /// # Errors
+    /// That one is damaged.
+    pub fn has_row(&self, code: &TableCode, key: &Key, row: &[Datum]) -> SqlResult<bool> {
+        let Some(old) = self.rows.lock().get(key).cloned() else { return Ok(false) };
+        // Encoded anew, since it may have been stored with other columns.
+        let old = code.encoder.encode(&code.decode_all(&old.value)?);
+        Ok(old == code.encoder.encode(&row[..code.width()]))
+    }
+
     pub fn touches(&self, span: &Span) -> bool {
         self.rows.lock().range(&span.start..).next().is_some_and(|(key, _)| span.contains(key))
     }
@@ -69,7 +83,7 @@ impl Displaced {
     /// One page of the snapshot, and what is left of `span`. It may have more rows than `options` ask for.
     ///
     /// # Errors
-    /// Those of the scan. 40001 under SERIALIZABLE, and in a transaction too large to know what it has written.
+    /// Those of the scan. 40001 under SERIALIZABLE.
     pub async fn scan(
         &self,
         txn: &dyn KvTransaction,
@@ -83,7 +97,7 @@ impl Displaced {
         let mut shown = Vec::with_capacity(page.rows.len() + 1);
         for (key, row) in rows.range(&covered.start..).take_while(|(key, _)| covered.contains(key))
         {
-            if txn.has_sent_ahead() || is_serializable && txn.has_written(key, 0) {
+            if is_serializable && txn.has_written(key, 0) {
                 return Err(changed(key).into());
             }
             shown.push((key.clone(), Shown::Displaced(row.clone())));

@@ -31,6 +31,11 @@ pub enum Outcome {
 pub trait RowSource: Send {
     /// The next rows, at most `rows_max` (at least one); `None` at the end.
     async fn next(&mut self, rows_max: usize) -> SqlResult<Option<Vec<Row>>>;
+
+    /// Gets ready for other statements of its transaction, without making its rows. False: it cannot.
+    async fn find_rest(&mut self) -> SqlResult<bool> {
+        Ok(false)
+    }
 }
 
 /// Rows as they are asked for. Dropping it early is fine.
@@ -200,6 +205,17 @@ impl RowStream {
             all.append(&mut rows);
         }
         Ok((all, kept))
+    }
+
+    /// As [`RowSource::find_rest`].
+    ///
+    /// # Errors
+    /// As [`RowStream::collect`].
+    pub(crate) async fn find_rest(&mut self) -> SqlResult<bool> {
+        match &mut self.source {
+            Source::Pull(source) => source.find_rest().await,
+            Source::Ready(_) | Source::Stored(_) | Source::Failed(_) | Source::Done => Ok(true),
+        }
     }
 
     /// Makes every row that is left ready.

@@ -8,7 +8,7 @@
 use crate::error::{SqlError, SqlResult};
 use catalog::keys::{IndexKeys, RowKeys};
 use catalog::rows::{RowEncoder, RowView, Slot, decode_missing};
-use catalog::{Catalog, IndexDescriptor, IndexState, TableDescriptor};
+use catalog::{Catalog, ConstraintKind, IndexDescriptor, IndexState, TableDescriptor};
 use core_domain::Key;
 use datum::keywords::quote_identifier;
 use datum::{Datum, TypeContext, codec};
@@ -36,6 +36,8 @@ pub(crate) struct IndexCode {
     pub ordinals: Vec<usize>,
     /// WHERE of a partial index, over the row.
     pub predicate: Option<Expr>,
+    /// It is that of a UNIQUE … DEFERRABLE.
+    pub is_deferrable: bool,
 }
 
 /// The expressions behind a table's text, over its row.
@@ -59,7 +61,9 @@ impl TableCode {
                 Some(text) => Some(bind_over_row(table, &schema_name, catalog, text)?),
                 None => None,
             };
+            let own = ConstraintKind::Unique { index: index.oid };
             indexes.push(IndexCode {
+                is_deferrable: table.constraints.iter().any(|c| c.deferrable && c.kind == own),
                 keys: IndexKeys::new(table, index),
                 ordinals: table.index_ordinals(index),
                 index: index.clone(),

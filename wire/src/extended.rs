@@ -271,7 +271,12 @@ impl Connection {
         let formats = Formats::from_bytes(&portal.formats);
         let (columns, mut rows) = match std::mem::replace(&mut portal.run, Run::Done) {
             Run::Ready(values) => {
-                match Box::pin(self.session.execute(&portal.prepared, values)).await? {
+                let (session, prepared) = (&mut self.session, &portal.prepared);
+                let outcome = match rows_max {
+                    None => Box::pin(session.execute(prepared, values)).await,
+                    Some(rows) => Box::pin(session.execute_in_parts(prepared, values, rows)).await,
+                };
+                match outcome? {
                     Outcome::Rows { columns, rows } => (columns, rows),
                     Outcome::Complete { tag } => return Ok(Some(Ended::Complete(tag.into()))),
                     Outcome::CopyIn(copy) => return self.copy_in(copy).await.map(Some),
@@ -279,7 +284,10 @@ impl Connection {
                     Outcome::Empty => return Ok(Some(Ended::Empty)),
                 }
             }
-            Run::Rows { columns, rows } => (columns, rows.into_inner()),
+            Run::Rows { columns, rows } => {
+                self.session.refuse_if_failed(&portal.prepared)?;
+                (columns, rows.into_inner())
+            }
             Run::Done if portal.prepared.columns.is_some() => {
                 return Ok(Some(Ended::Complete("SELECT 0".into())));
             }

@@ -39,6 +39,19 @@ pub enum ReadAt {
     Latest,
     /// What was newest at a timestamp that was drawn since the statement began: for what takes several reads.
     At(Timestamp),
+    /// As an earlier statement saw it: its snapshot, and the transaction's own writes up to `mark`, the number of a
+    /// savepoint that was made then. What has been sent ahead is seen, whenever it was written.
+    Earlier { snapshot: Timestamp, mark: u64 },
+}
+
+impl ReadAt {
+    /// Up to which place the transaction's own writes are seen.
+    pub fn own_until(self) -> u64 {
+        match self {
+            ReadAt::Earlier { mark, .. } => mark,
+            ReadAt::Snapshot | ReadAt::Latest | ReadAt::At(_) => u64::MAX,
+        }
+    }
 }
 
 /// A row lock's strength. Conflicts: see [`LockMode::conflicts_with`].
@@ -349,8 +362,8 @@ pub trait KvTransaction: Send + Sync {
 
     fn savepoint(&self) -> SavepointId;
 
-    /// A savepoint for [`release_since`](Self::release_since) alone, which is called before anything is written: no writes
-    /// are kept in memory for its sake.
+    /// A savepoint to which no writes are undone, so that they may be sent ahead all the same: for
+    /// [`release_since`](Self::release_since) before anything is written, and for [`ReadAt::Earlier`].
     fn savepoint_of_locks(&self) -> SavepointId {
         self.savepoint()
     }
@@ -398,8 +411,12 @@ pub trait KvTransaction: Send + Sync {
     /// A place after every write so far.
     fn mark(&self) -> u64;
 
-    /// Whether it has written `key` after that place. What a large transaction has sent ahead does not count.
+    /// Whether it has written `key` after that place. What a large transaction has sent ahead does not count, unless it
+    /// was watched.
     fn has_written(&self, key: &Key, since: u64) -> bool;
+
+    /// From now on [`has_written`](Self::has_written) forgets no write of `key`.
+    fn watch_writes(&self, _key: &Key) {}
 
     /// Whether it is so large that some of its writes have left its buffer ahead of the commit.
     fn has_sent_ahead(&self) -> bool {

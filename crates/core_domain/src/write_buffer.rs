@@ -28,6 +28,8 @@ pub struct WriteBuffer {
     /// Writes above it may be overwritten in place.
     last_savepoint: u64,
     bytes: u64,
+    /// Keys that are watched, and the place of their last write that has been taken out; zero: none.
+    watched: BTreeMap<Key, u64>,
 }
 
 impl WriteBuffer {
@@ -57,6 +59,11 @@ impl WriteBuffer {
     /// `None`: not written by this transaction. `Some(None)`: deleted by it.
     pub fn get(&self, key: &Key) -> Option<&BufferedWrite> {
         self.writes.get(key).and_then(|stack| stack.last()).map(|(_, write)| write)
+    }
+
+    /// The same up to `mark`, which is a savepoint's or later than all writes.
+    pub fn get_until(&self, key: &Key, mark: u64) -> Option<&BufferedWrite> {
+        last_until(self.writes.get(key)?, mark)
     }
 
     /// Whether anything between the two keys was written, or they themselves.
@@ -100,6 +107,13 @@ impl WriteBuffer {
     pub fn take_writes(&mut self) -> impl Iterator<Item = (Key, BufferedWrite)> + use<> {
         self.history.clear();
         self.bytes = 0;
+        if !self.watched.is_empty() {
+            for (key, stack) in &self.writes {
+                if let (Some(taken), Some((last, _))) = (self.watched.get_mut(key), stack.last()) {
+                    *taken = *last;
+                }
+            }
+        }
         let writes = std::mem::take(&mut self.writes);
         writes.into_iter().filter_map(|(key, mut stack)| Some((key, stack.pop()?.1)))
     }
@@ -113,7 +127,13 @@ impl WriteBuffer {
     /// Whether `key` was written after that place.
     pub fn has_written(&self, key: &Key, since: u64) -> bool {
         let last = self.writes.get(key).and_then(|stack| stack.last());
-        last.is_some_and(|(sequence, _)| *sequence > since)
+        let last = last.map(|(sequence, _)| sequence).or_else(|| self.watched.get(key));
+        last.is_some_and(|sequence| *sequence > since)
+    }
+
+    /// From now on writes of `key` count as written also when they have been taken out.
+    pub fn watch(&mut self, key: Key) {
+        self.watched.entry(key).or_default();
     }
 
     pub fn len(&self) -> usize {
@@ -136,6 +156,17 @@ impl WriteBuffer {
 
     /// Lays the buffered writes over `page`, which answered a scan of `span`.
     pub fn merge(&self, span: &Span, options: &ScanOptions, page: ScanPage) -> ScanPage {
+        self.merge_until(span, options, page, u64::MAX)
+    }
+
+    /// The same with the writes up to `mark`, as for [`get_until`](Self::get_until).
+    pub fn merge_until(
+        &self,
+        span: &Span,
+        options: &ScanOptions,
+        page: ScanPage,
+        mark: u64,
+    ) -> ScanPage {
         if self.writes.is_empty() || span.is_empty() {
             return page;
         }
@@ -151,6 +182,7 @@ impl WriteBuffer {
         if own.clone().next().is_none() {
             return page;
         }
+        let own = own.filter_map(|(key, stack)| Some((key, last_until(stack, mark)?)));
         match options.reverse {
             false => lay_over(span, options, page, own),
             true => lay_over(span, options, page, own.rev()),
@@ -158,12 +190,16 @@ impl WriteBuffer {
     }
 }
 
+fn last_until(stack: &[(u64, BufferedWrite)], mark: u64) -> Option<&BufferedWrite> {
+    stack.iter().rfind(|(sequence, _)| *sequence <= mark).map(|(_, write)| write)
+}
+
 /// Both in scan order; stops where the page is full, however much is buffered beyond.
 fn lay_over<'a>(
     span: &Span,
     options: &ScanOptions,
     page: ScanPage,
-    own: impl Iterator<Item = (&'a Key, &'a Vec<(u64, BufferedWrite)>)>,
+    own: impl Iterator<Item = (&'a Key, &'a BufferedWrite)>,
 ) -> ScanPage {
     let mut committed = page.rows.into_iter().peekable();
     let mut own = own.peekable();
@@ -182,10 +218,7 @@ fn lay_over<'a>(
         };
         let from_committed = if order.is_le() { committed.next() } else { None };
         let row = match order.is_ge().then(|| own.next()).flatten() {
-            Some((key, stack)) => {
-                let (_, write) = stack.last().expect("never empty");
-                write.as_ref().map(|value| (key.clone(), value.clone()))
-            }
+            Some((key, write)) => write.as_ref().map(|value| (key.clone(), value.clone())),
             None => from_committed,
         };
         if let Some((key, value)) = row {

@@ -412,7 +412,7 @@ impl KvTransaction for Transaction {
 
     async fn get(&self, key: &Key, at: ReadAt) -> KvResult<Option<Value>> {
         self.running()?;
-        if let Some(own) = self.state.lock().buffer.get(key) {
+        if let Some(own) = self.state.lock().buffer.get_until(key, at.own_until()) {
             return Ok(own.clone());
         }
         let at = self.timestamp(at).await?;
@@ -428,7 +428,7 @@ impl KvTransaction for Transaction {
         self.running()?;
         let own: Vec<Option<Option<Value>>> = {
             let state = self.state.lock();
-            keys.iter().map(|key| state.buffer.get(key).cloned()).collect()
+            keys.iter().map(|key| state.buffer.get_until(key, at.own_until()).cloned()).collect()
         };
         let foreign: Vec<Key> = keys
             .iter()
@@ -477,6 +477,10 @@ impl KvTransaction for Transaction {
         self.state.lock().buffer.has_written(key, since)
     }
 
+    fn watch_writes(&self, key: &Key) {
+        self.state.lock().buffer.watch(key.clone());
+    }
+
     fn has_sent_ahead(&self) -> bool {
         self.bulk.get().is_some()
     }
@@ -500,7 +504,8 @@ impl KvTransaction for Transaction {
         if let Some(hints) = self.hints() {
             page = hints.merge(span, &options, page);
         }
-        let page = self.state.lock().buffer.merge(span, &options, page);
+        let mark = options.read_at.own_until();
+        let page = self.state.lock().buffer.merge_until(span, &options, page, mark);
         self.note_reads(at, || [covered_span(span, options.reverse, page.rest.as_ref())]);
         Ok(page)
     }

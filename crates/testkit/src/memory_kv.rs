@@ -41,6 +41,7 @@ struct State {
     last: Timestamp,
     nearly_full: bool,
     answer_is_lost: bool,
+    never_tells_who_changed: bool,
     boundaries: BTreeSet<Key>,
     /// Reads below are refused.
     threshold: Timestamp,
@@ -91,6 +92,11 @@ impl MemoryKv {
     /// The next commit that writes is carried out, but whoever asks for it hears that nobody knows.
     pub fn lose_next_answer(&self) {
         self.shared.state.lock().answer_is_lost = true;
+    }
+
+    /// From now on whoever asks who has changed a key waits for ever, as for a leader that hangs.
+    pub fn never_tell_who_changed(&self) {
+        self.shared.state.lock().never_tells_who_changed = true;
     }
 
     /// Where ranges would begin if there were any, in order.
@@ -338,6 +344,7 @@ impl MemoryTransaction {
         match at {
             ReadAt::Latest => self.options.as_of.unwrap_or(Timestamp::MAX),
             ReadAt::At(at) => self.options.as_of.unwrap_or(at),
+            ReadAt::Earlier { snapshot, .. } => snapshot,
             ReadAt::Snapshot => {
                 let mut own = self.own.lock();
                 *own.snapshot.get_or_insert_with(|| self.shared.draw(&mut self.shared.state.lock()))
@@ -472,7 +479,7 @@ impl KvTransaction for MemoryTransaction {
 
     async fn get(&self, key: &Key, at: ReadAt) -> KvResult<Option<Value>> {
         self.alive()?;
-        if let Some(write) = self.own.lock().buffer.get(key) {
+        if let Some(write) = self.own.lock().buffer.get_until(key, at.own_until()) {
             return Ok(write.clone());
         }
         let at = self.timestamp(at);
@@ -512,13 +519,21 @@ impl KvTransaction for MemoryTransaction {
         self.own.lock().reads.covers(key)
     }
 
+    async fn changed_by(&self, _key: &Key) -> Option<TxnId> {
+        if self.shared.state.lock().never_tells_who_changed {
+            std::future::pending::<()>().await;
+        }
+        None
+    }
+
     async fn scan(&self, span: &Span, options: ScanOptions) -> KvResult<ScanPage> {
         self.alive()?;
         let at = self.timestamp(options.read_at);
         let mut own = self.own.lock();
         let state = self.shared.state.lock();
         state.refuse_old(at)?;
-        let page = own.buffer.merge(span, &options, state.scan(span, &options, at));
+        let (page, mark) = (state.scan(span, &options, at), options.read_at.own_until());
+        let page = own.buffer.merge_until(span, &options, page, mark);
         self.note(&mut own, &state, covered_span(span, options.reverse, page.rest.as_ref()), at);
         Ok(page)
     }

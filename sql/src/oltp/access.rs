@@ -134,6 +134,11 @@ impl Cursor {
         Ok(Self { code: code.clone(), read_at, source, through })
     }
 
+    /// What is left is read so.
+    pub fn go_on_at(&mut self, read_at: ReadAt) {
+        self.read_at = read_at;
+    }
+
     /// Whether the access would find this row (all columns) under this key: asked of the newest
     /// version of a row that an index has found.
     pub fn admits(&self, key: &Key, row: &[Datum]) -> SqlResult<bool> {

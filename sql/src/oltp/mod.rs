@@ -14,6 +14,9 @@
 
 pub(crate) mod access;
 mod aggregate;
+mod to_fetch;
+
+pub(crate) use to_fetch::ToFetch;
 
 use crate::context::ExecContext;
 use crate::error::{SqlError, SqlResult};
@@ -24,7 +27,7 @@ use crate::stored_row::{Picked, StoredRow};
 use crate::table_code::TableCode;
 use access::{Cursor, Found};
 use async_trait::async_trait;
-use core_domain::{LockMode, LockedValue, ReadAt};
+use core_domain::{LockMode, LockedValue};
 use datum::{Datum, compare_as};
 use expr::{EvalContext, Expr};
 use planner::{Access, OltpPlan, SortKey};
@@ -46,7 +49,7 @@ pub(crate) async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResul
         return Ok(RowStream::ready(Vec::new()));
     }
     let code = ctx.server.codes.get(table, &ctx.catalog)?;
-    let mut cursor = Cursor::open(&plan.access, &code, ctx, ReadAt::Snapshot).await?;
+    let mut cursor = Cursor::open(&plan.access, &code, ctx, ctx.read_at).await?;
     if !plan.aggregates.is_empty() {
         let row = aggregate::run(plan, &code, &mut cursor, ctx).await?;
         let rows: Vec<Row> = row.into_iter().collect();
@@ -331,7 +334,7 @@ async fn lock(
         let row = code.decode_all(&value)?;
         if wanted.mode == LockMode::KeyShare
             && committed_at > ctx.snapshot
-            && let Some(shown) = ctx.txn.get(&found.key, ReadAt::Snapshot).await?
+            && let Some(shown) = ctx.txn.get(&found.key, ctx.read_at).await?
             && let shown = code.decode_all(&shown)?
             && row_locks::keeps_snapshot(ctx, &code.table, has_waited, &shown, &row)
         {

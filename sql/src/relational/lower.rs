@@ -11,7 +11,7 @@ use super::by_key::{LOOKED_UP_ROWS_MAX, looked_up, short};
 use super::fault::into_sql;
 use super::kernel::{self, Slot, column, comparable};
 use super::memory::{self, Kept};
-use super::operators::{self, Unlocked};
+use super::operators::{self, OnDemand, Unlocked};
 use super::pausing::Pausing;
 use super::rules;
 use super::scan::TableScan;
@@ -63,6 +63,8 @@ pub enum CteRows {
 pub struct Lowering {
     pub context: QueryContext,
     pub ctes: HashMap<CteId, CteRows>,
+    /// Those that lock rows as they are read, which are not among `ctes`.
+    pub on_demand: HashMap<CteId, OnDemand>,
     /// The rows that are in memory for this query.
     pub kept: Kept,
     next_name: usize,
@@ -117,7 +119,7 @@ impl Lowering {
             .iter()
             .map(|(id, rows)| (*id, CteRows::Rows(rows.clone())))
             .collect();
-        Self { context, ctes, kept: Kept::new(), next_name: 0 }
+        Self { context, ctes, on_demand: HashMap::new(), kept: Kept::new(), next_name: 0 }
     }
 
     /// The rows of a node, all of them.
@@ -222,10 +224,10 @@ impl Lowering {
                 RelNode::Limit { input, limit, offset, ties: None } => {
                     let skip = self.count(offset.as_ref(), "OFFSET")?.unwrap_or(0);
                     let fetch = self.count(limit.as_ref(), "LIMIT")?;
-                    let input = match fetch.zip(Unlocked::of(input)) {
+                    let input = match fetch.zip(Unlocked::of(input, self)?) {
                         // Only what is returned is locked.
                         Some((fetch, mut unlocked)) => {
-                            let rows = unlocked.first(self, skip.saturating_add(fetch)).await?;
+                            let rows = unlocked.next(self, skip.saturating_add(fetch)).await?;
                             self.table(&input.fields, &rows)?
                         }
                         None => self.lower(input).await?,
@@ -271,7 +273,10 @@ impl Lowering {
                 RelNode::CteRef { id, .. } => match self.ctes.get(id).cloned() {
                     Some(CteRows::Inline(rel)) => self.lower(&rel).await,
                     Some(CteRows::Rows(rows)) => self.table(&rel.fields, &rows),
-                    None => Err(SqlError::internal("a CTE is read before it is defined")),
+                    None => {
+                        let rows = OnDemand::read(self, *id, 0, usize::MAX).await?;
+                        self.table(&rel.fields, &rows)
+                    }
                 },
                 RelNode::ProjectSet { input, items } => {
                     let rows = self.rows(input).await?;
@@ -306,7 +311,7 @@ impl Lowering {
                     self.table(&rel.fields, &rows)
                 }
                 RelNode::LockRows { input, sources } => {
-                    let rows = Unlocked::new(input, sources).first(self, usize::MAX).await?;
+                    let rows = Unlocked::new(input, sources).next(self, usize::MAX).await?;
                     self.table(&rel.fields, &rows)
                 }
             }
@@ -340,6 +345,9 @@ impl Lowering {
     }
 
     pub async fn define(&mut self, cte: &Cte) -> SqlResult<()> {
+        if OnDemand::define(self, cte)? {
+            return Ok(());
+        }
         let rows = if cte.materialized {
             CteRows::Rows(Arc::new(self.rows(&cte.rel).await?))
         } else {

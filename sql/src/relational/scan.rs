@@ -197,8 +197,8 @@ struct Pages {
 impl Pages {
     async fn next(&mut self) -> SqlResult<Option<RecordBatch>> {
         let Some(span) = self.rest.take().filter(|_| self.left > 0) else { return Ok(None) };
-        let options =
-            ScanOptions { rows_max: self.left, bytes_max: PAGE_BYTES, ..ScanOptions::default() };
+        let (read_at, rows_max) = (self.scan.exec.read_at, self.left);
+        let options = ScanOptions { read_at, reverse: false, rows_max, bytes_max: PAGE_BYTES };
         let mut page = self.scan.exec.scan_rows(&span, options).await?;
         page.rows.truncate(self.left);
         self.left -= page.rows.len();

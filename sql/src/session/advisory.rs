@@ -150,6 +150,15 @@ impl Held {
     }
 }
 
+/// Whether somebody waits for one of `locks`, or may.
+pub(crate) async fn are_waited_for(locks: &SessionLocks, kv: &dyn KvStore) -> bool {
+    if locks.is_empty() {
+        return false;
+    }
+    let Ok(waits) = kv.lock_waits().await else { return true };
+    locks.keys().map(|lock| lock.key()).any(|key| waits.iter().any(|wait| wait.key == key))
+}
+
 /// Forgets that a lock is waited for, also when the wait is dropped.
 struct Waiting<'a>(&'a Mutex<Held>);
 

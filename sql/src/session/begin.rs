@@ -21,7 +21,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::lock_view::LocksSeen;
 use crate::prepared::{Prepared, VersionedPlan};
 use catalog::FIRST_NORMAL_OID;
-use core_domain::{ConsistencyLevel, Key, KvTransaction, ReadWish, Span, Timestamp, TxnId};
+use core_domain::{ConsistencyLevel, Key, KvTransaction, ReadAt, ReadWish, Span, Timestamp, TxnId};
 use datum::{Datum, TypeContext};
 use planner::TableLockMode;
 use std::collections::HashMap;
@@ -328,6 +328,7 @@ impl Session {
             schemas: self.effective.schemas.clone(),
             txn: kv,
             snapshot,
+            read_at: ReadAt::Snapshot,
             catalog: plan.catalog.clone(),
             types,
             params,

@@ -6,12 +6,13 @@
 //! ToLock      FOR UPDATE and its kin        locked as they are fetched, in their newest versions
 //! ```
 //!
-//! Rows may be fetched both ways, unless NO SCROLL is said, the others only forward. With LIMIT, the few rows of FOR UPDATE are
-//! locked when the cursor is declared. What the transaction itself has written is in no other snapshot: a cursor that it
+//! Rows may be fetched both ways, unless NO SCROLL is said, the others only forward. FOR UPDATE with LIMIT by one table's keys is
+//! a stream that locks (`parts.rs`): it need not find all rows. What the transaction itself has written is in no other snapshot: a cursor that it
 //! declares later has its rows in memory, however many.
 
 use super::facts::Deadline;
 use super::limits::Limits;
+use super::parts;
 use super::statement::{Produced, run_rows, with_values};
 use crate::context::ExecContext;
 use crate::error::{SqlError, SqlResult};
@@ -70,14 +71,21 @@ impl Found {
             }
             plan => (plan, ctx.clone()),
         };
+        let locks_as_fetched =
+            parts::locks_rows(plan) && cursor.scroll != Some(true) && !cursor.hold;
         if let Plan::Query(query) = plan
-            && query.locks_rows
-            && cursor.scroll == Some(false)
-            && !cursor.hold
+            && locks_as_fetched
             && let Some(found) = ToLock::find(&query.rel, &ctx).await?
         {
             let found = Found::Next(Some(Box::new(Next::ToLock(found))));
             return Ok((found, ctx.txn.guarantee()));
+        }
+        if let Plan::Oltp(oltp) = plan
+            && locks_as_fetched
+            && let Some(rest) = parts::unfetched(oltp, &ctx).await?
+        {
+            let stream = Stream::new(Vec::new(), Kept::new(), rest, &ctx);
+            return Ok((Found::Next(Some(Box::new(Next::Stream(stream)))), ctx.txn.guarantee()));
         }
         let apart = apart(cursor, &ctx).await?;
         let is_apart = apart.is_some();
@@ -115,8 +123,7 @@ impl Found {
         if !is_apart {
             return Err(SqlError::new("54000", "a cursor holds too many rows"));
         }
-        let (first, rest, deadline) = (rows.into_iter(), Mutex::new(rest), ctx.deadline.clone());
-        let stream = Stream { first, rest, deadline, fetched: 0, _kept: kept };
+        let stream = Stream::new(rows, kept, rest, &ctx);
         Ok((Found::Next(Some(Box::new(Next::Stream(stream)))), guarantee))
     }
 }
@@ -223,8 +230,8 @@ impl Next {
             }
             Next::ToLock(found) => {
                 let (passed, wanted) = steps_forward(plan, found.fetched())?;
-                let ctx = found.context().with_limits(limits);
-                let mut rows = found.next(ctx, passed.saturating_add(wanted)).await?;
+                found.limit_by(limits);
+                let mut rows = found.next(passed.saturating_add(wanted)).await?;
                 rows.drain(..passed.min(rows.len()));
                 let count = rows.len();
                 Ok((rows, count))
@@ -234,6 +241,11 @@ impl Next {
 }
 
 impl Stream {
+    fn new(first: Vec<Row>, kept: Kept, rest: RowStream, ctx: &ExecContext) -> Self {
+        let (first, rest, deadline) = (first.into_iter(), Mutex::new(rest), ctx.deadline.clone());
+        Self { first, rest, deadline, fetched: 0, _kept: kept }
+    }
+
     async fn next(&mut self, wanted: usize, kept: &Kept) -> SqlResult<Vec<Row>> {
         let mut rows = Vec::new();
         while rows.len() < wanted {

@@ -8,6 +8,7 @@
 //! ```
 
 use super::Session;
+use super::limits::Limits;
 use super::provisional::name_full_table;
 use crate::error::{About, Loss, LostRace, READ_WRITE_DEPENDENCIES, SqlError};
 use catalog::keys::{IndexKeys, RowKeys};
@@ -42,13 +43,17 @@ impl Session {
         }
     }
 
-    /// Finds out to whom a race was lost, if `error` does not say.
-    pub(super) async fn name_the_winner(&self, error: &mut SqlError) {
+    /// Finds out to whom a race was lost, if `error` does not say, and as far as the statement's `limits` allow.
+    pub(super) async fn name_the_winner(&self, error: &mut SqlError, limits: Limits) {
         if let Some(About::Race(LostRace { key, how: Loss::ChangedBy(by) })) = &mut error.about
             && *by == UNKNOWN
             && let Some(kv) = &self.txn.kv
         {
-            *by = kv.changed_by(key).await.unwrap_or(UNKNOWN);
+            tokio::select! {
+                biased;
+                winner = kv.changed_by(key) => *by = winner.unwrap_or(UNKNOWN),
+                _ = limits.reached(&self.core) => {}
+            }
         }
     }
 

@@ -18,6 +18,7 @@
 //! found.rs        the rows of a cursor
 //! named.rs        prepared statements by name, and lists of what has one
 //! portal.rs       cursors that the extended protocol has bound
+//! parts.rs        those of them that lock their rows
 //! notifications.rs  LISTEN, UNLISTEN, NOTIFY
 //! provisional.rs  writes of eventual sessions, and what their token says of them
 //! drain.rs        how these come into their tables
@@ -44,6 +45,7 @@ mod lock_table;
 mod lost_race;
 mod named;
 mod notifications;
+mod parts;
 mod past;
 mod planning;
 mod point;
@@ -115,6 +117,8 @@ pub struct Session {
     shown_text: Option<Arc<str>>,
     /// A simple query runs: its columns are told with its rows, not before.
     tells_columns: bool,
+    /// The statement that runs locks rows, and so many are fetched at first.
+    first_part: Option<usize>,
 }
 
 impl Session {
@@ -143,6 +147,7 @@ impl Session {
             token_published: Timestamp::ZERO,
             shown_text: None,
             tells_columns: false,
+            first_part: None,
         };
         // A token given as a connection option is checked like one given by SET.
         let token = session.core.settings.lock().get(at::CAUSAL_TOKEN).to_string();

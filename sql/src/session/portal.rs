@@ -95,6 +95,7 @@ impl Session {
         }
         if let Run::Ready(values) = &mut portal.run {
             let values = std::mem::take(values);
+            self.fetch_at_first(&portal.prepared, wanted);
             let outcome = Box::pin(self.execute_prepared(&portal.prepared, values)).await?;
             let Outcome::Rows { columns, rows } = outcome else {
                 return Err(SqlError::internal("a statement with columns has no rows"));

@@ -11,9 +11,11 @@
 //! left. So is the first statement of a block, with its whole transaction. Later in a block a lost
 //! race is the client's to handle (40001).
 
+use super::advisory::{SessionLocks, are_waited_for};
 use super::core::Active;
 use super::facts::Deadline;
 use super::limits::timed_out;
+use super::parts::{self, FirstPart};
 use super::planning::describe;
 use super::transaction::Block;
 use super::{Receipt, Session, lost_race, now_micros};
@@ -49,8 +51,28 @@ impl Session {
         prepared: &Arc<Prepared>,
         params: Vec<Datum>,
     ) -> SqlResult<Outcome> {
-        self.tells_columns = false;
+        (self.tells_columns, self.first_part) = (false, None);
         self.execute_noted(prepared, params).await
+    }
+
+    /// The same for a portal of which `rows` are fetched at first: FOR UPDATE locks no others before they are fetched.
+    /// Outside a transaction block they are all that there will be.
+    ///
+    /// # Errors
+    /// As `execute`.
+    pub async fn execute_in_parts(
+        &mut self,
+        prepared: &Arc<Prepared>,
+        params: Vec<Datum>,
+        rows: usize,
+    ) -> SqlResult<Outcome> {
+        self.tells_columns = false;
+        self.fetch_at_first(prepared, rows);
+        self.execute_noted(prepared, params).await
+    }
+
+    pub(super) fn fetch_at_first(&mut self, prepared: &Prepared, rows: usize) {
+        self.first_part = parts::locks_rows(&prepared.plan().planned.plan).then_some(rows);
     }
 
     /// The same for a simple query, whose columns may change until it has its tables: what counts is
@@ -63,7 +85,7 @@ impl Session {
         prepared: &Arc<Prepared>,
         params: Vec<Datum>,
     ) -> SqlResult<Outcome> {
-        self.tells_columns = true;
+        (self.tells_columns, self.first_part) = (true, None);
         self.execute_noted(prepared, params).await
     }
 
@@ -76,9 +98,10 @@ impl Session {
         let had_failed = self.has_failed();
         let shown = self.shown_text.take();
         self.note_activity("active", Some(shown.as_ref().unwrap_or(&prepared.text)));
+        let limits = self.limits();
         let mut outcome = self.execute_prepared(prepared, params).await;
         if let Err(error) = &mut outcome {
-            Box::pin(self.name_the_winner(error)).await;
+            Box::pin(self.name_the_winner(error, limits)).await;
         }
         let mut outcome = outcome
             .map_err(|error| self.explain_unavailable(self.explain_conflict(error), prepared));
@@ -224,10 +247,6 @@ impl Session {
         let first = !alone && self.is_untouched();
         let said_before = first.then(|| self.core.pending.lock().mark());
         let locked_before = self.core.advisory.session_locks();
-        // What the session itself holds stays, and would close the same circle again.
-        let may_pass = |error: &SqlError| {
-            error.retryable && (error.sqlstate != "40P01" || locked_before.is_empty())
-        };
         let mut attempt = 0;
         loop {
             attempt += 1;
@@ -235,9 +254,8 @@ impl Session {
             match result {
                 Err(error) if alone => {
                     self.abort().await;
-                    if !may_pass(&error)
-                        || attempt == ATTEMPTS_MAX
-                        || !self.core.advisory.back_to(&locked_before).await
+                    if attempt == ATTEMPTS_MAX
+                        || !Box::pin(self.may_pass(&error, &locked_before)).await
                     {
                         return Err(error);
                     }
@@ -245,9 +263,8 @@ impl Session {
                 }
                 Err(error)
                     if first
-                        && may_pass(&error)
                         && attempt < ATTEMPTS_MAX
-                        && self.core.advisory.back_to(&locked_before).await =>
+                        && Box::pin(self.may_pass(&error, &locked_before)).await =>
                 {
                     if let Some(mark) = said_before {
                         self.core.pending.lock().rollback_to(mark);
@@ -258,6 +275,18 @@ impl Session {
                 other => return other,
             }
         }
+    }
+
+    /// Whether another attempt may do without `error`. If so, the session's advisory locks are those of before again.
+    async fn may_pass(&self, error: &SqlError, locked_before: &SessionLocks) -> bool {
+        if !error.retryable {
+            return false;
+        }
+        // What the session itself holds stays, and would close the same circle again.
+        if error.sqlstate == "40P01" && are_waited_for(locked_before, &*self.server.kv).await {
+            return false;
+        }
+        self.core.advisory.back_to(locked_before).await
     }
 
     async fn attempt(
@@ -292,9 +321,10 @@ impl Session {
                 error = limits => Err(error),
             }
         } else {
+            let first = self.first_part.map(|rows| FirstPart { rows, is_last: alone });
             tokio::select! {
                 biased;
-                result = run_plan(&plan, &columns, &ctx) => result,
+                result = run_plan(&plan, &columns, &ctx, first) => result,
                 error = limits => Err(error),
             }
         };
@@ -426,12 +456,16 @@ impl Session {
         rows.note_failure_in(self.txn.stream_failed.clone());
     }
 
-    /// Reads what an unfinished stream of this block still has to give: the statement that comes
+    /// Reads what an unfinished stream of this block still has to give, or to lock: the statement that comes
     /// moves the transaction's snapshot.
     pub(super) async fn drain_open_stream(&mut self) {
         let Some(shared) = self.open_stream.take().and_then(|weak| weak.upgrade()) else { return };
         let mut state = shared.state.lock().await;
-        if let Err(error) = state.stream.read_ahead().await {
+        let drained = match state.stream.find_rest().await {
+            Ok(false) => state.stream.read_ahead().await,
+            found => found.map(drop),
+        };
+        if let Err(error) = drained {
             state.stream = RowStream::ready(Vec::new());
             state.failed = Some(error);
         }
@@ -454,6 +488,10 @@ impl Session {
             // Nothing of it will be asked for again. Dropped, it is rolled back in the background.
             if let Some(kv) = self.txn.kv.take() {
                 self.saw(kv.newest_met());
+                // A portal that is half fetched keeps it from being dropped.
+                if Arc::strong_count(&kv) > 1 {
+                    tokio::spawn(async move { kv.rollback().await });
+                }
             }
             // They know it, too.
             self.cursors.retain(|_, cursor| cursor.is_held());
@@ -565,6 +603,11 @@ impl RowSource for Timed {
         self.left = self.left.saturating_sub(began.elapsed());
         rows.unwrap_or_else(|_| Err(timed_out()))
     }
+
+    async fn find_rest(&mut self) -> SqlResult<bool> {
+        self.deadline.renew(Some(tokio::time::Instant::now() + self.left));
+        self.inner.find_rest().await
+    }
 }
 
 /// Rows of a query that is not done before they are: who answered, and whether anybody did, is known then.
@@ -596,12 +639,17 @@ impl RowSource for Receipted {
         *self.receipt.lock() = rows.is_ok().then_some(guarantee);
         rows
     }
+
+    async fn find_rest(&mut self) -> SqlResult<bool> {
+        self.inner.find_rest().await
+    }
 }
 
 async fn run_plan(
     plan: &Arc<VersionedPlan>,
     columns: &Option<Arc<[ColumnDesc]>>,
     ctx: &Arc<ExecContext>,
+    first: Option<FirstPart>,
 ) -> SqlResult<Outcome> {
     let planned = &plan.planned;
     let with_rows = |rows: RowStream| {
@@ -616,18 +664,23 @@ async fn run_plan(
         }
         Plan::Copy(statement) => Box::pin(copy::begin_out(statement, ctx)).await,
         Plan::Utility(utility) => run_utility(utility, planned.tag, ctx),
-        other => match run_rows(other, planned.tag, ctx).await? {
-            Produced::Stream(rows) => Ok(with_rows(rows)),
-            Produced::Written(written) => {
-                let tag = planned.tag.render(written.count);
-                Ok(match columns {
-                    Some(_) => {
-                        with_rows(RowStream::ready_tagged(written.rows, tag).keeping(written.kept))
-                    }
-                    None => Outcome::Complete { tag },
-                })
-            }
-        },
+        other => {
+            let produced = match first {
+                Some(first) => Box::pin(parts::run(other, planned.tag, ctx, first)).await?,
+                None => run_rows(other, planned.tag, ctx).await?,
+            };
+            let written = match produced {
+                Produced::Stream(rows) => return Ok(with_rows(rows)),
+                Produced::Written(written) => written,
+            };
+            let tag = planned.tag.render(written.count);
+            Ok(match columns {
+                Some(_) => {
+                    with_rows(RowStream::ready_tagged(written.rows, tag).keeping(written.kept))
+                }
+                None => Outcome::Complete { tag },
+            })
+        }
     }
 }
 

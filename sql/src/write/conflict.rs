@@ -410,7 +410,8 @@ impl<'a> Ground<'a> {
         let rules = Rules { checks: action.checks, generated: rules.generated };
         let change = Change { key: key.clone(), old, new };
         let occupied = &mut self.occupied;
-        let mut rows = self.writer.update_among(vec![change], &rules, effects, occupied).await?;
+        let mut rows =
+            self.writer.update_among(vec![change], &rules, effects, occupied, None).await?;
         let row = rows.pop().ok_or_else(|| SqlError::internal("an update lost its row"))?;
         let row_keys = &self.writer.code.row_keys;
         let key = if row_keys.is_hidden() { key.clone() } else { row_keys.of_row(&row)? };

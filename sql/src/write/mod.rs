@@ -4,7 +4,7 @@
 //! find targets (targets.rs)  snapshot read or pinned keys ─▶ lock ─▶ newest version ─▶ look again
 //! new rows (new_rows.rs)     defaults, SET, generated columns, NOT NULL, CHECK
 //! change them (writer.rs)    claim what must be unique (unique.rs) ─▶ put row and index entries
-//!   ON CONFLICT (conflict.rs)
+//!   ON CONFLICT (conflict.rs), UNIQUE … DEFERRABLE (postponed.rs)
 //! afterwards (referential.rs) parents exist (locked KeyShare); children of changed parents follow
 //!                            or at COMMIT, if their constraints say so (deferred.rs)
 //! in WITH (unseen.rs)        what one part writes is hidden from the reads of the others
@@ -20,6 +20,7 @@
 mod conflict;
 pub(crate) mod deferred;
 mod new_rows;
+mod postponed;
 mod referential;
 mod targets;
 mod unique;
@@ -36,8 +37,10 @@ use datum::Datum;
 use expr::Expr;
 use new_rows::NewRows;
 use planner::{InsertOp, UpdateOp, WriteOp, WritePlan};
+use postponed::Postponed;
 use std::collections::HashSet;
 use std::sync::Arc;
+use unique::Occupied;
 
 pub(crate) use referential::{Effects, check_old_rows};
 pub(crate) use unseen::Unseen;
@@ -149,6 +152,8 @@ async fn update(
     let rules = Rules { checks: &plan.checks, generated: &plan.generated };
     let mut targets = targets::find(plan, &op.source, &writer.code, ctx).await?;
     let kept = Kept::new();
+    let is_deferrable = writer.code.indexes.iter().any(|index| index.is_deferrable);
+    let mut postponed = is_deferrable.then(Postponed::default);
     while let Some(chunk) = targets.next(&kept).await? {
         let mut changes = Vec::with_capacity(chunk.len());
         let mut extras = Vec::with_capacity(chunk.len());
@@ -158,14 +163,22 @@ async fn update(
             extras.push(target.extra);
         }
         written.count += changes.len() as u64;
-        let new = writer.update(changes, &rules, effects).await?;
+        let occupied = &mut Occupied::default();
+        let new =
+            writer.update_among(changes, &rules, effects, occupied, postponed.as_mut()).await?;
+        if let Some(postponed) = &mut postponed {
+            Box::pin(postponed.put_free(writer)).await?;
+        }
         targets.note_changed(&new)?;
         for (row, extra) in new.iter().zip(&extras) {
             written.returning(plan, row, extra, ctx)?;
         }
         kept.give_back();
     }
-    Ok(())
+    match postponed {
+        Some(postponed) => Box::pin(postponed.put_rest(writer)).await,
+        None => Ok(()),
+    }
 }
 
 /// The old row with `set` applied; its expressions see the old row and `extra`.

@@ -140,6 +140,8 @@ pub(super) async fn find<'p>(
         TargetSource::CurrentOf(_) => {
             let key = ctx.current_row.clone();
             let key = key.ok_or_else(|| SqlError::unsupported("WHERE CURRENT OF here"))?;
+            // The cursor has locked it.
+            targets.displacing.insert(key.clone());
             return Ok(targets.only(key));
         }
     }
@@ -263,11 +265,21 @@ impl Targets<'_> {
 
     /// Finds what `rel` answers. `keeps_partners`: also what it answers for a row after the first time.
     async fn query(&mut self, rel: &Rel, key_width: usize, keeps_partners: bool) -> SqlResult<()> {
-        let mut stream = relational::execute(rel, &self.ctx).await?;
-        let (mut found, mut seen) = (Vec::new(), HashSet::new());
+        // Where a key may stand for two rows, the whole one is asked for, too.
+        let displaced = self.ctx.displaced_in(&self.code.row_keys.span(), ReadAt::Snapshot);
+        let wider = displaced.map(|_| rel.with_target_row(self.code.width()));
+        let mut stream = relational::execute(wider.as_ref().unwrap_or(rel), &self.ctx).await?;
+        let (mut found, mut seen, mut old) = (Vec::new(), HashSet::new(), HashSet::new());
         while let Some(rows) = stream.next(CHUNK_ROWS).await? {
-            for row in rows {
+            for mut row in rows {
                 let key = row_key(&self.code, &row[..key_width])?;
+                let whole = row.split_off(rel.width());
+                if wider.is_some() && self.ctx.is_displaced(&key) {
+                    match self.ctx.is_displaced_row(&self.code, &key, &whole)? {
+                        true => old.insert(key.clone()),
+                        false => self.displacing.insert(key.clone()),
+                    };
+                }
                 let bytes = 2 * size_of::<Key>() + key.len() + row_bytes(&row);
                 match seen.insert(key.clone()) {
                     true => found.push((key, row)),
@@ -277,6 +289,7 @@ impl Targets<'_> {
                 self.kept.bytes(bytes)?;
             }
         }
+        self.displacing.retain(|key| !old.contains(key));
         self.found = found.into_iter();
         Ok(())
     }

@@ -201,7 +201,7 @@ impl Writer<'_> {
             for index in &self.code.indexes {
                 entries.extend(self.entry(index, &row, &key)?.map(|entry| entry.key));
             }
-            displaced.keep(OldRow { key, value }, entries)?;
+            displaced.keep(&**txn, OldRow { key, value }, entries)?;
         }
         Ok(())
     }

@@ -81,7 +81,7 @@ impl Unseen {
 
     fn before(&self, at: ReadAt) -> KvResult<()> {
         match at {
-            ReadAt::Snapshot => self.hide(),
+            ReadAt::Snapshot | ReadAt::Earlier { .. } => self.hide(),
             ReadAt::Latest | ReadAt::At(_) => self.show(),
         }
     }
@@ -142,6 +142,10 @@ impl KvTransaction for Unseen {
 
     fn has_written(&self, key: &Key, since: u64) -> bool {
         self.inner.has_written(key, since)
+    }
+
+    fn watch_writes(&self, key: &Key) {
+        self.inner.watch_writes(key);
     }
 
     fn has_sent_ahead(&self) -> bool {

@@ -1,5 +1,6 @@
 //! Rows and index entries of one table: the level below SQL's statements.
 
+use super::postponed::Postponed;
 use super::referential::Effects;
 use super::unique::Occupied;
 use super::violation;
@@ -8,7 +9,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::outcome::Row;
 use crate::table_code::{IndexCode, TableCode};
 use catalog::keys::IndexEntry;
-use core_domain::{Key, KvError};
+use core_domain::Key;
 use datum::Datum;
 use expr::Expr;
 use planner::Check;
@@ -73,6 +74,10 @@ impl<'a> Writer<'a> {
         effects: &mut Effects,
     ) -> SqlResult<()> {
         let placed = self.place(rows, rules).await?;
+        if self.ctx.displaced.is_some() {
+            // A place may have been taken or freed since the snapshot that is kept: what counts is what is there now.
+            return Box::pin(self.claim_and_put(placed, effects)).await.map(drop);
+        }
         let hidden = self.code.row_keys.is_hidden();
         let mut new = Vec::with_capacity(placed.len());
         for place in &placed {
@@ -88,16 +93,10 @@ impl<'a> Writer<'a> {
                 }
             }
         }
-        if !new.is_empty() {
-            match self.ctx.txn.insert(new, self.ctx.wait()).await {
-                Ok(None) => {}
-                Ok(Some(key)) => return Err(self.duplicate(&placed, &key)?),
-                // A place was taken or freed since a snapshot that is kept: what counts is what is there now.
-                Err(KvError::Conflict { .. }) if !self.ctx.txn.has_sent_ahead() => {
-                    return Box::pin(self.claim_and_put(placed, effects)).await.map(drop);
-                }
-                Err(error) => return Err(error.into()),
-            }
+        if !new.is_empty()
+            && let Some(key) = self.ctx.txn.insert(new, self.ctx.wait()).await?
+        {
+            return Err(self.duplicate(&placed, &key)?);
         }
         self.ctx.txn.relieve().await?;
         effects.rows_written(self, placed.iter().map(|place| (None, &place.row))).await
@@ -116,7 +115,7 @@ impl<'a> Writer<'a> {
 
     /// What to say about `key`, which holds something. Its row may be of an earlier batch: then the
     /// key alone tells its columns.
-    fn duplicate(&self, placed: &[Placed], key: &Key) -> SqlResult<SqlError> {
+    pub(super) fn duplicate(&self, placed: &[Placed], key: &Key) -> SqlResult<SqlError> {
         let types = &self.ctx.types;
         let columns_of = |keys| violation::columns_of(&self.code, keys, key);
         if self.code.row_keys.span().contains(key) {
@@ -185,16 +184,18 @@ impl<'a> Writer<'a> {
         rules: &Rules<'_>,
         effects: &mut Effects,
     ) -> SqlResult<Vec<Row>> {
-        self.update_among(changes, rules, effects, &mut Occupied::default()).await
+        self.update_among(changes, rules, effects, &mut Occupied::default(), None).await
     }
 
-    /// [`Writer::update`] in a statement that goes on by what is in `occupied`.
+    /// [`Writer::update`] in a statement that goes on by what is in `occupied`. New entries of DEFERRABLE constraints
+    /// are left to `postponed`, if there is that.
     pub(super) async fn update_among(
         &self,
         mut changes: Vec<Change>,
         rules: &Rules<'_>,
         effects: &mut Effects,
         occupied: &mut Occupied,
+        mut postponed: Option<&mut Postponed>,
     ) -> SqlResult<Vec<Row>> {
         for change in &mut changes {
             self.complete(&mut change.new, rules)?;
@@ -210,13 +211,19 @@ impl<'a> Writer<'a> {
             let mut entries = Vec::new();
             for (at, index) in self.code.indexes.iter().enumerate() {
                 let before = self.entry(index, &change.old, &change.key)?;
-                let after = self.entry(index, &change.new, key.as_ref().unwrap_or(&change.key))?;
+                let mut after =
+                    self.entry(index, &change.new, key.as_ref().unwrap_or(&change.key))?;
                 if before == after && !leaves_all {
                     continue;
                 }
                 let is_unique = before.iter().chain(&after).any(|entry| entry.exclusive);
                 // No foreign key refers to a partial index: its entries' own locks are enough.
                 changes_key |= is_unique && index.predicate.is_none();
+                if let Some(postponed) = postponed.as_mut().filter(|_| index.is_deferrable)
+                    && unique_key(&after).is_some_and(|new| unique_key(&before) != Some(new))
+                {
+                    postponed.new.extend(after.take());
+                }
                 entries.push((at, before, after));
             }
             // The row may have been locked as one whose keys stay.

@@ -235,6 +235,38 @@ async fn a_deadlock_of_an_advisory_lock_and_a_row_is_found() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_advisory_lock_that_nobody_waits_for_keeps_no_statement_from_running_again() {
+    let db = Database::new();
+    let (mut a, mut b, mut c) = (db.connect().await, db.connect().await, db.connect().await);
+    a.run("create table t (id int primary key); insert into t values (1), (2), (3)").await;
+    a.expect(&[("select pg_advisory_lock(1)", "\nSELECT 1")]).await;
+    b.expect(&[("begin", "BEGIN"), ("delete from t where id = 3", "DELETE 1")]).await;
+    c.expect(&[("begin", "BEGIN"), ("delete from t where id = 2", "DELETE 1")]).await;
+    let a = waiting(&db, a, "select id from t order by id limit 3 for update").await;
+    let b = waiting(&db, b, "delete from t where id = 1").await;
+    // It goes on to the third row, and closes the circle.
+    c.run("rollback").await;
+    let (mut b, got) = b.await.unwrap();
+    assert_eq!(got, "DELETE 1");
+    b.run("commit").await;
+    assert_eq!(a.await.unwrap().1, "2\nSELECT 1");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn who_has_won_a_race_is_asked_no_longer_than_the_statement_may_take() {
+    let db = Database::new();
+    let (mut a, mut b) = (db.connect().await, db.connect().await);
+    a.run("create table t (id int primary key)").await;
+    a.run("begin isolation level serializable; select * from t where id = 1").await;
+    b.run("insert into t values (1)").await;
+    db.kv.never_tell_who_changed();
+    a.run("set statement_timeout = '1s'").await;
+    let refused = tokio::time::timeout(Duration::from_secs(10), a.run("insert into t values (1)"));
+    let got = refused.await.expect("an answer");
+    assert!(got.starts_with("ERROR 40001") && got.contains("by another transaction"), "{got}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_deadlock_says_what_is_wanted_and_by_whom() {
     for (of_a, of_b, wanted_by_b, wanted_by_a, what) in [
         (

@@ -4,5 +4,6 @@ mod bad_input;
 mod formats;
 mod harness;
 mod notifications;
+mod portals;
 mod protocol;
 mod sessions;

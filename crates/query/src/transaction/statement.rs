@@ -129,6 +129,7 @@ impl Transaction {
         match at {
             ReadAt::Latest if has_newer => self.draw_snapshot().await,
             ReadAt::At(at) if has_newer => Ok(at),
+            ReadAt::Earlier { snapshot, .. } => Ok(snapshot),
             ReadAt::Snapshot | ReadAt::Latest | ReadAt::At(_) => {
                 let snapshot = self.state.lock().snapshot;
                 match snapshot {

@@ -165,6 +165,31 @@ fn a_large_transaction_keeps_to_its_memory() {
     assert_eq!(psql(&server, "SELECT count(*) FROM t").trim(), "0");
 }
 
+/// As `unique_values_freed_in_a_large_transaction.txt`, where COPY cannot be said.
+#[test]
+fn a_large_copy_uses_a_key_that_was_freed_since_its_snapshot() {
+    let node = node();
+    let server = node.server();
+    psql(&server, "CREATE TABLE t (id int PRIMARY KEY, filler text DEFAULT repeat('x', 1000))");
+    psql(&server, "INSERT INTO t VALUES (20000, 'old')");
+    let mut command = server.command("psql");
+    command.arg("-XAtq");
+    for line in [
+        "BEGIN ISOLATION LEVEL REPEATABLE READ",
+        "SELECT count(*) FROM t",
+        "\\! psql -Xqc 'DELETE FROM t'",
+        "\\copy t (id) FROM PROGRAM 'seq 20000'",
+        "SELECT count(*) FROM t WHERE id = 20000",
+        "COMMIT",
+        "SELECT count(*) FROM t",
+    ] {
+        command.args(["-c", line]);
+    }
+    let output = command.output().unwrap();
+    assert_eq!(String::from_utf8(output.stderr).unwrap(), "");
+    assert_eq!(String::from_utf8(output.stdout).unwrap(), "1\n2\n20000\n");
+}
+
 /// A gigabyte in one transaction, and then in others. The store's caches fill meanwhile, up to limits of their own.
 #[test]
 #[ignore = "takes minutes: `make soak` runs it"]

@@ -50,7 +50,8 @@ fn keep_within(rel: &mut Rel, used: Option<&BTreeSet<usize>>, next: &mut u32) {
             keep_within(&mut computed, None, next);
             let body =
                 Box::new(Rel::new(RelNode::CteRef { id, name: name.clone() }, fields.clone()));
-            let ctes = vec![Cte { id, name, rel: computed, materialized: true }];
+            let ctes =
+                vec![Cte { id, name, rel: computed, materialized: true, is_read_in_part: false }];
             *rel = Rel { node: RelNode::With { ctes, body }, fields, source };
             return;
         }

@@ -4,7 +4,7 @@
 use super::Binder;
 use crate::ast::{CteBody, CteDef, Ident, Query, SetExpr, With};
 use crate::error::{PlanError, Result};
-use crate::plan::{Cte, CteId, Field, Rel, RelNode, SetOperator};
+use crate::plan::{ApplyKind, Cte, CteId, Field, Rel, RelNode, SetOperator};
 use expr::Expr;
 
 #[derive(Clone, Debug)]
@@ -65,7 +65,8 @@ impl Binder<'_> {
         let fields = Some(rel.fields.clone());
         self.ctes.push(CteBinding { name: name.clone(), id, fields, references: 0, defined: true });
         let materialized = if is_recursive { Some(true) } else { def.materialized };
-        open.ctes.push((Cte { id, name, rel, materialized: true }, materialized));
+        let cte = Cte { id, name, rel, materialized: true, is_read_in_part: false };
+        open.ctes.push((cte, materialized));
         Ok(())
     }
 
@@ -222,6 +223,11 @@ impl Binder<'_> {
                     substitute(&mut later.rel, &cte);
                 }
             } else {
+                let mut in_part = count_in_part(&mut body, cte.id, true);
+                for later in &mut kept {
+                    in_part += count_in_part(&mut later.rel, cte.id, later.is_read_in_part);
+                }
+                cte.is_read_in_part = in_part == references;
                 kept.push(cte);
             }
         }
@@ -265,6 +271,20 @@ fn count(rel: &mut Rel, id: CteId) -> usize {
         }
     });
     found
+}
+
+/// The references whose rows are passed on one by one to somebody who may stop. `may_stop`: who reads `rel` may.
+fn count_in_part(rel: &mut Rel, id: CteId, may_stop: bool) -> usize {
+    let may_stop = match &mut rel.node {
+        RelNode::CteRef { id: own, .. } => return usize::from(may_stop && *own == id),
+        RelNode::Limit { limit, ties: None, .. } => may_stop || limit.is_some(),
+        RelNode::Project { .. } | RelNode::Filter { .. } => may_stop,
+        RelNode::Apply { kind: ApplyKind::Exists, left, right, .. } => {
+            return count_in_part(left, id, false) + count_in_part(right, id, true);
+        }
+        _ => false,
+    };
+    rel.inputs_mut().into_iter().map(|(input, _)| count_in_part(input, id, may_stop)).sum()
 }
 
 pub(super) fn is_volatile(rel: &mut Rel) -> bool {

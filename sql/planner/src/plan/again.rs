@@ -42,6 +42,27 @@ impl Rel {
         again.over_rows(new)
     }
 
+    /// The query that finds the rows of an UPDATE or DELETE, with the `width` columns of such a row after its own.
+    pub fn with_target_row(&self, width: usize) -> Self {
+        let mut wider = self.clone();
+        match &mut wider.node {
+            RelNode::With { body, .. } => {
+                **body = body.with_target_row(width);
+                wider.fields.clone_from(&body.fields);
+            }
+            // FROM begins with the target.
+            RelNode::Project { input, exprs } => {
+                let row = &input.fields[..width];
+                exprs.extend(
+                    row.iter().enumerate().map(|(at, field)| Expr::column(at, field.ty.clone())),
+                );
+                wider.fields.extend_from_slice(row);
+            }
+            _ => unreachable!("the binder projects the keys of targets last"),
+        }
+        wider
+    }
+
     /// Whether it matters to a join which of the rows of `source` it had found.
     pub fn keeps_partners(&self, source: SourceId) -> bool {
         let source = SourceRows::from([(source, Vec::new())]);

@@ -259,6 +259,8 @@ pub struct Cte {
     pub rel: Rel,
     /// True: run once and keep the rows (MATERIALIZED, volatile, or read more than once).
     pub materialized: bool,
+    /// Whoever reads it may stop before its end: a LIMIT, EXISTS, or the client.
+    pub is_read_in_part: bool,
 }
 
 #[derive(Clone, Debug)]

@@ -1,7 +1,7 @@
 //! Subqueries that refer to the row outside: the right side runs once per distinct set of outer
 //! values that it reads, with these put in as constants.
 
-use super::identity_key;
+use super::{Unlocked, identity_key};
 use crate::error::{SqlError, SqlResult};
 use crate::outcome::Row;
 use crate::relational::lower::Lowering;
@@ -50,11 +50,11 @@ pub async fn apply(
             Some(rows) => rows.clone(),
             None => {
                 let rows = if reads.is_empty() {
-                    lowering.rows(right).await?
+                    inner_rows(lowering, kind, right).await?
                 } else {
                     let mut bound = right.clone();
                     bind(&mut bound, &row);
-                    lowering.rows(&bound).await?
+                    inner_rows(lowering, kind, &bound).await?
                 };
                 let rows = Arc::new(Inner { rows, numbers: OnceLock::new() });
                 if let Some(key) = key {
@@ -68,6 +68,17 @@ pub async fn apply(
         lowering.kept.rows(&out[before..])?;
     }
     Ok(out)
+}
+
+/// As many rows of the right side as `kind` needs at least: EXISTS locks one. With LIMIT 1 there may be a shorter way.
+async fn inner_rows(lowering: &mut Lowering, kind: &ApplyKind, right: &Rel) -> SqlResult<Vec<Row>> {
+    if matches!(kind, ApplyKind::Exists)
+        && let Some(mut unlocked) = Unlocked::of(right, lowering)?
+        && unlocked.rows_max() > 1
+    {
+        return unlocked.next(lowering, 1).await;
+    }
+    lowering.rows(right).await
 }
 
 /// The right side's rows.

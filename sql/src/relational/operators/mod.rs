@@ -4,6 +4,7 @@
 //! apply.rs      correlated subqueries and LATERAL    sets.rs       INTERSECT, EXCEPT, DISTINCT ON, ties
 //! functions.rs  set-returning functions              recursion.rs  WITH RECURSIVE
 //! window.rs     window functions and frames          locks.rs      FOR UPDATE
+//! unlocked.rs   FOR UPDATE of no more than is read
 //! ```
 //!
 //! What they do not do: stream, or spill to disk. Their inputs are in memory whole.
@@ -13,13 +14,14 @@ mod functions;
 mod locks;
 mod recursion;
 mod sets;
+mod unlocked;
 mod window;
 
 pub use apply::apply;
 pub use functions::{project_set, table_function};
-pub use locks::{ToLock, Unlocked};
 pub use recursion::recurse;
 pub use sets::{distinct_on, intersect_or_except, limit_with_ties, sample};
+pub use unlocked::{OnDemand, ToLock, Unlocked};
 pub use window::window;
 
 use crate::error::SqlResult;
