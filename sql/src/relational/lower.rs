@@ -224,12 +224,12 @@ impl Lowering {
                 RelNode::Limit { input, limit, offset, ties: None } => {
                     let skip = self.count(offset.as_ref(), "OFFSET")?.unwrap_or(0);
                     let fetch = self.count(limit.as_ref(), "LIMIT")?;
-                    let input = match fetch.zip(Unlocked::of(input, self)?) {
-                        // Only what is returned is locked.
-                        Some((fetch, mut unlocked)) => {
-                            let rows = unlocked.next(self, skip.saturating_add(fetch)).await?;
-                            self.table(&input.fields, &rows)?
-                        }
+                    let locked = match fetch {
+                        Some(fetch) => self.lock_first(input, skip.saturating_add(fetch)).await?,
+                        None => None,
+                    };
+                    let input = match locked {
+                        Some(rows) => self.table(&input.fields, &rows)?,
                         None => self.lower(input).await?,
                     };
                     let plan = build(LogicalPlanBuilder::from(input.plan).limit(skip, fetch))?;
@@ -316,6 +316,31 @@ impl Lowering {
                 }
             }
         })
+    }
+
+    /// The first `wanted` rows of `rel`, with no others locked. `None`: it locks none, or needs all.
+    async fn lock_first(&mut self, rel: &Rel, wanted: usize) -> SqlResult<Option<Vec<Row>>> {
+        if let Some(mut unlocked) = Unlocked::of(rel, self)? {
+            return unlocked.next(self, wanted).await.map(Some);
+        }
+        let RelNode::SetOp { op: SetOperator::Union, all: true, .. } = rel.node else {
+            return Ok(None);
+        };
+        if !rel.locks_rows() && self.on_demand.is_empty() {
+            return Ok(None);
+        }
+        let mut rows = Vec::new();
+        for arm in union_arms(rel, true) {
+            let left = i64::try_from(wanted - rows.len()).unwrap_or(i64::MAX);
+            if left == 0 {
+                break;
+            }
+            let limit = Some(Expr::Const(Datum::Int8(left), SqlType::Int8.into()));
+            let input = Box::new(arm.clone());
+            let first = RelNode::Limit { input, limit, offset: None, ties: None };
+            rows.extend(self.rows(&Rel::new(first, arm.fields.clone())).await?);
+        }
+        Ok(Some(rows))
     }
 
     /// A lone integer `generate_series`, which need not be in memory.

@@ -278,7 +278,9 @@ fn count_in_part(rel: &mut Rel, id: CteId, may_stop: bool) -> usize {
     let may_stop = match &mut rel.node {
         RelNode::CteRef { id: own, .. } => return usize::from(may_stop && *own == id),
         RelNode::Limit { limit, ties: None, .. } => may_stop || limit.is_some(),
-        RelNode::Project { .. } | RelNode::Filter { .. } => may_stop,
+        RelNode::Project { .. }
+        | RelNode::Filter { .. }
+        | RelNode::SetOp { op: SetOperator::Union, all: true, .. } => may_stop,
         RelNode::Apply { kind: ApplyKind::Exists, left, right, .. } => {
             return count_in_part(left, id, false) + count_in_part(right, id, true);
         }
