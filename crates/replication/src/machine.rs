@@ -8,7 +8,7 @@
 #[cfg(test)]
 mod golden;
 
-use crate::command::{Applied, Body, Command};
+use crate::command::{Applied, Body, Command, EngineOp};
 use crate::descriptor::{RangeDescriptor, ReplicaPlace, ReplicaRole};
 use crate::error::{ReplicationError, Result};
 use crate::evaluate::{committed, committed_by, copy_records};
@@ -18,6 +18,7 @@ use crate::log::group::{read_record, storage_error};
 use crate::observer::Observer;
 use crate::snapshot::{self, LiveSnapshot, SnapshotData, StagedSnapshot};
 use crate::types::{Entry, LogId, Membership, SnapshotMeta, StoredMembership, TypeConfig, Vote};
+use bytes::Bytes;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{Generation, Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
 use futures::{Stream, StreamExt};
@@ -204,6 +205,8 @@ fn splits(entry: &Entry) -> bool {
 /// One batch in the making.
 struct Staged {
     batch: WriteBatch,
+    /// The last word on each key's intents: most are gone again, or replaced, within the batch.
+    intents: BTreeMap<Bytes, EngineOp>,
     state: State,
     descriptor_changed: bool,
     membership_changed: bool,
@@ -234,6 +237,7 @@ impl MachineState {
     fn begin(&self) -> Staged {
         Staged {
             batch: WriteBatch::new(),
+            intents: BTreeMap::new(),
             state: self.state.read().clone(),
             descriptor_changed: false,
             membership_changed: false,
@@ -303,7 +307,10 @@ impl MachineState {
             Body::Write { ops } => {
                 for op in ops {
                     staged.committed.extend(committed_by(&op));
-                    snapshot::stage_op(&mut staged.batch, op);
+                    match op.cf {
+                        Cf::Lock => drop(staged.intents.insert(op.key.clone(), op)),
+                        _ => snapshot::stage_op(&mut staged.batch, op),
+                    }
                 }
             }
             Body::Split { at, right } => {
@@ -334,6 +341,7 @@ impl MachineState {
 
     async fn commit(&self, mut staged: Staged) -> Result<()> {
         let Some(applied) = staged.state.applied else { return Ok(()) };
+        staged.intents.into_values().for_each(|op| snapshot::stage_op(&mut staged.batch, op));
         let key = |tag| format::key(self.range, tag);
         staged.batch.put(Cf::Raft, key(Tag::Applied), format::seal(&applied));
         if staged.membership_changed {

@@ -364,6 +364,10 @@ impl Replica {
         &self.peers
     }
 
+    pub(crate) fn writer(&self) -> &LogWriter {
+        &self.writer
+    }
+
     pub(crate) fn engine(&self) -> &dyn storage::Engine {
         &*self.around.engine
     }

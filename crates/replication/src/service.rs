@@ -30,9 +30,14 @@ impl Handler for RaftService {
         let envelopes: Vec<Bytes> = network::decode(&payload)?;
         let envelopes =
             envelopes.iter().map(|one| network::decode_one(one)).collect::<Result<Vec<_>, _>>()?;
+        store.writer().announce(envelopes.iter().filter(|one| brings_entries(one)).count());
         let replies = envelopes.into_iter().map(|envelope| answer(&store, envelope));
         Ok(network::encode(&futures::future::join_all(replies).await))
     }
+}
+
+fn brings_entries(envelope: &Envelope) -> bool {
+    matches!(&envelope.message, Message::Append(request) if !request.entries.is_empty())
 }
 
 async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {

@@ -8,7 +8,7 @@ use super::hidden::{self, Hidden, Met, Stage, fates};
 use super::intents;
 use super::lock_table::Standing;
 use super::one_log::Elsewhere;
-use super::pipeline::{Landing, Submission};
+use super::pipeline::{Landing, Leaves, Submission};
 use super::record::{Intents, Outcome, outcome_beside, outcome_op};
 use super::{
     Admission, Evaluator, LockTable, LockedKey, Place, RangeError, RangeResponse, Write, check_keys,
@@ -53,13 +53,15 @@ pub(super) struct Evaluated {
     pub elsewhere: Elsewhere,
     /// What was taken for applied (concluded.rs).
     pub ground: Vec<Arc<Flight>>,
+    pub leaves: Leaves,
 }
 
 impl Evaluated {
     /// One that changes no intents and decides no large transaction.
     pub fn new(flight: Arc<Flight>, keys: Vec<Key>, ops: Vec<EngineOp>) -> Self {
         let (intents, decides, elsewhere, ground) = Default::default();
-        Self { flight, keys, ops, intents, decides, elsewhere, ground }
+        let leaves = if flight.lingers() { Leaves::Later } else { Leaves::AtOnce };
+        Self { flight, keys, ops, intents, decides, elsewhere, ground, leaves }
     }
 }
 
@@ -281,10 +283,10 @@ impl Place<'_> {
         frees: Frees,
     ) -> Result<(), RangeError> {
         let (answer, answered) = oneshot::channel();
-        let Evaluated { flight, keys, mut ops, intents, decides, elsewhere, ground } = evaluated;
+        let Evaluated { flight, keys, mut ops, intents, decides, elsewhere, ground, leaves } =
+            evaluated;
         ops.extend(intents.iter().map(|(key, intents)| intents.op(key)));
-        let lingers = flight.lingers();
-        let frees = match lingers {
+        let frees = match flight.lingers() {
             // Whoever takes the locks next finds the flight on the keys, and what it will write.
             true => {
                 frees.free(&mut self.evaluator.locks.lock());
@@ -309,12 +311,12 @@ impl Place<'_> {
             term: admission.term,
             generation: admission.descriptor.generation,
             ops,
-            lingers,
+            leaves,
             flight: flight.clone(),
             ground,
             done: Box::new(move |landing| aftermath.settle(landing)),
         };
-        self.gate.pipeline.submit(self.group, submission);
+        self.gate.pipeline.submit(self.group, &self.evaluator.convoys, submission);
         flight.begins_to_linger();
         answered.await.unwrap_or_else(|_| {
             let (range, reason) = (self.group.range(), "its answer was lost".into());

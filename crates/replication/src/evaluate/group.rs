@@ -28,6 +28,8 @@ pub trait Group: Send + Sync + 'static {
     async fn confirm_leadership(&self) -> Result<()>;
     /// Answers once the command is applied here.
     async fn propose(&self, command: Command) -> Result<Applied>;
+    /// One is about to be proposed, as in other ranges: the log may wait for all of them.
+    fn announce_entry(&self) {}
     /// Nothing is closed for it at rest any more.
     fn rouse(&self) {}
     /// Up to where it is closed, if it rests.
@@ -80,6 +82,10 @@ impl Group for Replica {
 
     async fn propose(&self, command: Command) -> Result<Applied> {
         Replica::propose(self, &command).await
+    }
+
+    fn announce_entry(&self) {
+        self.writer().announce(1);
     }
 
     fn rouse(&self) {

@@ -5,6 +5,7 @@
 //! group.rs       what evaluation needs of a replica
 //! gate.rs        the leader's memory of one range: term, max_ts, entries in flight
 //! pipeline.rs    evaluated effects of many transactions → one log entry
+//! convoy.rs      prewrites of all ranges led here leave together
 //! flight.rs      entries in flight
 //! lock_table.rs  who holds and who waits, for all ranges led here
 //! record.rs      status records, markers, intents: their bytes
@@ -55,6 +56,7 @@ mod closed;
 mod closing_disk;
 mod commit;
 mod concluded;
+mod convoy;
 mod dead_runs;
 mod deadlock;
 mod erase;
@@ -106,6 +108,7 @@ use crate::observer::Observer;
 use crate::replica::Leadership;
 use async_trait::async_trait;
 use closing_disk::ClosingDisk;
+use convoy::Convoys;
 use core_domain::{Clock, Key, KvError, KvResult, RangeId, Span, Timestamp, TxnId};
 use deadlock::WaitGraph;
 use garbage::Reports;
@@ -154,6 +157,7 @@ pub struct Evaluator {
     /// Used where the system range is led.
     graph: Mutex<WaitGraph>,
     gates: RwLock<HashMap<RangeId, Arc<Gate>>>,
+    convoys: Arc<Convoys>,
     closings: ClosingDisk,
     oracle: Oracle,
     source: OnceLock<Arc<dyn TimestampSource>>,
@@ -177,6 +181,7 @@ impl Evaluator {
             locks: Mutex::default(),
             graph: Mutex::default(),
             gates: RwLock::default(),
+            convoys: Convoys::new(convoy::PATIENCE),
             source: OnceLock::new(),
             disk_nearly_full: AtomicBool::new(false),
             grows: Arc::default(),

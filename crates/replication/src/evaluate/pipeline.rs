@@ -14,9 +14,10 @@
 //! What was evaluated on top of another effect, as if that was applied, goes into the same entry or into one that is begun
 //! later (concluded.rs).
 //!
-//! What finishes transactions that are committed already lingers: it goes along with the next entry,
-//! or by itself after [`LINGER`] or as soon as somebody waits for it.
+//! Prewrites leave when those of the node's other ranges do (convoy.rs). What finishes transactions that are committed already
+//! lingers: it goes along with the next entry, with a convoy after [`LINGER`], or by itself as soon as somebody waits for it.
 
+use super::convoy::{Convoys, Seat};
 use super::flight::Flight;
 use super::group::Group;
 use crate::command::{Applied, Command, EngineOp};
@@ -30,6 +31,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 /// Entries of one range under way.
 const ENTRIES_MAX: usize = 16;
@@ -49,11 +51,20 @@ pub(super) enum Landing {
     Unknown(ReplicationError),
 }
 
+/// When a submission leaves, unless another one takes it along.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Leaves {
+    AtOnce,
+    InConvoy,
+    /// It lingers.
+    Later,
+}
+
 pub(super) struct Submission {
     pub term: u64,
     pub generation: Generation,
     pub ops: Vec<EngineOp>,
-    pub lingers: bool,
+    pub leaves: Leaves,
     pub flight: Arc<Flight>,
     /// Flights that this is evaluated on top of.
     pub ground: Vec<Arc<Flight>>,
@@ -101,7 +112,9 @@ impl Hurry {
 #[derive(Default)]
 struct Queue {
     waiting: VecDeque<Submission>,
-    /// How many of those do not linger.
+    /// When the first of them came, at the earliest.
+    since: Option<Instant>,
+    /// How many of those leave at once.
     urgent: usize,
     under_way: usize,
 }
@@ -113,51 +126,84 @@ impl Pipeline {
     }
 
     /// Never waits.
-    pub fn submit(&self, group: &Arc<dyn Group>, submission: Submission) {
+    pub fn submit(
+        &self,
+        group: &Arc<dyn Group>,
+        convoys: &Arc<Convoys>,
+        mut submission: Submission,
+    ) {
+        let (queue, hurry) = (self.queue.clone(), self.hurry.clone());
+        let pump = Pump { queue, hurry, group: group.clone(), convoys: convoys.clone() };
         let mut queue = self.queue.lock();
-        queue.urgent += usize::from(!submission.lingers);
+        let txn = submission.flight.txn;
+        if submission.leaves == Leaves::InConvoy && !convoys.join(&pump, Some(txn)) {
+            submission.leaves = Leaves::AtOnce;
+        }
+        let leaves = submission.leaves;
+        queue.urgent += usize::from(submission.is_urgent());
+        if queue.waiting.is_empty() {
+            queue.since = Some(Instant::now());
+        }
         queue.waiting.push_back(submission);
-        let pump = Pump { queue: &self.queue, group, hurry: &self.hurry };
-        match (queue.urgent, queue.under_way) {
-            (0, _) => pump.linger(&mut queue),
-            (_, 0) => pump.start(&mut queue),
+        match leaves {
+            Leaves::AtOnce if queue.under_way == 0 => pump.start(&mut queue, None),
             // Who waits for the entry under way comes back for this.
-            _ => {}
+            Leaves::AtOnce | Leaves::InConvoy => {}
+            Leaves::Later => pump.linger(&mut queue),
         }
     }
 }
 
-struct Pump<'a> {
-    queue: &'a Arc<Mutex<Queue>>,
-    group: &'a Arc<dyn Group>,
-    hurry: &'a Arc<Hurry>,
+/// What moves a range's queue into its log.
+#[derive(Clone)]
+pub(super) struct Pump {
+    queue: Arc<Mutex<Queue>>,
+    hurry: Arc<Hurry>,
+    group: Arc<dyn Group>,
+    convoys: Arc<Convoys>,
 }
 
-impl Pump<'_> {
-    /// Proposes batch after batch until nothing urgent waits.
-    fn start(&self, queue: &mut Queue) {
+impl PartialEq for Pump {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.queue, &other.queue)
+    }
+}
+
+impl Pump {
+    /// All that waits leaves with a convoy.
+    pub fn depart(&self, seat: &Seat) {
+        let mut queue = self.queue.lock();
+        queue.hurry();
+        if queue.urgent > 0 {
+            self.group.announce_entry();
+            self.start(&mut queue, Some(seat.clone()));
+        }
+    }
+
+    /// Proposes batch after batch until nothing urgent waits. `seat`: of the first.
+    fn start(&self, queue: &mut Queue, mut seat: Option<Seat>) {
         if queue.under_way >= ENTRIES_MAX {
             return;
         }
         queue.under_way += 1;
-        let (queue, group, hurry) = (self.queue.clone(), self.group.clone(), self.hurry.clone());
+        let pump = self.clone();
         tokio::spawn(async move {
-            let pump = Pump { queue: &queue, group: &group, hurry: &hurry };
             loop {
-                let Taken { batch, groundless } = queue.lock().take_batch();
+                let Taken { batch, groundless } = pump.queue.lock().take_batch();
                 groundless.into_iter().for_each(|one| one.settle(Landing::Stale));
                 if batch.is_empty() {
                     return;
                 }
-                let mut proposing = std::pin::pin!(propose(&*group, batch));
+                let mut proposing = std::pin::pin!(propose(&*pump.group, batch));
                 while tokio::time::timeout(GATHERING_MAX, &mut proposing).await.is_err() {
-                    let mut waiting = queue.lock();
+                    let mut waiting = pump.queue.lock();
                     match waiting.urgent {
                         0 => pump.linger(&mut waiting),
-                        _ => pump.start(&mut waiting),
+                        _ => pump.start(&mut waiting, None),
                     }
                 }
-                let mut waiting = queue.lock();
+                drop(seat.take());
+                let mut waiting = pump.queue.lock();
                 // The others under way look after what waits.
                 if waiting.urgent == 0 || waiting.under_way > 1 {
                     waiting.under_way -= 1;
@@ -172,15 +218,28 @@ impl Pump<'_> {
         if queue.waiting.is_empty() || !self.hurry.begin() {
             return;
         }
-        let (queue, group, hurry) = (self.queue.clone(), self.group.clone(), self.hurry.clone());
+        let pump = self.clone();
+        let mut since = queue.since;
         tokio::spawn(async move {
-            // Whether it was called or not, it is time.
-            let _ = tokio::time::timeout(LINGER, hurry.called.notified()).await;
-            let mut waiting = queue.lock();
-            hurry.end();
-            waiting.hurry();
-            if waiting.urgent > 0 && waiting.under_way == 0 {
-                Pump { queue: &queue, group: &group, hurry: &hurry }.start(&mut waiting);
+            loop {
+                let deadline = since.map_or_else(Instant::now, |since| since + LINGER);
+                let called = tokio::time::timeout_at(deadline, pump.hurry.called.notified()).await;
+                let mut waiting = pump.queue.lock();
+                // What this began for went along with something else.
+                if called.is_err() && waiting.since != since && !waiting.waiting.is_empty() {
+                    since = waiting.since;
+                    continue;
+                }
+                pump.hurry.end();
+                if called.is_ok() {
+                    waiting.hurry();
+                    if waiting.urgent > 0 && waiting.under_way == 0 {
+                        pump.start(&mut waiting, None);
+                    }
+                } else if !waiting.waiting.is_empty() {
+                    pump.convoys.join(&pump, None);
+                }
+                return;
             }
         });
     }
@@ -190,8 +249,9 @@ impl Queue {
     /// Nothing that waits now lingers any more, also if it does not fit into the next entry.
     fn hurry(&mut self) {
         for submission in &mut self.waiting {
-            self.urgent += usize::from(std::mem::take(&mut submission.lingers));
+            submission.leaves = Leaves::AtOnce;
         }
+        self.urgent = self.waiting.len();
     }
 
     /// What goes into the next entry. Nothing: the caller is not under way any more, and whoever is comes back for what
@@ -204,7 +264,7 @@ impl Queue {
             match next.stands_on(&batch) {
                 Some(true) => {}
                 Some(false) => {
-                    self.urgent -= usize::from(!next.lingers);
+                    self.urgent -= usize::from(next.is_urgent());
                     groundless.extend(self.waiting.pop_front());
                     continue;
                 }
@@ -223,7 +283,7 @@ impl Queue {
                 break;
             }
             bytes += size;
-            self.urgent -= usize::from(!next.lingers);
+            self.urgent -= usize::from(next.is_urgent());
             batch.extend(self.waiting.pop_front());
         }
         too_early.into_iter().rev().for_each(|one| self.waiting.push_front(one));
@@ -239,6 +299,10 @@ struct Taken {
 }
 
 impl Submission {
+    fn is_urgent(&self) -> bool {
+        self.leaves == Leaves::AtOnce
+    }
+
     /// Whether all that it was evaluated on top of is applied, or goes with it in `batch`; `None`: not yet.
     fn stands_on(&self, batch: &[Submission]) -> Option<bool> {
         let goes_along = |flight: &Arc<Flight>| {

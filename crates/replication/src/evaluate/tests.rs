@@ -2,6 +2,7 @@
 
 mod async_commit;
 mod closed;
+mod convoy;
 mod fence;
 mod garbage;
 mod large;
@@ -150,8 +151,13 @@ struct Leader {
 
 impl Leader {
     fn new(range: RangeId) -> Self {
+        Self::with_patience(range, super::convoy::PATIENCE)
+    }
+
+    fn with_patience(range: RangeId, of_convoys: Duration) -> Self {
         let engine = Arc::new(CrashEngine::new());
-        let evaluator = Evaluator::new(engine.clone(), Arc::new(SystemClock::default()));
+        let mut evaluator = Evaluator::new(engine.clone(), Arc::new(SystemClock::default()));
+        Arc::get_mut(&mut evaluator).expect("new").convoys = Convoys::new(of_convoys);
         let time = Arc::new(Counter(AtomicU64::new(1000)));
         evaluator.connect(time.clone());
         Self { evaluator, group: FakeGroup::new(range, engine), time }

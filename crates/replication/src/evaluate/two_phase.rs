@@ -17,6 +17,7 @@ use super::commit::{Evaluated, Frees, Obstacle, version_op};
 use super::concluded::Concluded;
 use super::flight::Flight;
 use super::hidden::Hidden;
+use super::pipeline::Leaves;
 use super::record::{
     Intents, LockIntent, Outcome, Outcomes, WriteIntent, outcome_beside, outcome_op,
 };
@@ -197,6 +198,7 @@ impl Place<'_> {
         let evaluated = Evaluated {
             intents: intents_after,
             ground,
+            leaves: Leaves::InConvoy,
             ..Evaluated::new(flight, keys.to_vec(), Vec::new())
         };
         let min_commit = min_commit.max(own_min_commit(&intents_before, txn));

@@ -79,11 +79,8 @@ pub enum Request {
 
 pub type Done = oneshot::Sender<io::Result<()>>;
 
-/// Before a round that will not be the first of its kind: a transaction over several ranges writes to
-/// all of them within this time, and one sync does for all.
-const GATHERING: Duration = Duration::from_micros(200);
-/// Between two such rounds, at least: where they follow each other closely, fewer and fuller ones cost less.
-const SPACING: Duration = Duration::from_millis(1);
+/// So long a round waits for appends that were announced: Raft may have refused them.
+const ANNOUNCED_WITHIN: Duration = Duration::from_millis(1);
 
 pub struct LogWriter {
     queue: Arc<Queue>,
@@ -102,6 +99,8 @@ struct Queue {
 #[derive(Default)]
 struct Waiting {
     requests: Vec<Request>,
+    /// Appends that are about to come: see [`LogWriter::announce`].
+    announced: usize,
     /// The thread has ended.
     closed: bool,
 }
@@ -133,17 +132,22 @@ impl Queue {
         if waiting.closed {
             return;
         }
+        let was_announced = waiting.announced > 0 && matches!(request, Request::Append { .. });
+        waiting.announced -= usize::from(was_announced);
         waiting.requests.push(request);
-        if waiting.requests.len() == 1 {
+        if waiting.requests.len() == 1 || (was_announced && waiting.announced == 0) {
             self.arrived.notify_one();
         }
     }
 
-    fn await_some(&self) {
+    /// And then, for `patience` at most, all that were announced.
+    fn await_some(&self, patience: Duration) {
         let mut waiting = self.waiting.lock();
         while waiting.requests.is_empty() {
             self.arrived.wait(&mut waiting);
         }
+        self.arrived.wait_while_for(&mut waiting, |waiting| waiting.announced > 0, patience);
+        waiting.announced = 0;
     }
 
     fn take(&self) -> Vec<Request> {
@@ -156,15 +160,6 @@ impl Queue {
     }
 }
 
-fn are_of_several(requests: &[Request]) -> bool {
-    let mut ranges = requests.iter().filter_map(|request| match request {
-        Request::Append { log, .. } => Some(log.range()),
-        _ => None,
-    });
-    let first = ranges.next();
-    ranges.any(|range| Some(range) != first)
-}
-
 impl LogWriter {
     pub fn start(engine: Arc<dyn Engine>, trace: Arc<dyn LogTrace>) -> io::Result<Arc<Self>> {
         let queue = Arc::new(Queue::default());
@@ -175,6 +170,11 @@ impl LogWriter {
 
     pub fn submit(&self, request: Request) {
         self.queue.push(request);
+    }
+
+    /// So many appends are about to be submitted: a round waits for them, so that one sync does for all.
+    pub fn announce(&self, appends: usize) {
+        self.queue.waiting.lock().announced += appends;
     }
 
     /// Submits unless a round goes on.
@@ -236,17 +236,9 @@ struct Worker {
 
 impl Worker {
     fn run(self) {
-        // The last round was of several ranges.
-        let mut shared = false;
         loop {
-            let ended = Instant::now();
-            self.queue.await_some();
-            if shared {
-                std::thread::sleep(GATHERING.max(SPACING.saturating_sub(ended.elapsed())));
-            }
-            let requests = self.queue.take();
-            shared = are_of_several(&requests);
-            if !self.round(requests) {
+            self.queue.await_some(ANNOUNCED_WITHIN);
+            if !self.round(self.queue.take()) {
                 return self.queue.close();
             }
         }
@@ -389,6 +381,30 @@ mod tests {
 
     impl LogTrace for Survive {
         fn disk_failed(&self, _: &StorageError) {}
+    }
+
+    #[tokio::test]
+    async fn a_round_waits_for_announced_appends_but_not_for_ever() {
+        let engine = Arc::new(CrashEngine::new());
+        let writer = LogWriter::start(engine.clone(), Arc::new(Survive)).unwrap();
+        writer.announce(1);
+        writer.barrier().await.expect("though nothing came");
+
+        let log = GroupLog::open(RangeId(1), engine, writer).unwrap();
+        let append =
+            || Request::Append { log: log.clone(), entries: Vec::new(), done: IOFlushed::noop() };
+        let queue = Queue::default();
+        queue.waiting.lock().announced = 2;
+        queue.push(append());
+        std::thread::scope(|threads| {
+            let round = threads.spawn(|| {
+                queue.await_some(Duration::from_secs(60));
+                queue.take().len()
+            });
+            std::thread::sleep(Duration::from_millis(50));
+            queue.push(append());
+            assert_eq!(round.join().unwrap(), 2);
+        });
     }
 
     /// A Raft core that waits for a vote to be saved cannot be stopped.

@@ -165,15 +165,16 @@ fn a_large_transaction_keeps_to_its_memory() {
     assert_eq!(psql(&server, "SELECT count(*) FROM t").trim(), "0");
 }
 
-/// A gigabyte in one transaction, and then in others. The store's caches fill meanwhile, up to limits of their own.
+/// A gigabyte in one transaction, and then in others. The store's caches fill meanwhile, up to limits of their own. Each has a
+/// new process: what the allocator keeps of one would count for the next, or hide what that takes.
 #[test]
 #[ignore = "takes minutes: `make soak` runs it"]
 fn a_million_rows_are_changed_within_the_memory_of_a_transaction() {
     const ROWS: u64 = 1_000_000;
     const ROW_BYTES: u64 = 1000;
-    let node = node();
+    let mut node = node();
     let server = node.server();
-    let resident = || {
+    let resident = |node: &NodeProcess| {
         let cached = |cache| node.metric(&format!("shanghai_storage_{cache}_bytes"));
         let caches: f64 = ["row_cache", "block_cache", "memtable"].map(cached).iter().sum();
         (node.metric("process_resident_memory_bytes") - caches) as u64
@@ -188,12 +189,15 @@ fn a_million_rows_are_changed_within_the_memory_of_a_transaction() {
     let others = format!("psql -Xqc 'CREATE TABLE others (n, zero, filler) AS {numbers}'");
     let insert = "INSERT INTO big SELECT -n, zero, filler FROM others ON CONFLICT DO NOTHING";
     let insert = format!("psql -Xqc '{insert}'");
-    let before = resident();
     for command in [copy, update("READ COMMITTED"), update("SERIALIZABLE"), others, insert] {
+        node.kill9();
+        node.start();
+        node.wait_ready();
+        let before = resident(&node);
         let mut changing = server.command("sh").args(["-c", &command]).spawn().unwrap();
         let mut highest = before;
         let status = loop {
-            highest = highest.max(resident());
+            highest = highest.max(resident(&node));
             match changing.try_wait().unwrap() {
                 Some(status) => break status,
                 None => std::thread::sleep(Duration::from_millis(100)),

@@ -3,7 +3,7 @@
 use super::*;
 use core_domain::TxnStatus;
 
-fn prewrite(txn: u64, primary: &str, writes: &[&str], others: &[&str]) -> RangeRequest {
+pub(super) fn prewrite(txn: u64, primary: &str, writes: &[&str], others: &[&str]) -> RangeRequest {
     let write = |name: &&str| Write { key: key(name), value: Some("1".into()), seen: None };
     RangeRequest::PrewriteAsync(Box::new(AsyncPrewrite {
         txn: TxnId(txn),
@@ -25,7 +25,7 @@ fn push(txn: u64, primary: &str, above: u64) -> RangeRequest {
     RangeRequest::PushTxn { txn: TxnId(txn), primary, seen: above, now: above, above }
 }
 
-fn prewritten(answer: Result<RangeResponse, RangeError>) -> Timestamp {
+pub(super) fn prewritten(answer: Result<RangeResponse, RangeError>) -> Timestamp {
     match answer {
         Ok(RangeResponse::Prewritten { min_commit }) => min_commit,
         other => panic!("not prewritten: {other:?}"),
