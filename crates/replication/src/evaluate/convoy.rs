@@ -11,7 +11,7 @@
 //! for the disk, which has just begun to sync another.
 //!
 //! Nobody waits unless a convoy is under way, and for that no longer than [`PATIENCE`]: a range may be far from its
-//! majority, or without one.
+//! majority, or without one. After [`LATE_MAX`] such convoys in a row, it goes by its own pace until it is quick again.
 
 use super::pipeline::Pump;
 use core_domain::TxnId;
@@ -22,9 +22,11 @@ use tokio::sync::mpsc;
 
 /// Longer than a round of busy nodes that are near each other: convoys that overlap are as bad as none.
 pub(super) const PATIENCE: Duration = Duration::from_millis(10);
+/// Not one: a hiccup of the node makes all its ranges late.
+pub(super) const LATE_MAX: usize = 4;
 
 pub(super) struct Convoys {
-    patience: Duration,
+    pub patience: Duration,
     state: Mutex<State>,
 }
 
@@ -49,12 +51,12 @@ impl Convoys {
     }
 
     /// Has what waits at `pump` leave with the next convoy, unless other parts of `txn` have left already: whether it will.
-    pub fn join(self: &Arc<Self>, pump: &Pump, txn: Option<TxnId>) -> bool {
+    pub fn join(self: &Arc<Self>, pump: &Pump, txn: TxnId) -> bool {
         let mut state = self.state.lock();
-        if txn.is_some_and(|txn| state.gone.contains(&txn)) {
+        if state.gone.contains(&txn) {
             return false;
         }
-        state.waiting.extend(txn);
+        state.waiting.push(txn);
         if !state.next.contains(pump) {
             state.next.push(pump.clone());
         }

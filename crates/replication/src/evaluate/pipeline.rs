@@ -15,9 +15,9 @@
 //! later (concluded.rs).
 //!
 //! Prewrites leave when those of the node's other ranges do (convoy.rs). What finishes transactions that are committed already
-//! lingers: it goes along with the next entry, with a convoy after [`LINGER`], or by itself as soon as somebody waits for it.
+//! lingers: it goes along with the next entry, or by itself after [`LINGER`] or as soon as somebody waits for it.
 
-use super::convoy::{Convoys, Seat};
+use super::convoy::{Convoys, LATE_MAX, Seat};
 use super::flight::Flight;
 use super::group::Group;
 use crate::command::{Applied, Command, EngineOp};
@@ -117,6 +117,8 @@ struct Queue {
     /// How many of those leave at once.
     urgent: usize,
     under_way: usize,
+    /// Convoys that it has left with since an entry last landed within their patience.
+    convoys_late: usize,
 }
 
 impl Pipeline {
@@ -133,10 +135,11 @@ impl Pipeline {
         mut submission: Submission,
     ) {
         let (queue, hurry) = (self.queue.clone(), self.hurry.clone());
-        let pump = Pump { queue, hurry, group: group.clone(), convoys: convoys.clone() };
+        let pump = Pump { queue, hurry, group: group.clone(), patience: convoys.patience };
         let mut queue = self.queue.lock();
         let txn = submission.flight.txn;
-        if submission.leaves == Leaves::InConvoy && !convoys.join(&pump, Some(txn)) {
+        let is_slow = queue.convoys_late >= LATE_MAX;
+        if submission.leaves == Leaves::InConvoy && (is_slow || !convoys.join(&pump, txn)) {
             submission.leaves = Leaves::AtOnce;
         }
         let leaves = submission.leaves;
@@ -145,11 +148,12 @@ impl Pipeline {
             queue.since = Some(Instant::now());
         }
         queue.waiting.push_back(submission);
-        match leaves {
-            Leaves::AtOnce if queue.under_way == 0 => pump.start(&mut queue, None),
-            // Who waits for the entry under way comes back for this.
-            Leaves::AtOnce | Leaves::InConvoy => {}
-            Leaves::Later => pump.linger(&mut queue),
+        match (queue.urgent, queue.under_way) {
+            (0, _) if leaves == Leaves::Later => pump.linger(&mut queue),
+            // Also what came too early for this one.
+            (1.., 0) => pump.start(&mut queue, None),
+            // The convoy comes for it, or who waits for the entry under way.
+            _ => {}
         }
     }
 }
@@ -160,7 +164,8 @@ pub(super) struct Pump {
     queue: Arc<Mutex<Queue>>,
     hurry: Arc<Hurry>,
     group: Arc<dyn Group>,
-    convoys: Arc<Convoys>,
+    /// That of convoys.
+    patience: Duration,
 }
 
 impl PartialEq for Pump {
@@ -174,10 +179,14 @@ impl Pump {
     pub fn depart(&self, seat: &Seat) {
         let mut queue = self.queue.lock();
         queue.hurry();
-        if queue.urgent > 0 {
-            self.group.announce_entry();
-            self.start(&mut queue, Some(seat.clone()));
+        if queue.urgent == 0 || queue.under_way >= ENTRIES_MAX {
+            return;
         }
+        if queue.waiting.iter().any(|one| one.stands_on(&[]) == Some(true)) {
+            self.group.announce_entry();
+        }
+        queue.convoys_late += 1;
+        self.start(&mut queue, Some(seat.clone()));
     }
 
     /// Proposes batch after batch until nothing urgent waits. `seat`: of the first.
@@ -194,6 +203,7 @@ impl Pump {
                 if batch.is_empty() {
                     return;
                 }
+                let began = Instant::now();
                 let mut proposing = std::pin::pin!(propose(&*pump.group, batch));
                 while tokio::time::timeout(GATHERING_MAX, &mut proposing).await.is_err() {
                     let mut waiting = pump.queue.lock();
@@ -204,6 +214,9 @@ impl Pump {
                 }
                 drop(seat.take());
                 let mut waiting = pump.queue.lock();
+                if began.elapsed() < pump.patience {
+                    waiting.convoys_late = 0;
+                }
                 // The others under way look after what waits.
                 if waiting.urgent == 0 || waiting.under_way > 1 {
                     waiting.under_way -= 1;
@@ -231,13 +244,9 @@ impl Pump {
                     continue;
                 }
                 pump.hurry.end();
-                if called.is_ok() {
-                    waiting.hurry();
-                    if waiting.urgent > 0 && waiting.under_way == 0 {
-                        pump.start(&mut waiting, None);
-                    }
-                } else if !waiting.waiting.is_empty() {
-                    pump.convoys.join(&pump, None);
+                waiting.hurry();
+                if waiting.urgent > 0 && waiting.under_way == 0 {
+                    pump.start(&mut waiting, None);
                 }
                 return;
             }

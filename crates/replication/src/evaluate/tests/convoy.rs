@@ -2,6 +2,7 @@
 
 use super::async_commit::{prewrite, prewritten};
 use super::*;
+use crate::evaluate::convoy::{LATE_MAX, PATIENCE};
 
 const FOR_EVER: Duration = Duration::from_secs(3600);
 const A_WHILE: Duration = Duration::from_millis(50);
@@ -40,7 +41,20 @@ async fn a_part_follows_the_others_of_its_transaction_at_once() {
 
 #[tokio::test]
 async fn a_range_without_a_majority_does_not_hold_the_others_up() {
-    let (_first, second) = held_up(crate::evaluate::convoy::PATIENCE).await;
+    let (_first, second) = held_up(PATIENCE).await;
     let other = second.ask(prewrite(2, "y", &["y"], &[]));
     prewritten(tokio::time::timeout(200 * A_WHILE, other).await.expect("no wait"));
+}
+
+#[tokio::test]
+async fn a_range_that_is_always_late_is_not_waited_for() {
+    let patience = 20 * A_WHILE;
+    let (first, second) = held_up(patience).await;
+    for (txn, name) in (10..).zip(&["b", "c", "d", "e", "f", "g"][..LATE_MAX]) {
+        tokio::time::sleep(patience).await;
+        first.spawn(prewrite(txn, name, &[name], &[]));
+        tokio::time::sleep(A_WHILE).await;
+    }
+    let other = second.ask(prewrite(3, "y", &["y"], &[]));
+    prewritten(tokio::time::timeout(patience / 2, other).await.expect("no wait"));
 }
