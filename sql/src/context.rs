@@ -127,7 +127,19 @@ impl ExecContext {
         Self { read_at: ReadAt::Earlier { snapshot: self.snapshot, mark }, ..self.shallow_clone() }
     }
 
-    /// Whether a later statement of the transaction has written `key`.
+    /// Whether other statements may have come since its own.
+    pub(crate) fn is_for_later(&self) -> bool {
+        matches!(self.read_at, ReadAt::Earlier { .. })
+    }
+
+    /// Of a row that is found, and may be fetched after other statements.
+    pub(crate) fn watch(&self, key: &Key) {
+        if self.is_for_later() {
+            self.txn.watch_writes(key);
+        }
+    }
+
+    /// Whether a later statement of the transaction has written `key`, which is [watched](Self::watch).
     pub(crate) fn is_written_since(&self, key: &Key) -> bool {
         matches!(self.read_at, ReadAt::Earlier { mark, .. } if self.txn.has_written(key, mark))
     }

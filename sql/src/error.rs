@@ -217,6 +217,7 @@ impl From<KvError> for SqlError {
             | KvError::OverBudget { .. }
             | KvError::HandOffFull { .. }
             | KvError::Unsaved
+            | KvError::Overwritten
             | KvError::LargerThanDisk(_)
             | KvError::DiskFull(_)
             | KvError::Corruption(_)
@@ -226,6 +227,9 @@ impl From<KvError> for SqlError {
         // A deadlock's victim must tell its client: the locks of earlier statements are part of it.
         let retryable = error.is_retryable();
         let sqlstate = error.sqlstate().to_owned();
+        let hint = matches!(error, KvError::Overwritten).then(|| {
+            "Raise transaction_memory, or fetch the rows before changing their tables.".to_owned()
+        });
         let lost = |key, how| Some(About::Race(LostRace { key, how }));
         let about = match error {
             KvError::Conflict { key, other } => lost(key, Loss::ChangedBy(other)),
@@ -237,7 +241,15 @@ impl From<KvError> for SqlError {
             KvError::HandOffFull { table, .. } => table.map(About::Table),
             _ => None,
         };
-        Self(Box::new(Fields { sqlstate, message, detail, retryable, about, ..Fields::default() }))
+        Self(Box::new(Fields {
+            sqlstate,
+            message,
+            detail,
+            hint,
+            retryable,
+            about,
+            ..Fields::default()
+        }))
     }
 }
 

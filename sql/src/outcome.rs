@@ -4,6 +4,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::prepared::ColumnDesc;
 use crate::relational::Kept;
 use crate::session::core::Active;
+use crate::session::parts::Tables;
 use crate::stored_row::StoredRow;
 use async_trait::async_trait;
 use datum::Datum;
@@ -48,6 +49,8 @@ pub struct RowStream {
     /// Counts the rows that are in memory.
     _kept: Option<Kept>,
     _active: Option<Active>,
+    /// Of a portal that locks rows.
+    pub(crate) tables: Tables,
 }
 
 enum Source {
@@ -89,7 +92,8 @@ impl RowStream {
     }
 
     fn with_tag(source: Source, tag: TagKind) -> Self {
-        Self { source, returned: 0, tag, failed: None, _kept: None, _active: None }
+        let tables = Tables::default();
+        Self { source, returned: 0, tag, failed: None, _kept: None, _active: None, tables }
     }
 
     pub(crate) fn counted(mut self, word: &'static str) -> Self {

@@ -3,7 +3,7 @@
 //! Named statements and portals live in the session, which shares them with PREPARE and EXECUTE, with FETCH and CLOSE;
 //! the unnamed ones live here. A portal is its statement, its values and, once it runs, the stream of
 //! its rows: `Execute` with a row limit takes that many and leaves the rest for the next `Execute`.
-//! Portals end with their transaction.
+//! Portals end with their transaction, or when it returns to a savepoint from before they were bound.
 //!
 //! Everything up to Sync is one transaction. Where one Execute is all there is, the usual case, the
 //! session is not told of a transaction at all, and the statement commits by itself.
@@ -174,7 +174,7 @@ impl Connection {
             self.session.check_new_portal(bind.portal)?;
         }
         let formats = bind.result_formats.as_bytes().into();
-        let portal = Portal { prepared, formats, run: Run::Ready(values) };
+        let portal = self.session.bind_portal(prepared, formats, values);
         self.put_portal(bind.portal, portal);
         self.channel.out.bind_complete();
         Ok(())
@@ -254,9 +254,10 @@ impl Connection {
         }
         if self.session.status() == TransactionStatus::Idle && ended_transaction(ended.as_ref()) {
             self.forget_portals();
-        } else {
+        } else if !self.session.has_undone(&portal) {
             self.put_portal(name, portal);
         }
+        self.extended.unnamed_portal.take_if(|portal| self.session.has_undone(portal));
         Ok(())
     }
 
@@ -286,7 +287,9 @@ impl Connection {
             }
             Run::Rows { columns, rows } => {
                 self.session.refuse_if_failed(&portal.prepared)?;
-                (columns, rows.into_inner())
+                let rows = rows.into_inner();
+                self.session.refuse_if_changed(name, &rows)?;
+                (columns, rows)
             }
             Run::Done if portal.prepared.columns.is_some() => {
                 return Ok(Some(Ended::Complete("SELECT 0".into())));

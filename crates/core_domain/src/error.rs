@@ -55,6 +55,9 @@ pub enum KvError {
     /// What was written since the savepoint is no longer in memory only.
     #[error("too much was written since the savepoint to go back to it")]
     Unsaved,
+    /// A read as of an earlier statement meets what the transaction has written since, and sent ahead of its commit.
+    #[error("too much was written since the cursor was opened to read on as of then")]
+    Overwritten,
     /// A transaction that has to write ahead of its commit, for its size, finds no room on the disk.
     #[error("the transaction is larger than the disk has room for: {0}")]
     LargerThanDisk(String),
@@ -93,6 +96,7 @@ impl KvError {
             | KvError::OverBudget { .. }
             | KvError::HandOffFull { .. }
             | KvError::Unsaved
+            | KvError::Overwritten
             | KvError::LargerThanDisk(_)
             | KvError::DiskFull(_)
             | KvError::Corruption(_)
@@ -113,7 +117,10 @@ impl KvError {
             KvError::OutcomeUnknown { .. } => "40003",
             KvError::SnapshotTooOld { .. } => "72000",
             KvError::TooLarge { .. } => "54000",
-            KvError::OverBudget { .. } | KvError::Unsaved | KvError::LargerThanDisk(_) => "53200",
+            KvError::OverBudget { .. }
+            | KvError::Unsaved
+            | KvError::Overwritten
+            | KvError::LargerThanDisk(_) => "53200",
             KvError::HandOffFull { .. } => "53400",
             KvError::DiskFull(_) => "53100",
             KvError::Corruption(_) => "XX001",

@@ -40,7 +40,7 @@ pub enum ReadAt {
     /// What was newest at a timestamp that was drawn since the statement began: for what takes several reads.
     At(Timestamp),
     /// As an earlier statement saw it: its snapshot, and the transaction's own writes up to `mark`, the number of a
-    /// savepoint that was made then. What has been sent ahead is seen, whenever it was written.
+    /// savepoint that was made then. `Overwritten` where later ones may have been sent ahead.
     Earlier { snapshot: Timestamp, mark: u64 },
 }
 
@@ -339,7 +339,8 @@ pub trait KvTransaction: Send + Sync {
     }
 
     /// Locks, checks and writes keys that must hold nothing: the first found that holds something
-    /// already. It may be found late, at the next call: one without rows waits for all before.
+    /// already. It may be found late, at the next call: one without rows waits for all before. As for
+    /// [`claim`](Self::claim), what a snapshot shows there does not count.
     async fn insert(&self, rows: Vec<(Key, Value)>, wait: WaitPolicy) -> KvResult<Option<Key>> {
         insert_by_locks(self, rows, wait).await
     }
@@ -445,7 +446,7 @@ pub trait KvTransaction: Send + Sync {
 /// [`KvTransaction::insert`] of few rows.
 ///
 /// # Errors
-/// Those of `lock` and `put`.
+/// Those of `claim` and `put`.
 pub async fn insert_by_locks<T: KvTransaction + ?Sized>(
     txn: &T,
     mut rows: Vec<(Key, Value)>,
@@ -459,7 +460,7 @@ pub async fn insert_by_locks<T: KvTransaction + ?Sized>(
         return Ok(Some(pair[0].0.clone()));
     }
     let keys: Vec<Key> = rows.iter().map(|(key, _)| key.clone()).collect();
-    let locked = txn.lock(&keys, LockMode::Exclusive, wait).await?;
+    let locked = txn.claim(&keys, LockMode::Exclusive, wait).await?;
     let holds = |locked: &LockedValue| matches!(locked, LockedValue::Locked { value: Some(_), .. });
     if let Some(at) = locked.iter().position(holds) {
         return Ok(Some(keys[at].clone()));

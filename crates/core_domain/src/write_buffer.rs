@@ -9,6 +9,7 @@
 //!
 //! What it does not do: locks, limits, order of commit.
 
+use crate::id::TableId;
 use crate::key::{Key, Span, Value};
 use crate::kv::{SavepointId, ScanOptions, ScanPage};
 use std::cmp::Ordering;
@@ -30,6 +31,17 @@ pub struct WriteBuffer {
     bytes: u64,
     /// Keys that are watched, and the place of their last write that has been taken out; zero: none.
     watched: BTreeMap<Key, u64>,
+    /// What has been taken out or has gone past, by table and index.
+    gone: BTreeMap<(Option<TableId>, Option<u32>), Gone>,
+}
+
+/// Writes that are no longer known one by one.
+#[derive(Clone, Debug)]
+struct Gone {
+    first: Key,
+    last: Key,
+    /// The place of the latest.
+    place: u64,
 }
 
 impl WriteBuffer {
@@ -107,15 +119,39 @@ impl WriteBuffer {
     pub fn take_writes(&mut self) -> impl Iterator<Item = (Key, BufferedWrite)> + use<> {
         self.history.clear();
         self.bytes = 0;
-        if !self.watched.is_empty() {
-            for (key, stack) in &self.writes {
-                if let (Some(taken), Some((last, _))) = (self.watched.get_mut(key), stack.last()) {
-                    *taken = *last;
-                }
+        let writes = std::mem::take(&mut self.writes);
+        for (key, stack) in &writes {
+            if let Some((place, _)) = stack.last() {
+                self.note_gone(key, *place);
             }
         }
-        let writes = std::mem::take(&mut self.writes);
         writes.into_iter().filter_map(|(key, mut stack)| Some((key, stack.pop()?.1)))
+    }
+
+    /// `keys` are written now, without coming here.
+    pub fn pass_by<'k>(&mut self, keys: impl IntoIterator<Item = &'k Key>) {
+        let place = self.mark();
+        keys.into_iter().for_each(|key| self.note_gone(key, place));
+    }
+
+    fn note_gone(&mut self, key: &Key, place: u64) {
+        if let Some(taken) = self.watched.get_mut(key) {
+            *taken = place;
+        }
+        let only = || Gone { first: key.clone(), last: key.clone(), place };
+        let gone = self.gone.entry((key.table(), key.index())).or_insert_with(only);
+        gone.place = gone.place.max(place);
+        if *key < gone.first {
+            gone.first = key.clone();
+        } else if *key > gone.last {
+            gone.last = key.clone();
+        }
+    }
+
+    /// Whether `span` may have writes after that place which are not here, and so cannot be left out of a read.
+    pub fn has_lost(&self, span: &Span, since: u64) -> bool {
+        let mut later = self.gone.values().filter(|gone| gone.place > since);
+        later.any(|gone| span.overlaps(&Span::new(gone.first.clone(), gone.last.next())))
     }
 
     /// A place after every write so far: savepoints before it compare below.

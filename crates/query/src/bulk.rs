@@ -22,8 +22,8 @@ use crate::transaction::{Transaction, surprise};
 use core_domain::key::TABLE_KEY_HEADER;
 use core_domain::kv::insert_by_locks;
 use core_domain::{
-    CommitReceipt, Key, KvError, KvResult, LockMode, RangeId, Span, Timestamp, TxnId, TxnStatus,
-    Value, WaitPolicy,
+    CommitReceipt, Key, KvError, KvResult, LockMode, RangeId, ReadAt, Span, Timestamp, TxnId,
+    TxnStatus, Value, WaitPolicy,
 };
 use parking_lot::Mutex;
 use replication::RangeDescriptor;
@@ -122,6 +122,23 @@ impl Transaction {
         self.bulk.get().is_some() && state.may_return_to.is_none_or(|last| last.0 < state.sent_upto)
     }
 
+    /// What was sent ahead is seen by every read, also by one that is to see what an earlier statement saw.
+    ///
+    /// # Errors
+    /// `Overwritten` if that may make a difference in one of the `spans`.
+    pub(crate) fn check_earlier<S: IntoIterator<Item = Span>>(
+        &self,
+        at: ReadAt,
+        spans: impl FnOnce() -> S,
+    ) -> KvResult<()> {
+        let ReadAt::Earlier { mark, .. } = at else { return Ok(()) };
+        let state = self.state.lock();
+        match spans().into_iter().any(|span| state.buffer.has_lost(&span, mark)) {
+            true => Err(KvError::Overwritten),
+            false => Ok(()),
+        }
+    }
+
     /// What the buffer and the locks take.
     pub(crate) fn memory(&self) -> u64 {
         let state = self.state.lock();
@@ -176,7 +193,11 @@ impl Transaction {
             bulk.drain().await?;
         }
         bulk.check()?;
-        self.state.lock().mark_sent();
+        {
+            let mut state = self.state.lock();
+            state.buffer.pass_by(rows.iter().map(|(key, _)| key));
+            state.mark_sent();
+        }
         let full = {
             let mut state = bulk.state.lock();
             if let Some(key) = state.present.take() {
@@ -217,10 +238,6 @@ impl Transaction {
         if !writes.is_sorted_by(|a, b| a.key <= b.key) {
             writes.sort_by(|a, b| a.key.cmp(&b.key));
         }
-        let snapshot = match self.options.isolation.keeps_snapshot() {
-            true => self.state.lock().snapshot,
-            false => None,
-        };
         let mut writes = writes.into_iter().peekable();
         while writes.peek().is_some() {
             let part = next_part(&mut writes);
@@ -230,7 +247,7 @@ impl Transaction {
                 sequence,
                 absent: true,
                 mode: LockMode::Exclusive,
-                snapshot,
+                snapshot: None,
                 wait,
                 writes,
             })

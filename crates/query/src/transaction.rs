@@ -415,6 +415,7 @@ impl KvTransaction for Transaction {
         if let Some(own) = self.state.lock().buffer.get_until(key, at.own_until()) {
             return Ok(own.clone());
         }
+        self.check_earlier(at, || [Span::point(key.clone())])?;
         let at = self.timestamp(at).await?;
         if let Some(hinted) = self.hints().and_then(|hints| hints.get(key).cloned()) {
             return Ok(hinted);
@@ -439,6 +440,7 @@ impl KvTransaction for Transaction {
         let mut read = match foreign.is_empty() {
             true => Vec::new(),
             false => {
+                self.check_earlier(at, || foreign.iter().cloned().map(Span::point))?;
                 let at = self.timestamp(at).await?;
                 let mut values = self.read(&foreign, at).await?;
                 if let Some(hints) = self.hints() {
@@ -506,7 +508,9 @@ impl KvTransaction for Transaction {
         }
         let mark = options.read_at.own_until();
         let page = self.state.lock().buffer.merge_until(span, &options, page, mark);
-        self.note_reads(at, || [covered_span(span, options.reverse, page.rest.as_ref())]);
+        let covered = || [covered_span(span, options.reverse, page.rest.as_ref())];
+        self.check_earlier(options.read_at, covered)?;
+        self.note_reads(at, covered);
         Ok(page)
     }
 

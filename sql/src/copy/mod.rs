@@ -47,6 +47,8 @@ pub(crate) struct CopyInState {
     binary: bool,
     /// The COPY is its own transaction.
     alone: bool,
+    /// A snapshot that is read afterwards may have rows in the places of the new ones, which then have to be found.
+    may_displace: bool,
 }
 
 pub(crate) fn begin_in(
@@ -54,6 +56,7 @@ pub(crate) fn begin_in(
     versioned: Arc<VersionedPlan>,
     ctx: Arc<ExecContext>,
     alone: bool,
+    is_new_table: bool,
 ) -> SqlResult<CopyIn> {
     client_only(&plan.target)?;
     utf8_only(plan.options.encoding.as_deref())?;
@@ -79,6 +82,7 @@ pub(crate) fn begin_in(
             rows: 0,
             binary: format == CopyFormat::Binary,
             alone,
+            may_displace: ctx.displaced.is_some() && !alone && !is_new_table,
             ctx,
         },
     })
@@ -177,10 +181,11 @@ impl CopyInState {
         self.batch_bytes = 0;
         let count = batch.len() as u64;
         let writer = Writer::new(&self.ctx, self.code.clone());
-        writer
-            .load(batch, &rules, &mut self.effects)
-            .await
-            .map_err(|error| error.with_context(self.context()))?;
+        let written = match self.may_displace {
+            true => Box::pin(writer.insert(batch, &rules, &mut self.effects)).await.map(drop),
+            false => writer.load(batch, &rules, &mut self.effects).await,
+        };
+        written.map_err(|error| error.with_context(self.context()))?;
         self.rows += count;
         Ok(())
     }

@@ -137,6 +137,10 @@ impl Cursor {
     /// What is left is read so.
     pub fn go_on_at(&mut self, read_at: ReadAt) {
         self.read_at = read_at;
+        if let Source::Entries { covering, .. } = &mut self.source {
+            // An entry does not tell whether its row has been written since.
+            *covering = false;
+        }
     }
 
     /// Whether the access would find this row (all columns) under this key: asked of the newest

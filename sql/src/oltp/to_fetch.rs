@@ -6,6 +6,8 @@
 //! another statement   1 2 locked     all the rest found, before the snapshot moves
 //! fetch 1             1 2 3 locked
 //! ```
+//!
+//! No more are found than a LIMIT takes. If some of them drop out, the scan goes on at its snapshot.
 
 use super::access::{Cursor, Found};
 use super::{Window, lock, passes, project};
@@ -17,9 +19,6 @@ use crate::table_code::TableCode;
 use planner::{Access, OltpPlan};
 use std::collections::VecDeque;
 use std::sync::Arc;
-
-/// Found beyond a LIMIT, for those that drop out. If more do, the scan goes on at its snapshot.
-const SPARE_ROWS: usize = 1000;
 
 pub(crate) struct ToFetch {
     plan: OltpPlan,
@@ -67,6 +66,7 @@ impl ToFetch {
             let chosen = self.choose((wanted - rows.len()).min(self.window.wanted()))?;
             if chosen.is_empty() {
                 let Some(page) = self.page().await? else { break };
+                page.iter().for_each(|found| self.ctx.watch(&found.key));
                 self.found = page.into();
                 continue;
             }
@@ -88,14 +88,14 @@ impl ToFetch {
     /// # Errors
     /// What the reads meet; 53200.
     pub async fn find_rest(&mut self) -> SqlResult<()> {
-        let enough = self.window.wanted().saturating_add(SPARE_ROWS);
-        while self.found.len() < enough
+        while self.found.len() < self.window.wanted()
             && let Some(page) = self.page().await?
         {
             // One that is volatile may take advisory locks, and is asked of what is fetched only.
             let filter = self.plan.filter.as_ref().filter(|filter| !filter.is_volatile());
             for found in page {
-                if passes(filter, &found.row, &self.ctx.eval())? {
+                // Where it fails, it does so again if the row is fetched.
+                if passes(filter, &found.row, &self.ctx.eval()).unwrap_or(true) {
                     self.kept
                         .bytes(size_of::<Found>() + found.key.len() + row_bytes(&found.row))?;
                     self.found.push_back(found);
@@ -104,6 +104,7 @@ impl ToFetch {
         }
         self.ctx = Arc::new(self.ctx.for_later());
         self.cursor.go_on_at(self.ctx.read_at);
+        self.found.iter().for_each(|found| self.ctx.watch(&found.key));
         Ok(())
     }
 
@@ -125,7 +126,8 @@ impl ToFetch {
 
     async fn page(&mut self) -> SqlResult<Option<Vec<Found>>> {
         self.ctx.check_cancel()?;
-        let hint = if self.plan.filter.is_some() { usize::MAX } else { self.window.wanted() };
+        let missing = self.window.wanted().saturating_sub(self.found.len());
+        let hint = if self.plan.filter.is_some() { usize::MAX } else { missing };
         self.cursor.next(&self.ctx, &self.plan.columns, hint).await
     }
 }

@@ -270,6 +270,7 @@ impl Session {
             advisory_mark: self.core.advisory.mark(),
             pending_mark: self.core.pending.lock().mark(),
             cursors_mark: self.txn.cursors,
+            portals_mark: self.portals_bound,
             read_only: self.txn.read_only,
             constraints: self.core.deferred.lock().mark(),
             catalog: self.txn.catalog.clone(),
@@ -296,6 +297,7 @@ impl Session {
         let at = self.find_savepoint(name)?;
         self.txn.savepoints.truncate(at + 1);
         self.undo_to_savepoint().await?;
+        self.undo_portals(self.txn.savepoints[at].portals_mark);
         let savepoint = &self.txn.savepoints[at];
         self.cursors.retain(|_, cursor| cursor.is_of_before(savepoint.cursors_mark));
         self.txn.catalog.clone_from(&savepoint.catalog);

@@ -7,8 +7,9 @@ use crate::error::{SqlError, SqlResult};
 use crate::outcome::{CopyIn, Outcome};
 use crate::prepared::{Prepared, VersionedPlan};
 use bytes::Bytes;
+use catalog::{Catalog, TableDescriptor};
 use core_domain::Guarantee;
-use planner::Plan;
+use planner::{CopyDirection, Plan};
 use std::sync::Arc;
 use tokio::task::coop::unconstrained;
 
@@ -23,8 +24,19 @@ impl Session {
         let Plan::Copy(plan) = &versioned.planned.plan else {
             return Err(SqlError::internal("COPY has become another statement"));
         };
-        let copy = copy::begin_in(plan, versioned.clone(), ctx, alone)?;
+        let is_new =
+            matches!(&plan.direction, CopyDirection::From(from) if self.is_new(&from.table));
+        let copy = copy::begin_in(plan, versioned.clone(), ctx, alone, is_new)?;
         Ok(Outcome::CopyIn(Box::new(copy)))
+    }
+
+    /// Whether the transaction has created, emptied or rewritten `table`: nobody else has ever written its keys.
+    fn is_new(&self, table: &TableDescriptor) -> bool {
+        let lacks =
+            |known: Arc<Catalog>| known.table(table.oid).is_none_or(|old| old.id != table.id);
+        self.txn.catalog.is_some()
+            && self.txn.snapshot_catalog.clone().is_some_and(lacks)
+            && self.server.catalog.known().is_some_and(lacks)
     }
 
     /// More data of a COPY FROM STDIN, cut anywhere.

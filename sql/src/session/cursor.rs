@@ -4,13 +4,13 @@
 //! it is fetched (found.rs). The receipt of a FETCH is that of DECLARE, grown older.
 
 use super::found::{Found, Next};
+use super::parts::Tables;
 use super::transaction::Block;
 use super::{Session, now_micros};
 use crate::error::{SqlError, SqlResult};
 use crate::outcome::{Outcome, RowStream};
 use crate::prepared::{ColumnDesc, Prepared, VersionedPlan};
-use crate::relational::{Kept, ToLock};
-use catalog::Catalog;
+use crate::relational::Kept;
 use catalog::virtual_tables::CursorInfo;
 use core_domain::{Guarantee, Key};
 use datum::Datum;
@@ -21,6 +21,7 @@ use std::time::Instant;
 pub(super) struct Cursor {
     columns: Arc<[ColumnDesc]>,
     found: Found,
+    tables: Tables,
     guarantee: Guarantee,
     read: Instant,
     hold: bool,
@@ -89,6 +90,7 @@ impl Session {
         let cursor = Cursor {
             columns: columns.collect(),
             found,
+            tables: Tables::of(&plan.query.plan, &outer.planned.uses, &ctx.catalog),
             guarantee: Guarantee { asked: self.effective.consistency, ..guarantee },
             read: Instant::now(),
             hold: plan.hold,
@@ -109,6 +111,7 @@ impl Session {
         let Some(cursor) = self.cursors.get_mut(&plan.cursor) else {
             return self.fetch_from_portal(plan).await;
         };
+        cursor.tables.refuse_changed(&plan.cursor, self.txn.catalog.as_deref())?;
         let kept = Kept::new();
         let (rows, count) = match &mut cursor.found {
             Found::Rows(rows) => {
@@ -121,9 +124,6 @@ impl Session {
                     let message = format!("portal \"{}\" cannot be run", plan.cursor);
                     SqlError::new("55000", message)
                 })?;
-                if let Next::ToLock(found) = &*found {
-                    refuse_changed(&plan.cursor, found, self.txn.catalog.as_deref())?;
-                }
                 let rows = tokio::select! {
                     biased;
                     rows = found.fetch(plan, limits, &kept) => rows?,
@@ -171,7 +171,7 @@ impl Session {
             let such = "WHERE CURRENT OF a cursor without FOR UPDATE, or with LIMIT";
             return Err(SqlError::unsupported(such));
         };
-        refuse_changed(name, found, self.txn.catalog.as_deref())?;
+        self.cursors[name].tables.refuse_changed(name, self.txn.catalog.as_deref())?;
         found.current_key(name, &write.table).map(Some)
     }
 
@@ -214,20 +214,6 @@ impl Session {
         for cursor in self.cursors.values_mut() {
             cursor.committed = true;
         }
-    }
-}
-
-/// PostgreSQL would have refused the change.
-///
-/// # Errors
-/// 55006.
-fn refuse_changed(cursor: &str, found: &ToLock, changed: Option<&Catalog>) -> SqlResult<()> {
-    match changed {
-        Some(catalog) if !found.fits(catalog) => {
-            let message = format!("a table of cursor \"{cursor}\" has been changed since");
-            Err(SqlError::new("55006", message))
-        }
-        _ => Ok(()),
     }
 }
 

@@ -77,6 +77,7 @@ impl Found {
             && locks_as_fetched
             && let Some(found) = ToLock::find(&query.rel, &ctx).await?
         {
+            found.watch_rest()?;
             let found = Found::Next(Some(Box::new(Next::ToLock(found))));
             return Ok((found, ctx.txn.guarantee()));
         }

@@ -45,7 +45,7 @@ mod lock_table;
 mod lost_race;
 mod named;
 mod notifications;
-mod parts;
+pub(crate) mod parts;
 mod past;
 mod planning;
 mod point;
@@ -104,6 +104,10 @@ pub struct Session {
     prepared: HashMap<String, named::NamedStatement>,
     cursors: HashMap<String, cursor::Cursor>,
     portals: HashMap<Box<str>, Portal>,
+    /// How many it has bound, unnamed ones too.
+    portals_bound: u64,
+    /// The numbers of those that the last ROLLBACK TO has ended.
+    portals_undone: std::ops::Range<u64>,
     /// A stream that the client has not finished, in a transaction that goes on.
     open_stream: Option<statement::OpenStream>,
     last_guarantee: Receipt,
@@ -139,6 +143,8 @@ impl Session {
             prepared: HashMap::new(),
             cursors: HashMap::new(),
             portals: HashMap::new(),
+            portals_bound: 0,
+            portals_undone: 0..0,
             open_stream: None,
             last_guarantee: Receipt::default(),
             seen: Timestamp::ZERO,

@@ -6,12 +6,13 @@
 
 use super::statement::{Produced, run_rows, with_values};
 use crate::context::ExecContext;
-use crate::error::SqlResult;
+use crate::error::{SqlError, SqlResult};
 use crate::oltp::ToFetch;
 use crate::outcome::{Row, RowSource, RowStream};
 use crate::relational::ToLock;
 use async_trait::async_trait;
-use planner::{OltpPlan, Plan, Tag};
+use catalog::{Catalog, TableDescriptor};
+use planner::{OltpPlan, Plan, RelationUse, Tag};
 use std::sync::Arc;
 
 /// Rows that are locked and handed on at once, however many are asked for.
@@ -23,6 +24,32 @@ pub(super) struct FirstPart {
     pub rows: usize,
     /// The transaction ends after it, and the portal with that.
     pub is_last: bool,
+}
+
+/// The tables of a cursor or a portal that locks rows, as they were when it began.
+#[derive(Default)]
+pub(crate) struct Tables(Vec<Arc<TableDescriptor>>);
+
+impl Tables {
+    /// None if `query` locks nothing: its snapshot stays what it is.
+    pub(super) fn of(query: &Plan, uses: &[RelationUse], catalog: &Catalog) -> Self {
+        let uses = uses.iter().filter(|_| locks_rows(query));
+        Self(uses.filter_map(|used| catalog.table(used.relation).cloned()).collect())
+    }
+
+    /// `changed`: the catalog, if the transaction has changed it. PostgreSQL would have refused the change.
+    ///
+    /// # Errors
+    /// 55006.
+    pub(super) fn refuse_changed(&self, cursor: &str, changed: Option<&Catalog>) -> SqlResult<()> {
+        match changed {
+            Some(catalog) if self.0.iter().any(|table| catalog.table(table.oid) != Some(table)) => {
+                let message = format!("a table of cursor \"{cursor}\" has been changed since");
+                Err(SqlError::new("55006", message))
+            }
+            _ => Ok(()),
+        }
+    }
 }
 
 /// Whether it matters to `plan` how many of its rows are fetched.
@@ -120,8 +147,9 @@ impl RowSource for Parts {
     }
 
     async fn find_rest(&mut self) -> SqlResult<bool> {
-        if let Rest::ByKey(rest) = &mut self.rest {
-            rest.find_rest().await?;
+        match &mut self.rest {
+            Rest::ByKey(rest) => rest.find_rest().await?,
+            Rest::Found(rest) => rest.watch_rest()?,
         }
         Ok(true)
     }

@@ -23,6 +23,8 @@ pub struct Portal {
     /// The format codes of its Bind, as they were sent.
     pub formats: Box<[u8]>,
     pub run: Run,
+    /// How many its session had bound before.
+    number: u64,
 }
 
 pub enum Run {
@@ -43,6 +45,18 @@ impl Run {
 }
 
 impl Session {
+    /// A new one, which is the caller's to keep.
+    pub fn bind_portal(
+        &mut self,
+        prepared: Arc<Prepared>,
+        formats: Box<[u8]>,
+        values: Vec<Datum>,
+    ) -> Portal {
+        let number = self.portals_bound;
+        self.portals_bound += 1;
+        Portal { prepared, formats, run: Run::Ready(values), number }
+    }
+
     pub fn portal(&self, name: &str) -> Option<&Portal> {
         self.portals.get(name)
     }
@@ -79,6 +93,26 @@ impl Session {
         self.portals.clear();
     }
 
+    /// ROLLBACK TO a savepoint before which so many were `bound`.
+    pub(super) fn undo_portals(&mut self, bound: u64) {
+        self.portals.retain(|_, portal| portal.number < bound);
+        self.portals_undone = bound..self.portals_bound;
+    }
+
+    /// For who keeps a portal outside the session: whether the last ROLLBACK TO has ended it.
+    pub fn has_undone(&self, portal: &Portal) -> bool {
+        self.portals_undone.contains(&portal.number)
+    }
+
+    /// Before more `rows` of the portal `name` are read.
+    ///
+    /// # Errors
+    /// 55006 if it locks rows of a table that the transaction has changed since; the session has noted it.
+    pub fn refuse_if_changed(&mut self, name: &str, rows: &RowStream) -> SqlResult<()> {
+        let checked = rows.tables.refuse_changed(name, self.txn.catalog.as_deref());
+        self.noting(checked)
+    }
+
     /// FETCH and MOVE of what the protocol has bound.
     pub(super) async fn fetch_from_portal(&mut self, plan: &FetchPlan) -> SqlResult<Outcome> {
         let name = plan.cursor.as_str();
@@ -103,7 +137,11 @@ impl Session {
             portal.run = Run::rows(columns, rows);
         }
         let (fetched, kept) = match &mut portal.run {
-            Run::Rows { rows, .. } => self.read(rows.get_mut(), wanted).await?,
+            Run::Rows { rows, .. } => {
+                let rows = rows.get_mut();
+                rows.tables.refuse_changed(name, self.txn.catalog.as_deref())?;
+                self.read(rows, wanted).await?
+            }
             Run::Ready(_) | Run::Done => (Vec::new(), Kept::new()),
         };
         let outcome = match (plan.is_move, &portal.run) {

@@ -15,7 +15,7 @@ use super::advisory::{SessionLocks, are_waited_for};
 use super::core::Active;
 use super::facts::Deadline;
 use super::limits::timed_out;
-use super::parts::{self, FirstPart};
+use super::parts::{self, FirstPart, Tables};
 use super::planning::describe;
 use super::transaction::Block;
 use super::{Receipt, Session, lost_race, now_micros};
@@ -355,10 +355,13 @@ impl Session {
         self.saw(ctx.snapshot);
         if !alone {
             self.keep_apart(&mut outcome, &ctx);
+            if let (Some(_), Outcome::Rows { rows, .. }) = (self.first_part, &mut outcome) {
+                rows.tables = Tables::of(&plan.planned.plan, &plan.planned.uses, &ctx.catalog);
+            }
             return Ok(outcome);
         }
         let only_reads = !plan.planned.plan.writes() && !plan.planned.acts_until_end;
-        match &mut outcome {
+        let rows = match &mut outcome {
             // Rows still to come: the stream keeps its transaction, which only reads.
             Outcome::Rows { rows, .. } if !rows.is_ready() && only_reads => {
                 self.release();
@@ -368,9 +371,15 @@ impl Session {
                 self.release();
                 return Ok(outcome);
             }
-            Outcome::Rows { rows, .. } => rows.read_ahead().await?,
-            Outcome::CopyOut(copy) => copy.rows.read_ahead().await?,
-            Outcome::Complete { .. } | Outcome::CopyIn(_) | Outcome::Empty => {}
+            outcome => rows_to_come(outcome),
+        };
+        if let Some(rows) = rows {
+            // It may wait for locks.
+            tokio::select! {
+                biased;
+                read = rows.read_ahead() => read?,
+                error = tokio::task::coop::unconstrained(ctx.limits.reached(&core)) => return Err(error),
+            }
         }
         self.commit().await?;
         Ok(outcome)

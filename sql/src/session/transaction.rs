@@ -76,6 +76,7 @@ pub(crate) struct Savepoint {
     /// Of notifications and channels.
     pub pending_mark: usize,
     pub cursors_mark: usize,
+    pub portals_mark: u64,
     pub read_only: bool,
     pub constraints: deferred::Mark,
     pub catalog: Option<Arc<Catalog>>,

@@ -59,11 +59,21 @@ impl<'a> Writer<'a> {
         effects: &mut Effects,
     ) -> SqlResult<Vec<Row>> {
         let placed = self.place(rows, rules).await?;
-        self.claim_and_put(placed, effects).await
+        let looked_for = self.looked_for(&placed);
+        let mut occupied = self.claim_places(&placed.iter().collect::<Vec<_>>()).await?;
+        self.refuse_newer(looked_for, &occupied).await?;
+        let mut inserted = Vec::with_capacity(placed.len());
+        for place in placed {
+            self.refuse_duplicate(&place, &occupied)?;
+            inserted.push(self.put(place, &mut occupied)?);
+        }
+        effects.rows_written(self, inserted.iter().map(|row| (None, row))).await?;
+        self.ctx.txn.relieve().await?;
+        Ok(inserted)
     }
 
     /// Inserts rows that nobody asks back: COPY. A duplicate may be found late, at the latest by
-    /// [`Writer::settle`].
+    /// [`Writer::settle`]. It displaces nothing: no later statement may read a snapshot that has rows in their places.
     ///
     /// # Errors
     /// As `insert`.
@@ -74,10 +84,6 @@ impl<'a> Writer<'a> {
         effects: &mut Effects,
     ) -> SqlResult<()> {
         let placed = self.place(rows, rules).await?;
-        if self.ctx.displaced.is_some() {
-            // A place may have been taken or freed since the snapshot that is kept: what counts is what is there now.
-            return Box::pin(self.claim_and_put(placed, effects)).await.map(drop);
-        }
         let hidden = self.code.row_keys.is_hidden();
         let mut new = Vec::with_capacity(placed.len());
         for place in &placed {
@@ -153,25 +159,6 @@ impl<'a> Writer<'a> {
             }
         }
         Ok(())
-    }
-
-    /// Writes rows whose places may be taken.
-    async fn claim_and_put(
-        &self,
-        placed: Vec<Placed>,
-        effects: &mut Effects,
-    ) -> SqlResult<Vec<Row>> {
-        let looked_for = self.looked_for(&placed);
-        let mut occupied = self.claim_places(&placed.iter().collect::<Vec<_>>()).await?;
-        self.refuse_newer(looked_for, &occupied).await?;
-        let mut inserted = Vec::with_capacity(placed.len());
-        for place in placed {
-            self.refuse_duplicate(&place, &occupied)?;
-            inserted.push(self.put(place, &mut occupied)?);
-        }
-        effects.rows_written(self, inserted.iter().map(|row| (None, row))).await?;
-        self.ctx.txn.relieve().await?;
-        Ok(inserted)
     }
 
     /// Replaces rows; answers the new ones with generated columns filled in.

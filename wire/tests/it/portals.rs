@@ -1,6 +1,7 @@
 //! What is bound FOR UPDATE and fetched in parts locks what was fetched.
 
 use crate::harness::{Answer, Raw, Running, bind, execute, parse, query, start, sync};
+use std::time::Duration;
 use tokio::net::TcpStream;
 
 /// By key, sorted, joined, with LIMIT, and through WITH: all answer the rows of `t` from the first.
@@ -101,7 +102,7 @@ async fn a_failed_block_fetches_nothing_and_holds_nothing() {
     assert_eq!(a.fetch(1).await, "25P02");
 }
 
-/// More rows drop out than were found ahead for the LIMIT.
+/// Rows drop out that were found for the LIMIT.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_limit_is_filled_from_the_snapshot_of_the_portal() {
     let (_server, mut a, mut b) = two_clients().await;
@@ -116,4 +117,87 @@ async fn a_limit_is_filled_from_the_snapshot_of_the_portal() {
     assert_eq!(b.run(&format!("set lock_timeout = '5s'; {others}")).await, "");
     assert_eq!(a.run("select count(*) from t").await, "4");
     assert_eq!(a.fetch(0).await, "3000");
+}
+
+/// Outside a block all parts are locked before the first is sent.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_wait_far_down_a_large_part_can_be_cancelled() {
+    let (server, mut a, mut b) = two_clients().await;
+    a.run("insert into t select g, g from generate_series(7, 1100) g").await;
+    let cancel = format!("select pg_cancel_backend({})", a.run("select pg_backend_pid()").await);
+    b.run("begin; update t set n = 0 where id = 1050").await;
+    let cancelling = async {
+        let mut c = Client(server.raw().await);
+        while c.run("select 1 from t where id = 1049 for update skip locked").await == "1" {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        assert_eq!(b.run(&cancel).await, "t");
+    };
+    let waiting = a.open("select id from t order by id + 0 for update", 2000);
+    let both = async { tokio::join!(waiting, cancelling).0 };
+    assert_eq!(tokio::time::timeout(Duration::from_secs(20), both).await.unwrap(), "57014");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rows_beyond_a_limit_are_not_read() {
+    let (_server, mut a, mut b) = two_clients().await;
+    a.run("begin isolation level serializable").await;
+    let first = "declare c cursor for select id from t order by id limit 1 for update; fetch c";
+    assert_eq!(a.run(first).await, "1");
+    assert_eq!(b.run("update t set n = 0 where id = 5").await, "");
+    assert_eq!(a.run("update t set n = 0 where id = 1; commit").await, "");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_condition_fails_only_for_a_row_that_is_fetched() {
+    let (_server, mut a, _) = two_clients().await;
+    let declare = "begin; declare c cursor for select id from t where 9 / (3 - n) > 0 order by id";
+    assert_eq!(a.run(&format!("{declare} limit 1 for update; fetch all c; end")).await, "1");
+    assert_eq!(a.run(&format!("{declare} limit 4 for update; fetch 2 c")).await, "1 2");
+    assert_eq!(a.run("fetch c").await, "22012");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_return_to_a_savepoint_ends_the_portals_that_were_bound_since() {
+    let (_server, mut a, _) = two_clients().await;
+    a.run("begin").await;
+    assert_eq!(a.open(QUERIES[0], 1).await, "1");
+    a.run("savepoint s").await;
+    for name in ["later", ""] {
+        a.run("insert into t values (7, 7)").await;
+        let messages = [
+            [parse("", QUERIES[0]), bind(name, ""), execute(name, 1)].concat(),
+            [parse("", "rollback to s"), bind("back", ""), execute("back", 0)].concat(),
+            [execute(name, 0), sync()].concat(),
+        ];
+        assert_eq!(shown(&a.0.ask(&messages.concat()).await), "1 34000", "{name:?}");
+        a.run("rollback to s").await;
+    }
+    assert_eq!(a.fetch(1).await, "2");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_is_fetched_of_a_table_that_the_transaction_has_changed_since() {
+    let (_server, mut a, _) = two_clients().await;
+    for change in ["truncate t", "drop table t", "alter table t alter n type text"] {
+        for sql in QUERIES {
+            for way in ["Execute", "portal", "cursor"] {
+                a.run("begin").await;
+                let first = match way {
+                    "cursor" => a.run(&format!("declare p cursor for {sql}; fetch p")).await,
+                    _ => a.open(sql, 1).await,
+                };
+                assert_eq!(first, "1", "{sql}");
+                assert_eq!(a.run("create table other (id int); fetch p").await, "2", "{sql}");
+                assert_eq!(a.run(change).await, "", "{sql}");
+                let next = match way {
+                    "Execute" => a.fetch(1).await,
+                    _ => a.run("fetch p").await,
+                };
+                assert_eq!(next, "55006", "{way} after {change}: {sql}");
+                assert_eq!(a.run("select 1").await, "25P02", "{way} after {change}: {sql}");
+                a.run("rollback").await;
+            }
+        }
+    }
 }

@@ -241,3 +241,26 @@ async fn the_function_call_protocol_is_named_as_missing() {
     assert_eq!(tags(&answers), "EZ");
     assert_eq!(answers[0].error().1, "0A000");
 }
+
+/// Its snapshot is shown to nobody, so what counts is what is there when a row arrives.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_on_its_own_goes_by_the_keys_that_are_taken_by_now() {
+    let server = start().await;
+    let (mut raw, other) = (server.raw().await, server.client().await);
+    other
+        .batch_execute("create table t (id int primary key); insert into t values (1)")
+        .await
+        .unwrap();
+    raw.ask(&query("set default_transaction_isolation = 'repeatable read'")).await;
+    for (change, row, refusal) in
+        [("delete from t", "1\n", None), ("insert into t values (2)", "2\n", Some("23505"))]
+    {
+        raw.send(&query("copy t from stdin")).await;
+        raw.until(b'G').await;
+        other.batch_execute(change).await.unwrap();
+        let data = [message(b'd', &[row.as_bytes()]), message(b'c', &[])];
+        let answers = raw.ask(&data.concat()).await;
+        let error = answers.iter().find(|answer| answer.tag == b'E');
+        assert_eq!(error.map(|answer| answer.error().1).as_deref(), refusal, "{change}");
+    }
+}

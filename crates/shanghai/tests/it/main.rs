@@ -12,6 +12,7 @@ mod gaps;
 mod handoff;
 mod histories;
 mod hostile;
+mod large_cursors;
 mod notify;
 mod operations;
 mod partitions;

@@ -66,6 +66,23 @@ pub(super) async fn lock(
     Ok(kept)
 }
 
+/// As [`ExecContext::watch`], of all that is to be locked of the rows that were `found`.
+pub(super) fn watch(exec: &ExecContext, sources: &[RowSource], found: &[Row]) -> SqlResult<()> {
+    if !exec.is_for_later() {
+        return Ok(());
+    }
+    for source in sources {
+        let (Some(table), Some(_)) = (&source.table, source.lock) else { continue };
+        let code = exec.server.codes.get(table, &exec.catalog)?;
+        for row in found {
+            if let Some(key) = key_of(&code, &row[source.columns.clone()])? {
+                exec.watch(&key);
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Whether the query says in which order its rows come.
 fn is_sorted(input: &Rel) -> bool {
     match &input.node {

@@ -9,7 +9,7 @@
 //! That goes through whatever passes rows on one by one ([`Unlocked`]), WITH queries among them ([`OnDemand`]). A cursor
 //! or a portal finds its rows at its beginning, and locks those that are fetched ([`ToLock`]). A join is given all.
 
-use super::locks::{key_of, lock};
+use super::locks::{key_of, lock, watch};
 use crate::context::ExecContext;
 use crate::error::{SqlError, SqlResult};
 use crate::oltp::passes;
@@ -17,7 +17,7 @@ use crate::outcome::Row;
 use crate::relational::QueryContext;
 use crate::relational::lower::Lowering;
 use crate::session::limits::Limits;
-use catalog::{Catalog, TableDescriptor};
+use catalog::TableDescriptor;
 use core_domain::Key;
 use expr::Expr;
 use futures::future::BoxFuture;
@@ -150,7 +150,9 @@ impl Origin {
         match self {
             Origin::Query { input, sources, rest } => {
                 if rest.is_none() {
-                    *rest = Some(lowering.rows(input).await?.into_iter());
+                    let found = lowering.rows(input).await?;
+                    watch(&lowering.context.exec, sources, &found)?;
+                    *rest = Some(found.into_iter());
                 }
                 let found: Vec<Row> = rest.iter_mut().flatten().take(wanted).collect();
                 if found.is_empty() {
@@ -264,6 +266,20 @@ impl ToLock {
         Ok(Some(Self { lowering, rows, fetched: 0 }))
     }
 
+    /// Before other statements of the transaction: what they write of its rows is not forgotten.
+    ///
+    /// # Errors
+    /// A row has no key.
+    pub fn watch_rest(&self) -> SqlResult<()> {
+        let with = self.lowering.on_demand.values().filter_map(|query| query.rest.as_ref());
+        for unlocked in with.chain([&self.rows]) {
+            if let Origin::Query { sources, rest: Some(rest), .. } = &unlocked.origin {
+                watch(&self.lowering.context.exec, sources, rest.as_slice())?;
+            }
+        }
+        Ok(())
+    }
+
     /// Another statement goes on with it.
     pub(crate) fn limit_by(&mut self, limits: Limits) {
         let exec = self.lowering.context.exec.with_limits(limits);
@@ -292,12 +308,6 @@ impl ToLock {
             self.rows.last = None;
         }
         Ok(rows)
-    }
-
-    /// Whether `catalog` has the tables as they were.
-    pub fn fits(&self, catalog: &Catalog) -> bool {
-        let mut tables = self.rows.sources().iter().filter_map(|source| source.table.as_ref());
-        tables.all(|table| catalog.table(table.oid) == Some(table))
     }
 
     /// WHERE CURRENT OF `cursor`, this one: the key of the row of `table` that it is on.
