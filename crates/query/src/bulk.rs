@@ -247,7 +247,6 @@ impl Transaction {
                 sequence,
                 absent: true,
                 mode: LockMode::Exclusive,
-                snapshot: None,
                 wait,
                 writes,
             })
@@ -290,7 +289,6 @@ impl Transaction {
                 sequence,
                 absent: false,
                 mode,
-                snapshot: None,
                 wait: WaitPolicy::Wait(None),
                 writes,
             })

@@ -67,8 +67,6 @@ pub struct BulkPart {
     pub absent: bool,
     /// The weakest lock that allows these writes.
     pub mode: LockMode,
-    /// A version younger than this is a conflict.
-    pub snapshot: Option<Timestamp>,
     pub wait: WaitPolicy,
     /// In ascending order of their keys.
     pub writes: Vec<Write>,
@@ -273,9 +271,7 @@ impl Place<'_> {
             let collected = newest.is_none();
             let (commit, start) = newest.map_or_else(Default::default, |v| (v.commit, v.start));
             let lost = |seen| seen != commit && !(collected && self.was_collected(txn, seen));
-            let changed = write.seen.is_some_and(lost)
-                || part.snapshot.is_some_and(|snapshot| commit > snapshot);
-            if changed {
+            if write.seen.is_some_and(lost) {
                 return Err(KvError::Conflict { key: write.key.clone(), other: start }.into());
             }
             at = at.max(commit.next());

@@ -47,7 +47,6 @@ impl Leader {
             sequence,
             absent: true,
             mode: LockMode::Exclusive,
-            snapshot: None,
             wait: WaitPolicy::Wait(None),
             writes: rows
                 .iter()
@@ -78,7 +77,6 @@ impl Leader {
                 Some(_) => LockMode::NoKeyExclusive,
                 None => LockMode::Exclusive,
             },
-            snapshot: None,
             wait: WaitPolicy::Wait(None),
             writes: vec![Write { key: key(name), value: value.map(Into::into), seen }],
         })
