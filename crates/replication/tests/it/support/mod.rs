@@ -131,6 +131,12 @@ impl Cluster {
                 .await
                 .expect("a range is founded");
         }
+        // Each of them campaigns: the first to win may be deposed by one who has not heard of it.
+        let led_by = |id: &u64| Some(cluster.stores[id].group(RANGE)?.leader()?.replica);
+        eventually("the founders agree on a leader", || {
+            founders.iter().all(|id| led_by(id).is_some() && led_by(id) == led_by(&founders[0]))
+        })
+        .await;
         cluster
     }
 

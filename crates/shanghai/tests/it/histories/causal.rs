@@ -31,7 +31,8 @@ struct Token {
 impl Causal {
     pub fn new(cluster: &Cluster<'_>, round: u64, carries_tokens: bool) -> Self {
         if round == 0 {
-            cluster.make(TABLE, "version bigint, writer bigint", ROWS);
+            // Who has no token may see the rows as they were made.
+            cluster.make(TABLE, "version bigint DEFAULT 0, writer bigint DEFAULT 0", ROWS);
             cluster.arrange(&format!("CREATE INDEX IF NOT EXISTS versions ON {TABLE} (version)"));
             cluster.arrange("ALTER INDEX versions SPLIT AT VALUES (0)");
         }
@@ -138,6 +139,7 @@ fn ask(session: &mut BlockingClient, sql: &str) -> Option<Vec<String>> {
 }
 
 fn parse(row: &str) -> (u64, Seen) {
-    let numbers: Vec<u64> = row.split('|').map(|part| part.parse().expect("a number")).collect();
+    let number = |part: &str| part.parse().unwrap_or_else(|_| panic!("no numbers: {row}"));
+    let numbers: Vec<u64> = row.split('|').map(number).collect();
     (numbers[0], Seen { version: numbers[1], writer: numbers[2] as usize })
 }
