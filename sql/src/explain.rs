@@ -5,8 +5,8 @@
 
 use crate::context::ExecContext;
 use crate::error::{SqlError, SqlResult};
+use crate::session::dispatch::{Produced, run_rows};
 use crate::session::provisional::takes_hints;
-use crate::session::statement::{Produced, run_rows};
 use core_domain::{ConsistencyLevel, Guarantee, Key, NodeId, Span};
 use planner::{
     Access, ExplainFormat, ExplainPlan, InsertSource, KeyList, KeyRange, OltpPlan, Plan, Planned,

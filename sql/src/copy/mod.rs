@@ -21,7 +21,7 @@ use crate::oltp::{passes, project};
 use crate::outcome::{CopyFormat, CopyIn, CopyOut, CopyOutStage, Outcome, Row};
 use crate::prepared::VersionedPlan;
 use crate::relational::row_bytes;
-use crate::session::statement::{Produced, run_rows};
+use crate::session::dispatch::{Produced, run_rows};
 use crate::table_code::TableCode;
 use crate::write::{Effects, Rules, Writer};
 use datum::{ColumnType, Datum};

@@ -23,7 +23,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::outcome::RowStream;
 use crate::server::Server;
 use crate::session::Session;
-use crate::session::statement::{Produced, run_rows};
+use crate::session::dispatch::{Produced, run_rows};
 use crate::session::transaction::{AtCommit, Block};
 use crate::table_code::TableCode;
 use crate::write::{CHUNK_ROWS, Effects, Rules, Writer};

@@ -10,10 +10,10 @@
 //! a stream that locks (`parts.rs`): it need not find all rows. What the transaction itself has written is in no other snapshot: a cursor that it
 //! declares later has its rows in memory, however many.
 
+use super::dispatch::{Produced, run_rows, with_values};
 use super::facts::Deadline;
 use super::limits::Limits;
 use super::parts;
-use super::statement::{Produced, run_rows, with_values};
 use crate::context::ExecContext;
 use crate::error::{SqlError, SqlResult};
 use crate::outcome::{Row, RowStream};

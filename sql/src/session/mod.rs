@@ -7,6 +7,7 @@
 //! begin.rs        where a statement begins: transaction, tables, snapshot
 //! point.rs        one row by its key, the shortest way
 //! statement.rs    running a plan: retries, time-outs, cancel
+//! dispatch.rs     a plan goes to what runs its kind
 //! lost_race.rs    40001: begin again, or say why not
 //! unavailable.rs  58030: what is out of reach
 //! past.rs         AS OF SYSTEM TIME
@@ -37,6 +38,7 @@ mod control;
 mod copying;
 pub(crate) mod core;
 mod cursor;
+pub(crate) mod dispatch;
 mod drain;
 pub(crate) mod facts;
 mod found;

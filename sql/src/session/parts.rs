@@ -4,7 +4,7 @@
 //! The first part is locked while the statement runs, which may so be executed again if it loses a race. Other
 //! statements may come between the parts. What sorts or groups rows after they are locked needs them all, and locks them.
 
-use super::statement::{Produced, run_rows, with_values};
+use super::dispatch::{Produced, run_rows, with_values};
 use crate::context::ExecContext;
 use crate::error::{SqlError, SqlResult};
 use crate::oltp::ToFetch;
