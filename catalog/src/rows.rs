@@ -5,7 +5,8 @@
 //! bytes 1..3         n, number of slots, little-endian
 //! n bits             NULL mask, lowest bit first; padded to bytes
 //! n * width          end of each slot's payload, counted from the payloads' start, little-endian
-//! rest               payloads, one after the other: `datum::codec`
+//! then               payloads, one after the other: `datum::codec`
+//! 0, 8 or 16 bytes   its [`Lineage`]: `origin`, then `rekeyed`, little-endian; zeros at the end are left out
 //! ```
 //!
 //! Slot `i` belongs to column id `i + 1`: ids are never reused, so adding or dropping a column never
@@ -22,11 +23,66 @@
 use crate::Result;
 use crate::error::CatalogError;
 use crate::table::TableDescriptor;
-use core_domain::Value;
+use core_domain::{Key, TxnId, Value};
 use datum::{ColumnType, Datum, SqlType, codec};
 
 const FORMAT: u8 = 1;
 const HEADER_BYTES: usize = 3;
+
+/// What the values of two versions under one key do not tell of each other. An update hands it on; most rows have none,
+/// which is zero.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Lineage {
+    /// Versions that differ in it are of different rows: who has put the row where another may have been, and a mark
+    /// of each key that it has [`moved`](Self::moved) from and to.
+    pub origin: u64,
+    /// Who was the last to change what is unique about it, or anything while holding it FOR UPDATE: PostgreSQL's
+    /// `HEAP_KEYS_UPDATED`.
+    pub rekeyed: TxnId,
+}
+
+impl Lineage {
+    /// Of a row that `txn` puts where another may have been.
+    pub fn born_in(txn: TxnId) -> Self {
+        Self { origin: txn.0, ..Self::default() }
+    }
+
+    /// Of the same row under another key. If it comes back, it is what it was.
+    pub fn moved(self, from: &Key, to: &Key) -> Self {
+        // FNV-1a, 64 bits.
+        let mark = |key: &Key| {
+            let step =
+                |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
+            key.as_ref().iter().fold(0xcbf2_9ce4_8422_2325_u64, step)
+        };
+        Self { origin: self.origin ^ mark(from) ^ mark(to), ..self }
+    }
+
+    /// Of a stored row.
+    ///
+    /// # Errors
+    /// XX001 for bytes that no [`RowEncoder`] wrote.
+    pub fn of(value: &[u8]) -> Result<Self> {
+        let view = RowView::new(value)?;
+        let end = view.slots.checked_sub(1).map_or(0, |last| view.end(last));
+        let Some((words @ ([] | [_] | [_, _]), [])) =
+            view.payload.get(end..).map(<[u8]>::as_chunks)
+        else {
+            return Err(CatalogError::corrupt("row lineage"));
+        };
+        let word = |at: usize| words.get(at).copied().map_or(0, u64::from_le_bytes);
+        Ok(Self { origin: word(0), rekeyed: TxnId(word(1)) })
+    }
+
+    fn write(self, out: &mut Vec<u8>) {
+        if self != Self::default() {
+            out.extend_from_slice(&self.origin.to_le_bytes());
+        }
+        if self.rekeyed != TxnId::default() {
+            out.extend_from_slice(&self.rekeyed.0.to_le_bytes());
+        }
+    }
+}
 
 /// Encodes rows of one version of a table.
 #[derive(Clone, Debug)]
@@ -47,6 +103,11 @@ impl RowEncoder {
 
     /// `row` holds every live column, in ordinal order.
     pub fn encode(&self, row: &[Datum]) -> Value {
+        self.encode_with(row, Lineage::default())
+    }
+
+    /// As [`encode`](Self::encode), of a row that takes the place of another, or of its own last version.
+    pub fn encode_with(&self, row: &[Datum], lineage: Lineage) -> Value {
         let n = self.slots.len();
         let mut payload = Vec::with_capacity(n * 8);
         let mut ends = Vec::with_capacity(n);
@@ -63,6 +124,7 @@ impl RowEncoder {
             0x100..=0xffff => 2,
             _ => 4,
         };
+        lineage.write(&mut payload);
         let mut out = Vec::with_capacity(HEADER_BYTES + mask.len() + n * width + payload.len());
         out.push((FORMAT << 4) | width as u8);
         out.extend_from_slice(&(n as u16).to_le_bytes());

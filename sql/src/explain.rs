@@ -220,7 +220,7 @@ impl Tree {
             RelNode::TableFunction { .. } => ("Function Scan".to_owned(), Vec::new()),
             RelNode::Join { kind, left, right, on, .. } => {
                 let how = if on.is_empty() { "Nested Loop" } else { "Hash" };
-                (format!("{how} {kind:?} Join"), vec![left, right])
+                (format!("{how} {} Join", kind.name()), vec![left, right])
             }
             RelNode::Aggregate { input, groups, .. } => {
                 let how = if groups.is_empty() { "Aggregate" } else { "Hash Aggregate" };

@@ -9,7 +9,7 @@ use crate::error::{SqlError, SqlResult};
 use catalog::keys::{IndexKeys, RowKeys};
 use catalog::rows::{RowEncoder, RowView, Slot, decode_missing};
 use catalog::{Catalog, ConstraintKind, IndexDescriptor, IndexState, TableDescriptor};
-use core_domain::Key;
+use core_domain::{Key, Value};
 use datum::keywords::quote_identifier;
 use datum::{Datum, TypeContext, codec};
 use expr::Expr;
@@ -130,6 +130,14 @@ impl TableCode {
     /// The index that `key` is an entry of; `None`: it is a row's.
     pub fn index_of(&self, key: &Key) -> Option<&IndexCode> {
         self.indexes.iter().find(|code| code.keys.all().contains(key))
+    }
+
+    /// The key of the row that `key` is, or leads to as an index's entry with this `value`.
+    pub fn row_key(&self, key: &Key, value: &Value) -> SqlResult<Key> {
+        match self.index_of(key) {
+            Some(index) => Ok(index.keys.row_key(key, value)?),
+            None => Ok(key.clone()),
+        }
     }
 
     /// The name that a duplicate in `index` is reported under.

@@ -11,11 +11,11 @@
 //! ```
 
 use catalog::keys::{IndexKeys, RowKeys};
-use catalog::rows::{RowDecoder, RowEncoder};
+use catalog::rows::{Lineage, RowDecoder, RowEncoder};
 use catalog::{
     ColumnDescriptor, ColumnId, IndexColumn, IndexDescriptor, IndexState, TableDescriptor,
 };
-use core_domain::{Key, TableId};
+use core_domain::{Key, TableId, TxnId};
 use datum::{ColumnType, Datum, SqlType, TypeContext, text};
 use goldenscript::{Command, Context};
 use std::error::Error;
@@ -29,6 +29,27 @@ fn keys() {
 #[test]
 fn rows() {
     goldenscript::run(&mut Table::default(), "tests/scripts/rows").expect("the script passes");
+}
+
+#[test]
+fn a_lineage_follows_the_payloads_and_is_no_column() {
+    let mut table = Table::default();
+    table.table(&[("a".to_owned(), "text".to_owned())]).unwrap();
+    let table = table.descriptor().unwrap();
+    let row = [parse("hi", &table.columns[0].ty).unwrap()];
+    let plain = RowEncoder::new(table).encode(&row);
+    let [born, rekeyed] = [TxnId(7), TxnId(9)];
+    for (lineage, bytes) in [
+        (Lineage::default(), &[][..]),
+        (Lineage::born_in(born), &[7, 0, 0, 0, 0, 0, 0, 0]),
+        (Lineage { origin: 7, rekeyed }, &[7, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0]),
+    ] {
+        let stored = RowEncoder::new(table).encode_with(&row, lineage);
+        assert_eq!(stored, [&plain[..], bytes].concat());
+        assert_eq!(Lineage::of(&stored).unwrap(), lineage);
+        assert_eq!(RowDecoder::all(table).decode(&stored).unwrap(), row);
+    }
+    assert!(Lineage::of(&[&plain[..], &[1]].concat()).is_err());
 }
 
 #[derive(Default)]

@@ -101,6 +101,15 @@ impl LockMode {
         self == wanted || others.all(|o| self.conflicts_with(o) || !wanted.conflicts_with(o))
     }
 
+    /// As exclusive, of who leaves the row as it is.
+    pub fn unchanging(self) -> LockMode {
+        match self {
+            LockMode::NoKeyExclusive => LockMode::ForNoKeyUpdate,
+            LockMode::Exclusive => LockMode::ForUpdate,
+            other => other,
+        }
+    }
+
     /// The weakest that stands for both.
     pub fn and(self, other: LockMode) -> LockMode {
         let mut modes = Self::WEAKEST_FIRST.into_iter();
@@ -282,6 +291,12 @@ pub trait KvTransaction: Send + Sync {
     /// Whether a SERIALIZABLE transaction that may write has read `key`, or found it missing.
     fn has_read(&self, key: &Key) -> bool;
 
+    /// Whether it holds `key` because it has asked for [`LockMode::ForUpdate`], whatever it has asked for since.
+    fn holds_for_update(&self, key: &Key) -> bool;
+
+    /// Whether it may have written in `span`; of what was sent ahead, only the first key and the last are known.
+    fn may_have_written(&self, span: &Span) -> bool;
+
     /// Who has changed `key` since the snapshot, as far as that can be found out: for errors to name.
     async fn changed_by(&self, _key: &Key) -> Option<TxnId> {
         None
@@ -322,6 +337,13 @@ pub trait KvTransaction: Send + Sync {
     /// # Errors
     /// As for [`unlock`](Self::unlock).
     async fn give_up(&self, keys: &[Key]) -> KvResult<()>;
+
+    /// `keys` were locked to be changed, and stay as they are after all: those that are not written are held
+    /// [`unchanging`](LockMode::unchanging) from now on.
+    ///
+    /// # Errors
+    /// As for [`unlock`](Self::unlock).
+    async fn only_hold(&self, keys: &[Key]) -> KvResult<()>;
 
     /// Buffers a write. The key must be locked in a mode that permits writes, or be one that no
     /// other transaction can write (a fresh hidden row id, a non-unique index entry).

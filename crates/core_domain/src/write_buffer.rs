@@ -154,6 +154,12 @@ impl WriteBuffer {
         later.any(|gone| span.overlaps(&Span::new(gone.first.clone(), gone.last.next())))
     }
 
+    /// Whether `span` may have writes, here or elsewhere by now.
+    pub fn may_have(&self, span: &Span) -> bool {
+        let first = self.writes.range(&span.start..).next();
+        first.is_some_and(|(key, _)| span.contains(key)) || self.has_lost(span, 0)
+    }
+
     /// A place after every write so far: savepoints before it compare below.
     pub fn mark(&mut self) -> u64 {
         self.sequence += 1;

@@ -47,9 +47,18 @@ pub(crate) struct HeldLock {
     pub seen: Timestamp,
     /// Whether there was a row: whoever holds the key of none guards nothing else by it.
     was_there: bool,
+    /// `ForUpdate` was asked for, which `mode` does not tell once the row is written.
+    was_for_update: bool,
     /// The number of the call that asked for it last, and what was held before that.
     call: u64,
     before: Option<LockMode>,
+}
+
+impl HeldLock {
+    pub fn is_for_update(&self) -> bool {
+        // It may have been weakened since.
+        self.was_for_update && self.mode.covers(LockMode::ForUpdate)
+    }
 }
 
 /// A lock that was asked for, or asked to be stronger, after a savepoint.
@@ -101,7 +110,7 @@ impl TxnState {
         was_there: bool,
     ) -> KvResult<()> {
         let call = self.lock_calls;
-        let new = HeldLock { mode, seen, was_there, call, before: None };
+        let new = HeldLock { mode, seen, was_there, was_for_update: false, call, before: None };
         let held = self.locked.entry(key.clone()).or_insert(new);
         if held.call != call {
             (held.call, held.before) = (call, Some(held.mode));
@@ -115,6 +124,7 @@ impl TxnState {
             // Others may change the rest of a row whose key is held.
             held.seen = seen;
         }
+        held.was_for_update = held.is_for_update() || mode == LockMode::ForUpdate;
         held.mode = held.mode.and(mode);
         Ok(())
     }
@@ -140,6 +150,19 @@ impl TxnState {
             self.locked.get(*key).is_some_and(guards) && !key.is_advisory()
         };
         keys.iter().filter(is_held).cloned().collect()
+    }
+
+    /// Of `keys`, those that are held and not written, and how they are to be held then.
+    pub(crate) fn only_hold(&mut self, keys: &[Key]) -> Vec<(Key, LockMode)> {
+        let mut weakened = Vec::new();
+        for key in keys.iter().filter(|key| self.buffer.get(key).is_none()) {
+            if let Some(held) = self.locked.get_mut(key) {
+                held.mode = held.mode.unchanging();
+                held.was_for_update = held.mode == LockMode::ForUpdate;
+                weakened.push((key.clone(), held.mode));
+            }
+        }
+        weakened
     }
 
     /// Undoes the last call for locks on `keys`: those to be freed, and those to be held in a weaker mode again.

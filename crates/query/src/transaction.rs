@@ -491,6 +491,14 @@ impl KvTransaction for Transaction {
         self.state.lock().reads.as_ref().is_some_and(|reads| reads.covers(key))
     }
 
+    fn holds_for_update(&self, key: &Key) -> bool {
+        self.state.lock().locked.get(key).is_some_and(HeldLock::is_for_update)
+    }
+
+    fn may_have_written(&self, span: &Span) -> bool {
+        self.state.lock().buffer.may_have(span)
+    }
+
     async fn changed_by(&self, key: &Key) -> Option<TxnId> {
         let snapshot = self.state.lock().snapshot?;
         self.writer_since(key, snapshot).await
@@ -568,6 +576,12 @@ impl KvTransaction for Transaction {
         }
         let (freed, weakened) = self.state.lock().undo_call(keys);
         self.release_keys(freed).await?;
+        self.weaken_keys(weakened).await
+    }
+
+    async fn only_hold(&self, keys: &[Key]) -> KvResult<()> {
+        self.running()?;
+        let weakened = self.state.lock().only_hold(keys);
         self.weaken_keys(weakened).await
     }
 

@@ -519,6 +519,15 @@ impl KvTransaction for MemoryTransaction {
         self.own.lock().reads.covers(key)
     }
 
+    fn holds_for_update(&self, key: &Key) -> bool {
+        let held = (self.id(), LockMode::ForUpdate);
+        self.shared.state.lock().locks.get(key).is_some_and(|holders| holders.contains(&held))
+    }
+
+    fn may_have_written(&self, span: &Span) -> bool {
+        self.own.lock().buffer.may_have(span)
+    }
+
     async fn changed_by(&self, _key: &Key) -> Option<TxnId> {
         if self.shared.state.lock().never_tells_who_changed {
             std::future::pending::<()>().await;
@@ -596,6 +605,20 @@ impl KvTransaction for MemoryTransaction {
             }
         }
         state.locks.retain(|_, holders| !holders.is_empty());
+        self.shared.released.notify_waiters();
+        Ok(())
+    }
+
+    async fn only_hold(&self, keys: &[Key]) -> KvResult<()> {
+        self.alive()?;
+        let own = self.own.lock();
+        let mut state = self.shared.state.lock();
+        for key in keys.iter().filter(|key| own.buffer.get(key).is_none()) {
+            let holders = state.locks.get_mut(key).into_iter().flatten();
+            holders
+                .filter(|(id, _)| *id == self.id())
+                .for_each(|(_, mode)| *mode = mode.unchanging());
+        }
         self.shared.released.notify_waiters();
         Ok(())
     }

@@ -219,7 +219,7 @@ fn nodes(mut rel: Rel) -> Vec<String> {
     let mut names = Vec::new();
     rel.walk_mut(0, &mut |rel, _| {
         names.push(match &rel.node {
-            RelNode::Join { kind: JoinKind::Semi, .. } => "semi join".to_string(),
+            RelNode::Join { kind: JoinKind::Semi { .. }, .. } => "semi join".to_string(),
             RelNode::Join { kind: JoinKind::Anti, .. } => "anti join".to_string(),
             RelNode::Join { on, .. } => format!("join on {}", on.len()),
             RelNode::Apply { kind: ApplyKind::Scalar, .. } => "scalar".to_string(),

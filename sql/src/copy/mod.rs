@@ -24,6 +24,7 @@ use crate::relational::row_bytes;
 use crate::session::dispatch::{Produced, run_rows};
 use crate::table_code::TableCode;
 use crate::write::{Effects, Rules, Writer};
+use catalog::rows::Lineage;
 use datum::{ColumnType, Datum};
 use planner::{CopyDirection, CopyFrom, CopyPlan, CopyTarget, Plan};
 use record::Records;
@@ -49,6 +50,8 @@ pub(crate) struct CopyInState {
     alone: bool,
     /// A snapshot that is read afterwards may have rows in the places of the new ones, which then have to be found.
     may_displace: bool,
+    /// Of rows that are loaded: the transaction may have deleted others in their places.
+    lineage: Lineage,
 }
 
 pub(crate) fn begin_in(
@@ -68,6 +71,7 @@ pub(crate) fn begin_in(
     let types: Vec<ColumnType> = columns.map(|c| c.ty.clone()).collect();
     let format = format_of(plan.options.format);
     let code = ctx.server.codes.get(&from.table, &ctx.catalog)?;
+    let may_replace = !code.row_keys.is_hidden() && ctx.txn.may_have_written(&code.row_keys.span());
     Ok(CopyIn {
         format,
         columns: names.len(),
@@ -83,6 +87,7 @@ pub(crate) fn begin_in(
             binary: format == CopyFormat::Binary,
             alone,
             may_displace: ctx.displaced.is_some() && !alone && !is_new_table,
+            lineage: if may_replace { Lineage::born_in(ctx.txn.id()) } else { Lineage::default() },
             ctx,
         },
     })
@@ -183,7 +188,7 @@ impl CopyInState {
         let writer = Writer::new(&self.ctx, self.code.clone());
         let written = match self.may_displace {
             true => Box::pin(writer.insert(batch, &rules, &mut self.effects)).await.map(drop),
-            false => writer.load(batch, &rules, &mut self.effects).await,
+            false => writer.load(batch, self.lineage, &rules, &mut self.effects).await,
         };
         written.map_err(|error| error.with_context(self.context()))?;
         self.rows += count;

@@ -245,6 +245,11 @@ impl Cursor {
         }
     }
 
+    /// Before the first page.
+    pub fn may_meet_displaced(&self, ctx: &ExecContext) -> bool {
+        self.meets_displaced(ctx).is_some()
+    }
+
     fn meets_displaced<'c>(&self, ctx: &'c ExecContext) -> Option<&'c Displaced> {
         match &self.source {
             // An entry that is not displaced has led here, and means the row that is stored.

@@ -57,7 +57,10 @@ pub(crate) async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResul
         let projected = rows.iter().map(|row| project(&plan.project, row, &eval));
         return Ok(RowStream::ready(projected.collect::<SqlResult<_>>()?));
     }
-    if !plan.order.is_empty() {
+    // A unique value may stand for two rows then. Locking the old one is refused, wherever it comes.
+    let has_twins = plan.lock.is_none() && cursor.may_meet_displaced(ctx);
+    let order = if has_twins && plan.order.is_empty() { &plan.ties } else { &plan.order };
+    if !order.is_empty() {
         let mut rows: Vec<Row> = Vec::new();
         let kept = Kept::new();
         while let Some(page) = cursor.next(ctx, &plan.columns, usize::MAX).await? {
@@ -67,7 +70,7 @@ pub(crate) async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResul
             rows.extend(page.into_iter().map(|found| found.row));
             kept.rows_once(&rows[before..])?;
         }
-        let rows = sort(rows, &plan.order, &eval)?;
+        let rows = sort(rows, order, &eval)?;
         let rows = window.cut(rows);
         let projected = rows.iter().map(|row| project(&plan.project, row, &eval));
         return Ok(RowStream::ready(projected.collect::<SqlResult<_>>()?));
@@ -329,18 +332,16 @@ async fn lock(
     let keys = found.iter().map(Found::key_to_lock).collect::<Result<Vec<_>, _>>()?;
     let locked = row_locks::lock(ctx, code, &keys, wanted).await?;
     let mut kept = Vec::with_capacity(found.len());
-    for (found, (locked, has_waited)) in found.into_iter().zip(locked) {
+    for (found, locked) in found.into_iter().zip(locked) {
         let LockedValue::Locked { value: Some(value), committed_at, .. } = locked else { continue };
-        let row = code.decode_all(&value)?;
         if wanted.mode == LockMode::KeyShare
             && committed_at > ctx.snapshot
-            && let Some(shown) = ctx.txn.get(&found.key, ctx.read_at).await?
-            && let shown = code.decode_all(&shown)?
-            && row_locks::keeps_snapshot(ctx, &code.table, has_waited, &shown, &row)
+            && row_locks::keeps_snapshot(ctx, code, &found.key, &value).await?
         {
             kept.push(found);
             continue;
         }
+        let row = code.decode_all(&value)?;
         // The access's own conditions are not in `filter`.
         if cursor.admits(&found.key, &row)? && passes(plan.filter.as_ref(), &row, &eval)? {
             kept.push(Found::new(found.key, row));

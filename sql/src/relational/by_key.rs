@@ -86,7 +86,7 @@ impl Lowering {
                 return Ok(Some((few, partners)));
             }
         }
-        if matches!(kind, JoinKind::Inner | JoinKind::Right | JoinKind::Semi) {
+        if matches!(kind, JoinKind::Inner | JoinKind::Right | JoinKind::Semi { .. }) {
             let pairs: Vec<(&Expr, &Expr)> = on.iter().map(|(l, r)| (r, l)).collect();
             if let Some((few, partners)) = self.few_and_partners(right, left, &pairs).await? {
                 return Ok(Some((partners, few)));

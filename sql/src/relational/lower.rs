@@ -475,7 +475,7 @@ impl Lowering {
         let eval = self.context.eval.clone();
         let both: Vec<Slot> = left.slots.iter().chain(&right.slots).cloned().collect();
         let slots = match kind {
-            JoinKind::Semi | JoinKind::Anti => left.slots.clone(),
+            JoinKind::Semi { .. } | JoinKind::Anti => left.slots.clone(),
             JoinKind::Inner | JoinKind::Left | JoinKind::Right | JoinKind::Full => both.clone(),
         };
         let kind = match kind {
@@ -483,7 +483,7 @@ impl Lowering {
             JoinKind::Left => JoinType::Left,
             JoinKind::Right => JoinType::Right,
             JoinKind::Full => JoinType::Full,
-            JoinKind::Semi => JoinType::LeftSemi,
+            JoinKind::Semi { .. } => JoinType::LeftSemi,
             JoinKind::Anti => JoinType::LeftAnti,
         };
         let filter = filter.map(|filter| kernel::lower(filter, &both, &eval));

@@ -65,6 +65,7 @@ impl PointPlan {
             aggregates,
             having: None,
             order: _,
+            ties: _,
             limit: None,
             offset: None,
             lock: None,

@@ -13,6 +13,7 @@ use super::point::Source;
 use super::transaction::Block;
 use crate::prepared::{Prepared, VersionedPlan};
 use crate::table_code::TableCode;
+use catalog::rows::Lineage;
 use catalog::{RowKey, TableDescriptor};
 use core_domain::{Guarantee, LockMode};
 use datum::{ColumnType, Datum, SqlType};
@@ -204,22 +205,22 @@ impl Session {
         };
         let types = self.transaction_types();
         let eval = EvalContext::new(&types, &NoSession).with_params(params);
-        let (key, new, tag) = match (&write.row, op) {
+        let (key, new, lineage, tag) = match (&write.row, op) {
             (Target::Old(key), WriteOp::Update(update)) => {
                 let key = code.key_of(key, params)?;
                 let old = kv.try_lock(&key, LockMode::NoKeyExclusive)?;
-                let old = code.decode_all(&old).ok()?;
+                let (old, lineage) = (code.decode_all(&old).ok()?, Lineage::of(&old).ok()?);
                 let mut new = old.clone();
                 for (ordinal, value) in &update.set {
                     new[*ordinal] = value.eval(&old, &eval).ok()?;
                 }
-                (key, new, "UPDATE 1")
+                (key, new, lineage, "UPDATE 1")
             }
             (Target::New, WriteOp::Insert(InsertOp { source: InsertSource::Values(rows), .. })) => {
                 let new = rows[0].iter().map(|value| value.eval(&[], &eval).ok());
                 let new = new.collect::<Option<Vec<Datum>>>()?;
                 let id = self.server.numbers.take(1)?.start;
-                (code.row_keys.hidden(id), new, "INSERT 0 1")
+                (code.row_keys.hidden(id), new, Lineage::default(), "INSERT 0 1")
             }
             _ => return None,
         };
@@ -227,7 +228,7 @@ impl Session {
         if columns.any(|(column, value)| column.not_null && value.is_null()) {
             return None;
         }
-        kv.put(key, code.encoder.encode(&new)).ok()?;
+        kv.put(key, code.encoder.encode_with(&new, lineage)).ok()?;
         self.txn.provisional = Some(false);
         self.txn.snapshot_catalog.get_or_insert_with(|| plan.catalog.clone());
         let asked = self.effective.consistency;

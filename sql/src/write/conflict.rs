@@ -8,6 +8,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::oltp::passes;
 use crate::outcome::Row;
 use crate::relational::Kept;
+use catalog::rows::Lineage;
 use catalog::table::{IndexId, ROWS_INDEX};
 use core_domain::{Key, KvError, LockMode, LockedValue, ReadAt, Value, WaitPolicy};
 use datum::Datum;
@@ -61,7 +62,10 @@ pub(super) async fn insert(
                 out.push(row);
             }
             (Some(_), ConflictAction::Nothing) => {}
-            (Some(existing), ConflictAction::Update { set, filter, checks, .. }) => {
+            (
+                Some(Obstacle { row: existing, .. }),
+                ConflictAction::Update { set, filter, checks, .. },
+            ) => {
                 if touched.keys.contains(&existing) {
                     return Err(twice());
                 }
@@ -86,6 +90,12 @@ struct Action<'a> {
     checks: &'a [Check],
 }
 
+/// A row in the way, and by which of the arbiters, from zero.
+struct Obstacle {
+    row: Key,
+    arbiter: usize,
+}
+
 /// What the rows of a chunk meet. A row in the way is locked itself, as by UPDATE, and not what is unique about
 /// it; who does nothing only waits for those who change it.
 struct Ground<'a> {
@@ -93,7 +103,7 @@ struct Ground<'a> {
     clause: &'a OnConflict,
     occupied: Occupied,
     /// Rows as they were when they were locked last.
-    met: HashMap<Key, Row>,
+    met: HashMap<Key, (Row, Lineage)>,
     /// Those of them that are in the way of a place.
     kept: HashSet<Key>,
     /// Locked in a mode that leaves them as they are.
@@ -159,7 +169,7 @@ impl<'a> Ground<'a> {
     /// `None`: somebody would have to be waited for, and nothing is held that was not held before.
     async fn take_at_once<'p>(
         &mut self,
-        places: &[(&'p Placed, Option<Key>)],
+        places: &[(&'p Placed, Option<Obstacle>)],
     ) -> SqlResult<Option<Vec<&'p Placed>>> {
         let txn = &self.writer.ctx.txn;
         let before = txn.savepoint_of_locks();
@@ -177,15 +187,18 @@ impl<'a> Ground<'a> {
     /// Locks the rows in the way first, then the places where none is.
     async fn take<'p>(
         &mut self,
-        places: &[(&'p Placed, Option<Key>)],
+        places: &[(&'p Placed, Option<Obstacle>)],
         wait: WaitPolicy,
     ) -> SqlResult<Vec<&'p Placed>> {
         let (ctx, code) = (self.writer.ctx, &self.writer.code);
-        let rows = places.iter().filter_map(|(_, row)| row.clone()).collect();
+        if self.await_earlier_arbiters(places, wait).await? {
+            return Ok(places.iter().map(|(place, _)| *place).collect());
+        }
+        let rows = places.iter().filter_map(|(_, row)| Some(row.as_ref()?.row.clone())).collect();
         let mut newer = self.meet(rows, wait).await?;
         let mut aside = Vec::new();
         for (place, row) in places {
-            let Some(row) = row else { continue };
+            let Some(Obstacle { row, .. }) = row else { continue };
             match self.compare(place, row)? {
                 true => _ = self.kept.insert(row.clone()),
                 false => aside.push(row.clone()),
@@ -227,11 +240,34 @@ impl<'a> Ground<'a> {
         Ok(late)
     }
 
+    /// Arbiters are asked in their order: where a row is in the way by a later one, who inserts a value of an earlier one
+    /// is waited for. Answers whether such a value is there by then.
+    async fn await_earlier_arbiters(
+        &self,
+        places: &[(&Placed, Option<Obstacle>)],
+        wait: WaitPolicy,
+    ) -> SqlResult<bool> {
+        let mut earlier = Vec::new();
+        for (place, shown) in places {
+            let count = shown.as_ref().map_or(0, |shown| shown.arbiter);
+            earlier.extend(self.arbiters(place).into_iter().take(count));
+        }
+        if earlier.is_empty() {
+            return Ok(false);
+        }
+        if wait == WaitPolicy::NoWait {
+            // One request for each range.
+            earlier.sort_unstable();
+        }
+        let found = self.writer.ctx.txn.claim(&earlier, LockMode::Unchanged, wait).await?;
+        Ok(found.iter().any(|found| matches!(found, LockedValue::Locked { value: Some(_), .. })))
+    }
+
     /// Of the rows in the way that are only held, locks those for their change that WHERE is going to let through: in
     /// one request instead of one for each.
     async fn announce_changes(
         &mut self,
-        places: &[(&Placed, Option<Key>)],
+        places: &[(&Placed, Option<Obstacle>)],
         wait: WaitPolicy,
     ) -> SqlResult<()> {
         let ctx = self.writer.ctx;
@@ -245,7 +281,9 @@ impl<'a> Ground<'a> {
         };
         let mut rows = Vec::new();
         for (place, row) in places {
-            let Some((key, old)) = row.as_ref().and_then(|row| self.met.get_key_value(row)) else {
+            let Some((key, (old, _))) =
+                row.as_ref().and_then(|shown| self.met.get_key_value(&shown.row))
+            else {
                 continue;
             };
             let both = [&old[..], &place.row[..]].concat();
@@ -277,24 +315,31 @@ impl<'a> Ground<'a> {
         if wait == WaitPolicy::NoWait {
             return Err(KvError::LockNotAvailable { key: keys[0].clone() }.into());
         }
-        self.writer.ctx.txn.give_up(&keys).await?;
-        if arbiters.len() > 1 {
-            // Who waits for one of them holds none of the others.
+        let txn = &self.writer.ctx.txn;
+        txn.give_up(&keys).await?;
+        // The arbiters are asked first, and who waits holds none of the places after the one that he waits for.
+        if arbiters != keys[..1] {
             for key in &arbiters {
                 if let Some(found) = self.writer.settled(key, wait).await? {
                     return Ok(Occupied::from_iter([(key.clone(), Some(found))]));
                 }
             }
         }
-        let mut claimed = self.writer.claim(arbiters, wait).await?;
-        let mut open = Vec::new();
-        for place in free {
-            if self.in_the_way(place, &claimed)?.is_none() {
-                open.push(*place);
+        loop {
+            let before = txn.savepoint_of_locks();
+            let claimed = self.writer.claim_places(free).await?;
+            if keys.iter().all(|key| claimed.get(key).is_none()) {
+                return Ok(claimed);
             }
+            txn.release_since(before).await?;
+            // All at one moment: who came first with another key may have the arbiter's value, too.
+            let now = keys.iter().cloned().zip(txn.multi_get(&keys, ReadAt::Latest).await?);
+            let mut taken = now.filter(|(_, value)| value.is_some()).peekable();
+            if taken.peek().is_some() {
+                return Ok(taken.collect());
+            }
+            self.writer.ctx.check_cancel()?;
         }
-        claimed.extend(self.writer.claim_places(&open).await?);
-        Ok(claimed)
     }
 
     /// Where a row would be in the way as the clause has it.
@@ -311,15 +356,13 @@ impl<'a> Ground<'a> {
         self.clause.arbiters.as_ref().is_none_or(|list| list.contains(&index))
     }
 
-    /// The key of the row that `occupied` has in the way of `place`.
-    fn in_the_way(&self, place: &Placed, occupied: &Occupied) -> SqlResult<Option<Key>> {
+    /// What `occupied` has in the way of `place`.
+    fn in_the_way(&self, place: &Placed, occupied: &Occupied) -> SqlResult<Option<Obstacle>> {
         let code = &self.writer.code;
-        for key in self.arbiters(place) {
-            let Some(value) = occupied.get(&key) else { continue };
-            return match code.index_of(&key) {
-                Some(index) => Ok(Some(index.keys.row_key(&key, value)?)),
-                None => Ok(Some(key)),
-            };
+        for (arbiter, key) in self.arbiters(place).iter().enumerate() {
+            if let Some(value) = occupied.get(key) {
+                return Ok(Some(Obstacle { row: code.row_key(key, value)?, arbiter }));
+            }
         }
         Ok(None)
     }
@@ -347,7 +390,8 @@ impl<'a> Ground<'a> {
             match locked {
                 LockedValue::Locked { value: Some(value), committed_at, .. } => {
                     newer.extend((committed_at > ctx.snapshot).then(|| key.clone()));
-                    self.met.insert(key, self.writer.code.decode_all(&value)?);
+                    let row = self.writer.code.decode_all(&value)?;
+                    self.met.insert(key, (row, Lineage::of(&value)?));
                 }
                 LockedValue::Locked { value: None, .. } => _ = self.met.remove(&key),
                 LockedValue::Skipped => return Err(lock_refused()),
@@ -356,23 +400,27 @@ impl<'a> Ground<'a> {
         Ok(newer)
     }
 
-    /// Notes what the newest version of a row still occupies of `place`, if anything.
+    /// Whether the newest version of a row is still in the way of `place`, as the clause has it. If so, all that it
+    /// occupies of it is noted.
     fn compare(&mut self, place: &Placed, key: &Key) -> SqlResult<bool> {
-        let Some(row) = self.met.get(key) else { return Ok(false) };
-        let mut occupies = *key == place.key;
-        if occupies {
-            self.occupied.set(key.clone(), Some(Value::new()));
+        let Some((row, _)) = self.met.get(key) else { return Ok(false) };
+        let mut occupied = Occupied::default();
+        if *key == place.key {
+            occupied.set(key.clone(), Some(Value::new()));
         }
         for (index, proposed) in self.writer.code.indexes.iter().zip(&place.entries) {
             let entry = self.writer.entry(index, row, key)?.filter(|entry| entry.exclusive);
             if let (Some(entry), Some(proposed)) = (entry, proposed)
                 && entry.key == proposed.key
             {
-                self.occupied.set(entry.key, Some(entry.value));
-                occupies = true;
+                occupied.set(entry.key, Some(entry.value));
             }
         }
-        Ok(occupies)
+        let is_in_the_way = self.in_the_way(place, &occupied)?.is_some();
+        if is_in_the_way {
+            self.occupied.extend(occupied);
+        }
+        Ok(is_in_the_way)
     }
 
     /// Whether `place` can be written to.
@@ -390,25 +438,28 @@ impl<'a> Ground<'a> {
         effects: &mut Effects,
     ) -> SqlResult<Option<(Key, Row)>> {
         let lost = || SqlError::internal("a row in the way was not met");
-        let old = self.met.get(key).cloned().ok_or_else(lost)?;
+        let (old, mut lineage) = self.met.get(key).cloned().ok_or_else(lost)?;
         let both: Vec<Datum> = old.iter().chain(&excluded).cloned().collect();
         let eval = self.writer.ctx.eval();
         if !passes(action.filter, &both, &eval)? {
             return Ok(None);
         }
-        if let ConflictAction::Update { changes_key, .. } = self.clause.action
-            && self.only_held.remove(key)
-        {
-            let ctx = self.writer.ctx;
-            let mode = changing(changes_key);
-            ctx.txn.lock(std::slice::from_ref(key), mode, ctx.wait()).await?;
+        let ctx = self.writer.ctx;
+        let changes_key =
+            matches!(self.clause.action, ConflictAction::Update { changes_key: true, .. });
+        if self.only_held.remove(key) {
+            ctx.txn.lock(std::slice::from_ref(key), changing(changes_key), ctx.wait()).await?;
+        }
+        // PostgreSQL holds it FOR UPDATE then, whatever the values are.
+        if changes_key {
+            lineage.rekeyed = ctx.txn.id();
         }
         let mut new = old.clone();
         for (ordinal, expr) in action.set {
             new[*ordinal] = expr.eval(&both, &eval)?;
         }
         let rules = Rules { checks: action.checks, generated: rules.generated };
-        let change = Change { key: key.clone(), old, new };
+        let change = Change { key: key.clone(), old, lineage, new };
         let occupied = &mut self.occupied;
         let mut rows =
             self.writer.update_among(vec![change], &rules, effects, occupied, None).await?;

@@ -3,7 +3,8 @@
 //! Until then nobody is kept from anything by them: who refers to a parent does not lock it, nor children whoever
 //! removes their parent.
 
-use super::referential::{Children, held_where_there, parent_key, parent_of};
+use super::parents::{self, Parent};
+use super::referential::{Children, parent_key, parent_of};
 use super::{CHUNK_ROWS, violation};
 use crate::context::ExecContext;
 use crate::error::{SqlError, SqlResult};
@@ -142,9 +143,9 @@ pub(crate) async fn check(
     for wanted in wanted.chunks(CHUNK_ROWS) {
         ctx.check_cancel()?;
         let keys: Vec<Key> = wanted.iter().filter_map(|(key, _)| key.clone()).collect();
-        let mut there = held_where_there(ctx, &parent, &keys).await?.into_iter();
+        let mut there = parents::hold(ctx, &parent, &keys).await?.into_iter();
         for (parent_key, Reference { values, gone, .. }) in wanted {
-            if parent_key.is_some() && there.next() == Some(true) {
+            if parent_key.is_some() && there.next() == Some(Parent::Held) {
                 continue;
             }
             let children = Children { code: &child, columns: &columns, values, kept: Kept::new() };

@@ -5,7 +5,7 @@
 //! new rows (new_rows.rs)     defaults, SET, generated columns, NOT NULL, CHECK
 //! change them (writer.rs)    claim what must be unique (unique.rs) ─▶ put row and index entries
 //!   ON CONFLICT (conflict.rs), UNIQUE … DEFERRABLE (postponed.rs)
-//! afterwards (referential.rs) parents exist (locked KeyShare); children of changed parents follow
+//! afterwards (referential.rs) parents exist (parents.rs); children of changed parents follow
 //!                            or at COMMIT, if their constraints say so (deferred.rs)
 //! in WITH (unseen.rs)        what one part writes is hidden from the reads of the others
 //! what is refused (violation.rs) in PostgreSQL's words
@@ -19,7 +19,9 @@
 
 mod conflict;
 pub(crate) mod deferred;
+mod key_changes;
 mod new_rows;
+mod parents;
 mod postponed;
 mod referential;
 mod targets;
@@ -159,7 +161,7 @@ async fn update(
         let mut extras = Vec::with_capacity(chunk.len());
         for target in chunk {
             let new = assign(&op.set, &target.old, &target.extra, ctx)?;
-            changes.push(Change { key: target.key, old: target.old, new });
+            changes.push(Change { key: target.key, old: target.old, lineage: target.lineage, new });
             extras.push(target.extra);
         }
         written.count += changes.len() as u64;

@@ -1,7 +1,7 @@
 //! Foreign keys, from both ends.
 //!
 //! ```text
-//! child written    its parents' keys are locked KeyShare and must be there; one that is missing may
+//! child written    its parents' keys are held (`parents.rs`) and must be there; one that is missing may
 //!                  still come in the same statement, so it is looked for again at the end
 //! parent changed   at the end: children are read at their newest (protocol.md, rule 6). The
 //!                  parent's lock keeps new ones away. Then NO ACTION refuses, CASCADE and its kin
@@ -11,6 +11,7 @@
 //! Constraints that wait for COMMIT are left to `deferred.rs`.
 
 use super::deferred::Reference;
+use super::parents::{self, Parent};
 use super::writer::{Change, Rules, Writer};
 use super::{lock_refused, violation};
 use crate::context::ExecContext;
@@ -18,13 +19,13 @@ use crate::error::{SqlError, SqlResult};
 use crate::oltp::access::{Cursor, Found};
 use crate::outcome::Row;
 use crate::relational::{Kept, row_bytes};
-use crate::row_locks::refuse_changed_keys;
 use crate::table_code::TableCode;
+use catalog::rows::Lineage;
 use catalog::table::ROWS_INDEX;
 use catalog::{
     ConstraintDescriptor, ForeignKey, ForeignKeyAction, ForeignKeyMatch, TableDescriptor,
 };
-use core_domain::{Key, KvError, LockMode, LockedValue, ReadAt, Timestamp, TxnId, WaitPolicy};
+use core_domain::{Key, LockMode, LockedValue, ReadAt};
 use datum::{ColumnType, Datum, SqlType, eq_as};
 use expr::{BoundCast, CoercionContext};
 use std::collections::hash_map::Entry;
@@ -139,10 +140,14 @@ impl Effects {
         }
         let mut keys: Vec<Key> = wanted.keys().cloned().collect();
         keys.sort_unstable();
-        let there = held_where_there(ctx, &parent, &keys).await?;
-        for (parent_key, _) in keys.into_iter().zip(there).filter(|(_, there)| !there) {
+        let found = parents::hold(ctx, &parent, &keys).await?;
+        for (parent_key, found) in keys.into_iter().zip(found).filter(|(_, p)| *p != Parent::Held) {
             let row = wanted[&parent_key];
             let error = no_parent(ctx, &writer.code, constraint, key, &parent, row);
+            // To what is merged, one row with these values is as good as another.
+            if found == Parent::Replaced && !self.at_once {
+                return Err(error);
+            }
             let missing = Missing {
                 parent: parent.clone(),
                 child: writer.code.clone(),
@@ -233,8 +238,8 @@ impl Effects {
         missing.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
         for of_one in missing.chunk_by(|((a, _), _), ((b, _), _)| a == b) {
             let keys: Vec<Key> = of_one.iter().map(|((_, key), _)| key.clone()).collect();
-            let there = held_where_there(ctx, &of_one[0].1.parent, &keys).await?;
-            for ((_, missing), _) in of_one.iter().zip(there).filter(|(_, there)| !there) {
+            let found = parents::hold(ctx, &of_one[0].1.parent, &keys).await?;
+            for ((_, missing), _) in of_one.iter().zip(found).filter(|(_, p)| *p != Parent::Held) {
                 // ON UPDATE CASCADE may have given the row another parent since.
                 if !may_have_gone || missing.is_wanted(ctx).await? {
                     return Err(missing.error.clone());
@@ -310,7 +315,7 @@ impl Effects {
             }
             ForeignKeyAction::Cascade if changed.new.is_none() => {
                 let rows = children.lock(found, LockMode::Exclusive, usize::MAX, ctx).await?;
-                writer.delete(rows.into_iter().map(|f| (f.key, f.row)).collect(), self).await
+                writer.delete(rows.into_iter().map(|(f, _)| (f.key, f.row)).collect(), self).await
             }
             ForeignKeyAction::Cascade
             | ForeignKeyAction::SetNull
@@ -323,7 +328,7 @@ impl Effects {
                 };
                 let rows = children.lock(found, mode, usize::MAX, ctx).await?;
                 let mut changes = Vec::with_capacity(rows.len());
-                for found in rows {
+                for (found, lineage) in rows {
                     let mut new = found.row.clone();
                     for (column, from) in columns.iter().zip(&referenced) {
                         new[*column] = match (action, &changed.new) {
@@ -339,7 +344,7 @@ impl Effects {
                             _ => Datum::Null,
                         };
                     }
-                    changes.push(Change { key: found.key, old: found.row, new });
+                    changes.push(Change { key: found.key, old: found.row, lineage, new });
                 }
                 // A default that is the very key that goes changes nothing, and so nobody would look.
                 let kept = action == ForeignKeyAction::SetDefault
@@ -474,94 +479,6 @@ pub(crate) fn parent_key(
     }))
 }
 
-/// Which of `keys`, all of one index, the rows of `parent` have; those are kept from being removed. A parent that
-/// is only being inserted by somebody else is not there, and not waited for; nor is one that a snapshot that is kept
-/// does not show.
-pub(super) async fn held_where_there(
-    ctx: &ExecContext,
-    parent: &TableCode,
-    keys: &[Key],
-) -> SqlResult<Vec<bool>> {
-    let since = hold_where_there(ctx, parent, keys).await?;
-    let mut there: Vec<bool> = since.iter().map(Option::is_some).collect();
-    let late = |at: &usize| since[*at] > Some(ctx.snapshot);
-    let late: Vec<usize> = (0..keys.len()).filter(late).collect();
-    if ctx.txn.options().isolation.keeps_snapshot() && !late.is_empty() {
-        let wanted: Vec<Key> = late.iter().map(|at| keys[*at].clone()).collect();
-        let shown = ctx.txn.peek(&wanted).await?;
-        late.into_iter().zip(shown).for_each(|(at, shown)| there[at] = shown.is_some());
-    }
-    Ok(there)
-}
-
-/// Since when each of them is there, at the latest.
-async fn hold_where_there(
-    ctx: &ExecContext,
-    parent: &TableCode,
-    keys: &[Key],
-) -> SqlResult<Vec<Option<Timestamp>>> {
-    let there_since = |locked: LockedValue| match locked {
-        LockedValue::Locked { value, there_since, .. } => Ok(value.map(|_| there_since)),
-        LockedValue::Skipped => Err(lock_refused()),
-    };
-    let index = keys.first().and_then(|key| parent.index_of(key));
-    if let Some(index) = index {
-        let entries = ctx.txn.multi_get(keys, ReadAt::Latest).await?;
-        let there: Vec<bool> = entries.iter().map(Option::is_some).collect();
-        if ctx.txn.options().isolation.keeps_snapshot() {
-            let gone: Vec<Key> = keys
-                .iter()
-                .zip(&there)
-                .filter(|(_, there)| !**there)
-                .map(|(k, _)| k.clone())
-                .collect();
-            let shown = ctx.txn.multi_get(&gone, ReadAt::Snapshot).await?;
-            if let Some(at) = shown.iter().position(Option::is_some) {
-                return Err(KvError::Conflict { key: gone[at].clone(), other: TxnId(0) }.into());
-            }
-        }
-        // The row first, as whoever changes it does, then what is unique about it.
-        let mut wanted = Vec::with_capacity(2 * keys.len());
-        for (key, entry) in keys.iter().zip(&entries) {
-            if let Some(entry) = entry {
-                wanted.push(index.keys.row_key(key, entry)?);
-            }
-        }
-        let rows = wanted.len();
-        wanted.extend(keys.iter().zip(&there).filter(|(_, there)| **there).map(|(k, _)| k.clone()));
-        let locked = ctx.txn.lock(&wanted, LockMode::KeyShare, ctx.wait()).await?;
-        refuse_changed_keys(ctx, parent, &wanted[..rows], &locked).await?;
-        let mut locked = locked.into_iter().skip(rows).map(there_since);
-        return there.into_iter().map(|there| next_where(there, &mut locked)).collect();
-    }
-    match ctx.txn.lock(keys, LockMode::KeyShare, WaitPolicy::NoWait).await {
-        Ok(locked) => {
-            refuse_changed_keys(ctx, parent, keys, &locked).await?;
-            return locked.into_iter().map(there_since).collect();
-        }
-        Err(KvError::LockNotAvailable { .. }) => {}
-        Err(error) => return Err(error.into()),
-    }
-    let newest = ctx.txn.multi_get(keys, ReadAt::Latest).await?;
-    let wanted = keys.iter().zip(&newest).filter(|(_, newest)| newest.is_some());
-    let wanted: Vec<Key> = wanted.map(|(key, _)| key.clone()).collect();
-    let locked = ctx.txn.lock(&wanted, LockMode::KeyShare, ctx.wait()).await?;
-    refuse_changed_keys(ctx, parent, &wanted, &locked).await?;
-    let mut locked = locked.into_iter().map(there_since);
-    newest.iter().map(|newest| next_where(newest.is_some(), &mut locked)).collect()
-}
-
-/// What comes next, if it is `there`.
-fn next_where<T>(
-    is_there: bool,
-    rest: &mut impl Iterator<Item = SqlResult<Option<T>>>,
-) -> SqlResult<Option<T>> {
-    match is_there {
-        true => rest.next().unwrap_or(Ok(None)),
-        false => Ok(None),
-    }
-}
-
 /// NO ACTION: another row may have taken over the key.
 async fn parent_exists(
     ctx: &ExecContext,
@@ -641,8 +558,8 @@ impl Children<'_> {
         mode: LockMode,
         enough: usize,
         ctx: &ExecContext,
-    ) -> SqlResult<Vec<Found>> {
-        let mut locked: Vec<Found> = Vec::new();
+    ) -> SqlResult<Vec<(Found, Lineage)>> {
+        let mut locked = Vec::new();
         loop {
             let mut has_moved = false;
             for some in found.chunks(enough.min(found.len()).max(1)) {
@@ -653,7 +570,7 @@ impl Children<'_> {
                         LockedValue::Locked { value: Some(value), .. } => {
                             let row = self.code.decode_all(&value)?;
                             match self.have(&row) {
-                                true => locked.push(Found::new(key, row)),
+                                true => locked.push((Found::new(key, row), Lineage::of(&value)?)),
                                 false => has_moved = true,
                             }
                         }
@@ -669,7 +586,7 @@ impl Children<'_> {
             if !has_moved {
                 return Ok(locked);
             }
-            let known: HashSet<Key> = locked.iter().map(|found| found.key.clone()).collect();
+            let known: HashSet<Key> = locked.iter().map(|(found, _)| found.key.clone()).collect();
             found = self.find(ctx).await?;
             found.retain(|found| !known.contains(&found.key));
         }

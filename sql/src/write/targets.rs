@@ -13,7 +13,7 @@
 //! A scan that cannot meet what is written behind it finds a chunk at a time, too: such a statement may change more
 //! rows than there is memory for their keys.
 
-use super::referential::is_same;
+use super::key_changes::KeyChanges;
 use super::{CHUNK_ROWS, lock_refused};
 use crate::context::ExecContext;
 use crate::error::{SqlError, SqlResult};
@@ -23,6 +23,7 @@ use crate::outcome::Row;
 use crate::relational::{self, Kept, row_bytes};
 use crate::row_locks::{let_go, refused};
 use crate::table_code::TableCode;
+use catalog::rows::Lineage;
 use core_domain::{Key, KvError, KvResult, LockMode, LockedValue, ReadAt};
 use datum::Datum;
 use expr::Expr;
@@ -40,6 +41,7 @@ const LOOK_AFTER: Duration = Duration::from_millis(100);
 pub(super) struct Target {
     pub key: Key,
     pub old: Row,
+    pub lineage: Lineage,
     /// Columns of other tables that came with it.
     pub extra: Row,
 }
@@ -76,7 +78,9 @@ pub(super) struct Targets<'p> {
     moved_to: HashSet<Key>,
     code: Arc<TableCode>,
     ctx: Arc<ExecContext>,
+    /// Unless `key_changes` knows better.
     mode: LockMode,
+    key_changes: Option<KeyChanges<'p>>,
     /// Counts `found`.
     kept: Kept,
 }
@@ -104,13 +108,16 @@ pub(super) async fn find<'p>(
         code: code.clone(),
         ctx: ctx.clone(),
         mode,
+        key_changes: None,
         kept: Kept::new(),
     };
+    if mode == LockMode::Exclusive && !set.is_empty() {
+        targets.key_changes = KeyChanges::of(set, code);
+    }
     match source {
         TargetSource::Keys { access, filter, recheck } => {
-            let to_keys = assigned_to_keys(set, code, mode);
             // In WITH, reads and locks take turns (unseen.rs).
-            let is_plain = ctx.unseen.is_none() && to_keys.is_empty();
+            let is_plain = ctx.unseen.is_none() && targets.key_changes.is_none();
             if is_plain
                 && filter.is_none()
                 && let Some(key) = pinned_key(access, code, &ctx.eval())?
@@ -118,7 +125,8 @@ pub(super) async fn find<'p>(
                 return Ok(targets.only(key));
             }
             targets.question = Question::Condition(recheck.as_ref().or(filter.as_ref()));
-            let mut scan = Scan::open(access, filter.as_ref(), to_keys, code, ctx).await?;
+            let key_changes = targets.key_changes.as_ref();
+            let mut scan = Scan::open(access, filter.as_ref(), key_changes, code, ctx).await?;
             // An UPDATE may put index entries anywhere.
             let stays_behind =
                 set.is_empty() || matches!(access, Access::PkRange(_)) && !targets.may_move;
@@ -127,9 +135,6 @@ pub(super) async fn find<'p>(
                 return Ok(targets);
             }
             targets.scan_on(&mut scan, usize::MAX).await?;
-            if !scan.to_keys.is_empty() && !scan.changes_key {
-                targets.mode = LockMode::NoKeyExclusive;
-            }
         }
         TargetSource::Rel { rel, key_width, joined, target } => {
             let (key_width, joined, target) = (*key_width, *joined, *target);
@@ -155,55 +160,37 @@ fn moves_rows(plan: &WritePlan) -> bool {
     update.changes_key && update.set.iter().any(is_of_key) || plan.generated.iter().any(is_of_key)
 }
 
-/// Assignments to key columns that can be tried out before the row is locked: who writes a key as it was, as ORMs
-/// do, is in nobody's way who refers to it.
-fn assigned_to_keys<'s>(
-    set: &'s [(usize, Expr)],
-    code: &TableCode,
-    mode: LockMode,
-) -> Vec<&'s (usize, Expr)> {
-    if set.is_empty() || mode != LockMode::Exclusive {
-        return Vec::new();
-    }
-    let keys = code.table.key_ordinals();
-    let to_keys: Vec<_> = set.iter().filter(|(ordinal, _)| keys.contains(ordinal)).collect();
-    match to_keys.iter().any(|(_, expr)| expr.is_volatile()) {
-        true => Vec::new(),
-        false => to_keys,
-    }
-}
-
 /// The rows of the snapshot that an access finds and a condition lets pass.
 struct Scan<'p> {
     cursor: Cursor,
     filter: Option<&'p Expr>,
-    to_keys: Vec<&'p (usize, Expr)>,
-    /// The columns that these two look at.
+    /// The columns that are looked at.
     wanted: Vec<usize>,
-    /// `to_keys` changes a row that was found.
-    changes_key: bool,
 }
 
 impl<'p> Scan<'p> {
     async fn open(
         access: &Access,
         filter: Option<&'p Expr>,
-        to_keys: Vec<&'p (usize, Expr)>,
+        key_changes: Option<&KeyChanges<'_>>,
         code: &Arc<TableCode>,
         ctx: &ExecContext,
     ) -> SqlResult<Self> {
         let mut wanted = filter.map(Expr::columns).unwrap_or_default();
-        wanted.extend(
-            to_keys.iter().flat_map(|(ordinal, expr)| [expr.columns(), vec![*ordinal]].concat()),
-        );
+        wanted.extend(key_changes.into_iter().flat_map(KeyChanges::columns));
         wanted.sort_unstable();
         wanted.dedup();
         let cursor = Cursor::open(access, code, ctx, ReadAt::Snapshot).await?;
-        Ok(Self { cursor, filter, to_keys, wanted, changes_key: false })
+        Ok(Self { cursor, filter, wanted })
     }
 
     /// The keys of the next page, which may be none; `None` at the end.
-    async fn next(&mut self, code: &TableCode, ctx: &ExecContext) -> SqlResult<Option<Vec<Key>>> {
+    async fn next(
+        &mut self,
+        key_changes: &mut Option<KeyChanges<'_>>,
+        code: &TableCode,
+        ctx: &ExecContext,
+    ) -> SqlResult<Option<Vec<Key>>> {
         let Some(page) = self.cursor.next(ctx, &self.wanted, usize::MAX).await? else {
             return Ok(None);
         };
@@ -213,11 +200,9 @@ impl<'p> Scan<'p> {
             if !passes(self.filter, &row.row, &eval)? {
                 continue;
             }
-            self.changes_key |= self.to_keys.iter().any(|(ordinal, expr)| {
-                let ty = &code.table.columns[*ordinal].ty.ty;
-                let new = expr.eval(&row.row, &eval);
-                !new.is_ok_and(|new| is_same(ty, &row.row[*ordinal], &new))
-            });
+            if let Some(key_changes) = key_changes {
+                key_changes.try_on(&row.key, &row.row, code, &eval);
+            }
             match row.key_to_lock() {
                 Ok(key) => keys.push(key),
                 Err(error) => return Err(Box::pin(refused(ctx, &code.table, true, error)).await),
@@ -249,7 +234,7 @@ impl Targets<'_> {
         self.kept.give_back();
         let mut found = Vec::new();
         while found.len() < rows
-            && let Some(keys) = scan.next(&self.code, &self.ctx).await?
+            && let Some(keys) = scan.next(&mut self.key_changes, &self.code, &self.ctx).await?
         {
             for key in keys {
                 self.kept.bytes(size_of::<(Key, Row)>() + key.len())?;
@@ -265,9 +250,10 @@ impl Targets<'_> {
 
     /// Finds what `rel` answers. `keeps_partners`: also what it answers for a row after the first time.
     async fn query(&mut self, rel: &Rel, key_width: usize, keeps_partners: bool) -> SqlResult<()> {
-        // Where a key may stand for two rows, the whole one is asked for, too.
+        // The whole row is asked for, too, where a key may stand for two, and to try SET on it.
         let displaced = self.ctx.displaced_in(&self.code.row_keys.span(), ReadAt::Snapshot);
-        let wider = displaced.map(|_| rel.with_target_row(self.code.width()));
+        let is_wider = displaced.is_some() || self.key_changes.is_some();
+        let wider = is_wider.then(|| rel.with_target_row(self.code.width()));
         let mut stream = relational::execute(wider.as_ref().unwrap_or(rel), &self.ctx).await?;
         let (mut found, mut seen, mut old) = (Vec::new(), HashSet::new(), HashSet::new());
         while let Some(rows) = stream.next(CHUNK_ROWS).await? {
@@ -279,6 +265,12 @@ impl Targets<'_> {
                         true => old.insert(key.clone()),
                         false => self.displacing.insert(key.clone()),
                     };
+                }
+                if let Some(key_changes) =
+                    self.key_changes.as_mut().filter(|_| !seen.contains(&key))
+                {
+                    let joined = [&whole[..], &row[key_width..]].concat();
+                    key_changes.try_on(&key, &joined, &self.code, &self.ctx.eval());
                 }
                 let bytes = 2 * size_of::<Key>() + key.len() + row_bytes(&row);
                 match seen.insert(key.clone()) {
@@ -295,9 +287,9 @@ impl Targets<'_> {
     }
 
     /// Locks a key before anybody has looked for its row. Empty: the snapshot has none.
-    async fn lock_pinned(&self, keys: &[Key]) -> KvResult<Vec<LockedValue>> {
+    async fn lock_pinned(&self, keys: &[Key], mode: LockMode) -> KvResult<Vec<LockedValue>> {
         let ctx = &self.ctx;
-        let mut locking = ctx.txn.lock(keys, self.mode, ctx.wait());
+        let mut locking = ctx.txn.lock(keys, mode, ctx.wait());
         let mut locked = tokio::select! {
             biased;
             locked = &mut locking => Some(locked),
@@ -351,24 +343,25 @@ impl Targets<'_> {
         }
         let ctx = &self.ctx;
         ctx.check_cancel()?;
-        let chunk: Vec<(Key, Row)> = self.found.by_ref().take(CHUNK_ROWS).collect();
-        if chunk.is_empty() {
-            return Ok(None);
-        }
+        let mode_of = |key| self.key_changes.as_ref().map_or(self.mode, |known| known.mode(key));
+        let mut modes = self.found.as_slice().iter().take(CHUNK_ROWS).map(|(key, _)| mode_of(key));
+        let Some(mode) = modes.next() else { return Ok(None) };
+        let rows = 1 + modes.take_while(|next| *next == mode).count();
+        let chunk: Vec<(Key, Row)> = self.found.by_ref().take(rows).collect();
         let keys: Vec<Key> = chunk.iter().map(|(key, _)| key.clone()).collect();
         let may_be_old = |key: &&Key| !self.displacing.contains(*key);
         let allowed = ctx.refuse_displaced(keys.iter().filter(may_be_old));
         let locked = match allowed {
-            Ok(()) if self.pinned => self.lock_pinned(&keys).await,
-            Ok(()) => ctx.txn.lock(&keys, self.mode, ctx.wait()).await,
+            Ok(()) if self.pinned => self.lock_pinned(&keys, mode).await,
+            Ok(()) => ctx.txn.lock(&keys, mode, ctx.wait()).await,
             Err(error) => Err(error),
         };
-        let locked = match locked {
+        let mut locked = match locked {
             Ok(locked) => locked,
             Err(error) => return Err(Box::pin(refused(ctx, &self.code.table, true, error)).await),
         };
-        let_go(ctx, &keys, &locked).await?;
-        let mut changed = Vec::new();
+        let_go(ctx, &keys, &mut locked).await?;
+        let (mut changed, mut passed_over) = (Vec::new(), Vec::new());
         let mut targets = Vec::with_capacity(chunk.len());
         for ((key, mut row), locked) in chunk.into_iter().zip(locked) {
             // A row that another part of the statement has changed is left alone.
@@ -384,28 +377,37 @@ impl Targets<'_> {
                 LockedValue::Locked { value: None, .. } => continue,
                 LockedValue::Skipped => return Err(lock_refused()),
             };
-            let old = self.code.decode_all(&value)?;
+            let (old, lineage) = (self.code.decode_all(&value)?, Lineage::of(&value)?);
             kept.bytes(row_bytes(&old))?;
             let has_changed = committed_at > ctx.snapshot;
             let extra = match self.question {
                 Question::Query { .. } if has_changed => {
-                    changed.push((key, old, row));
+                    changed.push(Target { key, old, lineage, extra: row });
                     continue;
                 }
                 Question::Condition(condition)
                     if has_changed && !passes(condition, &old, &ctx.eval())? =>
                 {
+                    passed_over.push(key);
                     continue;
                 }
                 Question::Query { key_width, .. } => row.split_off(key_width),
                 Question::Condition(_) => row,
             };
-            targets.push(Target { key, old, extra });
+            targets.push(Target { key, old, lineage, extra });
         }
         if !changed.is_empty() {
-            targets.extend(self.ask_again(changed).await?);
+            passed_over.extend(changed.iter().map(|target| target.key.clone()));
+            let again = self.ask_again(changed).await?;
+            let still: HashSet<&Key> = again.iter().map(|target| &target.key).collect();
+            passed_over.retain(|key| !still.contains(key));
+            targets.extend(again);
             let places: HashMap<&Key, usize> = keys.iter().zip(0..).collect();
             targets.sort_by_key(|target| places.get(&target.key).copied());
+        }
+        if !passed_over.is_empty() {
+            // They stay locked, as in PostgreSQL, but who finds a duplicate in one has nothing to wait for.
+            ctx.txn.only_hold(&passed_over).await?;
         }
         Ok(Some(targets))
     }
@@ -427,8 +429,8 @@ impl Targets<'_> {
     }
 
     /// Those of the rows that the query still finds, beside rows of other tables that it found them beside before.
-    /// `changed`: key, newest version, and what it answered before.
-    async fn ask_again(&self, changed: Vec<(Key, Row, Row)>) -> SqlResult<Vec<Target>> {
+    /// The `extra` of the `changed` is all that it answered before.
+    async fn ask_again(&self, changed: Vec<Target>) -> SqlResult<Vec<Target>> {
         let Question::Query { rel, key_width, joined, target } = self.question else {
             return Ok(Vec::new());
         };
@@ -438,13 +440,15 @@ impl Targets<'_> {
             let key = if is_hidden { 0 } else { key_width };
             row.iter().chain(&answered[key..]).cloned().collect()
         };
-        let keys: Vec<Key> = changed.iter().map(|(key, ..)| key.clone()).collect();
+        let keys: Vec<Key> = changed.iter().map(|target| target.key.clone()).collect();
         let seen = self.ctx.txn.multi_get(&keys, ReadAt::Snapshot).await?;
-        let mut versions: HashMap<Key, (Row, Row)> = HashMap::with_capacity(changed.len());
+        let mut versions: HashMap<Key, (Row, Row, Lineage)> = HashMap::with_capacity(changed.len());
         let mut answers = Vec::with_capacity(changed.len());
-        for ((key, newest, answer), seen) in changed.into_iter().zip(seen) {
+        for (Target { key, old: newest, lineage, extra: answer }, seen) in
+            changed.into_iter().zip(seen)
+        {
             if let Some(seen) = seen {
-                versions.insert(key.clone(), (self.code.decode_all(&seen)?, newest));
+                versions.insert(key.clone(), (self.code.decode_all(&seen)?, newest, lineage));
                 let others = self.partners.get(&key).into_iter().flatten().cloned();
                 answers.extend([answer].into_iter().chain(others).map(|row| (key.clone(), row)));
             }
@@ -465,7 +469,7 @@ impl Targets<'_> {
         };
         for answers in rounds {
             let joined_rows = |(key, answer): &(Key, Row)| {
-                let (old, new) = versions.get(key)?;
+                let (old, new, _) = versions.get(key)?;
                 Some((whole(old, answer), whole(new, answer)))
             };
             let (old, new): (Vec<Row>, Vec<Row>) = answers.iter().filter_map(joined_rows).unzip();
@@ -476,9 +480,9 @@ impl Targets<'_> {
             let found = self.ask(&rel.over_changed_rows(&old, &new, &key_columns)).await?;
             for (key, mut answer) in found {
                 // Beside several it is changed once.
-                if let Some((_, newest)) = versions.remove(&key) {
+                if let Some((_, newest, lineage)) = versions.remove(&key) {
                     let extra = answer.split_off(key_width);
-                    targets.push(Target { key, old: newest, extra });
+                    targets.push(Target { key, old: newest, lineage, extra });
                 }
             }
         }

@@ -17,18 +17,33 @@ use crate::displaced::{self, Displaced, OldRow};
 use crate::error::{READ_WRITE_DEPENDENCIES, SqlError, SqlResult};
 use crate::table_code::TableCode;
 use core_domain::{
-    IsolationLevel, Key, KvError, LockMode, LockedValue, ReadAt, TxnId, Value, WaitPolicy,
+    IsolationLevel, Key, KvError, LockMode, LockedValue, ReadAt, Timestamp, TxnId, Value,
+    WaitPolicy,
 };
 use std::collections::{HashMap, HashSet};
 use std::slice::from_ref;
 
 /// Which keys hold something now, as far as this statement has locked or written them.
 #[derive(Clone, Default)]
-pub(super) struct Occupied(HashMap<Key, Option<Value>>);
+pub(super) struct Occupied(HashMap<Key, Place>);
+
+#[derive(Clone)]
+enum Place {
+    /// No snapshot shows anything there.
+    Unused,
+    Free,
+    Taken(Value),
+}
+
+impl From<Option<Value>> for Place {
+    fn from(value: Option<Value>) -> Self {
+        value.map_or(Place::Free, Place::Taken)
+    }
+}
 
 impl FromIterator<(Key, Option<Value>)> for Occupied {
     fn from_iter<I: IntoIterator<Item = (Key, Option<Value>)>>(keys: I) -> Self {
-        Self(keys.into_iter().collect())
+        Self(keys.into_iter().map(|(key, value)| (key, value.into())).collect())
     }
 }
 
@@ -46,11 +61,19 @@ impl Occupied {
     }
 
     pub fn set(&mut self, key: Key, value: Option<Value>) {
-        self.0.insert(key, value);
+        self.0.insert(key, value.into());
     }
 
     pub fn get(&self, key: &Key) -> Option<&Value> {
-        self.0.get(key).and_then(Option::as_ref)
+        match self.0.get(key)? {
+            Place::Taken(value) => Some(value),
+            Place::Unused | Place::Free => None,
+        }
+    }
+
+    /// Whether somebody may still see a row where `key` holds none.
+    pub fn was_used(&self, key: &Key) -> bool {
+        matches!(self.0.get(key), Some(Place::Free))
     }
 }
 
@@ -167,7 +190,8 @@ impl Writer<'_> {
             if value.is_none() && committed_at > ctx.snapshot && !ctx.is_displaced(&key) {
                 freed.push(key.clone());
             }
-            occupied.set(key, value);
+            let is_unused = value.is_none() && committed_at == Timestamp::ZERO;
+            occupied.0.insert(key, if is_unused { Place::Unused } else { value.into() });
         }
         if let Some(displaced) = &ctx.displaced
             && !freed.is_empty()
@@ -187,11 +211,7 @@ impl Writer<'_> {
         }
         let mut rows = Vec::new();
         for (key, shown) in freed.iter().zip(txn.peek(freed).await?) {
-            match (shown, self.code.index_of(key)) {
-                (Some(entry), Some(index)) => rows.push(index.keys.row_key(key, &entry)?),
-                (Some(_), None) => rows.push(key.clone()),
-                (None, _) => {}
-            }
+            rows.extend(shown.map(|shown| self.code.row_key(key, &shown)).transpose()?);
         }
         let values = txn.peek(&rows).await?;
         for (key, value) in rows.into_iter().zip(values) {

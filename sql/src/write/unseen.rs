@@ -156,6 +156,15 @@ impl KvTransaction for Unseen {
         self.inner.has_read(key)
     }
 
+    fn holds_for_update(&self, key: &Key) -> bool {
+        self.inner.holds_for_update(key)
+    }
+
+    fn may_have_written(&self, span: &Span) -> bool {
+        self.inner.may_have_written(span)
+            || self.state.lock().keys.iter().any(|key| span.contains(key))
+    }
+
     async fn scan(&self, span: &Span, options: ScanOptions) -> KvResult<ScanPage> {
         self.before(options.read_at)?;
         self.inner.scan(span, options).await
@@ -188,6 +197,11 @@ impl KvTransaction for Unseen {
 
     async fn give_up(&self, keys: &[Key]) -> KvResult<()> {
         self.inner.give_up(keys).await
+    }
+
+    async fn only_hold(&self, keys: &[Key]) -> KvResult<()> {
+        self.show()?;
+        self.inner.only_hold(keys).await
     }
 
     fn put(&self, key: Key, value: Value) -> KvResult<()> {

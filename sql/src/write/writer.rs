@@ -9,11 +9,12 @@ use crate::error::{SqlError, SqlResult};
 use crate::outcome::Row;
 use crate::table_code::{IndexCode, TableCode};
 use catalog::keys::IndexEntry;
-use core_domain::Key;
+use catalog::rows::Lineage;
+use core_domain::{Key, ReadAt};
 use datum::Datum;
 use expr::Expr;
 use planner::Check;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 pub(crate) struct Writer<'a> {
@@ -32,6 +33,8 @@ pub(crate) struct Rules<'a> {
 pub(crate) struct Change {
     pub key: Key,
     pub old: Row,
+    /// That of `old`.
+    pub lineage: Lineage,
     pub new: Row,
 }
 
@@ -41,6 +44,8 @@ pub(super) struct Placed {
     pub key: Key,
     /// By position in `TableCode::indexes`; `None` where a partial index leaves the row out.
     pub entries: Vec<Option<IndexEntry>>,
+    /// That of the row which it is a new version of, if it is.
+    pub heritage: Option<Lineage>,
 }
 
 impl<'a> Writer<'a> {
@@ -58,7 +63,14 @@ impl<'a> Writer<'a> {
         rules: &Rules<'_>,
         effects: &mut Effects,
     ) -> SqlResult<Vec<Row>> {
-        let placed = self.place(rows, rules).await?;
+        self.insert_placed(self.place(rows, rules).await?, effects).await
+    }
+
+    async fn insert_placed(
+        &self,
+        placed: Vec<Placed>,
+        effects: &mut Effects,
+    ) -> SqlResult<Vec<Row>> {
         let looked_for = self.looked_for(&placed);
         let mut occupied = self.claim_places(&placed.iter().collect::<Vec<_>>()).await?;
         self.refuse_newer(looked_for, &occupied).await?;
@@ -74,12 +86,14 @@ impl<'a> Writer<'a> {
 
     /// Inserts rows that nobody asks back: COPY. A duplicate may be found late, at the latest by
     /// [`Writer::settle`]. It displaces nothing: no later statement may read a snapshot that has rows in their places.
+    /// Whether others were there before, nobody asks: all get `lineage`.
     ///
     /// # Errors
     /// As `insert`.
     pub async fn load(
         &self,
         rows: Vec<Row>,
+        lineage: Lineage,
         rules: &Rules<'_>,
         effects: &mut Effects,
     ) -> SqlResult<()> {
@@ -87,7 +101,7 @@ impl<'a> Writer<'a> {
         let hidden = self.code.row_keys.is_hidden();
         let mut new = Vec::with_capacity(placed.len());
         for place in &placed {
-            let value = self.code.encoder.encode(&place.row);
+            let value = self.code.encoder.encode_with(&place.row, lineage);
             match hidden {
                 true => self.ctx.txn.put(place.key.clone(), value)?,
                 false => new.push((place.key.clone(), value)),
@@ -221,10 +235,11 @@ impl<'a> Writer<'a> {
             }
             to_lock.extend(key.clone());
             to_lock.extend(entries.iter().filter_map(|(_, _, after)| unique_key(after)));
-            plans.push((key, entries));
+            let lineage = self.handed_on(change, key.as_ref(), changes_key && !leaves_all);
+            plans.push((key, lineage, entries));
         }
         occupied.extend(self.claim_in_turn(&to_lock, &left).await?);
-        for (change, (moved, entries)) in changes.iter().zip(plans) {
+        for (change, (moved, lineage, entries)) in changes.iter().zip(plans) {
             let types = &self.ctx.types;
             if let Some(new_key) = &moved {
                 if occupied.get(new_key).is_some() {
@@ -233,7 +248,7 @@ impl<'a> Writer<'a> {
                 self.ctx.txn.delete(change.key.clone())?;
                 occupied.set(change.key.clone(), None);
             }
-            let value = self.code.encoder.encode(&change.new);
+            let value = self.code.encoder.encode_with(&change.new, lineage);
             let key = moved.unwrap_or_else(|| change.key.clone());
             occupied.set(key.clone(), Some(value.clone()));
             self.ctx.txn.put(key, value)?;
@@ -266,6 +281,16 @@ impl<'a> Writer<'a> {
             effects.row_changed(self, &change.old, Some(&change.new))?;
         }
         Ok(changes.into_iter().map(|change| change.new).collect())
+    }
+
+    /// The lineage of a row's new version.
+    fn handed_on(&self, change: &Change, moves_to: Option<&Key>, changes_key: bool) -> Lineage {
+        let mut lineage =
+            moves_to.map_or(change.lineage, |to| change.lineage.moved(&change.key, to));
+        if changes_key || self.ctx.txn.holds_for_update(&change.key) {
+            lineage.rekeyed = self.ctx.txn.id();
+        }
+        lineage
     }
 
     /// Removes rows whose keys are locked.
@@ -322,10 +347,19 @@ impl<'a> Writer<'a> {
                 (None, None) => {}
             }
         }
+        let keys: Vec<Key> = changed.iter().map(|(key, _)| key.clone()).collect();
+        let stored = self.ctx.txn.multi_get(&keys, ReadAt::Latest).await?;
+        let stored: HashMap<Key, _> = keys.into_iter().zip(stored).collect();
+        let mut placed = self.place(new, rules).await?;
+        for place in &mut placed {
+            // Who waits for such a row goes on with it.
+            let old = stored.get(&place.key).and_then(Option::as_deref);
+            place.heritage = old.map(Lineage::of).transpose()?;
+        }
         self.delete(gone, effects).await?;
         // What becomes of their relatives is asked when the new rows are there.
         self.delete(changed, &mut Effects::default()).await?;
-        let new = self.insert(new, rules, &mut Effects::default()).await?;
+        let new = self.insert_placed(placed, &mut Effects::default()).await?;
         effects.rows_written(self, before.iter().map(Option::as_ref).zip(&new)).await?;
         for (old, new) in before.iter().zip(&new) {
             if let Some(old) = old {
@@ -353,14 +387,16 @@ impl<'a> Writer<'a> {
             for index in &self.code.indexes {
                 entries.push(self.entry(index, &row, &key)?);
             }
-            placed.push(Placed { row, key, entries });
+            placed.push(Placed { row, key, entries, heritage: None });
         }
         Ok(placed)
     }
 
     /// Writes a row at its place, which is free.
     pub(super) fn put(&self, place: Placed, occupied: &mut Occupied) -> SqlResult<Row> {
-        let value = self.code.encoder.encode(&place.row);
+        let born = || occupied.was_used(&place.key).then(|| Lineage::born_in(self.ctx.txn.id()));
+        let lineage = place.heritage.or_else(born).unwrap_or_default();
+        let value = self.code.encoder.encode_with(&place.row, lineage);
         if !self.code.row_keys.is_hidden() {
             occupied.set(place.key.clone(), Some(value.clone()));
         }

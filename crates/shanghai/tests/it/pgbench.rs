@@ -46,3 +46,28 @@ fn the_built_in_scripts_run_in_every_protocol_and_balance() {
     pgbench(&server, &["-c", "8", "-j", "2", "-T", seconds, "-n"]);
     assert_balanced(&server);
 }
+
+/// The primary key is claimed first, and is no arbiter: PostgreSQL says 23505 now and then.
+#[test]
+fn upserts_of_one_row_with_two_unique_keys_never_meet_a_duplicate() {
+    const SCRIPT: &str = r"
+        \set k random(1, 3)
+        \set ending random(1, 4)
+        BEGIN;
+        INSERT INTO t VALUES (:k, :k, 0) ON CONFLICT (u) DO UPDATE SET n = t.n + 1;
+        \if :ending = 1
+            DELETE FROM t WHERE id = :k;
+        \endif
+        \if :ending <= 2
+            COMMIT;
+        \else
+            ROLLBACK;
+        \endif
+    ";
+    let (node, script) = (node(), tempfile::NamedTempFile::new().unwrap());
+    std::fs::write(&script, SCRIPT).unwrap();
+    psql(&node.server(), "CREATE TABLE t (id int PRIMARY KEY, u int UNIQUE, n int)");
+    let script = script.path().to_str().unwrap();
+    let report = pgbench(&node.server(), &["-n", "-c", "8", "-t", "500", "-f", script]);
+    assert!(report.contains("processed: 4000/4000"), "{report}");
+}

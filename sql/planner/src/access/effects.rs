@@ -86,7 +86,7 @@ fn keep_within(rel: &mut Rel, used: Option<&BTreeSet<usize>>, next: &mut u32) {
                     of_right = Some(own.chain(rights.flat_map(Expr::columns)).collect());
                 }
                 // Of EXISTS, nobody wants the outputs.
-                if matches!(kind, JoinKind::Semi | JoinKind::Anti) {
+                if matches!(kind, JoinKind::Semi { .. } | JoinKind::Anti) {
                     of_right = None;
                 }
                 keep_within(left, of_left.as_ref(), next);

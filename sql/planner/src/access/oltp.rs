@@ -157,6 +157,7 @@ fn values_plan(rel: &Rel, parts: &Parts<'_>, rows: &[Vec<Expr>]) -> Option<OltpP
         aggregates: Vec::new(),
         having: None,
         order,
+        ties: Vec::new(),
         limit: parts.limit.cloned(),
         offset: parts.offset.cloned(),
         lock: None,
@@ -198,8 +199,9 @@ fn table_plan(rel: &Rel, parts: &Parts<'_>, table: &Arc<TableDescriptor>) -> Opt
     }
     let conjuncts = parts.filter.cloned().map(Expr::into_conjuncts).unwrap_or_default();
     let path = choose(table, &conjuncts, &order);
-    if path.ordered {
-        order.clear();
+    let mut ties = if path.ordered { std::mem::take(&mut order) } else { Vec::new() };
+    if ties.iter().all(|key| is_key_column(table, &path.access, &key.expr)) {
+        ties.clear();
     }
     let pinned = is_short(&path.access);
     let worthwhile = if parts.lock.is_some() {
@@ -216,7 +218,7 @@ fn table_plan(rel: &Rel, parts: &Parts<'_>, table: &Arc<TableDescriptor>) -> Opt
     let project = outputs(parts, width, rel)?;
     let mut access = path.access;
     let filter = (!path.residual.is_empty()).then(|| Expr::conjunction(path.residual));
-    let columns = columns_read(table, &project, &filter, &aggregates, &order);
+    let columns = columns_read(table, &project, &filter, &aggregates, order.iter().chain(&ties));
     if let Access::IndexRange { index, covering, .. } = &mut access {
         *covering = parts.lock.is_none() && covers(table, *index, &columns);
     }
@@ -228,13 +230,15 @@ fn table_plan(rel: &Rel, parts: &Parts<'_>, table: &Arc<TableDescriptor>) -> Opt
         aggregates,
         having: parts.having.cloned(),
         order,
+        ties,
         limit: parts.limit.cloned(),
         offset: parts.offset.cloned(),
         lock: parts.lock,
         project,
         fields: rel.fields.clone(),
     };
-    let exprs = plan.project.iter().chain(&plan.filter).chain(plan.order.iter().map(|k| &k.expr));
+    let keys = plan.order.iter().chain(&plan.ties).map(|key| &key.expr);
+    let exprs = plan.project.iter().chain(&plan.filter).chain(keys);
     let args = plan.aggregates.iter().flat_map(|c| c.args.iter().chain(&c.filter));
     let reads_row_id =
         |e: &Expr| parts.aggregates.is_none() && e.columns().iter().any(|c| *c >= width);
@@ -242,6 +246,20 @@ fn table_plan(rel: &Rel, parts: &Parts<'_>, table: &Arc<TableDescriptor>) -> Opt
         return None;
     }
     Some(plan)
+}
+
+/// Whether `expr` is one of the columns that `access` goes by.
+fn is_key_column(table: &TableDescriptor, access: &Access, expr: &Expr) -> bool {
+    let ordinals = match access {
+        Access::IndexGet { index, .. } | Access::IndexRange { index, .. } => {
+            table.index_by_id(*index).map(|index| table.index_ordinals(index)).unwrap_or_default()
+        }
+        Access::Values(_)
+        | Access::PkGet { .. }
+        | Access::PkMultiGet { .. }
+        | Access::PkRange(_) => table.row_key_ordinals(),
+    };
+    matches!(expr, Expr::Column { index, .. } if ordinals.contains(index))
 }
 
 /// A point, a list of points, or a range with a pinned prefix or both ends.
@@ -262,19 +280,19 @@ fn is_short(access: &Access) -> bool {
     }
 }
 
-fn columns_read(
+fn columns_read<'k>(
     table: &TableDescriptor,
     project: &[Expr],
     filter: &Option<Expr>,
     aggregates: &[AggregateCall],
-    order: &[SortKey],
+    order: impl Iterator<Item = &'k SortKey>,
 ) -> Vec<usize> {
     let mut columns = std::collections::BTreeSet::new();
     if aggregates.is_empty() {
         columns.extend(project.iter().flat_map(Expr::columns));
     }
     columns.extend(filter.iter().flat_map(Expr::columns));
-    columns.extend(order.iter().flat_map(|k| k.expr.columns()));
+    columns.extend(order.flat_map(|k| k.expr.columns()));
     for call in aggregates {
         columns.extend(call.args.iter().chain(&call.filter).flat_map(Expr::columns));
     }

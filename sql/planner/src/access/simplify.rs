@@ -110,7 +110,7 @@ fn simplify_join(rel: &mut Rel) {
     let RelNode::Join { kind, left, right, filter, .. } = &mut rel.node else { return };
     let width = left.fields.len();
     let (to_left, to_right) = match kind {
-        JoinKind::Inner | JoinKind::Semi => (true, true),
+        JoinKind::Inner | JoinKind::Semi { .. } => (true, true),
         JoinKind::Left | JoinKind::Anti => (false, true),
         JoinKind::Right => (true, false),
         JoinKind::Full => (false, false),
@@ -188,7 +188,7 @@ fn push_into(input: &mut Rel, conjuncts: Vec<Expr>) -> Vec<Expr> {
             let width = left.fields.len();
             let (to_left, to_right) = match kind {
                 JoinKind::Inner => (true, true),
-                JoinKind::Left | JoinKind::Semi | JoinKind::Anti => (true, false),
+                JoinKind::Left | JoinKind::Semi { .. } | JoinKind::Anti => (true, false),
                 JoinKind::Right => (false, true),
                 JoinKind::Full => (false, false),
             };
@@ -319,7 +319,9 @@ fn semi_join(kind: &ApplyKind, left: &Rel, right: &Rel, use_: &Expr, column: usi
         Expr::Not(inner) if is_value(inner) => true,
         _ => return None,
     };
-    let join_kind = if negated { JoinKind::Anti } else { JoinKind::Semi };
+    // PostgreSQL 15 makes no join of IN with a subquery that depends on the row.
+    let keeps_partner = matches!(kind, ApplyKind::Exists) || !right.clone().reads_outer(0);
+    let join_kind = if negated { JoinKind::Anti } else { JoinKind::Semi { keeps_partner } };
     let width = left.fields.len();
     let (mut source, mut conditions) = match kind {
         ApplyKind::Exists => decorrelate(right.clone(), false)?,

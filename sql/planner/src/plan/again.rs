@@ -1,7 +1,7 @@
 //! A query asked again of rows that have changed since it found them, as READ COMMITTED does.
 //!
 //! As in PostgreSQL, what is a join goes on with the partner that it had found: IN and EXISTS with theirs, or one of
-//! theirs, and NOT EXISTS with none. Other subqueries are asked anew.
+//! theirs, and NOT EXISTS with none. Other subqueries are asked anew, and so is that of IN if it depends on the row.
 //!
 //! ```text
 //! DELETE FROM t WHERE n IN (SELECT m FROM r)      r: 20, 30
@@ -68,8 +68,8 @@ impl Rel {
         let source = SourceRows::from([(source, Vec::new())]);
         let mut found = false;
         self.clone().walk_mut(0, &mut |node, _| {
-            if let RelNode::Join { kind: JoinKind::Semi | JoinKind::Anti, left, .. } =
-                &mut node.node
+            if let RelNode::Join { kind, left, .. } = &mut node.node
+                && kind.keeps_partner()
             {
                 found |= left.gives(&source);
             }
@@ -82,7 +82,7 @@ impl Rel {
             return;
         }
         if let RelNode::Join { kind, left, right, on, filter } = &mut self.node
-            && matches!(kind, JoinKind::Semi | JoinKind::Anti)
+            && kind.keeps_partner()
             && left.gives(old)
         {
             if *kind == JoinKind::Anti {
@@ -142,7 +142,11 @@ impl Rel {
         let mut found = self.over_rows(old);
         found.walk_mut(0, &mut |node, _| {
             // They have passed these.
-            while let RelNode::Join { kind: JoinKind::Semi | JoinKind::Anti, left: input, .. }
+            while let RelNode::Join {
+                kind: JoinKind::Semi { .. } | JoinKind::Anti,
+                left: input,
+                ..
+            }
             | RelNode::Filter { input, .. } = &mut node.node
                 && input.gives(old)
             {
@@ -151,6 +155,12 @@ impl Rel {
         });
         found.walk_mut(0, &mut |node, _| node.source = None);
         found
+    }
+}
+
+impl JoinKind {
+    fn keeps_partner(self) -> bool {
+        matches!(self, JoinKind::Semi { keeps_partner: true } | JoinKind::Anti)
     }
 }
 

@@ -32,6 +32,8 @@ pub struct OltpPlan {
     pub having: Option<Expr>,
     /// A sort that the access order does not give; the number of rows is expected to be small.
     pub order: Vec<SortKey>,
+    /// The sort that was asked for, if the access gives it only as long as no two rows have one unique value.
+    pub ties: Vec<SortKey>,
     pub limit: Option<Expr>,
     pub offset: Option<Expr>,
     /// Without a sort: rows are locked in the order in which the access finds them.

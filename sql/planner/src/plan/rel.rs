@@ -217,10 +217,26 @@ pub enum JoinKind {
     Left,
     Right,
     Full,
-    /// Left rows that have a match.
-    Semi,
+    /// Left rows that have a match. `keeps_partner`: one that has changed is tried beside that match only (`again.rs`).
+    Semi {
+        keeps_partner: bool,
+    },
     /// Left rows that have none (NOT EXISTS; not NOT IN).
     Anti,
+}
+
+impl JoinKind {
+    /// As EXPLAIN has it.
+    pub fn name(self) -> &'static str {
+        match self {
+            JoinKind::Inner => "Inner",
+            JoinKind::Left => "Left",
+            JoinKind::Right => "Right",
+            JoinKind::Full => "Full",
+            JoinKind::Semi { .. } => "Semi",
+            JoinKind::Anti => "Anti",
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

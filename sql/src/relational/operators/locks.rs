@@ -131,19 +131,17 @@ async fn lock_source(
     }
     let keys: Vec<Key> = wanted.iter().map(|(key, _)| key.clone()).collect();
     let locked = row_locks::lock(exec, &code, &keys, *lock).await?;
-    for ((key, rows), (locked, has_waited)) in wanted.into_iter().zip(locked) {
+    for ((key, rows), locked) in wanted.into_iter().zip(locked) {
         let newest = match locked {
             _ if exec.is_written_since(&key) => None,
             LockedValue::Locked { committed_at, .. } if committed_at <= exec.snapshot => continue,
             LockedValue::Locked { value: Some(value), .. } => {
-                let newest = code.decode_all(&value)?;
-                let shown = &found[rows[0]][source.columns.clone()];
                 if lock.mode == LockMode::KeyShare
-                    && row_locks::keeps_snapshot(exec, table, has_waited, shown, &newest)
+                    && row_locks::keeps_snapshot(exec, &code, &key, &value).await?
                 {
                     continue;
                 }
-                Some(newest)
+                Some(code.decode_all(&value)?)
             }
             LockedValue::Locked { value: None, .. } | LockedValue::Skipped => None,
         };
