@@ -165,15 +165,17 @@ async fn a_deadlock_through_two_nodes_is_broken_also_after_the_detector_moved() 
         let (older, younger) = (begin(&cluster.kv(1)).await, begin(&cluster.kv(2)).await);
         older.lock(&[key("a")], LockMode::Exclusive, WAIT).await.unwrap();
         younger.lock(&[key("z")], LockMode::Exclusive, WAIT).await.unwrap();
-        let started = Instant::now();
         let waiting = {
             let older = older.clone();
             tokio::spawn(async move { older.lock(&[key("z")], LockMode::Exclusive, WAIT).await })
         };
+        // Of two that begin to wait between the same reports, either may count as the last.
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        let started = Instant::now();
         let wanted = [key("a")];
         let closing = younger.lock(&wanted, LockMode::Exclusive, WAIT);
         let closing = tokio::time::timeout(Duration::from_secs(5), closing).await;
-        let error = closing.expect("found").expect_err("the younger one gives way");
+        let error = closing.expect("found").expect_err("the last to wait gives way");
         let KvError::Deadlock { waiter, holder, .. } = error else { panic!("{error}") };
         assert_eq!((waiter, holder), (younger.id(), older.id()));
         assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());

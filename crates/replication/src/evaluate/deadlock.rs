@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! node 1   t1 waits at key b for t2 ──┐ every 100 ms, while anybody has waited for so long
-//! node 2   t2 waits at key a for t1 ──┴─▶ the graph ─▶ to node 2: t2, the youngest, gives way
+//! node 2   t2 waits at key a for t1 ──┴─▶ the graph ─▶ to node 2: t2, the last to wait, gives way
 //! ```
 //!
 //! Circles within one node's lock table are refused at once, where they close (`lock_table.rs`).
@@ -71,6 +71,8 @@ struct Reporter {
     confirmed: Option<Duration>,
     waits: Vec<WaitEdge>,
     since: HashMap<Edge, Duration>,
+    /// By ticket and waiter: when a wait was first heard of, whomever it has been for since.
+    began: HashMap<(u64, TxnId), Duration>,
 }
 
 /// The ticket tells one wait from the next; zero: no lock table's.
@@ -89,6 +91,9 @@ impl WaitGraph {
             // A straggler: a later one has been here already.
             return Vec::new();
         }
+        let began = report.waits.iter().map(|wait| (wait.ticket, wait.waiter));
+        let heard = |wait| before.and_then(|before| before.began.get(&wait).copied());
+        let began = began.map(|wait| (wait, heard(wait).unwrap_or(now))).collect();
         let before = before.filter(|b| b.sequence == report.answered && report.answered > 0);
         let waits = report.waits.iter().flat_map(|wait| {
             wait.blockers.iter().map(|blocker| (wait.ticket, wait.waiter, *blocker))
@@ -102,6 +107,7 @@ impl WaitGraph {
             confirmed: before.map(|before| before.received),
             waits: report.waits,
             since,
+            began,
         };
         self.nodes.insert(node, reporter);
         self.nodes.retain(|_, reporter| {
@@ -119,20 +125,22 @@ impl WaitGraph {
         fresh.flat_map(|reporter| reporter.waits.iter().cloned()).collect()
     }
 
-    /// The youngest waiter of each circle gives way, so its node alone can tell.
+    /// Who has closed a circle gives way, as in PostgreSQL and in a lock table; of those that one report tells of, the
+    /// youngest. There is one in each circle, so its node alone can tell.
     fn victims_at(&self, node: NodeId) -> Vec<Victim> {
         let Some(reporter) = self.nodes.get(&node) else { return Vec::new() };
         // The latest instant up to which everybody's edges are confirmed.
         let confirmed = self.nodes.values().filter_map(|reporter| reporter.confirmed);
         let Some(instant) = confirmed.min() else { return Vec::new() };
         let mut edges: HashMap<TxnId, Vec<TxnId>> = HashMap::new();
-        let mut waiters = HashSet::new();
+        let mut waiters: HashMap<TxnId, Duration> = HashMap::new();
         for reporter in self.nodes.values() {
             for ((ticket, waiter, holder), since) in &reporter.since {
                 if *since <= instant {
                     edges.entry(*waiter).or_default().push(*holder);
-                    if *ticket > 0 {
-                        waiters.insert(*waiter);
+                    if let Some(began) = reporter.began.get(&(*ticket, *waiter)) {
+                        let latest = waiters.entry(*waiter).or_default();
+                        *latest = (*latest).max(*began);
                     }
                 }
             }
@@ -186,21 +194,21 @@ fn trim_to_circles(edges: &mut HashMap<TxnId, Vec<TxnId>>) {
     }
 }
 
-/// Whether `from` waits for `victim`, by way of waiters that are older than it.
+/// Whether `from` waits for `victim`, by way of waiters that came before it. `waiters`: since when each waits.
 fn leads_back(
     victim: TxnId,
     from: TxnId,
     edges: &HashMap<TxnId, Vec<TxnId>>,
-    waiters: &HashSet<TxnId>,
+    waiters: &HashMap<TxnId, Duration>,
 ) -> bool {
+    let turn = |txn: TxnId| waiters.get(&txn).map(|since| (*since, txn));
     let mut open = vec![from];
     let mut seen = HashSet::new();
     while let Some(txn) = open.pop() {
         if txn == victim {
             return true;
         }
-        let younger = txn > victim && waiters.contains(&txn);
-        if !younger && seen.insert(txn) {
+        if turn(txn) < turn(victim) && seen.insert(txn) {
             open.extend(edges.get(&txn).into_iter().flatten());
         }
     }
@@ -254,7 +262,7 @@ mod tests {
     const NOBODY: [u64; 0] = [];
 
     #[test]
-    fn a_circle_is_believed_when_both_nodes_have_confirmed_it_and_the_youngest_gives_way() {
+    fn a_circle_is_believed_when_both_nodes_have_confirmed_it() {
         let mut talk = Talk::default();
         for _ in 0..2 {
             assert_eq!(talk.report(1, &[(1, 10, 20)], &[]), NOBODY);
@@ -264,6 +272,25 @@ mod tests {
         assert_eq!(talk.report(2, &[(1, 20, 10)], &[]), [20]);
         assert_eq!(talk.report(2, &[], &[]), NOBODY);
         assert_eq!(talk.report(1, &[(1, 10, 20)], &[]), NOBODY);
+    }
+
+    #[test]
+    fn who_has_closed_the_circle_gives_way_however_old() {
+        let mut talk = Talk::default();
+        assert_eq!(talk.report(1, &[(1, 20, 10)], &[]), NOBODY);
+        assert_eq!(talk.report(1, &[(1, 20, 10), (2, 10, 20)], &[]), NOBODY);
+        assert_eq!(talk.report(1, &[(1, 20, 10), (2, 10, 20)], &[]), [10]);
+    }
+
+    #[test]
+    fn a_wait_is_no_later_for_those_who_get_in_its_way_meanwhile() {
+        let mut talk = Talk::default();
+        talk.report(1, &[(1, 20, 10)], &[]);
+        talk.report(1, &[(1, 20, 10), (2, 10, 20)], &[]);
+        let waits = [(1, 20, 10), (1, 20, 30), (2, 10, 20)];
+        for _ in 0..2 {
+            assert_eq!(talk.report(1, &waits, &[]), [10]);
+        }
     }
 
     /// t10 waited for t20 and then, after t20 had ended its wait, t20 for t10: never both.
