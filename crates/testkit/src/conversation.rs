@@ -24,6 +24,10 @@
 //! never does, after [`UNSEEN`]. So a slow machine makes a run slow, not wrong; what happens
 //! unexpectedly shows up at a later step, or at the end. New transcripts come from PostgreSQL, which decides what is right: see [`bless`].
 
+mod improvised;
+
+pub use improvised::{Cast, Repertoire};
+
 use crate::client::Server;
 use crate::simple_client::SimpleClient;
 use std::collections::{BTreeMap, BTreeSet};
@@ -96,6 +100,19 @@ struct Step {
     heard: Vec<String>,
 }
 
+impl Step {
+    fn new(session: &str, sql: &str) -> Self {
+        let source = format!("> {session}: {sql}");
+        Self {
+            line: 0,
+            source,
+            session: session.to_owned(),
+            sql: sql.to_owned(),
+            heard: Vec::new(),
+        }
+    }
+}
+
 impl Conversation {
     /// # Errors
     /// A line that is neither said by anybody nor an answer.
@@ -113,13 +130,7 @@ impl Conversation {
             } else if let Some(said) = line.strip_prefix("> ") {
                 let (session, sql) =
                     said.split_once(": ").ok_or_else(|| format!("{}: who says so?", at + 1))?;
-                items.push(Item::Step(Step {
-                    line: at + 1,
-                    source: line.to_owned(),
-                    session: session.to_owned(),
-                    sql: sql.to_owned(),
-                    heard: Vec::new(),
-                }));
+                items.push(Item::Step(Step { line: at + 1, ..Step::new(session, sql) }));
             } else if line.is_empty() || line.starts_with('#') {
                 items.push(Item::Remark(line.to_owned()));
             } else {
@@ -163,25 +174,12 @@ impl Conversation {
     /// # Errors
     /// Every step that went otherwise than the transcript says.
     pub async fn check(&self, server: &Server, side: Side) -> Result<(), String> {
-        self.check_by(server, side, |line| line).await
-    }
-
-    /// As [`check`](Self::check), comparing only the `gist` of each line.
-    ///
-    /// # Errors
-    /// Likewise.
-    pub async fn check_by(
-        &self,
-        server: &Server,
-        side: Side,
-        gist: fn(&str) -> &str,
-    ) -> Result<(), String> {
         let mut talk = Talk::new(server);
         let mut differences = String::new();
         for step in self.steps() {
             let expected: Vec<&str> = step.heard.iter().filter_map(|l| side.own(l)).collect();
             let heard = talk.say(step, Until::as_promised(step, &expected)).await;
-            if !heard.iter().map(|line| gist(line)).eq(expected.iter().map(|line| gist(line))) {
+            if heard != expected {
                 let (expected, heard) = (expected.join("\n    "), heard.join("\n    "));
                 let _ = writeln!(
                     differences,
@@ -233,6 +231,8 @@ enum Until {
     Promised { waits: bool, wakes: BTreeSet<String> },
     /// Everybody has answered, or nobody has for [`SILENCE`].
     Quiet,
+    /// Everybody has answered, but for those whom others' locks keep.
+    Settled,
 }
 
 impl Until {
@@ -304,7 +304,17 @@ impl Talk {
         let mut was_blocked = false;
         loop {
             let left = match &until {
-                Until::Quiet if self.waiting.is_empty() => Duration::ZERO,
+                Until::Quiet | Until::Settled if self.waiting.is_empty() => Duration::ZERO,
+                Until::Settled => {
+                    let mut is_blocked = true;
+                    for session in self.waiting.clone() {
+                        is_blocked &= self.is_blocked(&session).await;
+                    }
+                    match std::mem::replace(&mut was_blocked, is_blocked) && is_blocked {
+                        true => Duration::ZERO,
+                        false => ANSWER_MAX.saturating_sub(start.elapsed()).min(LOOK_INTERVAL),
+                    }
+                }
                 Until::Quiet => SILENCE.saturating_sub(last.elapsed()),
                 Until::Promised { waits, wakes } => {
                     let outstanding = wakes.iter().any(|name| self.waiting.contains(name));
@@ -337,6 +347,8 @@ impl Talk {
                 self.waiting.remove(&session);
                 heard.insert(session, answer);
                 last = Instant::now();
+                // It may have woken others, who may come to wait anew.
+                was_blocked &= !matches!(until, Until::Settled);
             }
         }
     }

@@ -12,7 +12,7 @@
 //! workload/         random transactions over a KvStore, recorded
 //! check/            what was recorded, judged: cycles, linearizability, totals
 //! random.rs         random numbers that a seed decides
-//! conversation.rs   several sessions interleaved by a script, against either server
+//! conversation.rs   several sessions interleaved by a script or a seed, against either server
 //! simple_client.rs  a session that keeps command tags
 //! ```
 //!

@@ -98,14 +98,21 @@ async fn conversations_between_nodes_go_as_on_postgresql() {
     run_all(&any, Side::Shanghai, scripts().into_iter().filter(is_chosen).collect()).await;
 }
 
+/// With these `settings` besides.
+pub fn postgres(settings: &[&str]) -> Postgres {
+    let postgres = Postgres::start();
+    // A second of waiting before each circle is found would be most of the test.
+    for setting in settings.iter().chain(&["deadlock_timeout = '50ms'"]) {
+        psql(&postgres.server(), &format!("ALTER SYSTEM SET {setting}"));
+    }
+    psql(&postgres.server(), "SELECT pg_reload_conf()");
+    postgres
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn conversations_are_postgresqls() {
-    let postgres = Postgres::start();
-    let server = postgres.server();
-    // A second of waiting before each circle is found would be most of the test.
-    psql(&server, "ALTER SYSTEM SET deadlock_timeout = '50ms'");
-    psql(&server, "SELECT pg_reload_conf()");
-    run_all(&server, Side::Postgresql, scripts()).await;
+    let postgres = postgres(&[]);
+    run_all(&postgres.server(), Side::Postgresql, scripts()).await;
 }
 
 #[test]
