@@ -45,7 +45,8 @@ async fn run_all(server: &Server, side: Side, scripts: Vec<PathBuf>) {
     for script in scripts {
         let (server, turns) = (server.with_database(&name(&script)), turns.clone());
         running.spawn(async move {
-            let turns_needed = if changes_schema(&script) { AT_ONCE } else { 1 };
+            let is_alone = changes_schema(&script) || locks_before_a_snapshot(&script);
+            let turns_needed = if is_alone { AT_ONCE } else { 1 };
             let _turn = turns.acquire_many(turns_needed as u32).await.unwrap();
             let result = run(&server, side, &script, bless).await;
             result.map_err(|differences| format!("{}\n{differences}", script.display()))
@@ -64,6 +65,13 @@ fn changes_schema(script: &Path) -> bool {
     steps.any(|step| {
         ["ALTER TABLE", "DROP ", "TRUNCATE", "INDEX"].iter().any(|ddl| step.contains(ddl))
     })
+}
+
+/// Another script's set-up could refuse such a block (README).
+fn locks_before_a_snapshot(script: &Path) -> bool {
+    let text = std::fs::read_to_string(script).unwrap();
+    let locks = text.contains(": LOCK ") || text.contains("; LOCK ");
+    locks && (text.contains("SERIALIZABLE") || text.contains("REPEATABLE READ"))
 }
 
 async fn run(server: &Server, side: Side, script: &Path, bless: bool) -> Result<(), String> {
