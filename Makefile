@@ -2,7 +2,8 @@
 
 # Outside the checkout, so that a fresh clone and CI reuse what is compiled.
 export CARGO_TARGET_DIR ?= $(HOME)/.cache/shanghai/target
-BINARY := $(CARGO_TARGET_DIR)/debug/shanghai
+# A copy: a test build replaces what cargo leaves in debug/.
+BINARY := $(CARGO_TARGET_DIR)/optimised/shanghai
 RELEASE := $(CARGO_TARGET_DIR)/release/shanghai
 
 # RocksDB is compiled once a machine and version, then linked: see scripts/rocksdb. The directory's name
@@ -12,7 +13,12 @@ export ROCKSDB_LIB_DIR ?= $(HOME)/.cache/shanghai/rocksdb-$(ROCKSDB_VERSION)-x86
 export ROCKSDB_STATIC := 1
 ARGS ?=
 
-.PHONY: build release run demo demo-partition test soak bench lint fmt bless setup env
+# Cargo's arguments that optimise our crates. Dependencies keep their settings, so they are not compiled again.
+CRATES := $(shell sed -n 's/^\([a-z_]*\) = { opt-level.*/\1/p' Cargo.toml)
+OPTIMISED := $(foreach crate,$(CRATES),--config profile.dev.package.$(crate).opt-level=3 \
+	--config profile.dev.package.$(crate).debug-assertions=false)
+
+.PHONY: build release run demo demo-partition check test soak bench lint fmt bless setup env
 
 ## env: what to evaluate in a shell that calls cargo directly: eval $(make -s env)
 env:
@@ -25,7 +31,8 @@ setup:
 
 ## build: the optimised binary; prints its path last
 build: setup
-	cargo build --workspace
+	@cargo build --workspace $(OPTIMISED)
+	@install -C -D $(CARGO_TARGET_DIR)/debug/shanghai $(BINARY)
 	@echo $(BINARY)
 
 ## run: one node on 127.0.0.1:5433
@@ -40,20 +47,24 @@ demo: build
 demo-partition: build
 	scripts/demo-partition $(BINARY)
 
+## check: one test or one script: make check T=part_of_a_test_name, make check T=query.slt
+check: setup
+	@scripts/check '$(T)'
+
 ## test: everything CI checks
 test: setup
 	cargo fmt --all --check
 	cargo nextest run --workspace --tests --no-fail-fast
 
-## soak: the long versions of the process-level tests
+## soak: the long versions of the process-level tests, optimised
 soak: setup
-	SHANGHAI_SOAK=1 cargo nextest run --workspace --tests --profile soak --run-ignored all --no-fail-fast
+	@SHANGHAI_SOAK=1 cargo nextest run $(OPTIMISED) --workspace --tests --profile soak --run-ignored all --no-fail-fast
 
 ## release: the binary to ship, its hot code laid out side by side; prints its path last
 # Optimised across more of the code; and as CI has compiled it.
 release: export CARGO_INCREMENTAL := 0
 release: build
-	scripts/release $(RELEASE)
+	@scripts/release $(BINARY) $(RELEASE) $(OPTIMISED)
 
 ## bench: ratios against PostgreSQL on this machine, of the binary to ship
 bench: release

@@ -1,4 +1,4 @@
-//! The `.slt` scripts of `tests/slt`, against Shanghai and against PostgreSQL.
+//! The `.slt` scripts of `tests/slt`, against Shanghai and against PostgreSQL. `SHANGHAI_SLT=query.slt` selects one.
 
 use crate::{file, node};
 use testkit::{Postgres, Server, psql, slt};
@@ -9,8 +9,11 @@ async fn run_all(server: &Server) {
         .map(|entry| entry.unwrap().path())
         .filter(|path| path.extension().is_some_and(|extension| extension == "slt"))
         .collect();
+    if let Some(selected) = std::env::var_os("SHANGHAI_SLT") {
+        scripts.retain(|path| path.file_name() == Some(&selected));
+    }
     scripts.sort();
-    assert!(!scripts.is_empty());
+    assert!(!scripts.is_empty(), "no such script in tests/slt");
     let mut failures = Vec::new();
     for script in scripts {
         let name = script.file_stem().unwrap().to_string_lossy().into_owned();
