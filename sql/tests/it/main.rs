@@ -2,7 +2,10 @@
 
 mod constraints;
 mod copying;
+mod hand_off;
 mod harness;
+#[path = "../../../crates/query/tests/it/support/mod.rs"]
+mod in_process_cluster;
 mod locks;
 mod notifications;
 mod past;

@@ -6,7 +6,6 @@ mod bulk;
 mod erasing;
 mod failures;
 mod garbage;
-mod hand_off;
 mod histories;
 mod leaders;
 mod near;

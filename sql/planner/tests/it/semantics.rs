@@ -1,9 +1,7 @@
 //! Every line of `tests/semantics.txt` is parsed and bound; what PostgreSQL refuses while binding is
 //! refused here in the same words at the same place.
 
-mod support;
-
-use support::{World, describe};
+use crate::support::{World, describe};
 
 /// Types that are not there yet, and say so.
 const MISSING: &[&str] = &["select 1::bit, B'101'", "select inet '1.2.3.4'", "select point(1,2)"];
@@ -18,7 +16,7 @@ const AT_RUN_TIME: &[&str] = &[
 
 #[test]
 fn postgresql_s_own_answers_to_binding() {
-    let text = include_str!("../../../tests/semantics.txt");
+    let text = include_str!("../../../../tests/semantics.txt");
     let world = World::new();
     let mut wrong = Vec::new();
     let mut count = 0;

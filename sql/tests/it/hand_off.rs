@@ -1,7 +1,7 @@
 //! Provisional transactions come into their tables once, whatever happens to whoever drains them; and the
 //! checker names what comes of each bug that is put in by a switch.
 
-use crate::support::{Cluster, address};
+use crate::in_process_cluster::{Cluster, address};
 use core_domain::planted::{PlantedBug, plant};
 use core_domain::{ClusterId, NodeId};
 use datum::text;

@@ -1,8 +1,6 @@
 //! Which key or index a statement uses.
 
-mod support;
-
-use support::World;
+use crate::support::World;
 
 #[test]
 fn statements_find_their_rows_by_key() {

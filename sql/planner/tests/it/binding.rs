@@ -1,10 +1,8 @@
 //! Names, types, parameters and errors.
 
-mod support;
-
+use crate::support::{World, describe};
 use datum::SqlType;
 use planner::{ApplyKind, JoinKind, Plan, Rel, RelNode};
-use support::{World, describe};
 
 fn refusal(world: &World, sql: &str) -> String {
     match world.plan(sql) {

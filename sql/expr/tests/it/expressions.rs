@@ -1,8 +1,6 @@
 //! `expressions.txt`: expressions and what PostgreSQL 15 answers, read by a parser just large enough for them,
 //! resolved and evaluated. A line is `expression => answer`; answers of errors begin with `ERROR:`.
 
-mod small_parser;
-
 use datum::TypeContext;
 use expr::cast::output_text;
 use expr::{EvalContext, NoSession, ParamTypes, Resolver};
@@ -13,7 +11,7 @@ fn answer(text: &str) -> String {
     let ctx = EvalContext::new(&types, &NoSession);
     let params = ParamTypes::default();
     let resolver = Resolver::new(&ctx, &params);
-    let result = small_parser::parse(text, &resolver).and_then(|expr| {
+    let result = crate::small_parser::parse(text, &resolver).and_then(|expr| {
         let expr = resolver.default_unknown(expr)?;
         let value = expr.eval(&[], &ctx)?;
         // Folding must not change an answer.
@@ -61,14 +59,14 @@ fn parameters_take_the_type_of_their_first_use() {
     let ctx = EvalContext::new(&types, &NoSession);
     let params = ParamTypes::default();
     let resolver = Resolver::new(&ctx, &params);
-    let sum = small_parser::parse("$1 + 1", &resolver).expect("resolves");
+    let sum = crate::small_parser::parse("$1 + 1", &resolver).expect("resolves");
     assert_eq!(params.finish().expect("inferred"), vec![datum::SqlType::Int4]);
     let values = [datum::Datum::Int4(41)];
     assert_eq!(sum.eval(&[], &ctx.with_params(&values)).expect("adds"), datum::Datum::Int4(42));
 
     let open = ParamTypes::default();
     let resolver = Resolver::new(&ctx, &open);
-    small_parser::parse("$1", &resolver).expect("resolves");
+    crate::small_parser::parse("$1", &resolver).expect("resolves");
     let error = open.finish().expect_err("nothing says what $1 is");
     assert_eq!(error.message, "could not determine data type of parameter $1");
 }

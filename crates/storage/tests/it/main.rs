@@ -1,0 +1,5 @@
+//! Engines, versions and garbage collection, through the crate's public interface.
+
+mod engines;
+mod garbage;
+mod versions;

@@ -1,0 +1,5 @@
+//! The test tools themselves, and the rules of the repository.
+
+mod memory_kv;
+mod tidy;
+mod workloads;

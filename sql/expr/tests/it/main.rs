@@ -1,0 +1,5 @@
+//! Expressions and aggregates, evaluated without a planner.
+
+mod aggregates;
+mod expressions;
+mod small_parser;

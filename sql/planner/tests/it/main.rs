@@ -1,0 +1,6 @@
+//! Statements parsed, bound and planned, but not run.
+
+mod access_paths;
+mod binding;
+mod semantics;
+mod support;
