@@ -67,8 +67,11 @@ impl<'a> Parser<'a> {
                 .at(char_position(self.sql, token.start));
         }
         let near = &self.sql[token.start..token.end];
-        PlanError::syntax(format!("syntax error at or near \"{near}\""))
-            .at(char_position(self.sql, token.start))
+        let mut error = PlanError::syntax(format!("syntax error at or near \"{near}\""));
+        if let Tok::Word(word) = &token.tok {
+            error.hint = super::lexer::invisible_character(word).map(str::to_owned);
+        }
+        error.at(char_position(self.sql, token.start))
     }
 
     /// An error at a position of the tree.

@@ -52,7 +52,7 @@ const IDENTIFIER_BYTES_MAX: usize = 63;
 
 /// All tokens of `sql`, ended by `Tok::End`. Positions of errors count characters from one.
 pub fn tokenize(sql: &str) -> Result<Vec<Token>> {
-    let mut lexer = Lexer { sql, bytes: sql.as_bytes(), at: 0 };
+    let mut lexer = Lexer { sql, bytes: sql.as_bytes(), at: 0, signs_end: 0 };
     let mut tokens = Vec::with_capacity(sql.len() / 4 + 2);
     loop {
         lexer.skip_blanks()?;
@@ -72,6 +72,15 @@ pub fn char_position(text: &str, byte: usize) -> u32 {
     prefix.chars().count() as u32 + 1
 }
 
+/// A hint for a syntax error at `word`, if it contains a character that editors do not show.
+pub fn invisible_character(word: &str) -> Option<&'static str> {
+    word.chars().find_map(|c| match c {
+        '\u{feff}' => Some("The text has a byte order mark. Save it as UTF-8 without one."),
+        '\u{a0}' => Some("The text has a no-break space (U+00A0). Use an ordinary space."),
+        _ => None,
+    })
+}
+
 /// Cuts an identifier to what PostgreSQL keeps of it.
 pub fn truncate_identifier(mut name: String) -> String {
     if name.len() > IDENTIFIER_BYTES_MAX {
@@ -88,6 +97,8 @@ struct Lexer<'a> {
     sql: &'a str,
     bytes: &'a [u8],
     at: usize,
+    /// Up to here each `+` and `-` is known to be a token, so that a long run is scanned once.
+    signs_end: usize,
 }
 
 fn starts_word(b: u8) -> bool {
@@ -117,15 +128,17 @@ impl Lexer<'_> {
         loop {
             match self.peek(0) {
                 b' ' | b'\t' | b'\n' | b'\r' | 0x0b | 0x0c => self.at += 1,
-                b'-' if self.peek(1) == b'-' => {
-                    while self.at < self.bytes.len() && self.peek(0) != b'\n' {
-                        self.at += 1;
-                    }
-                }
+                b'-' if self.peek(1) == b'-' => self.at = self.end_of_line(self.at),
                 b'/' if self.peek(1) == b'*' => self.skip_comment()?,
                 _ => return Ok(()),
             }
         }
+    }
+
+    /// Where a `--` comment ends: at LF or at CR, whichever comes first.
+    fn end_of_line(&self, from: usize) -> usize {
+        let rest = &self.bytes[from..];
+        from + rest.iter().position(|b| matches!(b, b'\n' | b'\r')).unwrap_or(rest.len())
     }
 
     fn skip_comment(&mut self) -> Result<()> {
@@ -269,6 +282,10 @@ impl Lexer<'_> {
 
     fn operator(&mut self) -> Tok {
         let start = self.at;
+        if start < self.signs_end {
+            self.at += 1;
+            return Tok::Op(self.sql[start..self.at].to_string());
+        }
         let mut end = start;
         while end < self.bytes.len() && is_operator(self.bytes[end]) {
             let comment = matches!(&self.bytes[end..], [b'-', b'-', ..] | [b'/', b'*', ..]);
@@ -279,12 +296,11 @@ impl Lexer<'_> {
         }
         // A trailing + or - belongs to what follows, unless the operator has a character that no
         // SQL operator has.
-        let special = |bytes: &[u8]| bytes.iter().any(|b| b"~!@#^&|`?%".contains(b));
-        while end > start + 1
-            && matches!(self.bytes[end - 1], b'+' | b'-')
-            && !special(&self.bytes[start..end - 1])
-        {
-            end -= 1;
+        if !self.bytes[start..end].iter().any(|b| b"~!@#^&|`?%".contains(b)) {
+            self.signs_end = end;
+            while end > start + 1 && matches!(self.bytes[end - 1], b'+' | b'-') {
+                end -= 1;
+            }
         }
         self.at = end;
         match &self.sql[start..end] {
@@ -355,7 +371,8 @@ impl Lexer<'_> {
         }
     }
 
-    /// Moves to the opening quote of a continuation: blanks with at least one newline before it.
+    /// Moves to the opening quote of a continuation. Blanks and `--` comments may come before it,
+    /// and must include a line end.
     fn continues_string(&mut self) -> bool {
         let mut end = self.at;
         let mut newline = false;
@@ -363,6 +380,7 @@ impl Lexer<'_> {
             match b {
                 b'\n' | b'\r' => newline = true,
                 b' ' | b'\t' | 0x0b | 0x0c => {}
+                b'-' if self.bytes.get(end + 1) == Some(&b'-') => end = self.end_of_line(end) - 1,
                 b'\'' if newline => {
                     self.at = end;
                     return true;
@@ -401,10 +419,10 @@ impl Lexer<'_> {
                 }
             }
         }
-        String::from_utf8(text).map(Tok::Str).map_err(|_| {
-            PlanError::new("22021", "invalid byte sequence for encoding \"UTF8\"")
-                .at(char_position(self.sql, start))
-        })
+        match datum::binary::text_of(&text) {
+            Ok(text) => Ok(Tok::Str(text.to_owned())),
+            Err(error) => Err(PlanError::from(error).at(char_position(self.sql, start))),
+        }
     }
 
     fn escape(&mut self, text: &mut Vec<u8>, start: usize) -> Result<()> {
@@ -439,19 +457,15 @@ impl Lexer<'_> {
                 text.push(self.hex(digits).unwrap_or(0) as u8);
             }
             b'u' | b'U' => {
-                let digits = if code == b'u' { 4 } else { 8 };
-                let mut value = self.hex(digits);
+                let mut value = self.hex(if code == b'u' { 4 } else { 8 });
                 if let Some(high @ 0xd800..=0xdbff) = value
-                    && self.peek(0) == b'\\'
-                    && self.peek(1) == b'u'
+                    && let (b'\\', code @ (b'u' | b'U')) = (self.peek(0), self.peek(1))
                 {
                     self.at += 2;
-                    value = self
-                        .hex(4)
-                        .and_then(|low| low.checked_sub(0xdc00))
-                        .map(|low| 0x10000 + ((high - 0xd800) << 10) + low);
+                    let low = self.hex(if code == b'u' { 4 } else { 8 });
+                    value = low.and_then(|low| surrogate_pair(high, low));
                 }
-                let c = value.and_then(char::from_u32).ok_or_else(|| {
+                let c = value.and_then(character).ok_or_else(|| {
                     self.error("invalid Unicode escape value", start, self.at.min(self.sql.len()))
                 })?;
                 text.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes());
@@ -465,8 +479,7 @@ impl Lexer<'_> {
     }
 
     fn hex(&mut self, digits: usize) -> Option<u32> {
-        let text = self.sql.get(self.at..self.at + digits)?;
-        let value = u32::from_str_radix(text, 16).ok()?;
+        let (value, _) = hex_prefix(self.sql.get(self.at..)?, digits)?;
         self.at += digits;
         Some(value)
     }
@@ -502,45 +515,69 @@ impl Lexer<'_> {
         let mut escape = '\\';
         let save = self.at;
         self.skip_blanks()?;
-        let rest = &self.sql[self.at..];
-        if rest.get(..7).is_some_and(|w| w.eq_ignore_ascii_case("uescape")) {
+        let word = self.bytes.get(self.at..self.at + 7).unwrap_or_default();
+        if word.eq_ignore_ascii_case(b"uescape") && !continues_word(self.peek(7)) {
             self.at += 7;
-            self.skip_blanks()?;
-            let c = self.plain_string()?;
-            escape = c.chars().next().unwrap_or('\\');
+            escape = self.escape_character()?;
         } else {
             self.at = save;
         }
-        let bad = |lexer: &Self| lexer.error("invalid Unicode escape", start, lexer.at);
-        let chars: Vec<char> = text.chars().collect();
-        let mut out = String::with_capacity(text.len());
-        let mut high: Option<u32> = None;
-        let mut i = 0;
-        while i < chars.len() {
-            if chars[i] != escape {
-                out.push(chars[i]);
-                i += 1;
-                continue;
-            }
-            if chars.get(i + 1) == Some(&escape) {
-                out.push(escape);
-                i += 2;
-                continue;
-            }
-            let (from, digits) =
-                if chars.get(i + 1) == Some(&'+') { (i + 2, 6) } else { (i + 1, 4) };
-            let hex: String = chars.iter().skip(from).take(digits).collect();
-            let mut value = u32::from_str_radix(&hex, 16).map_err(|_| bad(self))?;
-            i = from + digits;
-            if let 0xd800..=0xdbff = value {
-                high = Some(value);
-                continue;
-            }
-            if let Some(high) = high.take() {
-                value = 0x10000 + ((high - 0xd800) << 10) + value.wrapping_sub(0xdc00);
-            }
-            out.push(char::from_u32(value).ok_or_else(|| bad(self))?);
-        }
-        Ok(out)
+        unescape_unicode(text, escape)
+            .ok_or_else(|| self.error("invalid Unicode escape", start, self.at))
     }
+
+    /// The string after UESCAPE.
+    fn escape_character(&mut self) -> Result<char> {
+        self.skip_blanks()?;
+        let start = self.at;
+        if self.peek(0) != b'\'' {
+            let message = "UESCAPE must be followed by a simple string literal";
+            return Err(self.error(message, start, start + 1));
+        }
+        match *self.plain_string()?.as_bytes() {
+            [b] if !b.is_ascii_hexdigit() && !b.is_ascii_whitespace() && !b"+'\"".contains(&b) => {
+                Ok(char::from(b))
+            }
+            _ => Err(self.error("invalid Unicode escape character", start, self.at)),
+        }
+    }
+}
+
+fn unescape_unicode(mut text: &str, escape: char) -> Option<String> {
+    fn code_point(text: &str) -> Option<(u32, &str)> {
+        text.strip_prefix('+').map_or_else(|| hex_prefix(text, 4), |text| hex_prefix(text, 6))
+    }
+    let mut out = String::with_capacity(text.len());
+    while let Some((plain, escaped)) = text.split_once(escape) {
+        out.push_str(plain);
+        let value;
+        (value, text) = match escaped.strip_prefix(escape) {
+            Some(rest) => (u32::from(escape), rest),
+            None => match code_point(escaped)? {
+                (high @ 0xd800..=0xdbff, rest) => {
+                    let (low, rest) = code_point(rest.strip_prefix(escape)?)?;
+                    (surrogate_pair(high, low)?, rest)
+                }
+                other => other,
+            },
+        };
+        out.push(character(value)?);
+    }
+    Some(out + text)
+}
+
+/// The value of exactly `digits` hexadecimal digits, and what follows them.
+fn hex_prefix(text: &str, digits: usize) -> Option<(u32, &str)> {
+    let (hex, rest) = text.split_at_checked(digits)?;
+    let value = hex.chars().try_fold(0, |value, c| Some(value << 4 | c.to_digit(16)?))?;
+    Some((value, rest))
+}
+
+fn surrogate_pair(high: u32, low: u32) -> Option<u32> {
+    (0xdc00..=0xdfff).contains(&low).then(|| 0x10000 + ((high - 0xd800) << 10) + (low - 0xdc00))
+}
+
+/// Text cannot hold U+0000.
+fn character(value: u32) -> Option<char> {
+    char::from_u32(value).filter(|c| *c != '\0')
 }
