@@ -296,8 +296,8 @@ fn read(ty: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
         | SqlType::Regproc
         | SqlType::Regnamespace
         | SqlType::Regrole => Datum::Oid(u32::from_be_bytes(r.array()?)),
-        SqlType::Int2Vector => read_array(&SqlType::Int2, r)?,
-        SqlType::OidVector => read_array(&SqlType::Oid, r)?,
+        SqlType::Int2Vector => read_vector(&SqlType::Int2, r)?,
+        SqlType::OidVector => read_vector(&SqlType::Oid, r)?,
         SqlType::Array(element) => read_array(element, r)?,
         SqlType::Record => read_record(r)?,
     })
@@ -361,6 +361,17 @@ fn read_numeric(r: &mut Reader<'_>) -> Result<Numeric> {
         mantissa / pow10(shift.unsigned_abs() as u32)
     };
     Ok(Numeric::from_bigint(mantissa, u32::from(scale)))
+}
+
+/// Unlike an array, an empty vector has a dimension, as it has when it is read from text.
+fn read_vector(element: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
+    let mut vector = read_array(element, r)?;
+    if let Datum::Array(array) = &mut vector
+        && array.dims.is_empty()
+    {
+        Arc::make_mut(array).dims.push(ArrayDim { length: 0, lower: 0 });
+    }
+    Ok(vector)
 }
 
 fn read_array(element: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {

@@ -18,7 +18,9 @@ pub const NAME_BYTES_MAX: usize = 63;
 /// explicit casts parse without modifier and then call [`typmod::apply`]. Never yields NULL.
 pub fn parse(ty: &ColumnType, input: &str, ctx: &TypeContext) -> Result<Datum> {
     let datum = match &ty.ty {
-        SqlType::Interval => Datum::Interval(datetime::parse_interval(input, ty.typmod)?),
+        SqlType::Interval => {
+            Datum::Interval(datetime::parse_interval_in(ctx.interval_style, input, ty.typmod)?)
+        }
         SqlType::Array(element) => {
             // Elements are fitted one by one.
             let element = ColumnType::new((**element).clone(), ty.typmod);
@@ -51,7 +53,9 @@ fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
         }
         SqlType::Timestamp => Datum::Timestamp(datetime::parse_timestamp(input, ctx)?),
         SqlType::Timestamptz => Datum::Timestamptz(datetime::parse_timestamptz(input, ctx)?),
-        SqlType::Interval => Datum::Interval(datetime::parse_interval(input, -1)?),
+        SqlType::Interval => {
+            Datum::Interval(datetime::parse_interval_in(ctx.interval_style, input, -1)?)
+        }
         SqlType::Uuid => Datum::Uuid(parse_uuid(input)?),
         SqlType::Json => {
             json::validate(input)?;

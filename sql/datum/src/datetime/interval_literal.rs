@@ -4,16 +4,21 @@
 use super::literal::fraction_micros;
 use crate::interval::{MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND};
 use crate::typmod::{self, IntervalField};
-use crate::{DatumError, Interval, Result, sqlstate};
+use crate::{DatumError, Interval, IntervalStyle, Result, sqlstate};
 
 /// `typmod` only says what bare numbers mean here; [`typmod::apply`] cuts the result.
 pub fn parse_interval(input: &str, typmod: i32) -> Result<Interval> {
+    parse_interval_in(IntervalStyle::Postgres, input, typmod)
+}
+
+/// In the SQL standard's style a leading minus applies to all fields, unless another has a sign.
+pub fn parse_interval_in(style: IntervalStyle, input: &str, typmod: i32) -> Result<Interval> {
     let bad = || super::literal::bad_format("interval", input);
     let text = input.trim();
     let sum = if let Some(iso) = text.strip_prefix(['P', 'p']) {
         iso_8601(iso)
     } else {
-        verbose(text, typmod)
+        verbose(text, typmod, style)
     };
     match sum {
         Ok(sum) => sum.finish().ok_or_else(|| overflow(input)),
@@ -249,9 +254,25 @@ fn tokens(text: &str) -> Result<Vec<Token<'_>>, Problem> {
     if found.is_empty() { Err(Problem::Syntax) } else { Ok(found) }
 }
 
-fn verbose(text: &str, typmod: i32) -> Result<Sum, Problem> {
+/// Removes the first token's minus if no other token has a sign.
+fn take_leading_minus(tokens: &mut [Token<'_>]) -> bool {
+    let mut texts = tokens.iter_mut().map(|token| match token {
+        Token::Amount(text) | Token::Time(text) | Token::YearMonth(text) | Token::Word(text) => {
+            text
+        }
+    });
+    let Some(first) = texts.next().filter(|first| first.starts_with('-')) else { return false };
+    if texts.any(|text| text.starts_with(['+', '-'])) {
+        return false;
+    }
+    *first = first[1..].trim_start();
+    true
+}
+
+fn verbose(text: &str, typmod: i32, style: IntervalStyle) -> Result<Sum, Problem> {
     let mut sum = Sum::default();
-    let tokens = tokens(text)?;
+    let mut tokens = tokens(text)?;
+    let is_negative = style == IntervalStyle::SqlStandard && take_leading_minus(&mut tokens);
     let mut rest = tokens.iter().peekable();
     let mut ago = false;
     let mut any = false;
@@ -299,7 +320,7 @@ fn verbose(text: &str, typmod: i32) -> Result<Sum, Problem> {
         }
         any = true;
     }
-    if ago {
+    if ago != is_negative {
         sum.negate();
     }
     Ok(sum)

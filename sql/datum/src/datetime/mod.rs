@@ -32,7 +32,7 @@ pub use extract::{
     Field, extract_date, extract_interval, extract_time, extract_timestamp, extract_timestamptz,
     extract_timetz,
 };
-pub use interval_literal::parse_interval;
+pub use interval_literal::{parse_interval, parse_interval_in};
 pub use interval_print::format_interval;
 pub use literal::{parse_date, parse_time, parse_timestamp, parse_timestamptz, parse_timetz};
 pub use print::{
