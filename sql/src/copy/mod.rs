@@ -1,19 +1,17 @@
 //! COPY: rows in and out as text, csv or binary.
 //!
 //! ```text
-//! in    bytes ─▶ record.rs (fields) ─▶ values ─▶ defaults ─▶ write::Writer, a batch at a time
-//! out   query ─▶ RowStream ─▶ encode.rs ─▶ bytes
+//! in    bytes ─▶ copy_format::Records ─▶ values ─▶ defaults ─▶ write::Writer, a batch at a time
+//! out   query ─▶ RowStream ─▶ copy_format::Encoder ─▶ bytes
 //! ```
 //!
 //! Memory is bounded by one batch and one record, plus what the key-value transaction buffers: a
-//! COPY is one transaction. Errors carry PostgreSQL's context line.
+//! COPY is one transaction. The context of an error names the line that caused it, or the lines of
+//! the batch if no single row did.
 //!
 //! What it does not do: files and programs on the server (0A000).
 
-mod encode;
-mod record;
-
-pub(crate) use encode::Encoder;
+pub(crate) use copy_format::Encoder;
 
 use crate::context::ExecContext;
 use crate::error::{SqlError, SqlResult};
@@ -23,11 +21,12 @@ use crate::prepared::VersionedPlan;
 use crate::relational::row_bytes;
 use crate::session::dispatch::{Produced, run_rows};
 use crate::table_code::TableCode;
+use crate::write::lines::{self, KeyLines};
 use crate::write::{Effects, Rules, Writer};
 use catalog::rows::Lineage;
+use copy_format::{Records, excerpt};
 use datum::{ColumnType, Datum};
 use planner::{CopyDirection, CopyFrom, CopyPlan, CopyTarget, Plan};
-use record::Records;
 use std::sync::Arc;
 
 /// Rows written with one round of locks, or bytes of them.
@@ -42,7 +41,10 @@ pub(crate) struct CopyInState {
     records: Records,
     types: Vec<ColumnType>,
     batch: Vec<Row>,
+    /// The line of each row in `batch`.
+    batch_lines: Vec<u64>,
     batch_bytes: usize,
+    unconfirmed: KeyLines,
     effects: Effects,
     rows: u64,
     binary: bool,
@@ -81,7 +83,9 @@ pub(crate) fn begin_in(
             code,
             plan: versioned,
             batch: Vec::new(),
+            batch_lines: Vec::new(),
             batch_bytes: 0,
+            unconfirmed: KeyLines::default(),
             effects: Effects::default(),
             rows: 0,
             binary: format == CopyFormat::Binary,
@@ -104,7 +108,7 @@ impl CopyInState {
 
     /// The CONTEXT line.
     pub fn context(&self) -> String {
-        format!("COPY {}, line {}", self.code.table.name, self.records.line.max(1))
+        lines::context(&self.code.table.name, self.records.line())
     }
 
     pub async fn write(&mut self, chunk: &[u8]) -> SqlResult<()> {
@@ -117,7 +121,7 @@ impl CopyInState {
         self.drain().await?;
         self.flush().await?;
         let writer = Writer::new(&self.ctx, self.code.clone());
-        writer.settle().await.map_err(|error| error.with_context(self.context()))?;
+        writer.settle(&mut self.unconfirmed).await?;
         std::mem::take(&mut self.effects).finish(&self.ctx).await?;
         Ok(self.rows)
     }
@@ -126,26 +130,49 @@ impl CopyInState {
         let plan = self.plan.clone();
         let from = copy_from(&plan)?;
         loop {
-            match self.records.advance() {
+            match self.read_row(from) {
                 Ok(true) => {}
                 Ok(false) => return Ok(()),
                 Err(error) => {
-                    let line = self.records.current_line();
-                    let context = format!("{}: \"{line}\"", self.context());
-                    return Err(error.with_context(context));
+                    // The first bad line is reported, and rows before this one are not checked yet.
+                    let lines = &self.batch_lines;
+                    let writer = Writer { ctx: &self.ctx, code: self.code.clone(), lines };
+                    writer.check(&mut self.batch, &rules(from))?;
+                    return Err(error);
                 }
-            }
-            let values = self.values()?;
-            let eval = self.ctx.eval();
-            let row = project(&from.project, &values, &eval)
-                .map_err(|error| error.with_context(self.context()))?;
-            if from.filter.is_none() || passes(from.filter.as_ref(), &row, &eval)? {
-                self.batch_bytes += row_bytes(&row);
-                self.batch.push(row);
             }
             if self.batch.len() >= BATCH_ROWS || self.batch_bytes >= BATCH_BYTES {
                 self.flush().await?;
             }
+        }
+    }
+
+    /// Adds the next record to the batch, unless WHERE leaves it out. `false`: there is none yet.
+    fn read_row(&mut self, from: &CopyFrom) -> SqlResult<bool> {
+        if !self.records.advance().map_err(|error| self.in_line(error.into()))? {
+            return Ok(false);
+        }
+        let values = self.values()?;
+        if !self.binary && self.records.has_byte_order_mark() {
+            let warning =
+                SqlError::warning("01000", "the first value begins with a byte order mark")
+                    .with_hint("To leave it out, save the data as UTF-8 without one.");
+            self.ctx.session.notice(warning.with_context(self.context()));
+        }
+        let eval = self.ctx.eval();
+        let row = project(&from.project, &values, &eval).map_err(|error| self.in_line(error))?;
+        if passes(from.filter.as_ref(), &row, &eval).map_err(|error| self.in_line(error))? {
+            self.batch_bytes += row_bytes(&row);
+            self.batch.push(row);
+            self.batch_lines.push(self.records.line());
+        }
+        Ok(true)
+    }
+
+    fn in_line(&self, error: SqlError) -> SqlError {
+        match self.records.line_excerpt() {
+            Some(line) => error.with_context(format!("{}: \"{line}\"", self.context())),
+            None => error.with_context(self.context()),
         }
     }
 
@@ -158,17 +185,18 @@ impl CopyInState {
                 continue;
             };
             let value = match self.binary {
-                true => datum::binary::decode(ty, bytes).map_err(SqlError::from),
-                false => std::str::from_utf8(bytes)
-                    .map_err(|error| not_utf8(&bytes[error.valid_up_to()..], error))
-                    .and_then(|text| Ok(datum::text::parse(ty, text, &self.ctx.types)?)),
+                true => datum::binary::decode(ty, bytes),
+                false => datum::binary::text_of(bytes)
+                    .and_then(|text| datum::text::parse(ty, text, &self.ctx.types)),
             };
             row.push(value.map_err(|error| {
                 let column = &self.records.name(i);
                 let shown = match self.binary {
                     true => String::new(),
-                    false => format!(": \"{}\"", String::from_utf8_lossy(bytes)),
+                    false => format!(": \"{}\"", excerpt(bytes)),
                 };
+                let error =
+                    SqlError::from(if i == 0 { self.records.explain(error) } else { error });
                 error.with_context(format!("{}, column {column}{shown}", self.context()))
             })?);
         }
@@ -176,24 +204,32 @@ impl CopyInState {
     }
 
     async fn flush(&mut self) -> SqlResult<()> {
-        if self.batch.is_empty() {
-            return Ok(());
-        }
+        let lines = std::mem::take(&mut self.batch_lines);
+        let (Some(first), Some(last)) = (lines.first(), lines.last()) else { return Ok(()) };
         let plan = self.plan.clone();
-        let from = copy_from(&plan)?;
-        let rules = Rules { checks: &from.checks, generated: &from.generated };
+        let rules = rules(copy_from(&plan)?);
         let batch = std::mem::take(&mut self.batch);
         self.batch_bytes = 0;
-        let count = batch.len() as u64;
-        let writer = Writer::new(&self.ctx, self.code.clone());
+        let writer = Writer { ctx: &self.ctx, code: self.code.clone(), lines: &lines };
+        let effects = &mut self.effects;
         let written = match self.may_displace {
-            true => Box::pin(writer.insert(batch, &rules, &mut self.effects)).await.map(drop),
-            false => writer.load(batch, self.lineage, &rules, &mut self.effects).await,
+            true => Box::pin(writer.insert(batch, &rules, effects)).await.map(drop),
+            false => writer.load(batch, self.lineage, &rules, effects, &mut self.unconfirmed).await,
         };
-        written.map_err(|error| error.with_context(self.context()))?;
-        self.rows += count;
+        written.map_err(|error| match error.context {
+            Some(_) => error,
+            None => {
+                let table = &self.code.table.name;
+                error.with_context(format!("COPY {table}, lines {first} to {last}"))
+            }
+        })?;
+        self.rows += lines.len() as u64;
         Ok(())
     }
+}
+
+fn rules(from: &CopyFrom) -> Rules<'_> {
+    Rules { checks: &from.checks, generated: &from.generated }
 }
 
 fn copy_from(plan: &VersionedPlan) -> SqlResult<&CopyFrom> {
@@ -250,14 +286,6 @@ fn utf8_only(encoding: Option<&str>) -> SqlResult<()> {
                 .with_hint("Use UTF8."))
         }
     }
-}
-
-/// `rest` begins with what is no UTF-8.
-fn not_utf8(rest: &[u8], error: std::str::Utf8Error) -> SqlError {
-    let bad = &rest[..error.error_len().unwrap_or(rest.len())];
-    let shown: Vec<String> = bad.iter().map(|byte| format!("{byte:#04x}")).collect();
-    let shown = shown.join(" ");
-    SqlError::new("22021", format!("invalid byte sequence for encoding \"UTF8\": {shown}"))
 }
 
 fn client_only(target: &CopyTarget) -> SqlResult<()> {

@@ -8,7 +8,7 @@
 //! afterwards (referential.rs) parents exist (parents.rs); children of changed parents follow
 //!                            or at COMMIT, if their constraints say so (deferred.rs)
 //! in WITH (unseen.rs)        what one part writes is hidden from the reads of the others
-//! what is refused (violation.rs) in PostgreSQL's words
+//! what is refused (violation.rs) in PostgreSQL's words, with COPY's line (lines.rs)
 //! ```
 //!
 //! Locks are asked for in batches, one round for as many rows as a chunk holds. Everything is
@@ -20,6 +20,7 @@
 mod conflict;
 pub(crate) mod deferred;
 mod key_changes;
+pub(crate) mod lines;
 mod new_rows;
 mod parents;
 mod postponed;

@@ -122,8 +122,9 @@ impl Effects {
         let parent = parent_of(ctx, key)?;
         let is_new =
             |old: &Option<&Row>, new: &Row| old.is_none_or(|old| !same(table, &ordinals, old, new));
-        let new = rows.iter().filter(|(old, new)| is_new(old, new)).map(|(_, new)| *new);
-        let wanted = parents_wanted(ctx, &writer.code, constraint, key, &parent, new)?;
+        let new = rows.iter().enumerate().filter(|(_, (old, new))| is_new(old, new));
+        let new = new.map(|(at, (_, new))| (at, *new));
+        let wanted = parents_wanted(writer, constraint, key, &parent, new)?;
         if wanted.is_empty() {
             return Ok(());
         }
@@ -132,7 +133,7 @@ impl Effects {
         // Where nothing comes between a statement and its commit, `finish` is late enough.
         if ctx.facts.in_block && self.waits(ctx, constraint) {
             let mut deferred = ctx.session.deferred.lock();
-            for (parent_key, row) in wanted {
+            for (parent_key, (_, row)) in wanted {
                 let reference = Reference { table: table.oid, values: values(row), gone: None };
                 deferred.put_off(constraint.oid, parent_key, reference)?;
             }
@@ -142,8 +143,9 @@ impl Effects {
         keys.sort_unstable();
         let found = parents::hold(ctx, &parent, &keys).await?;
         for (parent_key, found) in keys.into_iter().zip(found).filter(|(_, p)| *p != Parent::Held) {
-            let row = wanted[&parent_key];
+            let (at, row) = wanted[&parent_key];
             let error = no_parent(ctx, &writer.code, constraint, key, &parent, row);
+            let error = writer.blame(at, error);
             // To what is merged, one row with these values is as good as another.
             if found == Parent::Replaced && !self.at_once {
                 return Err(error);
@@ -370,27 +372,28 @@ impl Effects {
 
 /// The parents that `rows` of `child` refer to: their keys, each with one of the rows.
 fn parents_wanted<'r>(
-    ctx: &ExecContext,
-    child: &TableCode,
+    writer: &Writer<'_>,
     constraint: &ConstraintDescriptor,
     key: &ForeignKey,
     parent: &TableCode,
-    rows: impl Iterator<Item = &'r Row>,
-) -> SqlResult<HashMap<Key, &'r Row>> {
+    rows: impl Iterator<Item = (usize, &'r Row)>,
+) -> SqlResult<HashMap<Key, (usize, &'r Row)>> {
+    let (ctx, child) = (writer.ctx, &writer.code);
     let ordinals = child.table.ordinals(key.columns.iter().copied());
     let mut wanted = HashMap::new();
-    for row in rows {
+    for (at, row) in rows {
         let nulls = ordinals.iter().filter(|o| row[**o].is_null()).count();
         if nulls > 0 {
             if key.match_type == ForeignKeyMatch::Full && nulls < ordinals.len() {
-                return Err(violation::partial_null_match(child, &constraint.name));
+                let error = violation::partial_null_match(child, &constraint.name);
+                return Err(writer.blame(at, error));
             }
             continue;
         }
-        match parent_key(ctx, key, &child.table, &ordinals, parent, row)? {
-            Some(parent_key) => wanted.entry(parent_key).or_insert(row),
-            None => return Err(no_parent(ctx, child, constraint, key, parent, row)),
+        let Some(parent_key) = parent_key(ctx, key, &child.table, &ordinals, parent, row)? else {
+            return Err(writer.blame(at, no_parent(ctx, child, constraint, key, parent, row)));
         };
+        wanted.entry(parent_key).or_insert((at, row));
     }
     Ok(wanted)
 }
@@ -411,7 +414,7 @@ fn no_parent(
 /// # Errors
 /// 23503.
 pub(crate) async fn check_old_rows(
-    ctx: &ExecContext,
+    ctx: &Arc<ExecContext>,
     child: &Arc<TableCode>,
     constraint: &ConstraintDescriptor,
     key: &ForeignKey,
@@ -420,13 +423,14 @@ pub(crate) async fn check_old_rows(
     let now = ReadAt::At(ctx.server.kv.now().await?);
     let columns = child.table.ordinals(key.columns.iter().copied());
     let mut cursor = Cursor::by_key_prefix(child, &[], now)?;
+    let writer = Writer::new(ctx, child.clone());
     let mut met: HashSet<Key> = HashSet::new();
     while let Some(page) = cursor.next(ctx, &columns, usize::MAX).await? {
         ctx.check_cancel()?;
-        let rows = page.iter().map(|found| &found.row);
-        let wanted = parents_wanted(ctx, child, constraint, key, &parent, rows)?;
+        let rows = page.iter().map(|found| &found.row).enumerate();
+        let wanted = parents_wanted(&writer, constraint, key, &parent, rows)?;
         let wanted = wanted.into_iter().filter(|(key, _)| !met.contains(key));
-        let mut wanted: Vec<(Key, &Row)> = wanted.collect();
+        let mut wanted: Vec<(Key, &Row)> = wanted.map(|(key, (_, row))| (key, row)).collect();
         wanted.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
         let (keys, rows): (Vec<Key>, Vec<&Row>) = wanted.into_iter().unzip();
         let there = ctx.txn.multi_get(&keys, now).await?;

@@ -1,5 +1,6 @@
 //! Rows and index entries of one table: the level below SQL's statements.
 
+use super::lines::KeyLines;
 use super::postponed::Postponed;
 use super::referential::Effects;
 use super::unique::Occupied;
@@ -20,6 +21,8 @@ use std::sync::Arc;
 pub(crate) struct Writer<'a> {
     pub ctx: &'a Arc<ExecContext>,
     pub code: Arc<TableCode>,
+    /// COPY's line for each row of the batch; empty for other statements.
+    pub lines: &'a [u64],
 }
 
 /// What new rows must satisfy besides NOT NULL and keys.
@@ -50,7 +53,7 @@ pub(super) struct Placed {
 
 impl<'a> Writer<'a> {
     pub fn new(ctx: &'a Arc<ExecContext>, code: Arc<TableCode>) -> Self {
-        Self { ctx, code }
+        Self { ctx, code, lines: &[] }
     }
 
     /// Inserts whole rows; answers them with generated columns filled in.
@@ -75,9 +78,10 @@ impl<'a> Writer<'a> {
         let mut occupied = self.claim_places(&placed.iter().collect::<Vec<_>>()).await?;
         self.refuse_newer(looked_for, &occupied).await?;
         let mut inserted = Vec::with_capacity(placed.len());
-        for place in placed {
-            self.refuse_duplicate(&place, &occupied)?;
-            inserted.push(self.put(place, &mut occupied)?);
+        for (at, place) in placed.into_iter().enumerate() {
+            let free = self.refuse_duplicate(&place, &occupied);
+            let row = free.and_then(|()| self.put(place, &mut occupied));
+            inserted.push(row.map_err(|error| self.blame(at, error))?);
         }
         effects.rows_written(self, inserted.iter().map(|row| (None, row))).await?;
         self.ctx.txn.relieve().await?;
@@ -96,41 +100,46 @@ impl<'a> Writer<'a> {
         lineage: Lineage,
         rules: &Rules<'_>,
         effects: &mut Effects,
+        unconfirmed: &mut KeyLines,
     ) -> SqlResult<()> {
         let placed = self.place(rows, rules).await?;
         let hidden = self.code.row_keys.is_hidden();
         let mut new = Vec::with_capacity(placed.len());
-        for place in &placed {
-            let value = self.code.encoder.encode_with(&place.row, lineage);
-            match hidden {
-                true => self.ctx.txn.put(place.key.clone(), value)?,
-                false => new.push((place.key.clone(), value)),
-            }
-            for entry in place.entries.iter().flatten() {
-                match entry.exclusive {
-                    true => new.push((entry.key.clone(), entry.value.clone())),
-                    false => self.ctx.txn.put(entry.key.clone(), entry.value.clone())?,
+        for (at, place) in placed.iter().enumerate() {
+            let row = (!hidden, &place.key, self.code.encoder.encode_with(&place.row, lineage));
+            let entries = place.entries.iter().flatten();
+            let entries = entries.map(|entry| (entry.exclusive, &entry.key, entry.value.clone()));
+            for (is_unique, key, value) in std::iter::once(row).chain(entries) {
+                if is_unique {
+                    unconfirmed.note(key, self.lines[at]);
+                    new.push((key.clone(), value));
+                } else {
+                    self.ctx.txn.put(key.clone(), value).map_err(|error| self.blame(at, error))?;
                 }
             }
         }
         if !new.is_empty()
             && let Some(key) = self.ctx.txn.insert(new, self.ctx.wait()).await?
         {
-            return Err(self.duplicate(&placed, &key)?);
+            return Err(self.blame_line(unconfirmed.line_of(&key), self.duplicate(&placed, &key)?));
+        }
+        if unconfirmed.is_full() {
+            self.settle(unconfirmed).await?;
         }
         self.ctx.txn.relieve().await?;
         effects.rows_written(self, placed.iter().map(|place| (None, &place.row))).await
     }
 
-    /// After the last `load`.
+    /// Waits until the store has checked the keys of every `load` so far.
     ///
     /// # Errors
     /// 23505.
-    pub async fn settle(&self) -> SqlResult<()> {
-        match self.ctx.txn.insert(Vec::new(), self.ctx.wait()).await? {
-            None => Ok(()),
-            Some(key) => Err(self.duplicate(&[], &key)?),
+    pub async fn settle(&self, unconfirmed: &mut KeyLines) -> SqlResult<()> {
+        if let Some(key) = self.ctx.txn.insert(Vec::new(), self.ctx.wait()).await? {
+            return Err(self.blame_line(unconfirmed.line_of(&key), self.duplicate(&[], &key)?));
         }
+        unconfirmed.clear();
+        Ok(())
     }
 
     /// What to say about `key`, which holds something. Its row may be of an earlier batch: then the
@@ -377,19 +386,33 @@ impl<'a> Writer<'a> {
         };
         let mut hidden = hidden.into_iter();
         let mut placed = Vec::with_capacity(rows.len());
-        for mut row in rows {
-            self.complete(&mut row, rules)?;
-            let key = match hidden.next() {
-                Some(id) => self.code.row_keys.hidden(id),
-                None => self.code.row_keys.of_row(&row)?,
-            };
-            let mut entries = Vec::with_capacity(self.code.indexes.len());
-            for index in &self.code.indexes {
-                entries.push(self.entry(index, &row, &key)?);
-            }
-            placed.push(Placed { row, key, entries, heritage: None });
+        for (at, row) in rows.into_iter().enumerate() {
+            let place = self.place_row(row, hidden.next(), rules);
+            placed.push(place.map_err(|error| self.blame(at, error))?);
         }
         Ok(placed)
+    }
+
+    fn place_row(&self, mut row: Row, id: Option<i64>, rules: &Rules<'_>) -> SqlResult<Placed> {
+        self.complete(&mut row, rules)?;
+        let key = match id {
+            Some(id) => self.code.row_keys.hidden(id),
+            None => self.code.row_keys.of_row(&row)?,
+        };
+        let mut entries = Vec::with_capacity(self.code.indexes.len());
+        for index in &self.code.indexes {
+            entries.push(self.entry(index, &row, &key)?);
+        }
+        Ok(Placed { row, key, entries, heritage: None })
+    }
+
+    /// Whether `rows` satisfy NOT NULL and CHECK. Nothing is written.
+    ///
+    /// # Errors
+    /// 23502, 23514.
+    pub fn check(&self, rows: &mut [Row], rules: &Rules<'_>) -> SqlResult<()> {
+        let mut rows = rows.iter_mut().enumerate();
+        rows.try_for_each(|(at, row)| self.complete(row, rules).map_err(|e| self.blame(at, e)))
     }
 
     /// Writes a row at its place, which is free.

@@ -1,10 +1,9 @@
 //! COPY's output: rows as text, csv or binary.
 
-use crate::error::{SqlError, SqlResult};
-use datum::{ColumnType, Datum, TypeContext};
-use planner::{CopyFormat, CopyHeader, CopyOptions};
+use crate::{CopyFormat, CopyHeader, CopyOptions};
+use datum::{ColumnType, Datum, DatumError, Result, TypeContext};
 
-pub(crate) struct Encoder {
+pub struct Encoder {
     options: CopyOptions,
     names: Vec<String>,
     types: Vec<ColumnType>,
@@ -25,7 +24,7 @@ impl Encoder {
     pub fn header(&self, out: &mut Vec<u8>) {
         match self.options.format {
             CopyFormat::Binary => {
-                out.extend_from_slice(b"PGCOPY\n\xff\r\n\0");
+                out.extend_from_slice(crate::binary::SIGNATURE);
                 out.extend_from_slice(&[0; 8]);
             }
             CopyFormat::Text | CopyFormat::Csv if self.options.header == CopyHeader::None => {}
@@ -41,7 +40,7 @@ impl Encoder {
         }
     }
 
-    pub fn row(&mut self, row: &[Datum], out: &mut Vec<u8>) -> SqlResult<()> {
+    pub fn row(&mut self, row: &[Datum], out: &mut Vec<u8>) -> Result<()> {
         if self.options.format == CopyFormat::Binary {
             return self.binary_row(row, out);
         }
@@ -65,13 +64,13 @@ impl Encoder {
 
     pub fn trailer(&self, out: &mut Vec<u8>) {
         if self.options.format == CopyFormat::Binary {
-            out.extend_from_slice(&(-1i16).to_be_bytes());
+            out.extend_from_slice(crate::binary::TRAILER);
         }
     }
 
-    fn binary_row(&self, row: &[Datum], out: &mut Vec<u8>) -> SqlResult<()> {
+    fn binary_row(&self, row: &[Datum], out: &mut Vec<u8>) -> Result<()> {
         let count = i16::try_from(row.len())
-            .map_err(|_| SqlError::new("54011", "too many columns for binary COPY"))?;
+            .map_err(|_| DatumError::new("54011", "too many columns for binary COPY"))?;
         out.extend_from_slice(&count.to_be_bytes());
         for (value, ty) in row.iter().zip(&self.types) {
             if value.is_null() {
