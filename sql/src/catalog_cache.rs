@@ -75,7 +75,15 @@ impl CatalogCache {
         }
     }
 
-    /// The same without waiting; `None` before the first load.
+    /// The newest catalog if a leader answers at once, else the one known here: a role that was
+    /// changed on another node must not get in once more.
+    pub async fn for_login(self: &Arc<Self>) -> SqlResult<Arc<Catalog>> {
+        let known = self.current().await?;
+        let newest = tokio::time::timeout(GLANCE, Box::pin(self.refresh())).await;
+        Ok(newest.ok().and_then(Result::ok).unwrap_or(known))
+    }
+
+    /// [`current`](Self::current) without waiting; `None` before the first load.
     pub fn known(self: &Arc<Self>) -> Option<Arc<Catalog>> {
         self.look_if_due();
         self.current.read().clone()

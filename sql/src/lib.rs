@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! server.rs        Server: one per process; catalog cache, plan cache, registry of sessions
+//! login.rs         which clients get a session: verifiers, LOGIN, CONNECTION LIMIT
 //! peers.rs         what the servers of a cluster ask each other about their sessions
 //! session/         Session: settings, transaction state, statements
 //! prepared.rs      Prepared: one planned statement, re-planned when the catalog moves
@@ -56,6 +57,7 @@ mod guarantees;
 mod handoff;
 mod literals;
 mod lock_view;
+mod login;
 mod notify;
 mod number_blocks;
 mod oltp;

@@ -4,6 +4,7 @@
 use crate::catalog_cache::CatalogCache;
 use crate::error::{SqlError, SqlResult};
 use crate::guarantees::{Guarantees, StatementCount, WaitCount};
+use crate::login::Logins;
 use crate::notify::events::EventLog;
 use crate::notify::listeners::Listeners;
 use crate::number_blocks::NumberBlocks;
@@ -132,6 +133,7 @@ pub struct Server {
     /// Transactions of this node, ended ones now and then taken out.
     open: Mutex<Vec<Weak<dyn KvTransaction>>>,
     sessions: Mutex<HashMap<i32, Arc<SessionCore>>>,
+    logins: Logins,
     next_pid: AtomicI32,
     shutting_down: AtomicBool,
 }
@@ -164,6 +166,7 @@ impl Server {
             newest_seen: AtomicU64::new(0),
             open: Mutex::default(),
             sessions: Mutex::default(),
+            logins: Logins::default(),
             next_pid: AtomicI32::new(1),
             shutting_down: AtomicBool::new(false),
             kv,
@@ -215,7 +218,8 @@ impl Server {
     /// Opens a session.
     ///
     /// # Errors
-    /// 3D000 no such database, 42704/22023 a wrong option, 57P03 shutting down.
+    /// 3D000 no such database, 42704/22023 a wrong option, 57P03 shutting down, 28000 a role
+    /// without LOGIN, 53300 beyond a CONNECTION LIMIT.
     pub async fn connect(self: &Arc<Self>, params: ConnectParams) -> SqlResult<Session> {
         if self.is_shutting_down() {
             return Err(SqlError::fatal("57P03", "the database system is shutting down"));
@@ -252,6 +256,10 @@ impl Server {
             database.name.clone(),
             settings,
         ));
+        if params.peer.is_some() {
+            let role = catalog.role_named(&params.user);
+            self.logins.enter(core.pid, role.map(Arc::as_ref), &database)?;
+        }
         self.sessions.lock().insert(core.pid, core.clone());
         Session::open(self.clone(), core, database, role).await
     }
@@ -274,7 +282,7 @@ impl Server {
         self: &Arc<Self>,
         name: &str,
     ) -> SqlResult<(Arc<Catalog>, Arc<DatabaseDescriptor>)> {
-        let mut catalog = self.catalog.current().await?;
+        let mut catalog = self.catalog.for_login().await?;
         if catalog.database_named(name).is_none() {
             catalog = self.catalog.refresh().await?;
         }
@@ -302,20 +310,6 @@ impl Server {
             Signal::Terminate => core.terminate(),
         }
         true
-    }
-
-    /// The stored SCRAM-SHA-256 verifier ("SCRAM-SHA-256$4096:salt$stored:server"); `None` if the
-    /// role is unknown, may not log in, or has no password.
-    ///
-    /// # Errors
-    /// The catalog cannot be read.
-    pub async fn scram_secret(&self, user: &str) -> SqlResult<Option<String>> {
-        let catalog = self.catalog.current().await?;
-        let now = crate::session::now_micros();
-        let role = catalog
-            .role_named(user)
-            .filter(|role| role.login && role.valid_until.is_none_or(|until| now < until));
-        Ok(role.and_then(|role| role.password.clone()))
     }
 
     pub fn session_count(&self) -> usize {
@@ -362,6 +356,7 @@ impl Server {
     }
 
     pub(crate) fn forget(&self, pid: i32) {
+        self.logins.leave(pid);
         self.sessions.lock().remove(&pid);
     }
 

@@ -15,7 +15,7 @@
 
 mod change;
 mod data;
-mod role;
+pub(crate) mod role;
 
 use crate::catalog_cache;
 use crate::context::ExecContext;

@@ -12,6 +12,8 @@ use sha2::{Digest, Sha256};
 
 /// PostgreSQL's default number of rounds.
 const SCRAM_ITERATIONS: u32 = 4096;
+/// A client's verifier with more rounds is stored unchecked: the check would take too long.
+const CHECKED_ITERATIONS_MAX: u32 = 4 * SCRAM_ITERATIONS;
 
 pub(super) fn apply(
     plan: &DdlPlan,
@@ -22,6 +24,7 @@ pub(super) fn apply(
         DdlPlan::CreateRole { name, options, member_of, members, admins } => {
             let mut role = RoleDescriptor::named(name.clone());
             set_options(&mut role, options, ctx)?;
+            role.password = new_password(options, change)?.flatten();
             let oid = change.create_role(role)?;
             for of in member_of {
                 change.grant_role(*of, oid, false)?;
@@ -36,8 +39,14 @@ pub(super) fn apply(
         DdlPlan::AlterRole { role, options } => {
             let mut probe = RoleDescriptor::named("");
             set_options(&mut probe, options, ctx)?;
+            let password = new_password(options, change)?;
             let mut failed = None;
-            change.alter_role(*role, |role| failed = set_options(role, options, ctx).err())?;
+            change.alter_role(*role, |role| {
+                failed = set_options(role, options, ctx).err();
+                if let Some(password) = password {
+                    role.password = password;
+                }
+            })?;
             if let Some(error) = failed {
                 return Err(error);
             }
@@ -66,6 +75,7 @@ pub(super) fn apply(
     Ok(())
 }
 
+/// All but the password.
 fn set_options(
     role: &mut RoleDescriptor,
     options: &RoleOptions,
@@ -86,11 +96,6 @@ fn set_options(
     if let Some(limit) = options.connection_limit {
         role.connection_limit = limit;
     }
-    match &options.password {
-        None => {}
-        Some(None) => role.password = None,
-        Some(Some(password)) => role.password = Some(verifier(password)?),
-    }
     if let Some(until) = &options.valid_until {
         let value = datum::text::parse(&SqlType::Timestamptz.into(), until, &ctx.types)?;
         role.valid_until = match value {
@@ -101,24 +106,49 @@ fn set_options(
     Ok(())
 }
 
+/// The verifier to store, or none; `None` if the statement leaves the password as it is.
+fn new_password(
+    options: &RoleOptions,
+    change: &mut CatalogChange,
+) -> SqlResult<Option<Option<String>>> {
+    let Some(password) = &options.password else { return Ok(None) };
+    if password.as_deref().is_some_and(is_empty) {
+        change.notice("empty string is not a valid password, clearing password".to_owned());
+        return Ok(Some(None));
+    }
+    Ok(Some(password.as_deref().map(verifier).transpose()?))
+}
+
+/// Also if the client has made a verifier of it, as psql's `\password` does.
+fn is_empty(password: &str) -> bool {
+    match verifier_parameters(password) {
+        Some((iterations @ ..=CHECKED_ITERATIONS_MAX, salt)) => {
+            verifier_with("", &salt, iterations) == password
+        }
+        _ => password.is_empty(),
+    }
+}
+
 /// What is stored for a password: RFC 5803's form, as PostgreSQL spells it.
 fn verifier(password: &str) -> SqlResult<String> {
-    if is_verifier(password) {
+    if verifier_parameters(password).is_some() {
         return Ok(password.to_owned());
     }
     if password.starts_with("md5") && password.len() == 35 {
         return Err(SqlError::unsupported("an MD5 password").with_hint("Give the password itself."));
     }
     let salt: [u8; 16] = rand::random();
-    Ok(verifier_with(password, &salt, SCRAM_ITERATIONS))
+    // Clients hash what SASLprep (RFC 4013) makes of a password, or the password itself if it fails.
+    let prepared = stringprep::saslprep(password).ok().filter(|prepared| !prepared.is_empty());
+    Ok(verifier_with(prepared.as_deref().unwrap_or(password), &salt, SCRAM_ITERATIONS))
 }
 
-fn is_verifier(text: &str) -> bool {
-    let Some(rest) = text.strip_prefix("SCRAM-SHA-256$") else { return false };
-    let parts: Vec<&str> = rest.split(['$', ':']).collect();
-    parts.len() == 4
-        && parts[0].parse::<u32>().is_ok()
-        && parts[1..].iter().all(|part| STANDARD.decode(part).is_ok())
+/// The rounds and the salt of a verifier; `None` if `text` is not one.
+fn verifier_parameters(text: &str) -> Option<(u32, Vec<u8>)> {
+    let parts: Vec<&str> = text.strip_prefix("SCRAM-SHA-256$")?.split(['$', ':']).collect();
+    let [iterations, salt, stored_key, server_key] = parts[..] else { return None };
+    STANDARD.decode(stored_key).and(STANDARD.decode(server_key)).ok()?;
+    Some((iterations.parse().ok()?, STANDARD.decode(salt).ok()?))
 }
 
 fn verifier_with(password: &str, salt: &[u8], iterations: u32) -> String {
@@ -140,7 +170,7 @@ fn verifier_with(password: &str, salt: &[u8], iterations: u32) -> String {
     )
 }
 
-fn mac(key: &[u8], message: &[u8]) -> [u8; 32] {
+pub(crate) fn mac(key: &[u8], message: &[u8]) -> [u8; 32] {
     let mut mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC takes keys of any length");
     mac.update(message);
     mac.finalize().into_bytes().into()
@@ -159,6 +189,6 @@ mod tests {
             text,
             "SCRAM-SHA-256$4096:W22ZaJ0SNY7soEsUEjb6gQ==$WG5d8oPm3OtcPnkdi4Uo7BkeZkBFzpcXkuLmtbsT4qY=:wfPLwcE6nTWhTAmQ7tl2KeoiWGPlZqQxSrmfPwDl2dU="
         );
-        assert!(is_verifier(&text));
+        assert_eq!(verifier_parameters(&text), Some((4096, salt)));
     }
 }
