@@ -2,13 +2,14 @@
 //!
 //! A frame is a type byte, a length that counts itself, and a body. The input buffer grows with the
 //! bytes that arrive, never with what a length promises; a length beyond the limit of its message
-//! type ends the session before anything is read for it. Answers gather in [`Outgoing`] and leave on
+//! type ends the session before anything is read for it, and before authentication every type has
+//! the small limit. Answers gather in [`Outgoing`] and leave on
 //! [`Channel::flush`]: at Sync, at Flush, and whenever [`FLUSH_BYTES`] are waiting, which is also
 //! what slows a query down to the pace of the client that reads it.
 
-use crate::frontend;
 use crate::outgoing::Outgoing;
 use bytes::{Buf, Bytes, BytesMut};
+use frontend::{BadFrame, SMALL_BYTES_MAX};
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -22,8 +23,6 @@ pub const FLUSH_BYTES: usize = 64 * 1024;
 const KEEP_BYTES: usize = 1024 * 1024;
 const READ_BYTES: usize = 8 * 1024;
 const READ_BYTES_MAX: usize = 512 * 1024;
-/// PostgreSQL's limit for what arrives before anybody has authenticated.
-const STARTUP_BYTES_MAX: usize = 10_000;
 
 /// A typed message, its body not yet looked at.
 #[derive(Debug)]
@@ -39,6 +38,12 @@ pub enum ReadFailure {
     Garbage(String),
     /// The client went away, tidily or within a message.
     Gone(io::Error),
+}
+
+impl From<BadFrame> for ReadFailure {
+    fn from(bad: BadFrame) -> ReadFailure {
+        ReadFailure::Garbage(bad.to_string())
+    }
 }
 
 impl From<io::Error> for ReadFailure {
@@ -62,14 +67,20 @@ pub struct Channel {
 }
 
 impl Channel {
-    pub fn new(stream: Stream, message_bytes_max: usize) -> Channel {
+    /// Takes only small messages until [`Channel::authenticated`].
+    pub fn new(stream: Stream) -> Channel {
         Channel {
             stream,
             input: BytesMut::with_capacity(READ_BYTES),
             out: Outgoing::default(),
             sent: 0,
-            message_bytes_max,
+            message_bytes_max: SMALL_BYTES_MAX,
         }
+    }
+
+    /// From now on, messages that carry data may have up to `message_bytes_max`.
+    pub fn authenticated(&mut self, message_bytes_max: usize) {
+        self.message_bytes_max = message_bytes_max;
     }
 
     pub fn is_tls(&self) -> bool {
@@ -94,26 +105,21 @@ impl Channel {
             if let Some(frame) = self.take_frame()? {
                 return Ok(frame);
             }
-            let wanted = self.frame_bytes().saturating_sub(self.input.len());
-            self.fill(wanted).await?;
+            self.fill().await?;
         }
     }
 
     /// The next start-up packet: a length and a body, no type. Cancel-safe.
     pub async fn read_startup(&mut self) -> Result<Bytes, ReadFailure> {
         loop {
-            if let Some(length) = self.input.first_chunk::<4>() {
-                let length = u32::from_be_bytes(*length) as usize;
-                if !(8..=STARTUP_BYTES_MAX).contains(&length) {
-                    return Err(ReadFailure::Garbage("invalid length of startup packet".into()));
-                }
-                if self.input.len() >= length {
-                    let mut body = self.input.split_to(length);
-                    body.advance(4);
-                    return Ok(body.freeze());
-                }
+            if let Some(length) = frontend::startup_bytes(&self.input)?
+                && self.input.len() >= length
+            {
+                let mut body = self.input.split_to(length);
+                body.advance(4);
+                return Ok(body.freeze());
             }
-            self.fill(0).await?;
+            self.fill().await?;
         }
     }
 
@@ -139,10 +145,14 @@ impl Channel {
         Ok(())
     }
 
-    /// Called between rows: makes the producer wait while the client is behind.
+    /// Whether so much waits that it should leave before more is added.
     #[inline]
-    pub async fn relieve(&mut self) -> io::Result<()> {
-        if self.out.bytes().len() >= FLUSH_BYTES { self.flush().await } else { Ok(()) }
+    pub fn is_full(&self) -> bool {
+        self.out.bytes().len() >= FLUSH_BYTES
+    }
+
+    pub fn unsent_bytes(&self) -> usize {
+        self.out.bytes().len() - self.sent
     }
 
     /// Says goodbye to the stream; errors no longer matter to anyone.
@@ -153,20 +163,11 @@ impl Channel {
 
     /// The next message, if all of it has arrived.
     pub fn take_frame(&mut self) -> Result<Option<Frame>, ReadFailure> {
-        let Some(&tag) = self.input.first() else { return Ok(None) };
-        let Some(body_bytes_max) = frontend::body_bytes_max(tag, self.message_bytes_max) else {
-            return Err(ReadFailure::Garbage(format!("invalid frontend message type {tag}")));
+        let frame_bytes = match frontend::frame_bytes(&self.input, self.message_bytes_max)? {
+            Some(frame_bytes) if frame_bytes <= self.input.len() => frame_bytes,
+            _ => return Ok(None),
         };
-        if self.input.len() < 5 {
-            return Ok(None);
-        }
-        let frame_bytes = self.frame_bytes();
-        if frame_bytes < 5 || frame_bytes - 5 > body_bytes_max {
-            return Err(ReadFailure::Garbage("invalid message length".into()));
-        }
-        if self.input.len() < frame_bytes {
-            return Ok(None);
-        }
+        let tag = self.input[0];
         let mut body = self.input.split_to(frame_bytes);
         body.advance(5);
         if frame_bytes > KEEP_BYTES && self.input.is_empty() {
@@ -175,18 +176,9 @@ impl Channel {
         Ok(Some(Frame { tag, body: body.freeze() }))
     }
 
-    /// Type byte, length and body of the frame that begins the input, as far as it says.
-    fn frame_bytes(&self) -> usize {
-        match self.input.get(1..5) {
-            Some(length) => {
-                1 + u32::from_be_bytes([length[0], length[1], length[2], length[3]]) as usize
-            }
-            None => 5,
-        }
-    }
-
-    async fn fill(&mut self, wanted: usize) -> Result<(), ReadFailure> {
-        self.input.reserve(wanted.clamp(READ_BYTES / 2, READ_BYTES_MAX));
+    /// Reads more, into room that is in proportion to what has arrived of the message.
+    async fn fill(&mut self) -> Result<(), ReadFailure> {
+        self.input.reserve(self.input.len().clamp(READ_BYTES / 2, READ_BYTES_MAX));
         if self.stream.read_buf(&mut self.input).await? == 0 {
             return Err(ReadFailure::Gone(io::ErrorKind::UnexpectedEof.into()));
         }

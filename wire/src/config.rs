@@ -6,6 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio_rustls::rustls;
 
+/// Sockets that the listener may hold beyond [`WireConfig::connections_max`].
+pub const SOCKETS_BEYOND_LIMIT: usize = 64;
+
 /// Who may enter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Authentication {
@@ -35,11 +38,14 @@ pub struct WireConfig {
     pub authentication: Authentication,
     /// From [`crate::tls::server_config`]; `None` answers SSLRequest with 'N'.
     pub tls: Option<Arc<rustls::ServerConfig>>,
-    /// More sessions than this are refused with 53300.
+    /// Sockets that may have a session, counted from accept, so also those that have not yet
+    /// authenticated. Further clients are refused with 53300. To tell them so, and to serve cancel
+    /// requests, the listener holds up to 64 more sockets ([`SOCKETS_BEYOND_LIMIT`]).
     pub connections_max: usize,
     /// From accept to ReadyForQuery.
     pub startup_timeout: Duration,
-    /// The longest message; longer ones end the session with 08P01.
+    /// The longest message that carries data; longer ones end the session with 08P01. Other
+    /// messages, and all before authentication, have at most 10,000 bytes.
     pub message_bytes_max: usize,
     /// How long a drain waits for running statements.
     pub drain_timeout: Duration,

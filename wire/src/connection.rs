@@ -19,18 +19,18 @@
 use crate::channel::{Channel, Frame};
 use crate::extended::Extended;
 use crate::failure::Failure;
-use crate::frontend::{self, Formats, Message};
 use crate::limits::{Limits, idle};
 use crate::serve::goodbye;
 use datum::Datum;
+use frontend::{Formats, Message};
 use futures::FutureExt as _;
 use sql::{
     ColumnDesc, Outcome, Prepared, Row, RowStream, Session, Severity, SqlError, TransactionStatus,
 };
 use std::borrow::Cow;
+use std::io::ErrorKind;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 /// Rows asked for at a time; between two batches the buffer is relieved and a cancel can strike.
@@ -41,7 +41,7 @@ pub struct Connection {
     pub(crate) session: Box<Session>,
     pub(crate) extended: Extended,
     pub(crate) limits: Limits,
-    drain: CancellationToken,
+    pub(crate) drain: CancellationToken,
 }
 
 /// How a statement ended, before the client is told.
@@ -85,7 +85,9 @@ impl Connection {
         }
         // Locks are given back before the goodbye, which may have to wait for a slow client.
         session.close().await;
-        goodbye(channel).await;
+        if !matches!(&failure, Some(Failure::Gone(error)) if error.kind() == ErrorKind::TimedOut) {
+            goodbye(channel).await;
+        }
     }
 
     async fn converse(&mut self) -> Result<(), Failure> {
@@ -110,7 +112,8 @@ impl Connection {
                     () = &mut drained => return Err(shutting_down().into()),
                     since = idle(&self.session, idle_since, may_speak) => {
                         let since = since?;
-                        self.speak(since).await?;
+                        self.send_notifications(Some(since)).await?;
+                        self.flush_idle(Some(since)).await?;
                         idle_since = Some(since);
                         continue;
                     }
@@ -127,12 +130,25 @@ impl Connection {
                 Err(Failure::Statement(error)) if is_fatal(&error) => return Err(error.into()),
                 Err(Failure::Statement(error)) => {
                     self.channel.out.error(&error);
+                    Box::pin(self.free_locks_after_error()).await;
                     // Some clients wait for it before they send Sync.
-                    self.channel.flush().await?;
+                    self.flush_idle(None).await?;
                 }
                 Err(gone) => return Err(gone),
             }
-            self.channel.relieve().await?;
+            if self.channel.is_full() {
+                self.flush_idle(None).await?;
+            }
+        }
+    }
+
+    /// Not only at Sync: a client that has stopped reading may never get there.
+    async fn free_locks_after_error(&mut self) {
+        self.session.fail();
+        if !self.session.is_implicit() {
+            self.session.free_what_failed().await;
+        } else if let Err(error) = self.session.end_implicit().await {
+            tracing::debug!(%error, "rolling back a failed pipeline");
         }
     }
 
@@ -158,7 +174,7 @@ impl Connection {
                 self.sync().await?;
                 self.ready().await?;
             }
-            Message::Flush => self.channel.flush().await?,
+            Message::Flush => self.flush_idle(None).await?,
             Message::Terminate => return Ok(Next::Leave),
             // What is left of a COPY whose end the client has not heard of yet.
             Message::CopyData | Message::CopyDone | Message::CopyFail(_) => {}
@@ -298,6 +314,10 @@ impl Connection {
     ) -> Result<usize, Failure> {
         let rows_max = rows_max.min(ROWS_PER_BATCH);
         let is_cancelled = self.session.core().is_cancelled();
+        // Outside a block, rows that are all in memory belong to a transaction that has ended.
+        if rows.is_ready() && self.is_idle() && !self.session.is_implicit() {
+            self.limits.statement_committed();
+        }
         let mut sent = 0;
         while !is_cancelled
             && sent < rows_max
@@ -309,7 +329,7 @@ impl Connection {
             let out = &mut self.channel.out;
             let written = out.stored_row(&row, columns, formats, &self.session);
             self.note(written)?;
-            self.channel.relieve().await?;
+            self.pace_rows().await?;
             sent += 1;
         }
         if sent > 0 {
@@ -328,7 +348,7 @@ impl Connection {
         for row in &batch {
             let written = self.channel.out.data_row(row, columns, formats, &self.session);
             self.note(written)?;
-            self.channel.relieve().await?;
+            self.pace_rows().await?;
         }
         Ok(batch.len())
     }
@@ -357,27 +377,10 @@ impl Connection {
         self.session.status() == TransactionStatus::Idle
     }
 
-    /// Tells a client that has been idle `since` then what has come for it. It may not read that: what
-    /// ends an idle session ends this, too.
-    async fn speak(&mut self, since: Instant) -> Result<(), Failure> {
-        let Connection { channel, session, drain, .. } = self;
-        let told = async {
-            send_notifications(session, channel).await?;
-            Ok(channel.flush().await?)
-        };
-        tokio::select! {
-            biased;
-            told = told => told,
-            () = drain.cancelled() => Err(shutting_down().into()),
-            missed = session.core().missed_notifications() => Err(missed.into()),
-            Err(error) = idle(session, Some(since), false) => Err(error.into()),
-        }
-    }
-
     async fn ready(&mut self) -> Result<(), Failure> {
         self.send_notices();
         if self.is_idle() {
-            send_notifications(&self.session, &mut self.channel).await?;
+            self.send_notifications(None).await?;
         }
         for (name, value) in self.session.take_parameter_changes() {
             self.channel.out.parameter_status(name, &value);
@@ -390,18 +393,8 @@ impl Connection {
         }
         self.extended.in_pipeline = false;
         self.channel.out.ready_for_query(status);
-        self.channel.flush().await?;
-        Ok(())
+        self.flush_idle(None).await
     }
-}
-
-/// What came from others, and from the session itself.
-async fn send_notifications(session: &Session, channel: &mut Channel) -> Result<(), Failure> {
-    while let Some(notification) = session.next_notification()? {
-        channel.out.notification(&notification);
-        channel.relieve().await?;
-    }
-    Ok(())
 }
 
 pub(crate) fn is_fatal(error: &SqlError) -> bool {
@@ -418,6 +411,6 @@ fn fatal(failure: Failure) -> Failure {
     }
 }
 
-fn shutting_down() -> SqlError {
+pub(crate) fn shutting_down() -> SqlError {
     SqlError::fatal("57P01", "terminating connection due to administrator command")
 }

@@ -4,17 +4,23 @@
 //! begins a COPY), CopyFail ends the statement with an error, and so does anything else. Data that
 //! is still under way after an error is thrown away by the connection's loop.
 
-use crate::connection::{Connection, Ended};
+use crate::connection::{Connection, Ended, shutting_down};
 use crate::failure::Failure;
-use crate::frontend::{self, Message};
-use crate::limits::interruption;
+use crate::limits::{interruption, stalled_in_drain};
+use frontend::Message;
 use sql::{CopyIn, CopyOut, SqlError};
 use std::io;
 
 impl Connection {
     pub(crate) async fn copy_in(&mut self, mut copy: Box<CopyIn>) -> Result<Ended, Failure> {
         self.channel.out.copy_in_response(copy.format, copy.columns);
-        self.channel.flush().await?;
+        match self.flush_in_statement().await {
+            Err(Failure::Statement(error)) => {
+                self.session.copy_fail(copy, "interrupted").await;
+                return Err(error.into());
+            }
+            flushed => flushed?,
+        }
         loop {
             let core = self.session.core().clone();
             let frame = tokio::select! {
@@ -28,6 +34,7 @@ impl Connection {
                     self.session.copy_fail(copy, "timed out").await;
                     return Err(error.into());
                 }
+                () = stalled_in_drain(&self.drain) => return Err(shutting_down().into()),
             };
             match frontend::decode(frame.tag, &frame.body) {
                 Ok(Message::CopyData) => self.session.copy_write(&mut copy, frame.body).await?,
@@ -65,7 +72,7 @@ impl Connection {
                 let written = self.channel.out.copy_data(message);
                 self.note(written)?;
             }
-            self.channel.relieve().await?;
+            self.pace_rows().await?;
         }
         self.channel.out.copy_done();
         Ok(Ended::Complete(copy.tag().into()))

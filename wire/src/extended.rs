@@ -11,8 +11,8 @@
 use crate::channel::Frame;
 use crate::connection::{Connection, Ended};
 use crate::failure::Failure;
-use crate::frontend::{self, Bind, Formats, Message, Target};
 use crate::rows;
+use frontend::{Bind, Formats, Message, Target};
 use sql::session::portal::{Portal, Run};
 use sql::{Outcome, Prepared, SqlError, TransactionStatus};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! What can end a message's handling early.
 
-use crate::frontend::Malformed;
 use crate::rows::not_utf8;
+use frontend::Malformed;
 use sql::SqlError;
 use std::io;
 
@@ -33,6 +33,9 @@ impl From<Malformed> for Failure {
             Malformed::UnterminatedString => SqlError::new("08P01", "invalid string in message"),
             Malformed::BadField(field) => {
                 SqlError::new("08P01", format!("invalid {field} in message"))
+            }
+            Malformed::NotUtf8(bytes) if matches!(bytes[..], [0xfe | 0xff]) => {
+                not_utf8(&bytes).with_hint("The text looks like UTF-16. Save it as UTF-8.")
             }
             Malformed::NotUtf8(bytes) => not_utf8(&bytes),
         };

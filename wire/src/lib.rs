@@ -7,13 +7,14 @@
 //! extended.rs     Parse, Bind, Describe, Execute, Close; portals
 //! copy.rs         COPY's messages
 //! channel.rs      the socket: frames in, one buffer out
-//! frontend.rs     bodies of the client's messages, decoded in place
+//! sending.rs      waiting for a client that does not read
 //! outgoing.rs     the server's messages; rows.rs  rows and parameters in text and binary form
 //! scram.rs tls.rs config.rs limits.rs failure.rs
 //! ```
 //!
 //! pgwire gives us SCRAM and start-up's messages. Its connection loop flushes after every message,
-//! and its decoders trust lengths, so the loop, the frames and the hot messages are ours.
+//! and its decoders trust lengths, so the loop, the frames and the hot messages are ours; the
+//! crate `frontend` decodes them.
 //!
 //! Invariants, as absences: wire knows no SQL and no type's form; nothing a client sends makes it
 //! panic or allocate more than it has sent; no byte is flushed before Sync, Flush, a full buffer or a
@@ -25,16 +26,16 @@ mod connection;
 mod copy;
 mod extended;
 mod failure;
-mod frontend;
 mod limits;
 mod outgoing;
 mod rows;
 mod scram;
+mod sending;
 mod serve;
 mod startup;
 pub mod tls;
 
-pub use config::{Authentication, TlsSource, WireConfig};
+pub use config::{Authentication, SOCKETS_BEYOND_LIMIT, TlsSource, WireConfig};
 pub use serve::{serve, turn_everybody_away};
 pub use tls::TlsError;
 /// What [`serve`] listens to for its end.

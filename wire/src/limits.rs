@@ -8,7 +8,11 @@ use sql::{Session, SqlError, SqlResult, TransactionStatus};
 use std::future::pending;
 use std::time::Duration;
 use tokio::task::coop::unconstrained;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
+use tokio_util::sync::CancellationToken;
+
+/// How long a drain waits for a client that neither reads its answers nor sends its COPY data.
+const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// When the running statement's time is over; `None`: never.
 #[derive(Clone, Copy, Debug, Default)]
@@ -23,6 +27,12 @@ impl Limits {
         let after = |timeout: Duration| Instant::now() + timeout;
         let [statement, transaction] = session.timeouts();
         *self = Limits { statement: statement.map(after), transaction: transaction.map(after) };
+    }
+
+    /// The statement has committed, and only its rows are left to send: a time-out would report as
+    /// failed what has happened.
+    pub fn statement_committed(&mut self) {
+        self.statement = None;
     }
 
     /// `work`, a part of the running statement, unless the statement is to end before that.
@@ -96,6 +106,12 @@ pub async fn idle(
         },
         () = at(session.transaction_deadline()) => Err(transaction_over()),
     }
+}
+
+/// Returns when a drain has waited long enough for a client that makes no progress.
+pub async fn stalled_in_drain(drain: &CancellationToken) {
+    drain.cancelled().await;
+    sleep(STALL_TIMEOUT).await;
 }
 
 fn transaction_over() -> SqlError {

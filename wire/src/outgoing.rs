@@ -5,8 +5,8 @@
 //! row's values are formatted where they will be sent from (`rows.rs`).
 //! <https://www.postgresql.org/docs/15/protocol-message-formats.html>
 
-use crate::frontend::Formats;
 use datum::SqlType;
+use frontend::Formats;
 use sql::{ColumnDesc, CopyFormat, Notification, SqlError, TransactionStatus};
 
 /// PostgreSQL's limit for one message; libpq refuses longer ones.

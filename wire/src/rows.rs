@@ -4,9 +4,9 @@
 //! Integers, booleans and texts, most of what most queries answer, are written without a detour;
 //! other text forms go through one reused scratch string, binary forms are datum's.
 
-use crate::frontend::{Bind, Formats};
 use crate::outgoing::Outgoing;
 use datum::{ColumnType, Datum, DatumError, SqlType, TypeContext};
+use frontend::{Bind, Formats};
 use sql::{ColumnDesc, Field, Session, SqlError, StoredRow};
 
 impl Outgoing {

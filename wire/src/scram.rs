@@ -8,7 +8,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use pgwire::api::auth::sasl::scram::{
-    ScramSecret, ScramServerAuth, ScramServerAuthWaitingForClientFinal, gen_salted_password,
+    ScramSecret, ScramServerAuth, ScramServerAuthWaitingForClientFinal,
 };
 
 pub const MECHANISM: &str = "SCRAM-SHA-256";
@@ -33,12 +33,10 @@ fn parse(verifier: &str) -> Option<ScramSecret> {
     sound.then_some(ScramSecret::Verifier { salt, iterations, stored_key, server_key })
 }
 
-/// A verifier that no password fits. The salt depends on the name only, as a real one would.
-fn mock(user: &str, mock_key: &[u8; 32]) -> ScramSecret {
-    let mut salt = gen_salted_password(user, mock_key, 1);
-    salt.truncate(SALT_BYTES);
+/// A verifier that no password fits.
+fn mock(salt: [u8; SALT_BYTES]) -> ScramSecret {
     ScramSecret::Verifier {
-        salt,
+        salt: salt.to_vec(),
         iterations: ITERATIONS,
         stored_key: rand::random::<[u8; KEY_BYTES]>().to_vec(),
         server_key: rand::random::<[u8; KEY_BYTES]>().to_vec(),
@@ -63,14 +61,13 @@ pub struct Exchange {
 impl Exchange {
     /// Answers client-first with server-first.
     pub fn begin(
-        user: &str,
         verifier: Option<&str>,
-        mock_key: &[u8; 32],
+        mock_salt: [u8; SALT_BYTES],
         client_first: &[u8],
     ) -> Result<(String, Exchange), ScramFailure> {
         let secret = verifier.and_then(parse);
         let may_succeed = secret.is_some();
-        let secret = secret.unwrap_or_else(|| mock(user, mock_key));
+        let secret = secret.unwrap_or_else(|| mock(mock_salt));
         ScramServerAuth::new()
             .on_client_first_message_with_secret(client_first, secret)
             .map(|(server_first, waiting)| (server_first, Exchange { waiting, may_succeed }))
@@ -110,10 +107,9 @@ mod tests {
     #[test]
     fn garbage_is_malformed_and_never_panics() {
         for first in [&b""[..], b"n", b"n,,", b"n,,n=,r=", b"p=tls-unique,,n=u,r=x", b"\xff\xff"] {
-            let Ok((_, exchange)) = Exchange::begin("u", None, &[7; 32], first) else { continue };
+            let Ok((_, exchange)) = Exchange::begin(None, [7; 16], first) else { continue };
             for last in [&b""[..], b"c=biws", b"c=biws,r=zzz,p=!!", b"\xff"] {
-                let (_, again) =
-                    Exchange::begin("u", None, &[7; 32], first).expect("it began before");
+                let (_, again) = Exchange::begin(None, [7; 16], first).expect("it began before");
                 assert!(again.finish(last).is_err());
             }
             assert!(exchange.finish(b"c=biws,r=,p=").is_err());

@@ -1,7 +1,7 @@
 //! The listener: one task per client, a limit on how many, and an orderly end.
 
-use crate::channel::Channel;
-use crate::config::WireConfig;
+use crate::channel::{Channel, Stream};
+use crate::config::{SOCKETS_BEYOND_LIMIT, WireConfig};
 use crate::connection::Connection;
 use crate::startup::{self, Door, Entry};
 use sql::SqlError;
@@ -17,8 +17,11 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 /// Sockets beyond `connections_max` that are heard out, to be told so or to cancel a statement.
-const REFUSALS_MAX: usize = 64;
+/// The listener holds one more while it waits for a place.
+const REFUSALS_MAX: usize = SOCKETS_BEYOND_LIMIT - 1;
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long such a socket may stay silent once half of these places are taken.
+const CROWDED_SILENCE: Duration = Duration::from_millis(100);
 /// How long a client may take to read the last words of its session.
 const GOODBYE_TIMEOUT: Duration = Duration::from_secs(5);
 /// After `accept` failed (no file descriptor left): wait for some to come back.
@@ -35,32 +38,33 @@ pub async fn serve(
     let drain_timeout = config.drain_timeout;
     let sessions = Arc::new(Semaphore::new(config.connections_max.min(Semaphore::MAX_PERMITS)));
     let refusals = Arc::new(Semaphore::new(REFUSALS_MAX));
-    let door = Arc::new(Door { sql, config, mock_key: rand::random() });
+    let door = Arc::new(Door { sql, config });
     let mut clients = JoinSet::new();
     loop {
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
-            Some(ended) = clients.join_next() => {
-                note(ended);
-                continue;
-            }
-            () = shutdown.cancelled() => break,
-        };
-        let (stream, peer) = match accepted {
-            Ok(accepted) => accepted,
-            Err(error) => {
-                tracing::warn!(%error, "accepting a connection failed");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-                continue;
+        // Further clients wait in the kernel's backlog, which takes no descriptor of ours.
+        let admitted = async {
+            let (stream, peer) = accept(&listener).await;
+            tokio::select! {
+                biased;
+                permit = acquire(&sessions) => (stream, peer, Ok(permit)),
+                permit = acquire(&refusals) => (stream, peer, Err(permit)),
             }
         };
+        tokio::pin!(admitted);
+        let admitted = loop {
+            tokio::select! {
+                admitted = &mut admitted => break Some(admitted),
+                Some(ended) = clients.join_next() => note(ended),
+                () = shutdown.cancelled() => break None,
+            }
+        };
+        let Some((stream, peer, place)) = admitted else { break };
         // Each has a token of its own: waiting on a shared one would be a lock that all contend for.
         let drain = shutdown.child_token();
-        if let Ok(permit) = sessions.clone().try_acquire_owned() {
-            clients.spawn(client(door.clone(), stream, peer, drain, permit));
-        } else if let Ok(permit) = refusals.clone().try_acquire_owned() {
-            clients.spawn(refusal(door.clone(), stream, peer, permit));
-        }
+        match place {
+            Ok(permit) => clients.spawn(client(door.clone(), stream, peer, drain, permit)),
+            Err(permit) => clients.spawn(refusal(door.clone(), stream, peer, permit)),
+        };
     }
     drop(listener);
     door.sql.shut_down();
@@ -83,11 +87,8 @@ pub async fn serve(
 pub async fn turn_everybody_away(listener: &TcpListener) -> Infallible {
     let refusals = Arc::new(Semaphore::new(REFUSALS_MAX));
     loop {
-        let Ok((stream, _)) = listener.accept().await else {
-            tokio::time::sleep(ACCEPT_PAUSE).await;
-            continue;
-        };
-        let Ok(permit) = refusals.clone().try_acquire_owned() else { continue };
+        let permit = acquire(&refusals).await;
+        let (stream, _) = accept(listener).await;
         tokio::spawn(async move {
             let error = SqlError::fatal("57P03", "the database system is starting up");
             if let Ok(Some(channel)) = timeout(REFUSAL_TIMEOUT, startup::hear_out(stream)).await {
@@ -96,6 +97,27 @@ pub async fn turn_everybody_away(listener: &TcpListener) -> Infallible {
             drop(permit);
         });
     }
+}
+
+/// The next client. A failure, such as a lack of file descriptors, is logged once and waited out.
+async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
+    let mut logged = false;
+    loop {
+        match listener.accept().await {
+            Ok(accepted) => return accepted,
+            Err(error) if !std::mem::replace(&mut logged, true) => {
+                tracing::warn!(%error, "accepting a connection failed; retrying");
+            }
+            Err(_) => {}
+        }
+        tokio::time::sleep(ACCEPT_PAUSE).await;
+    }
+}
+
+async fn acquire(places: &Arc<Semaphore>) -> OwnedSemaphorePermit {
+    // Unconstrained: a free place must not look taken because the task has used up its budget.
+    let permit = tokio::task::coop::unconstrained(places.clone().acquire_owned()).await;
+    permit.expect("the semaphore is never closed")
 }
 
 fn note(ended: Result<(), tokio::task::JoinError>) {
@@ -138,8 +160,14 @@ async fn refusal(
     door: Arc<Door>,
     stream: TcpStream,
     peer: SocketAddr,
-    _permit: OwnedSemaphorePermit,
+    permit: OwnedSemaphorePermit,
 ) {
+    let is_crowded = permit.semaphore().available_permits() < REFUSALS_MAX / 2;
+    let silence = if is_crowded { CROWDED_SILENCE } else { REFUSAL_TIMEOUT };
+    if timeout(silence, stream.peek(&mut [0])).await.is_err() {
+        // Clients accept an error in place of any first answer.
+        return refuse(Channel::new(Stream::Plain(stream)), &startup::too_many_clients()).await;
+    }
     match timeout(REFUSAL_TIMEOUT, door.enter(stream, peer, true)).await {
         Ok(Entry::Refused(channel, error)) => refuse(channel, &error).await,
         Ok(Entry::Ready(..) | Entry::Nobody) | Err(_) => {}

@@ -11,17 +11,17 @@
 //!                                        ParameterStatus..., BackendKeyData, ReadyForQuery
 //! ```
 //!
-//! Nothing here allocates by what a stranger announces: start-up packets are at most 10,000 bytes,
-//! passwords 65,535, and the whole of it ends at `startup_timeout` (in `serve.rs`).
+//! Nothing here allocates by what a stranger announces: packets and messages are at most 10,000
+//! bytes, and the whole of it ends at `startup_timeout` (in `serve.rs`).
 
 use crate::channel::{Channel, ReadFailure, Stream};
 use crate::config::{Authentication, WireConfig};
 use crate::failure::Failure;
-use crate::frontend::{Body, Malformed};
 use crate::outgoing::Outgoing;
 use crate::scram::{self, Exchange, ScramFailure};
 use crate::tls;
 use bytes::{Bytes, BytesMut};
+use frontend::{Body, Malformed, StartupPacket, decode_startup};
 use pgwire::messages::startup::{
     Authentication as Answer, BackendKeyData, NegotiateProtocolVersion, SecretKey,
 };
@@ -33,9 +33,6 @@ use tokio_rustls::{TlsAcceptor, rustls};
 
 const PROTOCOL_3_0: u32 = 3 << 16;
 const PROTOCOL_3_2: u32 = 3 << 16 | 2;
-const CANCEL_REQUEST: u32 = 80_877_102;
-const SSL_REQUEST: u32 = 80_877_103;
-const GSSENC_REQUEST: u32 = 80_877_104;
 /// The first byte of a TLS handshake: a client that does not ask first (PostgreSQL 17).
 const TLS_HANDSHAKE: u8 = 0x16;
 
@@ -43,8 +40,6 @@ const TLS_HANDSHAKE: u8 = 0x16;
 pub struct Door {
     pub sql: Arc<sql::Server>,
     pub config: WireConfig,
-    /// Makes up verifiers for unknown roles.
-    pub mock_key: [u8; 32],
 }
 
 /// How a start-up went.
@@ -58,18 +53,22 @@ pub enum Entry {
 
 /// Reads what a client begins with, without encryption; `None` if nobody is left to be told.
 pub async fn hear_out(stream: TcpStream) -> Option<Channel> {
-    let mut channel = Channel::new(Stream::Plain(stream), 0);
+    let mut channel = Channel::new(Stream::Plain(stream));
     loop {
         let packet = channel.read_startup().await.ok()?;
-        match u32::from_be_bytes(*packet.first_chunk::<4>()?) {
-            SSL_REQUEST | GSSENC_REQUEST => {
+        match decode_startup(&packet) {
+            Ok(StartupPacket::Ssl | StartupPacket::GssEncryption) => {
                 channel.out.negotiation(b'N');
                 channel.flush().await.ok()?;
             }
-            CANCEL_REQUEST => return None,
+            Ok(StartupPacket::Cancel { .. }) => return None,
             _ => return Some(channel),
         }
     }
+}
+
+pub fn too_many_clients() -> SqlError {
+    SqlError::fatal("53300", "sorry, too many clients already")
 }
 
 impl Door {
@@ -114,19 +113,18 @@ impl Door {
     }
 
     async fn open_channel(&self, stream: TcpStream) -> std::io::Result<Channel> {
-        let bytes_max = self.config.message_bytes_max;
         let Some(tls) = &self.config.tls else {
-            return Ok(Channel::new(Stream::Plain(stream), bytes_max));
+            return Ok(Channel::new(Stream::Plain(stream)));
         };
         let mut first = [0];
         if stream.peek(&mut first).await? == 0 || first[0] != TLS_HANDSHAKE {
-            return Ok(Channel::new(Stream::Plain(stream), bytes_max));
+            return Ok(Channel::new(Stream::Plain(stream)));
         }
         let stream = TlsAcceptor::from(tls.clone()).accept(stream).await?;
         if stream.get_ref().1.alpn_protocol() != Some(tls::ALPN) {
             return Err(std::io::Error::other("direct TLS without ALPN protocol postgresql"));
         }
-        Ok(Channel::new(Stream::Tls(Box::new(stream)), bytes_max))
+        Ok(Channel::new(Stream::Tls(Box::new(stream))))
     }
 
     async fn accept_tls(
@@ -143,9 +141,7 @@ impl Door {
             }
         };
         match TlsAcceptor::from(config).accept(stream).await {
-            Ok(stream) => {
-                Some(Channel::new(Stream::Tls(Box::new(stream)), self.config.message_bytes_max))
-            }
+            Ok(stream) => Some(Channel::new(Stream::Tls(Box::new(stream)))),
             Err(error) => {
                 tracing::debug!(%peer, %error, "TLS handshake failed");
                 None
@@ -158,10 +154,8 @@ impl Door {
         let (mut asked_tls, mut asked_gss) = (false, false);
         loop {
             let packet = channel.read_startup().await?;
-            let mut body = Body { rest: &packet };
-            let code = body.i32().map_err(malformed)? as u32;
-            match code {
-                SSL_REQUEST if !asked_tls => {
+            match decode_startup(&packet).map_err(malformed)? {
+                StartupPacket::Ssl if !asked_tls => {
                     asked_tls = true;
                     if let Some(tls) = self.config.tls.clone().filter(|_| !channel.is_tls()) {
                         channel.out.negotiation(b'S');
@@ -171,22 +165,25 @@ impl Door {
                     channel.out.negotiation(b'N');
                     channel.flush().await?;
                 }
-                GSSENC_REQUEST if !asked_gss => {
+                StartupPacket::GssEncryption if !asked_gss => {
                     asked_gss = true;
                     channel.out.negotiation(b'N');
                     channel.flush().await?;
                 }
-                CANCEL_REQUEST => {
-                    let pid = body.i32().map_err(malformed)?;
-                    let secret = body.i32().map_err(malformed)?;
+                StartupPacket::Ssl | StartupPacket::GssEncryption => {
+                    return Err(SqlError::fatal("0A000", "encryption was requested twice").into());
+                }
+                StartupPacket::Cancel { pid, secret } => {
                     return Ok(Request::Cancel { pid, secret });
                 }
-                version if version >> 16 == 3 => {
-                    let startup = Startup::read(version, body)?;
+                StartupPacket::Startup { version, parameters } => {
+                    let owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
+                    let parameters = parameters.into_iter().map(owned).collect();
+                    let startup = Startup { version, parameters };
                     negotiate_version(&startup, &mut channel.out)?;
                     return Ok(Request::Startup(startup));
                 }
-                version => {
+                StartupPacket::OtherVersion(version) => {
                     return Err(SqlError::fatal(
                         "0A000",
                         format!(
@@ -209,8 +206,7 @@ impl Door {
         full: bool,
     ) -> Entry {
         if full {
-            let error = SqlError::fatal("53300", "sorry, too many clients already");
-            return Entry::Refused(channel, error);
+            return Entry::Refused(channel, too_many_clients());
         }
         match self.open_session(&mut channel, startup, peer).await {
             Ok(session) => Entry::Ready(channel, Box::new(session)),
@@ -230,6 +226,7 @@ impl Door {
             Authentication::Scram => self.authenticate(channel, &params.user).await?,
         }
         let session = self.sql.connect(params).await?;
+        channel.authenticated(self.config.message_bytes_max);
         let out = &mut channel.out;
         pgwire_message(out, &Answer::Ok)?;
         for (name, value) in session.parameters() {
@@ -261,7 +258,7 @@ impl Door {
             ScramFailure::Malformed => protocol_violation("malformed SCRAM message").into(),
         };
         let (server_first, exchange) =
-            Exchange::begin(user, verifier.as_deref(), &self.mock_key, client_first)
+            Exchange::begin(verifier.as_deref(), self.sql.mock_salt(user), client_first)
                 .map_err(refuse)?;
         let client_final = ask(channel, &Answer::SASLContinue(Bytes::from(server_first))).await?;
         let server_final = exchange.finish(&client_final).map_err(refuse)?;
@@ -282,19 +279,6 @@ struct Startup {
 }
 
 impl Startup {
-    fn read(version: u32, mut body: Body<'_>) -> Result<Startup, Failure> {
-        let mut parameters = Vec::new();
-        while body.rest != [0] {
-            let name = body.string().map_err(malformed)?;
-            let value = body.string().map_err(malformed)?;
-            if name.is_empty() {
-                return Err(invalid_layout().into());
-            }
-            parameters.push((name.to_owned(), value.to_owned()));
-        }
-        Ok(Startup { version, parameters })
-    }
-
     fn into_params(self, peer: SocketAddr) -> Result<ConnectParams, SqlError> {
         let mut params = ConnectParams { peer: Some(peer), ..ConnectParams::default() };
         for (name, value) in self.parameters {
@@ -384,10 +368,6 @@ fn refused(channel: Channel, failure: Failure, peer: SocketAddr) -> Entry {
 }
 
 fn malformed(_: Malformed) -> SqlError {
-    invalid_layout()
-}
-
-fn invalid_layout() -> SqlError {
     protocol_violation("invalid startup packet layout: expected terminator as last byte")
 }
 

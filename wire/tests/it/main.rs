@@ -1,5 +1,6 @@
 //! PostgreSQL's protocol, byte by byte, against sessions.
 
+mod admission;
 mod bad_input;
 mod formats;
 mod harness;
@@ -7,3 +8,4 @@ mod notifications;
 mod portals;
 mod protocol;
 mod sessions;
+mod stalled_clients;

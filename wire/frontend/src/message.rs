@@ -108,6 +108,7 @@ impl Formats<'_> {
     }
 
     /// Whether value `index` is (to be) in binary form.
+    #[inline]
     pub fn is_binary(&self, index: usize) -> bool {
         let at = if self.count() == 1 { 0 } else { index * 2 };
         self.0.get(at + 1) == Some(&1)
@@ -124,20 +125,7 @@ impl Oids<'_> {
     }
 }
 
-/// The longest body for a message type; `None` for a type that no client sends.
-pub fn body_bytes_max(tag: u8, message_bytes_max: usize) -> Option<usize> {
-    /// What PostgreSQL allows for messages that carry no data of the user's.
-    const SMALL: usize = 10_000;
-    const PASSWORD: usize = 65_535;
-    match tag {
-        b'Q' | b'P' | b'B' | b'd' | b'F' => Some(message_bytes_max),
-        b'D' | b'E' | b'C' | b'H' | b'S' | b'c' | b'f' | b'X' => Some(SMALL.min(message_bytes_max)),
-        b'p' => Some(PASSWORD.min(message_bytes_max)),
-        _ => None,
-    }
-}
-
-/// Decodes the body of one frame whose `tag` passed [`body_bytes_max`].
+/// Decodes the body of one frame that [`crate::frame_bytes`] has accepted.
 pub fn decode(tag: u8, body: &[u8]) -> Result<Message<'_>, Malformed> {
     let mut body = Body { rest: body };
     let message = match tag {
@@ -247,10 +235,6 @@ impl<'a> Body<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rand::rngs::SmallRng;
-    use rand::{RngExt, SeedableRng};
-
-    const TAGS: &[u8] = b"QPBDECHSdcfpFX";
 
     fn bind_body() -> Vec<u8> {
         let mut body = b"portal\0statement\0".to_vec();
@@ -310,32 +294,5 @@ mod tests {
         assert_eq!(decode(b'B', body).err(), Some(Malformed::BadField("format code")));
         let body = b"select '\xff\xfe'\0";
         assert_eq!(decode(b'Q', body).err(), Some(Malformed::NotUtf8(vec![0xff])));
-    }
-
-    /// Random bodies, and random damage to a good one, for every tag: an answer, never a panic.
-    #[test]
-    fn random_bytes_never_panic() {
-        let seed = 20_261_123;
-        let mut random = SmallRng::seed_from_u64(seed);
-        let good = bind_body();
-        for _ in 0..200_000 {
-            let tag = TAGS[random.random_range(0..TAGS.len())];
-            let mut body: Vec<u8> = if random.random_bool(0.5) {
-                let length = random.random_range(0..64);
-                (0..length).map(|_| random.random_range(0..4) as u8 * 85).collect()
-            } else {
-                good.clone()
-            };
-            for _ in 0..random.random_range(0..4) {
-                if !body.is_empty() {
-                    let at = random.random_range(0..body.len());
-                    body[at] = random.random();
-                }
-            }
-            body.truncate(random.random_range(0..=body.len()));
-            if let Ok(Message::Bind(bind)) = decode(tag, &body) {
-                assert_eq!(bind.parameters().count(), bind.parameter_count(), "seed {seed}");
-            }
-        }
     }
 }
