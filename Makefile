@@ -18,7 +18,7 @@ CRATES := $(shell sed -n 's/^\([a-z_]*\) = { opt-level.*/\1/p' Cargo.toml)
 OPTIMISED := $(foreach crate,$(CRATES),--config profile.dev.package.$(crate).opt-level=3 \
 	--config profile.dev.package.$(crate).debug-assertions=false)
 
-.PHONY: build release run demo demo-partition check test soak bench lint fmt bless setup env
+.PHONY: build release run demo demo-partition check test fuzz soak bench lint fmt bless setup env
 
 ## env: what to evaluate in a shell that calls cargo directly: eval $(make -s env)
 env:
@@ -55,6 +55,10 @@ check: setup
 test: setup
 	cargo fmt --all --check
 	cargo nextest run --workspace --tests --no-fail-fast
+
+## fuzz: the four targets of crates/properties under cargo-fuzz, FUZZ_SECONDS (600) each, two at a time
+fuzz:
+	@scripts/fuzz $(CARGO_TARGET_DIR)-fuzz $(FUZZ_TARGETS)
 
 ## soak: the long versions of the process-level tests, optimised
 soak: setup

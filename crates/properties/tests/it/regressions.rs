@@ -1,0 +1,27 @@
+//! Inputs that once broke a property. Those of the lexer are in `tests/slt/lexer.slt`.
+
+use datum::{IntervalStyle, SqlType, TypeContext, binary, text};
+
+#[test]
+fn an_empty_vector_survives_its_binary_form() {
+    for ty in [SqlType::Int2Vector, SqlType::OidVector] {
+        let empty = text::parse(&ty.clone().into(), "", &TypeContext::default()).unwrap();
+        let mut bytes = Vec::new();
+        binary::encode(&empty, &ty, &mut bytes);
+        assert_eq!(binary::decode(&ty.into(), &bytes), Ok(empty));
+    }
+}
+
+#[test]
+fn a_leading_minus_covers_all_fields_in_the_sql_standard_interval_style() {
+    let standard =
+        TypeContext { interval_style: IntervalStyle::SqlStandard, ..TypeContext::default() };
+    for (literal, meaning) in [
+        ("-10 12:00:00", "-10 days -12:00:00"),
+        ("-1 day 2 hours", "-1 days -02:00:00"),
+        ("-10 +12:00:00", "-10 days +12:00:00"),
+    ] {
+        let value = text::parse(&SqlType::Interval.into(), literal, &standard).unwrap();
+        assert_eq!(text::to_string(&value, &SqlType::Interval, &TypeContext::default()), meaning);
+    }
+}
