@@ -182,6 +182,12 @@ pub trait Engine: EngineReader + 'static {
     /// Makes every batch written so far durable.
     fn sync_wal(&self) -> StorageResult<()>;
 
+    /// Makes every batch written so far durable without the write-ahead log, so that it survives the
+    /// loss of that log. Slow.
+    fn flush(&self) -> StorageResult<()> {
+        self.sync_wal()
+    }
+
     /// A consistent view of all families, for as long as it is held.
     fn snapshot(&self) -> Arc<dyn EngineReader>;
 

@@ -12,6 +12,7 @@
 //! mvcc.rs          versions of a key: formats, point reads, scans at a timestamp
 //! row_cache.rs     newest versions of rows that are read one by one
 //! space.rs         how much room the file system has
+//! sync_mark.rs     detects a write-ahead log that has lost synced writes
 //! ```
 //!
 //! Invariants, as absences: storage knows nothing about ranges, Raft, transactions that are still
@@ -30,6 +31,7 @@ pub mod mvcc;
 pub mod rocks_engine;
 pub mod row_cache;
 mod space;
+mod sync_mark;
 
 pub use crash_engine::CrashEngine;
 pub use engine::{BatchOp, Cf, Engine, EngineIterator, EngineReader, IterOptions, WriteBatch};
@@ -38,3 +40,4 @@ pub use gc::{Garbage, Marks};
 pub use lookup::Lookup;
 pub use rocks_engine::{RocksEngine, RocksOptions};
 pub use row_cache::RowCache;
+pub use sync_mark::{LogLoss, LossKind};

@@ -4,6 +4,9 @@
 //! write stays in a buffer of the process until somebody syncs, so a write that carries only
 //! applied state (which the Raft log can replay) costs no system call.
 //!
+//! Each sync is numbered in RocksDB's default family, so that a log that has lost synced writes is
+//! noticed at the next start (`sync_mark.rs`).
+//!
 //! Memory is bounded by `RocksOptions`: one cache for all blocks, indexes and filters, one budget
 //! for all memory tables.
 
@@ -14,19 +17,22 @@ use crate::gc::{Filter, Garbage};
 use crate::keyspace;
 use crate::row_cache::RowCache;
 use crate::space::{Space, space_of};
+use crate::sync_mark::{LogLoss, LossKind, MarkFile, Replayed, Synced};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use rocksdb::compaction_filter::CompactionFilter;
 use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilterFactory};
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor,
     CompactOptions, CompactionDecision, DBCompressionType, DBRawIteratorWithThreadMode,
-    DBRecoveryMode, DBWithThreadMode, LogLevel, Options, ReadOptions, SingleThreaded,
-    SliceTransform, SnapshotWithThreadMode, WriteOptions,
+    DBRecoveryMode, DBWithThreadMode, FlushOptions, IteratorMode, LogLevel, Options, ReadOptions,
+    SingleThreaded, SliceTransform, SnapshotWithThreadMode, WriteOptions,
 };
 use std::ffi::CStr;
 use std::mem::ManuallyDrop;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Families are made when it is opened, and never later.
@@ -79,20 +85,48 @@ pub struct RocksEngine {
     garbage: Arc<Garbage>,
     /// How the room on the disk is found out.
     measure: fn(&Path) -> Option<Space>,
+    /// The number of the last sync. Held while the next number is written, to keep their order.
+    last_sync: Mutex<u64>,
+    /// Written since the last sync.
+    unsynced_bytes: AtomicU64,
+    /// The process is about to end: every sync flushes.
+    is_closing: AtomicBool,
+    /// Last, so that the directory stays locked until the database is closed.
+    mark: MarkFile,
 }
 
 impl RocksEngine {
     /// Opens or creates the store in `dir`.
     ///
     /// # Errors
-    /// `Io` if another process holds the directory, `Corruption` if the files are damaged.
+    /// `Io` if another process holds the directory, `Corruption` if the files are damaged or the
+    /// write-ahead log has lost more than a torn end.
     pub fn open(dir: &Path, options: &RocksOptions) -> StorageResult<Self> {
+        Self::open_with(dir, options, |loss, _| match loss.kind {
+            LossKind::TornEnd => Ok(WriteBatch::new()),
+            LossKind::Missing | LossKind::Damaged => {
+                Err(StorageError::Corruption(loss.to_string()))
+            }
+        })
+    }
+
+    /// As [`open`](Self::open), but `on_loss` decides about a log that has lost synced writes. It is
+    /// shown what is left. If it fails, the directory stays as it was. Otherwise its batch is written
+    /// in the step that erases the evidence, and the loss is not reported again.
+    ///
+    /// # Errors
+    /// Also those of `on_loss`.
+    pub fn open_with<E: From<StorageError>>(
+        dir: &Path,
+        options: &RocksOptions,
+        on_loss: impl FnOnce(&LogLoss, &dyn EngineReader) -> Result<WriteBatch, E>,
+    ) -> Result<Self, E> {
         let space = space_of(dir).or_else(|| space_of(dir.parent()?));
         let options = &options.clone().fit(space);
         let cache = Cache::new_hyper_clock_cache(options.block_cache_bytes, 0);
         let garbage = Arc::<Garbage>::default();
         let families = || {
-            Cf::ALL.into_iter().map(|cf| {
+            let ours = Cf::ALL.into_iter().map(|cf| {
                 let mut family = family_options(cf, &cache, options);
                 if let Cf::Data | Cf::Txn = cf {
                     let garbage = garbage.clone();
@@ -100,8 +134,22 @@ impl RocksEngine {
                     family.set_periodic_compaction_seconds(FILE_AGE_MAX.as_secs());
                 }
                 ColumnFamilyDescriptor::new(cf.name(), family)
-            })
+            });
+            let syncs = family_options(Cf::Local, &cache, options);
+            ours.chain([ColumnFamilyDescriptor::new(rocksdb::DEFAULT_COLUMN_FAMILY_NAME, syncs)])
         };
+        let (mark, found) = MarkFile::open(dir)?;
+        let mut decision = WriteBatch::new();
+        if let Some(found) = &found {
+            // Read-only, because a recovery that may write deletes the log that it could not read.
+            let mut read_only = database_options(options);
+            read_only.create_if_missing(false);
+            let db = Db::open_cf_descriptors_read_only(&read_only, dir, families(), false);
+            let db = db.map_err(classify)?;
+            if let Some(loss) = found.loss(&replayed(&db)?, dir) {
+                decision = on_loss(&loss, &RocksSnapshot::new(Arc::new(db)))?;
+            }
+        }
         let ballast = Ballast::new(dir, options.wal_bytes_max);
         let db = ballast.open(|| {
             Db::open_cf_descriptors(&database_options(options), dir, families()).map_err(|error| {
@@ -112,11 +160,93 @@ impl RocksEngine {
             })
         })?;
         ballast.keep(space_of(dir).map_or(0, |space| space.available));
-        let rows = RowCache::new(options.row_cache_bytes);
-        let dir = dir.to_owned();
-        let engine = Self { db: Arc::new(db), cache, rows, dir, garbage, measure: space_of };
+        let engine = Self {
+            db: Arc::new(db),
+            cache,
+            rows: RowCache::new(options.row_cache_bytes),
+            dir: dir.to_owned(),
+            garbage,
+            measure: space_of,
+            last_sync: Mutex::new(0),
+            unsynced_bytes: AtomicU64::new(0),
+            is_closing: AtomicBool::new(false),
+            mark,
+        };
+        engine.resume_numbering(found.map_or(0, |found| found.synced.number), &decision)?;
         engine.garbage.load(&engine)?;
         Ok(engine)
+    }
+
+    /// For a clean stop: nothing that is synced before or after this call depends on the
+    /// write-ahead log.
+    ///
+    /// # Errors
+    /// Of the disk. The log still has everything then.
+    pub fn close(&self) -> StorageResult<()> {
+        self.is_closing.store(true, Ordering::SeqCst);
+        self.sync_wal()?;
+        self.mark.sync();
+        Ok(())
+    }
+
+    /// Leaves one sync number, above `marked` and above all that the log had.
+    fn resume_numbering(&self, marked: u64, along: &WriteBatch) -> StorageResult<()> {
+        let mut batch = self.translate(along);
+        let numbers = replayed(&self.db)?.numbers;
+        let last = numbers.last().map_or(marked, |last| marked.max(*last));
+        for stale in numbers.into_iter().filter(|number| *number != last) {
+            batch.single_delete_cf(syncs(&self.db), stale.to_be_bytes());
+        }
+        *self.last_sync.lock() = last;
+        self.write_synced(batch)?;
+        self.mark.sync();
+        Ok(())
+    }
+
+    /// Writes `batch` with the next sync number, and returns when all before it is durable.
+    fn write_synced(&self, mut batch: rocksdb::WriteBatch) -> StorageResult<()> {
+        let has_writes = !batch.is_empty();
+        let synced = {
+            let mut last = self.last_sync.lock();
+            let number = *last + 1;
+            batch.put_cf(syncs(&self.db), number.to_be_bytes(), []);
+            // Unlike a tombstone, it vanishes together with its key.
+            batch.single_delete_cf(syncs(&self.db), last.to_be_bytes());
+            let bytes = self.unsynced_bytes.swap(0, Ordering::Relaxed);
+            let before = self.db.latest_sequence_number();
+            let mut options = WriteOptions::default();
+            // Writes must not be seen before they are durable. Without any, others write meanwhile.
+            options.set_sync(has_writes);
+            self.db.write_opt(batch, &options).map_err(classify)?;
+            *last = number;
+            let sequence = if has_writes { self.db.latest_sequence_number() } else { before };
+            Synced { number, sequence, bytes }
+        };
+        if !has_writes {
+            self.db.flush_wal(true).map_err(classify)?;
+        }
+        if self.is_closing.load(Ordering::SeqCst) {
+            self.flush()?;
+        }
+        self.mark.advance(synced);
+        Ok(())
+    }
+
+    fn translate(&self, batch: &WriteBatch) -> rocksdb::WriteBatch {
+        let handles = Cf::ALL.map(|cf| handle(&self.db, cf));
+        let of = |cf: Cf| &handles[cf as usize];
+        let mut rocks =
+            rocksdb::WriteBatch::with_capacity_bytes(batch.bytes() + 32 * batch.ops().len());
+        for op in batch.ops() {
+            match op {
+                BatchOp::Put { cf, key, value } => rocks.put_cf(of(*cf), key, value),
+                BatchOp::Delete { cf, key } => rocks.delete_cf(of(*cf), key),
+                BatchOp::DeleteRange { cf, start, end } => {
+                    rocks.delete_range_cf(of(*cf), start, end);
+                }
+            }
+        }
+        rocks
     }
 
     /// The sum of a property over all families.
@@ -151,8 +281,8 @@ fn database_options(options: &RocksOptions) -> Options {
     db.create_if_missing(true);
     db.create_missing_column_families(true);
     db.set_manual_wal_flush(true);
-    // What a crash tore at the end of the log was never acknowledged; a hole before synced bytes
-    // is damage and must be seen.
+    // Replay stops at the first unreadable record and reports success. Whether that was only the
+    // torn end of a crash is for `sync_mark.rs` to tell.
     db.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     // Into a file that has its length already, a sync writes the data alone, not also the inode.
     // Safe as long as every write goes through the log and none is ingested beside it.
@@ -236,6 +366,22 @@ fn classify(error: rocksdb::Error) -> StorageError {
 
 fn handle(db: &Db, cf: Cf) -> &ColumnFamily {
     db.cf_handle(cf.name()).expect("every family is created when the store is opened")
+}
+
+/// The family that holds the number of the last sync, as a key in eight bytes, big-endian.
+fn syncs(db: &Db) -> &ColumnFamily {
+    db.cf_handle(rocksdb::DEFAULT_COLUMN_FAMILY_NAME).expect("every database has it")
+}
+
+fn replayed(db: &Db) -> StorageResult<Replayed> {
+    let mut numbers = Vec::new();
+    for entry in db.iterator_cf(syncs(db), IteratorMode::Start) {
+        let (key, _) = entry.map_err(classify)?;
+        numbers.extend(key.first_chunk().copied().map(u64::from_be_bytes));
+    }
+    let oldest_log = db.property_int_value("rocksdb.min-log-number-to-keep").map_err(classify)?;
+    let sequence = db.latest_sequence_number();
+    Ok(Replayed { numbers, sequence, oldest_log: oldest_log.unwrap_or(0) })
 }
 
 fn read_options(cf: Cf, options: IterOptions) -> ReadOptions {
@@ -327,29 +473,25 @@ impl EngineReader for RocksEngine {
 
 impl Engine for RocksEngine {
     fn write(&self, batch: WriteBatch, sync: bool) -> StorageResult<()> {
-        let handles = Cf::ALL.map(|cf| handle(&self.db, cf));
-        let of = |cf: Cf| &handles[cf as usize];
-        let mut rocks =
-            rocksdb::WriteBatch::with_capacity_bytes(batch.bytes() + 32 * batch.ops().len());
-        for op in batch.ops() {
-            match op {
-                BatchOp::Put { cf, key, value } => rocks.put_cf(of(*cf), key, value),
-                BatchOp::Delete { cf, key } => rocks.delete_cf(of(*cf), key),
-                BatchOp::DeleteRange { cf, start, end } => {
-                    rocks.delete_range_cf(of(*cf), start, end);
-                }
-            }
-        }
-        let mut options = WriteOptions::default();
-        options.set_sync(sync);
+        let rocks = self.translate(&batch);
+        self.unsynced_bytes.fetch_add(batch.bytes() as u64, Ordering::Relaxed);
         let writing = self.rows.begin(batch.ops());
-        let written = self.db.write_opt(rocks, &options).map_err(classify);
+        let written = match sync {
+            true => self.write_synced(rocks),
+            false => self.db.write(rocks).map_err(classify),
+        };
         self.rows.end(writing, batch.ops(), written.is_ok());
         written
     }
 
     fn sync_wal(&self) -> StorageResult<()> {
-        self.db.flush_wal(true).map_err(classify)
+        self.write_synced(rocksdb::WriteBatch::default())
+    }
+
+    fn flush(&self) -> StorageResult<()> {
+        let mut families = Cf::ALL.map(|cf| handle(&self.db, cf)).to_vec();
+        families.push(syncs(&self.db));
+        self.db.flush_cfs_opt(&families, &FlushOptions::default()).map_err(classify)
     }
 
     fn snapshot(&self) -> Arc<dyn EngineReader> {

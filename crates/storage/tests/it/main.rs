@@ -2,4 +2,5 @@
 
 mod engines;
 mod garbage;
+mod lost_writes;
 mod versions;
