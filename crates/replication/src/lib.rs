@@ -11,6 +11,7 @@
 //! machine.rs     apply: entries become engine batches
 //! hints.rs       provisional writes on this node's disk
 //! probes.rs      whether the disk and the replicas keep up
+//! rebuild.rs     replicas whose disk lost writes catch up before they count again
 //! size.rs        how large a range is, and its middle
 //! snapshot.rs    a range's state in chunks, installed under a marker
 //! network.rs     Raft messages over the transport; service.rs receives them
@@ -40,6 +41,7 @@ mod network;
 pub mod observer;
 pub mod placement;
 mod probes;
+pub mod rebuild;
 pub mod replica;
 mod service;
 mod size;
@@ -55,5 +57,5 @@ pub use log::{LogTrace, NoTrace};
 pub use network::RAFT_SERVICE;
 pub use observer::{Deaf, Observer};
 pub use probes::{ApplyBacklog, LogDelay};
-pub use replica::{Leadership, Others, Replica, Resting, Word};
+pub use replica::{Leadership, Others, Replica, Resting, Word, transfer_time};
 pub use store::{Store, Tuning};

@@ -16,6 +16,7 @@ use crate::log::GroupLog;
 use crate::log::format::{self, Tag};
 use crate::log::group::{read_record, storage_error};
 use crate::observer::Observer;
+use crate::rebuild;
 use crate::snapshot::{self, LiveSnapshot, SnapshotData, StagedSnapshot};
 use crate::types::{Entry, LogId, Membership, SnapshotMeta, StoredMembership, TypeConfig, Vote};
 use bytes::Bytes;
@@ -432,6 +433,10 @@ impl MachineState {
         batch.put(Cf::Raft, key(Tag::Applied), format::seal(&at));
         batch.put(Cf::Raft, key(Tag::Membership), format::seal(membership));
         batch.put(Cf::Raft, key(Tag::Descriptor), format::seal(right));
+        if rebuild::is_marked(&*self.engine, self.range)? {
+            // The right half may have been here before, and have voted.
+            rebuild::mark(batch, right.range);
+        }
         Ok(true)
     }
 

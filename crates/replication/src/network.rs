@@ -1,8 +1,8 @@
 //! Raft messages between replicas, over the node's transport.
 //!
 //! Appends of all groups to one node pass through one outbox: what gathers while its frames are on
-//! their way leaves in one frame. Everything else (votes, snapshots, orders) goes alone, so that
-//! an election never waits behind data.
+//! their way leaves in one frame. Everything else (votes, snapshots, orders, large appends) goes
+//! alone, so that an election or a small append never waits behind data.
 //!
 //! ```text
 //! frame     u8 version 1, postcard list of envelopes
@@ -14,6 +14,7 @@
 //! unreachable.
 
 use crate::descriptor::RangeDescriptor;
+use crate::rebuild::Report;
 use crate::replica::Pulse;
 use crate::snapshot::{LiveSnapshot, SnapshotData};
 use crate::types::{LogId, Place, SnapshotMeta, TypeConfig, Vote, VoteRequest};
@@ -32,9 +33,10 @@ use openraft::type_config::alias::SnapshotOf;
 use openraft::{LogIdOptionExt, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::future::Future;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -44,6 +46,8 @@ pub const RAFT_SERVICE: &str = "raft";
 const VERSION: u8 = 3;
 /// A frame is sent when it holds this much.
 const FRAME_BYTES_MAX: usize = 2 << 20;
+/// A larger envelope is sent alone: on a slow link it would hold up the others in its frame.
+const SHARED_ENVELOPE_BYTES_MAX: usize = 128 << 10;
 /// Frames of one outbox that may be on their way at once.
 const FRAMES_IN_FLIGHT_MAX: usize = 8;
 /// Before a frame leaves, other tasks have so many turns to add to it.
@@ -97,6 +101,14 @@ pub enum Message {
     },
     /// To every node, from the replica that it names: the range's leader tells it to go if it is none of its members.
     DoIBelong,
+    /// From a replica that is being rebuilt to any node: report on your replica of the range.
+    Survey,
+    /// From a leader: your replica lacks entries that it has acknowledged.
+    Reverted,
+    /// To every node, from one that has lost writes: wake the ranges that have a replica there.
+    Rebuilding {
+        node: NodeId,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -109,6 +121,13 @@ pub enum Reply {
     /// No such replica here, or it does not take part yet.
     Absent,
     Failed(String),
+    /// The node has no trace of the replica that an append was for.
+    Missing,
+    Report(Box<Report>),
+    /// To `Reverted`; `is_news` unless the node knew that it has lost writes.
+    Noted {
+        is_news: bool,
+    },
 }
 
 /// How to reach the other nodes.
@@ -118,6 +137,10 @@ pub struct Peers {
     addresses: RwLock<HashMap<NodeId, String>>,
     /// By address; heartbeats have their own, or they would wait for the disk that appends wait for.
     outboxes: Mutex<HashMap<(String, bool), mpsc::UnboundedSender<Outgoing>>>,
+    /// Followers that have acknowledged entries and are gone from their nodes.
+    vanished: Mutex<HashSet<(RangeId, ReplicaId)>>,
+    /// How often a leader here was the first to notice that another node has lost writes.
+    reversions: AtomicU64,
 }
 
 struct Outgoing {
@@ -128,7 +151,20 @@ struct Outgoing {
 
 impl Peers {
     pub fn new(transport: Arc<dyn Transport>) -> Arc<Self> {
-        Arc::new(Self { transport, addresses: RwLock::default(), outboxes: Mutex::default() })
+        let (addresses, outboxes, vanished, reversions) = Default::default();
+        Arc::new(Self { transport, addresses, outboxes, vanished, reversions })
+    }
+
+    pub fn reversions(&self) -> u64 {
+        self.reversions.load(Ordering::Relaxed)
+    }
+
+    pub fn has_vanished(&self, range: RangeId, replica: ReplicaId) -> bool {
+        self.vanished.lock().contains(&(range, replica))
+    }
+
+    pub fn forget_vanished(&self, range: RangeId, replica: ReplicaId) {
+        self.vanished.lock().remove(&(range, replica));
     }
 
     pub fn set_addresses(&self, peers: &[Peer]) {
@@ -155,21 +191,33 @@ impl Peers {
         envelope: &Envelope,
         timeout: Duration,
     ) -> Result<Reply, TransportError> {
-        let mut replies =
-            send_frame(&*self.transport, address, &[encode_one(envelope)], timeout).await?;
+        self.send_encoded(address, encode_one(envelope), timeout).await
+    }
+
+    async fn send_encoded(
+        &self,
+        address: &str,
+        envelope: Bytes,
+        timeout: Duration,
+    ) -> Result<Reply, TransportError> {
+        let mut replies = send_frame(&*self.transport, address, &[envelope], timeout).await?;
         replies.pop().ok_or_else(|| refused(address, "an empty answer"))
     }
 
     /// Sends one message together with others to the same node.
-    async fn send_batched(
+    pub async fn send_batched(
         self: &Arc<Self>,
         address: &str,
         envelope: &Envelope,
         is_heartbeat: bool,
         timeout: Duration,
     ) -> Result<Reply, TransportError> {
+        let envelope = encode_one(envelope);
+        if envelope.len() > SHARED_ENVELOPE_BYTES_MAX {
+            return self.send_encoded(address, envelope, timeout).await;
+        }
         let (reply, answer) = oneshot::channel();
-        let outgoing = Outgoing { envelope: encode_one(envelope), timeout, reply };
+        let outgoing = Outgoing { envelope, timeout, reply };
         let outbox = self.outbox(address, is_heartbeat);
         outbox.send(outgoing).map_err(|_| refused(address, "shutting down"))?;
         answer.await.unwrap_or_else(|_| Err(refused(address, "shutting down")))
@@ -298,6 +346,8 @@ pub struct Link {
     wanted: watch::Receiver<u64>,
     /// Of a link for heartbeats.
     pulse: Option<Arc<Pulse>>,
+    /// The last entry that the follower has acknowledged over this link, and to which leader.
+    acknowledged: Option<(Vote, LogId)>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -312,6 +362,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             append_timeout: self.append_timeout,
             wanted: self.wanted.clone(),
             pulse: None,
+            acknowledged: None,
         }
     }
 
@@ -333,6 +384,32 @@ impl Link {
         let address = self.peers.address_of(&self.place);
         let sent = self.peers.send(&address, &self.envelope(message), timeout).await;
         judge(sent)
+    }
+
+    /// Whether the follower has told this leader that it holds the entry before `append`'s.
+    fn had_previous(&self, append: &AppendEntriesRequest<TypeConfig>) -> bool {
+        let Some(previous) = append.prev_log_id else { return false };
+        // A heartbeat names the last entry that the follower is known to have.
+        self.pulse.is_some()
+            || self.acknowledged.is_some_and(|(to, last)| to == append.vote && previous <= last)
+    }
+
+    /// Tells the follower's node that it has lost writes. It must know before it is sent entries
+    /// again: these may create replicas that have voted before.
+    async fn report_reversion(&mut self) -> Result<(), RPCError<TypeConfig>> {
+        let Reply::Noted { is_news } = self.send(Message::Reverted, self.append_timeout).await?
+        else {
+            return Err(unexpected());
+        };
+        if is_news {
+            self.peers.reversions.fetch_add(1, Ordering::Relaxed);
+            tracing::warn!(
+                range = %self.range, node = %self.place.node,
+                "a follower has lost entries that it acknowledged: its node rebuilds its replicas"
+            );
+        }
+        self.acknowledged = None;
+        Ok(())
     }
 
     async fn send_snapshot(
@@ -454,9 +531,29 @@ impl RaftNetworkV2<TypeConfig> for Link {
         let timeout = option.soft_ttl().max(self.append_timeout);
         let address = self.peers.address_of(&self.place);
         let is_heartbeat = rpc.entries.is_empty();
+        let (vote, had_previous) = (rpc.vote, self.had_previous(&rpc));
+        let last = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
         let envelope = self.envelope(Message::Append(rpc));
         match judge(self.peers.send_batched(&address, &envelope, is_heartbeat, timeout).await)? {
-            Reply::Append(response) => Ok(response),
+            Reply::Append(response) => {
+                match response {
+                    AppendEntriesResponse::Success => {
+                        self.acknowledged = last.map(|last| (vote, last));
+                    }
+                    AppendEntriesResponse::Conflict if had_previous => {
+                        self.report_reversion().await?;
+                    }
+                    _ => {}
+                }
+                Ok(response)
+            }
+            Reply::Missing => {
+                if had_previous {
+                    self.report_reversion().await?;
+                    self.peers.vanished.lock().insert((self.range, self.target));
+                }
+                Err(RPCError::Unreachable(Unreachable::from_string("no such replica there")))
+            }
             _ => Err(unexpected()),
         }
     }

@@ -161,10 +161,20 @@ impl Replica {
         for place in descriptor.replicas.iter().filter(|place| place.replica != self.id()) {
             let matched = replication.get(&place.replica).and_then(|matched| matched.index());
             let Some(peer) = live.iter().find(|peer| peer.node == place.node) else { continue };
-            if matched < purged {
+            let has_vanished = self.peers().has_vanished(self.range(), place.replica);
+            if has_vanished && let Err(error) = self.forget_the_beginning().await {
+                tracing::info!(range = %self.range(), %error, "the log is not purged yet");
+            } else if matched < purged || has_vanished {
                 self.offer(&descriptor, place, &peer.address).await;
             }
         }
+    }
+
+    /// At the leader: whether a follower is gone from its node, which has lost writes.
+    pub(crate) fn lacks_a_follower(&self) -> bool {
+        let has_vanished =
+            |place: &ReplicaPlace| self.peers().has_vanished(self.range(), place.replica);
+        self.descriptor().replicas.iter().any(has_vanished)
     }
 
     /// Without a leader: one of the members may have been away during the split, and its vote is what is missing. A
@@ -187,7 +197,7 @@ impl Replica {
         let (node, range, to) = (place.node, self.range(), place.replica);
         let envelope = Envelope { node, range, to, message };
         match self.peers().send(address, &envelope, ORDER_TIMEOUT).await {
-            Ok(Reply::Done) => {}
+            Ok(Reply::Done) => self.peers().forget_vanished(range, to),
             Ok(Reply::Failed(reason)) => {
                 tracing::info!(range = %self.range(), node = %place.node, reason, "not restored");
             }
@@ -364,6 +374,10 @@ impl Replica {
     /// it was started, and a second campaign would end the term that it won, and with it the locks.
     pub(crate) async fn lead_first_half(&self) -> Result<()> {
         if self.is_alone().await? {
+            return Ok(());
+        }
+        if !self.may_lead() {
+            self.observer().leadership_lost(self.range());
             return Ok(());
         }
         self.running().raft.runtime_config().elect(true);

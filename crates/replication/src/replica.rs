@@ -14,6 +14,7 @@ use crate::evaluate::Guest;
 use crate::log::{GroupLog, LogWriter};
 use crate::machine::{Machine, Surroundings};
 use crate::network::{Network, Peers};
+use crate::rebuild::{self, Standing};
 use crate::store::Tuning;
 use crate::types::{Metrics, MetricsWatch, Proposal, Raft, TypeConfig};
 use core_domain::planted::{PlantedBug, is_planted};
@@ -33,10 +34,17 @@ use tokio::sync::{Notify, watch};
 
 /// Entries that a replica may be behind and still count as caught up: what is under way under load.
 const HEIR_LAG_MAX: u64 = 256;
+/// A proposal gets more time for its size: as much as it takes at this rate, one megabit.
+const SLOWEST_BYTES_PER_SECOND: f64 = 125_000.0;
 /// A group that stopped this often in a row stays stopped.
 const REBUILDS_MAX: u32 = 5;
 /// A group that ran for so long starts to count anew.
 const STEADY_AFTER: Duration = Duration::from_secs(600);
+
+/// How long the slowest supported link between nodes takes to carry `bytes`.
+pub fn transfer_time(bytes: usize) -> Duration {
+    Duration::from_secs_f64(bytes as f64 / SLOWEST_BYTES_PER_SECOND)
+}
 
 /// Whether this replica may answer for its range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,6 +92,8 @@ pub struct Replica {
     /// At which change of the nodes this leader had the replicas that it should have.
     placed_at: AtomicU64,
     stopping: AtomicBool,
+    /// Whether it remembers all that it has promised.
+    pub(crate) standing: RwLock<Standing>,
 }
 
 /// What a rebuild replaces.
@@ -127,7 +137,8 @@ impl Replica {
     }
 
     pub(crate) fn contents(&self) -> Option<u64> {
-        self.running().machine.contents()
+        // Files may have been compacted up to a threshold that was lost with the log.
+        self.running().machine.contents().filter(|_| !self.is_rebuilding())
     }
 
     /// A few atomic loads.
@@ -214,8 +225,9 @@ impl Replica {
             )));
         }
         self.rouse();
+        let timeout = self.tuning.propose_timeout + transfer_time(bytes.len());
         let proposed = self.propose_encoded(Proposal(bytes));
-        match tokio::time::timeout(self.tuning.propose_timeout, proposed).await {
+        match tokio::time::timeout(timeout, proposed).await {
             Ok(outcome) => outcome,
             Err(_) => Err(self.unknown("no quorum answered in time")),
         }
@@ -462,6 +474,10 @@ impl Replica {
         is_new: bool,
     ) -> Result<Arc<Self>> {
         let running = run(range, id, &around, &peers, &writer, &tuning).await?;
+        let standing = match rebuild::is_marked(&*around.engine, range)? {
+            true => Standing::surveying(),
+            false => Standing::Intact,
+        };
         let replica = Arc::new(Self {
             range,
             id,
@@ -478,6 +494,7 @@ impl Replica {
             deaf_to_votes_until: RwLock::new(None),
             placed_at: AtomicU64::new(0),
             stopping: AtomicBool::new(false),
+            standing: RwLock::new(standing),
         });
         replica.begin(is_new).await?;
         let watched = Arc::downgrade(&replica);
@@ -503,6 +520,17 @@ impl Replica {
         let running = self.running();
         let state = running.metrics.borrow_watched().clone();
         self.mirror_membership(&running, &state);
+        if !self.may_lead() {
+            self.wait_for_a_lease(false);
+            return Ok(());
+        }
+        self.seek_a_leader(is_new).await
+    }
+
+    /// Lets a group take part in elections, after its start or after it was rebuilt.
+    pub(crate) async fn seek_a_leader(self: &Arc<Self>, is_new: bool) -> Result<()> {
+        let running = self.running();
+        self.allow_elections();
         if self.is_alone().await? {
             let elected = running.raft.trigger().elect(false).await;
             return elected.map_err(|fatal| self.stopped(fatal));
@@ -527,11 +555,17 @@ impl Replica {
         tokio::spawn(async move {
             tokio::time::sleep(lease + turn).await;
             let Some(replica) = replica.upgrade() else { return };
-            replica.running().raft.runtime_config().elect(true);
+            replica.allow_elections();
             if let Err(error) = replica.campaign().await {
                 tracing::debug!(range = %replica.range(), %error, "no campaign");
             }
         });
+    }
+
+    pub(crate) fn allow_elections(&self) {
+        // Held, so that a rebuild that begins now has the last word.
+        let standing = self.standing.read();
+        self.running().raft.runtime_config().elect(standing.may_lead());
     }
 
     /// Nobody else has a replica. Asks the group itself: its metrics know nothing right after a start.
@@ -549,7 +583,8 @@ impl Replica {
     /// The group has stopped.
     pub async fn campaign(&self) -> Result<()> {
         // It does not know how long it must not vote, not even for itself.
-        if !self.hears_votes() || self.trusts_its_leader() || self.is_electing() {
+        let must_wait = !self.hears_votes() || !self.may_lead();
+        if must_wait || self.trusts_its_leader() || self.is_electing() {
             return Ok(());
         }
         self.rouse();
@@ -642,7 +677,8 @@ async fn run(
     let (peers, append_timeout) = (peers.clone(), tuning.election_timeout_max);
     let (wanted, heard) = watch::channel(0);
     let network = Network { peers, range, append_timeout, pulse: pulse.clone(), wanted: heard };
-    let config = Arc::new(tuning.raft_config(range)?);
+    let enable_elect = !rebuild::is_marked(&*around.engine, range)?;
+    let config = Arc::new(openraft::Config { enable_elect, ..tuning.raft_config(range)? });
     let raft = Raft::new(id, config, network, log.clone(), machine.clone())
         .await
         .map_err(|fatal| ReplicationError::Stopped { range, reason: fatal.to_string() })?;

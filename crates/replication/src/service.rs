@@ -61,14 +61,30 @@ async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
         }
         return Reply::Done;
     }
+    match message {
+        Message::Survey => return store.report(range).await,
+        Message::Reverted => {
+            let store = store.clone();
+            return to_its_end(async move { store.hear_of_reversion(range).await }).await;
+        }
+        Message::Rebuilding { node } => {
+            store.wake_ranges_of(node);
+            return Reply::Done;
+        }
+        _ => {}
+    }
     let Some(replica) = store.group(range).filter(|replica| replica.id() == to) else {
         return match message {
+            Message::Append(_) if store.has_no_trace_of(range, to) => Reply::Missing,
             Message::Destroy { .. } => Reply::Done, // It is gone, which was the wish.
             _ => Reply::Absent,
         };
     };
     if let Message::PreVote(request) = &message {
         dismiss_a_removed_candidate(store, &replica, request);
+    }
+    if !replica.admits(&message) {
+        return Reply::Absent;
     }
     match message {
         // A newcomer's first word is a snapshot, which brings the descriptor.
@@ -127,7 +143,12 @@ async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
                 Reply::Failed(format!("{to} is a member as far as it knows"))
             }
         }
-        Message::Create { .. } | Message::Restore { .. } | Message::DoIBelong => Reply::Done,
+        Message::Create { .. }
+        | Message::Restore { .. }
+        | Message::DoIBelong
+        | Message::Survey
+        | Message::Reverted
+        | Message::Rebuilding { .. } => Reply::Done,
     }
 }
 
@@ -148,7 +169,7 @@ async fn replace(
     if let Some(old) = store.group(range).filter(is_former) {
         store.remove_replica(range, old.id()).await?;
     }
-    store.create_replica(range, id, None).await.map(|_| ())
+    store.create_replica(range, id, None, false).await.map(|_| ())
 }
 
 /// Who hands over its leadership.

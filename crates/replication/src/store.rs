@@ -15,6 +15,7 @@ use crate::log::{GroupLog, LogTrace, LogWriter};
 use crate::machine::{HostEvent, Machine, Meta, Spans, Surroundings};
 use crate::network::{Peers, RAFT_SERVICE};
 use crate::observer::Observer;
+use crate::rebuild::{self, Rebuilds};
 use crate::replica::{Leadership, Replica};
 use crate::service::RaftService;
 use crate::snapshot;
@@ -28,7 +29,7 @@ use parking_lot::{Mutex, RwLock};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use storage::{Cf, Engine, IterOptions, WriteBatch};
+use storage::{Cf, Engine, EngineReader, IterOptions, WriteBatch};
 use tokio::sync::mpsc;
 
 /// Ranges whose replicas are put right at the same time: one may have to wait for a node that is silent.
@@ -51,6 +52,9 @@ pub struct Tuning {
     pub catch_up_timeout: Duration,
     /// A follower that has applied nothing for so long, and does not rest, asks whether it still belongs to its range.
     pub doubt_after: Duration,
+    /// Replicas that lost writes before this start go on with the longest log that is left, even if
+    /// too few others are intact to vouch for it (`rebuild.rs`).
+    pub accept_data_loss: bool,
 }
 
 impl Default for Tuning {
@@ -65,6 +69,7 @@ impl Default for Tuning {
             housekeeping_interval: Duration::from_secs(1),
             catch_up_timeout: Duration::from_secs(60),
             doubt_after: Duration::from_secs(15),
+            accept_data_loss: false,
         }
     }
 }
@@ -88,6 +93,8 @@ impl Tuning {
             quorum_loss_probe_interval: None,
             // A restart always begins a new term: what leaders keep in memory is gone.
             enable_leader_restore: Some(false),
+            // The leader sends a follower again what it has lost; `rebuild.rs` keeps that safe.
+            allow_log_reversion: Some(true),
             ..openraft::Config::default()
         };
         config.validate().map_err(|error| ReplicationError::Refused(error.to_string()))
@@ -104,11 +111,12 @@ pub struct Store {
     /// Ranges whose replica here must not be started: their disk lost what it had promised.
     damaged: RwLock<BTreeMap<RangeId, ReplicationError>>,
     /// Serialises creation and removal of replicas.
-    changing: tokio::sync::Mutex<()>,
+    pub(crate) changing: tokio::sync::Mutex<()>,
     /// The nodes that replicas are placed on, and how often these have changed.
     placed_on: Mutex<(u64, Vec<Peer>)>,
     /// Snapshots of which chunks come, by their ids.
     arriving: Mutex<HashMap<RangeId, u64>>,
+    pub(crate) rebuilds: Rebuilds,
 }
 
 impl Store {
@@ -126,6 +134,7 @@ impl Store {
             .map_err(|error| ReplicationError::Storage(error.to_string()))?;
         let (host, events) = mpsc::unbounded_channel();
         let spans = Arc::new(Spans::default());
+        let rebuilds = Rebuilds::load(&*engine, tuning.accept_data_loss)?;
         let store = Arc::new(Self {
             around: Surroundings { node, engine, observer, spans, host },
             peers: Peers::new(transport.clone()),
@@ -136,6 +145,7 @@ impl Store {
             changing: tokio::sync::Mutex::new(()),
             placed_on: Mutex::default(),
             arriving: Mutex::default(),
+            rebuilds,
         });
         for (range, meta) in store.replicas_on_disk()? {
             store.apply_alone(range, meta.replica).await?;
@@ -152,6 +162,7 @@ impl Store {
         tokio::spawn(keep_house(Arc::downgrade(&store), events));
         tokio::spawn(keep_logs_short(Arc::downgrade(&store)));
         tokio::spawn(ask_in_doubt(Arc::downgrade(&store)));
+        tokio::spawn(rebuild::run(Arc::downgrade(&store)));
         Ok(store)
     }
 
@@ -274,7 +285,9 @@ impl Store {
         // One that is here may have been stopped before it heard of its members.
         match self.group(descriptor.range) {
             Some(present) => Ok(present),
-            None => self.create_replica(descriptor.range, place.replica, Some(descriptor)).await,
+            None => {
+                self.create_replica(descriptor.range, place.replica, Some(descriptor), false).await
+            }
         }
     }
 
@@ -304,7 +317,8 @@ impl Store {
         // At rest, nothing but other nodes makes other replicas necessary.
         led.retain(|replica| {
             replica.leadership() != Leadership::Follower
-                && !(replica.is_at_rest() && replica.placed_at() == changes)
+                && (!(replica.is_at_rest() && replica.placed_at() == changes)
+                    || replica.lacks_a_follower())
         });
         let live = &live;
         let reconciling = futures::stream::iter(led).for_each_concurrent(
@@ -401,6 +415,7 @@ impl Store {
         range: RangeId,
         id: ReplicaId,
         descriptor: Option<&RangeDescriptor>,
+        may_have_voted: bool,
     ) -> Result<Arc<Replica>> {
         let _changing = self.changing.lock().await;
         if let Some(present) = self.group(range) {
@@ -423,13 +438,26 @@ impl Store {
             let record = format::seal(descriptor);
             batch.put(Cf::Raft, format::key(range, Tag::Descriptor), record);
         }
+        if may_have_voted {
+            rebuild::mark(&mut batch, range);
+        }
         self.engine().write(batch, true).map_err(storage_error)?;
         self.start_replica(range, id, true).await
     }
 
+    /// Whether this replica neither is on the disk nor was removed from it.
+    pub(crate) fn has_no_trace_of(&self, range: RangeId, id: ReplicaId) -> bool {
+        // In this order: a removal replaces the first record by the second.
+        let meta = read_record::<Meta>(&**self.engine(), range, Tag::Meta);
+        let tombstone = read_record::<ReplicaId>(&**self.engine(), range, Tag::Tombstone);
+        meta.is_ok_and(|meta| meta.is_none_or(|meta| meta.replica < id))
+            && tombstone.is_ok_and(|smallest| smallest.is_none_or(|smallest| smallest <= id))
+    }
+
     /// Makes the replica of a right half whose split was never applied here, since the left half's
-    /// log was purged before: a snapshot of that came instead. Only where no replica ever was: one that
-    /// lost its votes must not take part (protocol.md, rule 13). Who applies a split writes the right
+    /// log was purged before: a snapshot of that came instead. Only where no replica is on record; on a
+    /// node that has lost writes one may have voted all the same, so it is rebuilt (`rebuild.rs`).
+    /// Who applies a split writes the right
     /// half's record before giving up its span, so there is none once nothing overlaps.
     pub(crate) async fn restore_replica(
         self: &Arc<Self>,
@@ -437,8 +465,12 @@ impl Store {
         descriptor: &RangeDescriptor,
     ) -> Result<()> {
         let range = descriptor.range;
-        if self.group(range).is_some() {
-            return Ok(());
+        match self.group(range) {
+            Some(former) if former.id() < id => {
+                return Err(ReplicationError::Refused(format!("{} has yet to go", former.id())));
+            }
+            Some(_) => return Ok(()),
+            None => {}
         }
         if let Some(other) = self.overlapping(range, &descriptor.span) {
             return Err(ReplicationError::Refused(format!("{other} here has yet to split")));
@@ -446,7 +478,7 @@ impl Store {
         if read_record::<Meta>(&**self.engine(), range, Tag::Meta)?.is_some() {
             return Err(ReplicationError::Refused(format!("{range} was here before")));
         }
-        self.create_replica(range, id, None).await?;
+        self.create_replica(range, id, None, self.rebuilds.has_ever_lost()).await?;
         tracing::info!(%range, replica = %id, "a replica was missing since a split");
         Ok(())
     }
@@ -496,6 +528,9 @@ impl Store {
         )
         .await?;
         self.groups.write().insert(range, replica.clone());
+        if replica.is_rebuilding() {
+            self.rebuilds.wake();
+        }
         Ok(replica)
     }
 
@@ -539,25 +574,12 @@ impl Store {
 
     fn replicas_on_disk(&self) -> Result<Vec<(RangeId, Meta)>> {
         let mut found = Vec::new();
-        let mut next = Some(RangeId(0));
-        while let Some(from) = next {
-            let range = {
-                let options = IterOptions {
-                    lower: Some(format::range_start(from)),
-                    ..IterOptions::default()
-                };
-                let mut iter = self.engine().iter(Cf::Raft, options);
-                iter.seek_to_first();
-                iter.status().map_err(storage_error)?;
-                iter.valid().then(|| format::range_of(iter.key())).flatten()
-            };
-            let Some(range) = range else { break };
+        for range in ranges_on_disk(&**self.engine())? {
             match read_record::<Meta>(&**self.engine(), range, Tag::Meta) {
                 Ok(Some(meta)) => found.push((range, meta)),
                 Ok(None) => {} // A tombstone.
                 Err(error) => self.set_damaged(range, error),
             }
-            next = range.0.checked_add(1).map(RangeId);
         }
         Ok(found)
     }
@@ -604,6 +626,24 @@ impl Store {
             }
         }
     }
+}
+
+/// The ranges that have records on the disk, those of removed replicas included.
+pub(crate) fn ranges_on_disk(engine: &dyn EngineReader) -> Result<Vec<RangeId>> {
+    let mut found = Vec::new();
+    let mut next = Some(RangeId(0));
+    while let Some(from) = next {
+        let lower = Some(format::range_start(from));
+        let mut iter = engine.iter(Cf::Raft, IterOptions { lower, ..IterOptions::default() });
+        iter.seek_to_first();
+        iter.status().map_err(storage_error)?;
+        let Some(range) = iter.valid().then(|| format::range_of(iter.key())).flatten() else {
+            break;
+        };
+        found.push(range);
+        next = range.0.checked_add(1).map(RangeId);
+    }
+    Ok(found)
 }
 
 /// Waits for nothing else: the right half of a split is not led before it is started.

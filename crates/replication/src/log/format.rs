@@ -5,7 +5,7 @@
 //!   'm'  replica here               'v'  vote                   's'  committed, synced position
 //!   'p'  last purged log id         'a'  applied log id         'c'  applied membership
 //!   'd'  applied descriptor         't'  tombstone              'i'  snapshot being installed
-//!   'l'  log entry, ++ index u64 BE
+//!   'r'  being rebuilt              'l'  log entry, ++ index u64 BE
 //!
 //! value of all but 'l': u8 version 1, u32 LE crc32 of the rest, postcard
 //! value of 'l':
@@ -43,6 +43,7 @@ pub enum Tag {
     Descriptor = b'd',
     Tombstone = b't',
     Installing = b'i',
+    Rebuilding = b'r',
     Entry = b'l',
 }
 

@@ -185,6 +185,7 @@ impl Replica {
         // Of another leader, or another time.
         self.end_rest(&mut rest);
         if resting.leader != self.id
+            && !self.is_rebuilding()
             && self.is_led_as(resting)
             && self.applied_index() >= resting.index
             && self.mirror.changes.load(Ordering::Acquire) == 0

@@ -2,4 +2,5 @@
 
 mod cluster;
 mod durability;
+mod rebuild;
 mod support;
