@@ -1,9 +1,8 @@
 //! The real [`Transport`]: gRPC over one HTTP/2 connection per peer.
 //!
 //! One streaming method carries every service: a stream for each service and peer stays open, and
-//! its messages are calls and answers with numbers, so no call pays for headers. Large calls have
-//! streams of their own, which HTTP/2 lets take turns with the others; services with large answers
-//! should be others than those that people wait for.
+//! its messages are calls and answers with numbers, so no call pays for headers. Large calls and
+//! answers travel in parts, between which the small ones pass (`parts.rs`).
 //!
 //! Each cluster numbers its nodes and ranges from one, and a node may listen where another cluster's did: calls from
 //! one cluster to another are refused.
@@ -12,34 +11,35 @@
 
 mod calls;
 mod codec;
+mod parts;
 
 use crate::formation::Identity;
+use crate::listener::{BoundedListener, Connection};
 use crate::transport::{Handler, Transport, TransportError};
 use async_trait::async_trait;
 use bytes::Bytes;
 use calls::{CallStream, Kin, SERVICE_HEADER, answer_calls};
 use codec::{Frame, FrameCodec};
+use futures::StreamExt;
 use futures::stream::BoxStream;
 use parking_lot::RwLock;
+use parts::Window;
 use std::collections::HashMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
 use tonic::codegen::http;
-use tonic::transport::server::TcpIncoming;
+use tonic::transport::server::Connected;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status, Streaming};
 
 const PATH: &str = "/shanghai.Node/Calls";
 /// The largest message between nodes: a snapshot chunk or a log batch stays well below.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
-/// Larger calls do not go over the stream that others wait for.
-const SHARED_CALL_BYTES_MAX: usize = 64 << 10;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -60,6 +60,7 @@ pub struct GrpcTransport {
 /// Dialled at first use and again by itself when it breaks.
 struct PeerConnection {
     channel: Channel,
+    window: Arc<Window>,
     /// By service; opened again after they have ended.
     streams: RwLock<HashMap<&'static str, Arc<CallStream>>>,
 }
@@ -84,7 +85,7 @@ impl GrpcTransport {
     /// The listener's.
     pub async fn serve(
         &self,
-        listener: TcpListener,
+        listener: impl Into<BoundedListener>,
         shutdown: impl Future<Output = ()> + Send,
     ) -> Result<(), tonic::transport::Error> {
         // Open streams would hold a graceful end up for ever.
@@ -97,9 +98,7 @@ impl GrpcTransport {
                 stopping.cancel();
             }
         };
-        // Not the builder's to set for connections from here. Without it each answer waits for the
-        // delayed acknowledgement of the one before, 40 ms.
-        let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
+        let incoming = listener.into().incoming().map(Ok::<_, std::convert::Infallible>);
         tonic::transport::Server::builder()
             .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
             .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
@@ -128,7 +127,8 @@ impl GrpcTransport {
             .keep_alive_while_idle(true)
             .initial_stream_window_size(4 << 20)
             .initial_connection_window_size(16 << 20);
-        let peer = PeerConnection { channel: endpoint.connect_lazy(), streams: RwLock::default() };
+        let (window, streams) = Default::default();
+        let peer = PeerConnection { channel: endpoint.connect_lazy(), window, streams };
         Ok(self.peers.write().entry(address.to_owned()).or_insert(Arc::new(peer)).clone())
     }
 }
@@ -144,7 +144,8 @@ impl PeerConnection {
         if let Some(stream) = streams.get(service).filter(open) {
             return stream.clone();
         }
-        let stream = CallStream::open(self.channel.clone(), address, service, kin.read().clone());
+        let (channel, window) = (self.channel.clone(), self.window.clone());
+        let stream = CallStream::open(channel, window, address, service, kin.read().clone());
         streams.insert(service, stream.clone());
         stream
     }
@@ -163,18 +164,8 @@ impl Transport for GrpcTransport {
         payload: Bytes,
         timeout: Duration,
     ) -> Result<Bytes, TransportError> {
-        let peer = self.peer(address)?;
-        let stream = match payload.len() > SHARED_CALL_BYTES_MAX {
-            true => {
-                let kin = self.kin.read().clone();
-                CallStream::open(peer.channel.clone(), address, service, kin)
-            }
-            false => peer.stream(address, service, &self.kin),
-        };
-        match tokio::time::timeout(timeout, stream.call(payload)).await {
-            Ok(answer) => answer,
-            Err(_) => Err(TransportError::TimedOut { address: address.into(), after: timeout }),
-        }
+        let stream = self.peer(address)?.stream(address, service, &self.kin);
+        stream.call(payload, timeout).await
     }
 
     fn register(&self, service: &'static str, handler: Arc<dyn Handler>) {
@@ -200,6 +191,15 @@ fn classify(address: &str, status: &Status) -> TransportError {
 /// It may have been carried out.
 fn lost(address: &str) -> TransportError {
     TransportError::TimedOut { address: address.into(), after: Duration::ZERO }
+}
+
+/// The server asks once for each connection, and hands the result to all of its streams.
+impl Connected for Connection {
+    type ConnectInfo = Arc<Window>;
+
+    fn connect_info(&self) -> Arc<Window> {
+        Arc::default()
+    }
 }
 
 /// The receiving end of the one method.
@@ -251,8 +251,9 @@ impl tonic::server::StreamingService<Frame> for CallsMethod {
         };
         let caller = Kin::read(request.metadata());
         let NodeService { handlers, kin, stopping } = self.0.clone();
-        let answers =
-            answer_calls(service, handlers, (caller, kin), request.into_inner(), stopping);
+        let window = request.extensions().get::<Arc<Window>>().cloned().unwrap_or_default();
+        let calls = request.into_inner();
+        let answers = answer_calls(service, handlers, (caller, kin), calls, window, stopping);
         std::future::ready(Ok(Response::new(Box::pin(answers))))
     }
 }
@@ -261,6 +262,7 @@ impl tonic::server::StreamingService<Frame> for CallsMethod {
 mod tests {
     use super::*;
     use core_domain::{ClusterId, NodeId};
+    use tokio::net::TcpListener;
 
     struct Echo;
 

@@ -3,6 +3,7 @@
 //! ```text
 //! transport.rs   bytes between named services: the trait
 //! grpc.rs        the real one
+//! listener.rs    a port with a bounded number of connections
 //! memory.rs      one within a process, for tests
 //! discovery.rs   --join to addresses
 //! formation.rs   empty nodes become exactly one cluster
@@ -20,6 +21,7 @@ pub mod events;
 pub mod formation;
 pub mod grpc;
 pub mod health;
+pub mod listener;
 pub mod membership;
 pub mod memory;
 pub mod phi;
@@ -29,6 +31,7 @@ pub use events::Events;
 pub use formation::{Greeter, Hello, Identity, Step};
 pub use grpc::GrpcTransport;
 pub use health::{Health, Memory, Probe, Stalls};
+pub use listener::BoundedListener;
 pub use membership::{INCARNATIONS_PER_START, Member, MemberView, Membership, Peer};
 pub use memory::{MemoryNetwork, MemoryTransport};
 pub use transport::{Handler, Transport, TransportError};

@@ -34,6 +34,8 @@ pub trait Transport: Send + Sync + 'static {
     /// The address at which others reach this node.
     fn local_address(&self) -> &str;
 
+    /// `timeout` counts from the last progress: the time that a large call or answer spends
+    /// moving over a slow link is not part of it.
     async fn call(
         &self,
         address: &str,

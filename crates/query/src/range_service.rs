@@ -22,7 +22,7 @@ use std::time::Duration;
 
 /// The name under which nodes serve their ranges to each other.
 pub const RANGE_SERVICE: &str = "range";
-/// The same for what may have a long answer: calls of one service wait for each other's bytes.
+/// The same for what may have a long answer.
 pub const ROWS_SERVICE: &str = "rows";
 const FORMAT: u8 = 11;
 

@@ -43,6 +43,8 @@ impl RangeSender {
         let has_rows = service == ROWS_SERVICE;
         let question =
             encode(&Envelope::Relay { address: address.into(), has_rows, payload, timeout });
+        // The second leg shows no progress here.
+        let timeout = timeout + replication::transfer_time(question.len());
         let answer = match self.transport.call(between, service, question, timeout).await {
             Ok(bytes) => decode(&bytes).map_err(Miss::Maybe)?,
             Err(error @ TransportError::TimedOut { .. }) => {

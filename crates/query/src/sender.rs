@@ -469,7 +469,12 @@ impl RangeSender {
             timeout = timeout.min(self.left(started));
         }
         let service = if has_rows(&request) { ROWS_SERVICE } else { RANGE_SERVICE };
+        let is_replicated = has_effects(&request);
         let payload = encode(&Envelope::Execute { range, from: self.node(), request });
+        if is_replicated {
+            // The leader sends as much to its followers before it answers.
+            timeout += replication::transfer_time(payload.len());
+        }
         let reply = tokio::select! {
             biased;
             reply = self.call_service(&place.address, service, payload, timeout) => reply?,

@@ -17,7 +17,7 @@
 //! A node and its clients run [`Network::inside`] a namespace, whose own loopback is never cut. Namespaces
 //! have no names here: each ends with its last process, and tests that were killed are in nobody's way.
 //!
-//! Not here: bandwidth, packets that come twice or overtake each other.
+//! Not here: packets that come twice or overtake each other.
 
 use crate::random::Random;
 use parking_lot::Mutex;
@@ -50,6 +50,8 @@ pub enum Link {
     Slow(Duration),
     /// So many of a hundred are lost.
     Lossy(u64),
+    /// The sender has so many bits a second for all its narrow links together; packets queue up.
+    Narrow(u64),
 }
 
 /// Some nodes' namespaces and the switch between them. All links are open at first.
@@ -142,6 +144,8 @@ async fn receive(from: usize, devices: Devices, links: Arc<Mutex<Links>>) {
         })
         .collect();
     let mut buffer = [0; PACKET_BYTES_MAX];
+    // When the packets that are queued for narrow links will have left.
+    let mut busy_until = Instant::now();
     loop {
         let read = devices[from].async_io(Interest::READABLE, |mut file| file.read(&mut buffer));
         let Ok(length) = read.await else { return };
@@ -152,6 +156,12 @@ async fn receive(from: usize, devices: Devices, links: Arc<Mutex<Links>>) {
             match links[from][to] {
                 Link::Open => Duration::ZERO,
                 Link::Slow(delay) => delay,
+                Link::Narrow(bits_per_second) => {
+                    let takes =
+                        Duration::from_secs_f64(8.0 * length as f64 / bits_per_second as f64);
+                    busy_until = busy_until.max(Instant::now()) + takes;
+                    busy_until.saturating_duration_since(Instant::now())
+                }
                 Link::Lossy(percent) if random.below(100) >= percent => Duration::ZERO,
                 Link::Lossy(_) | Link::Cut => continue,
             }

@@ -9,6 +9,7 @@
 //! A call that is given up is not sent any more, or ends its handler, as does the end of the stream.
 
 use super::codec::{Frame, FrameCodec, HEAD_BYTES, Kind};
+use super::parts::{Incoming, Outgoing, Window};
 use super::{Handlers, MESSAGE_BYTES_MAX, PATH, classify, lost, unreachable};
 use crate::formation::Identity;
 use crate::transport::TransportError;
@@ -19,8 +20,10 @@ use parking_lot::{Mutex, RwLock};
 use std::collections::HashMap;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::AbortHandle;
+use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::metadata::{MetadataMap, MetadataValue};
@@ -80,46 +83,63 @@ impl Kin {
 /// The calling end.
 pub(super) struct CallStream {
     address: Arc<str>,
-    frames: mpsc::UnboundedSender<Frame>,
+    outgoing: Arc<Outgoing>,
     waiting: Arc<Mutex<Waiting>>,
     _wanted: DropGuard,
 }
 
 #[derive(Default)]
 struct Waiting {
-    calls: HashMap<u64, oneshot::Sender<Answer>>,
+    calls: HashMap<u64, Caller>,
     last: u64,
     ended: bool,
 }
 
+struct Caller {
+    answer: oneshot::Sender<Answer>,
+    /// When the call was made, or a part of it or of its answer last arrived.
+    progressed: Instant,
+}
+
 impl CallStream {
     /// Opens it in the background; what is called meanwhile leaves as soon as it can.
-    pub fn open(channel: Channel, address: &str, service: &'static str, kin: Kin) -> Arc<Self> {
-        let (frames, outgoing) = mpsc::unbounded_channel();
+    pub fn open(
+        channel: Channel,
+        window: Arc<Window>,
+        address: &str,
+        service: &'static str,
+        kin: Kin,
+    ) -> Arc<Self> {
+        let (outgoing, queued) = Outgoing::new(window);
         let waiting = Arc::new(Mutex::new(Waiting::default()));
         let unwanted = CancellationToken::new();
         let stream = Self {
             address: address.into(),
-            frames,
+            outgoing: outgoing.clone(),
             waiting: waiting.clone(),
             _wanted: unwanted.clone().drop_guard(),
         };
         let address = stream.address.clone();
         tokio::spawn(async move {
-            let calls = still_wanted(outgoing, waiting.clone());
+            let calls = still_wanted(queued, waiting.clone());
             let answers = tokio::select! {
                 answers = open(channel, &address, (service, kin), calls) => answers,
                 // Or those that nobody waits for would queue up for a node that is out of reach.
                 () = unwanted.cancelled() => return,
             };
             let end = match answers {
-                Ok(answers) => listen(answers, &address, &waiting).await,
+                Ok(answers) => {
+                    let listening = listen(answers, &address, &waiting, &outgoing);
+                    let end = unwanted.run_until_cancelled(listening).await;
+                    end.unwrap_or_else(|| lost(&address))
+                }
                 Err(error) => error,
             };
             let mut waiting = waiting.lock();
             waiting.ended = true;
+            outgoing.abandon();
             for (_, caller) in waiting.calls.drain() {
-                let _ = caller.send(Err(end.clone())); // Whoever asked may be gone.
+                let _ = caller.answer.send(Err(end.clone())); // Whoever asked may be gone.
             }
         });
         Arc::new(stream)
@@ -130,9 +150,14 @@ impl CallStream {
         self.waiting.lock().ended
     }
 
-    /// Dropping the future gives the call up.
-    pub async fn call(&self, payload: Bytes) -> Answer {
-        let (caller, answered) = oneshot::channel();
+    /// Dropping the future gives the call up. `timeout` counts from the last progress.
+    pub async fn call(&self, payload: Bytes, timeout: Duration) -> Answer {
+        let address = || self.address.to_string();
+        if payload.len() > PAYLOAD_BYTES_MAX {
+            let reason = format!("a call of {} bytes is too large", payload.len());
+            return Err(TransportError::Refused { address: address(), reason });
+        }
+        let (answer, answered) = oneshot::channel();
         let call = {
             let mut waiting = self.waiting.lock();
             if waiting.ended {
@@ -140,16 +165,37 @@ impl CallStream {
             }
             waiting.last += 1;
             let call = waiting.last;
-            waiting.calls.insert(call, caller);
+            waiting.calls.insert(call, Caller { answer, progressed: Instant::now() });
             call
         };
         let _pending = Pending { stream: self, call };
-        self.send(Frame { call, kind: Kind::Call, payload });
-        answered.await.unwrap_or_else(|_| Err(lost(&self.address)))
+        let send_and_time_out = async {
+            let sending = async {
+                self.outgoing.send(call, Kind::Call, payload).await;
+                std::future::pending().await
+            };
+            tokio::select! {
+                biased;
+                () = sending => {}
+                () = self.stalls(call, timeout) => {}
+            }
+        };
+        tokio::select! {
+            biased;
+            answer = answered => answer.unwrap_or_else(|_| Err(lost(&self.address))),
+            () = send_and_time_out => Err(TransportError::TimedOut { address: address(), after: timeout }),
+        }
     }
 
-    fn send(&self, frame: Frame) {
-        let _ = self.frames.send(frame); // The stream's end is told to all who wait.
+    /// Ends when `call` has made no progress for `timeout`.
+    async fn stalls(&self, call: u64, timeout: Duration) {
+        let mut left = timeout;
+        while !left.is_zero() {
+            tokio::time::sleep(left).await;
+            let progressed = self.waiting.lock().calls.get(&call).map(|caller| caller.progressed);
+            // Without an entry, its answer is being handed over.
+            left = progressed.map_or(timeout, |at| timeout.saturating_sub(at.elapsed()));
+        }
     }
 }
 
@@ -161,9 +207,12 @@ struct Pending<'a> {
 
 impl Drop for Pending<'_> {
     fn drop(&mut self) {
-        let unanswered = self.stream.waiting.lock().calls.remove(&self.call);
-        if unanswered.is_some() {
-            self.stream.send(Frame { call: self.call, kind: Kind::GivenUp, payload: Bytes::new() });
+        let mut waiting = self.stream.waiting.lock();
+        if waiting.ended {
+            // It may have queued a part since.
+            self.stream.outgoing.abandon();
+        } else if waiting.calls.remove(&self.call).is_some() {
+            self.stream.outgoing.signal(self.call, Kind::GivenUp);
         }
     }
 }
@@ -202,8 +251,26 @@ async fn listen(
     mut answers: Streaming<Frame>,
     address: &str,
     waiting: &Mutex<Waiting>,
+    outgoing: &Outgoing,
 ) -> TransportError {
+    let mut parts = Incoming::default();
     while let Ok(Some(Frame { call, kind, payload })) = answers.message().await {
+        if let Kind::Part | Kind::Received = kind {
+            if kind == Kind::Received {
+                outgoing.acknowledge();
+            } else if parts.add(call, &payload) {
+                outgoing.signal(call, Kind::Received);
+            } else {
+                break;
+            }
+            let mut waiting = waiting.lock();
+            parts.retain(|call| waiting.calls.contains_key(&call));
+            if let Some(caller) = waiting.calls.get_mut(&call) {
+                caller.progressed = Instant::now();
+            }
+            continue;
+        }
+        let payload = parts.complete(call, payload);
         let Some(caller) = waiting.lock().calls.remove(&call) else { continue };
         let answer = match kind {
             Kind::Answer => Ok(payload),
@@ -211,9 +278,9 @@ async fn listen(
                 let reason = String::from_utf8_lossy(&payload).into_owned();
                 Err(TransportError::Refused { address: address.into(), reason })
             }
-            Kind::GivenUp | Kind::Call => Err(lost(address)),
+            Kind::GivenUp | Kind::Call | Kind::Part | Kind::Received => Err(lost(address)),
         };
-        let _ = caller.send(answer); // Whoever asked may be gone.
+        let _ = caller.answer.send(answer); // Whoever asked may be gone.
     }
     lost(address)
 }
@@ -228,28 +295,40 @@ pub(super) fn answer_calls(
     handlers: Handlers,
     (caller, own): (Kin, Arc<RwLock<Kin>>),
     mut calls: Streaming<Frame>,
+    window: Arc<Window>,
     stopping: CancellationToken,
 ) -> impl Stream<Item = Result<Frame, Status>> {
-    let (answers, outgoing) = mpsc::unbounded_channel();
+    let (answers, queued) = Outgoing::new(window);
     tokio::spawn(stopping.run_until_cancelled_owned(async move {
         let mut running = Running::default();
+        let mut parts = Incoming::default();
         while let Ok(Some(Frame { call, kind, payload })) = calls.message().await {
-            if kind == Kind::Call && caller.is_foreign_to(&own.read()) {
-                let payload = "this node is of another cluster".into();
-                let _ = answers.send(Ok(Frame { call, kind: Kind::Refusal, payload }));
-            } else if kind == Kind::Call {
-                let answering = answer(service.clone(), handlers.clone(), payload);
-                let answers = answers.clone();
-                running.start(call, async move {
-                    let (kind, payload) = answering.await;
-                    let _ = answers.send(Ok(Frame { call, kind, payload })); // The caller may be gone.
-                });
-            } else {
-                running.end(call);
+            match kind {
+                Kind::Part if parts.add(call, &payload) => answers.signal(call, Kind::Received),
+                Kind::Part => return,
+                Kind::Received => answers.acknowledge(),
+                Kind::Call if caller.is_foreign_to(&own.read()) => {
+                    parts.retain(|other| other != call);
+                    let reason = "this node is of another cluster".into();
+                    answers.send(call, Kind::Refusal, reason).await;
+                }
+                Kind::Call => {
+                    let payload = parts.complete(call, payload);
+                    let answering = answer(service.clone(), handlers.clone(), payload);
+                    let answers = answers.clone();
+                    running.start(call, async move {
+                        let (kind, payload) = answering.await;
+                        answers.send(call, kind, payload).await;
+                    });
+                }
+                Kind::GivenUp | Kind::Answer | Kind::Refusal => {
+                    parts.retain(|other| other != call);
+                    running.end(call);
+                }
             }
         }
     }));
-    received(outgoing)
+    received(queued).map(Ok)
 }
 
 /// One that nobody could make or send is given up: whatever else the stream carries goes on.

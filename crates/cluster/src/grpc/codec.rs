@@ -19,6 +19,10 @@ pub(super) enum Kind {
     GivenUp = 1,
     Answer = 2,
     Refusal = 3,
+    /// The next bytes of a large call or answer, whose own frame follows the last of them.
+    Part = 4,
+    /// Acknowledges a part.
+    Received = 5,
 }
 
 #[derive(Debug)]
@@ -72,6 +76,8 @@ impl Decoder for FrameCodec {
             1 => Kind::GivenUp,
             2 => Kind::Answer,
             3 => Kind::Refusal,
+            4 => Kind::Part,
+            5 => Kind::Received,
             other => return Err(Status::invalid_argument(format!("frame of kind {other}"))),
         };
         Ok(Some(Frame { call, kind, payload: src.copy_to_bytes(src.remaining()) }))
