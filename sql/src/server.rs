@@ -45,6 +45,8 @@ pub struct ServerConfig {
     /// Bytes of rows that all statements together may keep in memory. The first server of a process
     /// decides.
     pub query_bytes_max: usize,
+    /// The default of `transaction_memory`.
+    pub transaction_bytes_max: usize,
 }
 
 impl ServerConfig {
@@ -59,6 +61,7 @@ impl ServerConfig {
             events: Arc::new(LocalEvents::new(node, clock)),
             plan_cache_entries_max: 4096,
             query_bytes_max: memory::QUERY_BYTES_MAX,
+            transaction_bytes_max: 256 << 20,
         }
     }
 }
@@ -236,6 +239,8 @@ impl Server {
             ));
         }
         let mut settings = Settings::new(&params.user);
+        let kilobytes = self.config.transaction_bytes_max >> 10;
+        settings.set_reset_value("transaction_memory", &kilobytes.to_string()).map_err(fatal)?;
         let role = catalog.role_named(&params.user).map_or(0, |role| role.oid);
         for (name, value) in catalog.settings_for(database.oid, role) {
             // A stored value that has become invalid must not lock everyone out.

@@ -5,11 +5,12 @@ use axum::Router;
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
+use futures::{Stream, StreamExt};
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use tokio::net::TcpListener;
+use tokio::io::{AsyncRead, AsyncWrite};
 
 type Check = dyn Fn() -> Pin<Box<dyn Future<Output = Result<(), String>> + Send>> + Send + Sync;
 
@@ -29,12 +30,37 @@ impl Health {
     }
 }
 
-/// Answers until `shutdown` completes.
+/// Connections that the caller has accepted.
+struct Accepted<S>(S);
+
+impl<S> axum::serve::Listener for Accepted<S>
+where
+    S: Stream<Item: AsyncRead + AsyncWrite + Unpin + Send + 'static> + Unpin + Send + 'static,
+{
+    type Io = S::Item;
+    type Addr = ();
+
+    async fn accept(&mut self) -> (S::Item, ()) {
+        match self.0.next().await {
+            Some(connection) => (connection, ()),
+            None => std::future::pending().await,
+        }
+    }
+
+    fn local_addr(&self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Answers on `connections` until `shutdown` completes.
 ///
 /// # Errors
 /// The listener's.
 pub async fn serve(
-    listener: TcpListener,
+    connections: impl Stream<Item: AsyncRead + AsyncWrite + Unpin + Send + 'static>
+    + Unpin
+    + Send
+    + 'static,
     registry: Arc<Registry>,
     health: Health,
     shutdown: impl Future<Output = ()> + Send + 'static,
@@ -58,5 +84,5 @@ pub async fn serve(
                     .into_response()
             }),
         );
-    axum::serve(listener, app).with_graceful_shutdown(shutdown).await
+    axum::serve(Accepted(connections), app).with_graceful_shutdown(shutdown).await
 }

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! http.rs      /health /ready /metrics
+//! memory.rs    how much memory the machine or the container allows
 //! metrics.rs   samples and their Prometheus text
 //! logging.rs   structured logs on standard error
 //! ```
@@ -11,7 +12,9 @@
 
 pub mod http;
 pub mod logging;
+pub mod memory;
 pub mod metrics;
 
 pub use http::{Health, serve};
+pub use memory::{MemoryLimit, memory_limit};
 pub use metrics::{Kind, Metric, Registry};

@@ -68,6 +68,11 @@ pub struct Options {
     /// text or json [default: text]
     #[arg(long, env = "SHANGHAI_LOG_FORMAT", value_name = "FORMAT")]
     pub log_format: Option<String>,
+    /// Start although the write-ahead log has lost commits that no other node can supply; only on
+    /// the command line, since it is meant for one start
+    #[arg(long)]
+    #[serde(skip)]
+    pub accept_data_loss: bool,
     /// TOML file with the same names
     #[arg(long, env = "SHANGHAI_CONFIG", value_name = "FILE")]
     #[serde(skip)]
@@ -90,6 +95,7 @@ pub struct Config {
     pub range_bytes_max: u64,
     pub log: String,
     pub log_format: String,
+    pub accept_data_loss: bool,
 }
 
 impl Config {
@@ -139,6 +145,7 @@ impl Config {
             range_bytes_max: bytes(options.range_size_max.as_deref().unwrap_or(RANGE_SIZE_MAX))?,
             log: options.log.unwrap_or_else(|| DEFAULT_LOG.into()),
             log_format: options.log_format.unwrap_or_else(|| "text".into()),
+            accept_data_loss: options.accept_data_loss,
         };
         if !options.insecure {
             config.refuse_unsafe_listeners()?;
@@ -211,6 +218,7 @@ impl Options {
             unavailable_timeout: self.unavailable_timeout.or(other.unavailable_timeout),
             log: self.log.or(other.log),
             log_format: self.log_format.or(other.log_format),
+            accept_data_loss: self.accept_data_loss,
             config: self.config,
         }
     }

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail};
 use cluster::Identity;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use storage::{Cf, Engine, WriteBatch};
+use storage::{Cf, Engine, EngineReader, WriteBatch};
 
 const KEY: &str = "identity";
 const CLUSTER_KEY: &str = "cluster";
@@ -37,7 +37,7 @@ pub struct Others {
     pub starts: u64,
 }
 
-pub fn load_others(engine: &dyn Engine) -> Result<Others> {
+pub fn load_others(engine: &dyn EngineReader) -> Result<Others> {
     Ok(read(engine, OTHERS_KEY)?.unwrap_or_default())
 }
 
@@ -46,7 +46,7 @@ pub fn save_others(engine: &dyn Engine, others: &Others) -> Result<()> {
     write(engine, OTHERS_KEY, others)
 }
 
-pub fn load(engine: &dyn Engine) -> Result<Option<Saved>> {
+pub fn load(engine: &dyn EngineReader) -> Result<Option<Saved>> {
     read(engine, KEY)
 }
 
@@ -65,7 +65,7 @@ pub fn save_cluster(engine: &dyn Engine, record: &ClusterRecord) -> Result<()> {
     write(engine, CLUSTER_KEY, record)
 }
 
-fn read<T: DeserializeOwned>(engine: &dyn Engine, key: &str) -> Result<Option<T>> {
+fn read<T: DeserializeOwned>(engine: &dyn EngineReader, key: &str) -> Result<Option<T>> {
     let Some(bytes) = engine.get(Cf::Local, key.as_bytes())? else { return Ok(None) };
     match bytes.split_first() {
         Some((&FORMAT, body)) => {

@@ -3,6 +3,8 @@
 //! ```text
 //! config.rs     flags, environment, file → Config
 //! node.rs       one node: from an empty directory to SQL and back to a clean end
+//! budget.rs     memory and file descriptors, divided between their users
+//! data_dir.rs   the directory's permissions; what follows from lost writes
 //! identity.rs   who this node is, on disk
 //! decommission.rs  a node leaves for good
 //! registry.rs   the cluster's register of nodes, and how empty nodes get an identity
@@ -10,7 +12,9 @@
 //! watch.rs      what the node sees happen, for shanghai.events
 //! ```
 
+mod budget;
 mod config;
+mod data_dir;
 mod decommission;
 mod identity;
 mod node;

@@ -7,7 +7,9 @@
 //!
 //! A node that has been a member before waits for nobody: what it has it serves at once.
 
+use crate::budget::Budget;
 use crate::config::Config;
+use crate::data_dir;
 use crate::decommission::{DECOMMISSION_SERVICE, DecommissionService};
 use crate::identity::{self, Others, Saved};
 use crate::registry::{self, JOIN_SERVICE, JoinService, NodeRecord};
@@ -16,8 +18,8 @@ use crate::watch::watch;
 use anyhow::{Context, Result};
 use cluster::formation::HELLO_SERVICE;
 use cluster::{
-    Events, Greeter, GrpcTransport, INCARNATIONS_PER_START, Identity, Member, MemberView,
-    Membership, Memory, Peer, Probe, Stalls, Step, Transport, discovery,
+    BoundedListener, Events, Greeter, GrpcTransport, INCARNATIONS_PER_START, Identity, Member,
+    MemberView, Membership, Memory, Peer, Probe, Stalls, Step, Transport, discovery,
 };
 use core_domain::key::TABLE_PREFIX;
 use core_domain::{
@@ -31,7 +33,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-use storage::{Engine, RocksEngine, RocksOptions};
+use storage::Engine;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use wire::CancellationToken;
@@ -46,24 +48,29 @@ const RESTART_MAX: Duration = Duration::from_secs(60);
 const REGISTERING_INTERVAL: Duration = Duration::from_secs(1);
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
 const PLAN_CACHE_ENTRIES_MAX: usize = 4096;
-const QUERY_BYTES_MAX: usize = 1 << 30;
 
 /// Runs a node until it is told to stop.
 ///
 /// # Errors
 /// Whatever keeps it from starting or from ending cleanly.
 pub async fn run(config: Config) -> Result<()> {
-    std::fs::create_dir_all(&config.data_dir)
-        .with_context(|| format!("data directory {}", config.data_dir.display()))?;
-    let engine_dir = config.data_dir.join("engine");
-    let engine: Arc<dyn Engine> = Arc::new(
-        RocksEngine::open(&engine_dir, &RocksOptions::default())
-            .with_context(|| format!("opening {}", engine_dir.display()))?,
-    );
+    let budget = Budget::of_this_process()?;
+    let engine = Arc::new(data_dir::open(&config, &budget.engine_options())?);
+    serve(&config, &budget, engine.clone()).await?;
+    if let Err(error) = engine.close() {
+        tracing::warn!(%error, "failed to flush: the next start needs the write-ahead log");
+    }
+    tracing::info!("stopped");
+    Ok(())
+}
+
+async fn serve(config: &Config, budget: &Budget, engine: Arc<dyn Engine>) -> Result<()> {
     // All ports are taken before anything is promised to anybody.
     let rpc_listener = bind("--rpc-addr", config.rpc_addr).await?;
     let sql_listener = bind("--sql-addr", config.sql_addr).await?;
     let http_listener = bind("--http-addr", config.http_addr).await?;
+    let rpc_listener = BoundedListener::new(rpc_listener, budget.descriptors.peers);
+    let http_listener = BoundedListener::new(http_listener, budget.descriptors.http);
     let stop = CancellationToken::new();
     let transport = GrpcTransport::new(config.rpc_addr.to_string());
     let rpc = {
@@ -82,7 +89,7 @@ pub async fn run(config: Config) -> Result<()> {
         }
     });
     let http = tokio::spawn(admin::serve(
-        http_listener,
+        http_listener.incoming(),
         Arc::new(registry),
         readiness(serving.clone(), drain.clone()),
         stop.clone().cancelled_owned(),
@@ -90,7 +97,7 @@ pub async fn run(config: Config) -> Result<()> {
     let stopped = wait_for_signal();
     tokio::pin!(stopped);
     let started = tokio::select! {
-        started = Started::new(&config, engine.clone(), transport.clone()) => Arc::new(started?),
+        started = Started::new(config, budget, engine.clone(), transport.clone()) => Arc::new(started?),
         never = wire::turn_everybody_away(&sql_listener) => match never {},
         signalled = &mut stopped => {
             signalled?;
@@ -104,14 +111,14 @@ pub async fn run(config: Config) -> Result<()> {
     let sql = tokio::spawn(wire::serve(
         sql_listener,
         server.clone(),
-        wire_config(&config)?,
+        wire_config(config, budget)?,
         drain.clone(),
     ));
     started.membership.declare(match identity::is_decommissioned(&*engine)? {
         true => NodeState::Decommissioned,
         false => NodeState::Live,
     });
-    announce(&config, started.identity.node);
+    announce(config, started.identity.node);
 
     stopped.await?;
     if !identity::is_decommissioned(&*engine)? {
@@ -133,11 +140,10 @@ pub async fn run(config: Config) -> Result<()> {
     // Peers keep their connections open: they are not waited for.
     rpc.abort();
     http.abort();
-    tracing::info!("stopped");
     Ok(())
 }
 
-/// What `/ready` asks: whether the node has found its cluster, means to stay, and reaches the oracle.
+/// What `/ready` asks: whether the node has found its cluster, means to stay, is whole, and reaches the oracle.
 fn readiness(serving: Arc<OnceLock<Arc<Started>>>, drain: CancellationToken) -> admin::Health {
     admin::Health::new(move || {
         let started = serving.get().cloned();
@@ -146,6 +152,12 @@ fn readiness(serving: Arc<OnceLock<Arc<Started>>>, drain: CancellationToken) -> 
             let Some(started) = started else { return Err("waiting for a cluster".to_owned()) };
             if draining {
                 return Err("draining".to_owned());
+            }
+            // Stopping another node now could cost a range its majority.
+            let rebuilds = started.store.rebuild_status();
+            if rebuilds.pending > 0 {
+                let progress = || format!("rebuilding {} replicas", rebuilds.pending);
+                return Err(rebuilds.obstacle.unwrap_or_else(progress));
             }
             started.kv.now().await.map(|_| ()).map_err(|error| error.to_string())
         }
@@ -180,6 +192,7 @@ struct Started {
 impl Started {
     async fn new(
         config: &Config,
+        budget: &Budget,
         engine: Arc<dyn Engine>,
         transport: Arc<GrpcTransport>,
     ) -> Result<Self> {
@@ -196,7 +209,7 @@ impl Started {
         // Before anything is served: where this node listens, one of another cluster may have listened.
         transport.belongs_to(&saved.identity);
         let others = identity::load_others(&*engine)?;
-        saved.incarnation = saved.incarnation.max(others.starts) + 1;
+        saved.incarnation = next_incarnation(saved.incarnation.max(others.starts));
         identity::save(&*engine, &saved)?;
         let node = saved.identity.node;
 
@@ -208,7 +221,7 @@ impl Started {
             transport.clone(),
             evaluator.clone(),
             Arc::new(NoTrace),
-            Tuning::default(),
+            Tuning { accept_data_loss: config.accept_data_loss, ..Tuning::default() },
         )
         .await?;
         let (known_members, registered) = (Arc::new(OnceLock::new()), Arc::<AtomicBool>::default());
@@ -286,6 +299,7 @@ impl Started {
             // Not before: a founder that nobody has registered could take its position twice.
             identity::save_cluster(&*engine, &record)?;
         }
+        flush_identity(&engine).await;
         let leaving = DecommissionService {
             engine,
             store: store.clone(),
@@ -317,12 +331,28 @@ impl Started {
                 cluster_view: Arc::new(view),
                 events,
                 plan_cache_entries_max: PLAN_CACHE_ENTRIES_MAX,
-                query_bytes_max: QUERY_BYTES_MAX,
+                query_bytes_max: budget.memory.queries,
+                transaction_bytes_max: budget.memory.transaction,
             },
         );
         transport.register(SQL_SERVICE, Arc::new(SqlService(server.clone())));
         server.drain_hand_off();
         Ok(Self { identity: saved.identity, store, kv, coordinator, membership: gossip, server })
+    }
+}
+
+/// Provisional writes are numbered by incarnation, so none may be used twice. A directory that is an
+/// older copy has forgotten the latest ones; the clock, if it is right, keeps above them.
+fn next_incarnation(last: u64) -> u64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
+    if last == 0 { 1 } else { now.max(last + 1) }
+}
+
+/// A node that has lost its write-ahead log must still know its identity, and that it is not alone.
+async fn flush_identity(engine: &Arc<dyn Engine>) {
+    let engine = engine.clone();
+    if let Ok(Err(error)) = tokio::task::spawn_blocking(move || engine.flush()).await {
+        tracing::warn!(%error, "failed to flush this node's identity");
     }
 }
 
@@ -479,7 +509,12 @@ async fn follow_others(
         let others = others_known(&membership);
         if others != saved {
             match identity::save_others(&*engine, &others) {
-                Ok(()) => saved = others,
+                Ok(()) => {
+                    if saved.addresses.len() <= 1 && others.addresses.len() > 1 {
+                        flush_identity(&engine).await;
+                    }
+                    saved = others;
+                }
                 Err(error) => tracing::warn!("where the others are is not written down: {error:#}"),
             }
         }
@@ -516,7 +551,7 @@ async fn bind(flag: &str, address: SocketAddr) -> Result<TcpListener> {
     TcpListener::bind(address).await.with_context(|| format!("{flag} {address}"))
 }
 
-fn wire_config(config: &Config) -> Result<wire::WireConfig> {
+fn wire_config(config: &Config, budget: &Budget) -> Result<wire::WireConfig> {
     let source = match &config.tls {
         Some((certificate, key)) => {
             wire::TlsSource::Files { certificate: certificate.clone(), key: key.clone() }
@@ -526,6 +561,7 @@ fn wire_config(config: &Config) -> Result<wire::WireConfig> {
     Ok(wire::WireConfig {
         authentication: config.authentication,
         tls: wire::tls::server_config(&source)?,
+        connections_max: budget.descriptors.clients,
         ..wire::WireConfig::default()
     })
 }

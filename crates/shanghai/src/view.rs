@@ -123,6 +123,7 @@ pub fn metrics(store: &Store, coordinator: &TxnCoordinator, server: &sql::Server
         Metric::counter("shanghai_wait_seconds_total", help, seconds).label("asked", waits.asked)
     });
     let (waiting, conflicts) = server.provisional_counts();
+    let rebuilds = store.rebuild_status();
     let mut metrics = vec![
         Metric::gauge("shanghai_sessions", "Open SQL sessions.", server.session_count() as f64),
         Metric::gauge(
@@ -154,6 +155,21 @@ pub fn metrics(store: &Store, coordinator: &TxnCoordinator, server: &sql::Server
             "shanghai_ranges_damaged",
             "Ranges whose replica here is retired because its disk lost what it had promised.",
             store.damaged().len() as f64,
+        ),
+        Metric::gauge(
+            "shanghai_replicas_rebuilding",
+            "Replicas here that are being rebuilt because this node lost synced writes.",
+            rebuilds.pending as f64,
+        ),
+        Metric::counter(
+            "shanghai_replicas_rebuilt_total",
+            "Replicas here that were rebuilt after this node lost synced writes.",
+            rebuilds.completed as f64,
+        ),
+        Metric::counter(
+            "shanghai_follower_reversions_total",
+            "Times that a leader here found another node without entries it had acknowledged.",
+            rebuilds.reversions_noticed as f64,
         ),
         Metric::gauge(
             "shanghai_provisional_writes_waiting",

@@ -2,6 +2,7 @@
 
 use crate::client::Server;
 use crate::network::{self, Network};
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -91,20 +92,29 @@ impl NodeProcess {
     }
 
     pub fn start(&mut self) {
+        self.start_with(&[], &[]);
+    }
+
+    /// Starts it once with more `flags`. `launcher` is a command that is given the node's command line
+    /// as further arguments, and must replace itself with that.
+    pub fn start_with(&mut self, launcher: &[&str], flags: &[&str]) {
         assert!(self.child.is_none(), "already running");
         let log = File::options()
             .create(true)
             .append(true)
             .open(self.log_path())
             .expect("the log file opens");
-        let mut command = Command::new(&self.binary);
+        let mut words = launcher.iter().map(OsStr::new).chain([self.binary.as_os_str()]);
+        let mut command = Command::new(words.next().expect("the binary at least"));
         command
+            .args(words)
             .arg("start")
             .args(["--data-dir".as_ref(), self.data_dir().as_os_str()])
             .args(["--sql-addr", &format!("127.0.0.1:{}", self.sql_port)])
             .args(["--rpc-addr", &self.rpc_address()])
             .args(["--http-addr", &format!("127.0.0.1:{}", self.http_port)])
             .args(&self.extra)
+            .args(flags)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log);
@@ -152,8 +162,13 @@ impl NodeProcess {
 
     /// Asks to drain (SIGTERM) and waits for the end.
     pub fn terminate(&mut self, timeout: Duration) -> ExitStatus {
+        send_signal(self.pid(), libc::SIGTERM);
+        self.wait_for_exit(timeout)
+    }
+
+    /// Waits for the process to end by itself.
+    pub fn wait_for_exit(&mut self, timeout: Duration) -> ExitStatus {
         let mut child = self.child.take().expect("running");
-        send_signal(child.id(), libc::SIGTERM);
         let deadline = Instant::now() + timeout;
         loop {
             if let Some(status) = child.try_wait().expect("the child can be waited for") {
@@ -162,7 +177,7 @@ impl NodeProcess {
             if Instant::now() > deadline {
                 let _ = child.kill();
                 let _ = child.wait();
-                panic!("still running {timeout:?} after SIGTERM\n{}", self.log_tail());
+                panic!("still running after {timeout:?}\n{}", self.log_tail());
             }
             std::thread::sleep(Duration::from_millis(20));
         }
@@ -211,8 +226,13 @@ impl NodeProcess {
         figure.unwrap_or_else(|| panic!("{name} is no figure in:\n{metrics}"))
     }
 
+    /// What it has logged in all its starts.
+    pub fn log(&self) -> String {
+        std::fs::read_to_string(self.log_path()).unwrap_or_default()
+    }
+
     pub fn log_tail(&self) -> String {
-        let log = std::fs::read_to_string(self.log_path()).unwrap_or_default();
+        let log = self.log();
         let lines: Vec<&str> = log.lines().collect();
         lines[lines.len().saturating_sub(60)..].join("\n")
     }
