@@ -320,9 +320,10 @@ impl NumericSum {
         self.count -= 2;
     }
 
-    pub fn merge(&mut self, other: &NumericSum) {
-        self.rest = self.rest.add(&other.total());
-        self.count += other.count;
+    /// Adds `count` values whose sum is `total`.
+    pub fn merge(&mut self, total: &Numeric, count: u64) {
+        self.rest = self.rest.add(total);
+        self.count += count;
     }
 
     fn add_fast(&mut self, n: &Numeric) -> Option<()> {

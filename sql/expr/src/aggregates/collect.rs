@@ -1,6 +1,6 @@
 //! array_agg, string_agg, json(b)_agg, json(b)_object_agg: aggregates that keep every value.
 
-use super::{Accumulator, first, same};
+use super::{Accumulator, first, foreign_state};
 use crate::context::EvalContext;
 use crate::error::{EvalResult, ExprError, Result, check_bytes};
 use crate::evaluate::stack_arrays;
@@ -64,10 +64,13 @@ impl Accumulator for Arrays {
         Ok(())
     }
 
-    fn merge(&mut self, other: Box<dyn Accumulator>) -> Result<()> {
-        let other = same::<Self>(other)?;
-        self.bytes.grow(other.bytes.0)?;
-        self.items.extend(other.items);
+    fn into_state(self: Box<Self>) -> Vec<Datum> {
+        self.items
+    }
+
+    fn merge(&mut self, state: Vec<Datum>) -> Result<()> {
+        self.bytes.grow(state.iter().map(Datum::size_bytes).sum())?;
+        self.items.extend(state);
         Ok(())
     }
 
@@ -105,10 +108,18 @@ impl Joined {
         if self.is_text { value.as_str().map(str::as_bytes) } else { value.as_bytes() }
     }
 
-    fn append(joined: &mut Vec<u8>, delimiter: &[u8], value: &[u8]) -> Result<()> {
-        check_bytes(joined.len() + delimiter.len() + value.len())?;
-        joined.extend_from_slice(delimiter);
-        joined.extend_from_slice(value);
+    fn add(&mut self, value: &[u8], delimiter: &[u8]) -> Result<()> {
+        match &mut self.joined {
+            Some(joined) => {
+                check_bytes(joined.len() + delimiter.len() + value.len())?;
+                joined.extend_from_slice(delimiter);
+                joined.extend_from_slice(value);
+            }
+            None => {
+                self.first_delimiter = delimiter.to_vec();
+                self.joined = Some(value.to_vec());
+            }
+        }
         Ok(())
     }
 }
@@ -117,26 +128,18 @@ impl Accumulator for Joined {
     fn update(&mut self, args: &[Datum], _: &EvalContext<'_>) -> Result<()> {
         let Some(value) = self.bytes(first(args)) else { return Ok(()) };
         let delimiter = args.get(1).and_then(|arg| self.bytes(arg)).unwrap_or_default();
-        match &mut self.joined {
-            Some(joined) => Self::append(joined, delimiter, value),
-            None => {
-                self.first_delimiter = delimiter.to_vec();
-                self.joined = Some(value.to_vec());
-                Ok(())
-            }
-        }
+        self.add(value, delimiter)
     }
 
-    fn merge(&mut self, other: Box<dyn Accumulator>) -> Result<()> {
-        let other = same::<Self>(other)?;
-        match (&mut self.joined, other.joined) {
-            (_, None) => Ok(()),
-            (Some(joined), Some(more)) => Self::append(joined, &other.first_delimiter, &more),
-            (None, Some(more)) => {
-                self.joined = Some(more);
-                self.first_delimiter = other.first_delimiter;
-                Ok(())
-            }
+    fn into_state(self: Box<Self>) -> Vec<Datum> {
+        vec![self.joined.map_or(Datum::Null, Datum::bytea), Datum::bytea(self.first_delimiter)]
+    }
+
+    fn merge(&mut self, state: Vec<Datum>) -> Result<()> {
+        match &state[..] {
+            [Datum::Null, _] => Ok(()),
+            [Datum::Bytea(joined), Datum::Bytea(delimiter)] => self.add(joined, delimiter),
+            _ => Err(foreign_state()),
         }
     }
 
@@ -151,7 +154,7 @@ impl Accumulator for Joined {
     }
 
     fn size_bytes(&self) -> usize {
-        64 + self.joined.as_ref().map_or(0, Vec::len)
+        64 + self.first_delimiter.len() + self.joined.as_ref().map_or(0, Vec::capacity)
     }
 }
 
@@ -183,10 +186,13 @@ impl Accumulator for JsonList {
         Ok(())
     }
 
-    fn merge(&mut self, other: Box<dyn Accumulator>) -> Result<()> {
-        let other = same::<Self>(other)?;
-        self.bytes.grow(other.bytes.0)?;
-        self.values.extend(other.values);
+    fn into_state(self: Box<Self>) -> Vec<Datum> {
+        self.values
+    }
+
+    fn merge(&mut self, state: Vec<Datum>) -> Result<()> {
+        self.bytes.grow(state.iter().map(Datum::size_bytes).sum())?;
+        self.values.extend(state);
         Ok(())
     }
 
@@ -262,10 +268,16 @@ impl Accumulator for JsonMap {
         Ok(())
     }
 
-    fn merge(&mut self, other: Box<dyn Accumulator>) -> Result<()> {
-        let other = same::<Self>(other)?;
-        self.bytes.grow(other.bytes.0)?;
-        self.pairs.extend(other.pairs);
+    fn into_state(self: Box<Self>) -> Vec<Datum> {
+        self.pairs.into_iter().flat_map(|(key, value)| [Datum::text(key), value]).collect()
+    }
+
+    fn merge(&mut self, state: Vec<Datum>) -> Result<()> {
+        for pair in state.chunks(2) {
+            let [Datum::Text(key), value] = pair else { return Err(foreign_state()) };
+            self.bytes.grow(size_of::<String>() + key.len() + value.size_bytes())?;
+            self.pairs.push((key.to_string(), value.clone()));
+        }
         Ok(())
     }
 

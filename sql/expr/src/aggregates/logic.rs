@@ -1,7 +1,7 @@
 //! min, max, bool_and, bool_or, bit_and, bit_or, bit_xor: aggregates that keep one value.
 
 use super::sum::unordered;
-use super::{Accumulator, New, first, same};
+use super::{Accumulator, New, first};
 use crate::context::EvalContext;
 use crate::error::{EvalResult, Result};
 use crate::registry::Registry;
@@ -29,11 +29,11 @@ pub(super) fn register(r: &mut Registry) {
 
 const MIN: New = |bound| {
     let ty = bound.arg_types.first().map_or(SqlType::Text, |ty| ty.ty.clone());
-    Box::new(Extreme { best: Datum::Null, ty, greatest: false })
+    Box::new(Extreme { best: Datum::Null, best_bytes: 0, ty, greatest: false })
 };
 const MAX: New = |bound| {
     let ty = bound.arg_types.first().map_or(SqlType::Text, |ty| ty.ty.clone());
-    Box::new(Extreme { best: Datum::Null, ty, greatest: true })
+    Box::new(Extreme { best: Datum::Null, best_bytes: 0, ty, greatest: true })
 };
 
 /// As PostgreSQL has them: no bool, uuid, jsonb or bytea in version 15.
@@ -74,15 +74,15 @@ const EXTREMES: &[(&str, New)] = &[
 
 struct Extreme {
     best: Datum,
+    best_bytes: usize,
     ty: SqlType,
     greatest: bool,
 }
 
-impl Accumulator for Extreme {
-    fn update(&mut self, args: &[Datum], _: &EvalContext<'_>) -> Result<()> {
-        let value = first(args);
+impl Extreme {
+    fn add(&mut self, value: &Datum) {
         if value.is_null() {
-            return Ok(());
+            return;
         }
         let better = self.best.is_null() || {
             let order = datum::compare_as(&self.ty, value, &self.best);
@@ -90,20 +90,23 @@ impl Accumulator for Extreme {
         };
         if better {
             self.best = value.clone();
+            self.best_bytes = value.size_bytes();
         }
+    }
+}
+
+impl Accumulator for Extreme {
+    fn update(&mut self, args: &[Datum], _: &EvalContext<'_>) -> Result<()> {
+        self.add(first(args));
         Ok(())
     }
 
-    fn merge(&mut self, other: Box<dyn Accumulator>) -> Result<()> {
-        let other = same::<Self>(other)?;
-        let better = !other.best.is_null()
-            && (self.best.is_null() || {
-                let order = datum::compare_as(&self.ty, &other.best, &self.best);
-                if self.greatest { order.is_gt() } else { order.is_lt() }
-            });
-        if better {
-            self.best = other.best;
-        }
+    fn into_state(self: Box<Self>) -> Vec<Datum> {
+        vec![self.best]
+    }
+
+    fn merge(&mut self, state: Vec<Datum>) -> Result<()> {
+        self.add(first(&state));
         Ok(())
     }
 
@@ -112,18 +115,20 @@ impl Accumulator for Extreme {
     }
 
     fn size_bytes(&self) -> usize {
-        64 + self.best.size_bytes()
+        64 + self.best_bytes
     }
 }
 
 /// Combines values two by two, nulls left out.
 struct Fold {
     kept: Datum,
+    /// Only the first value can be large: `any_value` keeps it.
+    first_bytes: usize,
     combine: fn(&Datum, &Datum) -> Datum,
 }
 
 fn fold(combine: fn(&Datum, &Datum) -> Datum) -> Box<dyn Accumulator> {
-    Box::new(Fold { kept: Datum::Null, combine })
+    Box::new(Fold { kept: Datum::Null, first_bytes: 0, combine })
 }
 
 impl Fold {
@@ -131,8 +136,11 @@ impl Fold {
         if value.is_null() {
             return;
         }
-        self.kept =
-            if self.kept.is_null() { value.clone() } else { (self.combine)(&self.kept, value) };
+        if self.kept.is_null() {
+            (self.kept, self.first_bytes) = (value.clone(), value.size_bytes());
+        } else {
+            self.kept = (self.combine)(&self.kept, value);
+        }
     }
 }
 
@@ -142,14 +150,21 @@ impl Accumulator for Fold {
         Ok(())
     }
 
-    fn merge(&mut self, other: Box<dyn Accumulator>) -> Result<()> {
-        let other = same::<Self>(other)?;
-        self.add(&other.kept);
+    fn into_state(self: Box<Self>) -> Vec<Datum> {
+        vec![self.kept]
+    }
+
+    fn merge(&mut self, state: Vec<Datum>) -> Result<()> {
+        self.add(first(&state));
         Ok(())
     }
 
     fn finish(&self, _: &EvalContext<'_>) -> EvalResult {
         Ok(self.kept.clone())
+    }
+
+    fn size_bytes(&self) -> usize {
+        64 + self.first_bytes
     }
 }
 

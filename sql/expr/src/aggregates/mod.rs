@@ -11,10 +11,9 @@ use crate::context::EvalContext;
 use crate::error::{EvalResult, ExprError, Result};
 use crate::registry::{BoundFunction, Registry};
 use datum::Datum;
-use std::any::Any;
 
 /// The state of one aggregate for one group.
-pub trait Accumulator: Send + Sync + Any {
+pub trait Accumulator: Send + Sync {
     /// One row's arguments; nulls included: the aggregate itself skips those it does not count.
     fn update(&mut self, args: &[Datum], ctx: &EvalContext<'_>) -> Result<()>;
 
@@ -23,8 +22,12 @@ pub trait Accumulator: Send + Sync + Any {
         Ok(false)
     }
 
-    /// Adds the rows that another state of the same aggregate has seen, as if they came after its own.
-    fn merge(&mut self, other: Box<dyn Accumulator>) -> Result<()>;
+    /// What has been accumulated, as plain values that can be written to a spill file.
+    fn into_state(self: Box<Self>) -> Vec<Datum>;
+
+    /// Adds the rows behind `state`, which [`into_state`](Self::into_state) of the same aggregate gave, as if they came
+    /// after its own.
+    fn merge(&mut self, state: Vec<Datum>) -> Result<()>;
 
     /// The result; the state may go on being fed afterwards.
     fn finish(&self, ctx: &EvalContext<'_>) -> EvalResult;
@@ -35,10 +38,8 @@ pub trait Accumulator: Send + Sync + Any {
     }
 }
 
-/// The other state of a merge, which has the same type by contract.
-fn same<T: Accumulator>(other: Box<dyn Accumulator>) -> Result<Box<T>> {
-    let any: Box<dyn Any> = other;
-    any.downcast::<T>().map_err(|_| ExprError::internal("merging different aggregates"))
+fn foreign_state() -> ExprError {
+    ExprError::internal("merging the state of another aggregate")
 }
 
 fn first(args: &[Datum]) -> &Datum {

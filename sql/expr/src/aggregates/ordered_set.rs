@@ -1,7 +1,7 @@
 //! percentile_cont, percentile_disc, mode, and the hypothetical-set ranks' absence. Rows come sorted by WITHIN GROUP's
 //! order; arguments are the direct ones, then the sort key.
 
-use super::{Accumulator, same};
+use super::{Accumulator, foreign_state};
 use crate::context::EvalContext;
 use crate::error::{EvalResult, ExprError, Result};
 use crate::registry::{FunctionKind, Registry};
@@ -53,12 +53,19 @@ struct Sorted {
     kind: Kind,
     fraction: Datum,
     values: Vec<Datum>,
+    bytes: usize,
     result: SqlType,
 }
 
 impl Sorted {
     fn new(bound: &crate::BoundFunction, kind: Kind) -> Self {
-        Self { kind, fraction: Datum::Null, values: Vec::new(), result: bound.ty.ty.clone() }
+        Self {
+            kind,
+            fraction: Datum::Null,
+            values: Vec::new(),
+            bytes: 0,
+            result: bound.ty.ty.clone(),
+        }
     }
 
     fn at(&self, fraction: f64) -> EvalResult {
@@ -115,14 +122,25 @@ impl Accumulator for Sorted {
             self.fraction = fraction.clone();
         }
         if !value.is_null() {
+            self.bytes += value.size_bytes();
             self.values.push(value.clone());
         }
         Ok(())
     }
 
-    fn merge(&mut self, other: Box<dyn Accumulator>) -> Result<()> {
-        self.values.extend(same::<Self>(other)?.values);
-        self.values.sort();
+    fn into_state(self: Box<Self>) -> Vec<Datum> {
+        let mut state = self.values;
+        state.push(self.fraction);
+        state
+    }
+
+    fn merge(&mut self, mut state: Vec<Datum>) -> Result<()> {
+        let fraction = state.pop().ok_or_else(foreign_state)?;
+        if !fraction.is_null() {
+            self.fraction = fraction;
+        }
+        self.bytes += state.iter().map(Datum::size_bytes).sum::<usize>();
+        self.values.extend(state);
         Ok(())
     }
 
@@ -152,6 +170,6 @@ impl Accumulator for Sorted {
     }
 
     fn size_bytes(&self) -> usize {
-        64 + self.values.iter().map(Datum::size_bytes).sum::<usize>()
+        64 + self.bytes
     }
 }

@@ -1,6 +1,6 @@
 //! Variance, deviation, correlation, regression: over numerics exactly, over floats by Youngs and Cramer.
 
-use super::{Accumulator, first, same};
+use super::{Accumulator, first, foreign_state};
 use crate::context::EvalContext;
 use crate::error::{EvalResult, Result};
 use crate::registry::Registry;
@@ -98,11 +98,17 @@ impl Accumulator for Exact {
         Ok(())
     }
 
-    fn merge(&mut self, other: Box<dyn Accumulator>) -> Result<()> {
-        let other = same::<Self>(other)?;
-        self.count += other.count;
-        self.sum = self.sum.add(&other.sum);
-        self.squares = self.squares.add(&other.squares);
+    fn into_state(self: Box<Self>) -> Vec<Datum> {
+        vec![Datum::Int8(self.count), Datum::Numeric(self.sum), Datum::Numeric(self.squares)]
+    }
+
+    fn merge(&mut self, state: Vec<Datum>) -> Result<()> {
+        let [Datum::Int8(count), Datum::Numeric(sum), Datum::Numeric(squares)] = &state[..] else {
+            return Err(foreign_state());
+        };
+        self.count += count;
+        self.sum = self.sum.add(sum);
+        self.squares = self.squares.add(squares);
         Ok(())
     }
 
@@ -127,6 +133,10 @@ impl Accumulator for Exact {
             Spread::StddevPop | Spread::StddevSamp => variance.sqrt()?,
         }))
     }
+}
+
+fn floats<const N: usize>(state: &[Datum]) -> Option<[f64; N]> {
+    state.iter().map(Datum::as_f64).collect::<Option<Vec<f64>>>()?.try_into().ok()
 }
 
 struct Float {
@@ -157,20 +167,22 @@ impl Accumulator for Float {
         Ok(())
     }
 
-    fn merge(&mut self, other: Box<dyn Accumulator>) -> Result<()> {
-        let other = same::<Self>(other)?;
-        if other.n == 0.0 {
+    fn into_state(self: Box<Self>) -> Vec<Datum> {
+        [self.n, self.sum, self.sxx].map(Datum::Float8).into()
+    }
+
+    fn merge(&mut self, state: Vec<Datum>) -> Result<()> {
+        let Some([n, sum, sxx]) = floats(&state) else { return Err(foreign_state()) };
+        if n == 0.0 {
             return Ok(());
         }
-        if self.n == 0.0 {
-            (self.n, self.sum, self.sxx) = (other.n, other.sum, other.sxx);
-            return Ok(());
+        if self.n > 0.0 {
+            let difference = self.sum / self.n - sum / n;
+            self.sxx += self.n * n * difference * difference / (self.n + n);
         }
-        let n = self.n + other.n;
-        let difference = self.sum / self.n - other.sum / other.n;
-        self.sxx += other.sxx + self.n * other.n * difference * difference / n;
-        self.sum += other.sum;
-        self.n = n;
+        self.sxx += sxx;
+        self.sum += sum;
+        self.n += n;
         Ok(())
     }
 
@@ -218,20 +230,26 @@ impl Accumulator for Pairs {
         Ok(())
     }
 
-    fn merge(&mut self, other: Box<dyn Accumulator>) -> Result<()> {
-        let other = same::<Self>(other)?;
-        if other.n == 0.0 {
+    fn into_state(self: Box<Self>) -> Vec<Datum> {
+        [self.n, self.mean_x, self.mean_y, self.sxx, self.syy, self.sxy].map(Datum::Float8).into()
+    }
+
+    fn merge(&mut self, state: Vec<Datum>) -> Result<()> {
+        let Some([n, mean_x, mean_y, sxx, syy, sxy]) = floats(&state) else {
+            return Err(foreign_state());
+        };
+        if n == 0.0 {
             return Ok(());
         }
-        let n = self.n + other.n;
-        let (dx, dy) = (other.mean_x - self.mean_x, other.mean_y - self.mean_y);
-        let weight = self.n * other.n / n;
-        self.sxx += other.sxx + dx * dx * weight;
-        self.syy += other.syy + dy * dy * weight;
-        self.sxy += other.sxy + dx * dy * weight;
-        self.mean_x += dx * other.n / n;
-        self.mean_y += dy * other.n / n;
-        self.n = n;
+        let total = self.n + n;
+        let (dx, dy) = (mean_x - self.mean_x, mean_y - self.mean_y);
+        let weight = self.n * n / total;
+        self.sxx += sxx + dx * dx * weight;
+        self.syy += syy + dy * dy * weight;
+        self.sxy += sxy + dx * dy * weight;
+        self.mean_x += dx * n / total;
+        self.mean_y += dy * n / total;
+        self.n = total;
         Ok(())
     }
 
@@ -251,8 +269,13 @@ impl Accumulator for PairCount {
         Ok(())
     }
 
-    fn merge(&mut self, other: Box<dyn Accumulator>) -> Result<()> {
-        self.0 += same::<Self>(other)?.0;
+    fn into_state(self: Box<Self>) -> Vec<Datum> {
+        vec![Datum::Int8(self.0)]
+    }
+
+    fn merge(&mut self, state: Vec<Datum>) -> Result<()> {
+        let [Datum::Int8(count)] = state[..] else { return Err(foreign_state()) };
+        self.0 += count;
         Ok(())
     }
 

@@ -1,6 +1,6 @@
 //! count, sum, avg.
 
-use super::{Accumulator, first, same};
+use super::{Accumulator, first, foreign_state};
 use crate::context::EvalContext;
 use crate::error::{EvalResult, ExprError, Result};
 use crate::registry::{FunctionKind, Registry};
@@ -58,8 +58,13 @@ impl Accumulator for CountRows {
         Ok(true)
     }
 
-    fn merge(&mut self, other: Box<dyn Accumulator>) -> Result<()> {
-        self.0 += same::<Self>(other)?.0;
+    fn into_state(self: Box<Self>) -> Vec<Datum> {
+        vec![Datum::Int8(self.0)]
+    }
+
+    fn merge(&mut self, state: Vec<Datum>) -> Result<()> {
+        let [Datum::Int8(count)] = state[..] else { return Err(foreign_state()) };
+        self.0 += count;
         Ok(())
     }
 
@@ -82,8 +87,13 @@ impl Accumulator for CountValues {
         Ok(true)
     }
 
-    fn merge(&mut self, other: Box<dyn Accumulator>) -> Result<()> {
-        self.0 += same::<Self>(other)?.0;
+    fn into_state(self: Box<Self>) -> Vec<Datum> {
+        vec![Datum::Int8(self.0)]
+    }
+
+    fn merge(&mut self, state: Vec<Datum>) -> Result<()> {
+        let [Datum::Int8(count)] = state[..] else { return Err(foreign_state()) };
+        self.0 += count;
         Ok(())
     }
 
@@ -119,10 +129,20 @@ impl Accumulator for Integers {
         Ok(true)
     }
 
-    fn merge(&mut self, other: Box<dyn Accumulator>) -> Result<()> {
-        let other = same::<Self>(other)?;
-        self.total += other.total;
-        self.count += other.count;
+    fn into_state(self: Box<Self>) -> Vec<Datum> {
+        vec![
+            Datum::Int8((self.total >> 64) as i64),
+            Datum::Int8(self.total as i64),
+            Datum::Int8(self.count),
+        ]
+    }
+
+    fn merge(&mut self, state: Vec<Datum>) -> Result<()> {
+        let [Datum::Int8(high), Datum::Int8(low), Datum::Int8(count)] = state[..] else {
+            return Err(foreign_state());
+        };
+        self.total += (i128::from(high) << 64) | i128::from(low as u64);
+        self.count += count;
         Ok(())
     }
 
@@ -160,9 +180,15 @@ impl Accumulator for Numerics {
         Ok(false)
     }
 
-    fn merge(&mut self, other: Box<dyn Accumulator>) -> Result<()> {
-        let other = same::<Self>(other)?;
-        self.sum.merge(&other.sum);
+    fn into_state(self: Box<Self>) -> Vec<Datum> {
+        vec![Datum::Numeric(self.sum.total()), Datum::Int8(self.sum.count() as i64)]
+    }
+
+    fn merge(&mut self, state: Vec<Datum>) -> Result<()> {
+        let [Datum::Numeric(total), Datum::Int8(count)] = &state[..] else {
+            return Err(foreign_state());
+        };
+        self.sum.merge(total, *count as u64);
         Ok(())
     }
 
@@ -189,23 +215,36 @@ struct Floats {
     average: bool,
 }
 
+impl Floats {
+    fn add(&mut self, value: f64) -> Result<()> {
+        let next = self.total + value;
+        if next.is_infinite() && self.total.is_finite() && value.is_finite() {
+            return Err(ExprError::new("22003", "value out of range: overflow"));
+        }
+        self.total = if self.single { f64::from(next as f32) } else { next };
+        Ok(())
+    }
+}
+
 impl Accumulator for Floats {
     fn update(&mut self, args: &[Datum], _: &EvalContext<'_>) -> Result<()> {
         if let Some(value) = first(args).as_f64() {
-            let next = self.total + value;
-            if next.is_infinite() && self.total.is_finite() && value.is_finite() {
-                return Err(ExprError::new("22003", "value out of range: overflow"));
-            }
-            self.total = if self.single { f64::from(next as f32) } else { next };
+            self.add(value)?;
             self.count += 1;
         }
         Ok(())
     }
 
-    fn merge(&mut self, other: Box<dyn Accumulator>) -> Result<()> {
-        let other = same::<Self>(other)?;
-        self.total += other.total;
-        self.count += other.count;
+    fn into_state(self: Box<Self>) -> Vec<Datum> {
+        vec![Datum::Float8(self.total), Datum::Int8(self.count)]
+    }
+
+    fn merge(&mut self, state: Vec<Datum>) -> Result<()> {
+        let [Datum::Float8(total), Datum::Int8(count)] = state[..] else {
+            return Err(foreign_state());
+        };
+        self.add(total)?;
+        self.count += count;
         Ok(())
     }
 
@@ -249,10 +288,16 @@ impl Accumulator for Intervals {
         Ok(true)
     }
 
-    fn merge(&mut self, other: Box<dyn Accumulator>) -> Result<()> {
-        let other = same::<Self>(other)?;
-        self.total = self.total.checked_add(other.total)?;
-        self.count += other.count;
+    fn into_state(self: Box<Self>) -> Vec<Datum> {
+        vec![Datum::Interval(self.total), Datum::Int8(self.count)]
+    }
+
+    fn merge(&mut self, state: Vec<Datum>) -> Result<()> {
+        let [Datum::Interval(total), Datum::Int8(count)] = state[..] else {
+            return Err(foreign_state());
+        };
+        self.total = self.total.checked_add(total)?;
+        self.count += count;
         Ok(())
     }
 

@@ -31,7 +31,7 @@ fn aggregate(name: &str, types: &[SqlType], rows: &[Vec<Datum>], within_group: u
         let half = if index < rows.len() / 2 { &mut left } else { &mut right };
         half.update(&values, &ctx).expect("the same rows");
     }
-    left.merge(right).expect("the same aggregate");
+    left.merge(right.into_state()).expect("the same aggregate");
     let show = |value: Datum| match value {
         Datum::Null => "NULL".to_owned(),
         value => output_text(&value, &call.bound.ty.ty, &ctx),
