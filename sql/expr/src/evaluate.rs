@@ -4,6 +4,7 @@ use crate::context::EvalContext;
 use crate::error::{EvalResult, ExprError, Result, check_bytes, too_large};
 use crate::registry::{BoundFunction, Volatility};
 use crate::tree::{BoolTest, Comparison, Expr, RowPair, Subscript};
+use crate::value_set::ValueSet;
 use datum::{ArrayDim, ArrayValue, Datum, SqlType};
 use std::sync::Arc;
 
@@ -20,7 +21,11 @@ impl Expr {
             }),
             Self::Param { index, .. } => ctx.param(*index),
             Self::Call { func, args, .. } => call(func, args, row, ctx),
-            Self::Cast { cast, arg, .. } => cast.apply(arg.eval(row, ctx)?, ctx),
+            Self::Cast { cast, arg, .. } => {
+                let value = arg.eval(row, ctx)?;
+                ctx.charge_for(std::slice::from_ref(&value))?;
+                cast.apply(value, ctx)
+            }
             Self::And(terms) => and(terms, row, ctx),
             Self::Or(terms) => or(terms, row, ctx),
             Self::Not(arg) => Ok(not(arg.eval(row, ctx)?)),
@@ -75,8 +80,8 @@ impl Expr {
                 Ok(Datum::Null)
             }
             Self::Extreme { greatest, args, ty } => extreme(*greatest, args, &ty.ty, row, ctx),
-            Self::InList { equal, arg, list, negated } => {
-                let found = in_list(equal, arg, list, row, ctx)?;
+            Self::InList { equal, arg, list, set, negated } => {
+                let found = in_list(equal, arg, list, set.as_deref(), row, ctx)?;
                 Ok(if *negated { not(found) } else { found })
             }
             Self::AnyAll { op, left, array, all } => any_all(op, left, array, *all, row, ctx),
@@ -148,6 +153,7 @@ fn call(func: &BoundFunction, args: &[Expr], row: &[Datum], ctx: &EvalContext<'_
 
 /// All of them are in memory at once, so together they may not be larger than one value.
 fn eval_all(args: &[Expr], row: &[Datum], ctx: &EvalContext<'_>) -> Result<Vec<Datum>> {
+    ctx.charge(args.len())?;
     let mut values = Vec::with_capacity(args.len());
     let mut bytes = 0;
     for arg in args {
@@ -160,6 +166,7 @@ fn eval_all(args: &[Expr], row: &[Datum], ctx: &EvalContext<'_>) -> Result<Vec<D
 }
 
 fn and(terms: &[Expr], row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult {
+    ctx.charge(terms.len())?;
     let mut unknown = false;
     for term in terms {
         match term.eval(row, ctx)? {
@@ -172,6 +179,7 @@ fn and(terms: &[Expr], row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult {
 }
 
 fn or(terms: &[Expr], row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult {
+    ctx.charge(terms.len())?;
     let mut unknown = false;
     for term in terms {
         match term.eval(row, ctx)? {
@@ -223,6 +231,7 @@ fn in_list(
     equal: &BoundFunction,
     arg: &Expr,
     list: &[Expr],
+    set: Option<&ValueSet>,
     row: &[Datum],
     ctx: &EvalContext<'_>,
 ) -> EvalResult {
@@ -230,6 +239,10 @@ fn in_list(
     if value.is_null() {
         return Ok(if list.is_empty() { Datum::Bool(false) } else { Datum::Null });
     }
+    if let Some(set) = set {
+        return Ok(set.contains(&value));
+    }
+    ctx.charge(list.len())?;
     let mut pair = [value, Datum::Null];
     let mut unknown = false;
     for item in list {
@@ -284,6 +297,7 @@ fn any_all(
     }
     let mut pair = [value, Datum::Null];
     let mut unknown = false;
+    ctx.charge(array.len())?;
     let is_equality = op.def.comparison() == Some(Comparison::Eq);
     for item in &array.items {
         if is_equality && let Some(is_equal) = equal_numbers(&pair[0], item) {

@@ -17,6 +17,8 @@
 //! resolve/        names and types -> overloads     cast.rs        which casts exist, and their kernels
 //! operators/      kernels behind operators         functions/     kernels behind names
 //! aggregates/     accumulators                     window.rs      window functions over one partition
+//! work.rs         cancellation of long loops       same.rs        when two expressions are the same
+//! value_set.rs    long IN lists as hash sets
 //! ```
 //!
 //! Absences: expr knows no tables, no rows on disk, no sessions (it asks `SessionFacts`), no async, no parser.
@@ -36,9 +38,12 @@ mod operators;
 mod regex_cache;
 pub mod registry;
 pub mod resolve;
+mod same;
 pub mod session_facts;
 pub mod tree;
+mod value_set;
 pub mod window;
+pub mod work;
 
 pub use aggregates::Accumulator;
 pub use cast::BoundCast;

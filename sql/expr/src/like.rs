@@ -1,29 +1,49 @@
 //! LIKE: `%` any run, `_` one character, backslash makes the next character itself. Another ESCAPE is rewritten
 //! to backslashes first (`like_escape`), as PostgreSQL does.
 
+use crate::context::EvalContext;
 use crate::error::{ExprError, Result};
+use std::borrow::Cow;
 
-pub(crate) fn matches(subject: &str, pattern: &str) -> Result<bool> {
-    run(subject.as_bytes(), pattern.as_bytes(), true)
+pub(crate) fn matches(subject: &str, pattern: &str, ctx: &EvalContext<'_>) -> Result<bool> {
+    run(subject.as_bytes(), pattern.as_bytes(), true, ctx)
 }
 
-pub(crate) fn matches_bytes(subject: &[u8], pattern: &[u8]) -> Result<bool> {
-    run(subject, pattern, false)
+pub(crate) fn matches_bytes(subject: &[u8], pattern: &[u8], ctx: &EvalContext<'_>) -> Result<bool> {
+    run(subject, pattern, false, ctx)
 }
 
-pub(crate) fn matches_ignoring_case(subject: &str, pattern: &str) -> Result<bool> {
-    matches(&subject.to_lowercase(), &pattern.to_lowercase())
+pub(crate) fn matches_ignoring_case(
+    subject: &str,
+    pattern: &str,
+    ctx: &EvalContext<'_>,
+) -> Result<bool> {
+    matches(&folded(subject), &folded(pattern), ctx)
 }
 
-/// Greedy with one point to return to: after a `%`, only the latest one matters.
-fn run(subject: &[u8], pattern: &[u8], characters: bool) -> Result<bool> {
+/// Lower case, one character for one and whatever its neighbours are, as PostgreSQL's `lower` has it.
+fn folded(text: &str) -> String {
+    text.chars().map(|c| c.to_lowercase().next().unwrap_or(c)).collect()
+}
+
+/// Greedy with one point to return to: after a `%`, only the latest one matters. The literal text that follows it is
+/// found by a substring search, so only patterns with `_` can take time with the product of both lengths.
+fn run(subject: &[u8], pattern: &[u8], characters: bool, ctx: &EvalContext<'_>) -> Result<bool> {
     let (mut s, mut p) = (0, 0);
     let mut retry: Option<(usize, usize)> = None;
     while s < subject.len() {
         let step = match pattern.get(p) {
             Some(b'%') => {
-                p += 1;
-                retry = Some((s, p));
+                let (literal, end) = literal_at(pattern, p + 1);
+                if end == pattern.len() {
+                    return Ok(subject[s..].ends_with(&literal));
+                }
+                let Some(found) = memchr::memmem::find(&subject[s..], &literal) else {
+                    return Ok(false);
+                };
+                ctx.charge(found + literal.len())?;
+                retry = Some((s + found, p));
+                (s, p) = (s + found + literal.len(), end);
                 continue;
             }
             Some(b'_') => Some((width(subject, s, characters), 1)),
@@ -39,10 +59,9 @@ fn run(subject: &[u8], pattern: &[u8], characters: bool) -> Result<bool> {
                 s += subject_bytes;
                 p += pattern_bytes;
             }
-            (None, Some((from, after))) => {
-                let next = from + width(subject, from, characters);
-                retry = Some((next, after));
-                (s, p) = (next, after);
+            (None, Some((from, percent))) => {
+                ctx.charge(s - from + 1)?;
+                (s, p) = (from + width(subject, from, characters), percent);
             }
             (None, None) => return Ok(false),
         }
@@ -54,6 +73,23 @@ fn run(subject: &[u8], pattern: &[u8], characters: bool) -> Result<bool> {
         return Err(trailing_escape());
     }
     Ok(rest.iter().all(|b| *b == b'%'))
+}
+
+/// The text that the pattern matches from `start` up to its next wildcard, and where that stands. A backslash at the
+/// pattern's end stops it too.
+fn literal_at(pattern: &[u8], start: usize) -> (Cow<'_, [u8]>, usize) {
+    let special = memchr::memchr3(b'%', b'_', b'\\', &pattern[start..]);
+    let mut end = special.map_or(pattern.len(), |at| start + at);
+    let mut literal = Cow::Borrowed(&pattern[start..end]);
+    loop {
+        let (byte, length) = match pattern[end..] {
+            [] | [b'%' | b'_', ..] | [b'\\'] => return (literal, end),
+            [b'\\', byte, ..] => (byte, 2),
+            [byte, ..] => (byte, 1),
+        };
+        literal.to_mut().push(byte);
+        end += length;
+    }
 }
 
 fn width(subject: &[u8], at: usize, characters: bool) -> usize {

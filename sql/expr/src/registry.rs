@@ -229,6 +229,7 @@ impl BoundFunction {
         let FunctionKind::Scalar(kernel) = self.def.0.kind else {
             return Err(ExprError::internal(format!("{} is not a scalar function", self.def.name)));
         };
+        ctx.charge_for(args)?;
         if self.variadic_array {
             let Some(args) = self.expand_variadic(args)? else { return Ok(Datum::Null) };
             return kernel(&args, &Invocation { ctx, bound: self });
@@ -247,6 +248,7 @@ impl BoundFunction {
         if self.def.0.strict && args.iter().any(Datum::is_null) {
             return Ok(Vec::new());
         }
+        ctx.charge_for(args)?;
         kernel(args, &Invocation { ctx, bound: self })
     }
 

@@ -32,6 +32,8 @@ pub trait SessionFacts: Send + Sync {
     fn check_cancel(&self) -> Result<()> {
         Ok(())
     }
+    /// The caller is about to compute for milliseconds or longer without calling `check_cancel`.
+    fn expect_long_computation(&self) {}
     fn backend_pid(&self) -> i32 {
         0
     }

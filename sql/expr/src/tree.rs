@@ -2,11 +2,12 @@
 
 use crate::cast::BoundCast;
 use crate::registry::{BoundFunction, RecordShape, Volatility};
+use crate::value_set::ValueSet;
 use datum::{ColumnType, Datum, SqlType};
 use std::sync::Arc;
 
 /// Equality is structural and ignores positions: `GROUP BY a + 1` finds `a + 1` in the select list.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub enum Expr {
     Const(Datum, ColumnType),
     /// A quoted literal or NULL that has no type yet. `coerce` turns it into a `Const`.
@@ -88,6 +89,8 @@ pub enum Expr {
         equal: Arc<BoundFunction>,
         arg: Box<Expr>,
         list: Vec<Expr>,
+        /// The values of `list`, if they are many and constant.
+        set: Option<Arc<ValueSet>>,
         negated: bool,
     },
     /// `left op ANY|ALL (array)`.
@@ -488,6 +491,16 @@ impl Expr {
     /// Whether `test` holds for this or any subexpression.
     pub fn any(&self, test: &mut dyn FnMut(&Expr) -> bool) -> bool {
         test(self) || self.children().into_iter().any(|child| child.any(test))
+    }
+
+    /// The number of nodes in the tree.
+    pub fn size(&self) -> usize {
+        let mut nodes = 0;
+        self.any(&mut |_| {
+            nodes += 1;
+            false
+        });
+        nodes
     }
 
     /// Rewrites bottom-up, in place.

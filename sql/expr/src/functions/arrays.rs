@@ -112,6 +112,7 @@ fn fill(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
         return Ok(Datum::Array(Arc::new(ArrayValue::empty(element))));
     }
     check_bytes(args[0].size_bytes().saturating_mul(count as usize))?;
+    call.ctx.charge(count as usize * crate::work::STEP)?;
     let items = vec![args[0].clone(); count as usize];
     Ok(Datum::Array(Arc::new(ArrayValue { element, dims, items })))
 }

@@ -103,6 +103,7 @@ fn too_many() -> ExprError {
 fn integers(args: &[Datum], call: &Invocation<'_>) -> Rows {
     let mut rows = Vec::new();
     for value in Integers::new(args, call.result_type())? {
+        call.ctx.charge(crate::work::STEP)?;
         rows.push(vec![value?]);
         if rows.len() > ROWS_MAX {
             return Err(too_many());

@@ -183,16 +183,17 @@ fn register_changes(r: &mut Registry) {
     r.strict("reverse(text) text", |args, _| {
         Ok(text(args, 0)?.chars().rev().collect::<String>().into())
     });
-    r.strict("repeat(text, int4) text", |args, _| {
+    r.strict("repeat(text, int4) text", |args, call| {
         let (s, count) = (text(args, 0)?, int4(args, 1)?.max(0) as usize);
         check_bytes(s.len().saturating_mul(count))?;
+        call.ctx.charge(s.len() * count)?;
         Ok(s.repeat(count).into())
     });
     for signature in ["lpad(text, int4) text", "lpad(text, int4, text) text"] {
-        r.strict(signature, |args, _| pad(args, true));
+        r.strict(signature, |args, call| pad(args, true, call));
     }
     for signature in ["rpad(text, int4) text", "rpad(text, int4, text) text"] {
-        r.strict(signature, |args, _| pad(args, false));
+        r.strict(signature, |args, call| pad(args, false, call));
     }
     r.strict("replace(text, text, text) text", |args, _| {
         let (s, from, to) = (text(args, 0)?, text(args, 1)?, text(args, 2)?);
@@ -276,12 +277,13 @@ fn initcap(s: &str) -> String {
     out
 }
 
-fn pad(args: &[Datum], left: bool) -> EvalResult {
+fn pad(args: &[Datum], left: bool, call: &Invocation<'_>) -> EvalResult {
     let (s, wanted) = (text(args, 0)?, int4(args, 1)?.max(0) as usize);
     let fill = text_or(args, 2, " ")?;
     if wanted > VALUE_BYTES_MAX / 4 {
         return Err(too_large());
     }
+    call.ctx.charge(wanted)?;
     let length = s.chars().count();
     if length >= wanted {
         return Ok(Datum::text(&s[..offset(s, wanted)]));
@@ -417,11 +419,11 @@ fn register_patterns(r: &mut Registry) {
     r.strict("like_escape(text, text) text", |args, _| {
         Ok(like::with_escape(text(args, 0)?, text(args, 1)?)?.into())
     });
-    r.strict("like(text, text) bool", |args, _| {
-        Ok(Datum::Bool(like::matches(text(args, 0)?, text(args, 1)?)?))
+    r.strict("like(text, text) bool", |args, call| {
+        Ok(Datum::Bool(like::matches(text(args, 0)?, text(args, 1)?, call.ctx)?))
     });
-    r.strict("notlike(text, text) bool", |args, _| {
-        Ok(Datum::Bool(!like::matches(text(args, 0)?, text(args, 1)?)?))
+    r.strict("notlike(text, text) bool", |args, call| {
+        Ok(Datum::Bool(!like::matches(text(args, 0)?, text(args, 1)?, call.ctx)?))
     });
     for signature in ["similar_to_escape(text) text", "similar_to_escape(text, text) text"] {
         r.strict(signature, |args, _| {

@@ -3,6 +3,7 @@
 //! json keeps the user's spelling, so its accessors cut the text; jsonb's walk the tree.
 
 use crate::args::{array, int4, jsonb, text};
+use crate::context::EvalContext;
 use crate::error::{EvalResult, ExprError, Result, check_items};
 use crate::json_text;
 use crate::registry::{Invocation, Registry};
@@ -38,11 +39,11 @@ pub(super) fn register(r: &mut Registry) {
     r.operator("jsonb #>> text[] text", |args, _| {
         Ok(as_text(walk(jsonb(args, 0)?, &path_of(args, 1)?)))
     });
-    r.operator("jsonb @> jsonb bool", |args, _| {
-        Ok(Datum::Bool(contains(jsonb(args, 0)?, jsonb(args, 1)?, true)))
+    r.operator("jsonb @> jsonb bool", |args, call| {
+        Ok(Datum::Bool(contains(jsonb(args, 0)?, jsonb(args, 1)?, true, call.ctx)?))
     });
-    r.operator("jsonb <@ jsonb bool", |args, _| {
-        Ok(Datum::Bool(contains(jsonb(args, 1)?, jsonb(args, 0)?, true)))
+    r.operator("jsonb <@ jsonb bool", |args, call| {
+        Ok(Datum::Bool(contains(jsonb(args, 1)?, jsonb(args, 0)?, true, call.ctx)?))
     });
     r.operator("jsonb ? text bool", |args, _| {
         Ok(Datum::Bool(has_key(jsonb(args, 0)?, text(args, 1)?)))
@@ -182,15 +183,28 @@ fn walk<'a>(value: &'a Jsonb, path: &[Option<Arc<str>>]) -> Option<&'a Jsonb> {
     Some(at)
 }
 
-fn contains(whole: &Jsonb, part: &Jsonb, top: bool) -> bool {
-    match (whole, part) {
+fn contains(whole: &Jsonb, part: &Jsonb, top: bool, ctx: &EvalContext<'_>) -> Result<bool> {
+    ctx.charge(crate::work::STEP)?;
+    Ok(match (whole, part) {
         (Jsonb::Object(whole), Jsonb::Object(part)) => {
-            part.entries().iter().all(|(key, wanted)| {
-                whole.get(key).is_some_and(|found| contains(found, wanted, false))
-            })
+            for (key, wanted) in part.entries() {
+                let Some(found) = whole.get(key) else { return Ok(false) };
+                if !contains(found, wanted, false, ctx)? {
+                    return Ok(false);
+                }
+            }
+            true
         }
         (Jsonb::Array(whole), Jsonb::Array(part)) => {
-            part.iter().all(|wanted| whole.iter().any(|found| contains(found, wanted, false)))
+            'wanted: for wanted in part {
+                for found in whole {
+                    if contains(found, wanted, false, ctx)? {
+                        continue 'wanted;
+                    }
+                }
+                return Ok(false);
+            }
+            true
         }
         // Only at the top may an array contain a bare scalar.
         (Jsonb::Array(whole), scalar)
@@ -200,7 +214,7 @@ fn contains(whole: &Jsonb, part: &Jsonb, top: bool) -> bool {
         }
         (Jsonb::Object(_) | Jsonb::Array(_), _) | (_, Jsonb::Object(_) | Jsonb::Array(_)) => false,
         (whole, part) => whole == part,
-    }
+    })
 }
 
 fn has_key(value: &Jsonb, key: &str) -> bool {

@@ -9,30 +9,30 @@ use datum::Datum;
 
 pub(super) fn register(r: &mut Registry) {
     for signature in ["text ~~ text bool", "name ~~ text bool", "bpchar ~~ text bool"] {
-        r.operator(signature, |args, _| {
-            Ok(Datum::Bool(like::matches(text(args, 0)?, text(args, 1)?)?))
+        r.operator(signature, |args, call| {
+            Ok(Datum::Bool(like::matches(text(args, 0)?, text(args, 1)?, call.ctx)?))
         });
     }
     for signature in ["text !~~ text bool", "name !~~ text bool", "bpchar !~~ text bool"] {
-        r.operator(signature, |args, _| {
-            Ok(Datum::Bool(!like::matches(text(args, 0)?, text(args, 1)?)?))
+        r.operator(signature, |args, call| {
+            Ok(Datum::Bool(!like::matches(text(args, 0)?, text(args, 1)?, call.ctx)?))
         });
     }
     for signature in ["text ~~* text bool", "name ~~* text bool", "bpchar ~~* text bool"] {
-        r.operator(signature, |args, _| {
-            Ok(Datum::Bool(like::matches_ignoring_case(text(args, 0)?, text(args, 1)?)?))
+        r.operator(signature, |args, call| {
+            Ok(Datum::Bool(like::matches_ignoring_case(text(args, 0)?, text(args, 1)?, call.ctx)?))
         });
     }
     for signature in ["text !~~* text bool", "name !~~* text bool", "bpchar !~~* text bool"] {
-        r.operator(signature, |args, _| {
-            Ok(Datum::Bool(!like::matches_ignoring_case(text(args, 0)?, text(args, 1)?)?))
+        r.operator(signature, |args, call| {
+            Ok(Datum::Bool(!like::matches_ignoring_case(text(args, 0)?, text(args, 1)?, call.ctx)?))
         });
     }
-    r.operator("bytea ~~ bytea bool", |args, _| {
-        Ok(Datum::Bool(like::matches_bytes(bytes(args, 0)?, bytes(args, 1)?)?))
+    r.operator("bytea ~~ bytea bool", |args, call| {
+        Ok(Datum::Bool(like::matches_bytes(bytes(args, 0)?, bytes(args, 1)?, call.ctx)?))
     });
-    r.operator("bytea !~~ bytea bool", |args, _| {
-        Ok(Datum::Bool(!like::matches_bytes(bytes(args, 0)?, bytes(args, 1)?)?))
+    r.operator("bytea !~~ bytea bool", |args, call| {
+        Ok(Datum::Bool(!like::matches_bytes(bytes(args, 0)?, bytes(args, 1)?, call.ctx)?))
     });
     for signature in ["text ~ text bool", "name ~ text bool", "bpchar ~ text bool"] {
         r.operator(signature, |args, call| regex(args, call, false, false));

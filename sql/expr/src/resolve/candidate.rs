@@ -21,10 +21,7 @@ pub(super) enum Choice {
 
 impl Candidate {
     fn is_exact(&self, types: &[SqlType]) -> bool {
-        self.args
-            .iter()
-            .zip(types)
-            .all(|(arg, ty)| matches!(arg, ArgPattern::Exact(exact) if exact == ty))
+        is_exact(&self.args, types)
     }
 
     fn accepts(&self, types: &[SqlType]) -> bool {
@@ -35,6 +32,10 @@ impl Candidate {
             })
             && polymorphic::consistent(&self.args, types)
     }
+}
+
+pub(super) fn is_exact(args: &[ArgPattern], types: &[SqlType]) -> bool {
+    args.len() == types.len() && args.iter().zip(types).all(|(arg, ty)| exact(arg) == Some(ty))
 }
 
 pub(super) fn can_coerce(from: &SqlType, to: &SqlType) -> bool {

@@ -5,24 +5,27 @@ use super::{CoercionContext, Resolver};
 use crate::error::{ExprError, Result};
 use crate::registry::{BoundFunction, RecordShape};
 use crate::tree::{BoolTest, Comparison, Expr, Position, RowPair, Subscript};
+use crate::value_set::ValueSet;
 use datum::{ColumnType, SqlType};
 use std::sync::Arc;
 
 impl Resolver<'_> {
     pub fn and(&self, terms: Vec<Expr>) -> Result<Expr> {
         let terms = self.booleans(terms, "argument of AND")?;
-        Ok(Expr::And(flatten(terms, |term| match term {
+        let terms = flatten(terms, |term| match term {
             Expr::And(inner) => Ok(inner),
             other => Err(other),
-        })))
+        });
+        Ok(self.chain_as_list(&terms, true).unwrap_or(Expr::And(terms)))
     }
 
     pub fn or(&self, terms: Vec<Expr>) -> Result<Expr> {
         let terms = self.booleans(terms, "argument of OR")?;
-        Ok(Expr::Or(flatten(terms, |term| match term {
+        let terms = flatten(terms, |term| match term {
             Expr::Or(inner) => Ok(inner),
             other => Err(other),
-        })))
+        });
+        Ok(self.chain_as_list(&terms, false).unwrap_or(Expr::Or(terms)))
     }
 
     pub fn not(&self, arg: Expr) -> Result<Expr> {
@@ -83,7 +86,7 @@ impl Resolver<'_> {
         for (when, then) in branches {
             whens.push(match &operand {
                 Some(operand) => {
-                    self.resolve_operator("=", Some(operand.clone()), when, position)?
+                    self.resolve_operator("=", Some(self.repeat(operand)?), when, position)?
                 }
                 None => self.coerce_to_boolean(when, "argument of CASE/WHEN")?,
             });
@@ -146,7 +149,7 @@ impl Resolver<'_> {
         if matches!(arg, Expr::Row { .. }) {
             let terms = list
                 .into_iter()
-                .map(|item| self.compare(Comparison::Eq, arg.clone(), item, position))
+                .map(|item| self.compare(Comparison::Eq, self.repeat(&arg)?, item, position))
                 .collect::<Result<Vec<_>>>()?;
             let any =
                 if terms.len() == 1 { terms.into_iter().next() } else { Some(Expr::Or(terms)) };
@@ -162,18 +165,19 @@ impl Resolver<'_> {
             let symbol = if negated { "<>" } else { "=" };
             let terms = list
                 .into_iter()
-                .map(|item| self.resolve_operator(symbol, Some(arg.clone()), item, position))
+                .map(|item| self.resolve_operator(symbol, Some(self.repeat(&arg)?), item, position))
                 .collect::<Result<Vec<_>>>()?;
             return Ok(if negated { Expr::And(terms) } else { Expr::Or(terms) });
         };
         let types = [arg.sql_type().clone(), common.ty.clone()];
         let equal = self.bind_operator("=", &types, position)?;
         let arg = self.coerce_argument(arg, &equal.arg_types[0].ty)?;
-        let list = list
+        let list: Vec<Expr> = list
             .into_iter()
             .map(|item| self.coerce_argument(item, &equal.arg_types[1].ty))
             .collect::<Result<_>>()?;
-        Ok(Expr::InList { equal, arg: Box::new(arg), list, negated })
+        let set = ValueSet::of(&equal, &list, self.ctx).map(Arc::new);
+        Ok(Expr::InList { equal, arg: Box::new(arg), list, set, negated })
     }
 
     /// `left symbol ANY|ALL (array)`.

@@ -12,6 +12,7 @@
 //! ```
 
 mod candidate;
+mod chain;
 mod coerce;
 mod common_type;
 mod construct;
@@ -26,6 +27,7 @@ use crate::tree::{Expr, Position};
 use datum::{Category, ColumnType, Datum, SqlType, TypeContext};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::Arc;
 
 /// How much a conversion was asked for.
@@ -48,11 +50,48 @@ pub struct Resolver<'a> {
     session_dependent: Cell<bool>,
     /// Such dates and times by their position, as every session reads them.
     settled: RefCell<BTreeMap<u32, String>>,
+    /// Nodes that the statement has grown by: see [`Resolver::grow`].
+    grown: Rc<Cell<usize>>,
 }
+
+/// Nodes that a statement may gain beyond those of its text. Nested BETWEENs, views and inlined WITH queries can
+/// double it with each level.
+const GROWTH_MAX: usize = 2_000_000;
 
 impl<'a> Resolver<'a> {
     pub fn new(ctx: &'a EvalContext<'a>, params: &'a ParamTypes) -> Self {
-        Self { ctx, params, session_dependent: Cell::new(false), settled: RefCell::default() }
+        let (session_dependent, settled, grown) = Default::default();
+        Self { ctx, params, session_dependent, settled, grown }
+    }
+
+    /// Accounts for `nodes` that binding adds by repeating a part of the statement or by expanding a view.
+    ///
+    /// # Errors
+    /// 54001 beyond the limit; 57014 if the statement is cancelled.
+    pub fn grow(&self, nodes: usize) -> Result<()> {
+        self.grown.set(self.grown.get().saturating_add(nodes));
+        if self.grown.get() > GROWTH_MAX {
+            return Err(ExprError::new("54001", "statement is too complex").with_detail(format!(
+                "Expanding its views, WITH queries and repeated operands adds more than {GROWTH_MAX} nodes."
+            )));
+        }
+        self.ctx.charge(nodes * crate::work::STEP)
+    }
+
+    /// A resolver for stored text within the same statement: its literals are its own, its growth the statement's.
+    #[must_use]
+    pub fn apart(&self) -> Self {
+        Self { grown: self.grown.clone(), ..Self::new(self.ctx, self.params) }
+    }
+
+    /// A copy of an operand that a construct needs more than once.
+    ///
+    /// # Errors
+    /// As [`grow`](Self::grow).
+    pub fn repeat(&self, operand: &Expr) -> Result<Expr> {
+        // The text has at least one token for each repetition.
+        self.grow(operand.size() - 1)?;
+        Ok(operand.clone())
     }
 
     /// Whether some literal was read under the session's settings, clock or search path.

@@ -1,6 +1,6 @@
 //! Operators by symbol and operand types.
 
-use super::candidate::{Candidate, Choice, choose};
+use super::candidate::{Candidate, Choice, choose, is_exact};
 use super::{Resolver, polymorphic};
 use crate::error::{ExprError, Result};
 use crate::registry::{self, BoundFunction, FuncRef};
@@ -40,7 +40,12 @@ impl Resolver<'_> {
         types: &[SqlType],
         position: Option<u32>,
     ) -> Result<Arc<BoundFunction>> {
-        let candidates: Vec<Candidate> = registry::operators(symbol)
+        let all = registry::operators(symbol);
+        self.ctx.charge(all.len() * crate::work::STEP)?;
+        // An exact match wins in any case, and spares copying the other signatures.
+        let exact = all.iter().find(|def| is_exact(&def.args, types));
+        let candidates: Vec<Candidate> = exact
+            .map_or(all, std::slice::from_ref)
             .iter()
             .filter(|def| def.args.len() == types.len())
             .map(|def| Candidate { def, args: def.args.clone() })

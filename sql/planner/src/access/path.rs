@@ -87,7 +87,7 @@ fn facts(table: &TableDescriptor, ordinal: usize, conjuncts: &[Expr]) -> Facts {
             Expr::IsNull { arg, negated: false } if is_column(arg, ordinal) => {
                 facts.is_null.get_or_insert(at);
             }
-            Expr::InList { equal, arg, list, negated: false }
+            Expr::InList { equal, arg, list, negated: false, .. }
                 if is_column(arg, ordinal) && equal.def.name == "=" =>
             {
                 let keys: Option<Vec<Expr>> = list.iter().map(|e| equal_key(e, ty)).collect();

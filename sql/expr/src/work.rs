@@ -1,0 +1,100 @@
+//! Accounting of CPU work, so that every long computation hears cancel requests and time-outs.
+//!
+//! Code that loops without awaiting calls [`EvalContext::charge`] with a rough cost. A unit is the cost of looking at
+//! one byte. Every function call and cast is charged for its arguments, so a kernel that is linear in them needs
+//! nothing more; one that is not charges inside its loop. Whenever a thread has accumulated [`UNITS_PER_CHECK`], the
+//! session is asked whether the statement may go on.
+
+use crate::context::EvalContext;
+use crate::error::{ExprError, Result};
+use datum::{Datum, Jsonb};
+use std::cell::Cell;
+use std::cmp::Ordering;
+use std::panic::{self, AssertUnwindSafe};
+
+/// The cost of a small step: a function call, a comparison, one row.
+pub const STEP: usize = 32;
+
+/// Work between two checks: some tens of microseconds.
+const UNITS_PER_CHECK: usize = 64 << 10;
+
+/// A single charge of this size announces a computation that may not check again for milliseconds.
+const UNITS_LONG: usize = 256 << 10;
+
+thread_local! {
+    /// Units since this thread's last check. Per thread, so that the row path shares no cache line for it.
+    static UNCHECKED: Cell<usize> = const { Cell::new(0) };
+}
+
+impl EvalContext<'_> {
+    /// Accounts for `units` of work that the caller is about to do.
+    ///
+    /// # Errors
+    /// 57014 after a cancel request or when the statement's time is over.
+    #[inline]
+    pub fn charge(&self, units: usize) -> Result<()> {
+        let unchecked = UNCHECKED.get().saturating_add(units);
+        if unchecked < UNITS_PER_CHECK {
+            UNCHECKED.set(unchecked);
+            return Ok(());
+        }
+        self.check(units)
+    }
+
+    /// Accounts for one pass over `values`.
+    ///
+    /// # Errors
+    /// As [`charge`](Self::charge).
+    #[inline]
+    pub fn charge_for(&self, values: &[Datum]) -> Result<()> {
+        self.charge(STEP + values.iter().map(weight).sum::<usize>())
+    }
+
+    #[cold]
+    fn check(&self, units: usize) -> Result<()> {
+        UNCHECKED.set(0);
+        if units >= UNITS_LONG {
+            self.facts.expect_long_computation();
+        }
+        self.facts.check_cancel()
+    }
+
+    /// A stable sort that can be cancelled. After an error `items` are in any order.
+    ///
+    /// # Errors
+    /// As [`charge`](Self::charge).
+    pub fn sort<T>(&self, items: &mut [T], compare: impl Fn(&T, &T) -> Ordering) -> Result<()> {
+        // A comparison cannot return an error, so it unwinds, which the standard sort allows for.
+        // `resume_unwind` does not call the panic hook.
+        let sorted = panic::catch_unwind(AssertUnwindSafe(|| {
+            items.sort_by(|a, b| match self.charge(STEP) {
+                Ok(()) => compare(a, b),
+                Err(error) => panic::resume_unwind(Box::new(error)),
+            });
+        }));
+        sorted.map_err(|payload| match payload.downcast::<ExprError>() {
+            Ok(error) => *error,
+            Err(panicked) => panic::resume_unwind(panicked),
+        })
+    }
+}
+
+/// The cost of one pass over a value, estimated in constant time.
+#[inline]
+fn weight(value: &Datum) -> usize {
+    match value {
+        Datum::Text(text) | Datum::Json(text) => text.len(),
+        Datum::Bytea(bytes) => bytes.len(),
+        // Multiplication, division and printing grow faster than the digits.
+        Datum::Numeric(_) => (value.size_bytes() - size_of::<Datum>()) * STEP,
+        Datum::Array(array) => array.len() * STEP,
+        Datum::Record(record) => record.fields.len() * STEP,
+        Datum::Jsonb(json) => match &**json {
+            Jsonb::Array(items) => items.len() * STEP,
+            Jsonb::Object(object) => object.len() * STEP,
+            Jsonb::String(text) => text.len(),
+            Jsonb::Null | Jsonb::Bool(_) | Jsonb::Number(_) => 0,
+        },
+        _ => 0,
+    }
+}
