@@ -257,18 +257,16 @@ impl From<planner::PlanError> for SqlError {
     fn from(error: planner::PlanError) -> Self {
         Self::from_below(error.sqlstate, error.message, error.detail, error.hint)
             .with_position(error.position)
+            .fatal_if_it_ends_the_connection()
     }
 }
 
 impl From<expr::ExprError> for SqlError {
     fn from(error: expr::ExprError) -> Self {
         let below = (*error).clone();
-        let mut error = Self::from_below(below.sqlstate, below.message, below.detail, below.hint)
-            .with_position(below.position);
-        if ends_connection(&error) {
-            error.severity = Severity::Fatal;
-        }
-        error
+        Self::from_below(below.sqlstate, below.message, below.detail, below.hint)
+            .with_position(below.position)
+            .fatal_if_it_ends_the_connection()
     }
 }
 
@@ -285,6 +283,14 @@ impl From<datum::DatumError> for SqlError {
 }
 
 impl SqlError {
+    /// The crates below know no severity.
+    fn fatal_if_it_ends_the_connection(mut self) -> Self {
+        if ends_connection(&self) {
+            self.severity = Severity::Fatal;
+        }
+        self
+    }
+
     /// What an error of any crate below consists of.
     fn from_below(
         sqlstate: impl Into<String>,

@@ -49,6 +49,7 @@
 mod catalog_cache;
 pub mod context;
 mod copy;
+mod cpu;
 mod ddl;
 mod displaced;
 pub mod error;
@@ -78,6 +79,7 @@ mod virtual_context;
 mod write;
 
 pub use context::ExecContext;
+pub use cpu::{release_worker, supervised};
 pub use error::{Notice, Severity, SqlError, SqlResult};
 pub use guarantees::{StatementCount, WaitCount};
 pub use notify::Notification;

@@ -218,6 +218,7 @@ fn plan_text(sql: &str, catalog: &Catalog, database: u32) -> SqlResult<planner::
         param_types: &[],
         types: &types,
         user: "shanghai",
+        interrupt: &|| Ok(()),
     };
     Ok(planner::bind(statement, &context)?)
 }

@@ -36,6 +36,9 @@ use tokio_util::sync::CancellationToken;
 /// Rows asked for at a time; between two batches the buffer is relieved and a cancel can strike.
 const ROWS_PER_BATCH: usize = 512;
 
+/// Decoding a message of this size and its values takes milliseconds.
+const LONG_FRAME_BYTES: usize = 256 << 10;
+
 pub struct Connection {
     pub(crate) channel: Channel,
     pub(crate) session: Box<Session>,
@@ -120,6 +123,9 @@ impl Connection {
                 },
             };
             idle_since = None;
+            if frame.body.len() >= LONG_FRAME_BYTES {
+                sql::release_worker();
+            }
             let handled = match self.answer_at_once(&frame) {
                 Some(answered) => answered.map(|()| Next::Continue),
                 None => self.handle(frame).await,

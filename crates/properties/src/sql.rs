@@ -118,6 +118,7 @@ fn bind(statement: &Statement, catalog: &Catalog) -> planner::Result<Planned> {
         param_types: &[],
         types: &TypeContext::default(),
         user: "shanghai",
+        interrupt: &|| Ok(()),
     };
     planner::bind(statement, &context)
 }

@@ -17,12 +17,14 @@ pub mod access;
 mod ast;
 mod bind;
 pub mod error;
+mod limits;
 mod parse;
 pub mod plan;
+mod position;
 
 pub use bind::{bind, constant};
 pub use error::{PlanError, Result};
-pub use parse::{parse, parse_one};
+pub use parse::{parse, parse_interruptible, parse_one};
 pub use plan::*;
 
 use std::sync::Arc;
@@ -53,6 +55,9 @@ impl Statement {
     }
 }
 
+/// Called now and then while a statement is parsed or bound; its error ends that.
+pub type Interrupt<'a> = &'a (dyn Fn() -> Result<()> + Sync);
+
 /// What names and types mean to the session that asks.
 #[derive(Clone, Copy)]
 pub struct BindContext<'a> {
@@ -66,4 +71,5 @@ pub struct BindContext<'a> {
     pub types: &'a datum::TypeContext,
     /// current_user, for CREATE SCHEMA AUTHORIZATION CURRENT_USER and the like.
     pub user: &'a str,
+    pub interrupt: Interrupt<'a>,
 }

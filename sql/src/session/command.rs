@@ -237,7 +237,7 @@ impl Session {
     /// An argument of EXECUTE, cast to its parameter's type.
     fn argument(&self, arg: &expr::Expr, ty: &SqlType) -> SqlResult<Datum> {
         let types = self.input_context(&[SqlType::Timestamptz]);
-        let facts = expr::session_facts::NoSession;
+        let facts = self.planning_limits();
         let eval = expr::EvalContext::new(&types, &facts);
         if let expr::Expr::Unknown { text, .. } = arg {
             return Ok(match text {

@@ -500,11 +500,16 @@ impl SessionFacts for Facts {
         })
     }
 
+    fn expect_long_computation(&self) {
+        crate::cpu::release_worker();
+    }
+
     fn check_cancel(&self) -> expr::Result<()> {
         if self.core.is_cancelled() {
             return Err(cancelled(&self.core).into());
         }
         let now = Instant::now();
+        crate::cpu::checkpoint(now.into_std());
         if self.deadline.get().is_some_and(|at| now >= at) {
             return Err(timed_out().into());
         }

@@ -28,6 +28,7 @@
 //! facts.rs        what SQL functions may ask
 //! advisory.rs     pg_advisory_lock and its kin
 //! limits.rs       what ends a statement before it is done
+//! interrupt.rs    the same before it executes
 //! ```
 
 pub(crate) mod advisory;
@@ -42,6 +43,7 @@ pub(crate) mod dispatch;
 mod drain;
 pub(crate) mod facts;
 mod found;
+mod interrupt;
 pub(crate) mod limits;
 mod lock_table;
 mod lost_race;

@@ -1,6 +1,7 @@
 //! From text to plan: the plan cache, and planning again when the catalog has moved.
 
 use super::Session;
+use super::interrupt::before_scanning;
 use super::point::PointPlan;
 use super::point_write::PointWrite;
 use super::statement::failed_block;
@@ -28,6 +29,7 @@ impl Session {
     /// # Errors
     /// 42601 with a position in the whole text; nothing of it is executed then.
     pub fn split(&mut self, sql: &str) -> SqlResult<Vec<Statement>> {
+        before_scanning(sql);
         // A text that was planned as one statement before need not be parsed.
         let key = self.cache_key(sql.into(), &[]);
         if let Some(prepared) = self.server.plans.get(&key)
@@ -35,7 +37,7 @@ impl Session {
         {
             return Ok(vec![Statement { text: prepared.text.clone(), offset: 0, parsed }]);
         }
-        let statements = match planner::parse(sql) {
+        let statements = match self.parse(sql) {
             Ok(statements) => statements,
             Err(error) => {
                 self.note_failure();
@@ -62,6 +64,7 @@ impl Session {
         if self.txn.catalog.is_some() {
             return Ok(None);
         }
+        before_scanning(sql);
         let Some(lifted) = literals::lift(sql) else { return Ok(None) };
         let key = self.cache_key(lifted.text.into(), &lifted.types);
         let Some(Some(prepared)) = self.server.templates.get(&key) else { return Ok(None) };
@@ -145,6 +148,7 @@ impl Session {
     }
 
     async fn prepare_text(&mut self, sql: &str, oids: &[u32]) -> SqlResult<Arc<Prepared>> {
+        before_scanning(sql);
         let mut types = Vec::with_capacity(oids.len());
         for &oid in oids {
             types.push(match oid {
@@ -161,7 +165,7 @@ impl Session {
         {
             return Ok(prepared);
         }
-        let mut statements = planner::parse(sql)?;
+        let mut statements = self.parse(sql)?;
         if statements.len() > 1 {
             return Err(SqlError::new(
                 "42601",
@@ -314,6 +318,7 @@ impl Session {
         parsed: &planner::Statement,
         types: &[SqlType],
     ) -> planner::Result<Planned> {
+        before_scanning(&parsed.text);
         self.binding(catalog, types, |context| planner::bind(parsed, context))
     }
 
@@ -329,6 +334,7 @@ impl Session {
             0 => super::now_micros(),
             started => started,
         };
+        let limits = self.planning_limits();
         bind(&planner::BindContext {
             catalog,
             database: self.database.oid,
@@ -336,6 +342,7 @@ impl Session {
             param_types,
             types: &types,
             user: &user,
+            interrupt: &|| limits.check(),
         })
     }
 

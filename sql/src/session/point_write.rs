@@ -9,6 +9,7 @@
 //! What is left of a try is what execution would leave: the same transaction, table and row, held once.
 
 use super::Session;
+use super::interrupt::ShortWorkOnly;
 use super::point::Source;
 use super::transaction::Block;
 use crate::prepared::{Prepared, VersionedPlan};
@@ -17,7 +18,7 @@ use catalog::rows::Lineage;
 use catalog::{RowKey, TableDescriptor};
 use core_domain::{Guarantee, LockMode};
 use datum::{ColumnType, Datum, SqlType};
-use expr::{EvalContext, Expr, NoSession, Volatility};
+use expr::{EvalContext, Expr, Volatility};
 use futures::FutureExt;
 use planner::{
     Access, InsertOp, InsertSource, Plan, Planned, TargetSource, TxnModes, TxnPlan, UpdateOp,
@@ -204,7 +205,8 @@ impl Session {
             }
         };
         let types = self.transaction_types();
-        let eval = EvalContext::new(&types, &NoSession).with_params(params);
+        let facts = ShortWorkOnly::default();
+        let eval = EvalContext::new(&types, &facts).with_params(params);
         let (key, new, lineage, tag) = match (&write.row, op) {
             (Target::Old(key), WriteOp::Update(update)) => {
                 let key = code.key_of(key, params)?;

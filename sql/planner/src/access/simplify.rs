@@ -264,6 +264,10 @@ fn push_into(input: &mut Rel, conjuncts: Vec<Expr>) -> Vec<Expr> {
             kept = stay;
         }
         RelNode::SetOp { op: SetOperator::Union, left, right, .. } => {
+            let nodes: usize = conjuncts.iter().map(Expr::size).sum();
+            if nodes * (arms(left) + arms(right)) > COPIED_NODES_MAX {
+                return conjuncts;
+            }
             let (moved, stay): (Vec<Expr>, Vec<Expr>) = conjuncts.into_iter().partition(is_movable);
             filter_by(left, moved.clone());
             filter_by(right, moved);
@@ -272,6 +276,16 @@ fn push_into(input: &mut Rel, conjuncts: Vec<Expr>) -> Vec<Expr> {
         _ => return conjuncts,
     }
     kept
+}
+
+/// A condition is not copied into the arms of a union if that makes more nodes than this.
+const COPIED_NODES_MAX: usize = 200_000;
+
+/// The leaves of the tree: at least as many as the places that a condition can be copied to.
+fn arms(rel: &mut Rel) -> usize {
+    let mut leaves = 0;
+    rel.walk_mut(0, &mut |rel, _| leaves += usize::from(rel.inputs_mut().is_empty()));
+    leaves
 }
 
 /// `from = 5` as `to = 5`, where both are columns of one type.

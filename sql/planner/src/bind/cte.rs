@@ -90,7 +90,7 @@ impl Binder<'_> {
                         let what = "a volatile query in WITH that is read by a part that writes";
                         return Err(PlanError::unsupported(what).at(self.at(def.name.pos)));
                     }
-                    substitute(rel, cte);
+                    self.inline(rel, cte, true)?;
                 }
             }
         }
@@ -192,14 +192,14 @@ impl Binder<'_> {
         if query.limit.is_some() || query.offset.is_some() {
             rel = self.limited(rel, query, None)?;
         }
-        Ok(match inner_with {
+        match inner_with {
             Some(open) => self.close_with(open, rel),
-            None => rel,
-        })
+            None => Ok(rel),
+        }
     }
 
     /// Puts the CTEs around the body, or into it.
-    pub(crate) fn close_with(&mut self, open: OpenWith, mut body: Rel) -> Rel {
+    pub(crate) fn close_with(&mut self, open: OpenWith, mut body: Rel) -> Result<Rel> {
         let bindings: Vec<CteBinding> = self.ctes.drain(open.first..).collect();
         let mut kept: Vec<Cte> = Vec::new();
         let mut ctes: Vec<(Cte, Option<bool>)> = open.ctes;
@@ -218,9 +218,9 @@ impl Binder<'_> {
                 None => references == 1,
             } && !is_volatile(&mut cte.rel);
             if inline {
-                substitute(&mut body, &cte);
+                self.inline(&mut body, &mut cte, false)?;
                 for later in &mut kept {
-                    substitute(&mut later.rel, &cte);
+                    self.inline(&mut later.rel, &mut cte, references > 1)?;
                 }
             } else {
                 let mut in_part = count_in_part(&mut body, cte.id, true);
@@ -234,10 +234,23 @@ impl Binder<'_> {
         drop(bindings);
         kept.reverse();
         if kept.is_empty() {
-            return body;
+            return Ok(body);
         }
         let fields = body.fields.clone();
-        Rel::new(RelNode::With { ctes: kept, body: Box::new(body) }, fields)
+        Ok(Rel::new(RelNode::With { ctes: kept, body: Box::new(body) }, fields))
+    }
+
+    /// Puts `cte` in place of its references in `rel`. `is_copy`: it stays elsewhere too.
+    fn inline(&self, rel: &mut Rel, cte: &mut Cte, is_copy: bool) -> Result<()> {
+        let references = count(rel, cte.id);
+        if references == 0 {
+            return Ok(());
+        }
+        let copies = references - usize::from(!is_copy);
+        self.resolver.grow(copies.saturating_mul(cte.rel.size()))?;
+        substitute(rel, cte);
+        crate::limits::check_plan_depth(rel.depth())?;
+        Ok(self.resolver.ctx.charge(rel.size())?)
     }
 }
 

@@ -169,6 +169,7 @@ impl Binder<'_> {
                 },
                 _ => bound.push(self.expr(field)?),
             }
+            crate::limits::check_columns("ROW expressions", bound.len())?;
         }
         Ok(bound)
     }
@@ -224,8 +225,18 @@ impl Binder<'_> {
         let (arg, low, high) = (self.comparand(arg)?, self.comparand(low)?, self.comparand(high)?);
         let resolver = &self.resolver;
         let within = |low: &Expr, high: &Expr| -> Result<Expr> {
-            let least = resolver.compare(Comparison::Ge, arg.clone(), low.clone(), at)?;
-            let most = resolver.compare(Comparison::Le, arg.clone(), high.clone(), at)?;
+            let least = resolver.compare(
+                Comparison::Ge,
+                resolver.repeat(&arg)?,
+                resolver.repeat(low)?,
+                at,
+            )?;
+            let most = resolver.compare(
+                Comparison::Le,
+                resolver.repeat(&arg)?,
+                resolver.repeat(high)?,
+                at,
+            )?;
             Ok(resolver.and(vec![least, most])?)
         };
         let mut result = within(&low, &high)?;

@@ -92,6 +92,7 @@ impl Binder<'_> {
             let message = format!("a FROM clause joins more than {TABLES_MAX} tables");
             return Err(PlanError::new("54000", message));
         }
+        crate::limits::check_join_columns(left.columns.len() + right.columns.len())?;
         let clash = right.tables.iter().find(|r| {
             left.tables.iter().any(|l| {
                 l.alias == r.alias
@@ -245,12 +246,14 @@ impl Binder<'_> {
         let crate::ast::Stmt::Query(query) = &*statement.ast else {
             return Err(PlanError::new("XX000", format!("view \"{}\" is not a query", view.name)));
         };
+        self.resolver.grow(2 * crate::limits::NODES_PER_OPERATOR + view.definition.len() / 4)?;
         let called = alias.map_or(name.name(), |alias| alias.name.name.as_str());
         let path = Some(view.search_path.clone());
         let around = self.view.replace(view.clone());
         let handed = self.apart(path, |b| b.query_in_from(query, called));
         self.view = around;
         let mut handed = handed?;
+        crate::limits::check_plan_depth(handed.rel.depth())?;
         for (i, (field, column)) in handed.rel.fields.iter_mut().zip(&view.columns).enumerate() {
             field.name.clone_from(&column.name);
             field.origin = Some((view.oid, i as i16 + 1));

@@ -21,6 +21,13 @@ pub(crate) struct Grouping {
 /// PostgreSQL's bound on CUBE and its kin.
 const SETS_MAX: usize = 4096;
 
+fn check_sets(count: usize) -> Result<()> {
+    match count > SETS_MAX {
+        true => Err(PlanError::new("54001", "too many grouping sets present (maximum 4096)")),
+        false => Ok(()),
+    }
+}
+
 impl Binder<'_> {
     pub(crate) fn grouping_clause(
         &mut self,
@@ -33,10 +40,7 @@ impl Binder<'_> {
         let mut sets: Vec<Vec<usize>> = vec![Vec::new()];
         for item in &select.group {
             let own = self.group_sets(item, outputs, &mut grouping.groups)?;
-            if sets.len().saturating_mul(own.len()) > SETS_MAX {
-                let message = "too many grouping sets present (maximum 4096)";
-                return Err(PlanError::new("54001", message));
-            }
+            check_sets(sets.len().saturating_mul(own.len()))?;
             sets = sets
                 .iter()
                 .flat_map(|before| {
@@ -101,6 +105,7 @@ impl Binder<'_> {
                 let mut all = Vec::new();
                 for item in items {
                     all.extend(self.group_sets(item, outputs, groups)?);
+                    check_sets(all.len())?;
                 }
                 all
             }

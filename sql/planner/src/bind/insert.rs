@@ -35,11 +35,11 @@ impl Binder<'_> {
         if let Some(open) = open {
             source = match source {
                 InsertSource::Query { rel, project } => {
-                    let rel = Box::new(self.close_with(open, *rel));
+                    let rel = Box::new(self.close_with(open, *rel)?);
                     InsertSource::Query { rel, project }
                 }
                 values @ InsertSource::Values(_) => {
-                    self.close_with(open, super::from::one_row());
+                    self.close_with(open, super::from::one_row())?;
                     values
                 }
             };
@@ -281,26 +281,14 @@ impl Binder<'_> {
         if rows.iter().flatten().any(Expr::is_volatile) {
             return Err(PlanError::unsupported("INSERT of subqueries beside volatile defaults"));
         }
-        let mut all: Option<crate::plan::Rel> = None;
+        let mut arms = Vec::with_capacity(rows.len());
         for mut row in rows {
             let mut parts: Vec<&mut Expr> = row.iter_mut().collect();
             let input =
                 self.place_subqueries(super::from::one_row(), &mut parts, &|e| Some(e.clone()))?;
-            let row = super::select::project(input, row, &[]);
-            all = Some(match all {
-                None => row,
-                Some(before) => {
-                    let fields = before.fields.clone();
-                    let (left, right) = (Box::new(before), Box::new(row));
-                    let op = crate::plan::SetOperator::Union;
-                    crate::plan::Rel::new(
-                        crate::plan::RelNode::SetOp { op, all: true, left, right },
-                        fields,
-                    )
-                }
-            });
+            arms.push(super::select::project(input, row, &[]));
         }
-        let rel = Box::new(all.unwrap_or_else(super::from::one_row));
+        let rel = Box::new(crate::plan::Rel::union_all(arms).unwrap_or_else(super::from::one_row));
         Ok(InsertSource::Query { rel, project })
     }
 

@@ -45,8 +45,8 @@ mod window;
 
 use crate::ast::{Locking, ObjectName, Pos, Stmt};
 use crate::error::{PlanError, Result};
-use crate::parse::lexer::char_position;
 use crate::plan::{OutColumn, Plan, Planned, QueryPlan, Rel, RelationUse, Tag};
+use crate::position::Positions;
 use crate::{BindContext, Statement};
 use ::expr::{EvalContext, ParamTypes, Resolver, SessionFacts};
 use catalog::{Oid, Relation, ViewDescriptor};
@@ -142,7 +142,7 @@ fn reads_only(plan: &Plan) -> bool {
 pub(crate) struct Binder<'a> {
     pub(crate) context: &'a BindContext<'a>,
     /// For positions; `None` while text that the user did not write is bound (views, defaults).
-    text: Option<&'a str>,
+    text: Option<Positions<'a>>,
     pub(crate) resolver: Resolver<'a>,
     /// Query levels around what is bound, outermost first. Between two lies one Apply.
     pub(crate) levels: Vec<Level>,
@@ -170,6 +170,9 @@ pub(crate) struct Binder<'a> {
     free_param: Option<usize>,
 }
 
+/// The cost of binding one node, in the units of `expr::work`.
+const STEP_UNITS: usize = 8 * ::expr::work::STEP;
+
 /// A view may read views that read views ...
 const VIEW_DEPTH_MAX: usize = 100;
 
@@ -177,7 +180,7 @@ impl<'a> Binder<'a> {
     fn new(context: &'a BindContext<'a>, text: &'a str, resolver: Resolver<'a>) -> Self {
         Self {
             context,
-            text: Some(text),
+            text: Some(Positions::new(text)),
             resolver,
             levels: Vec::new(),
             ctes: Vec::new(),
@@ -200,7 +203,7 @@ impl<'a> Binder<'a> {
 
     /// A position as errors carry it.
     pub(crate) fn at(&self, pos: Pos) -> Option<u32> {
-        self.text.map(|text| char_position(text, pos as usize))
+        self.text.as_ref().map(|text| text.of(pos as usize))
     }
 
     pub(crate) fn error(
@@ -219,6 +222,7 @@ impl<'a> Binder<'a> {
 
     /// Runs `inner` on a stack that suffices for the deepest text the parser lets through.
     pub(crate) fn deeper<T>(&mut self, inner: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.resolver.ctx.charge(STEP_UNITS)?;
         stacker::maybe_grow(256 << 10, 4 << 20, || inner(self))
     }
 
@@ -348,7 +352,7 @@ impl<'a> Binder<'a> {
         let ctes = std::mem::take(&mut self.ctes);
         // What such text depends on was settled when it was stored: it does not keep this plan from
         // being shared.
-        let own = Resolver::new(self.resolver.ctx, self.resolver.params);
+        let own = self.resolver.apart();
         let resolver = std::mem::replace(&mut self.resolver, own);
         let old_path = search_path.map(|path| std::mem::replace(&mut self.search_path, path));
         let result = self.deeper(inner);
@@ -401,6 +405,10 @@ struct BindFacts<'a> {
 }
 
 impl SessionFacts for BindFacts<'_> {
+    fn check_cancel(&self) -> ::expr::Result<()> {
+        (self.context.interrupt)().map_err(|e| ::expr::ExprError::new(e.sqlstate, e.message))
+    }
+
     fn current_user(&self) -> String {
         self.context.user.to_string()
     }

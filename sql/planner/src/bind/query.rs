@@ -27,10 +27,12 @@ impl Binder<'_> {
     pub(crate) fn query_keeping(&mut self, query: &Query, keep_unknown: bool) -> Result<Rel> {
         let open = query.with.as_ref().map(|with| self.open_with(with)).transpose()?;
         let rel = self.query_body(query, keep_unknown)?;
-        Ok(match open {
-            Some(open) => self.close_with(open, rel),
+        let mut rel = match open {
+            Some(open) => self.close_with(open, rel)?,
             None => rel,
-        })
+        };
+        crate::limits::check_plan_depth(rel.depth())?;
+        Ok(rel)
     }
 
     fn query_body(&mut self, query: &Query, keep_unknown: bool) -> Result<Rel> {
@@ -212,22 +214,14 @@ impl Binder<'_> {
 
     /// Each row becomes a projection of its own over its subqueries.
     fn values_with_subqueries(&mut self, rows: Vec<Vec<Expr>>, fields: &[Field]) -> Result<Rel> {
-        let mut all: Option<Rel> = None;
+        let mut arms = Vec::with_capacity(rows.len());
         for mut exprs in rows {
             let mut parts: Vec<&mut Expr> = exprs.iter_mut().collect();
             let input = self.place_subqueries(one_row(), &mut parts, &|e| Some(e.clone()))?;
             let node = RelNode::Project { input: Box::new(input), exprs };
-            let row = Rel::new(node, fields.to_vec());
-            all = Some(match all {
-                None => row,
-                Some(before) => {
-                    let (left, right) = (Box::new(before), Box::new(row));
-                    let op = SetOperator::Union;
-                    Rel::new(RelNode::SetOp { op, all: true, left, right }, fields.to_vec())
-                }
-            });
+            arms.push(Rel::new(node, fields.to_vec()));
         }
-        all.ok_or_else(|| PlanError::syntax("VALUES without rows"))
+        Rel::union_all(arms).ok_or_else(|| PlanError::syntax("VALUES without rows"))
     }
 
     // ---- ORDER BY and LIMIT of whole results ----

@@ -198,6 +198,7 @@ impl Binder<'_> {
     pub(crate) fn select_list(&mut self, items: &[SelectItem]) -> Result<Vec<Output>> {
         let mut outputs = Vec::with_capacity(items.len());
         for item in items {
+            crate::limits::check_columns("target lists", outputs.len())?;
             match item {
                 SelectItem::Star { qualifier, pos } => self.star(qualifier, *pos, &mut outputs)?,
                 SelectItem::Expr { expr: ast, alias } => {
@@ -214,6 +215,7 @@ impl Binder<'_> {
                 }
             }
         }
+        crate::limits::check_columns("target lists", outputs.len())?;
         Ok(outputs)
     }
 
@@ -255,7 +257,7 @@ impl Binder<'_> {
             );
         };
         for (index, (name, ty)) in shape.names.iter().zip(shape.types.iter()).enumerate() {
-            let record = Box::new(record.clone());
+            let record = Box::new(self.resolver.repeat(&record)?);
             let expr = Expr::Field { record, index, ty: ColumnType::plain(ty.clone()) };
             outputs.push(Output { expr, name: name.to_string() });
         }

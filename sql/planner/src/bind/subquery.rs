@@ -7,7 +7,7 @@ use crate::error::{PlanError, Result};
 use crate::plan::{ApplyKind, Field, Rel, RelNode};
 use catalog::IndexState;
 use datum::{ColumnType, SqlType};
-use expr::{BoolTest, Comparison, Expr, Position};
+use expr::{BoolTest, Comparison, Expr, Position, Resolver};
 use std::collections::HashMap;
 
 /// A subquery whose Apply is still to be placed.
@@ -235,6 +235,7 @@ impl Binder<'_> {
                     && !wanted.contains(&number)
                 {
                     wanted.push(number);
+                    crate::limits::check_subqueries(wanted.len())?;
                 }
             }
         }
@@ -242,7 +243,9 @@ impl Binder<'_> {
         wanted.sort_unstable();
         let mut guards = HashMap::new();
         if !wanted.is_empty() {
-            exprs.iter().for_each(|expr| find_guards(expr, &mut Vec::new(), &mut guards));
+            for expr in exprs.iter() {
+                find_guards(expr, &mut Vec::new(), &mut guards, &self.resolver)?;
+            }
         }
         let mut starts: Vec<(usize, usize)> = Vec::new();
         for number in wanted {
@@ -274,7 +277,7 @@ impl Binder<'_> {
         self.level().subqueries[number].placed = true;
         if let ApplyKind::Any { test } | ApplyKind::All { test } = &mut kind {
             let mut guards = HashMap::new();
-            find_guards(test, &mut Vec::new(), &mut guards);
+            find_guards(test, &mut Vec::new(), &mut guards, &self.resolver)?;
             for inner in placeholders(test) {
                 match inner {
                     Placeholder::Subquery(inner, _) => {
@@ -338,7 +341,12 @@ fn ungrouped(binder: &Binder<'_>, pos: Pos) -> PlanError {
 
 /// Under which conditions `expr` needs each subquery: if it is needed in several places, those that all of them have.
 /// `path` has those of `expr` itself.
-fn find_guards(expr: &Expr, path: &mut Vec<Expr>, found: &mut HashMap<usize, Vec<Expr>>) {
+fn find_guards(
+    expr: &Expr,
+    path: &mut Vec<Expr>,
+    found: &mut HashMap<usize, Vec<Expr>>,
+    resolver: &Resolver<'_>,
+) -> Result<()> {
     let is = |value, arg: &Expr| {
         let test = if value { BoolTest::True } else { BoolTest::False };
         Expr::IsBool { arg: Box::new(arg.clone()), test, negated: false }
@@ -348,36 +356,49 @@ fn find_guards(expr: &Expr, path: &mut Vec<Expr>, found: &mut HashMap<usize, Vec
     match expr {
         Expr::Column { index, .. } => {
             if let Some(Placeholder::Subquery(number, _)) = Placeholder::of(*index) {
-                let known = found.entry(number).or_insert_with(|| path.clone());
-                known.retain(|condition| path.contains(condition));
+                match found.get_mut(&number) {
+                    Some(known) => {
+                        resolver.ctx.charge(known.len() * path.len())?;
+                        known.retain(|condition| path.contains(condition));
+                    }
+                    None => {
+                        resolver.grow(path.iter().map(Expr::size).sum())?;
+                        found.insert(number, path.clone());
+                    }
+                }
             }
         }
         Expr::Case { branches, otherwise, .. } => {
             for (when, then) in branches {
-                find_guards(when, path, found);
+                find_guards(when, path, found, resolver)?;
                 path.push(is(true, when));
-                find_guards(then, path, found);
+                find_guards(then, path, found, resolver)?;
                 path.pop();
                 path.push(is_not(true, when));
             }
-            otherwise.iter().for_each(|otherwise| find_guards(otherwise, path, found));
+            otherwise.iter().try_for_each(|last| find_guards(last, path, found, resolver))?;
         }
         Expr::Coalesce { args, .. } => {
             for arg in args {
-                find_guards(arg, path, found);
+                find_guards(arg, path, found, resolver)?;
                 path.push(Expr::IsNull { arg: Box::new(arg.clone()), negated: false });
             }
         }
         Expr::And(terms) | Expr::Or(terms) => {
             let decides = matches!(expr, Expr::Or(_));
             for term in terms {
-                find_guards(term, path, found);
+                find_guards(term, path, found, resolver)?;
                 path.push(is_not(decides, term));
             }
         }
-        _ => expr.children().into_iter().for_each(|child| find_guards(child, path, found)),
+        _ => {
+            for child in expr.children() {
+                find_guards(child, path, found, resolver)?;
+            }
+        }
     }
     path.truncate(outside);
+    Ok(())
 }
 
 fn replace_subqueries(expr: &mut Expr, starts: &[(usize, usize)]) {

@@ -59,7 +59,7 @@ impl Binder<'_> {
             set: &update.set,
         };
         let Found { mut source, set, scope } = self.found(&table, &clauses)?;
-        self.close_target_with(open, &mut source);
+        self.close_target_with(open, &mut source)?;
         let assigned: Vec<usize> = set.iter().map(|(o, _)| *o).collect();
         let returning = self.returning(&update.returning, scope, &table)?;
         let changes_key = changes_key(&table, &assigned);
@@ -87,7 +87,7 @@ impl Binder<'_> {
             set: &[],
         };
         let Found { mut source, scope, .. } = self.found(&table, &clauses)?;
-        self.close_target_with(open, &mut source);
+        self.close_target_with(open, &mut source)?;
         let returning = self.returning(&delete.returning, scope, &table)?;
         Ok(WritePlan {
             op: WriteOp::Delete(DeleteOp { source }),
@@ -98,7 +98,11 @@ impl Binder<'_> {
         })
     }
 
-    fn close_target_with(&mut self, open: Option<super::cte::OpenWith>, source: &mut TargetSource) {
+    fn close_target_with(
+        &mut self,
+        open: Option<super::cte::OpenWith>,
+        source: &mut TargetSource,
+    ) -> Result<()> {
         if let Some(open) = open {
             let rel = match source {
                 TargetSource::Rel { rel, .. } => &mut **rel,
@@ -107,7 +111,7 @@ impl Binder<'_> {
                 }
             };
             let body = std::mem::replace(rel, super::from::one_row());
-            *rel = self.close_with(open, body);
+            *rel = self.close_with(open, body)?;
         }
         // Asked twice, they may answer others: all partners are kept from the first time.
         if let TargetSource::Rel { rel, target, .. } = source
@@ -115,6 +119,7 @@ impl Binder<'_> {
         {
             *target = None;
         }
+        Ok(())
     }
 
     fn found(&mut self, table: &Arc<TableDescriptor>, clauses: &Clauses<'_>) -> Result<Found> {

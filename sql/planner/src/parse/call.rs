@@ -116,7 +116,7 @@ impl Parser<'_> {
 
     pub(super) fn order_by(&mut self) -> Result<Vec<OrderItem>> {
         self.expect_words(&["order", "by"])?;
-        self.list(|p| p.order_item())
+        self.column_list("ORDER BY lists", |p| p.order_item())
     }
 
     pub(super) fn order_item(&mut self) -> Result<OrderItem> {

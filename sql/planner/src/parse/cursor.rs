@@ -1,14 +1,27 @@
 //! The parser's hands: looking at tokens, taking them, and saying what was wrong.
 
 use super::NESTING_MAX;
-use super::lexer::{Tok, Token, char_position};
+use super::lexer::{Tok, Token};
 use crate::ast::{Ident, ObjectName, Pos};
 use crate::error::{PlanError, Result};
+use crate::position::Positions;
+use crate::{Interrupt, limits};
 use datum::keywords::{self, may_be_bare_label, may_be_name};
 use std::sync::Arc;
 
+/// Steps between two checks for an interrupt.
+const STEPS_PER_CHECK: usize = 128;
+
+/// Where the grammar backtracks, nested text is read again at each level. More steps than this for each token are
+/// refused as too complex.
+const STEPS_PER_TOKEN_MAX: usize = 64;
+
 pub struct Parser<'a> {
     pub(super) sql: &'a str,
+    pub(super) positions: Positions<'a>,
+    interrupt: Interrupt<'a>,
+    /// Calls of [`Parser::nested`] so far.
+    steps: usize,
     tokens: &'a [Token],
     pub(super) at: usize,
     /// Where the statement begins; positions in the tree count from here.
@@ -21,8 +34,20 @@ pub struct Parser<'a> {
 }
 
 impl<'a> Parser<'a> {
-    pub(super) fn new(sql: &'a str, tokens: &'a [Token]) -> Self {
-        Self { sql, tokens, at: 0, base: 0, depth: 0, height: 0, as_of: None }
+    pub(super) fn new(sql: &'a str, tokens: &'a [Token], interrupt: Interrupt<'a>) -> Self {
+        let positions = Positions::new(sql);
+        Self {
+            sql,
+            positions,
+            interrupt,
+            steps: 0,
+            tokens,
+            at: 0,
+            base: 0,
+            depth: 0,
+            height: 0,
+            as_of: None,
+        }
     }
 
     pub(super) fn token(&self) -> &'a Token {
@@ -64,14 +89,14 @@ impl<'a> Parser<'a> {
         let token = self.token();
         if token.tok == Tok::End {
             return PlanError::syntax("syntax error at end of input")
-                .at(char_position(self.sql, token.start));
+                .at(self.positions.of(token.start));
         }
         let near = &self.sql[token.start..token.end];
         let mut error = PlanError::syntax(format!("syntax error at or near \"{near}\""));
         if let Tok::Word(word) = &token.tok {
             error.hint = super::lexer::invisible_character(word).map(str::to_owned);
         }
-        error.at(char_position(self.sql, token.start))
+        error.at(self.positions.of(token.start))
     }
 
     /// An error at a position of the tree.
@@ -81,7 +106,7 @@ impl<'a> Parser<'a> {
         message: impl Into<String>,
         pos: Pos,
     ) -> PlanError {
-        PlanError::new(sqlstate, message).at(char_position(self.sql, self.base + pos as usize))
+        PlanError::new(sqlstate, message).at(self.positions.of(self.base + pos as usize))
     }
 
     // ---- symbols ----
@@ -265,12 +290,27 @@ impl<'a> Parser<'a> {
     // ---- shapes ----
 
     /// One or more, separated by commas.
-    pub(super) fn list<T>(
+    pub(super) fn list<T>(&mut self, item: impl FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
+        self.bounded_list(limits::check_list, item)
+    }
+
+    /// A list whose items become columns; `what` names such lists in the error.
+    pub(super) fn column_list<T>(
         &mut self,
+        what: &str,
+        item: impl FnMut(&mut Self) -> Result<T>,
+    ) -> Result<Vec<T>> {
+        self.bounded_list(|count| limits::check_columns(what, count), item)
+    }
+
+    fn bounded_list<T>(
+        &mut self,
+        check: impl Fn(usize) -> Result<()>,
         mut item: impl FnMut(&mut Self) -> Result<T>,
     ) -> Result<Vec<T>> {
         let mut items = vec![item(self)?];
         while self.accept(&Tok::Comma) {
+            check(items.len() + 1)?;
             items.push(item(self)?);
         }
         Ok(items)
@@ -288,8 +328,12 @@ impl<'a> Parser<'a> {
 
     /// Runs `inner` one level deeper, on a stack that suffices.
     pub(super) fn nested<T>(&mut self, inner: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
-        if self.depth >= NESTING_MAX {
+        self.steps += 1;
+        if self.depth >= NESTING_MAX || self.steps > self.tokens.len() * STEPS_PER_TOKEN_MAX {
             return Err(too_deep());
+        }
+        if self.steps.is_multiple_of(STEPS_PER_CHECK) {
+            (self.interrupt)()?;
         }
         let around = std::mem::take(&mut self.height);
         self.depth += 1;

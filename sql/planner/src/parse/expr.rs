@@ -224,6 +224,7 @@ impl Parser<'_> {
         let pos = left.pos;
         let mut terms = vec![take(left)];
         while self.accept_word(word) {
+            crate::limits::check_list(terms.len() + 1)?;
             terms.push(self.binary(tighter)?);
         }
         let kind = if word == "or" { ExprKind::Or(terms) } else { ExprKind::And(terms) };
@@ -399,7 +400,7 @@ impl Parser<'_> {
             let query = self.parenthesised(|p| p.query())?;
             return Ok(node(ExprKind::Scalar(Box::new(query)), pos));
         }
-        let mut items = self.parenthesised(|p| p.exprs())?;
+        let mut items = self.parenthesised(|p| p.row_fields())?;
         match items.len() {
             1 => {
                 // Parentheses make a column's field selectable: (c).f
@@ -427,7 +428,7 @@ impl Parser<'_> {
     /// At a parenthesis that, after any number of others, opens a query.
     fn at_parenthesised_query(&self) -> bool {
         let mut ahead = 0;
-        while self.peek_at(ahead) == &Tok::LParen {
+        while ahead < super::NESTING_MAX && self.peek_at(ahead) == &Tok::LParen {
             ahead += 1;
         }
         if ahead == 0 {
@@ -498,7 +499,7 @@ impl Parser<'_> {
                 self.advance();
                 let fields = self.parenthesised(|p| match p.peek() {
                     Tok::RParen => Ok(Vec::new()),
-                    _ => p.exprs_with_stars(),
+                    _ => p.row_fields(),
                 })?;
                 return Ok(node(ExprKind::Row(fields), pos));
             }
@@ -594,8 +595,8 @@ impl Parser<'_> {
         Ok(node(ExprKind::Column(parts), pos))
     }
 
-    pub(super) fn exprs_with_stars(&mut self) -> Result<Vec<Expr>> {
-        self.exprs()
+    fn row_fields(&mut self) -> Result<Vec<Expr>> {
+        self.column_list("ROW expressions", |p| p.expr())
     }
 
     fn case(&mut self) -> Result<Expr> {

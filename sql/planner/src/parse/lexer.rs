@@ -53,7 +53,7 @@ const IDENTIFIER_BYTES_MAX: usize = 63;
 /// All tokens of `sql`, ended by `Tok::End`. Positions of errors count characters from one.
 pub fn tokenize(sql: &str) -> Result<Vec<Token>> {
     let mut lexer = Lexer { sql, bytes: sql.as_bytes(), at: 0, signs_end: 0 };
-    let mut tokens = Vec::with_capacity(sql.len() / 4 + 2);
+    let mut tokens = Vec::with_capacity((sql.len() / 4 + 2).min(1 << 16));
     loop {
         lexer.skip_blanks()?;
         let start = lexer.at;
@@ -63,6 +63,7 @@ pub fn tokenize(sql: &str) -> Result<Vec<Token>> {
         if done {
             return Ok(tokens);
         }
+        crate::limits::check_tokens(tokens.len())?;
     }
 }
 

@@ -31,11 +31,11 @@ mod utility;
 
 pub(crate) use utility::option_is_on;
 
-use crate::Statement;
 use crate::ast::Stmt;
 use crate::error::Result;
+use crate::{Interrupt, Statement};
 use cursor::Parser;
-use lexer::{Tok, char_position, tokenize};
+use lexer::{Tok, tokenize};
 use std::sync::Arc;
 
 /// How deep expressions and queries may nest.
@@ -45,8 +45,13 @@ pub const NESTING_MAX: usize = 1000;
 ///
 /// An empty statement (`;;`) is left out; a string of nothing else gives an empty list.
 pub fn parse(sql: &str) -> Result<Vec<Statement>> {
+    parse_interruptible(sql, &|| Ok(()))
+}
+
+/// As [`parse`], for text that may be long.
+pub fn parse_interruptible(sql: &str, interrupt: Interrupt<'_>) -> Result<Vec<Statement>> {
     let tokens = tokenize(sql)?;
-    let mut parser = Parser::new(sql, &tokens);
+    let mut parser = Parser::new(sql, &tokens, interrupt);
     let mut statements = Vec::new();
     loop {
         while parser.accept(&Tok::Semicolon) {}
@@ -75,7 +80,7 @@ pub fn parse_one(sql: &str) -> Result<Statement> {
 /// An expression alone: a default, a check.
 pub fn parse_expr(sql: &str) -> Result<crate::ast::Expr> {
     let tokens = tokenize(sql)?;
-    let mut parser = Parser::new(sql, &tokens);
+    let mut parser = Parser::new(sql, &tokens, &|| Ok(()));
     let expr = parser.expr()?;
     match parser.peek() {
         Tok::End => Ok(expr),
@@ -110,7 +115,7 @@ impl Parser<'_> {
         self.base = outer;
         Ok(Statement {
             text: self.sql[start..self.previous_end()].into(),
-            offset: char_position(self.sql, start) - 1,
+            offset: self.positions.of(start) - 1,
             ast: Arc::new(ast),
             as_of,
         })

@@ -195,7 +195,8 @@ impl Parser<'_> {
             return Ok(SetExpr::Nested(Box::new(inner)));
         }
         if self.accept_word("values") {
-            let rows = self.list(|p| p.parenthesised(|p| p.exprs()))?;
+            let row = |p: &mut Self| p.column_list("VALUES lists", |p| p.expr());
+            let rows = self.list(|p| p.parenthesised(row))?;
             return Ok(SetExpr::Values(rows));
         }
         if self.at_word("table") {
@@ -220,7 +221,9 @@ impl Parser<'_> {
         self.expect_word("select")?;
         if self.accept_word("distinct") {
             select.distinct = Some(match self.accept_word("on") {
-                true => Distinct::On(self.parenthesised(|p| p.exprs())?),
+                true => Distinct::On(
+                    self.parenthesised(|p| p.column_list("DISTINCT ON lists", |p| p.expr()))?,
+                ),
                 false => Distinct::All,
             });
         } else {
@@ -247,13 +250,13 @@ impl Parser<'_> {
         }
         if self.accept_words(&["group", "by"]) {
             select.group_distinct = self.accept_one_of(&["distinct", "all"]) == Some(0);
-            select.group = self.list(|p| p.group_item())?;
+            select.group = self.column_list("GROUP BY lists", |p| p.group_item())?;
         }
         if self.accept_word("having") {
             select.having = Some(self.expr()?);
         }
         if self.accept_word("window") {
-            select.windows = self.list(|p| {
+            select.windows = self.column_list("WINDOW lists", |p| {
                 let name = p.name()?;
                 p.expect_word("as")?;
                 Ok((name, p.window_spec()?))
@@ -289,7 +292,7 @@ impl Parser<'_> {
     fn group_item(&mut self) -> Result<GroupItem> {
         let list = |p: &mut Self| {
             p.parenthesised(|p| {
-                p.list(|p| match p.peek() {
+                p.column_list("ROLLUP and CUBE", |p| match p.peek() {
                     Tok::LParen if !p.at_query() => {
                         let exprs = p.parenthesised(|p| p.exprs())?;
                         Ok(exprs)
@@ -374,6 +377,7 @@ impl Parser<'_> {
 
     /// What follows `left JOIN`: the other side and the condition.
     fn join_rest(&mut self, left: FromItem, kind: JoinType, natural: bool) -> Result<FromItem> {
+        self.link()?;
         let pos = self.pos();
         let right = match (kind, natural) {
             (JoinType::Cross, _) | (_, true) => self.from_primary()?,
@@ -390,15 +394,13 @@ impl Parser<'_> {
 
     /// What follows JOIN: `a JOIN b JOIN c ON .. ON ..` nests to the right.
     fn join_operand(&mut self) -> Result<FromItem> {
-        let start = self.at;
         let primary = self.from_primary()?;
         if self.at_one_of(&["on", "using"]) {
             return Ok(primary);
         }
         // No condition yet: the operand is itself a join, whose conditions come first.
-        self.at = start;
         self.nested(|p| {
-            let mut left = p.from_primary()?;
+            let mut left = primary;
             while !p.at_one_of(&["on", "using"]) {
                 let Some((kind, natural)) = p.join_words()? else { return Err(p.unexpected()) };
                 left = p.join_rest(left, kind, natural)?;

@@ -1,9 +1,10 @@
 //! Walks over a relational tree.
 
 use super::{
-    AggregateCall, ApplyKind, FrameBound, ProjectItem, Rel, RelNode, SetCall, SortKey,
+    AggregateCall, ApplyKind, FrameBound, ProjectItem, Rel, RelNode, SetCall, SetOperator, SortKey,
     TableFunctionSource, WindowFunction,
 };
+use crate::limits::NODES_PER_OPERATOR;
 use catalog::Oid;
 use expr::Expr;
 
@@ -162,6 +163,37 @@ impl Rel {
     /// Moves outer references when an Apply around it disappears or appears.
     pub fn shift_outer(&mut self, by: isize) {
         self.walk_outer_mut(&mut |depth, _| *depth = depth.saturating_add_signed(by));
+    }
+
+    /// Operators on the longest path from here to a leaf.
+    pub fn depth(&mut self) -> usize {
+        let (mut deepest, mut open) = (0, vec![(self, 1)]);
+        while let Some((rel, depth)) = open.pop() {
+            deepest = deepest.max(depth);
+            open.extend(rel.inputs_mut().into_iter().map(|(input, _)| (input, depth + 1)));
+        }
+        deepest
+    }
+
+    /// What a copy of the tree costs, in nodes of expressions.
+    pub(crate) fn size(&mut self) -> usize {
+        let mut nodes = 0;
+        self.walk_mut(0, &mut |rel, _| {
+            nodes += NODES_PER_OPERATOR + rel.width();
+            nodes += rel.exprs_mut().iter().map(|expr| expr.size()).sum::<usize>();
+        });
+        nodes
+    }
+
+    /// The rows of all `arms` in their order, as a tree of logarithmic depth. `None` if there are none.
+    pub(crate) fn union_all(mut arms: Vec<Rel>) -> Option<Rel> {
+        if arms.len() < 2 {
+            return arms.pop();
+        }
+        let right = Box::new(Self::union_all(arms.split_off(arms.len() / 2))?);
+        let left = Box::new(Self::union_all(arms)?);
+        let fields = left.fields.clone();
+        Some(Rel::new(RelNode::SetOp { op: SetOperator::Union, all: true, left, right }, fields))
     }
 
     pub fn width(&self) -> usize {

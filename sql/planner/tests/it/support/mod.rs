@@ -76,6 +76,7 @@ impl World {
             param_types,
             types: &types,
             user: "shanghai",
+            interrupt: &|| Ok(()),
         };
         planner::bind(&statement, &context)
     }

@@ -1,0 +1,92 @@
+//! Keeps long computations from starving the runtime that also serves Raft, the listeners and other sessions.
+//!
+//! A session's task runs [`supervised`]. When one poll of it has computed for longer than [`SLICE`], the next
+//! [`checkpoint`] hands the worker's queue to another thread. The computation goes on where it is, as an ordinary
+//! thread that the operating system preempts, until it next awaits.
+//!
+//! ```text
+//! thread 1   worker: ... poll(session) ── checkpoint ──▶ computes on alone ── await ──▶ back to the pool
+//! thread 2                                    └──▶ worker: Raft, HTTP, other sessions ...
+//! ```
+//!
+//! Short statements pay one reading of the clock per poll. Checkpoints come with every check for cancellation (see
+//! `expr::work`); code that is about to run long without any calls [`release_worker`] first.
+
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::time::{Duration, Instant};
+use tokio::runtime::{Handle, RuntimeFlavor};
+
+/// How long one poll may keep its worker.
+const SLICE: Duration = Duration::from_millis(5);
+
+/// Tokio gives the worker back if no thread has taken it in time, and does not tell. So the hand-off is repeated.
+const REPEAT_AFTER: Duration = Duration::from_millis(100);
+
+/// Longest wait for the thread that takes over, should the pool be exhausted.
+const TAKE_OVER_TIMEOUT: Duration = Duration::from_millis(20);
+
+#[derive(Clone, Copy)]
+enum Running {
+    Unsupervised,
+    OnWorker { since: Instant },
+    Released { at: Instant },
+}
+
+thread_local! {
+    static RUNNING: Cell<Running> = const { Cell::new(Running::Unsupervised) };
+}
+
+/// Restores the thread's state when a poll returns or unwinds.
+struct Polling(Running);
+
+impl Drop for Polling {
+    fn drop(&mut self) {
+        RUNNING.set(self.0);
+    }
+}
+
+/// Runs a future that executes SQL, so that its long computations leave the runtime's workers to other tasks.
+pub async fn supervised<F: Future>(future: F) -> F::Output {
+    let mut future = pin!(future);
+    if Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
+        return future.await;
+    }
+    poll_fn(|context| {
+        let _polling = Polling(RUNNING.replace(Running::OnWorker { since: Instant::now() }));
+        future.as_mut().poll(context)
+    })
+    .await
+}
+
+/// Releases the worker if the running poll has used up its slice by `now`.
+pub(crate) fn checkpoint(now: Instant) {
+    let is_due = match RUNNING.get() {
+        Running::Unsupervised => false,
+        Running::OnWorker { since } => now >= since + SLICE,
+        Running::Released { at } => now >= at + REPEAT_AFTER,
+    };
+    if is_due {
+        hand_off();
+    }
+}
+
+/// Releases the worker now, if the running poll still has it.
+pub fn release_worker() {
+    if matches!(RUNNING.get(), Running::OnWorker { .. }) {
+        hand_off();
+    }
+}
+
+fn hand_off() {
+    // `block_in_place` queues the worker for a thread of the blocking pool. That queue is first in, first out: once a
+    // later task has run, the worker has been picked up, and this thread leaves the closure without it.
+    tokio::task::block_in_place(|| {
+        let (started, wait) = std::sync::mpsc::channel();
+        tokio::task::spawn_blocking(move || started.send(()));
+        // On a time-out this thread keeps the worker, and a later checkpoint tries again.
+        let _ = wait.recv_timeout(TAKE_OVER_TIMEOUT);
+    });
+    RUNNING.set(Running::Released { at: Instant::now() });
+}

@@ -1,0 +1,96 @@
+//! What ends work that runs before a statement has its `ExecContext`: parsing, binding, the arguments of EXECUTE, and
+//! the shortest path of a write.
+
+use super::limits::{cancelled, timed_out};
+use super::{Session, SessionCore};
+use crate::cpu;
+use crate::error::SqlError;
+use expr::{ExprError, SessionFacts};
+use planner::PlanError;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
+
+/// Texts of this size take milliseconds to scan, in passes that do not check for interrupts.
+const LONG_TEXT_BYTES: usize = 32 << 10;
+
+pub(super) struct PlanningLimits<'a> {
+    core: &'a SessionCore,
+    deadline: Option<Instant>,
+    /// A cancel request from before is meant for an earlier statement.
+    was_cancelled: bool,
+}
+
+impl PlanningLimits<'_> {
+    /// # Errors
+    /// 57014, or 57P01 if the session is terminated.
+    pub(super) fn check(&self) -> planner::Result<()> {
+        let stop = |sqlstate, error: SqlError| Err(PlanError::new(sqlstate, error.message.clone()));
+        let now = Instant::now();
+        cpu::checkpoint(now);
+        if self.core.is_terminated() {
+            return stop("57P01", cancelled(self.core));
+        }
+        if self.core.is_cancelled() && !self.was_cancelled {
+            return stop("57014", cancelled(self.core));
+        }
+        match self.deadline {
+            Some(deadline) if now >= deadline => stop("57014", timed_out()),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl SessionFacts for PlanningLimits<'_> {
+    fn expect_long_computation(&self) {
+        cpu::release_worker();
+    }
+
+    fn check_cancel(&self) -> expr::Result<()> {
+        self.check().map_err(|error| ExprError::new(error.sqlstate, error.message))
+    }
+}
+
+/// Fails an evaluation that turns out to be long, so that its caller falls back on the path that can be cancelled.
+#[derive(Default)]
+pub(super) struct ShortWorkOnly {
+    /// The first check may come at once, for work that the thread has done before.
+    has_checked: AtomicBool,
+}
+
+impl SessionFacts for ShortWorkOnly {
+    fn expect_long_computation(&self) {
+        self.has_checked.store(true, Ordering::Relaxed);
+    }
+
+    fn check_cancel(&self) -> expr::Result<()> {
+        match self.has_checked.swap(true, Ordering::Relaxed) {
+            true => Err(ExprError::internal("too long for the shortest path")),
+            false => Ok(()),
+        }
+    }
+}
+
+/// To be called before a query string is hashed, copied or scanned.
+pub(super) fn before_scanning(sql: &str) {
+    if sql.len() >= LONG_TEXT_BYTES {
+        cpu::release_worker();
+    }
+}
+
+impl Session {
+    /// For parsing or binding that begins now.
+    pub(super) fn planning_limits(&self) -> PlanningLimits<'_> {
+        PlanningLimits {
+            core: &self.core,
+            deadline: self.effective.statement_timeout.map(|limit| Instant::now() + limit),
+            was_cancelled: self.core.is_cancelled(),
+        }
+    }
+
+    /// Parses a query string that has just come from the client.
+    pub(super) fn parse(&self, sql: &str) -> planner::Result<Vec<planner::Statement>> {
+        self.core.clear_cancel();
+        let limits = self.planning_limits();
+        planner::parse_interruptible(sql, &|| limits.check())
+    }
+}
