@@ -85,6 +85,7 @@ pub use guarantees::{StatementCount, WaitCount};
 pub use notify::Notification;
 pub use outcome::{CopyFormat, CopyIn, CopyOut, Outcome, Row, RowSource, RowStream};
 pub use prepared::{ColumnDesc, Prepared, Statement};
+pub use relational::SpillSpace;
 pub use server::{ClusterView, ConnectParams, NoCluster, Server, ServerConfig};
 pub use session::{Session, TransactionStatus};
 pub use stored_row::{Field, StoredRow};

@@ -11,7 +11,7 @@ use crate::number_blocks::NumberBlocks;
 use crate::peers::Signal;
 use crate::plan_cache::PlanCache;
 use crate::prepared::Prepared;
-use crate::relational::memory;
+use crate::relational::{SpillSpace, memory};
 use crate::sequence::Sequences;
 use crate::session::{Session, SessionCore};
 use crate::settings::Settings;
@@ -47,6 +47,8 @@ pub struct ServerConfig {
     pub query_bytes_max: usize,
     /// The default of `transaction_memory`.
     pub transaction_bytes_max: usize,
+    /// Where they spill beyond that; `None`: the system's temporary directory. The first server decides, too.
+    pub spill: Option<SpillSpace>,
 }
 
 impl ServerConfig {
@@ -62,6 +64,7 @@ impl ServerConfig {
             plan_cache_entries_max: 4096,
             query_bytes_max: memory::QUERY_BYTES_MAX,
             transaction_bytes_max: 256 << 20,
+            spill: None,
         }
     }
 }
@@ -152,7 +155,7 @@ pub(crate) fn may_be_on(pid: i32, node: u64) -> bool {
 
 impl Server {
     pub fn new(kv: Arc<dyn KvStore>, config: ServerConfig) -> Arc<Self> {
-        memory::limit(config.query_bytes_max);
+        memory::limit(config.query_bytes_max, config.spill.as_ref());
         let server = Arc::new(Self {
             catalog: Arc::new(CatalogCache::new(kv.clone())),
             plans: PlanCache::new(config.plan_cache_entries_max),
@@ -354,6 +357,11 @@ impl Server {
         for core in self.sessions.lock().values() {
             core.wake();
         }
+    }
+
+    /// Ends every session of this node, as `pg_terminate_backend` would.
+    pub fn terminate_all(&self) {
+        self.sessions.lock().values().for_each(|core| core.terminate());
     }
 
     pub fn is_shutting_down(&self) -> bool {

@@ -78,6 +78,8 @@ pub async fn serve(
             sessions = clients.len(),
             "statements still running after the drain; cut off"
         );
+        // A task that is computing ends only when its statement does.
+        door.sql.terminate_all();
         clients.shutdown().await;
     }
     Ok(())
@@ -146,7 +148,7 @@ async fn client(
     match entry {
         Ok(Entry::Ready(channel, session)) => {
             tracing::debug!(%peer, "session begins");
-            Connection::new(channel, session, drain).run().await;
+            sql::supervised(Box::pin(Connection::new(channel, session, drain).run())).await;
             tracing::debug!(%peer, "session ended");
         }
         Ok(Entry::Nobody) => {}

@@ -8,6 +8,7 @@
 //! identity.rs   who this node is, on disk
 //! decommission.rs  a node leaves for good
 //! registry.rs   the cluster's register of nodes, and how empty nodes get an identity
+//! spill.rs      the directory for queries' temporary files
 //! view.rs       what the node tells of its cluster: virtual tables and metrics
 //! watch.rs      what the node sees happen, for shanghai.events
 //! ```
@@ -19,6 +20,7 @@ mod decommission;
 mod identity;
 mod node;
 mod registry;
+mod spill;
 mod view;
 mod watch;
 
@@ -68,7 +70,7 @@ fn start(options: config::Options) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         // Binding and evaluating recurse; depth is bounded, the frames are large.
-        .thread_stack_size(8 << 20)
+        .thread_stack_size(32 << 20)
         // A session that waits within an expression, for an advisory lock or asleep, keeps one.
         .max_blocking_threads(4096)
         .build()?;

@@ -40,4 +40,5 @@ pub use gc::{Garbage, Marks};
 pub use lookup::Lookup;
 pub use rocks_engine::{RocksEngine, RocksOptions};
 pub use row_cache::RowCache;
+pub use space::space_of;
 pub use sync_mark::{LogLoss, LossKind};

@@ -21,7 +21,7 @@ pub(crate) use to_fetch::ToFetch;
 use crate::context::ExecContext;
 use crate::error::{SqlError, SqlResult};
 use crate::outcome::{Row, RowSource, RowStream};
-use crate::relational::Kept;
+use crate::relational::{Computed, Kept, row_bytes};
 use crate::row_locks;
 use crate::stored_row::{Picked, StoredRow};
 use crate::table_code::TableCode;
@@ -54,8 +54,7 @@ pub(crate) async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResul
         let row = aggregate::run(plan, &code, &mut cursor, ctx).await?;
         let rows: Vec<Row> = row.into_iter().collect();
         let rows = window.cut(rows);
-        let projected = rows.iter().map(|row| project(&plan.project, row, &eval));
-        return Ok(RowStream::ready(projected.collect::<SqlResult<_>>()?));
+        return Ok(RowStream::ready(project_all(&plan.project, &rows, &eval)?));
     }
     // A unique value may stand for two rows then. Locking the old one is refused, wherever it comes.
     let has_twins = plan.lock.is_none() && cursor.may_meet_displaced(ctx);
@@ -72,8 +71,7 @@ pub(crate) async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResul
         }
         let rows = sort(rows, order, &eval)?;
         let rows = window.cut(rows);
-        let projected = rows.iter().map(|row| project(&plan.project, row, &eval));
-        return Ok(RowStream::ready(projected.collect::<SqlResult<_>>()?));
+        return Ok(RowStream::ready(project_all(&plan.project, &rows, &eval)?));
     }
     // The first page is read at once: most results end there.
     let first = match picked(plan) {
@@ -209,8 +207,7 @@ async fn page(
             }
         };
         let found = window.cut(found);
-        let rows = found.iter().map(|found| project(&plan.project, &found.row, &eval));
-        let rows = rows.collect::<SqlResult<Vec<Row>>>()?;
+        let rows = project_all(&plan.project, found.iter().map(|found| &found.row), &eval)?;
         let more = !single && !window.is_over();
         if !rows.is_empty() || !more {
             return Ok(Page { rows, more });
@@ -262,7 +259,26 @@ fn computed_rows(plan: &OltpPlan, window: &mut Window, ctx: &ExecContext) -> Sql
     }
     let rows = sort(rows, &plan.order, &eval)?;
     let rows = window.cut(rows);
-    rows.iter().map(|row| project(&plan.project, row, &eval)).collect()
+    project_all(&plan.project, &rows, &eval)
+}
+
+/// # Errors
+/// Those of the expressions; 53200 if their values are too large together.
+fn project_all<'r>(
+    exprs: &[Expr],
+    rows: impl IntoIterator<Item = &'r Row>,
+    eval: &EvalContext<'_>,
+) -> SqlResult<Vec<Row>> {
+    let computes = exprs.iter().any(|expr| !matches!(expr, Expr::Column { .. }));
+    let mut computed = Computed::default();
+    let one = |row: &Row| {
+        let row = project(exprs, row, eval)?;
+        if computes {
+            computed.bytes(row_bytes(&row))?;
+        }
+        Ok(row)
+    };
+    rows.into_iter().map(one).collect()
 }
 
 pub(crate) fn project(exprs: &[Expr], row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<Row> {
@@ -367,7 +383,7 @@ pub(crate) fn sort(
         }
         keyed.push((values, row));
     }
-    keyed.sort_by(|(a, _), (b, _)| compare_keys(keys, a, b));
+    eval.sort(&mut keyed, |(a, _), (b, _)| compare_keys(keys, a, b))?;
     Ok(keyed.into_iter().map(|(_, row)| row).collect())
 }
 

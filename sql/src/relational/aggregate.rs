@@ -1,140 +1,69 @@
-//! PostgreSQL's aggregates inside DataFusion: the accumulators of `expr`, called row by row.
+//! PostgreSQL's aggregates inside DataFusion: one [`GroupState`] for each group, fed row by row.
 //!
-//! DISTINCT and ORDER BY within a call are handled here: the rows of a group are kept, then sorted
-//! and made distinct before they are fed. Plans run in one partition, so that no partial states are
-//! exchanged; should DataFusion ever ask for one, that is an error, not a wrong sum.
+//! Plans run in one partition, so states leave memory only when a GROUP BY spills. DataFusion then writes each group's
+//! state to a sorted run, and later merges the runs in an order of its own. `string_agg` over a sorted subquery depends
+//! on the order of its rows, so every state carries the number of its run, and is merged by that.
+//!
+//! ```text
+//! spilled value   part*                                      (only ever read by the process that wrote it)
+//! part            run u64, datums u64, datum*
+//! datum           0u8 for NULL; or 1u8, type oid u32, length u32, payload of `datum::codec`
+//! ```
 
 use super::batch::{ColumnBuilder, arrow_type, read};
 use super::fault::{from_sql, into_datafusion};
-use datafusion::arrow::array::{Array, ArrayRef};
-use datafusion::arrow::datatypes::{DataType, FieldRef};
-use datafusion::common::{Result, ScalarValue, exec_err};
+use super::group_state::{CallShape, GroupState};
+use super::lower::BATCH_ROWS;
+use super::memory;
+use crate::error::{SqlError, SqlResult};
+use bytes::{Buf, BufMut};
+use datafusion::arrow::array::{Array, ArrayRef, AsArray, BooleanArray, LargeBinaryBuilder};
+use datafusion::arrow::datatypes::{DataType, Field, FieldRef};
+use datafusion::common::{Result, ScalarValue, internal_err};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
-use datafusion::logical_expr::{Accumulator, AggregateUDFImpl, Signature, Volatility};
-use datum::{Datum, SqlType};
-use expr::{BoundFunction, OwnedContext};
-use std::cmp::Ordering;
+use datafusion::logical_expr::{
+    Accumulator, AggregateUDFImpl, EmitTo, GroupsAccumulator, Signature, Volatility,
+};
+use datum::{Datum, SqlType, codec};
+use expr::OwnedContext;
+use std::collections::HashMap;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering as Atomic};
+use std::sync::atomic::{AtomicU64, Ordering};
 
-/// How one aggregate call collects its input.
-#[derive(Clone)]
-pub struct CallShape {
-    pub function: Arc<BoundFunction>,
-    pub result: SqlType,
-    /// Types of the arguments proper, which come first among the columns.
-    pub arguments: Vec<SqlType>,
-    pub distinct: bool,
-    /// Sort keys, whose columns follow the arguments: type, descending, nulls first.
-    pub order: Vec<(SqlType, bool, bool)>,
-}
-
-impl CallShape {
-    /// A state for one group.
-    ///
-    /// # Errors
-    /// The function is no aggregate.
-    pub fn start(&self) -> expr::Result<GroupState> {
-        Ok(GroupState {
-            inner: self.function.accumulator()?,
-            rows: Vec::new(),
-            shape: self.clone(),
-        })
-    }
-
-    fn keeps_rows(&self) -> bool {
-        self.distinct || !self.order.is_empty()
-    }
-
-    fn compare(&self, a: &[Datum], b: &[Datum]) -> Ordering {
-        let keys = self.arguments.len()..;
-        let ordered = self.order.iter().zip(a[keys.clone()].iter().zip(&b[keys])).map(
-            |((ty, descending, nulls_first), (a, b))| match (a.is_null(), b.is_null()) {
-                (true, true) => Ordering::Equal,
-                (true, false) if *nulls_first => Ordering::Less,
-                (true, false) => Ordering::Greater,
-                (false, true) if *nulls_first => Ordering::Greater,
-                (false, true) => Ordering::Less,
-                (false, false) => {
-                    let order = datum::compare_as(ty, a, b);
-                    if *descending { order.reverse() } else { order }
-                }
-            },
-        );
-        ordered.fold(Ordering::Equal, Ordering::then)
-    }
-}
-
-/// One group of one call.
-pub struct GroupState {
-    inner: Box<dyn expr::Accumulator>,
-    rows: Vec<Vec<Datum>>,
-    shape: CallShape,
-}
-
-impl GroupState {
-    /// One input row: the arguments, then the sort keys.
-    pub fn update(&mut self, row: &[Datum], context: &OwnedContext) -> expr::Result<()> {
-        if self.shape.keeps_rows() {
-            self.rows.push(row.to_vec());
-            return Ok(());
-        }
-        self.inner.update(row, &context.borrow())
-    }
-
-    pub fn finish(&mut self, context: &OwnedContext) -> expr::Result<Datum> {
-        if self.shape.keeps_rows() {
-            let mut rows = std::mem::take(&mut self.rows);
-            let arguments = self.shape.arguments.len();
-            if self.shape.distinct {
-                // PostgreSQL sorts to find duplicates; what comes out is in that order.
-                let types = &self.shape.arguments;
-                rows.sort_by(|a, b| by_arguments(types, a, b));
-                rows.dedup_by(|a, b| by_arguments(types, a, b).is_eq());
-            }
-            rows.sort_by(|a, b| self.shape.compare(a, b));
-            for row in rows {
-                self.inner.update(&row[..arguments], &context.borrow())?;
-            }
-        }
-        self.inner.finish(&context.borrow())
-    }
-
-    fn size_bytes(&self) -> usize {
-        self.rows.iter().flatten().map(Datum::size_bytes).sum::<usize>() + 128
-    }
-}
-
-fn by_arguments(types: &[SqlType], a: &[Datum], b: &[Datum]) -> Ordering {
-    types
-        .iter()
-        .zip(a.iter().zip(b))
-        .map(|(ty, (a, b))| match (a.is_null(), b.is_null()) {
-            (false, false) => datum::compare_as(ty, a, b),
-            (a, b) => a.cmp(&b),
-        })
-        .fold(Ordering::Equal, Ordering::then)
-}
+/// The share of the memory budget that one batch of spilled states may take: merging holds a batch of several runs.
+const SPILLED_BATCHES_PER_BUDGET: usize = 4;
 
 /// The call as DataFusion knows it.
 pub struct AggregateFunction {
     id: u64,
-    shape: CallShape,
+    shape: Arc<CallShape>,
     context: OwnedContext,
     signature: Signature,
+    /// Runs that its accumulators have spilled.
+    runs: Arc<AtomicU64>,
 }
 
 impl AggregateFunction {
-    pub fn new(shape: CallShape, context: OwnedContext) -> Self {
+    pub fn new(shape: Arc<CallShape>, context: OwnedContext) -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
-        let columns = shape.arguments.len() + shape.order.len();
-        let signature = if columns == 0 {
-            Signature::nullary(Volatility::Stable)
-        } else {
-            Signature::any(columns, Volatility::Stable)
+        let signature = match shape.column_types().count() {
+            0 => Signature::nullary(Volatility::Stable),
+            columns => Signature::any(columns, Volatility::Stable),
         };
-        Self { id: NEXT.fetch_add(1, Atomic::Relaxed), shape, context, signature }
+        let id = NEXT.fetch_add(1, Ordering::Relaxed);
+        Self { id, shape, context, signature, runs: Arc::default() }
+    }
+
+    fn groups(&self) -> Groups {
+        Groups {
+            shape: self.shape.clone(),
+            context: self.context.clone(),
+            runs: self.runs.clone(),
+            states: Vec::new(),
+            parts: HashMap::new(),
+            bytes: 0,
+        }
     }
 }
 
@@ -172,66 +101,235 @@ impl AggregateUDFImpl for AggregateFunction {
     }
 
     fn accumulator(&self, _: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
-        let state = self.shape.start().map_err(into_datafusion)?;
-        Ok(Box::new(RowAccumulator {
-            state,
-            context: self.context.clone(),
-            types: column_types(&self.shape),
-            row: Vec::new(),
-        }))
+        let mut groups = self.groups();
+        from_sql(groups.grow_to(1))?;
+        Ok(Box::new(OneGroup(groups)))
+    }
+
+    fn groups_accumulator_supported(&self, _: AccumulatorArgs<'_>) -> bool {
+        true
+    }
+
+    fn create_groups_accumulator(
+        &self,
+        _: AccumulatorArgs<'_>,
+    ) -> Result<Box<dyn GroupsAccumulator>> {
+        Ok(Box::new(self.groups()))
     }
 
     fn state_fields(&self, args: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>> {
-        Ok(vec![args.return_field])
+        let name = format!("{}[state]", args.name);
+        Ok(vec![Arc::new(Field::new(name, DataType::LargeBinary, true))])
     }
 }
 
-fn column_types(shape: &CallShape) -> Vec<SqlType> {
-    shape.arguments.iter().cloned().chain(shape.order.iter().map(|key| key.0.clone())).collect()
-}
-
-struct RowAccumulator {
-    state: GroupState,
+/// The states of one call, by DataFusion's group index.
+struct Groups {
+    shape: Arc<CallShape>,
     context: OwnedContext,
-    types: Vec<SqlType>,
-    row: Vec<Datum>,
+    runs: Arc<AtomicU64>,
+    states: Vec<GroupState>,
+    /// Spilled values that have been read back and wait for the rest of their group.
+    parts: HashMap<usize, Vec<u8>>,
+    /// Of `states` and `parts`, kept current: DataFusion asks after each batch.
+    bytes: usize,
 }
 
-impl std::fmt::Debug for RowAccumulator {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(self.state.shape.function.def.name)
-    }
-}
-
-impl Accumulator for RowAccumulator {
-    fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
-        let rows = values.first().map_or(0, Array::len);
-        for index in 0..rows {
-            self.row.clear();
-            for (column, ty) in values.iter().zip(&self.types) {
-                self.row.push(from_sql(read(column.as_ref(), index, ty))?);
-            }
-            self.state.update(&self.row, &self.context).map_err(into_datafusion)?;
+impl Groups {
+    fn grow_to(&mut self, groups: usize) -> SqlResult<()> {
+        while self.states.len() < groups {
+            let state = GroupState::new(&self.shape)?;
+            self.bytes += state.size_bytes();
+            self.states.push(state);
         }
         Ok(())
     }
 
-    fn evaluate(&mut self) -> Result<ScalarValue> {
-        let value = self.state.finish(&self.context).map_err(into_datafusion)?;
-        let mut builder = ColumnBuilder::new(&self.state.shape.result, 1);
-        from_sql(builder.append(&value))?;
-        ScalarValue::try_from_array(&builder.finish(), 0)
+    /// Feeds the rows that `group_of` assigns to a group.
+    fn update(
+        &mut self,
+        columns: &[ArrayRef],
+        group_of: impl Fn(usize) -> Option<usize>,
+    ) -> SqlResult<()> {
+        let context = self.context.borrow();
+        let mut row = Vec::with_capacity(columns.len());
+        for index in 0..columns.first().map_or(0, Array::len) {
+            let Some(group) = group_of(index) else { continue };
+            row.clear();
+            for (column, ty) in columns.iter().zip(self.shape.column_types()) {
+                row.push(read(column.as_ref(), index, ty)?);
+            }
+            let state = &mut self.states[group];
+            let before = state.size_bytes();
+            state.update(&row, &context)?;
+            self.bytes = self.bytes + state.size_bytes() - before;
+        }
+        Ok(())
+    }
+
+    /// Removes the first groups, each with what was read back for it. Later ones are numbered from zero again.
+    fn take(&mut self, emit_to: EmitTo) -> Vec<(GroupState, Option<Vec<u8>>)> {
+        let states = emit_to.take_needed(&mut self.states).into_iter().enumerate();
+        let taken: Vec<_> = states.map(|(at, state)| (state, self.parts.remove(&at))).collect();
+        self.parts = self.parts.drain().map(|(at, parts)| (at - taken.len(), parts)).collect();
+        for (state, parts) in &taken {
+            self.bytes -= state.size_bytes() + parts.as_ref().map_or(0, Vec::len);
+        }
+        taken
+    }
+
+    fn finish(&mut self, emit_to: EmitTo) -> SqlResult<ArrayRef> {
+        let groups = self.take(emit_to);
+        let context = self.context.borrow();
+        let mut column = ColumnBuilder::new(&self.shape.result, groups.len());
+        for (mut state, parts) in groups {
+            let mut parts = read_parts(&parts.unwrap_or_default())?;
+            parts.sort_by_key(|(run, _)| *run);
+            for (_, part) in parts {
+                state.merge(part, &context)?;
+            }
+            column.append(&state.finish(&context)?)?;
+        }
+        Ok(column.finish())
+    }
+
+    fn spill(&mut self, emit_to: EmitTo) -> SqlResult<ArrayRef> {
+        let batch_bytes = self.bytes / self.states.len().max(1) * self.states.len().min(BATCH_ROWS);
+        if batch_bytes > memory::budget() / SPILLED_BATCHES_PER_BUDGET {
+            let name = self.shape.function.def.name;
+            let detail = format!("The groups of {name} are too large to be merged from disk.");
+            return Err(SqlError::new("53200", "out of memory").with_detail(detail));
+        }
+        let run = self.runs.fetch_add(1, Ordering::Relaxed);
+        let mut column = LargeBinaryBuilder::new();
+        for (state, parts) in self.take(emit_to) {
+            self.context.borrow().charge(state.size_bytes())?;
+            let mut value = parts.unwrap_or_default();
+            write_part(run, &state.into_state(), &mut value);
+            column.append_value(value);
+        }
+        Ok(Arc::new(column.finish()))
+    }
+
+    fn read_back(&mut self, spilled: &ArrayRef, groups: impl Iterator<Item = usize>) {
+        for (value, group) in spilled.as_binary::<i64>().iter().zip(groups) {
+            let value = value.unwrap_or_default();
+            self.parts.entry(group).or_default().extend_from_slice(value);
+            self.bytes += value.len();
+        }
+    }
+}
+
+impl GroupsAccumulator for Groups {
+    fn update_batch(
+        &mut self,
+        values: &[ArrayRef],
+        groups: &[usize],
+        filter: Option<&BooleanArray>,
+        total_groups: usize,
+    ) -> Result<()> {
+        from_sql(self.grow_to(total_groups))?;
+        let passes = |row| filter.is_none_or(|filter| filter.is_valid(row) && filter.value(row));
+        from_sql(self.update(values, |row| passes(row).then(|| groups[row])))
+    }
+
+    fn evaluate(&mut self, emit_to: EmitTo) -> Result<ArrayRef> {
+        from_sql(self.finish(emit_to))
+    }
+
+    fn state(&mut self, emit_to: EmitTo) -> Result<Vec<ArrayRef>> {
+        Ok(vec![from_sql(self.spill(emit_to))?])
+    }
+
+    fn merge_batch(
+        &mut self,
+        values: &[ArrayRef],
+        groups: &[usize],
+        total_groups: usize,
+    ) -> Result<()> {
+        from_sql(self.grow_to(total_groups))?;
+        self.read_back(&values[0], groups.iter().copied());
+        Ok(())
+    }
+
+    fn convert_to_state(&self, _: &[ArrayRef], _: Option<&BooleanArray>) -> Result<Vec<ArrayRef>> {
+        internal_err!("a plan of one partition has no partial aggregation to skip")
     }
 
     fn size(&self) -> usize {
-        self.state.size_bytes()
+        self.bytes + self.states.capacity() * size_of::<GroupState>()
+    }
+}
+
+/// An aggregate without GROUP BY.
+struct OneGroup(Groups);
+
+impl std::fmt::Debug for OneGroup {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.0.shape.function.def.name)
+    }
+}
+
+impl Accumulator for OneGroup {
+    fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
+        self.0.update(values, |_| Some(0)).map_err(into_datafusion)
+    }
+
+    fn evaluate(&mut self) -> Result<ScalarValue> {
+        ScalarValue::try_from_array(&self.0.evaluate(EmitTo::All)?, 0)
+    }
+
+    fn size(&self) -> usize {
+        self.0.size()
     }
 
     fn state(&mut self) -> Result<Vec<ScalarValue>> {
-        exec_err!("partial state of {} was asked for", self.state.shape.function.def.name)
+        Ok(vec![ScalarValue::try_from_array(&from_sql(self.0.spill(EmitTo::All))?, 0)?])
     }
 
-    fn merge_batch(&mut self, _: &[ArrayRef]) -> Result<()> {
-        exec_err!("partial states of {} were to be merged", self.state.shape.function.def.name)
+    fn merge_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
+        self.0.read_back(&values[0], std::iter::repeat(0));
+        Ok(())
     }
+}
+
+fn write_part(run: u64, state: &[Datum], out: &mut Vec<u8>) {
+    out.put_u64_le(run);
+    out.put_u64_le(state.len() as u64);
+    for datum in state {
+        out.put_u8(u8::from(!datum.is_null()));
+        if !datum.is_null() {
+            out.put_u32_le(datum.natural_type().oid());
+            out.put_u32_le(0);
+            let start = out.len();
+            codec::write_datum(datum, out);
+            let length = (out.len() - start) as u32;
+            out[start - size_of::<u32>()..start].copy_from_slice(&length.to_le_bytes());
+        }
+    }
+}
+
+/// Each part's run and state.
+fn read_parts(mut input: &[u8]) -> SqlResult<Vec<(u64, Vec<Datum>)>> {
+    let mut parts = Vec::new();
+    while !input.is_empty() {
+        let part = read_part(&mut input);
+        parts.push(part.ok_or_else(|| SqlError::new("XX001", "a spill file is damaged"))?);
+    }
+    Ok(parts)
+}
+
+fn read_part(input: &mut &[u8]) -> Option<(u64, Vec<Datum>)> {
+    let (run, count) = (input.try_get_u64_le().ok()?, input.try_get_u64_le().ok()?);
+    let mut state = Vec::new();
+    for _ in 0..count {
+        if input.try_get_u8().ok()? == 0 {
+            state.push(Datum::Null);
+            continue;
+        }
+        let ty = SqlType::from_oid(input.try_get_u32_le().ok()?)?;
+        let length = input.try_get_u32_le().ok()? as usize;
+        state.push(codec::read_datum(&ty, input.split_off(..length)?).ok()?);
+    }
+    Some((run, state))
 }

@@ -1,7 +1,9 @@
 //! Errors across the border: ours travel through DataFusion as external errors and come out whole.
 
 use crate::error::{SqlError, SqlResult};
+use datafusion::arrow::error::ArrowError;
 use datafusion::common::DataFusionError;
+use std::io;
 
 /// Ours, on its way through DataFusion.
 pub fn into_datafusion(error: impl Into<SqlError>) -> DataFusionError {
@@ -23,6 +25,21 @@ pub fn into_sql(error: DataFusionError) -> SqlError {
         DataFusionError::ResourcesExhausted(message) => {
             SqlError::new("53200", "out of memory").with_detail(message.clone())
         }
+        DataFusionError::IoError(error) => spill_failed(error),
+        DataFusionError::ArrowError(arrow, _) if let ArrowError::IoError(_, error) = &**arrow => {
+            spill_failed(error)
+        }
         other => SqlError::internal(format!("relational engine: {other}")),
     }
+}
+
+/// The only files that DataFusion touches are spill files. It reports their limit as an error of kind `Other`.
+fn spill_failed(error: &io::Error) -> SqlError {
+    match error.kind() {
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::Other => {
+            SqlError::new("53100", "no room for the query's temporary files")
+        }
+        _ => SqlError::new("58030", "could not access a temporary file"),
+    }
+    .with_detail(error.to_string())
 }

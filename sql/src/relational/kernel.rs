@@ -7,6 +7,7 @@
 
 use super::batch::{ColumnBuilder, arrow_type, compares_natively, read, sort_key};
 use super::fault::{from_sql, into_datafusion};
+use super::memory::Computed;
 use datafusion::arrow::array::{ArrayRef, BinaryBuilder};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::{Column, Result, ScalarValue};
@@ -17,23 +18,26 @@ use datafusion::logical_expr::{
 use datum::{Datum, SqlType};
 use expr::tree::Comparison;
 use expr::{Expr, OwnedContext};
+use parking_lot::Mutex;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Rows computed before it is asked whether the statement must end: one may take long.
-const ROWS_PER_CHECK: usize = 16;
+/// Larger expressions become one kernel: DataFusion's optimiser recurses over its own nodes, and some of its rules take
+/// time with the square of their number.
+const NATIVE_NODES_MAX: usize = 128;
 
 /// A column of a lowered plan: its name there and its type.
 pub type Slot = (String, SqlType);
 
 /// Lowers an expression over a plan whose columns are `slots`.
 pub fn lower(expr: &Expr, slots: &[Slot], context: &OwnedContext) -> DfExpr {
-    native(expr, slots, context).unwrap_or_else(|| kernel(expr.clone(), slots, context))
+    let native = (expr.size() <= NATIVE_NODES_MAX).then(|| native(expr, slots, context));
+    native.flatten().unwrap_or_else(|| kernel(expr.clone(), slots, context))
 }
 
 /// Whether it has a value for every row, and needs no function of ours.
-fn is_sure(expr: &Expr) -> bool {
+pub fn is_sure(expr: &Expr) -> bool {
     match expr {
         Expr::Column { .. } | Expr::Const(..) | Expr::Param { .. } => true,
         Expr::And(terms) | Expr::Or(terms) => terms.iter().all(is_sure),
@@ -159,6 +163,7 @@ fn kernel(mut expr: Expr, slots: &[Slot], context: &OwnedContext) -> DfExpr {
         expr,
         types,
         context: context.clone(),
+        output: Mutex::default(),
         // It may fail, so DataFusion must not compute it for rows that the plan would leave out before.
         signature: any_arguments(Volatility::Volatile),
     };
@@ -178,6 +183,8 @@ struct KernelFunction {
     result: SqlType,
     context: OwnedContext,
     signature: Signature,
+    /// Its latest column, which the plan above may still hold.
+    output: Mutex<Computed>,
 }
 
 impl std::fmt::Debug for KernelFunction {
@@ -222,18 +229,20 @@ impl ScalarUDFImpl for KernelFunction {
         let columns = ColumnarValue::values_to_arrays(&args.args)?;
         let context = self.context.borrow();
         let mut builder = ColumnBuilder::new(&self.result, rows);
+        let mut output = self.output.lock();
+        *output = Computed::default();
         let mut row: Vec<Datum> = Vec::with_capacity(columns.len());
         // Columns may have come as scalars: then the arrays have one row.
         let at = |column: &ArrayRef, index: usize| if column.len() == 1 { 0 } else { index };
         for index in 0..rows {
-            if index.is_multiple_of(ROWS_PER_CHECK) {
-                context.facts.check_cancel().map_err(into_datafusion)?;
-            }
             row.clear();
             for (column, ty) in columns.iter().zip(&self.types) {
                 row.push(from_sql(read(column.as_ref(), at(column, index), ty))?);
             }
             let value = self.expr.eval(&row, &context).map_err(into_datafusion)?;
+            let bytes = value.size_bytes();
+            context.charge(bytes).map_err(into_datafusion)?;
+            from_sql(output.bytes(bytes))?;
             from_sql(builder.append(&value))?;
         }
         Ok(ColumnarValue::Array(builder.finish()))

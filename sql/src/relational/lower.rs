@@ -4,10 +4,10 @@
 //! meet DataFusion's; positions in a `Rel` map to these names through [`Lowered::slots`].
 
 use super::QueryContext;
-use super::aggregate::{AggregateFunction, CallShape};
 use super::append::Append;
-use super::batch::{ColumnBuilder, arrow_type, compares_natively};
+use super::batch::{ColumnBuilder, arrow_type};
 use super::by_key::{LOOKED_UP_ROWS_MAX, looked_up, short};
+use super::checkpoint;
 use super::fault::into_sql;
 use super::kernel::{self, Slot, column, comparable};
 use super::memory::{self, Kept};
@@ -27,24 +27,28 @@ use datafusion::datasource::{MemTable, TableProvider, provider_as_source};
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::context::SessionContext;
 use datafusion::execution::session_state::SessionStateBuilder;
-use datafusion::logical_expr::expr::{AggregateFunction as AggregateExpr, Sort};
-use datafusion::logical_expr::{
-    AggregateUDF, Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, Projection, lit,
-};
+use datafusion::logical_expr::expr::Sort;
+use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, Projection, lit};
 use datafusion::physical_plan::streaming::PartitionStream;
 use datafusion::prelude::SessionConfig;
 use datum::{Datum, SqlType};
 use expr::{Expr, Integers, SessionFacts};
 use futures::future::BoxFuture;
 use planner::plan::{
-    AggregateCall, Cte, CteId, Field, JoinKind, Rel, RelNode, SetOperator, SortKey,
-    TableFunctionCall, TableFunctionSource,
+    Cte, CteId, Field, JoinKind, Rel, RelNode, SetOperator, SortKey, TableFunctionCall,
+    TableFunctionSource,
 };
 use std::collections::HashMap;
 use std::sync::Arc;
 
 /// Rows of one batch made from materialised rows.
-const BATCH_ROWS: usize = 8192;
+pub const BATCH_ROWS: usize = 8192;
+
+/// Planning a query with more columns than this, in all its nodes, takes DataFusion milliseconds in one piece.
+const LONG_PLANNING_COLUMNS: usize = 256;
+
+/// Stack that one level of lowering starts with: it may plan and run a whole subtree.
+const STACK_BYTES_MIN: usize = 1 << 20;
 
 /// A plan, and what its columns are called.
 pub struct Lowered {
@@ -83,12 +87,13 @@ pub async fn run(
     let state = SessionStateBuilder::new()
         .with_config(config)
         .with_runtime_env(memory::runtime())
-        .with_optimizer_rules(rules::logical())
+        .with_optimizer_rules(checkpoint::rules(rules::logical(), facts))
         .with_physical_optimizer_rules(rules::physical())
         .build();
     let session = SessionContext::new_with_state(state);
     let physical = session.state().create_physical_plan(&plan).await.map_err(into_sql)?;
     let physical = physical.rewrite(&mut Pausing::new(facts.clone())).map_err(into_sql)?.data;
+    let physical = checkpoint::plan(physical, facts).map_err(into_sql)?;
     datafusion::physical_plan::execute_stream(physical, session.task_ctx()).map_err(into_sql)
 }
 
@@ -111,6 +116,14 @@ fn union_arms(rel: &Rel, all: bool) -> Vec<&Rel> {
     arms
 }
 
+/// Lowering recurses as deep as the plan is.
+fn on_sufficient_stack<'a, T>(future: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, T> {
+    let mut future = Box::pin(future);
+    Box::pin(std::future::poll_fn(move |context| {
+        stacker::maybe_grow(STACK_BYTES_MIN, 4 * STACK_BYTES_MIN, || future.as_mut().poll(context))
+    }))
+}
+
 impl Lowering {
     pub fn new(context: QueryContext) -> Self {
         let ctes = context
@@ -124,7 +137,7 @@ impl Lowering {
 
     /// The rows of a node, all of them.
     pub fn rows<'a>(&'a mut self, rel: &'a Rel) -> BoxFuture<'a, SqlResult<Vec<Row>>> {
-        Box::pin(async move {
+        on_sufficient_stack(async move {
             use futures::StreamExt;
             if let Some(rows) =
                 looked_up(rel, usize::MAX, self.context.exec.clone(), Some(&self.kept)).await?
@@ -150,7 +163,8 @@ impl Lowering {
     }
 
     pub fn lower<'a>(&'a mut self, rel: &'a Rel) -> BoxFuture<'a, SqlResult<Lowered>> {
-        Box::pin(async move {
+        on_sufficient_stack(async move {
+            self.context.exec.check_cancel()?;
             match &rel.node {
                 RelNode::Scan { table, columns, row_id, sample } => {
                     if sample.is_some() {
@@ -260,8 +274,14 @@ impl Lowering {
                     let right = self.rows(right).await?;
                     let types = types_of(&rel.fields);
                     let keep_common = *op == SetOperator::Intersect;
-                    let rows =
-                        operators::intersect_or_except(left, right, &types, keep_common, *all)?;
+                    let rows = operators::intersect_or_except(
+                        left,
+                        right,
+                        &types,
+                        keep_common,
+                        *all,
+                        &self.context,
+                    )?;
                     self.table(&rel.fields, &rows)
                 }
                 RelNode::With { ctes, body } => {
@@ -293,7 +313,7 @@ impl Lowering {
                 }
                 RelNode::Window { input, calls } => {
                     let rows = self.rows(input).await?;
-                    let rows = operators::window(rows, calls, &self.context)?;
+                    let rows = operators::window(rows, calls, &self.context, &self.kept)?;
                     self.table(&rel.fields, &rows)
                 }
                 RelNode::DistinctOn { input, keys } => {
@@ -382,8 +402,11 @@ impl Lowering {
         Ok(())
     }
 
-    fn fresh(&mut self) -> String {
+    pub(super) fn fresh(&mut self) -> String {
         self.next_name += 1;
+        if self.next_name > LONG_PLANNING_COLUMNS {
+            crate::cpu::release_worker();
+        }
         format!("c{}", self.next_name)
     }
 
@@ -397,6 +420,7 @@ impl Lowering {
         let schema = Arc::new(schema_of(&slots));
         let mut batches = Vec::new();
         for chunk in rows.chunks(BATCH_ROWS) {
+            self.context.exec.check_cancel()?;
             let mut builders: Vec<ColumnBuilder> =
                 slots.iter().map(|(_, ty)| ColumnBuilder::new(ty, chunk.len())).collect();
             for row in chunk {
@@ -426,7 +450,12 @@ impl Lowering {
         Ok(Lowered { plan, slots })
     }
 
-    fn project(&mut self, input: Lowered, exprs: &[Expr], fields: &[Field]) -> SqlResult<Lowered> {
+    pub(super) fn project(
+        &mut self,
+        input: Lowered,
+        exprs: &[Expr],
+        fields: &[Field],
+    ) -> SqlResult<Lowered> {
         let slots = self.names(fields);
         let lowered: Vec<DfExpr> = exprs
             .iter()
@@ -438,7 +467,7 @@ impl Lowering {
     }
 
     /// The plan with columns named by position only, for UNION.
-    fn anonymous(&mut self, lowered: Lowered) -> SqlResult<LogicalPlan> {
+    pub(super) fn anonymous(&mut self, lowered: Lowered) -> SqlResult<LogicalPlan> {
         let columns = lowered
             .slots
             .iter()
@@ -448,7 +477,11 @@ impl Lowering {
     }
 
     /// The rows of plans of columns `u0`, `u1`, ..., one plan after the other, under fresh names.
-    async fn append(&mut self, inputs: Vec<LogicalPlan>, fields: &[Field]) -> SqlResult<Lowered> {
+    pub(super) async fn append(
+        &mut self,
+        inputs: Vec<LogicalPlan>,
+        fields: &[Field],
+    ) -> SqlResult<Lowered> {
         let slots = self.names(fields);
         let schema = Arc::new(schema_of(&slots));
         let mut streams = Vec::with_capacity(inputs.len());
@@ -526,182 +559,6 @@ impl Lowering {
             }),
         }
     }
-
-    /// Rows without repetition, by PostgreSQL's equality.
-    fn distinct(&mut self, input: Lowered) -> SqlResult<Lowered> {
-        if input.slots.iter().all(|(_, ty)| compares_natively(ty)) {
-            let plan = build(LogicalPlanBuilder::from(input.plan).distinct())?;
-            return Ok(Lowered { plan, slots: input.slots });
-        }
-        let groups: Vec<Expr> = input
-            .slots
-            .iter()
-            .enumerate()
-            .map(|(index, (_, ty))| Expr::column(index, ty.clone()))
-            .collect();
-        self.group(input, &groups, &[])
-    }
-
-    /// One node per grouping set, put together by UNION ALL.
-    async fn aggregate(
-        &mut self,
-        rel: &Rel,
-        input: &Rel,
-        groups: &[Expr],
-        sets: &[Vec<usize>],
-        calls: &[AggregateCall],
-        groupings: &[Vec<usize>],
-    ) -> SqlResult<Lowered> {
-        let plain = sets.len() == 1 && sets[0].len() == groups.len() && groupings.is_empty();
-        if plain {
-            let input = self.lower(input).await?;
-            return self.group(input, groups, calls);
-        }
-        let mut parts = Vec::with_capacity(sets.len());
-        for set in sets {
-            let source = self.lower(input).await?;
-            let chosen: Vec<Expr> = set.iter().map(|&group| groups[group].clone()).collect();
-            let grouped = self.group(source, &chosen, calls)?;
-            let mut layout: Vec<Expr> = Vec::new();
-            for (index, group) in groups.iter().enumerate() {
-                layout.push(match set.iter().position(|&member| member == index) {
-                    Some(at) => Expr::column(at, group.ty().clone()),
-                    None => Expr::null(group.ty().clone()),
-                });
-            }
-            for (index, call) in calls.iter().enumerate() {
-                layout.push(Expr::column(set.len() + index, call.ty.clone()));
-            }
-            for grouping in groupings {
-                let bits = grouping
-                    .iter()
-                    .fold(0, |bits, group| (bits << 1) | i32::from(!set.contains(group)));
-                layout.push(Expr::int4(bits));
-            }
-            let part = self.project(grouped, &layout, &rel.fields)?;
-            parts.push(self.anonymous(part)?);
-        }
-        self.append(parts, &rel.fields).await
-    }
-
-    /// GROUP BY all of `groups`; columns: groups, then calls. A group whose type does not compare
-    /// natively is keyed by its sort key and shown by one of its values.
-    fn group(
-        &mut self,
-        input: Lowered,
-        groups: &[Expr],
-        calls: &[AggregateCall],
-    ) -> SqlResult<Lowered> {
-        if groups.is_empty() && calls.is_empty() {
-            return self.table(&[], &[Row::new()]);
-        }
-        let eval = self.context.eval.clone();
-        let mut keys = Vec::new();
-        let mut aggregates = Vec::new();
-        let mut slots = Vec::new();
-        for group in groups {
-            let name = self.fresh();
-            let ty = group.sql_type().clone();
-            if compares_natively(&ty) {
-                keys.push(kernel::lower(group, &input.slots, &eval).alias(&name));
-            } else {
-                let key = self.fresh();
-                keys.push(comparable(group, &input.slots, &eval).alias(&key));
-                let any = datafusion::functions_aggregate::expr_fn::first_value(
-                    kernel::lower(group, &input.slots, &eval),
-                    vec![],
-                );
-                aggregates.push(any.alias(&name));
-            }
-            slots.push((name, ty));
-        }
-        for call in calls {
-            let name = self.fresh();
-            aggregates.push(self.call(call, &input.slots)?.alias(&name));
-            slots.push((name, call.ty.ty.clone()));
-        }
-        let grouped = build(LogicalPlanBuilder::from(input.plan).aggregate(keys, aggregates))?;
-        let columns: Vec<DfExpr> = slots.iter().map(|(name, _)| column(name)).collect();
-        let plan = project(grouped, columns)?;
-        Ok(Lowered { plan, slots })
-    }
-
-    fn call(&self, call: &AggregateCall, slots: &[Slot]) -> SqlResult<DfExpr> {
-        let eval = &self.context.eval;
-        let filter =
-            call.filter.as_ref().map(|filter| Box::new(kernel::lower(filter, slots, eval)));
-        if let Some(native) = self.native_call(call, slots, filter.clone()) {
-            return Ok(native);
-        }
-        let mut arguments: Vec<DfExpr> =
-            call.args.iter().map(|arg| kernel::lower(arg, slots, eval)).collect();
-        arguments.extend(call.order.iter().map(|key| kernel::lower(&key.expr, slots, eval)));
-        let function = AggregateUDF::from(AggregateFunction::new(shape_of(call), eval.clone()));
-        Ok(DfExpr::AggregateFunction(AggregateExpr::new_udf(
-            Arc::new(function),
-            arguments,
-            false,
-            filter,
-            vec![],
-            None,
-        )))
-    }
-
-    /// DataFusion's own, where it answers what PostgreSQL does.
-    fn native_call(
-        &self,
-        call: &AggregateCall,
-        slots: &[Slot],
-        filter: Option<Box<DfExpr>>,
-    ) -> Option<DfExpr> {
-        use datafusion::functions_aggregate as native;
-        if call.distinct || !call.order.is_empty() {
-            return None;
-        }
-        let eval = &self.context.eval;
-        let argument = call.args.first();
-        let (function, argument) = match (call.function.def.0.name, argument) {
-            ("count", None) => (native::count::count_udaf(), lit(1)),
-            ("count", Some(arg)) if call.args.len() == 1 => {
-                (native::count::count_udaf(), kernel::lower(arg, slots, eval))
-            }
-            ("min", Some(arg)) if compares_natively(arg.sql_type()) => {
-                (native::min_max::min_udaf(), kernel::lower(arg, slots, eval))
-            }
-            ("max", Some(arg)) if compares_natively(arg.sql_type()) => {
-                (native::min_max::max_udaf(), kernel::lower(arg, slots, eval))
-            }
-            // int2 and int4 sum to int8 in both worlds, and 2^32 rows of them cannot overflow it.
-            ("sum", Some(arg)) if matches!(arg.sql_type(), SqlType::Int2 | SqlType::Int4) => {
-                (native::sum::sum_udaf(), kernel::lower(arg, slots, eval))
-            }
-            _ => return None,
-        };
-        let arguments = vec![argument];
-        Some(DfExpr::AggregateFunction(AggregateExpr::new_udf(
-            function,
-            arguments,
-            false,
-            filter,
-            vec![],
-            None,
-        )))
-    }
-}
-
-/// How a call collects its rows.
-pub fn shape_of(call: &AggregateCall) -> CallShape {
-    CallShape {
-        function: call.function.clone(),
-        result: call.ty.ty.clone(),
-        arguments: call.args.iter().map(|arg| arg.sql_type().clone()).collect(),
-        distinct: call.distinct,
-        order: call
-            .order
-            .iter()
-            .map(|key| (key.expr.sql_type().clone(), key.descending, key.nulls_first))
-            .collect(),
-    }
 }
 
 pub fn types_of(fields: &[Field]) -> Vec<SqlType> {
@@ -720,7 +577,7 @@ pub fn schema_of(slots: &[Slot]) -> Schema {
 
 /// Columns of `plan`, which have names of their own. The builder's `project` would look through the
 /// whole tree below for each of them.
-fn project(plan: LogicalPlan, columns: Vec<DfExpr>) -> SqlResult<LogicalPlan> {
+pub fn project(plan: LogicalPlan, columns: Vec<DfExpr>) -> SqlResult<LogicalPlan> {
     let projection = Projection::try_new(columns, Arc::new(plan)).map_err(into_sql)?;
     Ok(LogicalPlan::Projection(projection))
 }

@@ -5,30 +5,68 @@
 use super::fault::into_sql;
 use crate::error::SqlResult;
 use crate::outcome::Row;
-use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryConsumer, MemoryReservation};
+use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
+use datafusion::execution::memory_pool::{
+    GreedyMemoryPool, MemoryConsumer, MemoryPool, MemoryReservation,
+};
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datum::Datum;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, OnceLock};
 
 /// Bytes of rows kept by statements at one time, if no server says otherwise.
 pub const QUERY_BYTES_MAX: usize = 1 << 30;
 
-static BYTES_MAX: OnceLock<usize> = OnceLock::new();
+/// Spill files that one sort or aggregate has open while it merges; more runs are merged in several passes.
+const SPILL_FILES_OPEN_MAX: usize = 16;
 
-/// The budget of this process: the first server's, if no statement was before.
-pub fn limit(bytes_max: usize) {
+static BYTES_MAX: OnceLock<usize> = OnceLock::new();
+static SPILL: OnceLock<SpillSpace> = OnceLock::new();
+
+/// Where sorts and aggregates write what does not fit in memory.
+#[derive(Clone, Debug)]
+pub struct SpillSpace {
+    /// Exists, and is used for nothing else.
+    pub directory: PathBuf,
+    /// Of all spill files together; a statement that needs more ends with 53100.
+    pub bytes_max: u64,
+}
+
+/// The budget of this process: the first server's, if no statement was before. Without `spill`, files go to the
+/// system's temporary directory.
+pub fn limit(bytes_max: usize, spill: Option<&SpillSpace>) {
     let _ = BYTES_MAX.set(bytes_max);
+    if let Some(spill) = spill {
+        let _ = SPILL.set(spill.clone());
+    }
+}
+
+/// Bytes that the statements of this process may keep together.
+pub fn budget() -> usize {
+    *BYTES_MAX.get_or_init(|| QUERY_BYTES_MAX)
 }
 
 /// What every query of this process runs in.
 pub fn runtime() -> Arc<RuntimeEnv> {
     static RUNTIME: LazyLock<Arc<RuntimeEnv>> = LazyLock::new(|| {
-        let bytes_max = *BYTES_MAX.get_or_init(|| QUERY_BYTES_MAX);
-        RuntimeEnvBuilder::new()
-            .with_memory_pool(Arc::new(GreedyMemoryPool::new(bytes_max)))
-            .build_arc()
-            .expect("a runtime without object stores and caches needs nothing")
+        let with_disk = |disk: DiskManagerBuilder| {
+            RuntimeEnvBuilder::new()
+                .with_memory_pool(Arc::new(GreedyMemoryPool::new(budget())))
+                .with_disk_manager_builder(disk.with_max_spill_merge_fan_in(SPILL_FILES_OPEN_MAX))
+                .build_arc()
+        };
+        let mut disk = DiskManagerBuilder::default();
+        if let Some(SpillSpace { directory, bytes_max }) = SPILL.get() {
+            disk.set_mode(DiskManagerMode::Directories(vec![directory.clone()]));
+            disk.set_max_temp_directory_size(*bytes_max);
+        }
+        with_disk(disk)
+            .or_else(|error| {
+                tracing::warn!(%error, "cannot use the spill directory; large queries will fail");
+                with_disk(DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled))
+            })
+            .expect("a runtime without a disk, object stores and caches needs nothing")
     });
     RUNTIME.clone()
 }
@@ -85,6 +123,33 @@ impl Kept {
     pub fn give_back(&self) {
         self.bytes.store(0, Ordering::Relaxed);
         self.reserved.get().map(MemoryReservation::free);
+    }
+}
+
+/// Counts the values that expressions compute for one batch or page of rows, which no operator keeps yet. They have a
+/// budget of their own, of the same size: a sort that has filled the other one spills only when the next batch comes.
+#[derive(Default)]
+pub struct Computed {
+    unreserved: usize,
+    reserved: Option<MemoryReservation>,
+}
+
+impl Computed {
+    /// Bytes that are reserved at a time; most batches stay below.
+    const STEP_BYTES: usize = 1 << 20;
+
+    /// # Errors
+    /// 53200 if the statements of this node are computing too much at once.
+    pub fn bytes(&mut self, bytes: usize) -> SqlResult<()> {
+        static POOL: LazyLock<Arc<dyn MemoryPool>> =
+            LazyLock::new(|| Arc::new(GreedyMemoryPool::new(budget())));
+        self.unreserved += bytes;
+        if self.unreserved < Self::STEP_BYTES {
+            return Ok(());
+        }
+        let register = || MemoryConsumer::new("computed values").register(&POOL);
+        let reserved = self.reserved.get_or_insert_with(register);
+        reserved.try_grow(std::mem::take(&mut self.unreserved)).map_err(into_sql)
     }
 }
 

@@ -15,7 +15,8 @@
 //! series.rs     generate_series as a stream       memory.rs     how much queries may keep
 //! append.rs     UNION ALL                         fault.rs      errors across the border
 //! by_key.rs     parts that keys answer            pausing.rs    joins that hear time-outs
-//! rules.rs      DataFusion's rules that run
+//! rules.rs      DataFusion's rules that run   group_state.rs  one aggregate over one group
+//! checkpoint.rs checks for cancellation       grouping.rs   GROUP BY and DISTINCT
 //! ```
 //!
 //! Invariants, as absences: no semantics of DataFusion's that differ from PostgreSQL's is reachable;
@@ -25,7 +26,10 @@ mod aggregate;
 mod append;
 mod batch;
 mod by_key;
+mod checkpoint;
 mod fault;
+mod group_state;
+mod grouping;
 mod kernel;
 mod lower;
 pub(crate) mod memory;
@@ -35,7 +39,8 @@ mod rules;
 mod scan;
 mod series;
 
-pub(crate) use memory::{Kept, row_bytes};
+pub use memory::SpillSpace;
+pub(crate) use memory::{Computed, Kept, row_bytes};
 pub(crate) use operators::ToLock;
 
 use crate::context::ExecContext;

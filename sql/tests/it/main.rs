@@ -6,6 +6,7 @@ mod hand_off;
 mod harness;
 #[path = "../../../crates/query/tests/it/support/mod.rs"]
 mod in_process_cluster;
+mod large_statements;
 mod locks;
 mod notifications;
 mod past;
@@ -13,5 +14,6 @@ mod peers;
 mod queries;
 mod schema;
 mod settings;
+mod spilling;
 mod statements;
 mod transactions;

@@ -10,6 +10,7 @@ mod crash;
 mod decommission;
 mod gaps;
 mod handoff;
+mod heavy_sql;
 mod histories;
 mod hostile;
 mod large_cursors;

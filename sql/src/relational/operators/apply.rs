@@ -1,11 +1,11 @@
 //! Subqueries that refer to the row outside: the right side runs once per distinct set of outer
 //! values that it reads, with these put in as constants.
 
-use super::{Unlocked, identity_key};
+use super::Unlocked;
 use crate::error::{SqlError, SqlResult};
 use crate::outcome::Row;
 use crate::relational::lower::Lowering;
-use datum::{Datum, SqlType};
+use datum::{Datum, codec};
 use expr::{Comparison, Expr, number_key};
 use planner::plan::{ApplyKind, Rel};
 use std::collections::{HashMap, HashSet};
@@ -24,7 +24,6 @@ pub async fn apply(
 ) -> SqlResult<Vec<Row>> {
     let outer = lowering.rows(left).await?;
     let reads = outer_reads(right);
-    let types: Vec<SqlType> = reads.iter().map(|&index| left.fields[index].ty.ty.clone()).collect();
     // A volatile right side must run for each row.
     let mut memo: HashMap<Vec<u8>, Arc<Inner>> = HashMap::new();
     let memoise = reads.is_empty() || !is_volatile(right);
@@ -43,9 +42,7 @@ pub async fn apply(
             out.push(row);
             continue;
         }
-        let values: Vec<Datum> = reads.iter().map(|&index| row[index].clone()).collect();
-        // A type without an order (json) has no key: such rows are not remembered.
-        let key = if memoise { identity_key(&values, &types).ok() } else { None };
+        let key = memoise.then(|| exact_key(reads.iter().map(|&index| &row[index])));
         let inner = match key.as_ref().and_then(|key| memo.get(key)) {
             Some(rows) => rows.clone(),
             None => {
@@ -67,7 +64,22 @@ pub async fn apply(
         combine(kind, row, &inner, right, lowering, &mut out)?;
         lowering.kept.rows(&out[before..])?;
     }
+    // A guard that was interrupted has counted as false.
+    lowering.context.exec.check_cancel()?;
     Ok(out)
+}
+
+/// Bytes that are equal only for identical values. SQL's equality would not do: `'1 month'` equals `'30 days'`, and
+/// 9.9 equals 9.90, yet a subquery can tell them apart.
+fn exact_key<'a>(values: impl Iterator<Item = &'a Datum>) -> Vec<u8> {
+    let mut key = Vec::new();
+    for value in values {
+        let start = key.len();
+        codec::write_datum(value, &mut key);
+        let length = if value.is_null() { usize::MAX } else { key.len() - start };
+        key.extend(length.to_le_bytes());
+    }
+    key
 }
 
 /// As many rows of the right side as `kind` needs at least: EXISTS locks one. With LIMIT 1 there may be a shorter way.

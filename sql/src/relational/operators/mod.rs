@@ -28,6 +28,7 @@ use crate::error::SqlResult;
 use crate::relational::QueryContext;
 use datum::{Datum, SqlType};
 use expr::Expr;
+use expr::work::STEP;
 use planner::plan::SortKey;
 use std::cmp::Ordering;
 
@@ -38,6 +39,7 @@ pub fn values<'a>(
     context: &QueryContext,
 ) -> SqlResult<Vec<Datum>> {
     let eval = context.eval.borrow();
+    eval.charge(STEP)?;
     exprs.into_iter().map(|expr| Ok(expr.eval(row, &eval)?)).collect()
 }
 

@@ -18,14 +18,18 @@ pub fn intersect_or_except(
     types: &[SqlType],
     keep_common: bool,
     all: bool,
+    context: &QueryContext,
 ) -> SqlResult<Vec<Row>> {
+    let eval = context.eval.borrow();
     let mut counts: HashMap<Vec<u8>, usize> = HashMap::new();
     for row in &right {
+        eval.charge_for(row)?;
         *counts.entry(identity_key(row, types)?).or_default() += 1;
     }
     let mut kept = Vec::new();
     let mut emitted = std::collections::HashSet::new();
     for row in left {
+        eval.charge_for(&row)?;
         let key = identity_key(&row, types)?;
         let common = match counts.get_mut(&key) {
             Some(count) if *count > 0 => {

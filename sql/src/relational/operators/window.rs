@@ -11,9 +11,12 @@ use super::{compare_keys, identity_key, values};
 use crate::error::{SqlError, SqlResult};
 use crate::outcome::Row;
 use crate::relational::QueryContext;
-use crate::relational::lower::shape_of;
+use crate::relational::group_state::GroupState;
+use crate::relational::grouping::shape_of;
+use crate::relational::memory::{Computed, Kept};
 use datum::{Datum, SqlType};
-use expr::{Frame as Rows, WindowInput};
+use expr::work::STEP;
+use expr::{EvalContext, Frame as Rows, WindowInput};
 use planner::plan::{
     AggregateCall, Frame, FrameBound, FrameExclude, FrameMode, WindowCall, WindowFunction,
 };
@@ -23,6 +26,7 @@ pub fn window(
     mut rows: Vec<Row>,
     calls: &[WindowCall],
     context: &QueryContext,
+    kept: &Kept,
 ) -> SqlResult<Vec<Row>> {
     let width = rows.first().map_or(0, Vec::len);
     // Each call sees the input columns only; results are put in place by original position.
@@ -31,6 +35,7 @@ pub fn window(
         let mut results = vec![Datum::Null; rows.len()];
         for partition in &order {
             let found = evaluate(partition, &rows, width, call, context)?;
+            kept.bytes(found.iter().map(Datum::size_bytes).sum())?;
             for (member, value) in partition.iter().zip(found) {
                 results[member.index] = value;
             }
@@ -68,9 +73,9 @@ fn sorted(
         let keys = values(call.order.iter().map(|key| &key.expr), input, context)?;
         members.push((partition, Member { index, keys }));
     }
-    members.sort_by(|(a, x), (b, y)| {
+    context.eval.borrow().sort(&mut members, |(a, x), (b, y)| {
         a.cmp(b).then_with(|| compare_keys(&call.order, &x.keys, &y.keys))
-    });
+    })?;
     let mut partitions: Vec<Vec<Member>> = Vec::new();
     let mut current = None;
     for (partition, member) in members {
@@ -109,7 +114,7 @@ fn evaluate(
                         "frame exclusion with first, last, nth_value",
                     ));
                 }
-                Framing::new(partition, &peers, call, context)?.frames()?
+                Framing::new(partition, &peers, call, context)?.frames(&context.eval.borrow())?
             } else {
                 vec![Rows { start: 0, end: partition.len() }; partition.len()]
             };
@@ -122,7 +127,8 @@ fn evaluate(
             Ok(kind.evaluate(&window, &context.eval.borrow())?)
         }
         WindowFunction::Aggregate(aggregate) => {
-            let frames = Framing::new(partition, &peers, call, context)?.frames()?;
+            let frames =
+                Framing::new(partition, &peers, call, context)?.frames(&context.eval.borrow())?;
             aggregate_over(aggregate, partition.len(), input, &frames, &peers, &call.frame, context)
         }
     }
@@ -150,8 +156,9 @@ fn aggregate_over<'r>(
         let all = call.args.iter().chain(call.order.iter().map(|key| &key.expr));
         arguments.push(if counted { Some(values(all, row, context)?) } else { None });
     }
+    let (eval, mut computed) = (context.eval.borrow(), Computed::default());
     let mut results: Vec<Datum> = Vec::with_capacity(count);
-    let mut state = shape.start()?;
+    let mut state = GroupState::new(&shape)?;
     let mut fed = Rows { start: 0, end: 0 };
     let incremental =
         frame.exclude == FrameExclude::NoOthers && !call.distinct && call.order.is_empty();
@@ -161,10 +168,11 @@ fn aggregate_over<'r>(
             continue;
         }
         if !incremental || rows.start != fed.start || rows.end < fed.end {
-            state = shape.start()?;
+            state = GroupState::new(&shape)?;
             fed = Rows { start: rows.start, end: rows.start };
         }
         let added = fed.end..rows.end.max(fed.end);
+        eval.charge(added.len())?;
         for (member, values) in added.clone().zip(&arguments[added]) {
             let excluded = match frame.exclude {
                 FrameExclude::NoOthers => false,
@@ -173,11 +181,13 @@ fn aggregate_over<'r>(
                 FrameExclude::Ties => within(peers[position], member) && member != position,
             };
             if let Some(values) = values.as_ref().filter(|_| !excluded) {
-                state.update(values, &context.eval)?;
+                state.update(values, &eval)?;
             }
         }
         fed.end = rows.end.max(fed.end);
-        results.push(state.finish(&context.eval)?);
+        let value = state.finish(&eval)?;
+        computed.bytes(value.size_bytes())?;
+        results.push(value);
     }
     Ok(results)
 }
@@ -241,11 +251,20 @@ impl<'a> Framing<'a> {
         Ok(Self { partition, peers, call, start, end })
     }
 
-    fn frames(&self) -> SqlResult<Vec<Rows>> {
+    fn frames(&self, eval: &EvalContext<'_>) -> SqlResult<Vec<Rows>> {
         (0..self.partition.len())
             .map(|position| {
                 let start = self.edge(position, &self.call.frame.start, &self.start, true)?;
                 let end = self.edge(position, &self.call.frame.end, &self.end, false)?;
+                // The edges of GROUPS are found by walking there.
+                let is_walked = self.call.frame.mode == FrameMode::Groups;
+                eval.charge(
+                    STEP + if is_walked {
+                        start.abs_diff(position) + end.abs_diff(position)
+                    } else {
+                        0
+                    },
+                )?;
                 Ok(Rows { start: start.min(end), end })
             })
             .collect()

@@ -1,0 +1,85 @@
+//! Aggregates within a small memory budget: they spill and answer, or are refused.
+//!
+//! The budget and the spill directory belong to the process, and each test has a process of its own.
+
+use crate::harness::{Client, Database};
+use sql::SpillSpace;
+use std::path::Path;
+
+async fn connect(directory: &Path, spill_bytes_max: u64) -> (Database, Client) {
+    let db = Database::with(|config| {
+        config.query_bytes_max = 48 << 20;
+        config.spill =
+            Some(SpillSpace { directory: directory.to_owned(), bytes_max: spill_bytes_max });
+    });
+    let client = db.connect().await;
+    (db, client)
+}
+
+/// Group `k` has the rows `k`, `k + 60000` and `k + 120000`, so each run that is spilled has a part of it.
+const EVERY_KIND: &str = "
+    select count(*), count(*) filter (where
+        a = k + 60000 and an = k + 60000.5 and af = k + 60000 and i = interval '1s' * (k + 60000)
+        and sd = 60000 and vf = 3.6e9 and round(slope::numeric, 6) = 2 and lo = k + 0.5 and is_all
+        and d = 3 and joined = concat_ws(',', k, k + 60000, k + 120000)
+        and items = array[k, k + 60000, k + 120000] and falling = array[k + 120000, k + 60000, k]
+        and doc = jsonb_build_object(k, k, k + 60000, k + 60000, k + 120000, k + 120000)
+        and median = k + 60000)
+    from (
+        select g % 60000 as k, avg(g) a, avg(g + 0.5) an, avg(g::float8) af,
+            avg(interval '1s' * g) i, stddev(g) sd, variance(g::float8) vf,
+            regr_slope(2 * g, g) slope, min(g + 0.5) lo, bool_and(g >= 0) is_all,
+            count(distinct g) d, string_agg(g::text, ',') joined, array_agg(g) items,
+            array_agg(g order by g desc) falling, jsonb_object_agg(g, g) doc,
+            percentile_disc(0.5) within group (order by g) median
+        from generate_series(0, 179999) g group by 1) groups";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_kind_of_aggregate_survives_spilling_in_the_order_of_its_rows() {
+    let directory = tempfile::tempdir().unwrap();
+    let (db, mut c) = connect(directory.path(), 1 << 30).await;
+    c.expect(&[(EVERY_KIND, "60000|60000\nSELECT 1")]).await;
+    assert_eq!(db.server.query_bytes(), 0);
+    for inner in std::fs::read_dir(directory.path()).unwrap() {
+        let left = std::fs::read_dir(inner.unwrap().path()).unwrap().count();
+        assert_eq!(left, 0, "spill files are removed");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn spill_files_are_bounded() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_db, mut c) = connect(directory.path(), 1 << 20).await;
+    let refused = c.run(EVERY_KIND).await;
+    assert!(refused.starts_with("ERROR 53100"), "{refused}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_aggregates_and_expressions_compute_counts_against_the_budget() {
+    let directory = tempfile::tempdir().unwrap();
+    let (db, mut c) = connect(directory.path(), 1 << 30).await;
+    let numbers = "from generate_series(1, 200000) g";
+    for sql in [
+        format!("select length(string_agg(repeat('x', 1000), ',')) {numbers} group by g % 100"),
+        format!("select length(string_agg(repeat('x', 1000), ',')) {numbers}"),
+        format!("select cardinality(array_agg(repeat('x', 1000))) {numbers} group by g % 2"),
+        format!("select repeat('x', 100000) || g {numbers}"),
+        "select string_agg(repeat('x', 100), '') over (order by g) from generate_series(1, 5000) g"
+            .to_owned(),
+    ] {
+        let refused = c.run(&sql).await;
+        assert!(refused.starts_with("ERROR 53200"), "{sql}: {refused:.200}");
+        assert_eq!(db.server.query_bytes(), 0, "{sql}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn distinct_keeps_no_more_than_twice_its_distinct_values() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_db, mut c) = connect(directory.path(), 0).await;
+    c.expect(&[
+        ("select count(distinct g % 10) from generate_series(1, 1500000) g", "10\nSELECT 1"),
+        ("select count(distinct g) from generate_series(1, 500000) g", "500000\nSELECT 1"),
+    ])
+    .await;
+}
