@@ -45,4 +45,4 @@ pub use jsonb::{Jsonb, JsonbObject};
 pub use numeric::Numeric;
 pub use types::{Category, ColumnType, SqlType};
 pub use value::{ArrayDim, ArrayValue, Datum, RecordValue};
-pub use zone::TimeZone;
+pub use zone::{TimeZone, ZoneInstant};

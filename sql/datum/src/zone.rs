@@ -1,10 +1,15 @@
-//! Time zones: a name of the IANA database, or a fixed offset.
+//! Time zones: a name of the IANA database, an abbreviation, a POSIX specification or a fixed offset.
 //!
 //! Two sign conventions meet here. ISO and timestamps: `+02` is east of Greenwich. POSIX, which PostgreSQL uses for
 //! `SET timezone` and `AT TIME ZONE` with bare offsets in strings: `<+02>-02`; `'UTC+2'` is **west**.
 
+mod abbreviation;
+mod posix;
+
 use chrono::{DateTime, NaiveDateTime, Offset, TimeZone as _};
-use chrono_tz::{OffsetName, Tz};
+use chrono_tz::{OffsetComponents, OffsetName, Tz};
+use posix::PosixZone;
+use std::sync::Arc;
 
 use crate::datetime::{civil_from_days, days_from_civil};
 use crate::interval::{MICROS_PER_DAY, MICROS_PER_SECOND};
@@ -15,6 +20,9 @@ pub enum TimeZone {
     Named(Tz),
     /// Seconds east of UTC.
     Fixed(i32),
+    /// The standard time of a zone, also while it has daylight saving time.
+    Standard(Tz),
+    Posix(Arc<PosixZone>),
 }
 
 /// What a zone says about one instant.
@@ -24,6 +32,7 @@ pub struct ZoneInstant {
     pub offset: i32,
     /// `CET`, `EDT`, `+03`.
     pub abbreviation: String,
+    pub is_daylight: bool,
 }
 
 /// chrono covers years up to 262,000; further out a zone keeps the offset it has at the edge.
@@ -48,23 +57,37 @@ impl TimeZone {
     pub fn lookup(name: &str) -> Option<Self> {
         let name = name.trim();
         Self::by_name(name)
-            .or_else(|| abbreviation_offset(&name.to_ascii_lowercase()).map(TimeZone::Fixed))
-            .or_else(|| posix_offset(name).map(TimeZone::Fixed))
+            .or_else(|| abbreviation::lookup(name))
+            .or_else(|| PosixZone::parse(name).map(|zone| TimeZone::Posix(Arc::new(zone))))
     }
 
-    /// What `AT TIME ZONE` and literals read: an abbreviation goes before a name, so that `EST` is always -05.
+    /// What `AT TIME ZONE`, functions and literals read: an abbreviation goes before a name, so that `CET` is always +01.
     pub fn lookup_abbreviation_first(name: &str) -> Option<Self> {
-        let name = name.trim();
-        match abbreviation_offset(&name.to_ascii_lowercase()) {
-            Some(0) => Some(Self::utc()),
-            Some(seconds) => Some(TimeZone::Fixed(seconds)),
-            None => Self::lookup(name),
-        }
+        abbreviation::lookup(name.trim()).or_else(|| Self::lookup(name))
     }
 
     /// [`TimeZone::lookup_abbreviation_first`], with the error that it is not a zone.
     pub fn parse_abbreviation_first(name: &str) -> Result<Self> {
-        Self::lookup_abbreviation_first(name).map_or_else(|| Self::parse(name), Ok)
+        abbreviation::lookup(name.trim()).map_or_else(|| Self::parse(name), Ok)
+    }
+
+    /// Every zone of the IANA database.
+    pub fn all_named() -> impl Iterator<Item = Self> {
+        chrono_tz::TZ_VARIANTS.iter().map(|tz| TimeZone::Named(*tz))
+    }
+
+    /// Every abbreviation, with its meaning at an instant.
+    pub fn abbreviations_at(utc_micros: i64) -> impl Iterator<Item = ZoneInstant> {
+        abbreviation::all_at(utc_micros)
+    }
+
+    /// Whether a time of day in this zone needs a date to have an offset.
+    pub fn depends_on_date(&self) -> bool {
+        match self {
+            TimeZone::Named(tz) => *tz != Tz::UTC,
+            TimeZone::Posix(zone) => zone.has_daylight(),
+            TimeZone::Fixed(_) | TimeZone::Standard(_) => false,
+        }
     }
 
     fn by_name(name: &str) -> Option<Self> {
@@ -87,7 +110,8 @@ impl TimeZone {
     /// As `SHOW timezone` prints it.
     pub fn name(&self) -> String {
         match self {
-            TimeZone::Named(tz) => tz.name().to_owned(),
+            TimeZone::Named(tz) | TimeZone::Standard(tz) => tz.name().to_owned(),
+            TimeZone::Posix(zone) => zone.name.clone(),
             TimeZone::Fixed(seconds) => {
                 let east = offset_text(*seconds);
                 let west = offset_text(-*seconds);
@@ -99,9 +123,11 @@ impl TimeZone {
     /// Offset and abbreviation at an instant, microseconds since 1970 UTC.
     pub fn at_utc(&self, utc_micros: i64) -> ZoneInstant {
         match self {
-            TimeZone::Fixed(seconds) => {
-                ZoneInstant { offset: *seconds, abbreviation: offset_text(*seconds) }
+            TimeZone::Fixed(_) | TimeZone::Standard(_) => {
+                let offset = self.offset_at_utc(utc_micros);
+                ZoneInstant { offset, abbreviation: offset_text(offset), is_daylight: false }
             }
+            TimeZone::Posix(zone) => zone.at_utc(utc_micros),
             TimeZone::Named(tz) => {
                 let offset = tz.offset_from_utc_datetime(&chrono_utc(utc_micros));
                 let seconds = offset.fix().local_minus_utc();
@@ -109,7 +135,8 @@ impl TimeZone {
                 let abbreviation = offset
                     .abbreviation()
                     .map_or_else(|| offset_text(seconds).replace(':', ""), |name| name.to_owned());
-                ZoneInstant { offset: seconds, abbreviation }
+                let is_daylight = !offset.dst_offset().is_zero();
+                ZoneInstant { offset: seconds, abbreviation, is_daylight }
             }
         }
     }
@@ -119,6 +146,11 @@ impl TimeZone {
         match self {
             TimeZone::Fixed(seconds) => *seconds,
             TimeZone::Named(Tz::UTC) => 0,
+            TimeZone::Posix(zone) => zone.offset_at_utc(utc_micros),
+            TimeZone::Standard(tz) => {
+                let offset = tz.offset_from_utc_datetime(&chrono_utc(utc_micros));
+                offset.base_utc_offset().num_seconds() as i32
+            }
             TimeZone::Named(tz) => {
                 tz.offset_from_utc_datetime(&chrono_utc(utc_micros)).fix().local_minus_utc()
             }
@@ -128,11 +160,8 @@ impl TimeZone {
     /// The offset that a local time has. In the hole of spring and in the doubled hour of autumn PostgreSQL takes
     /// the offset of standard time: the one before the jump in spring, the one after it in autumn.
     pub fn offset_at_local(&self, local_micros: i64) -> i32 {
-        let TimeZone::Named(tz) = self else {
+        if matches!(self, TimeZone::Fixed(_) | TimeZone::Named(Tz::UTC)) {
             return self.offset_at_utc(local_micros);
-        };
-        if *tz == Tz::UTC {
-            return 0;
         }
         const DAY: i64 = 86_400 * MICROS_PER_SECOND;
         let before = self.offset_at_utc(local_micros.saturating_sub(DAY));
@@ -196,67 +225,6 @@ pub fn offset_text(seconds: i32) -> String {
     }
 }
 
-/// Seconds east for the abbreviations of PostgreSQL's default set that people use.
-pub fn abbreviation_offset(lower: &str) -> Option<i32> {
-    const QUARTER: i32 = 900;
-    let quarters = match lower {
-        "z" | "zulu" | "utc" | "gmt" | "ut" | "uct" | "wet" => 0,
-        "bst" | "cet" | "west" | "met" => 4,
-        "cest" | "eet" | "mest" | "sast" | "cat" => 8,
-        "eest" | "msk" | "eat" => 12,
-        "msd" => 16,
-        "ist" => 8,
-        "pkt" => 20,
-        "hkt" | "awst" | "phst" | "sgt" => 32,
-        "jst" | "kst" => 36,
-        "acst" => 38,
-        "aest" => 40,
-        "acdt" => 42,
-        "aedt" => 44,
-        "nzst" => 48,
-        "nzdt" => 52,
-        "nst" => -14,
-        "ndt" => -10,
-        "ast" => -16,
-        "adt" => -12,
-        "est" => -20,
-        "edt" => -16,
-        "cst" => -24,
-        "cdt" => -20,
-        "mst" => -28,
-        "mdt" => -24,
-        "pst" => -32,
-        "pdt" => -28,
-        "akst" => -36,
-        "akdt" => -32,
-        "hst" => -40,
-        _ => return None,
-    };
-    Some(quarters * QUARTER)
-}
-
-/// `EST5`, `<+02>-02`, `+2`, `UTC-3:30`: seconds east; the number counts west. Daylight rules are not read.
-fn posix_offset(name: &str) -> Option<i32> {
-    let rest = match name.strip_prefix('<') {
-        Some(quoted) => quoted.split_once('>')?.1,
-        None => name.trim_start_matches(|c: char| c.is_ascii_alphabetic()),
-    };
-    let (sign, digits) = match rest.as_bytes().first()? {
-        b'+' => (-1, &rest[1..]),
-        b'-' => (1, &rest[1..]),
-        _ => (-1, rest),
-    };
-    let mut seconds = 0i32;
-    let mut units = [3600, 60, 1].into_iter();
-    for part in digits.split(':') {
-        if part.is_empty() || part.len() > 3 || !part.bytes().all(|b| b.is_ascii_digit()) {
-            return None;
-        }
-        seconds += part.parse::<i32>().ok()? * units.next()?;
-    }
-    (seconds < 168 * 3600).then_some(sign * seconds)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -279,8 +247,8 @@ mod tests {
 
     #[test]
     fn posix_numbers_count_west_and_hours_east() {
-        assert_eq!(TimeZone::parse("UTC+2").unwrap(), TimeZone::Fixed(-7200));
-        assert_eq!(TimeZone::parse("<+02>-02").unwrap(), TimeZone::Fixed(7200));
+        assert_eq!(TimeZone::parse("UTC+2").unwrap().offset_at_utc(0), -7200);
+        assert_eq!(TimeZone::parse("<+02>-02").unwrap().offset_at_utc(0), 7200);
         assert_eq!(TimeZone::from_hours(2.0).unwrap().name(), "<+02>-02");
         assert_eq!(
             TimeZone::parse("Mars/Base").unwrap_err().message,

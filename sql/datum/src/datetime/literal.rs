@@ -8,7 +8,6 @@ use super::{
     checked_timestamp,
 };
 use crate::interval::{MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND};
-use crate::zone::abbreviation_offset;
 use crate::{DateOrder, DatumError, Result, TimeZone, TypeContext, sqlstate};
 
 pub fn parse_date(input: &str, ctx: &TypeContext) -> Result<i32> {
@@ -212,7 +211,7 @@ impl Literal {
             Some(Special::Now) => Some(ctx.timezone.to_local(ctx.now).rem_euclid(MICROS_PER_DAY)),
             Some(_) => None,
             // The offset of a zone by name depends on the day.
-            None if matches!(self.zone, Some(TimeZone::Named(zone)) if zone != chrono_tz::UTC)
+            None if self.zone.as_ref().is_some_and(TimeZone::depends_on_date)
                 && self.date.is_none() =>
             {
                 None
@@ -532,18 +531,15 @@ impl Reader<'_> {
         if self.zone.is_some() {
             return Err(self.bad());
         }
-        self.zone = Some(match abbreviation_offset(&lower) {
-            Some(seconds) => TimeZone::Fixed(seconds),
-            None => match TimeZone::lookup(word) {
-                Some(zone) => zone,
-                None if word.contains('/') => {
-                    return Err(DatumError::new(
-                        sqlstate::INVALID_PARAMETER_VALUE,
-                        format!("time zone \"{lower}\" not recognized"),
-                    ));
-                }
-                None => return Err(self.bad()),
-            },
+        self.zone = Some(match TimeZone::lookup_abbreviation_first(word) {
+            Some(zone) => zone,
+            None if word.contains('/') => {
+                return Err(DatumError::new(
+                    sqlstate::INVALID_PARAMETER_VALUE,
+                    format!("time zone \"{lower}\" not recognized"),
+                ));
+            }
+            None => return Err(self.bad()),
         });
         Ok(())
     }

@@ -74,6 +74,14 @@ pub(super) fn tokens<'a>(input: &'a str, type_name: &str) -> Result<Vec<Token<'a
                         at = run(at, &|c| c.is_ascii_alphanumeric() || b"/_+-".contains(&c));
                         found.push(Token::Word(&input[start..at]));
                     }
+                    // UTC+3, a POSIX zone.
+                    Some(b'+' | b'-')
+                        if b.get(at + 1).is_some_and(u8::is_ascii_digit)
+                            && crate::TimeZone::lookup_abbreviation_first(word).is_some() =>
+                    {
+                        at = run(at + 1, &|c| c.is_ascii_alphanumeric() || c == b':');
+                        found.push(Token::Word(&input[start..at]));
+                    }
                     // EST5EDT
                     Some(c)
                         if c.is_ascii_digit()

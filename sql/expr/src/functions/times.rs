@@ -57,7 +57,7 @@ fn register_fields(r: &mut Registry) {
         Ok(Datum::Timestamptz(t))
     });
     r.strict("date_trunc(text, timestamptz, text) timestamptz", |args, _| {
-        let zone = TimeZone::parse(text(args, 2)?)?;
+        let zone = TimeZone::parse_abbreviation_first(text(args, 2)?)?;
         let t = datetime::date_trunc_timestamptz(text(args, 0)?, timestamptz(args, 1)?, &zone)?;
         Ok(Datum::Timestamptz(t))
     });
@@ -139,7 +139,7 @@ fn register_zones(r: &mut Registry) {
 
 fn zone_of(args: &[Datum]) -> Result<TimeZone> {
     match &args[0] {
-        Datum::Text(name) => Ok(TimeZone::parse(name)?),
+        Datum::Text(name) => Ok(TimeZone::parse_abbreviation_first(name)?),
         Datum::Interval(i) => {
             if i.months != 0 || i.days != 0 {
                 return Err(ExprError::invalid_parameter(
@@ -151,6 +151,25 @@ fn zone_of(args: &[Datum]) -> Result<TimeZone> {
         }
         _ => mismatch(args),
     }
+}
+
+/// A bare offset counts east, as it does in a literal.
+fn zone_of_literal(name: &str) -> Result<TimeZone> {
+    if name.starts_with(|c: char| c.is_ascii_digit()) {
+        let message = format!("invalid input syntax for type numeric time zone: \"{name}\"");
+        return Err(ExprError::invalid_parameter(message)
+            .with_hint("Numeric time zones must have \"-\" or \"+\" as first character."));
+    }
+    if name.starts_with(['+', '-'])
+        && let Datum::Timetz { offset, .. } = datum::text::parse(
+            &datum::SqlType::Timetz.into(),
+            &format!("00:00 {name}"),
+            &datum::TypeContext::default(),
+        )?
+    {
+        return Ok(TimeZone::Fixed(offset));
+    }
+    Ok(TimeZone::parse_abbreviation_first(name)?)
 }
 
 fn register_makers(r: &mut Registry) {
@@ -207,7 +226,7 @@ fn register_makers(r: &mut Registry) {
     r.strict(
         "make_timestamptz(year int4, month int4, mday int4, hour int4, min int4, sec float8, timezone text) timestamptz",
         |args, _| {
-            let zone = TimeZone::parse(text(args, 6)?)?;
+            let zone = zone_of_literal(text(args, 6)?)?;
             let t = datetime::timestamp_to_timestamptz(make_timestamp(args)?, &zone)?;
             Ok(Datum::Timestamptz(t))
         },

@@ -292,7 +292,7 @@ fn field<'a>(found: &mut Found, key: &str, rest: &'a str, bounded: bool) -> Resu
         }
         "TZ" | "tz" => {
             let end = rest.find(char::is_whitespace).unwrap_or(rest.len());
-            let zone = datum::TimeZone::parse(&rest[..end])?;
+            let zone = datum::TimeZone::parse_abbreviation_first(&rest[..end])?;
             let minutes = i64::from(zone.offset_at_utc(0)) / 60;
             found.zone_hours = Some(minutes / 60);
             found.zone_minutes = (minutes % 60).abs();
