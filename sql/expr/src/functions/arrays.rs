@@ -135,6 +135,13 @@ fn register_search(r: &mut Registry) {
             let Some(value) = args[0].as_array() else { return Ok(Datum::Null) };
             one_dimension(value, "searching for elements in")?;
             let lower = value.dims.first().map_or(1, |dim| dim.lower);
+            if args.get(2).is_some_and(Datum::is_null) {
+                // An array that cannot hold a match is not searched.
+                if value.is_empty() || args[1].is_null() && !value.items.contains(&Datum::Null) {
+                    return Ok(Datum::Null);
+                }
+                return Err(ExprError::new("22004", "initial position must not be null"));
+            }
             let from = int4_or(args, 2, lower)?;
             let skip = (i64::from(from) - i64::from(lower)).max(0) as usize;
             let at = value.items.iter().skip(skip).position(|item| *item == args[1]);

@@ -43,14 +43,7 @@ fn format(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
         let mut number = digits(&mut chars);
         let mut at = None;
         if chars.next_if_eq(&'$').is_some() {
-            match number.take() {
-                Some(0) => {
-                    return Err(invalid(
-                        "format specifies argument 0, but arguments are numbered from 1",
-                    ));
-                }
-                position => at = position,
-            }
+            at = argument_number(number.take())?;
         }
         let mut left = false;
         while number.is_none() && chars.next_if_eq(&'-').is_some() {
@@ -65,12 +58,9 @@ fn format(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
             if position.is_some() && chars.next_if_eq(&'$').is_none() {
                 return Err(invalid("width argument position must be ended by \"$\""));
             }
-            let index = position.unwrap_or_else(|| {
-                next += 1;
-                next - 1
-            });
-            let value = args.get(index).ok_or_else(too_few)?;
-            width = Some(value.as_i64().unwrap_or(0));
+            let index = argument_number(position)?.unwrap_or(next);
+            next = index + 1;
+            width = Some(width_argument(args.get(index).ok_or_else(too_few)?, index, call)?);
         }
         if let Some(negative) = width.filter(|width| *width < 0) {
             left = true;
@@ -106,6 +96,23 @@ fn digits(chars: &mut std::iter::Peekable<std::str::Chars<'_>>) -> Option<usize>
             Some(value.unwrap_or(0).saturating_mul(10).saturating_add(digit as usize).min(1 << 24));
     }
     value
+}
+
+fn argument_number(written: Option<usize>) -> Result<Option<usize>> {
+    match written {
+        Some(0) => Err(invalid("format specifies argument 0, but arguments are numbered from 1")),
+        number => Ok(number),
+    }
+}
+
+/// A value of any type whose text is an integer; NULL is no width.
+fn width_argument(value: &Datum, index: usize, call: &Invocation<'_>) -> Result<i64> {
+    if value.is_null() {
+        return Ok(0);
+    }
+    let text = crate::cast::output_text(value, variadic_type(call, index), call.ctx);
+    let width = datum::text::parse(&datum::SqlType::Int4.into(), &text, call.ctx.types)?;
+    Ok(width.as_i64().unwrap_or(0))
 }
 
 fn too_few() -> ExprError {

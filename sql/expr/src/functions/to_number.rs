@@ -41,7 +41,8 @@ struct Template {
     marks: Vec<Mark>,
     fill: bool,
     brackets: bool,
-    roman: bool,
+    /// `RN` or `rn`: whether in upper case.
+    roman: Option<bool>,
     scientific: bool,
     /// Digits of a factor of ten (`V`).
     shift: usize,
@@ -74,7 +75,7 @@ fn parse(template: &str) -> Result<Template> {
             parsed.marks.push(Mark::Ordinal { upper: rest.starts_with('T') });
             take = 2;
         } else if upper.starts_with("RN") {
-            parsed.roman = true;
+            parsed.roman = Some(rest.starts_with('R'));
             take = 2;
         } else if upper.starts_with("EEEE") {
             parsed.scientific = true;
@@ -105,6 +106,8 @@ fn parse(template: &str) -> Result<Template> {
                 'S' | 's' => parsed.marks.push(Mark::Sign("S")),
                 'L' | 'l' => parsed.marks.push(Mark::Currency),
                 'V' | 'v' => after_shift = true,
+                // PostgreSQL accepts it and prints nothing different.
+                'B' | 'b' => {}
                 '"' => {
                     let end = rest[1..].find('"').map_or(rest.len(), |at| at + 2);
                     let inner = rest[1..end].trim_end_matches('"');
@@ -132,10 +135,11 @@ fn print(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
         },
     };
     if !value.is_finite() {
-        special = Some(value.to_string());
+        special = Some(value.abs().to_string());
     }
-    if template.roman {
-        return Ok(roman(&value, template.fill).into());
+    if let Some(upper) = template.roman {
+        let numeral = roman(&value, template.fill);
+        return Ok(if upper { numeral } else { numeral.to_ascii_lowercase() }.into());
     }
     if template.scientific {
         return Ok(scientific(&value, &template).into());
@@ -165,8 +169,11 @@ fn lay_out(template: &Template, negative: bool, integer: &str, fraction: &str) -
         } else {
             integer
         };
-    let overflow =
-        significant.len() > template.integer_digits || !integer.chars().all(|c| c.is_ascii_digit());
+    let overflow = significant.len() > template.integer_digits;
+    let is_number = integer.bytes().all(|c| c.is_ascii_digit());
+    // FM drops the zeros of a fraction; one digit has to stay.
+    let shows_nothing =
+        !template.fill && !later_zero(template, 0) && fraction.bytes().all(|c| c == b'0');
     let first_zero = template
         .marks
         .iter()
@@ -186,17 +193,29 @@ fn lay_out(template: &Template, negative: bool, integer: &str, fraction: &str) -
         }
         // "9.9" of 0.5 is " .5", but "9" of 0 is "0", and FM90.9 keeps its zero.
         if let Some(last) = places.last_mut()
-            && template.fraction_digits == 0
+            && (template.fraction_digits == 0 || shows_nothing)
         {
             last.get_or_insert('0');
         }
     }
-    let explicit_sign = template.marks.iter().any(|mark| matches!(mark, Mark::Sign(_)));
+    // PL only adds a plus: the minus still needs its place.
+    let explicit_sign =
+        template.marks.iter().any(|mark| matches!(mark, Mark::Sign(sign) if *sign != "PL"));
+    // The blank that stands for a plus clings to the first digit, as a minus does.
+    let blank_sign = template.fill && !negative && (template.brackets || !explicit_sign);
     let anchored = template.marks.iter().position(|mark| *mark == Mark::Sign("S"));
     let leading_s = anchored.is_some_and(|at| {
         template.marks[at..].iter().any(|mark| matches!(mark, Mark::Digit { .. }))
     });
-    let mut out = String::new();
+    // The sign that clings to the first digit.
+    let sign = match (template.brackets, leading_s, negative) {
+        (true, _, true) => "<",
+        (false, true, true) => "-",
+        (false, true, false) => "+",
+        (false, false, true) if !explicit_sign => "-",
+        _ if blank_sign => " ",
+        _ => "",
+    };
     let mut body = String::new();
     let (mut place, mut fraction_at, mut in_fraction, mut started) = (0, 0, false, false);
     let fraction_digits: Vec<char> = fraction.chars().collect();
@@ -211,10 +230,11 @@ fn lay_out(template: &Template, negative: bool, integer: &str, fraction: &str) -
                 // FM drops trailing zeros where the template has 9.
                 if overflow {
                     body.push('#');
-                } else if template.fill
-                    || *zero
-                    || fraction_marks <= last_significant
-                    || later_zero(template, fraction_marks)
+                } else if is_number
+                    && (template.fill
+                        || *zero
+                        || fraction_marks <= last_significant
+                        || later_zero(template, fraction_marks))
                 {
                     body.push(c);
                 }
@@ -226,7 +246,7 @@ fn lay_out(template: &Template, negative: bool, integer: &str, fraction: &str) -
                     Some(c) => {
                         if !started {
                             started = true;
-                            sign_before(template, negative, explicit_sign, leading_s, &mut body);
+                            body.push_str(sign);
                         }
                         body.push(c);
                     }
@@ -238,9 +258,11 @@ fn lay_out(template: &Template, negative: bool, integer: &str, fraction: &str) -
                 in_fraction = true;
                 if !started {
                     started = true;
-                    sign_before(template, negative, explicit_sign, leading_s, &mut body);
+                    body.push_str(sign);
                 }
-                body.push('.');
+                if overflow || is_number && template.fraction_digits > 0 {
+                    body.push('.');
+                }
             }
             Mark::Group => match started {
                 true => body.push(','),
@@ -248,7 +270,7 @@ fn lay_out(template: &Template, negative: bool, integer: &str, fraction: &str) -
                 false => {}
             },
             Mark::Literal(literal) => body.push_str(literal),
-            Mark::Currency => body.push_str(if template.fill { " " } else { "" }),
+            Mark::Currency => body.push(' '),
             Mark::Sign("S") => {
                 if !leading_s {
                     body.push(if negative { '-' } else { '+' });
@@ -266,27 +288,20 @@ fn lay_out(template: &Template, negative: bool, integer: &str, fraction: &str) -
             },
             Mark::Sign(_) => body.push(if negative { '-' } else { '+' }),
             Mark::Ordinal { upper } => {
-                if !negative && !in_fraction {
+                if !negative && !in_fraction && !overflow && is_number {
                     body.push_str(ordinal(integer, *upper));
                 }
             }
         }
     }
-    if !template.brackets && !explicit_sign && template.fill && !negative {
-        out.push(' ');
-    }
-    if template.brackets && template.fill && !negative {
-        out.push(' ');
-    }
-    out.push_str(&body);
     if template.brackets {
-        out.push_str(match (negative, template.fill) {
+        body.push_str(match (negative, template.fill) {
             (true, _) => ">",
             (false, true) => " ",
             (false, false) => "",
         });
     }
-    out
+    body
 }
 
 /// A 0 in the template further right keeps the zeros before it.
@@ -298,24 +313,6 @@ fn later_zero(template: &Template, mark: usize) -> bool {
         .filter(|own| matches!(own, Mark::Digit { .. }))
         .skip(mark)
         .any(|own| *own == Mark::Digit { zero: true })
-}
-
-/// The sign that clings to the first digit.
-fn sign_before(
-    template: &Template,
-    negative: bool,
-    explicit: bool,
-    leading_s: bool,
-    body: &mut String,
-) {
-    let sign = match (template.brackets, leading_s, negative) {
-        (true, _, true) => "<",
-        (false, true, true) => "-",
-        (false, true, false) => "+",
-        (false, false, true) if !explicit => "-",
-        _ => "",
-    };
-    body.push_str(sign);
 }
 
 fn ordinal(integer: &str, upper: bool) -> &'static str {

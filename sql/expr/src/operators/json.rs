@@ -160,7 +160,9 @@ fn member<'a>(value: &'a Jsonb, key: &str) -> Option<&'a Jsonb> {
 fn element(value: &Jsonb, index: i32) -> Option<&Jsonb> {
     match value {
         Jsonb::Array(items) => items.get(position(index, items.len())?),
-        _ => None,
+        Jsonb::Object(_) => None,
+        // PostgreSQL stores a scalar as an array of one element, and these operators show it.
+        scalar => position(index, 1).map(|_| scalar),
     }
 }
 
