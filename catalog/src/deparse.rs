@@ -13,7 +13,8 @@ use crate::table::{
     ConstraintDescriptor, ConstraintKind, ForeignKey, ForeignKeyAction, ForeignKeyMatch,
     IndexColumn, IndexDescriptor, TableDescriptor,
 };
-use crate::virtual_tables::types;
+use crate::virtual_tables::{class, types, view_of_rule};
+use crate::{ColumnId, Relation};
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, SqlType};
 use std::borrow::Cow;
@@ -193,6 +194,56 @@ pub fn expression(catalog: &Catalog, names: Names<'_>, sql: &str) -> String {
 pub fn view_definition(catalog: &Catalog, oid: Oid) -> Option<String> {
     let view = catalog.view(oid)?;
     Some(format!(" {};", view.definition.trim().trim_end_matches(';')))
+}
+
+/// pg_get_ruledef(oid): views are the only relations with a rule.
+pub fn rule_definition(catalog: &Catalog, oid: Oid) -> Option<String> {
+    let view = catalog.view(view_of_rule(oid))?;
+    let name = qualified(catalog, view.schema, &view.name);
+    let query = view_definition(catalog, view.oid)?;
+    Some(format!("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {name} DO INSTEAD {query}"))
+}
+
+/// pg_describe_object(class, oid, column); `None` if there is no such object.
+///
+/// # Errors
+/// 0A000 for the classes that are not described.
+pub fn describe_object(
+    catalog: &Catalog,
+    names: Names<'_>,
+    class: Oid,
+    oid: Oid,
+    column: i32,
+) -> crate::Result<Option<String>> {
+    let relation = |oid| {
+        Some(format!("{} {}", catalog.relation_by_oid(oid)?.kind(), names.relation(catalog, oid)?))
+    };
+    let column_name = || match catalog.relation_by_oid(oid)? {
+        Relation::Table(table) => {
+            Some(table.column(ColumnId(column.try_into().ok()?))?.name.clone())
+        }
+        Relation::View(view) => {
+            Some(view.columns.get(usize::try_from(column).ok()? - 1)?.name.clone())
+        }
+        Relation::Sequence(_) | Relation::Index(..) | Relation::Virtual(_) => None,
+    };
+    let within = |part: String, of| Some(format!("{part} {}", relation(of)?));
+    Ok(match class {
+        class::RELATION if column == 0 => relation(oid),
+        class::RELATION => column_name().and_then(|name| within(format!("column {name} of"), oid)),
+        class::CONSTRAINT => catalog.constraint(oid).and_then(|(table, constraint)| {
+            within(format!("constraint {} on", constraint.name), table.oid)
+        }),
+        class::REWRITE => within("rule _RETURN on".to_owned(), view_of_rule(oid)),
+        class::NAMESPACE => catalog.schema_name(oid).map(|name| format!("schema {name}")),
+        class::DATABASE => catalog.database(oid).map(|found| format!("database {}", found.name)),
+        class::AUTHID => catalog.role(oid).map(|role| format!("role {}", role.name)),
+        class::TYPE => SqlType::from_oid(oid).map(|ty| format!("type {ty}")),
+        other => {
+            let what = format_args!("pg_describe_object() for the catalog with OID {other}");
+            return Err(crate::CatalogError::unsupported(what));
+        }
+    })
 }
 
 /// pg_get_serial_sequence: the sequence that a column owns, with its schema.

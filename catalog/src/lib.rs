@@ -49,6 +49,7 @@ pub use database::{
     CommentKey, DatabaseDescriptor, RoleDescriptor, RoleMembership, SchemaDescriptor,
 };
 pub use error::CatalogError;
+pub use options::has_effect;
 pub use relation::{Dependency, Relation, SequenceDescriptor, ViewColumn, ViewDescriptor};
 pub use snapshot::Catalog;
 pub use table::{

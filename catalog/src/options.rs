@@ -33,12 +33,17 @@ const POSTGRESQLS: [&str; 23] = [
     "vacuum_truncate",
 ];
 
+/// Whether a table's option of this name changes what happens.
+pub fn has_effect(name: &str) -> bool {
+    name == RESOLUTION || name.starts_with(MERGE)
+}
+
 /// # Errors
 /// 22023 for a name that is none, and what [`Resolution::of`] says.
 pub(crate) fn check(table: &TableDescriptor) -> Result<()> {
     for (name, _) in &table.options {
         let plain = name.strip_prefix("toast.").unwrap_or(name);
-        if name != RESOLUTION && !name.starts_with(MERGE) && !POSTGRESQLS.contains(&plain) {
+        if !has_effect(name) && !POSTGRESQLS.contains(&plain) {
             let message = format!("unrecognized parameter \"{name}\"");
             return Err(CatalogError::new("22023", message));
         }

@@ -89,6 +89,12 @@ impl ExecContext {
         }
     }
 
+    pub(crate) fn warn_of_ignored(&self, planned: &planner::Planned) {
+        for text in &planned.ignored {
+            self.session.warn_once(text);
+        }
+    }
+
     /// A copy that also knows the rows of a writing CTE.
     pub fn with_cte_rows(&self, id: CteId, rows: Vec<Row>) -> Self {
         let mut cte_rows = self.cte_rows.clone();

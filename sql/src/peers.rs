@@ -5,6 +5,7 @@
 //! shanghai.ranges             Ranges ─▶ all, at once      those that they have replicas of
 //! pg_terminate_backend(pid)   Signal ─▶ the pid's node    whether it has such a session
 //! a client's cancel request   the same, with its secret
+//! pg_relation_size            FileBytes ─▶ all, at once   how much of a span their replicas hold
 //! setval, RESTART             ForgetNumbers ─▶ all, at once
 //! ```
 //!
@@ -17,7 +18,7 @@ use crate::session::advisory::AdvisoryInfo;
 use crate::table_locks::{Blocked, TableWait};
 use bytes::Bytes;
 use catalog::virtual_tables::{NodeInfo, RangeInfo};
-use core_domain::{NodeId, NodeState};
+use core_domain::{NodeId, NodeState, Span};
 use futures::future::join_all;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -42,6 +43,8 @@ enum Question {
     Ranges,
     /// These sequences have begun anew: numbers that are still in memory are void. Answered by true.
     ForgetNumbers(Vec<u32>),
+    /// Answered as [`ClusterView::file_bytes`](crate::ClusterView::file_bytes) is.
+    FileBytes(Span),
 }
 
 /// What somebody else does to a session.
@@ -137,6 +140,7 @@ impl Server {
             Question::Report => encode(&self.report()),
             Question::Signal { pid, signal } => encode(&self.signal_here(pid, signal)),
             Question::Ranges => encode(&self.config.cluster_view.ranges()),
+            Question::FileBytes(span) => encode(&self.config.cluster_view.file_bytes(&span)),
             Question::ForgetNumbers(sequences) => {
                 sequences.iter().for_each(|sequence| self.sequences.forget(*sequence));
                 encode(&true)
@@ -196,6 +200,20 @@ impl Server {
             }
         }
         all.into_values().collect()
+    }
+
+    /// About how much of `span` lies in files, by the largest replica of each range.
+    pub(crate) async fn file_bytes_of_all(&self, span: &Span) -> u64 {
+        let question = encode(&Question::FileBytes(span.clone()));
+        let others = self.other_nodes_heard();
+        let asked = others.iter().map(|node| self.ask::<Vec<(u64, u64)>>(node, question.clone()));
+        let answers = join_all(asked).await.into_iter().flatten().flatten();
+        let mut largest: BTreeMap<u64, u64> = BTreeMap::new();
+        for (range, bytes) in self.config.cluster_view.file_bytes(span).into_iter().chain(answers) {
+            let known = largest.entry(range).or_default();
+            *known = bytes.max(*known);
+        }
+        largest.values().sum()
     }
 
     /// Sequences have begun anew. A node that does not answer uses up its block first.

@@ -106,6 +106,7 @@ impl Prepared {
             as_of: None,
             notifies: false,
             acts_until_end: false,
+            ignored: Vec::new(),
         };
         let made_for = PlanKey { catalog: 0, database: 0, search_path: "".into() };
         let plan = RwLock::new(Arc::new(VersionedPlan {

@@ -34,6 +34,8 @@ struct Block {
     /// A changed definition makes the block void.
     descriptor: Arc<SequenceDescriptor>,
     values: VecDeque<i64>,
+    /// The last one that was taken.
+    given: i64,
     size_next: usize,
 }
 
@@ -65,7 +67,8 @@ impl Sequences {
             blocks.remove(&sequence.oid);
             return None;
         }
-        block.values.pop_front()
+        block.given = block.values.pop_front()?;
+        Some(block.given)
     }
 
     /// The next value, fetching a block if there is none. `txn` is the caller's transaction; `is_own`: it has changed
@@ -107,7 +110,7 @@ impl Sequences {
         let first = values
             .pop_front()
             .ok_or_else(|| SqlError::internal("a block of a sequence without values"))?;
-        let block = Block { descriptor: sequence.clone(), values, size_next };
+        let block = Block { descriptor: sequence.clone(), values, given: first, size_next };
         self.blocks.lock().insert(sequence.oid, block);
         Ok(first)
     }
@@ -185,22 +188,22 @@ impl Sequences {
         Ok(())
     }
 
-    /// The value given out last by this process, else the stored one; `None` before the first.
+    /// The value given out last if this node has the newest block, else the end of that block; `None`
+    /// before the first.
     pub async fn last_value(
         &self,
         txn: &dyn KvTransaction,
         sequence: &Arc<SequenceDescriptor>,
         is_own: bool,
     ) -> SqlResult<Option<i64>> {
-        if !is_own
-            && let Some(block) = self.blocks.lock().get(&sequence.oid)
-            && let Some(next) = block.values.front()
-        {
-            return Ok(Some(next - sequence.increment));
-        }
         let state = txn.get(&sequence_key(sequence.oid), ReadAt::Latest).await?;
         let state = state.map(|value| SequenceState::decode(&value)).transpose()?;
-        Ok(state.filter(|state| state.is_called).map(|state| state.last_value))
+        let stored = state.filter(|state| state.is_called).map(|state| state.last_value);
+        let blocks = self.blocks.lock();
+        let newest = blocks
+            .get(&sequence.oid)
+            .filter(|b| !is_own && b.values.back().is_some_and(|end| Some(*end) == stored));
+        Ok(newest.map(|block| block.given).or(stored))
     }
 
     /// Forgets the block: the sequence was altered, restarted or dropped.

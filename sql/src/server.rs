@@ -75,6 +75,11 @@ pub trait ClusterView: Send + Sync {
     fn nodes(&self) -> Vec<NodeInfo>;
     fn ranges(&self) -> Vec<RangeInfo>;
 
+    /// For each replica here that overlaps `span`: its range, and about how much of `span` its files hold.
+    fn file_bytes(&self, _span: &core_domain::Span) -> Vec<(u64, u64)> {
+        Vec::new()
+    }
+
     /// What [`Server::answer`] says on another node.
     ///
     /// # Errors

@@ -7,10 +7,12 @@ use crate::handoff::record::conflicts;
 use crate::lock_view::Locks;
 use crate::settings::registry::{Domain, SPECS, Scope, Unit};
 use catalog::VirtualContext;
+use catalog::keys::SequenceState;
 use catalog::virtual_tables::{
     FunctionInfo, ProvisionalInfo, SessionInfo, SettingInfo, VirtualTable,
 };
 use expr::{ArgPattern, FuncRef, FunctionKind, Volatility};
+use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
 impl ExecContext {
@@ -41,6 +43,13 @@ impl ExecContext {
             "events" => self.server.events.infos(&self.catalog),
             _ => Vec::new(),
         };
+        let sequences = match table.name {
+            "pg_sequences" => self.sequence_states().await?,
+            _ => HashMap::new(),
+        };
+        if table.is_unfilled() {
+            self.session.warn_once(&format!("{} is not filled in: it shows no rows", table.name));
+        }
         let named = |name| self.named.as_ref().filter(|_| table.name == name);
         Ok(VirtualContext {
             prepared: named("pg_prepared_statements").map_or_else(Vec::new, |n| n.prepared.clone()),
@@ -51,6 +60,8 @@ impl ExecContext {
             database: self.database,
             role: self.role,
             search_path: self.schemas.to_vec(),
+            now: self.types.now,
+            sequences,
             functions: functions(),
             settings: self.setting_infos(),
             sessions: locks.map(|locks| self.session_infos(locks)).unwrap_or_default(),
@@ -59,6 +70,19 @@ impl ExecContext {
             ranges,
             ..VirtualContext::default()
         })
+    }
+
+    /// Of the sequences that have given out a number.
+    async fn sequence_states(&self) -> SqlResult<HashMap<u32, SequenceState>> {
+        let mut states = HashMap::new();
+        for sequence in self.catalog.sequences_of(self.database) {
+            let is_own = self.facts.changed_sequences.contains(&sequence.oid);
+            let value = self.server.sequences.last_value(&*self.txn, sequence, is_own).await?;
+            if let Some(last_value) = value {
+                states.insert(sequence.oid, SequenceState { last_value, is_called: true });
+            }
+        }
+        Ok(states)
     }
 
     fn provisional_infos(&self) -> Vec<ProvisionalInfo> {
@@ -103,8 +127,7 @@ impl ExecContext {
                 | Domain::CausalToken => "string",
             }
             .to_owned(),
-            source: if **settings.get(at) == *spec.default { "default" } else { "session" }
-                .to_owned(),
+            source: settings.source(at).to_owned(),
             min: match spec.domain {
                 Domain::Int { min, .. } => Some(min.to_string()),
                 Domain::Real { min, .. } => Some(min.to_string()),
@@ -120,7 +143,7 @@ impl ExecContext {
                 _ => Vec::new(),
             },
             boot_value: spec.default.to_owned(),
-            reset_value: spec.default.to_owned(),
+            reset_value: settings.reset_value(at).to_owned(),
             pending_restart: false,
         });
         let mut infos: Vec<SettingInfo> = infos.collect();
@@ -173,6 +196,12 @@ fn unit(domain: Domain) -> Option<&'static str> {
     }
 }
 
+/// Whether pg_proc has a row with this oid.
+pub(crate) fn has_function(oid: u32) -> bool {
+    let of_arrays = catalog::virtual_tables::array_functions();
+    functions().iter().chain(&of_arrays).any(|function| function.oid == oid)
+}
+
 /// The function registry as pg_proc lists it.
 fn functions() -> Arc<[FunctionInfo]> {
     static FUNCTIONS: OnceLock<Arc<[FunctionInfo]>> = OnceLock::new();
@@ -206,6 +235,11 @@ fn function(function: FuncRef) -> FunctionInfo {
         variadic: match def.args.last() {
             Some(last) if def.variadic => type_oid(last),
             _ => 0,
+        },
+        defaults: def.defaults.len() as i16,
+        direct_arguments: match def.kind {
+            FunctionKind::Aggregate(aggregate) => aggregate.ordered_set_direct.map(|n| n as i16),
+            FunctionKind::Scalar(_) | FunctionKind::Set { .. } | FunctionKind::Window(_) => None,
         },
         description: None,
     }

@@ -30,6 +30,15 @@ impl CatalogChange {
         Ok(column)
     }
 
+    /// `None` is the default one. No index changes, since all collations order alike.
+    pub fn set_collation(&mut self, table: Oid, column: &str, name: Option<String>) -> Result<()> {
+        self.edit_column(table, column, |column, _| {
+            column.collation = name;
+            Ok(())
+        })?;
+        Ok(())
+    }
+
     pub fn rename_column(&mut self, table: Oid, from: &str, to: &str) -> Result<()> {
         let mut edited = self.edit_table(table)?;
         let id = find(&edited, from)?.id;

@@ -296,8 +296,6 @@ fn pg_prepared_statements(
             .put("prepare_time", time(Some(p.prepared)))
             .put("parameter_types", Datum::array(SqlType::Regtype, parameters))
             .put("from_sql", p.from_sql)
-            .put("generic_plans", 0i64)
-            .put("custom_plans", 0i64)
             .done()
     });
     rows.collect()

@@ -14,6 +14,8 @@ pub struct VirtualContext {
     /// The session's role.
     pub role: Oid,
     pub search_path: Vec<String>,
+    /// The start of the transaction, in microseconds since 1970.
+    pub now: i64,
     /// The function registry: pg_proc.
     pub functions: Arc<[FunctionInfo]>,
     pub settings: Vec<SettingInfo>,
@@ -55,6 +57,10 @@ pub struct FunctionInfo {
     pub volatility: u8,
     /// Element type of a VARIADIC last argument, or zero.
     pub variadic: Oid,
+    /// How many of the last arguments may be left out.
+    pub defaults: i16,
+    /// Of an ordered-set aggregate.
+    pub direct_arguments: Option<i16>,
     pub description: Option<String>,
 }
 

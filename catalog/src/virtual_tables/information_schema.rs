@@ -163,7 +163,11 @@ fn column_row(
         .put("numeric_precision_radix", numeric_radix(ty))
         .put("numeric_scale", precision.map(|(_, _, s)| s))
         .put("datetime_precision", datetime_precision(ty));
-    row.put("udt_catalog", database)
+    let collation = stored.and_then(|c| c.collation.as_deref()).filter(|name| *name != "default");
+    row.put("collation_catalog", collation.map(|_| database))
+        .put("collation_schema", collation.map(|_| SystemSchema::PgCatalog.name()))
+        .put("collation_name", collation)
+        .put("udt_catalog", database)
         .put("udt_schema", SystemSchema::PgCatalog.name())
         .put("udt_name", ty.ty.catalog_name())
         .put("dtd_identifier", column.position.to_string())

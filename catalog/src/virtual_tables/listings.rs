@@ -1,11 +1,11 @@
-//! The readable listings: pg_tables, pg_views, pg_indexes, pg_sequences.
+//! The readable listings: pg_tables, pg_views, pg_indexes, pg_sequences, pg_timezone_names.
 
 use super::row::Row;
 use super::{Rows, SystemSchema, VirtualContext, VirtualTable};
 use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::deparse;
 use crate::snapshot::Catalog;
-use datum::Datum;
+use datum::{Datum, Interval, TimeZone, ZoneInstant};
 
 pub(super) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
@@ -13,6 +13,8 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
         "pg_views" => pg_views,
         "pg_indexes" => pg_indexes,
         "pg_sequences" => pg_sequences,
+        "pg_timezone_names" => pg_timezone_names,
+        "pg_timezone_abbrevs" => pg_timezone_abbrevs,
         _ => return None,
     })
 }
@@ -103,4 +105,29 @@ fn pg_sequences(
             .done()
     });
     rows.collect()
+}
+
+fn pg_timezone_names(
+    table: &VirtualTable,
+    _catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let row = |zone: TimeZone| zone_row(table, zone.at_utc(context.now)).put("name", zone.name());
+    TimeZone::all_named().map(row).map(Row::done).collect()
+}
+
+fn pg_timezone_abbrevs(
+    table: &VirtualTable,
+    _catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    TimeZone::abbreviations_at(context.now).map(|zone| zone_row(table, zone).done()).collect()
+}
+
+fn zone_row(table: &VirtualTable, zone: ZoneInstant) -> Row<'_> {
+    let offset = Interval { months: 0, days: 0, micros: i64::from(zone.offset) * 1_000_000 };
+    Row::new(table)
+        .put("abbrev", zone.abbreviation)
+        .put("utc_offset", Datum::Interval(offset))
+        .put("is_dst", zone.is_daylight)
 }

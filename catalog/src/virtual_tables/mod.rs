@@ -1,8 +1,9 @@
 //! System relations: `pg_catalog`, `information_schema` and `shanghai`, computed when read.
 //!
 //! Their names, OIDs and columns are in `definitions.txt` (one line per relation: schema, name,
-//! OID, relkind, columns with types), the same in every database. A relation whose rows nobody
-//! computes is empty, which is the truth: there are no triggers, policies, publications, ...
+//! OID, relkind, columns with types), the same in every database. A relation without a function
+//! for its rows is empty. That is the truth for most, since there are no triggers, policies,
+//! publications, ...; the others are listed in `UNFILLED`, and reading one warns the client.
 //!
 //! ```text
 //! context.rs              what rows need to know beyond the catalog: sessions, settings, functions
@@ -11,7 +12,7 @@
 //! relations.rs            pg_class, pg_attribute, pg_attrdef, pg_index, pg_constraint, ...
 //! cluster.rs              pg_database, pg_roles, ..., pg_settings, pg_stat_activity, shanghai.*
 //! programs.rs             pg_proc, pg_am, pg_opclass, pg_collation, pg_language
-//! listings.rs             pg_tables, pg_views, pg_indexes, pg_sequences
+//! listings.rs             pg_tables, pg_views, pg_indexes, pg_sequences, pg_timezone_*
 //! information_schema.rs
 //! ```
 
@@ -28,6 +29,8 @@ pub use context::{
     ConflictInfo, CursorInfo, EventInfo, FunctionInfo, LockInfo, NodeInfo, PreparedInfo,
     ProvisionalInfo, RangeInfo, SessionInfo, SettingInfo, VirtualContext,
 };
+pub use programs::{array_functions, collation_oid, operator_class_accepts};
+pub(crate) use relations::view_of_rule;
 
 use crate::Oid;
 use crate::snapshot::Catalog;
@@ -95,6 +98,46 @@ impl SystemSchema {
     }
 }
 
+/// Relations that are empty although what they describe exists.
+const UNFILLED: [&str; 36] = [
+    "administrable_role_authorizations",
+    "collation_character_set_applicability",
+    "collations",
+    "column_column_usage",
+    "column_privileges",
+    "column_udt_usage",
+    "data_type_privileges",
+    "element_types",
+    "parameters",
+    "pg_amop",
+    "pg_amproc",
+    "pg_cast",
+    "pg_operator",
+    "pg_opfamily",
+    "pg_shdepend",
+    "pg_stat_archiver",
+    "pg_stat_bgwriter",
+    "pg_stat_database_conflicts",
+    "pg_stat_gssapi",
+    "pg_stat_slru",
+    "pg_stat_ssl",
+    "pg_stat_sys_indexes",
+    "pg_stat_sys_tables",
+    "pg_stat_wal",
+    "pg_statio_all_sequences",
+    "pg_statio_sys_indexes",
+    "pg_statio_sys_tables",
+    "pg_statio_user_sequences",
+    "role_column_grants",
+    "role_routine_grants",
+    "role_udt_grants",
+    "role_usage_grants",
+    "routine_privileges",
+    "udt_privileges",
+    "usage_privileges",
+    "view_column_usage",
+];
+
 /// A system relation.
 pub struct VirtualTable {
     pub oid: Oid,
@@ -118,6 +161,11 @@ impl VirtualTable {
 
     pub fn column_index(&self, name: &str) -> Option<usize> {
         self.columns.iter().position(|c| c.name == name)
+    }
+
+    /// Whether it lacks the rows that it should have.
+    pub fn is_unfilled(&self) -> bool {
+        UNFILLED.contains(&self.name)
     }
 
     /// Every row, each as wide as `columns`.

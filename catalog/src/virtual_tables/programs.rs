@@ -13,7 +13,7 @@ pub(super) const BTREE: Oid = 403;
 const INTERNAL_LANGUAGE: Oid = 12;
 
 /// (OID, name, family, input type OID, default) of btree operator classes; PostgreSQL's numbers.
-const BTREE_CLASSES: [(Oid, &str, Oid, Oid, bool); 24] = [
+const BTREE_CLASSES: [(Oid, &str, Oid, Oid, bool); 27] = [
     (1978, "int4_ops", 1976, 23, true),
     (1979, "int2_ops", 1976, 21, true),
     (1981, "oid_ops", 1989, 26, true),
@@ -24,6 +24,9 @@ const BTREE_CLASSES: [(Oid, &str, Oid, Oid, bool); 24] = [
     (3126, "text_ops", 1994, 25, true),
     (3127, "timestamptz_ops", 434, 1184, true),
     (3128, "timestamp_ops", 434, 1114, true),
+    (4217, "text_pattern_ops", 2095, 25, false),
+    (4218, "varchar_pattern_ops", 2095, 25, false),
+    (4219, "bpchar_pattern_ops", 2097, 1042, false),
     (10000, "array_ops", 397, 2277, true),
     (10003, "bool_ops", 424, 16, true),
     (10004, "bpchar_ops", 426, 1042, true),
@@ -41,11 +44,13 @@ const BTREE_CLASSES: [(Oid, &str, Oid, Oid, bool); 24] = [
 ];
 
 /// (OID, name, provider, collate). Everything sorts by bytes; these are the names for it.
-const COLLATIONS: [(Oid, &str, u8, Option<&str>); 4] = [
+const COLLATIONS: [(Oid, &str, u8, Option<&str>); 6] = [
     (100, "default", b'd', None),
     (950, "C", b'c', Some("C")),
     (951, "POSIX", b'c', Some("POSIX")),
     (12_547, "ucs_basic", b'c', Some("C")),
+    (12_548, "C.utf8", b'c', Some("C.utf8")),
+    (12_549, "C.UTF-8", b'c', Some("C.UTF-8")),
 ];
 
 pub(super) fn rows_of(name: &str) -> Option<Rows> {
@@ -57,6 +62,30 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
         "pg_collation" => pg_collation,
         "pg_language" => pg_language,
         _ => return None,
+    })
+}
+
+pub fn collation_oid(name: &str) -> Option<Oid> {
+    COLLATIONS.iter().find(|(_, own, ..)| *own == name).map(|(oid, ..)| *oid)
+}
+
+/// The collation of a column of this type that has declared this one; zero if the type has none.
+pub(super) fn column_collation(ty: &SqlType, declared: Option<&str>) -> Oid {
+    match super::types::by_oid(ty.oid()).map_or(0, |ty| ty.collation) {
+        0 => 0,
+        of_type => declared.and_then(collation_oid).unwrap_or(of_type),
+    }
+}
+
+/// Whether an index column of this type may have the operator class; `None`: there is no such class.
+pub fn operator_class_accepts(name: &str, ty: &SqlType) -> Option<bool> {
+    let (_, _, _, input, _) = BTREE_CLASSES.iter().find(|(_, own, ..)| *own == name)?;
+    let is_text = |ty: &SqlType| matches!(ty, SqlType::Text | SqlType::Varchar);
+    Some(match SqlType::from_oid(*input) {
+        None => ty.is_array(),
+        Some(SqlType::Text | SqlType::Bpchar) if is_text(ty) => true,
+        Some(SqlType::Oid) => ty.is_oid_like() || *ty == SqlType::Int4,
+        Some(input) => input == *ty,
     })
 }
 
@@ -93,7 +122,7 @@ fn pg_proc(table: &VirtualTable, _catalog: &Catalog, context: &VirtualContext) -
             .put("provolatile", letter(f.volatility, b'v'))
             .put("proparallel", b's')
             .put("pronargs", f.arguments.len() as i16)
-            .put("pronargdefaults", 0i16)
+            .put("pronargdefaults", f.defaults)
             .put("prorettype", f.returns)
             .put("proargtypes", vector(SqlType::Oid, arguments))
             .put("prosrc", &f.name)
@@ -103,7 +132,7 @@ fn pg_proc(table: &VirtualTable, _catalog: &Catalog, context: &VirtualContext) -
 }
 
 /// What pg_type names for arrays: Npgsql tells by `array_recv` that a type is one.
-fn array_functions() -> [FunctionInfo; 4] {
+pub fn array_functions() -> [FunctionInfo; 4] {
     const ANYARRAY: Oid = 2277;
     const CSTRING: Oid = 2275;
     const INTERNAL: Oid = 2281;
@@ -134,8 +163,8 @@ fn pg_aggregate(
     let rows = context.functions.iter().filter(|f| f.kind == b'a').map(|f| {
         Row::new(table)
             .put("aggfnoid", f.oid)
-            .put("aggkind", b'n')
-            .put("aggnumdirectargs", 0i16)
+            .put("aggkind", if f.direct_arguments.is_some() { b'o' } else { b'n' })
+            .put("aggnumdirectargs", f.direct_arguments.unwrap_or(0))
             .done()
     });
     rows.collect()

@@ -7,8 +7,8 @@ use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::deparse;
 use crate::snapshot::Catalog;
 use crate::table::{
-    ColumnId, ConstraintDescriptor, ConstraintKind, ForeignKeyMatch, IndexDescriptor, IndexState,
-    TableDescriptor,
+    ColumnDescriptor, ColumnId, ConstraintDescriptor, ConstraintKind, ForeignKeyMatch,
+    IndexDescriptor, IndexState, TableDescriptor,
 };
 use crate::{Oid, Relation};
 use datum::{ArrayDim, ArrayValue, ColumnType, Datum, SqlType};
@@ -60,6 +60,11 @@ fn default_oid(table: Oid, column: ColumnId) -> Oid {
 /// The same for a view's rule.
 fn rule_oid(view: Oid) -> Oid {
     0x3000_0000u32.wrapping_add(view)
+}
+
+/// The view that a rule of this OID would belong to.
+pub(crate) fn view_of_rule(rule: Oid) -> Oid {
+    rule.wrapping_sub(rule_oid(0))
 }
 
 fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
@@ -141,6 +146,7 @@ struct Attribute<'a> {
     has_missing: bool,
     identity: u8,
     generated: u8,
+    collation: Option<&'a str>,
 }
 
 impl<'a> Attribute<'a> {
@@ -156,6 +162,7 @@ impl<'a> Attribute<'a> {
             has_missing: false,
             identity: 0,
             generated: 0,
+            collation: None,
         }
     }
 
@@ -183,7 +190,7 @@ impl<'a> Attribute<'a> {
             .put("attisdropped", false)
             .put("attislocal", true)
             .put("attinhcount", 0i32)
-            .put("attcollation", ty.map_or(0, |t| t.collation))
+            .put("attcollation", programs::column_collation(&self.ty.ty, self.collation))
             .done()
     }
 }
@@ -208,6 +215,7 @@ fn pg_attribute(
                         None => 0,
                     },
                     generated: if c.generated.is_some() { b's' } else { 0 },
+                    collation: c.collation.as_deref(),
                     ..Attribute::plain(oid, &c.name, usize::from(c.id.0), &c.ty)
                 };
                 attribute.row(table)
@@ -287,9 +295,9 @@ fn index_row(
 ) -> Vec<Datum> {
     let keys = index.columns.iter().map(|c| c.column).chain(index.include.iter().copied());
     let keys: Vec<Datum> = keys.map(|c| Datum::Int2(c.0 as i16)).collect();
-    let of_column = |f: &dyn Fn(&ColumnType) -> Oid| {
+    let of_column = |f: &dyn Fn(&ColumnDescriptor) -> Oid| {
         let columns = index.columns.iter().filter_map(|c| stored.column(c.column));
-        vector(SqlType::Oid, columns.map(|c| Datum::Oid(f(&c.ty))).collect())
+        vector(SqlType::Oid, columns.map(|c| Datum::Oid(f(c))).collect())
     };
     let options = index
         .columns
@@ -314,8 +322,11 @@ fn index_row(
         .put("indislive", true)
         .put("indisreplident", false)
         .put("indkey", vector(SqlType::Int2, keys))
-        .put("indcollation", of_column(&|ty| types::by_oid(ty.ty.oid()).map_or(0, |t| t.collation)))
-        .put("indclass", of_column(&|ty| programs::btree_class(&ty.ty)))
+        .put(
+            "indcollation",
+            of_column(&|c| programs::column_collation(&c.ty.ty, c.collation.as_deref())),
+        )
+        .put("indclass", of_column(&|c| programs::btree_class(&c.ty.ty)))
         .put("indoption", vector(SqlType::Int2, options.collect()))
         .put("indpred", index.predicate.as_deref())
         .done()

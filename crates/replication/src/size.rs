@@ -27,6 +27,14 @@ impl Replica {
         bytes_of(self.engine(), &self.descriptor().span)
     }
 
+    /// The same for the part of `span` that this range holds.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn approximate_bytes_within(&self, span: &Span) -> Result<u64> {
+        self.descriptor().span.intersect(span).map_or(Ok(0), |part| bytes_of(self.engine(), &part))
+    }
+
     /// A key with about as much before as after it, both more than nothing. Reads the disk.
     ///
     /// # Errors

@@ -84,6 +84,13 @@ impl sql::ClusterView for View {
             .collect()
     }
 
+    fn file_bytes(&self, span: &core_domain::Span) -> Vec<(u64, u64)> {
+        let of_replica = |replica: &Arc<Replica>| {
+            Some((replica.descriptor().range.0, replica.approximate_bytes_within(span).ok()?))
+        };
+        self.store.groups().iter().filter_map(of_replica).filter(|(_, bytes)| *bytes > 0).collect()
+    }
+
     async fn ask(&self, node: NodeId, question: Bytes, timeout: Duration) -> Result<Bytes, String> {
         let address = self.membership.address(node).ok_or("its address is not known")?;
         let answer = self.transport.call(&address, SQL_SERVICE, question, timeout).await;

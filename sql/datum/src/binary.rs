@@ -21,8 +21,8 @@ use num_traits::{Signed, ToPrimitive, Zero};
 
 use crate::numeric::pow10;
 use crate::{
-    ArrayDim, ArrayValue, ColumnType, Datum, DatumError, Interval, Numeric, RecordValue, Result,
-    SqlType, TypeContext, json, sqlstate, typmod,
+    ArrayDim, ArrayValue, ColumnType, Datum, DatumError, Interval, Numeric, Result, SqlType,
+    TypeContext, json, sqlstate, typmod,
 };
 
 /// Days from 1970-01-01 to 2000-01-01.
@@ -446,7 +446,7 @@ fn read_record(r: &mut Reader<'_>) -> Result<Datum> {
         });
         types.push(ty);
     }
-    Ok(Datum::Record(Arc::new(RecordValue { types: types.into(), fields })))
+    Ok(Datum::record(types, fields))
 }
 
 /// One value from either format of a parameter: 0 text, 1 binary.

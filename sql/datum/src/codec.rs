@@ -12,7 +12,7 @@
 //! | interval | months i32, days i32, then µs as an integer |
 //! | jsonb | tag byte, then by tag: [`mod@jsonb_tag`] |
 //! | array | dimensions u8, (length, lower bound) i32 each, then items |
-//! | record | count u16, type oids u32 each, then items |
+//! | record | count u16, type oids u32 each, then items, then sized field names if it has any |
 //!
 //! Items carry a varint: 0 for NULL, else their length plus one.
 
@@ -20,9 +20,7 @@ use std::sync::Arc;
 
 use num_bigint::BigInt;
 
-use crate::{
-    ArrayDim, ArrayValue, Datum, DatumError, Interval, Jsonb, Numeric, RecordValue, Result, SqlType,
-};
+use crate::{ArrayDim, ArrayValue, Datum, DatumError, Interval, Jsonb, Numeric, Result, SqlType};
 
 const NUMERIC_WIDE_SCALE: u8 = 252;
 const NUMERIC_NEG_INFINITY: u8 = 253;
@@ -87,6 +85,10 @@ pub fn write_datum(datum: &Datum, out: &mut Vec<u8>) {
                 out.extend_from_slice(&oid.to_le_bytes());
             }
             v.fields.iter().for_each(|field| push_item(field, out));
+            for name in v.names.iter().flat_map(|names| names.iter()) {
+                push_varint(name.len() as u64, out);
+                out.extend_from_slice(name.as_bytes());
+            }
         }
     }
 }
@@ -355,7 +357,15 @@ fn read_record(input: &[u8]) -> Result<Option<Datum>> {
             None => return Ok(None),
         }
     }
-    Ok(Some(Datum::Record(Arc::new(RecordValue { types: types.into(), fields }))))
+    let mut names = Vec::new();
+    while !rest.is_empty() {
+        match read_sized(&mut rest).and_then(|name| std::str::from_utf8(name).ok()) {
+            Some(name) => names.push(Arc::from(name)),
+            None => return Ok(None),
+        }
+    }
+    let names = (!names.is_empty()).then(|| names.into());
+    Ok(Some(Datum::named_record(names, types.into(), fields)))
 }
 
 fn read_jsonb(rest: &mut &[u8]) -> Option<Jsonb> {

@@ -62,9 +62,11 @@ pub struct ArrayDim {
     pub lower: i32,
 }
 
-/// Fields with their types, since a record's text and binary forms need them. Names live in the planner.
+/// Fields with their types, since a record's text and binary forms need them.
 #[derive(Debug, Clone)]
 pub struct RecordValue {
+    /// The keys of its JSON form; `None` for `f1`, `f2` and so on. They take no part in comparisons.
+    pub names: Option<Arc<[Arc<str>]>>,
     pub types: Arc<[SqlType]>,
     pub fields: Vec<Datum>,
 }
@@ -123,7 +125,15 @@ impl Datum {
     }
 
     pub fn record(types: impl Into<Arc<[SqlType]>>, fields: Vec<Datum>) -> Datum {
-        Datum::Record(Arc::new(RecordValue { types: types.into(), fields }))
+        Self::named_record(None, types.into(), fields)
+    }
+
+    pub fn named_record(
+        names: Option<Arc<[Arc<str>]>>,
+        types: Arc<[SqlType]>,
+        fields: Vec<Datum>,
+    ) -> Datum {
+        Datum::Record(Arc::new(RecordValue { names, types, fields }))
     }
 
     pub fn void() -> Datum {

@@ -88,7 +88,7 @@ impl Expr {
             Self::Array { elements, ty } => array(elements, &ty.ty, row, ctx),
             Self::Row { fields, shape } => {
                 let fields = eval_all(fields, row, ctx)?;
-                let record = Datum::record(Arc::clone(&shape.types), fields);
+                let record = Datum::named_record(shape.names.clone(), shape.types.clone(), fields);
                 if record_depth(&record) > RECORD_DEPTH_MAX {
                     return Err(too_large());
                 }

@@ -3,14 +3,24 @@
 use crate::cast;
 use crate::context::EvalContext;
 use crate::error::{ExprError, Result, VALUE_BYTES_MAX, check_bytes};
-use crate::registry::RecordShape;
+use crate::registry::field_name;
 use datum::{Datum, Jsonb, SqlType};
 
 /// `to_json(value)`, appended.
 pub(crate) fn write_json(
     value: &Datum,
     ty: &SqlType,
-    shape: Option<&RecordShape>,
+    ctx: &EvalContext<'_>,
+    out: &mut String,
+) -> Result<()> {
+    write_separated(value, ty, ",", ctx, out)
+}
+
+/// The same, with `separator` between the outermost fields or elements.
+pub(crate) fn write_separated(
+    value: &Datum,
+    ty: &SqlType,
+    separator: &str,
     ctx: &EvalContext<'_>,
     out: &mut String,
 ) -> Result<()> {
@@ -39,18 +49,18 @@ pub(crate) fn write_json(
             let element = ty.element_type().unwrap_or_else(|| array.element.clone());
             let mut items = array.items.iter();
             let lengths: Vec<usize> = array.dims.iter().map(|dim| dim.length as usize).collect();
-            write_array(&mut items, &lengths, &element, ctx, out)?;
+            write_array(&mut items, &lengths, &element, separator, ctx, out)?;
         }
         Datum::Record(record) => {
             out.push('{');
             for (index, field) in record.fields.iter().enumerate() {
                 if index > 0 {
-                    out.push(',');
+                    out.push_str(separator);
                 }
-                push_string(&field_name(shape, index), out)?;
+                push_string(&field_name(record.names.as_deref(), index), out)?;
                 out.push(':');
                 let ty = record.types.get(index).cloned().unwrap_or_else(|| field.natural_type());
-                write_json(field, &ty, None, ctx, out)?;
+                write_json(field, &ty, ctx, out)?;
             }
             out.push('}');
         }
@@ -104,6 +114,7 @@ fn write_array<'a>(
     items: &mut impl Iterator<Item = &'a Datum>,
     lengths: &[usize],
     element: &SqlType,
+    separator: &str,
     ctx: &EvalContext<'_>,
     out: &mut String,
 ) -> Result<()> {
@@ -111,12 +122,12 @@ fn write_array<'a>(
     if let Some((length, inner)) = lengths.split_first() {
         for index in 0..*length {
             if index > 0 {
-                out.push(',');
+                out.push_str(separator);
             }
             if inner.is_empty() {
-                write_json(items.next().unwrap_or(&Datum::Null), element, None, ctx, out)?;
+                write_json(items.next().unwrap_or(&Datum::Null), element, ctx, out)?;
             } else {
-                write_array(items, inner, element, ctx, out)?;
+                write_array(items, inner, element, ",", ctx, out)?;
             }
         }
     }
@@ -124,19 +135,8 @@ fn write_array<'a>(
     Ok(())
 }
 
-fn field_name(shape: Option<&RecordShape>, index: usize) -> String {
-    shape
-        .and_then(|shape| shape.names.get(index))
-        .map_or_else(|| format!("f{}", index + 1), |name| name.to_string())
-}
-
 /// `to_jsonb(value)`.
-pub(crate) fn to_jsonb(
-    value: &Datum,
-    ty: &SqlType,
-    shape: Option<&RecordShape>,
-    ctx: &EvalContext<'_>,
-) -> Result<Jsonb> {
+pub(crate) fn to_jsonb(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>) -> Result<Jsonb> {
     Ok(match value {
         Datum::Null => Jsonb::Null,
         Datum::Bool(v) => Jsonb::Bool(*v),
@@ -147,7 +147,7 @@ pub(crate) fn to_jsonb(
             Some(v) => Jsonb::Number(v.into()),
             None => {
                 let mut text = String::new();
-                write_json(value, ty, shape, ctx, &mut text)?;
+                write_json(value, ty, ctx, &mut text)?;
                 datum::json::parse(&text)?
             }
         },

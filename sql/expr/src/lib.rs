@@ -16,6 +16,7 @@
 //! evaluate.rs     Expr on one row                  registry.rs    FunctionDef, BoundFunction, the table of overloads
 //! resolve/        names and types -> overloads     cast.rs        which casts exist, and their kernels
 //! operators/      kernels behind operators         functions/     kernels behind names
+//! regex/          regular expressions              ctype.rs       letters and their cases
 //! aggregates/     accumulators                     window.rs      window functions over one partition
 //! work.rs         cancellation of long loops       same.rs        when two expressions are the same
 //! value_set.rs    long IN lists as hash sets
@@ -28,6 +29,7 @@ pub mod aggregates;
 mod args;
 pub mod cast;
 pub mod context;
+mod ctype;
 mod error;
 mod evaluate;
 mod functions;
@@ -35,7 +37,7 @@ mod json_build;
 mod json_text;
 mod like;
 mod operators;
-mod regex_cache;
+mod regex;
 pub mod registry;
 pub mod resolve;
 mod same;
@@ -48,6 +50,7 @@ pub mod work;
 pub use aggregates::Accumulator;
 pub use cast::BoundCast;
 pub use context::{EvalContext, OwnedContext};
+pub use ctype::Ctype;
 pub use error::{EvalResult, ExprError, Result};
 pub use evaluate::number_key;
 pub use functions::sets::Integers;

@@ -13,19 +13,6 @@ pub(crate) fn matches_bytes(subject: &[u8], pattern: &[u8], ctx: &EvalContext<'_
     run(subject, pattern, false, ctx)
 }
 
-pub(crate) fn matches_ignoring_case(
-    subject: &str,
-    pattern: &str,
-    ctx: &EvalContext<'_>,
-) -> Result<bool> {
-    matches(&folded(subject), &folded(pattern), ctx)
-}
-
-/// Lower case, one character for one and whatever its neighbours are, as PostgreSQL's `lower` has it.
-fn folded(text: &str) -> String {
-    text.chars().map(|c| c.to_lowercase().next().unwrap_or(c)).collect()
-}
-
 /// Greedy with one point to return to: after a `%`, only the latest one matters. The literal text that follows it is
 /// found by a substring search, so only patterns with `_` can take time with the product of both lengths.
 fn run(subject: &[u8], pattern: &[u8], characters: bool, ctx: &EvalContext<'_>) -> Result<bool> {

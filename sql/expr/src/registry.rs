@@ -10,14 +10,16 @@
 //! ```
 //!
 //! A kernel gets its arguments flat: `VARIADIC` arrays are expanded before. What it must know about
-//! types beyond the values (field names, bpchar) is in `Invocation::bound`.
+//! types beyond the values (bpchar, collation) is in `Invocation::bound`.
 
 use crate::aggregates::Accumulator;
 use crate::context::EvalContext;
+use crate::ctype::Ctype;
 use crate::error::{EvalResult, ExprError, Result};
 use crate::tree::Comparison;
 use crate::window::WindowFunction;
 use datum::{ColumnType, Datum, SqlType};
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::{Arc, LazyLock};
@@ -40,11 +42,6 @@ impl Invocation<'_> {
 
     pub fn result_type(&self) -> &SqlType {
         &self.bound.ty.ty
-    }
-
-    /// Field names of a record argument, if the planner knew them.
-    pub fn shape(&self, index: usize) -> Option<&Arc<RecordShape>> {
-        self.bound.arg_shapes.get(index).and_then(Option::as_ref)
     }
 }
 
@@ -128,6 +125,8 @@ pub struct FunctionDef {
     /// A null argument makes a null result (no rows, for set functions) without calling the kernel.
     pub strict: bool,
     pub volatility: Volatility,
+    /// Asks `SessionFacts` about the session or its catalog, so only an executor can call it.
+    pub reads_session: bool,
     pub kind: FunctionKind,
     /// Stable within one version of the program; above PostgreSQL's own.
     pub oid: u32,
@@ -196,15 +195,25 @@ impl fmt::Debug for FuncRef {
 /// Names and types of a record's fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordShape {
-    pub names: Vec<Arc<str>>,
+    /// `None` for ROW(...), whose fields are called `f1`, `f2` and so on.
+    pub names: Option<Arc<[Arc<str>]>>,
     pub types: Arc<[SqlType]>,
 }
 
 impl RecordShape {
-    /// `f1`, `f2`, …: what ROW(...) is called.
     pub fn anonymous(types: impl Into<Arc<[SqlType]>>) -> Self {
-        let types = types.into();
-        Self { names: (1..=types.len()).map(|i| Arc::from(format!("f{i}"))).collect(), types }
+        Self { names: None, types: types.into() }
+    }
+
+    pub fn name(&self, index: usize) -> Cow<'_, str> {
+        field_name(self.names.as_deref(), index)
+    }
+}
+
+pub(crate) fn field_name(names: Option<&[Arc<str>]>, index: usize) -> Cow<'_, str> {
+    match names.and_then(|names| names.get(index)) {
+        Some(name) => Cow::Borrowed(name),
+        None => Cow::Owned(format!("f{}", index + 1)),
     }
 }
 
@@ -213,8 +222,8 @@ impl RecordShape {
 pub struct BoundFunction {
     pub def: FuncRef,
     pub arg_types: Vec<ColumnType>,
-    /// Empty, or per argument the fields of a record.
-    pub arg_shapes: Vec<Option<Arc<RecordShape>>>,
+    /// Which characters are letters, by the collation of the arguments.
+    pub ctype: Ctype,
     pub ty: ColumnType,
     pub result_shape: Option<Arc<RecordShape>>,
     /// The call said VARIADIC: the last argument is an array to be expanded.
@@ -282,6 +291,8 @@ pub struct Registry {
     functions: HashMap<&'static str, Vec<FunctionDef>>,
     operators: HashMap<&'static str, Vec<FunctionDef>>,
     volatility: Option<Volatility>,
+    /// For the definitions that follow.
+    pub(crate) reads_session: bool,
     count: u32,
 }
 
@@ -443,6 +454,7 @@ impl Registry {
             returns: ArgPattern::Any,
             strict,
             volatility: self.volatility.unwrap_or(Volatility::Immutable),
+            reads_session: self.reads_session,
             kind,
             oid: FIRST_OID + self.count,
         }

@@ -6,7 +6,8 @@
 
 use crate::error::{ExprError, Result};
 
-/// Every method has a default that is honest for "no session": absent objects, 0A000 for actions.
+/// The defaults describe no session at all: absent objects, and 0A000. A client never sees them, since
+/// what [reads the session](crate::Expr::reads_session) is only evaluated by its executors.
 pub trait SessionFacts: Send + Sync {
     fn current_user(&self) -> String {
         "shanghai".to_owned()
@@ -66,10 +67,27 @@ pub trait SessionFacts: Send + Sync {
     fn client_port(&self) -> Option<i32> {
         None
     }
+    /// Where this node serves SQL.
+    fn server_address(&self) -> Option<std::net::SocketAddr> {
+        None
+    }
+    fn current_query(&self) -> Option<String> {
+        None
+    }
+    /// Sends the client a WARNING.
+    fn warn(&self, _message: &str) {}
+    /// `setseed`.
+    fn set_random_state(&self, _state: u64) -> Result<()> {
+        Err(ExprError::unsupported("setseed()"))
+    }
+    /// Adds `step` to that state and answers it; `None` if the session has set none.
+    fn advance_random_state(&self, _step: u64) -> Option<u64> {
+        None
+    }
 
     /// `current_setting`; `None`: no such parameter.
-    fn setting(&self, _name: &str) -> Option<String> {
-        None
+    fn setting(&self, _name: &str) -> Result<Option<String>> {
+        Ok(None)
     }
     /// `set_config`; answers the new value.
     fn set_setting(&self, name: &str, _value: Option<&str>, _is_local: bool) -> Result<String> {
@@ -91,11 +109,11 @@ pub trait SessionFacts: Send + Sync {
     }
     /// `pg_get_serial_sequence(table, column)`: the qualified name.
     fn serial_sequence(&self, _table: &str, _column: &str) -> Result<Option<String>> {
-        Ok(None)
+        Err(ExprError::unsupported("pg_get_serial_sequence()"))
     }
     /// `pg_sequence_last_value`.
     fn sequence_last_value(&self, _sequence: u32) -> Result<Option<i64>> {
-        Ok(None)
+        Err(ExprError::unsupported("pg_sequence_last_value()"))
     }
 
     /// The oid behind a possibly qualified and quoted name, as the input of `regclass` reads it.
@@ -137,12 +155,6 @@ pub trait SessionFacts: Send + Sync {
     fn view_definition(&self, _view: u32) -> Option<String> {
         None
     }
-    fn function_definition(&self, _function: u32) -> Option<String> {
-        None
-    }
-    fn trigger_definition(&self, _trigger: u32) -> Option<String> {
-        None
-    }
     /// `obj_description(oid, catalog)`; the catalog is empty when it was not given.
     fn object_description(&self, _object: u32, _catalog: &str) -> Option<String> {
         None
@@ -155,17 +167,37 @@ pub trait SessionFacts: Send + Sync {
     }
     /// `pg_table_is_visible` and its kin; `None`: no such object.
     fn is_visible(&self, _kind: ObjectKind, _oid: u32) -> Option<bool> {
-        Some(true)
+        None
     }
-    /// `has_*_privilege`. `user` is `None` for the current one.
+    /// `pg_get_ruledef`.
+    fn rule_definition(&self, _rule: u32) -> Option<String> {
+        None
+    }
+    /// `pg_describe_object`.
+    fn describe_object(&self, _class: u32, _object: u32, _column: i32) -> Result<Option<String>> {
+        Err(ExprError::unsupported("pg_describe_object()"))
+    }
+    /// `pg_class.relfilenode`; `None` for a relation without storage.
+    fn relation_filenode(&self, _relation: u32) -> Option<u32> {
+        None
+    }
+    /// Whether INSERT, UPDATE and DELETE take the relation, and it has that column if one is given.
+    fn is_updatable(&self, _relation: u32, _column: Option<i16>) -> bool {
+        false
+    }
+    /// Whether a key column of an index is descending, and whether its NULLs come first.
+    fn index_column_order(&self, _index: u32, _column: i32) -> Option<(bool, bool)> {
+        None
+    }
+    /// `has_*_privilege`. `user` is `None` for the current one. `None`: no object has that oid.
     fn has_privilege(
         &self,
         _kind: ObjectKind,
         _user: Option<&str>,
         _object: &ObjectName<'_>,
         _privilege: &str,
-    ) -> Result<bool> {
-        Ok(true)
+    ) -> Result<Option<bool>> {
+        Err(ExprError::unsupported("asking for privileges"))
     }
     /// `pg_has_role`.
     fn has_role(
@@ -174,14 +206,17 @@ pub trait SessionFacts: Send + Sync {
         _role: &ObjectName<'_>,
         _privilege: &str,
     ) -> Result<bool> {
-        Ok(true)
+        Err(ExprError::unsupported("pg_has_role()"))
     }
-    /// Bytes on disk; `None`: no such relation.
+    /// An estimate in bytes; `None`: no such relation.
     fn relation_size(&self, _relation: u32, _which: RelationSize) -> Result<Option<i64>> {
-        Ok(Some(0))
+        Err(ExprError::unsupported("pg_relation_size()"))
     }
     fn database_size(&self, _database: &ObjectName<'_>) -> Result<Option<i64>> {
-        Ok(Some(0))
+        Err(ExprError::unsupported("pg_database_size()"))
+    }
+    fn tablespace_size(&self, _tablespace: &ObjectName<'_>) -> Result<Option<i64>> {
+        Err(ExprError::unsupported("pg_tablespace_size()"))
     }
 
     /// `pg_advisory_lock` and its kin. True if taken; blocks unless `attempt`.
@@ -204,9 +239,13 @@ pub trait SessionFacts: Send + Sync {
     fn cancel_backend(&self, _pid: i32, _terminate: bool) -> Result<bool> {
         Err(ExprError::unsupported("pg_cancel_backend()"))
     }
+    /// Whether that session has ended within `timeout`.
+    fn await_exit(&self, _pid: i32, _timeout: std::time::Duration) -> Result<bool> {
+        Err(ExprError::unsupported("pg_terminate_backend()"))
+    }
     /// `pg_blocking_pids`: the sessions that this one waits for.
     fn blocking_pids(&self, _pid: i32) -> Result<Vec<i32>> {
-        Ok(Vec::new())
+        Err(ExprError::unsupported("pg_blocking_pids()"))
     }
     /// `pg_notify`.
     fn notify(&self, _channel: &str, _payload: &str) -> Result<()> {
@@ -218,7 +257,7 @@ pub trait SessionFacts: Send + Sync {
     }
     /// `pg_notification_queue_usage`: from 0 to 1.
     fn notification_queue_usage(&self) -> Result<f64> {
-        Ok(0.0)
+        Err(ExprError::unsupported("pg_notification_queue_usage()"))
     }
     fn sleep(&self, duration: std::time::Duration) -> Result<()> {
         std::thread::sleep(duration);
@@ -265,7 +304,7 @@ pub enum ObjectName<'a> {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RelationSize {
-    /// `pg_relation_size`: the primary index.
+    /// `pg_relation_size`: the rows of a table, or one index.
     Main,
     /// `pg_table_size`.
     Table,

@@ -365,6 +365,15 @@ impl Expr {
         match self {
             Self::Row { shape, .. } => Some(shape),
             Self::Call { func, .. } => func.result_shape.as_ref(),
+            Self::Case { otherwise: Some(otherwise), branches, .. }
+                if branches.iter().all(|(_, then)| then.as_const().is_some_and(Datum::is_null)) =>
+            {
+                otherwise.shape()
+            }
+            Self::Field { record, index, .. } => match &**record {
+                Self::Row { fields, .. } => fields.get(*index)?.shape(),
+                _ => None,
+            },
             _ => None,
         }
     }
@@ -550,6 +559,10 @@ impl Expr {
 
     pub fn is_volatile(&self) -> bool {
         self.volatility() == Volatility::Volatile
+    }
+
+    pub fn reads_session(&self) -> bool {
+        self.any(&mut |expr| matches!(expr, Self::Call { func, .. } if func.def.reads_session))
     }
 
     /// Depends on no row, parameter or subquery: may be folded if its volatility allows.

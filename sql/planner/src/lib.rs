@@ -39,6 +39,13 @@ pub struct Statement {
     pub(crate) ast: Arc<ast::Stmt>,
     /// AS OF SYSTEM TIME, if it stands in it.
     pub(crate) as_of: Option<Arc<str>>,
+    /// Warnings about options that the parser has dropped.
+    pub(crate) ignored: Vec<String>,
+}
+
+/// The text of a warning about an option that has no effect.
+pub fn ignored_text(what: impl std::fmt::Display, why: &str) -> String {
+    format!("{what} is ignored: {why}")
 }
 
 impl Statement {

@@ -341,12 +341,13 @@ fn alter_table(
         AlterTable::SetNotNull { column, not_null: false } => {
             change.drop_not_null(table, column)?;
         }
-        AlterTable::SetType { column, ty, using, explicit_using } => {
+        AlterTable::SetType { column, ty, collation, using, explicit_using } => {
             let found = change.catalog().table(table);
             let default = found
                 .and_then(|table| table.column_named(column))
                 .and_then(|(_, column)| column.default.clone());
             change.set_type(table, column, ty.clone(), default, *explicit_using)?;
+            change.set_collation(table, column, collation.clone())?;
             let conversions = more.conversions.entry(table).or_default();
             conversions.push((column.clone(), using.clone()));
         }

@@ -80,6 +80,7 @@ pub(crate) async fn execute(
     };
     changed.tables().filter(is_new).try_for_each(|table| check_texts(table, &changed))?;
     let work = carry_out(session, update, &more, ctx).await?;
+    ctx.warn_of_ignored(planned);
     session.txn.at_commit.append(work);
     session.txn.catalog = Some(changed.clone());
     match plan {

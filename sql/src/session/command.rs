@@ -1,11 +1,13 @@
 //! SET, SHOW, RESET, DISCARD, and SQL's own prepared statements.
 
 use super::Session;
+use super::facts::{Deadline, Facts};
 use crate::error::{SqlError, SqlResult};
 use crate::outcome::{Outcome, RowStream};
-use crate::prepared::{ColumnDesc, Statement};
+use crate::prepared::{ColumnDesc, Statement, VersionedPlan};
 use crate::settings::registry::{at, position};
 use crate::settings::{Settings, is_causal_token, join_values};
+use core_domain::TxnOptions;
 use datum::{Datum, SqlType};
 use expr::{BoundCast, CoercionContext};
 use planner::{DiscardTarget, ExecutePlan, PreparePlan, SessionPlan, SettingScope, SettingValue};
@@ -47,9 +49,7 @@ impl Session {
                 "SET"
             }
             SessionPlan::SetSessionAuthorization { role, .. } => {
-                if role.as_deref().is_some_and(|role| *role != *self.core.user) {
-                    return Err(SqlError::unsupported("SET SESSION AUTHORIZATION"));
-                }
+                self.core.check_authorization(role.as_deref())?;
                 "SET"
             }
             SessionPlan::AlterSystem { .. } => {
@@ -102,8 +102,7 @@ impl Session {
     fn reset(&mut self, name: &str, local: bool) -> SqlResult<()> {
         let in_transaction = self.core.in_transaction.load(Ordering::Acquire);
         if is_causal_token(name) {
-            // What has been seen cannot be forgotten: monotonic reads.
-            return Err(SqlError::new("55P02", "parameter \"causal_token\" cannot be reset"));
+            return Err(super::set_config::token_is_not_reset());
         }
         self.core.settings.lock().reset(name, local, in_transaction)
     }
@@ -112,10 +111,7 @@ impl Session {
         let role = role.unwrap_or("none");
         if role != "none" {
             let catalog = self.catalog().await?;
-            // A user that trust admitted without a role may name itself.
-            if catalog.role_named(role).is_none() && *role != *self.core.user {
-                return Err(SqlError::new("22023", format!("role \"{role}\" does not exist")));
-            }
+            self.core.check_role(role, &catalog)?;
         }
         self.core.set("role", role, local)
     }
@@ -224,21 +220,58 @@ impl Session {
                 plan.args.len()
             )));
         }
+        let reads_session = plan.args.iter().any(|arg| arg.reads_session() || arg.is_volatile());
+        let facts = match reads_session {
+            true => Some(self.argument_facts(&prepared.plan()).await?),
+            false => None,
+        };
         let mut params = Vec::with_capacity(plan.args.len());
         for (arg, ty) in plan.args.iter().zip(&prepared.param_types) {
-            params.push(self.argument(arg, ty)?);
+            params.push(self.argument(arg, ty, facts.as_ref())?);
         }
+        drop(facts);
         // What PREPARE has promised holds.
         self.tells_columns = false;
         let current = self.current_plan(&prepared).await?;
         self.execute_plan(&current, &prepared, params).await
     }
 
+    /// For functions in the arguments of EXECUTE, which are evaluated before its statement begins.
+    async fn argument_facts(&mut self, plan: &VersionedPlan) -> SqlResult<Facts> {
+        let in_block = self.txn.block != super::Block::None;
+        let txn = match self.txn.kv.clone().filter(|_| self.txn.snapshot_catalog.is_some()) {
+            Some(txn) => txn,
+            None => {
+                let read_only =
+                    if in_block { self.txn.read_only } else { self.effective.default_read_only };
+                let txn =
+                    self.server.kv.begin(TxnOptions { read_only, ..TxnOptions::default() }).await?;
+                txn.begin_reading(&self.read_wish(plan), &[]).await?;
+                txn
+            }
+        };
+        let limits = self.limits();
+        Ok(Facts {
+            server: self.server.clone(),
+            core: self.core.clone(),
+            catalog: self.catalog().await?,
+            database: self.database.oid,
+            schemas: self.effective.schemas.clone(),
+            txn,
+            deadline: Arc::new(Deadline::at(limits.statement)),
+            limits,
+            locks: Arc::default(),
+            in_block,
+            changed_sequences: self.txn.at_commit.changed_sequences.clone(),
+        })
+    }
+
     /// An argument of EXECUTE, cast to its parameter's type.
-    fn argument(&self, arg: &expr::Expr, ty: &SqlType) -> SqlResult<Datum> {
+    fn argument(&self, arg: &expr::Expr, ty: &SqlType, facts: Option<&Facts>) -> SqlResult<Datum> {
         let types = self.input_context(&[SqlType::Timestamptz]);
-        let facts = self.planning_limits();
-        let eval = expr::EvalContext::new(&types, &facts);
+        let limits = self.planning_limits();
+        let facts = facts.map_or(&limits as &dyn expr::SessionFacts, |facts| facts);
+        let eval = expr::EvalContext::new(&types, facts);
         if let expr::Expr::Unknown { text, .. } = arg {
             return Ok(match text {
                 Some(text) => datum::text::parse(&ty.clone().into(), text, &types)?,

@@ -35,6 +35,10 @@ pub struct SessionCore {
     wake: Notify,
     pub(crate) activity: Mutex<Activity>,
     pub(crate) sequences: Mutex<SessionSequences>,
+    /// What `setseed` has begun.
+    pub(crate) random_state: Mutex<Option<u64>>,
+    /// What `set_config` has left for the session to do.
+    pub(super) setting_requests: Mutex<Vec<super::set_config::Request>>,
     pub(crate) advisory: Advisory,
     /// What the running transaction has said with LISTEN, UNLISTEN and NOTIFY.
     pub(crate) pending: Mutex<Pending>,
@@ -112,6 +116,8 @@ impl SessionCore {
                 state_change: now,
             }),
             sequences: Mutex::default(),
+            random_state: Mutex::default(),
+            setting_requests: Mutex::default(),
             advisory: Advisory::default(),
             pending: Mutex::default(),
             deferred: Mutex::default(),
@@ -145,6 +151,13 @@ impl SessionCore {
     pub(crate) fn notice(&self, notice: Notice) {
         self.notices.lock().push(notice);
         self.has_notices.store(true, Ordering::Release);
+    }
+
+    /// A WARNING, unless the same one is already waiting to be sent.
+    pub(crate) fn warn_once(&self, message: &str) {
+        if !self.notices.lock().iter().any(|notice| notice.message == message) {
+            self.notice(SqlError::warning("01000", message));
+        }
     }
 
     pub fn has_notices(&self) -> bool {
@@ -221,6 +234,11 @@ impl SessionCore {
     pub(crate) fn set(&self, name: &str, value: &str, local: bool) -> SqlResult<()> {
         let in_transaction = self.in_transaction.load(Ordering::Acquire);
         // Without a block, what is local goes with the statement's own transaction.
-        self.settings.lock().set(name, value, local, local || in_transaction)
+        let mut settings = self.settings.lock();
+        settings.set(name, value, local, local || in_transaction)?;
+        let ignored = settings.ignored(name);
+        drop(settings);
+        ignored.iter().for_each(|text| self.warn_once(text));
+        Ok(())
     }
 }

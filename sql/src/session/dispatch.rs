@@ -20,6 +20,7 @@ pub(super) async fn run_plan(
     first: Option<FirstPart>,
 ) -> SqlResult<Outcome> {
     let planned = &plan.planned;
+    ctx.warn_of_ignored(planned);
     let with_rows = |rows: RowStream| {
         let columns = columns.clone().unwrap_or_else(|| Arc::from([]));
         Outcome::Rows { columns, rows }

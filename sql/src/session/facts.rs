@@ -4,14 +4,16 @@ use super::advisory::Wanted;
 use super::core::SessionCore;
 use super::limits::{Limits, cancelled, timed_out, transaction_timed_out};
 use super::lost_race::describe;
+use super::privileges::PG_GLOBAL;
 use crate::error::{About, SqlError, SqlResult};
 use crate::lock_view::LocksSeen;
 use crate::peers::Signal;
 use crate::sequence;
 use crate::server::Server;
 use crate::settings::registry::{at, position};
+use crate::sizes::Sizes;
 use catalog::keys::SequenceState;
-use catalog::{Catalog, CommentKey, deparse};
+use catalog::{Catalog, CommentKey, Relation, deparse};
 use core_domain::{ConsistencyLevel, KvTransaction, TxnId, TxnStatus, WaitPolicy};
 use datum::TypeContext;
 use expr::session_facts::{AdvisoryKey, ObjectKind, ObjectName, RelationSize};
@@ -94,7 +96,7 @@ impl Facts {
     }
 
     /// Waits as long as the statement may.
-    fn wait_for<T>(&self, work: impl Future<Output = SqlResult<T>>) -> SqlResult<T> {
+    pub(super) fn wait_for<T>(&self, work: impl Future<Output = SqlResult<T>>) -> SqlResult<T> {
         block_on(async {
             tokio::select! {
                 biased;
@@ -102,6 +104,10 @@ impl Facts {
                 error = self.interrupted() => Err(error),
             }
         })
+    }
+
+    async fn sizes(&self) -> SqlResult<Sizes<'_>> {
+        Sizes::new(&self.server, &self.txn).await
     }
 
     /// How this session spells names of relations.
@@ -183,27 +189,45 @@ impl SessionFacts for Facts {
         self.core.peer.map(|peer| i32::from(peer.port()))
     }
 
-    fn setting(&self, name: &str) -> Option<String> {
-        if position(name) == Some(at::TRANSACTION_ISOLATION) {
-            return Some(self.txn.options().isolation.as_str().to_owned());
+    fn server_address(&self) -> Option<std::net::SocketAddr> {
+        let nodes = self.server.config.cluster_view.nodes();
+        nodes.iter().find(|node| node.is_local)?.sql_address.parse().ok()
+    }
+
+    fn current_query(&self) -> Option<String> {
+        Some(self.core.activity.lock().query.to_string())
+    }
+
+    fn warn(&self, message: &str) {
+        self.core.warn_once(message);
+    }
+
+    fn set_random_state(&self, state: u64) -> expr::Result<()> {
+        *self.core.random_state.lock() = Some(state);
+        Ok(())
+    }
+
+    fn advance_random_state(&self, step: u64) -> Option<u64> {
+        let mut state = self.core.random_state.lock();
+        *state = state.map(|state| state.wrapping_add(step));
+        *state
+    }
+
+    fn setting(&self, name: &str) -> expr::Result<Option<String>> {
+        match position(name) {
+            Some(at @ (at::TRANSACTION_ISOLATION | at::TRANSACTION_READ_ONLY)) => {
+                Ok(Some(self.mode(at)))
+            }
+            Some(at::LAST_GUARANTEE) => {
+                let error = ExprError::unsupported("current_setting of \"last_guarantee\"");
+                Err(error.with_hint("Use SHOW last_guarantee."))
+            }
+            _ => Ok(self.core.settings.lock().show(name).ok()),
         }
-        self.core.settings.lock().show(name).ok()
     }
 
     fn set_setting(&self, name: &str, value: Option<&str>, is_local: bool) -> expr::Result<String> {
-        if crate::settings::is_causal_token(name) {
-            return Err(ExprError::unsupported("set_config of \"causal_token\" (use SET)"));
-        }
-        match value {
-            Some(value) => self.core.set(name, value, is_local)?,
-            None => {
-                let mut settings = self.core.settings.lock();
-                let in_transaction =
-                    self.core.in_transaction.load(std::sync::atomic::Ordering::Acquire);
-                settings.reset(name, is_local, is_local || in_transaction)?;
-            }
-        }
-        Ok(self.core.settings.lock().show(name)?)
+        Ok(self.set_config(name, value, is_local)?)
     }
 
     fn nextval(&self, sequence: u32) -> expr::Result<i64> {
@@ -352,34 +376,94 @@ impl SessionFacts for Facts {
                 self.catalog.relation_by_oid(oid)?;
                 Some(self.catalog.is_visible(self.database, &self.schemas, oid))
             }
+            // What is built in lies in pg_catalog, which is always searched.
+            ObjectKind::Function | ObjectKind::Type => self.has_oid(kind, oid).then_some(true),
+            ObjectKind::Operator | ObjectKind::OperatorClass | ObjectKind::Collation => {
+                (1..catalog::FIRST_NORMAL_OID).contains(&oid).then_some(true)
+            }
             ObjectKind::Column
             | ObjectKind::Schema
             | ObjectKind::Database
-            | ObjectKind::Function
-            | ObjectKind::Type
             | ObjectKind::Language
             | ObjectKind::Tablespace
-            | ObjectKind::Operator
-            | ObjectKind::OperatorClass
-            | ObjectKind::Collation
             | ObjectKind::Conversion
             | ObjectKind::TextSearch
-            | ObjectKind::Statistics => Some(true),
+            | ObjectKind::Statistics => None,
         }
     }
 
-    fn relation_size(&self, relation: u32, _which: RelationSize) -> expr::Result<Option<i64>> {
-        // Bytes per table are not counted yet; zero is what an empty table would say.
-        Ok(self.catalog.relation_by_oid(relation).map(|_| 0))
+    fn rule_definition(&self, rule: u32) -> Option<String> {
+        deparse::rule_definition(&self.catalog, rule)
+    }
+
+    fn describe_object(
+        &self,
+        class: u32,
+        object: u32,
+        column: i32,
+    ) -> expr::Result<Option<String>> {
+        let described =
+            deparse::describe_object(&self.catalog, self.spelling(), class, object, column);
+        Ok(described.map_err(SqlError::from)?)
+    }
+
+    fn relation_filenode(&self, relation: u32) -> Option<u32> {
+        match self.catalog.relation_by_oid(relation)? {
+            Relation::Table(table) => Some(table.id.number),
+            Relation::Index(..) | Relation::Sequence(_) => Some(relation),
+            Relation::View(_) | Relation::Virtual(_) => None,
+        }
+    }
+
+    fn is_updatable(&self, relation: u32, column: Option<i16>) -> bool {
+        self.catalog.table(relation).is_some() && column.is_none_or(|number| number > 0)
+    }
+
+    fn index_column_order(&self, index: u32, column: i32) -> Option<(bool, bool)> {
+        let (_, index) = self.catalog.index(index)?;
+        let column = index.columns.get(usize::try_from(column).ok()?.checked_sub(1)?)?;
+        Some((column.descending, column.nulls_first))
+    }
+
+    fn has_privilege(
+        &self,
+        kind: ObjectKind,
+        user: Option<&str>,
+        object: &ObjectName<'_>,
+        privilege: &str,
+    ) -> expr::Result<Option<bool>> {
+        Ok(self.privilege(kind, user, object, privilege)?)
+    }
+
+    fn has_role(
+        &self,
+        user: Option<&str>,
+        role: &ObjectName<'_>,
+        privilege: &str,
+    ) -> expr::Result<bool> {
+        Ok(self.membership(user, role, privilege)?)
+    }
+
+    fn relation_size(&self, relation: u32, which: RelationSize) -> expr::Result<Option<i64>> {
+        let Some(relation) = self.catalog.relation_by_oid(relation) else { return Ok(None) };
+        Ok(Some(self.wait_for(async { self.sizes().await?.of_relation(&relation, which).await })?))
     }
 
     fn database_size(&self, database: &ObjectName<'_>) -> expr::Result<Option<i64>> {
-        let known = match database {
-            ObjectName::Oid(oid) => self.catalog.database(*oid).is_some(),
-            ObjectName::Name(name) => self.catalog.database_named(name).is_some(),
-            ObjectName::Column { .. } => false,
-        };
-        Ok(known.then_some(0))
+        let Some(oid) = self.find(ObjectKind::Database, database)? else { return Ok(None) };
+        let tables = self.catalog.tables_of(oid).collect();
+        Ok(Some(self.wait_for(async { self.sizes().await?.of_tables(tables).await })?))
+    }
+
+    fn tablespace_size(&self, tablespace: &ObjectName<'_>) -> expr::Result<Option<i64>> {
+        let Some(oid) = self.find(ObjectKind::Tablespace, tablespace)? else { return Ok(None) };
+        Ok(Some(self.wait_for(async {
+            let sizes = self.sizes().await?;
+            match oid {
+                PG_GLOBAL => sizes.of_catalog().await,
+                _ => sizes.of_tables(self.catalog.tables().collect()).await,
+            }
+        })?))
     }
 
     fn advisory_lock(
@@ -454,6 +538,25 @@ impl SessionFacts for Facts {
         };
         self.core.notice(SqlError::warning("01000", text));
         Ok(false)
+    }
+
+    fn await_exit(&self, pid: i32, timeout: Duration) -> expr::Result<bool> {
+        const POLL_INTERVAL: Duration = Duration::from_millis(50);
+        let started = Instant::now();
+        Ok(self.wait_for(async {
+            while self.server.report_of_all(&self.core).await.sessions.iter().any(|s| s.pid == pid)
+            {
+                if started.elapsed() >= timeout {
+                    let ms = timeout.as_millis();
+                    self.warn(&format!(
+                        "backend with PID {pid} did not terminate within {ms} milliseconds"
+                    ));
+                    return Ok(false);
+                }
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+            Ok(true)
+        })?)
     }
 
     fn blocking_pids(&self, pid: i32) -> expr::Result<Vec<i32>> {

@@ -55,9 +55,11 @@ mod planning;
 mod point;
 mod point_write;
 pub mod portal;
+mod privileges;
 pub(crate) mod provisional;
 mod ranges;
 mod resolve;
+mod set_config;
 pub(crate) mod statement;
 mod tables;
 pub(crate) mod transaction;
@@ -73,9 +75,7 @@ use crate::server::Server;
 use crate::settings::Effective;
 use crate::settings::registry::at;
 use catalog::DatabaseDescriptor;
-use core_domain::{
-    CausalToken, ConsistencyLevel, Guarantee, ReadWish, Timestamp, TokenError, TxnOptions,
-};
+use core_domain::{CausalToken, Guarantee, Timestamp};
 use datum::{SqlType, TypeContext};
 use parking_lot::Mutex;
 use portal::Portal;
@@ -281,43 +281,6 @@ impl Session {
     }
 
     // ---- causal token and receipt ----
-
-    /// `SET causal_token`: from now on nothing older than it is shown.
-    async fn accept_token(&mut self, text: &str) -> SqlResult<()> {
-        if text.trim().is_empty() {
-            return Ok(());
-        }
-        let config = &self.server.config;
-        let open = |now| CausalToken::open(text, &config.token_key, config.cluster, now);
-        // The schema was read at a snapshot, too: after a restart that is all that is known.
-        let newest_seen = self.server.newest_seen().max(self.server.catalog.since_all());
-        let token = match open(newest_seen) {
-            // Another node may have given it out: what replicas here have by now was no future by then. Else the oracle
-            // is asked.
-            Err(TokenError::FromTheFuture) => {
-                match open(self.shown_here().await.unwrap_or_default()) {
-                    Err(TokenError::FromTheFuture) => open(self.await_oracle().await?),
-                    answer => answer,
-                }
-            }
-            answer => answer,
-        };
-        let token = token.map_err(|error| {
-            SqlError::new("22023", format!("invalid value for parameter \"causal_token\": {error}"))
-        })?;
-        self.seen = self.seen.max(token.timestamp);
-        token.dots.into_iter().for_each(|dot| self.note_dot(dot));
-        self.publish_token();
-        Ok(())
-    }
-
-    /// Up to where an eventual session of this node would see now.
-    async fn shown_here(&self) -> SqlResult<Timestamp> {
-        let options = TxnOptions { read_only: true, ..TxnOptions::default() };
-        let txn = self.server.kv.begin(options).await?;
-        let wish = ReadWish { level: ConsistencyLevel::Eventual, ..ReadWish::default() };
-        Ok(txn.begin_reading(&wish, &[]).await?)
-    }
 
     /// The receipt of a new statement: rows of earlier ones have nothing to say in it any more.
     fn new_receipt(&mut self) -> &mut Guarantee {

@@ -121,12 +121,14 @@ impl Session {
         let drained = Progress::decode(stored.as_deref())?.counter;
         Ok((drained >= dot.counter).then_some(snapshot))
     }
+}
 
+impl crate::server::Server {
     /// The oracle's time, by which a token is checked; in a cut-off minority as soon as that is over.
-    pub(super) async fn await_oracle(&self) -> SqlResult<Timestamp> {
-        let deadline = Instant::now() + self.effective.causal_timeout.max(LOOK);
+    pub(super) async fn await_oracle(&self, timeout: Duration) -> SqlResult<Timestamp> {
+        let deadline = Instant::now() + timeout.max(LOOK);
         loop {
-            match timeout_at(deadline, self.server.kv.now()).await {
+            match timeout_at(deadline, self.kv.now()).await {
                 Ok(Err(KvError::Unavailable { .. })) if Instant::now() < deadline => {
                     tokio::time::sleep(PAUSE).await;
                 }

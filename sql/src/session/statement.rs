@@ -100,7 +100,9 @@ impl Session {
         let shown = self.shown_text.take();
         self.note_activity("active", Some(shown.as_ref().unwrap_or(&prepared.text)));
         let limits = self.limits();
+        self.carry_out_setting_requests();
         let mut outcome = self.execute_prepared(prepared, params).await;
+        self.carry_out_setting_requests();
         if let Err(error) = &mut outcome {
             Box::pin(self.name_the_winner(error, limits)).await;
         }

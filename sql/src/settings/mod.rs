@@ -145,6 +145,34 @@ impl Settings {
         self.slots[at].value()
     }
 
+    /// What RESET returns to.
+    pub fn reset_value(&self, at: usize) -> &str {
+        &self.slots[at].reset
+    }
+
+    /// `pg_settings.source`. Values of the role, the database and the connection are not told apart.
+    pub fn source(&self, at: usize) -> &'static str {
+        let slot = &self.slots[at];
+        if slot.local.is_some() || slot.session.is_some() {
+            "session"
+        } else if *slot.reset == *SPECS[at].default {
+            "default"
+        } else {
+            "client"
+        }
+    }
+
+    /// The warning for a setting whose current value asks for something that does not happen.
+    pub fn ignored(&self, name: &str) -> Option<String> {
+        let at = position(name)?;
+        let why = SPECS[at].ignored?;
+        let value = &**self.get(at);
+        let is_plain_locale =
+            name.starts_with("lc_") && matches!(value, "POSIX" | "C.UTF-8" | "C.utf8");
+        (value != SPECS[at].default && !is_plain_locale)
+            .then(|| planner::ignored_text(format_args!("parameter \"{}\"", SPECS[at].name), why))
+    }
+
     /// The name as `SHOW` heads its column.
     pub fn canonical_name(name: &str) -> String {
         position(name).map_or_else(|| name.to_owned(), |at| SPECS[at].name.to_owned())

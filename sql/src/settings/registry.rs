@@ -1,7 +1,8 @@
 //! The settings that exist: names, defaults and domains as in PostgreSQL 15, plus ours.
 //!
 //! A setting that would change what the server does, and does not yet, is not listed with values
-//! other than the one that is true: `SET` to anything else is an error. Those that only tune
+//! other than the one that is true: `SET` to anything else is an error, or a warning where scripts set it.
+//! Those that only tune
 //! PostgreSQL's own planner or memory are accepted and shown, as hints that we do not need.
 
 /// What values a setting takes.
@@ -58,6 +59,8 @@ pub struct Spec {
     /// Reported to the driver as ParameterStatus.
     pub report: bool,
     pub description: &'static str,
+    /// Why another value than the default has no effect; SET warns of it.
+    pub ignored: Option<&'static str>,
 }
 
 const fn user(
@@ -66,17 +69,33 @@ const fn user(
     domain: Domain,
     description: &'static str,
 ) -> Spec {
-    Spec { name, default, domain, scope: Scope::Session, report: false, description }
+    Spec { name, default, domain, scope: Scope::Session, report: false, description, ignored: None }
 }
 
 const fn fixed(name: &'static str, default: &'static str, description: &'static str) -> Spec {
-    Spec { name, default, domain: Domain::Text, scope: Scope::Internal, report: false, description }
+    Spec {
+        name,
+        default,
+        domain: Domain::Text,
+        scope: Scope::Internal,
+        report: false,
+        description,
+        ignored: None,
+    }
 }
 
 const fn reported(mut spec: Spec) -> Spec {
     spec.report = true;
     spec
 }
+
+const fn ignored(mut spec: Spec, why: &'static str) -> Spec {
+    spec.ignored = Some(why);
+    spec
+}
+
+const ONE_LOCALE: &str = "messages and formats are those of the C locale";
+const ONE_LOG: &str = "the node's --log flag says what is logged";
 
 const MS: Domain = Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::Milliseconds };
 const COUNT: Domain = Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::None };
@@ -246,17 +265,34 @@ pub static SPECS: &[Spec] = &[
     reported(fixed("in_hot_standby", "off", "Shows whether hot standby is currently active.")),
     fixed("lc_collate", "C", "Shows the collation order locale."),
     fixed("lc_ctype", "C.UTF-8", "Shows the character classification and case conversion locale."),
-    user("lc_messages", "C", Domain::Text, "Sets the language in which messages are displayed."),
-    user("lc_monetary", "C", Domain::Text, "Sets the locale for formatting monetary amounts."),
-    user("lc_numeric", "C", Domain::Text, "Sets the locale for formatting numbers."),
-    user("lc_time", "C", Domain::Text, "Sets the locale for formatting date and time values."),
+    ignored(
+        user(
+            "lc_messages",
+            "C",
+            Domain::Text,
+            "Sets the language in which messages are displayed.",
+        ),
+        ONE_LOCALE,
+    ),
+    ignored(
+        user("lc_monetary", "C", Domain::Text, "Sets the locale for formatting monetary amounts."),
+        ONE_LOCALE,
+    ),
+    ignored(
+        user("lc_numeric", "C", Domain::Text, "Sets the locale for formatting numbers."),
+        ONE_LOCALE,
+    ),
+    ignored(
+        user("lc_time", "C", Domain::Text, "Sets the locale for formatting date and time values."),
+        ONE_LOCALE,
+    ),
     fixed("block_size", "8192", "Shows the size of a disk block."),
     fixed("max_identifier_length", "63", "Shows the maximum identifier length."),
     fixed("max_index_keys", "32", "Shows the maximum number of index keys."),
     fixed("max_function_args", "100", "Shows the maximum number of function arguments."),
     fixed("max_connections", "1000", "Sets the maximum number of concurrent connections."),
     fixed("data_checksums", "on", "Shows whether data checksums are turned on."),
-    fixed("wal_level", "logical", "Sets the level of information written to the log."),
+    fixed("wal_level", "replica", "Sets the level of information written to the log."),
     fixed("fsync", "on", "Forces synchronization of updates to disk."),
     // More is given than asked for.
     user(
@@ -302,25 +338,40 @@ pub static SPECS: &[Spec] = &[
         MS,
         "Sets the maximum allowed duration of any transaction within a session.",
     ),
-    user("tcp_keepalives_idle", "0", COUNT, "Time between issuing TCP keepalives."),
-    user("tcp_keepalives_interval", "0", COUNT, "Time between TCP keepalive retransmits."),
-    user("tcp_keepalives_count", "0", COUNT, "Maximum number of TCP keepalive retransmits."),
+    ignored(
+        user("tcp_keepalives_idle", "0", COUNT, "Time between issuing TCP keepalives."),
+        "a session cannot change its socket",
+    ),
+    ignored(
+        user("tcp_keepalives_interval", "0", COUNT, "Time between TCP keepalive retransmits."),
+        "a session cannot change its socket",
+    ),
+    ignored(
+        user("tcp_keepalives_count", "0", COUNT, "Maximum number of TCP keepalive retransmits."),
+        "a session cannot change its socket",
+    ),
     user("check_function_bodies", "on", Domain::Bool, "Checks routine bodies at CREATE time."),
     user("row_security", "on", Domain::Bool, "Enables row security."),
     user("xmloption", "content", Domain::Enum(&["content", "document"]), "XML data option."),
     user("default_with_oids", "off", Domain::Enum(&["off"]), "Tables have no OIDs."),
     user("escape_string_warning", "on", Domain::Bool, "Warns about backslashes in strings."),
-    user(
-        "backslash_quote",
-        "safe_encoding",
-        Domain::Enum(&["safe_encoding", "on", "off"]),
-        "Sets whether \"\\'\" is allowed in string literals.",
+    ignored(
+        user(
+            "backslash_quote",
+            "safe_encoding",
+            Domain::Enum(&["safe_encoding", "on", "off"]),
+            "Sets whether \"\\'\" is allowed in string literals.",
+        ),
+        "it is always allowed in escape strings",
     ),
-    user(
-        "quote_all_identifiers",
-        "off",
-        Domain::Bool,
-        "When generating SQL fragments, quote all identifiers.",
+    ignored(
+        user(
+            "quote_all_identifiers",
+            "off",
+            Domain::Bool,
+            "When generating SQL fragments, quote all identifiers.",
+        ),
+        "names are quoted only where they need it",
     ),
     user(
         "session_replication_role",
@@ -384,20 +435,37 @@ pub static SPECS: &[Spec] = &[
         "Has no effect here.",
     ),
     user("deadlock_timeout", "1000", MS, "Deadlocks are found without waiting."),
-    user("log_min_messages", "warning", LEVELS, "Sets the message levels that are logged."),
-    user(
-        "log_statement",
-        "none",
-        Domain::Enum(&["none", "ddl", "mod", "all"]),
-        "Has no effect here.",
+    ignored(
+        user("log_min_messages", "warning", LEVELS, "Sets the message levels that are logged."),
+        ONE_LOG,
     ),
-    user(
-        "log_min_duration_statement",
-        "-1",
-        Domain::Int { min: -1, max: i32::MAX as i64, unit: Unit::Milliseconds },
-        "Has no effect here.",
+    ignored(
+        user(
+            "log_statement",
+            "none",
+            Domain::Enum(&["none", "ddl", "mod", "all"]),
+            "Has no effect here.",
+        ),
+        ONE_LOG,
     ),
-    user("track_activities", "on", Domain::Bool, "Collects information about executing commands."),
+    ignored(
+        user(
+            "log_min_duration_statement",
+            "-1",
+            Domain::Int { min: -1, max: i32::MAX as i64, unit: Unit::Milliseconds },
+            "Has no effect here.",
+        ),
+        ONE_LOG,
+    ),
+    ignored(
+        user(
+            "track_activities",
+            "on",
+            Domain::Bool,
+            "Collects information about executing commands.",
+        ),
+        "activity is always tracked",
+    ),
     user("default_toast_compression", "lz4", Domain::Enum(&["pglz", "lz4"]), "Has no effect here."),
     user("gin_fuzzy_search_limit", "0", COUNT, "Has no effect here."),
     user("vacuum_cost_delay", "0", COUNT, "Has no effect here."),

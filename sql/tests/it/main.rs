@@ -4,6 +4,7 @@ mod constraints;
 mod copying;
 mod hand_off;
 mod harness;
+mod ignored_options;
 #[path = "../../../crates/query/tests/it/support/mod.rs"]
 mod in_process_cluster;
 mod large_statements;
@@ -13,6 +14,7 @@ mod past;
 mod peers;
 mod queries;
 mod schema;
+mod set_config;
 mod settings;
 mod spilling;
 mod statements;

@@ -29,6 +29,7 @@ mod schema_changes;
 mod scripts;
 mod semantics;
 mod sessions;
+mod sizes;
 mod slow_links;
 mod splits;
 

@@ -5,7 +5,7 @@ use crate::context::EvalContext;
 use crate::error::{EvalResult, ExprError, Result, check_bytes};
 use crate::evaluate::stack_arrays;
 use crate::json_build;
-use crate::registry::{RecordShape, Registry};
+use crate::registry::Registry;
 use datum::{ColumnType, Datum, Jsonb, SqlType};
 use std::sync::Arc;
 
@@ -161,7 +161,6 @@ impl Accumulator for Joined {
 /// `json_agg`: `[1, 2]` on one line, rows of records each on a line of their own.
 struct JsonList {
     ty: ColumnType,
-    shape: Option<Arc<RecordShape>>,
     binary: bool,
     values: Vec<Datum>,
     bytes: Bytes,
@@ -171,7 +170,6 @@ impl JsonList {
     fn of(bound: &crate::BoundFunction, binary: bool) -> Self {
         Self {
             ty: bound.arg_types.first().cloned().unwrap_or_else(|| SqlType::Text.into()),
-            shape: bound.arg_shapes.first().cloned().flatten(),
             binary,
             values: Vec::new(),
             bytes: Bytes::default(),
@@ -200,12 +198,11 @@ impl Accumulator for JsonList {
         if self.values.is_empty() {
             return Ok(Datum::Null);
         }
-        let shape = self.shape.as_deref();
         if self.binary {
             let items = self
                 .values
                 .iter()
-                .map(|value| json_build::to_jsonb(value, &self.ty.ty, shape, ctx))
+                .map(|value| json_build::to_jsonb(value, &self.ty.ty, ctx))
                 .collect::<Result<_>>()?;
             return Ok(Datum::Jsonb(Arc::new(Jsonb::Array(items))));
         }
@@ -218,7 +215,7 @@ impl Accumulator for JsonList {
             if index > 0 {
                 out.push_str(between);
             }
-            json_build::write_json(value, &self.ty.ty, shape, ctx, &mut out)?;
+            json_build::write_json(value, &self.ty.ty, ctx, &mut out)?;
         }
         out.push(']');
         Ok(Datum::Json(out.into()))
@@ -231,7 +228,6 @@ impl Accumulator for JsonList {
 
 struct JsonMap {
     types: [SqlType; 2],
-    shape: Option<Arc<RecordShape>>,
     binary: bool,
     pairs: Vec<(String, Datum)>,
     bytes: Bytes,
@@ -241,13 +237,7 @@ impl JsonMap {
     fn of(bound: &crate::BoundFunction, binary: bool) -> Self {
         let ty =
             |index: usize| bound.arg_types.get(index).map_or(SqlType::Text, |ty| ty.ty.clone());
-        Self {
-            types: [ty(0), ty(1)],
-            shape: bound.arg_shapes.get(1).cloned().flatten(),
-            binary,
-            pairs: Vec::new(),
-            bytes: Bytes::default(),
-        }
+        Self { types: [ty(0), ty(1)], binary, pairs: Vec::new(), bytes: Bytes::default() }
     }
 }
 
@@ -285,13 +275,12 @@ impl Accumulator for JsonMap {
         if self.pairs.is_empty() {
             return Ok(Datum::Null);
         }
-        let shape = self.shape.as_deref();
         if self.binary {
             let entries = self
                 .pairs
                 .iter()
                 .map(|(key, value)| {
-                    let value = json_build::to_jsonb(value, &self.types[1], shape, ctx)?;
+                    let value = json_build::to_jsonb(value, &self.types[1], ctx)?;
                     Ok((key.as_str().into(), value))
                 })
                 .collect::<Result<_>>()?;
@@ -304,7 +293,7 @@ impl Accumulator for JsonMap {
             }
             json_build::push_string(key, &mut out)?;
             out.push_str(" : ");
-            json_build::write_json(value, &self.types[1], shape, ctx, &mut out)?;
+            json_build::write_json(value, &self.types[1], ctx, &mut out)?;
         }
         out.push_str(" }");
         Ok(Datum::Json(out.into()))

@@ -3,9 +3,15 @@
 use crate::args::{int4, oid, text};
 use crate::cast;
 use crate::error::{EvalResult, ExprError};
-use crate::registry::{Invocation, Registry, Volatility};
+use crate::registry::{FuncRef, Invocation, Registry, Volatility};
 use crate::session_facts::{ObjectKind, ObjectName, RelationSize};
 use datum::{ColumnType, Datum, Numeric, SqlType};
+
+/// PostgreSQL's encodings, in the order of their numbers.
+const ENCODINGS: &str = "SQL_ASCII EUC_JP EUC_CN EUC_KR EUC_TW EUC_JIS_2004 UTF8 MULE_INTERNAL \
+    LATIN1 LATIN2 LATIN3 LATIN4 LATIN5 LATIN6 LATIN7 LATIN8 LATIN9 LATIN10 WIN1256 WIN1258 WIN866 \
+    WIN874 KOI8R WIN1251 WIN1252 ISO_8859_5 ISO_8859_6 ISO_8859_7 ISO_8859_8 WIN1250 WIN1253 \
+    WIN1254 WIN1255 WIN1257 KOI8U SJIS BIG5 GBK UHC GB18030 JOHAB SHIFT_JIS_2004";
 
 pub(super) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
@@ -47,9 +53,10 @@ fn register_definitions(r: &mut Registry) {
             Ok(call.ctx.facts.view_definition(view).into())
         });
     }
+    // No objects of these kinds exist.
     for signature in [
-        "pg_get_ruledef(oid) text",
-        "pg_get_ruledef(oid, bool) text",
+        "pg_get_triggerdef(oid) text",
+        "pg_get_triggerdef(oid, bool) text",
         "pg_get_statisticsobjdef(oid) text",
         "pg_get_statisticsobjdef_columns(oid) text",
         "pg_get_partition_constraintdef(oid) text",
@@ -57,34 +64,45 @@ fn register_definitions(r: &mut Registry) {
     ] {
         r.strict(signature, |_, _| Ok(Datum::Null));
     }
-    for signature in ["pg_get_triggerdef(oid) text", "pg_get_triggerdef(oid, bool) text"] {
-        r.strict(signature, |args, call| {
-            Ok(call.ctx.facts.trigger_definition(oid(args, 0)?).into())
-        });
+    for signature in ["pg_get_ruledef(oid) text", "pg_get_ruledef(oid, bool) text"] {
+        r.strict(signature, |args, call| Ok(call.ctx.facts.rule_definition(oid(args, 0)?).into()));
     }
-    r.strict("pg_get_functiondef(oid) text", |args, call| {
-        Ok(call.ctx.facts.function_definition(oid(args, 0)?).into())
+    r.strict("pg_get_functiondef(oid) text", |args, _| match function(oid(args, 0)?) {
+        Some(_) => Err(ExprError::unsupported("pg_get_functiondef() of a built-in function")),
+        None => Ok(Datum::Null),
     });
     for signature in
         ["pg_get_function_arguments(oid) text", "pg_get_function_identity_arguments(oid) text"]
     {
         r.strict(signature, |args, _| {
-            let wanted = oid(args, 0)?;
-            let found = crate::registry::all_functions().into_iter().find(|def| def.oid == wanted);
+            let found = function(oid(args, 0)?);
             Ok(found
                 .map(|def| def.args.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "))
                 .into())
         });
     }
     r.strict("pg_get_function_result(oid) text", |args, _| {
-        let wanted = oid(args, 0)?;
-        let found = crate::registry::all_functions().into_iter().find(|def| def.oid == wanted);
+        let found = function(oid(args, 0)?);
         Ok(found
             .map(|def| format!("{}{}", if def.returns_set() { "SETOF " } else { "" }, def.returns))
             .into())
     });
-    r.strict("pg_get_function_arg_default(oid, int4) text", |_, _| Ok(Datum::Null));
+    r.strict("pg_get_function_arg_default(oid, int4) text", |args, _| {
+        let number = int4(args, 1)?;
+        let default = function(oid(args, 0)?).and_then(|def| {
+            let from_end = def.args.len().checked_sub(usize::try_from(number).ok()?)?;
+            Some(match *def.0.defaults.iter().rev().nth(from_end)? {
+                "null" => "NULL".to_owned(),
+                text => format!("'{text}'"),
+            })
+        });
+        Ok(default.into())
+    });
     r.strict("pg_get_function_sqlbody(oid) text", |_, _| Ok(Datum::Null));
+}
+
+fn function(oid: u32) -> Option<FuncRef> {
+    crate::registry::all_functions().into_iter().find(|def| def.oid == oid)
 }
 
 fn relation(name: &str, call: &Invocation<'_>) -> crate::Result<u32> {
@@ -163,20 +181,14 @@ fn register_names(r: &mut Registry) {
         Ok(name.unwrap_or_else(|| format!("unknown (OID={role})")).into())
     });
     r.strict("pg_encoding_to_char(int4) name", |args, _| {
-        Ok(Datum::text(match int4(args, 0)? {
-            0 => "SQL_ASCII",
-            6 => "UTF8",
-            8 => "LATIN1",
-            _ => "",
-        }))
+        let number = usize::try_from(int4(args, 0)?).ok();
+        Ok(number.and_then(|n| ENCODINGS.split_whitespace().nth(n)).unwrap_or("").into())
     });
     r.strict("pg_char_to_encoding(name) int4", |args, _| {
-        Ok(Datum::Int4(match text(args, 0)?.to_ascii_lowercase().replace('-', "").as_str() {
-            "sql_ascii" => 0,
-            "utf8" | "unicode" => 6,
-            "latin1" => 8,
-            _ => -1,
-        }))
+        let plain = |name: &str| name.to_ascii_uppercase().replace(['-', '_'], "");
+        let wanted = plain(text(args, 0)?).replace("UNICODE", "UTF8");
+        let number = ENCODINGS.split_whitespace().position(|name| plain(name) == wanted);
+        Ok(Datum::Int4(number.map_or(-1, |n| n as i32)))
     });
     for signature in [
         "to_regclass(text) regclass",
@@ -234,11 +246,16 @@ fn register_sizes(r: &mut Registry) {
     r.strict("pg_database_size(oid) int8", |args, call| {
         Ok(call.ctx.facts.database_size(&ObjectName::Oid(oid(args, 0)?))?.into())
     });
-    for signature in ["pg_tablespace_size(name) int8", "pg_tablespace_size(oid) int8"] {
-        r.strict(signature, |_, _| Ok(Datum::Int8(0)));
-    }
+    r.strict("pg_tablespace_size(name) int8", |args, call| {
+        Ok(call.ctx.facts.tablespace_size(&ObjectName::Name(text(args, 0)?))?.into())
+    });
+    r.strict("pg_tablespace_size(oid) int8", |args, call| {
+        Ok(call.ctx.facts.tablespace_size(&ObjectName::Oid(oid(args, 0)?))?.into())
+    });
     r.strict("pg_tablespace_location(oid) text", |_, _| Ok(Datum::text("")));
-    r.strict("pg_relation_filenode(regclass) oid", |args, _| Ok(args[0].clone()));
+    r.strict("pg_relation_filenode(regclass) oid", |args, call| {
+        Ok(call.ctx.facts.relation_filenode(oid(args, 0)?).into())
+    });
     r.strict("pg_size_pretty(int8) text", |args, _| {
         Ok(size_pretty(crate::args::int8(args, 0)?).into())
     });
@@ -312,14 +329,8 @@ fn size_bytes(input: &str) -> EvalResult {
 }
 
 fn register_odds(r: &mut Registry) {
-    // No partitions, no access lists beyond the owner's.
-    r.set("pg_partition_ancestors(regclass) regclass", |args, _| Ok(vec![vec![args[0].clone()]]));
-    r.strict("acldefault(\"char\", oid) text[]", |_, _| Ok(Datum::Null));
-    r.set_of(
-        "aclexplode(text[]) record",
-        "grantor oid, grantee oid, privilege_type text, is_grantable bool",
-        |_, _| Ok(Vec::new()),
-    );
+    // There are no partitions.
+    r.set("pg_partition_ancestors(regclass) regclass", |_, _| Ok(Vec::new()));
     r.set_of(
         "pg_options_to_table(text[]) record",
         "option_name text, option_value text",
@@ -336,28 +347,48 @@ fn register_odds(r: &mut Registry) {
         },
     );
     r.strict("pg_relation_is_publishable(regclass) bool", |_, _| Ok(Datum::Bool(false)));
-    r.strict("pg_relation_is_updatable(regclass, bool) int4", |_, _| Ok(Datum::Int4(28)));
-    r.strict("pg_column_is_updatable(regclass, int2, bool) bool", |_, _| Ok(Datum::Bool(true)));
-    r.strict("pg_index_column_has_property(regclass, int4, text) bool", |args, _| {
-        Ok(match text(args, 2)? {
-            "asc" | "orderable" | "returnable" | "nulls_last" => Datum::Bool(true),
-            "desc" | "nulls_first" | "distance_orderable" => Datum::Bool(false),
-            "search_array" | "search_nulls" => Datum::Bool(true),
+    r.strict("pg_relation_is_updatable(regclass, bool) int4", |args, call| {
+        const UPDATE_INSERT_DELETE: i32 = 4 | 8 | 16;
+        let is_updatable = call.ctx.facts.is_updatable(oid(args, 0)?, None);
+        Ok(Datum::Int4(if is_updatable { UPDATE_INSERT_DELETE } else { 0 }))
+    });
+    r.strict("pg_column_is_updatable(regclass, int2, bool) bool", |args, call| {
+        let column = args[1].as_i64().map(|number| number as i16);
+        Ok(call.ctx.facts.is_updatable(oid(args, 0)?, column).into())
+    });
+    r.strict("pg_index_column_has_property(regclass, int4, text) bool", |args, call| {
+        let order = call.ctx.facts.index_column_order(oid(args, 0)?, int4(args, 1)?);
+        let Some((descending, nulls_first)) = order else { return Ok(Datum::Null) };
+        Ok(match text(args, 2)?.to_ascii_lowercase().as_str() {
+            "asc" => Datum::Bool(!descending),
+            "desc" => Datum::Bool(descending),
+            "nulls_first" => Datum::Bool(nulls_first),
+            "nulls_last" => Datum::Bool(!nulls_first),
+            "orderable" | "returnable" | "search_array" | "search_nulls" => Datum::Bool(true),
+            "distance_orderable" => Datum::Bool(false),
             _ => Datum::Null,
         })
     });
     r.strict("pg_indexam_has_property(oid, text) bool", |args, _| {
-        Ok(match text(args, 1)? {
-            "can_order" | "can_unique" | "can_multi_col" | "can_include" => Datum::Bool(true),
-            "can_exclude" => Datum::Bool(false),
+        const BTREE: u32 = 403;
+        Ok(match (oid(args, 0)?, text(args, 1)?) {
+            (BTREE, "can_order" | "can_unique" | "can_multi_col" | "can_include") => {
+                Datum::Bool(true)
+            }
+            (BTREE, "can_exclude") => Datum::Bool(false),
             _ => Datum::Null,
         })
     });
-    r.strict("pg_stat_get_numscans(oid) int8", |_, _| Ok(Datum::Int8(0)));
-    for signature in ["pg_stat_get_live_tuples(oid) int8", "pg_stat_get_dead_tuples(oid) int8"] {
-        r.strict(signature, |_, _| Ok(Datum::Int8(0)));
+    for signature in [
+        "pg_stat_get_numscans(oid) int8",
+        "pg_stat_get_live_tuples(oid) int8",
+        "pg_stat_get_dead_tuples(oid) int8",
+    ] {
+        r.strict(signature, |_, call| {
+            Err(ExprError::unsupported(format!("function {}", call.bound.def.name)))
+        });
     }
     r.strict("pg_describe_object(oid, oid, int4) text", |args, call| {
-        Ok(call.ctx.facts.relation_name(oid(args, 1)?).into())
+        Ok(call.ctx.facts.describe_object(oid(args, 0)?, oid(args, 1)?, int4(args, 2)?)?.into())
     });
 }

@@ -2,9 +2,9 @@
 
 use super::sets::{check_rows, one_column};
 use super::text::variadic_type;
-use crate::args::{array, jsonb, mismatch, text};
+use crate::args::{array, boolean, jsonb, mismatch, text};
 use crate::error::{EvalResult, ExprError, Result, check_bytes};
-use crate::json_build::{key_text, push_string, to_jsonb, write_json};
+use crate::json_build::{key_text, push_string, to_jsonb, write_json, write_separated};
 use crate::json_text;
 use crate::operators::{as_text, own};
 use crate::registry::{Invocation, Registry, Volatility};
@@ -23,12 +23,11 @@ pub(super) fn register(r: &mut Registry) {
 /// One value as json or jsonb, whichever the function returns.
 fn convert(value: &Datum, index: usize, call: &Invocation<'_>) -> EvalResult {
     let ty = variadic_type(call, index);
-    let shape = call.shape(index).map(Arc::as_ref);
     if *call.result_type() == SqlType::Jsonb {
-        return Ok(own(to_jsonb(value, ty, shape, call.ctx)?));
+        return Ok(own(to_jsonb(value, ty, call.ctx)?));
     }
     let mut out = String::new();
-    write_json(value, ty, shape, call.ctx, &mut out)?;
+    write_json(value, ty, call.ctx, &mut out)?;
     Ok(Datum::Json(out.into()))
 }
 
@@ -50,8 +49,14 @@ fn register_builders(r: &mut Registry) {
     ] {
         r.strict(signature, |args, call| convert(&args[0], 0, call));
     }
-    r.strict("row_to_json(record, bool) json", |args, call| convert(&args[0], 0, call));
-    r.strict("array_to_json(anyarray, bool) json", |args, call| convert(&args[0], 0, call));
+    for signature in ["row_to_json(record, bool) json", "array_to_json(anyarray, bool) json"] {
+        r.strict(signature, |args, call| {
+            let separator = if boolean(args, 1)? { ",\n " } else { "," };
+            let mut out = String::new();
+            write_separated(&args[0], call.arg_type(0), separator, call.ctx, &mut out)?;
+            Ok(Datum::Json(out.into()))
+        });
+    }
     for signature in [
         "json_build_array() json",
         "jsonb_build_array() jsonb",
@@ -64,8 +69,7 @@ fn register_builders(r: &mut Registry) {
                 if index > 0 {
                     out.push_str(", ");
                 }
-                let shape = call.shape(index).map(Arc::as_ref);
-                write_json(arg, variadic_type(call, index), shape, call.ctx, &mut out)?;
+                write_json(arg, variadic_type(call, index), call.ctx, &mut out)?;
             }
             out.push(']');
             finish(out, call)
@@ -135,8 +139,7 @@ fn build_object(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
         }
         push_string(&key_text(&pair[0], variadic_type(call, at), call.ctx)?, &mut out)?;
         out.push_str(" : ");
-        let shape = call.shape(at + 1).map(Arc::as_ref);
-        write_json(&pair[1], variadic_type(call, at + 1), shape, call.ctx, &mut out)?;
+        write_json(&pair[1], variadic_type(call, at + 1), call.ctx, &mut out)?;
     }
     out.push('}');
     finish(out, call)

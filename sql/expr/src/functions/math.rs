@@ -1,12 +1,12 @@
 //! Mathematical functions.
 
+use super::degrees;
 use crate::args::{float8, int4, int8, mismatch, numeric};
 use crate::error::{EvalResult, ExprError, Result};
 use crate::operators::{overflow, power, square_root, underflow};
 use crate::registry::{Invocation, Registry, Volatility};
 use datum::{Datum, Numeric};
 use num_traits::ToPrimitive;
-use std::cell::RefCell;
 
 pub(super) fn register(r: &mut Registry) {
     register_rounding(r);
@@ -41,7 +41,7 @@ fn register_rounding(r: &mut Registry) {
         "ceiling(float8) float8" => f64::ceil,
         "floor(float8) float8" => f64::floor,
         "trunc(float8) float8" => f64::trunc,
-        "sign(float8) float8" => |v| if v > 0.0 { 1.0 } else if v < 0.0 { -1.0 } else { v * 0.0 },
+        "sign(float8) float8" => |v| if v > 0.0 { 1.0 } else if v < 0.0 { -1.0 } else { 0.0 },
     }
     on_numeric! { r,
         "round(numeric) numeric" => |v| v.round(0),
@@ -204,28 +204,28 @@ fn bucket(v: f64, low: f64, high: f64, count: i32) -> EvalResult {
 fn register_trigonometry(r: &mut Registry) {
     r.strict("pi() float8", |_, _| Ok(Datum::Float8(std::f64::consts::PI)));
     on_float! { r,
-        "sin(float8) float8" => f64::sin,
-        "cos(float8) float8" => f64::cos,
-        "tan(float8) float8" => f64::tan,
-        "cot(float8) float8" => |v| 1.0 / v.tan(),
         "atan(float8) float8" => f64::atan,
         "sinh(float8) float8" => f64::sinh,
         "cosh(float8) float8" => f64::cosh,
         "tanh(float8) float8" => f64::tanh,
         "asinh(float8) float8" => f64::asinh,
-        "sind(float8) float8" => |v| exact_degrees(v, f64::sin),
-        "cosd(float8) float8" => |v| exact_degrees(v, f64::cos),
-        "tand(float8) float8" => |v| exact_degrees(v, f64::tan),
-        "atand(float8) float8" => |v| v.atan().to_degrees(),
+        "atand(float8) float8" => |v| degrees::from_radians(v.atan()),
     }
+    r.strict("sin(float8) float8", |args, _| periodic(float8(args, 0)?, f64::sin));
+    r.strict("cos(float8) float8", |args, _| periodic(float8(args, 0)?, f64::cos));
+    r.strict("tan(float8) float8", |args, _| periodic(float8(args, 0)?, f64::tan));
+    r.strict("cot(float8) float8", |args, _| periodic(float8(args, 0)?, |v| 1.0 / v.tan()));
+    r.strict("sind(float8) float8", |args, _| periodic(float8(args, 0)?, degrees::sin));
+    r.strict("cosd(float8) float8", |args, _| periodic(float8(args, 0)?, degrees::cos));
+    r.strict("tand(float8) float8", |args, _| periodic(float8(args, 0)?, degrees::tan));
+    r.strict("cotd(float8) float8", |args, _| periodic(float8(args, 0)?, degrees::cot));
+    r.strict("atan2d(float8, float8) float8", |args, _| {
+        Ok(Datum::Float8(degrees::from_radians(float8(args, 0)?.atan2(float8(args, 1)?))))
+    });
     r.strict("asin(float8) float8", |args, _| bounded(float8(args, 0)?, f64::asin));
     r.strict("acos(float8) float8", |args, _| bounded(float8(args, 0)?, f64::acos));
-    r.strict("asind(float8) float8", |args, _| {
-        bounded(float8(args, 0)?, |v| v.asin().to_degrees())
-    });
-    r.strict("acosd(float8) float8", |args, _| {
-        bounded(float8(args, 0)?, |v| v.acos().to_degrees())
-    });
+    r.strict("asind(float8) float8", |args, _| bounded(float8(args, 0)?, degrees::asin));
+    r.strict("acosd(float8) float8", |args, _| bounded(float8(args, 0)?, degrees::acos));
     r.strict("atan2(float8, float8) float8", |args, _| {
         Ok(Datum::Float8(float8(args, 0)?.atan2(float8(args, 1)?)))
     });
@@ -255,45 +255,34 @@ fn bounded(v: f64, f: fn(f64) -> f64) -> EvalResult {
     }
 }
 
-/// Multiples of 30 and 45 degrees give the exact values that people expect.
-fn exact_degrees(degrees: f64, f: fn(f64) -> f64) -> f64 {
-    let value = f(degrees.to_radians());
-    let rounded = (value * 2.0).round() / 2.0;
-    if (value - rounded).abs() < 1e-15 { rounded } else { value }
-}
-
-thread_local! {
-    /// `setseed` makes `random()` repeat on this thread.
-    static SEEDED: RefCell<Option<u64>> = const { RefCell::new(None) };
+/// For the functions that have no limit at infinity.
+fn periodic(v: f64, f: fn(f64) -> f64) -> EvalResult {
+    if v.is_infinite() { Err(input_out_of_range()) } else { Ok(Datum::Float8(f(v))) }
 }
 
 fn register_random(r: &mut Registry) {
     r.volatility(Volatility::Volatile);
-    r.strict("random() float8", |_, _| Ok(Datum::Float8(next_random())));
-    r.strict("setseed(float8) void", |args, _| {
+    r.strict("random() float8", |_, call| {
+        let state = call.ctx.facts.advance_random_state(0x9e37_79b9_7f4a_7c15);
+        Ok(Datum::Float8(state.map_or_else(rand::random, seeded_random)))
+    });
+    r.strict("setseed(float8) void", |args, call| {
         let seed = float8(args, 0)?;
         if !(-1.0..=1.0).contains(&seed) {
             return Err(ExprError::invalid_parameter(format!(
                 "setseed parameter {seed} is out of allowed range [-1,1]"
             )));
         }
-        SEEDED.set(Some(seed.to_bits() ^ 0x9e37_79b9_7f4a_7c15));
+        call.ctx.facts.set_random_state(seed.to_bits())?;
         Ok(Datum::void())
     });
     r.volatility(Volatility::Immutable);
 }
 
-/// In [0, 1).
-fn next_random() -> f64 {
-    SEEDED.with_borrow_mut(|seeded| match seeded {
-        None => rand::random::<f64>(),
-        Some(state) => {
-            // splitmix64
-            *state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-            let mut z = *state;
-            z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-            z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-            ((z ^ (z >> 31)) >> 11) as f64 / (1u64 << 53) as f64
-        }
-    })
+/// In [0, 1): the output function of splitmix64.
+fn seeded_random(state: u64) -> f64 {
+    let mut z = state;
+    z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    ((z ^ (z >> 31)) >> 11) as f64 / (1u64 << 53) as f64
 }

@@ -3,6 +3,7 @@
 mod arrays;
 mod bytes;
 mod catalog;
+mod degrees;
 mod format;
 mod json;
 mod jsonb_edit;
@@ -35,8 +36,10 @@ pub(crate) fn register(r: &mut Registry) {
     json::register(r);
     jsonb_edit::register(r);
     sets::register(r);
+    r.reads_session = true;
     session::register(r);
     sequences::register(r);
     catalog::register(r);
     privileges::register(r);
+    r.reads_session = false;
 }

@@ -1,10 +1,11 @@
 //! has_*_privilege and pg_has_role: (user, object, privilege) or (object, privilege), each by name or oid.
 
-use crate::args::mismatch;
-use crate::error::EvalResult;
+use crate::args::{array, mismatch, texts};
+use crate::error::{EvalResult, ExprError};
 use crate::registry::{Invocation, Registry, Volatility};
 use crate::session_facts::{ObjectKind, ObjectName};
 use datum::Datum;
+use datum::keywords::quote_identifier;
 
 pub(super) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
@@ -60,7 +61,82 @@ pub(super) fn register(r: &mut Registry) {
     }
     r.strict("row_security_active(oid) bool", |_, _| Ok(Datum::Bool(false)));
     r.strict("row_security_active(text) bool", |_, _| Ok(Datum::Bool(false)));
+    r.strict("acldefault(\"char\", oid) text[]", default_acl);
+    r.set_of(
+        "aclexplode(text[]) record",
+        "grantor oid, grantee oid, privilege_type text, is_grantable bool",
+        explode_acl,
+    );
     r.volatility(Volatility::Immutable);
+}
+
+/// The access list that an object has before any GRANT.
+fn default_acl(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
+    let [Datum::Char(kind), Datum::Oid(owner)] = args else { return mismatch(args) };
+    let (of_public, of_owner) = match kind {
+        b'c' => ("", ""),
+        b'd' => ("Tc", "CTc"),
+        b'f' => ("X", "X"),
+        b'F' | b'S' => ("", "U"),
+        b'l' | b'T' => ("U", "U"),
+        b'L' => ("", "rw"),
+        b'n' => ("", "UC"),
+        b'p' => ("", "sA"),
+        b'r' => ("", "arwdDxt"),
+        b's' => ("", "rwU"),
+        b't' => ("", "C"),
+        other => {
+            let message = format!("unrecognized objtype abbreviation: {}", char::from(*other));
+            return Err(ExprError::internal(message));
+        }
+    };
+    let owner = call.ctx.facts.role_name(*owner).unwrap_or_else(|| owner.to_string());
+    let items = [("", of_public), (owner.as_str(), of_owner)].into_iter();
+    let items = items.filter(|(_, letters)| !letters.is_empty());
+    Ok(texts(items.map(|(grantee, letters)| format!("{grantee}={letters}/{owner}"))))
+}
+
+/// A row for each letter of each `grantee=letters/grantor`; `*` after a letter is the grant option.
+fn explode_acl(args: &[Datum], call: &Invocation<'_>) -> crate::Result<Vec<Vec<Datum>>> {
+    const PRIVILEGES: [(char, &str); 14] = [
+        ('a', "INSERT"),
+        ('r', "SELECT"),
+        ('w', "UPDATE"),
+        ('d', "DELETE"),
+        ('D', "TRUNCATE"),
+        ('x', "REFERENCES"),
+        ('t', "TRIGGER"),
+        ('X', "EXECUTE"),
+        ('U', "USAGE"),
+        ('C', "CREATE"),
+        ('T', "TEMPORARY"),
+        ('c', "CONNECT"),
+        ('s', "SET"),
+        ('A', "ALTER SYSTEM"),
+    ];
+    let role = |name: &str| match name {
+        "" => Ok(Datum::Oid(0)),
+        name => call
+            .ctx
+            .facts
+            .role_oid(&quote_identifier(name))
+            .map(Datum::Oid)
+            .ok_or_else(|| ExprError::new("42704", format!("role \"{name}\" does not exist"))),
+    };
+    let mut rows = Vec::new();
+    for item in array(args, 0)?.items.iter().filter_map(Datum::as_str) {
+        let parts = item.split_once('=').and_then(|(to, rest)| Some((to, rest.split_once('/')?)));
+        let (grantee, (letters, grantor)) = parts.ok_or_else(|| {
+            ExprError::new("22P02", format!("invalid input syntax for type aclitem: \"{item}\""))
+        })?;
+        for (letter, word) in PRIVILEGES {
+            if let Some((_, after)) = letters.split_once(letter) {
+                let is_grantable = after.starts_with('*');
+                rows.push(vec![role(grantor)?, role(grantee)?, word.into(), is_grantable.into()]);
+            }
+        }
+    }
+    Ok(rows)
 }
 
 fn kind(name: &str) -> ObjectKind {
@@ -97,7 +173,8 @@ fn split<'a>(
 
 fn user_name(user: &Datum, call: &Invocation<'_>) -> String {
     match user {
-        Datum::Oid(oid) => call.ctx.facts.role_name(*oid).unwrap_or_else(|| oid.to_string()),
+        // An oid that no role has is granted what everyone is.
+        Datum::Oid(oid) => call.ctx.facts.role_name(*oid).unwrap_or_else(|| "public".to_owned()),
         user => user.as_str().unwrap_or("").to_owned(),
     }
 }
@@ -105,7 +182,7 @@ fn user_name(user: &Datum, call: &Invocation<'_>) -> String {
 fn has_privilege(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     let (user, object, privilege) = split(args, call)?;
     let kind = kind(call.bound.def.name);
-    Ok(Datum::Bool(call.ctx.facts.has_privilege(kind, user.as_deref(), &object, privilege)?))
+    Ok(call.ctx.facts.has_privilege(kind, user.as_deref(), &object, privilege)?.into())
 }
 
 fn has_column_privilege(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
@@ -120,5 +197,5 @@ fn has_column_privilege(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     };
     let privilege = privilege.as_str().unwrap_or("");
     let facts = call.ctx.facts;
-    Ok(Datum::Bool(facts.has_privilege(ObjectKind::Column, user.as_deref(), &object, privilege)?))
+    Ok(facts.has_privilege(ObjectKind::Column, user.as_deref(), &object, privilege)?.into())
 }

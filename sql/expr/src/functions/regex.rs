@@ -1,35 +1,35 @@
 //! regexp_match, regexp_matches, regexp_replace, regexp_split_to_*, regexp_count/instr/like/substr, substring(.. from ..).
 
 use super::sets::one_column;
-use crate::args::{int4, int4_or, text, text_or};
+use crate::args::{int4_or, text, text_or};
 use crate::error::{EvalResult, ExprError, Result, check_bytes};
-use crate::regex_cache::{Flags, compile};
-use crate::registry::Registry;
+use crate::regex::{Flags, Search};
+use crate::registry::{Invocation, Registry};
 use datum::{Datum, SqlType};
-use regex::{Captures, Regex};
+use std::ops::Range;
 
 pub(super) fn register(r: &mut Registry) {
     for signature in ["regexp_match(text, text) text[]", "regexp_match(text, text, text) text[]"] {
-        r.strict(signature, |args, _| {
-            let flags = flags_without_global(args, 2, "regexp_match()")?;
-            let regex = compile(text(args, 1)?, flags)?;
-            Ok(regex.captures(text(args, 0)?).map_or(Datum::Null, |found| groups(&regex, &found)))
+        r.strict(signature, |args, call| {
+            let mut search = search(args, flags_without_global(args, 2, call)?, call)?;
+            Ok(next_groups(&mut search, text(args, 0)?)?.unwrap_or_default())
         });
     }
     for signature in
         ["regexp_matches(text, text) text[]", "regexp_matches(text, text, text) text[]"]
     {
-        r.set(signature, |args, _| {
+        r.set(signature, |args, call| {
             let flags = Flags::parse(text_or(args, 2, "")?)?;
-            let regex = compile(text(args, 1)?, flags)?;
-            let count = if flags.global { usize::MAX } else { 1 };
+            let mut search = search(args, flags, call)?;
             let mut rows = Vec::new();
             let mut bytes = 0;
-            for found in regex.captures_iter(text(args, 0)?).take(count) {
-                let row = groups(&regex, &found);
+            while let Some(row) = next_groups(&mut search, text(args, 0)?)? {
                 bytes += size_of::<Vec<Datum>>() + row.size_bytes();
                 check_bytes(bytes)?;
                 rows.push(vec![row]);
+                if !flags.global {
+                    break;
+                }
             }
             Ok(rows)
         });
@@ -37,10 +37,9 @@ pub(super) fn register(r: &mut Registry) {
     for signature in
         ["regexp_replace(text, text, text) text", "regexp_replace(text, text, text, text) text"]
     {
-        r.strict(signature, |args, _| {
+        r.strict(signature, |args, call| {
             let flags = Flags::parse(text_or(args, 3, "")?)?;
-            let count = if flags.global { 0 } else { 1 };
-            replace(text(args, 0)?, text(args, 1)?, text(args, 2)?, 1, count, flags)
+            replace(search(args, flags, call)?, args, if flags.global { 0 } else { 1 })
         });
     }
     for signature in [
@@ -48,115 +47,113 @@ pub(super) fn register(r: &mut Registry) {
         "regexp_replace(text, text, text, int4, int4) text",
         "regexp_replace(text, text, text, int4, int4, text) text",
     ] {
-        r.strict(signature, |args, _| {
+        r.strict(signature, |args, call| {
             let flags = Flags::parse(text_or(args, 5, "")?)?;
-            let nth = int4_or(args, 4, 1)?;
-            replace(text(args, 0)?, text(args, 1)?, text(args, 2)?, int4(args, 3)?, nth, flags)
+            let (from, nth) = (start(args, 3)?, at_least(0, "n", args, 4, 1)?);
+            replace(search(args, flags, call)?.starting_at(from), args, nth)
         });
     }
     for signature in [
         "regexp_split_to_array(text, text) text[]",
         "regexp_split_to_array(text, text, text) text[]",
     ] {
-        r.strict(signature, |args, _| {
-            let flags = flags_without_global(args, 2, "regexp_split_to_array()")?;
-            Ok(crate::args::texts(split(text(args, 0)?, text(args, 1)?, flags)?))
-        });
+        r.strict(signature, |args, call| Ok(crate::args::texts(split(args, call)?)));
     }
     for signature in
         ["regexp_split_to_table(text, text) text", "regexp_split_to_table(text, text, text) text"]
     {
-        r.set(signature, |args, _| {
-            let flags = flags_without_global(args, 2, "regexp_split_to_table()")?;
-            let parts = split(text(args, 0)?, text(args, 1)?, flags)?;
-            one_column(parts.into_iter().map(Datum::from))
-        });
+        r.set(signature, |args, call| one_column(split(args, call)?.into_iter().map(Datum::from)));
     }
     register_counted(r);
     // substring(s from pattern); the three-argument form's pattern is SIMILAR TO's.
-    r.strict("substring(text, text) text", |args, _| {
-        let regex = compile(text(args, 1)?, Flags::default())?;
-        Ok(first_group(&regex, text(args, 0)?))
+    r.strict("substring(text, text) text", |args, call| {
+        first_group(text(args, 0)?, text(args, 1)?, call)
     });
     for signature in
         ["substring(text, text, text) text", "substring_similar(text, text, text) text"]
     {
-        r.strict(signature, |args, _| {
+        r.strict(signature, |args, call| {
             let pattern = crate::like::similar_to_regex(text(args, 1)?, Some(text(args, 2)?))?;
-            let regex = compile(&pattern, Flags::default())?;
-            Ok(first_group(&regex, text(args, 0)?))
+            first_group(text(args, 0)?, &pattern, call)
         });
     }
 }
 
-fn flags_without_global(args: &[Datum], index: usize, function: &str) -> Result<Flags> {
+/// The text and the pattern are the first two arguments.
+fn search<'a>(args: &'a [Datum], flags: Flags, call: &Invocation<'a>) -> Result<Search<'a>> {
+    Search::new(text(args, 0)?, text(args, 1)?, flags, call)
+}
+
+fn flags_without_global(args: &[Datum], index: usize, call: &Invocation<'_>) -> Result<Flags> {
     let flags = Flags::parse(text_or(args, index, "")?)?;
     if flags.global {
+        let function = call.bound.def.name;
         let error = ExprError::invalid_parameter(format!(
-            "{function} does not support the \"global\" option"
+            "{function}() does not support the \"global\" option"
         ));
         return Err(match function {
-            "regexp_match()" => error.with_hint("Use the regexp_matches function instead."),
+            "regexp_match" => error.with_hint("Use the regexp_matches function instead."),
             _ => error,
         });
     }
     Ok(flags)
 }
 
-/// The groups, or the whole match where the pattern has none.
-fn groups(regex: &Regex, found: &Captures<'_>) -> Datum {
-    let skip = usize::from(regex.captures_len() > 1);
-    let items = found
-        .iter()
-        .skip(skip)
-        .map(|group| group.map_or(Datum::Null, |group| Datum::text(group.as_str())))
-        .collect();
-    Datum::array(SqlType::Text, items)
+/// The groups of the next match, or the whole match where the pattern has none.
+fn next_groups(search: &mut Search<'_>, s: &str) -> Result<Option<Datum>> {
+    let Some(found) = search.next_match()? else { return Ok(None) };
+    let groups = search.groups(found)?;
+    check_bytes(groups.iter().flatten().map(Range::len).sum())?;
+    let shown = groups.into_iter().skip(usize::from(search.group_count() > 0));
+    let items = shown.map(|group| group.map(|group| &s[group]).into()).collect();
+    Ok(Some(Datum::array(SqlType::Text, items)))
 }
 
-fn first_group(regex: &Regex, s: &str) -> Datum {
-    let Some(found) = regex.captures(s) else { return Datum::Null };
-    let group = if regex.captures_len() > 1 { found.get(1) } else { found.get(0) };
-    group.map_or(Datum::Null, |group| Datum::text(group.as_str()))
+fn first_group(s: &str, pattern: &str, call: &Invocation<'_>) -> EvalResult {
+    let search = Search::new(s, pattern, Flags::default(), call)?;
+    Ok(nth_match(search, 1, 1)?.map(|group| &s[group]).into())
+}
+
+/// A group of the `nth` match. A pattern without groups is its own first one.
+fn nth_match(mut search: Search<'_>, nth: usize, group: usize) -> Result<Option<Range<usize>>> {
+    for _ in 1..nth {
+        if search.next_match()?.is_none() {
+            return Ok(None);
+        }
+    }
+    match search.next_match()? {
+        Some(found) if group > usize::from(search.group_count() == 0) => {
+            Ok(search.groups(found)?.get(group).cloned().flatten())
+        }
+        found => Ok(found),
+    }
 }
 
 /// `nth` 0: all matches.
-fn replace(s: &str, pattern: &str, by: &str, start: i32, nth: i32, flags: Flags) -> EvalResult {
-    if start <= 0 {
-        return Err(invalid_value("start", start));
-    }
-    if nth < 0 {
-        return Err(invalid_value("n", nth));
-    }
-    let regex = compile(pattern, flags)?;
-    let from = s.char_indices().nth(start as usize - 1).map_or(s.len(), |(at, _)| at);
+fn replace(mut search: Search<'_>, args: &[Datum], nth: usize) -> EvalResult {
+    let (s, by) = (text(args, 0)?, text(args, 2)?);
     let mut out = String::with_capacity(s.len());
-    let mut last = 0;
-    for (index, found) in
-        regex.captures_iter(s).filter(|found| starts_at(found) >= from).enumerate()
-    {
-        if nth != 0 && index + 1 != nth as usize {
+    let (mut copied, mut count) = (0, 0);
+    while let Some(found) = search.next_match()? {
+        count += 1;
+        if count < nth {
             continue;
         }
-        let whole = found.get(0).map_or(0..0, |whole| whole.range());
-        out.push_str(&s[last..whole.start]);
-        expand(by, &found, &mut out)?;
-        last = whole.end;
-        if nth != 0 {
+        out.push_str(&s[copied..found.start]);
+        copied = found.end;
+        let groups = if by.contains('\\') { search.groups(found)? } else { Vec::new() };
+        expand(by, s, &groups, &mut out)?;
+        if count == nth {
             break;
         }
     }
-    out.push_str(&s[last..]);
+    out.push_str(&s[copied..]);
     check_bytes(out.len())?;
     Ok(out.into())
 }
 
-fn starts_at(found: &Captures<'_>) -> usize {
-    found.get(0).map_or(0, |whole| whole.start())
-}
-
 /// `\1` to `\9` are groups, `\&` the whole match, `\\` a backslash.
-fn expand(by: &str, found: &Captures<'_>, out: &mut String) -> Result<()> {
+fn expand(by: &str, s: &str, groups: &[Option<Range<usize>>], out: &mut String) -> Result<()> {
     check_bytes(out.len() + by.len())?;
     let mut chars = by.chars();
     while let Some(c) = chars.next() {
@@ -181,28 +178,28 @@ fn expand(by: &str, found: &Captures<'_>, out: &mut String) -> Result<()> {
                 continue;
             }
         };
-        if let Some(group) = found.get(group) {
+        if let Some(group) = groups.get(group).cloned().flatten() {
             check_bytes(out.len() + group.len())?;
-            out.push_str(group.as_str());
+            out.push_str(&s[group]);
         }
     }
     Ok(())
 }
 
 /// Empty matches split between characters, but not at the ends or right after a match.
-fn split(s: &str, pattern: &str, flags: Flags) -> Result<Vec<String>> {
-    let regex = compile(pattern, flags)?;
+fn split<'a>(args: &'a [Datum], call: &Invocation<'_>) -> Result<Vec<&'a str>> {
+    let s = text(args, 0)?;
+    let mut search = search(args, flags_without_global(args, 2, call)?, call)?;
     let mut parts = Vec::new();
     let mut last = 0;
-    for found in regex.find_iter(s) {
-        if found.is_empty() && (found.start() == 0 || found.start() >= s.len()) {
-            continue;
+    while let Some(found) = search.next_match()? {
+        if found.start < s.len() && found.end > last {
+            check_parts(parts.len() + 2, s)?;
+            parts.push(&s[last..found.start]);
+            last = found.end;
         }
-        check_parts(parts.len() + 2, s)?;
-        parts.push(s[last..found.start()].to_owned());
-        last = found.end();
     }
-    parts.push(s[last..].to_owned());
+    parts.push(&s[last..]);
     Ok(parts)
 }
 
@@ -212,15 +209,23 @@ pub(super) fn check_parts(count: usize, s: &str) -> Result<()> {
     check_bytes(s.len().saturating_add(count.saturating_mul(Datum::text("").size_bytes())))
 }
 
-fn invalid_value(name: &str, value: i32) -> ExprError {
+fn invalid_value(name: &str, value: impl std::fmt::Display) -> ExprError {
     ExprError::invalid_parameter(format!("invalid value for parameter \"{name}\": {value}"))
 }
 
-fn tail(s: &str, start: i32) -> Result<usize> {
-    if start <= 0 {
-        return Err(invalid_value("start", start));
+/// The optional integer argument at `index`.
+fn at_least(min: i32, name: &str, args: &[Datum], index: usize, default: i32) -> Result<usize> {
+    match int4_or(args, index, default)? {
+        value if value < min => Err(invalid_value(name, value)),
+        value => Ok(value as usize),
     }
-    Ok(s.char_indices().nth(start as usize - 1).map_or(s.len(), |(at, _)| at))
+}
+
+/// The byte of the character that the argument at `index` numbers; past the end if there is none.
+fn start(args: &[Datum], index: usize) -> Result<usize> {
+    let s = text(args, 0)?;
+    let mut boundaries = s.char_indices().map(|(at, _)| at).chain([s.len()]);
+    Ok(boundaries.nth(at_least(1, "start", args, index, 1)? - 1).unwrap_or(s.len() + 1))
 }
 
 fn register_counted(r: &mut Registry) {
@@ -229,17 +234,19 @@ fn register_counted(r: &mut Registry) {
         "regexp_count(text, text, int4) int4",
         "regexp_count(text, text, int4, text) int4",
     ] {
-        r.strict(signature, |args, _| {
-            let s = text(args, 0)?;
-            let regex = compile(text(args, 1)?, Flags::parse(text_or(args, 3, "")?)?)?;
-            let from = tail(s, int4_or(args, 2, 1)?)?;
-            Ok(Datum::Int4(regex.find_iter(s).filter(|found| found.start() >= from).count() as i32))
+        r.strict(signature, |args, call| {
+            let flags = flags_without_global(args, 3, call)?;
+            let mut search = search(args, flags, call)?.starting_at(start(args, 2)?);
+            let mut count = 0;
+            while search.next_match()?.is_some() {
+                count += 1;
+            }
+            Ok(Datum::Int4(count))
         });
     }
     for signature in ["regexp_like(text, text) bool", "regexp_like(text, text, text) bool"] {
-        r.strict(signature, |args, _| {
-            let flags = flags_without_global(args, 2, "regexp_like()")?;
-            Ok(Datum::Bool(compile(text(args, 1)?, flags)?.is_match(text(args, 0)?)))
+        r.strict(signature, |args, call| {
+            Ok(search(args, flags_without_global(args, 2, call)?, call)?.is_match()?.into())
         });
     }
     for signature in [
@@ -249,27 +256,9 @@ fn register_counted(r: &mut Registry) {
         "regexp_substr(text, text, int4, int4, text) text",
         "regexp_substr(text, text, int4, int4, text, int4) text",
     ] {
-        r.strict(signature, |args, _| {
+        r.strict(signature, |args, call| {
             let s = text(args, 0)?;
-            let regex = compile(text(args, 1)?, Flags::parse(text_or(args, 4, "")?)?)?;
-            let from = tail(s, int4_or(args, 2, 1)?)?;
-            let nth = int4_or(args, 3, 1)?;
-            if nth <= 0 {
-                return Err(invalid_value("n", nth));
-            }
-            let group = int4_or(args, 5, 0)?;
-            if group < 0 {
-                return Err(invalid_value("subexpr", group));
-            }
-            let found = regex
-                .captures_iter(s)
-                .filter(|found| starts_at(found) >= from)
-                .nth(nth as usize - 1);
-            Ok(found
-                .and_then(|found| {
-                    found.get(group as usize).map(|group| Datum::text(group.as_str()))
-                })
-                .unwrap_or_default())
+            Ok(counted_match(args, 4, call)?.map(|found| &s[found]).into())
         });
     }
     for signature in [
@@ -280,24 +269,27 @@ fn register_counted(r: &mut Registry) {
         "regexp_instr(text, text, int4, int4, int4, text) int4",
         "regexp_instr(text, text, int4, int4, int4, text, int4) int4",
     ] {
-        r.strict(signature, |args, _| {
+        r.strict(signature, |args, call| {
             let s = text(args, 0)?;
-            let regex = compile(text(args, 1)?, Flags::parse(text_or(args, 5, "")?)?)?;
-            let from = tail(s, int4_or(args, 2, 1)?)?;
-            let nth = int4_or(args, 3, 1)?;
-            if nth <= 0 {
-                return Err(invalid_value("n", nth));
-            }
-            let after = int4_or(args, 4, 0)? == 1;
-            let group = int4_or(args, 6, 0)?.max(0) as usize;
-            let found = regex
-                .captures_iter(s)
-                .filter(|found| starts_at(found) >= from)
-                .nth(nth as usize - 1);
-            let at = found.and_then(|found| {
-                found.get(group).map(|group| if after { group.end() } else { group.start() })
-            });
+            let after = match int4_or(args, 4, 0)? {
+                option @ (0 | 1) => option == 1,
+                other => return Err(invalid_value("endoption", other)),
+            };
+            let found = counted_match(args, 5, call)?;
+            let at = found.map(|found| if after { found.end } else { found.start });
             Ok(Datum::Int4(at.map_or(0, |at| s[..at].chars().count() as i32 + 1)))
         });
     }
+}
+
+/// For the arguments `text, pattern, start, n`, and `flags, subexpr` from `flags_at` on.
+fn counted_match(
+    args: &[Datum],
+    flags_at: usize,
+    call: &Invocation<'_>,
+) -> Result<Option<Range<usize>>> {
+    let (from, nth) = (start(args, 2)?, at_least(1, "n", args, 3, 1)?);
+    let group = at_least(0, "subexpr", args, flags_at + 1, 0)?;
+    let search = search(args, flags_without_global(args, flags_at, call)?, call)?;
+    nth_match(search.starting_at(from), nth, group)
 }

@@ -34,14 +34,14 @@ fn register_names(r: &mut Registry) {
         let schemas = call.ctx.facts.current_schemas(boolean(args, 0)?);
         Ok(Datum::array(SqlType::Name, schemas.into_iter().map(Datum::from).collect()))
     });
-    r.strict("current_query() text", |_, _| Ok(Datum::Null));
+    r.strict("current_query() text", |_, call| Ok(call.ctx.facts.current_query().into()));
 }
 
 fn register_settings(r: &mut Registry) {
     for signature in ["current_setting(text) text", "current_setting(text, bool) text"] {
         r.strict(signature, |args, call| {
             let name = text(args, 0)?;
-            match call.ctx.facts.setting(name) {
+            match call.ctx.facts.setting(name)? {
                 Some(value) => Ok(value.into()),
                 None if args.get(1) == Some(&Datum::Bool(true)) => Ok(Datum::Null),
                 None => Err(ExprError::new(
@@ -89,24 +89,14 @@ fn register_server(r: &mut Registry) {
         });
     }
     // inet has no type here: the address as text.
-    for signature in ["inet_client_addr() text", "inet_server_addr() text"] {
-        r.strict(signature, |_, call| {
-            Ok(if call.bound.def.name == "inet_client_addr" {
-                call.ctx.facts.client_address().into()
-            } else {
-                Datum::Null
-            })
-        });
-    }
-    for signature in ["inet_client_port() int4", "inet_server_port() int4"] {
-        r.strict(signature, |_, call| {
-            Ok(if call.bound.def.name == "inet_client_port" {
-                call.ctx.facts.client_port().into()
-            } else {
-                Datum::Null
-            })
-        });
-    }
+    r.strict("inet_client_addr() text", |_, call| Ok(call.ctx.facts.client_address().into()));
+    r.strict("inet_server_addr() text", |_, call| {
+        Ok(call.ctx.facts.server_address().map(|address| address.ip().to_string()).into())
+    });
+    r.strict("inet_client_port() int4", |_, call| Ok(call.ctx.facts.client_port().into()));
+    r.strict("inet_server_port() int4", |_, call| {
+        Ok(call.ctx.facts.server_address().map(|address| i32::from(address.port())).into())
+    });
     r.strict("pg_my_temp_schema() oid", |_, _| Ok(Datum::Oid(0)));
     r.strict("pg_is_other_temp_schema(oid) bool", |_, _| Ok(Datum::Bool(false)));
     r.strict("pg_trigger_depth() int4", |_, _| Ok(Datum::Int4(0)));
@@ -123,7 +113,12 @@ fn register_actions(r: &mut Registry) {
     });
     for signature in ["pg_terminate_backend(int4) bool", "pg_terminate_backend(int4, int8) bool"] {
         r.strict(signature, |args, call| {
-            Ok(Datum::Bool(call.ctx.facts.cancel_backend(int4(args, 0)?, true)?))
+            let (facts, pid) = (call.ctx.facts, int4(args, 0)?);
+            let timeout = u64::try_from(args.get(1).and_then(Datum::as_i64).unwrap_or(0))
+                .map_err(|_| ExprError::new("22003", "\"timeout\" must not be negative"))?;
+            let timeout = std::time::Duration::from_millis(timeout);
+            let is_signalled = facts.cancel_backend(pid, true)?;
+            Ok(Datum::Bool(is_signalled && (timeout.is_zero() || facts.await_exit(pid, timeout)?)))
         });
     }
     r.lenient("pg_notify(text, text) void", |args, call| {
@@ -141,7 +136,12 @@ fn register_actions(r: &mut Registry) {
     r.strict("resolve_conflict(text, text) text", |args, call| {
         Ok(call.ctx.facts.resolve_conflict(text(args, 0)?, text(args, 1)?)?.into())
     });
-    r.strict("pg_reload_conf() bool", |_, _| Ok(Datum::Bool(true)));
+    r.strict("pg_reload_conf() bool", |_, call| {
+        call.ctx
+            .facts
+            .warn("pg_reload_conf() is ignored: a node reads its configuration at its start");
+        Ok(Datum::Bool(false))
+    });
 }
 
 fn register_advisory_locks(r: &mut Registry) {

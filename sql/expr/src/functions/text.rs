@@ -175,11 +175,11 @@ fn trim(args: &[Datum], start: bool, end: bool) -> EvalResult {
 }
 
 fn register_changes(r: &mut Registry) {
-    r.strict("lower(text) text", |args, _| Ok(text(args, 0)?.to_lowercase().into()));
-    r.strict("upper(text) text", |args, _| {
-        Ok(text(args, 0)?.chars().flat_map(upper).collect::<String>().into())
+    r.strict("lower(text) text", |args, call| Ok(call.bound.ctype.to_lower(text(args, 0)?).into()));
+    r.strict("upper(text) text", |args, call| Ok(call.bound.ctype.to_upper(text(args, 0)?).into()));
+    r.strict("initcap(text) text", |args, call| {
+        Ok(call.bound.ctype.to_title(text(args, 0)?).into())
     });
-    r.strict("initcap(text) text", |args, _| Ok(initcap(text(args, 0)?).into()));
     r.strict("reverse(text) text", |args, _| {
         Ok(text(args, 0)?.chars().rev().collect::<String>().into())
     });
@@ -254,27 +254,6 @@ pub(super) fn variadic_type<'a>(call: &'a Invocation<'_>, index: usize) -> &'a S
         return element;
     }
     call.arg_type(index)
-}
-
-/// One to one, as the C library does it: `ß` stays.
-fn upper(c: char) -> impl Iterator<Item = char> {
-    let mut all = c.to_uppercase();
-    let single = if all.len() == 1 { all.next() } else { None };
-    std::iter::once(single.unwrap_or(c))
-}
-
-fn initcap(s: &str) -> String {
-    let mut inside = false;
-    let mut out = String::with_capacity(s.len());
-    for c in s.chars() {
-        if inside {
-            out.extend(c.to_lowercase());
-        } else {
-            out.extend(upper(c));
-        }
-        inside = c.is_alphanumeric();
-    }
-    out
 }
 
 fn pad(args: &[Datum], left: bool, call: &Invocation<'_>) -> EvalResult {

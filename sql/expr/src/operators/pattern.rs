@@ -1,9 +1,9 @@
 //! LIKE, ILIKE and regular expressions as operators.
 
 use crate::args::{bytes, text};
-use crate::error::EvalResult;
+use crate::error::{EvalResult, Result};
 use crate::like;
-use crate::regex_cache::{self, Flags};
+use crate::regex::{Flags, Search};
 use crate::registry::{Invocation, Registry};
 use datum::Datum;
 
@@ -19,14 +19,10 @@ pub(super) fn register(r: &mut Registry) {
         });
     }
     for signature in ["text ~~* text bool", "name ~~* text bool", "bpchar ~~* text bool"] {
-        r.operator(signature, |args, call| {
-            Ok(Datum::Bool(like::matches_ignoring_case(text(args, 0)?, text(args, 1)?, call.ctx)?))
-        });
+        r.operator(signature, |args, call| Ok(Datum::Bool(ilike(args, call)?)));
     }
     for signature in ["text !~~* text bool", "name !~~* text bool", "bpchar !~~* text bool"] {
-        r.operator(signature, |args, call| {
-            Ok(Datum::Bool(!like::matches_ignoring_case(text(args, 0)?, text(args, 1)?, call.ctx)?))
-        });
+        r.operator(signature, |args, call| Ok(Datum::Bool(!ilike(args, call)?)));
     }
     r.operator("bytea ~~ bytea bool", |args, call| {
         Ok(Datum::Bool(like::matches_bytes(bytes(args, 0)?, bytes(args, 1)?, call.ctx)?))
@@ -48,8 +44,13 @@ pub(super) fn register(r: &mut Registry) {
     }
 }
 
-fn regex(args: &[Datum], _: &Invocation<'_>, ignore_case: bool, negated: bool) -> EvalResult {
+fn ilike(args: &[Datum], call: &Invocation<'_>) -> Result<bool> {
+    let lower = |index| text(args, index).map(|text| call.bound.ctype.to_lower(text));
+    like::matches(&lower(0)?, &lower(1)?, call.ctx)
+}
+
+fn regex(args: &[Datum], call: &Invocation<'_>, ignore_case: bool, negated: bool) -> EvalResult {
     let flags = Flags { ignore_case, ..Flags::default() };
-    let regex = regex_cache::compile(text(args, 1)?, flags)?;
-    Ok(Datum::Bool(regex.is_match(text(args, 0)?) != negated))
+    let search = Search::new(text(args, 0)?, text(args, 1)?, flags, call)?;
+    Ok(Datum::Bool(search.is_match()? != negated))
 }

@@ -253,7 +253,8 @@ impl Resolver<'_> {
     /// A whole row of a table: names and fields.
     pub fn named_row(&self, fields: Vec<Expr>, names: Vec<Arc<str>>) -> Expr {
         let types: Vec<SqlType> = fields.iter().map(|field| field.sql_type().clone()).collect();
-        Expr::Row { fields, shape: Arc::new(RecordShape { names, types: types.into() }) }
+        let shape = RecordShape { names: Some(names.into()), types: types.into() };
+        Expr::Row { fields, shape: Arc::new(shape) }
     }
 
     /// A comparison that may be between rows.
@@ -308,13 +309,16 @@ impl Resolver<'_> {
             )
             .at(position));
         }
-        let shape = record.shape().cloned().ok_or_else(missing)?;
-        let index = shape.names.iter().position(|own| &**own == name).ok_or_else(missing)?;
+        let shape = record.shape().cloned().ok_or_else(|| {
+            ExprError::unsupported("a field of a record whose fields are not known").at(position)
+        })?;
+        let index =
+            (0..shape.types.len()).find(|at| shape.name(*at) == name).ok_or_else(missing)?;
         let ty = ColumnType::plain(shape.types[index].clone());
         Ok(Expr::Field { record: Box::new(record), index, ty })
     }
 
-    /// `array[subscripts]`; a slice anywhere makes all of them slices. jsonb subscripts are `->`.
+    /// `array[subscripts]`; a slice anywhere makes all of them slices. jsonb subscripts are the path of `#>`.
     pub fn subscript(
         &self,
         array: Expr,
@@ -363,10 +367,12 @@ impl Resolver<'_> {
 
     fn jsonb_subscript(
         &self,
-        mut value: Expr,
+        value: Expr,
         subscripts: Vec<Subscript>,
         position: Option<u32>,
     ) -> Result<Expr> {
+        let text = ColumnType::plain(SqlType::Text);
+        let mut elements = Vec::with_capacity(subscripts.len());
         for part in subscripts {
             let Subscript::Index(index) = part else {
                 return Err(ExprError::datatype_mismatch(
@@ -374,9 +380,17 @@ impl Resolver<'_> {
                 )
                 .at(position));
             };
-            value = self.resolve_operator("->", Some(value), index, position)?;
+            let fits = |ty| self.can_coerce(index.sql_type(), &ty, CoercionContext::Implicit);
+            if !fits(SqlType::Int4) && !fits(SqlType::Text) {
+                let message = format!("subscript type {} is not supported", index.sql_type());
+                return Err(ExprError::datatype_mismatch(message)
+                    .with_hint("jsonb subscript must be coercible to either integer or text.")
+                    .at(position));
+            }
+            elements.push(self.cast(index, &text, position)?);
         }
-        Ok(value)
+        let path = Expr::Array { elements, ty: SqlType::array_of(SqlType::Text).into() };
+        self.resolve_operator("#>", Some(value), path, position)
     }
 
     /// Binds an operator and brings both sides to its argument types.

@@ -107,7 +107,7 @@ impl Resolver<'_> {
                 })
                 .ok_or_else(|| undetermined().at(options.position))
         };
-        let shapes: Vec<_> = given.iter().map(|arg| arg.shape().cloned()).collect();
+        let shape = given.iter().find_map(Expr::shape).cloned();
         let mut args = Vec::with_capacity(given.len());
         let mut arg_types = Vec::with_capacity(given.len());
         for (arg, declared) in given.into_iter().zip(&candidate.args) {
@@ -145,16 +145,11 @@ impl Resolver<'_> {
             (FunctionKind::Window(_), Some(first)) if first.ty == ty => first.typmod,
             _ => -1,
         };
-        let has_shapes = shapes.iter().any(Option::is_some);
         let bound = Arc::new(BoundFunction {
             def: FuncRef(def),
             arg_types,
-            result_shape: if ty == SqlType::Record {
-                shapes.iter().flatten().next().cloned()
-            } else {
-                None
-            },
-            arg_shapes: if has_shapes { shapes } else { Vec::new() },
+            result_shape: shape.filter(|_| ty == SqlType::Record),
+            ctype: crate::Ctype::default(),
             ty: ColumnType::new(ty, typmod),
             variadic_array: options.variadic && def.variadic,
             columns,

@@ -94,7 +94,7 @@ impl Resolver<'_> {
         Ok(Arc::new(BoundFunction {
             def: FuncRef(candidate.def),
             arg_types,
-            arg_shapes: Vec::new(),
+            ctype: crate::Ctype::default(),
             ty: ColumnType::plain(ty),
             result_shape: None,
             variadic_array: false,

@@ -17,8 +17,7 @@ pub struct CreateTableStmt {
 pub enum TableElement {
     Column(ColumnClause),
     Constraint(ConstraintClause),
-    /// LIKE table, with which INCLUDING words ("defaults", "constraints", "indexes", "identity",
-    /// "generated", "all").
+    /// LIKE table, with which INCLUDING words ("defaults", "indexes", ...); ALL is spelled out.
     Like {
         table: ObjectName,
         including: Vec<String>,
@@ -63,7 +62,6 @@ pub struct ConstraintClause {
     pub not_valid: bool,
     pub deferrable: bool,
     pub initially_deferred: bool,
-    pub pos: Pos,
 }
 
 #[derive(Clone, Debug)]
@@ -166,6 +164,7 @@ pub enum AlterTableAction {
     },
     DropExpression {
         column: Ident,
+        if_exists: bool,
     },
     SetOptions(Vec<(String, Option<String>)>),
     /// Those of the table that are said of `column`; none for what means nothing here.
@@ -196,6 +195,8 @@ pub struct CreateIndexStmt {
 #[derive(Clone, Debug)]
 pub struct IndexElement {
     pub expr: Expr,
+    /// The operator class.
+    pub class: Option<ObjectName>,
     pub descending: bool,
     pub nulls_first: Option<bool>,
 }

@@ -58,9 +58,12 @@ impl Binder<'_> {
         };
         // Later actions see the columns that earlier ones add.
         let mut row = row_of(&table);
+        let schema = self.context.catalog.schema_name(table.schema).unwrap_or_default();
+        let part = |name: &str| Ident { name: name.to_owned(), pos: stmt.name.pos() };
+        let name = ObjectName { parts: vec![part(schema), part(&table.name)] };
         let mut actions = Vec::new();
         for action in &stmt.actions {
-            if let Some(action) = self.alter_table_action(action, &table, &stmt.name, &mut row)? {
+            if let Some(action) = self.alter_table_action(action, &table, &name, &mut row)? {
                 actions.push(action);
             }
         }
@@ -82,18 +85,18 @@ impl Binder<'_> {
                 }
                 let mut wider = row.clone();
                 let placeholder = datum::ColumnType::plain(datum::SqlType::Unknown);
-                wider.push(NamedType { name: column.name.name.clone(), ty: placeholder });
+                wider.push(NamedType::declared(column, placeholder));
                 let (mut new, _) = {
                     // First for its type alone: its own checks may read it.
                     let bare =
                         crate::ast::ColumnClause { constraints: Vec::new(), ..column.clone() };
-                    self.new_column(&bare, &table.name, &wider)?
+                    self.new_column(&bare, name, &wider)?
                 };
                 if let Some(last) = wider.last_mut() {
                     last.ty = new.ty.clone();
                 }
                 let constraints;
-                (new, constraints) = self.new_column(column, &table.name, &wider)?;
+                (new, constraints) = self.new_column(column, name, &wider)?;
                 let generated = table.columns.iter().filter(|c| c.generated.is_some());
                 let generated =
                     generated.map(|c| c.name.as_str()).chain([column.name.name.as_str()]);
@@ -133,15 +136,16 @@ impl Binder<'_> {
                 AlterTable::SetNotNull { column: column.name.clone(), not_null: *not_null }
             }
             A::SetType { column, ty, collation, using } => {
-                if let Some(collation) = collation {
-                    self.check_collation(collation)?;
-                }
                 self.row_column(row, column, table)?;
                 // Over the rows as they are stored, whatever else the statement does.
                 let stored = row_of(table);
                 let old = self.row_column(&stored, column, table)?;
                 let at = stored.iter().position(|c| c.name == column.name);
                 let ty = self.ty(ty)?;
+                if let Some(collation) = collation {
+                    self.check_collation(collation, &ty.ty, collation.pos())?;
+                }
+                let collation = collation.as_ref().map(|name| name.name().to_owned());
                 let value = match using {
                     Some(ast) => self.row_expr(ast, &table.name, &stored, Clause::AlterType)?,
                     None => expr::Expr::column(at.unwrap_or(0), old.ty.clone()),
@@ -163,10 +167,12 @@ impl Binder<'_> {
                 let value = self.resolver.coerce(value, &ty, CoercionContext::Assignment)?;
                 for known in row.iter_mut().filter(|known| known.name == column.name) {
                     known.ty = ty.clone();
+                    known.ctype = expr::Ctype::of_collation(collation.as_deref());
                 }
                 AlterTable::SetType {
                     column: column.name.clone(),
                     ty,
+                    collation,
                     using: value,
                     explicit_using: using.is_some(),
                 }
@@ -183,7 +189,11 @@ impl Binder<'_> {
             A::DropIdentity { column, if_exists } => {
                 AlterTable::DropIdentity { column: column.name.clone(), if_exists: *if_exists }
             }
-            A::DropExpression { column } => {
+            A::DropExpression { column, if_exists } => {
+                let found = table.column_named(&column.name);
+                if *if_exists && found.is_some_and(|(_, found)| found.generated.is_none()) {
+                    return Ok(None);
+                }
                 AlterTable::DropExpression { column: column.name.clone() }
             }
             A::SetOptions(options) => AlterTable::SetOptions(options.clone()),
@@ -205,7 +215,8 @@ impl Binder<'_> {
         let Some(sql) = &column.default else { return Ok(None) };
         let expr = self.stored_expr(sql, super::scope::Scope::default(), Clause::Default)?;
         let expr = self.resolver.coerce(expr, &column.ty, CoercionContext::Assignment)?;
-        if expr.is_volatile() || !expr.is_row_independent() {
+        // What only the session knows is computed by the executor, for each row.
+        if expr.is_volatile() || expr.reads_session() || !expr.is_row_independent() {
             return Ok(None);
         }
         Ok(Some(expr.eval(&[], self.resolver.ctx)?))

@@ -14,9 +14,15 @@ const OWN_FUNCTIONS: [&str; 1] = ["resolve_conflict"];
 
 impl Binder<'_> {
     pub(crate) fn call(&mut self, call: &Call, pos: Pos) -> Result<Expr> {
+        let bound = self.resolve_call(call, call.name.name(), pos)?;
+        // ORDER BY, FILTER and OVER have no say in the collation of the result.
+        Ok(self.collated(|b| b.call_with_clauses(call, bound, pos))?.0)
+    }
+
+    fn call_with_clauses(&mut self, call: &Call, bound: Bound, pos: Pos) -> Result<Expr> {
         let at = self.at(pos);
         let name = call.name.name().to_string();
-        match self.resolve_call(call, &name, pos)? {
+        match bound {
             Bound::Expr(expr) => Ok(expr),
             Bound::Resolved(ResolvedCall::Scalar(expr)) => {
                 if call.over.is_some() {
@@ -111,11 +117,12 @@ impl Binder<'_> {
             }
             self.level().in_aggregate = true;
         }
-        let args = self.call_args(&call.args);
+        let args = self.collated(|b| b.call_args(&call.args));
         let within: Result<Vec<Expr>> =
             call.within_group.iter().map(|item| self.typed_expr(&item.expr)).collect();
         self.level().in_aggregate = was;
-        let (mut args, names) = args?;
+        let ((mut args, names), collation) = args?;
+        self.collation = self.collation.merge(collation);
         let within = within?;
         let options = CallOptions {
             names,
@@ -133,7 +140,14 @@ impl Binder<'_> {
             return Err(self.error("42809", message, pos));
         }
         match self.resolver.resolve_function(name, args, &options) {
-            Ok(resolved) => Ok(Bound::Resolved(resolved)),
+            Ok(mut resolved) => {
+                if let ResolvedCall::Scalar(Expr::Call { func, .. })
+                | ResolvedCall::Set(expr::SetCall { bound: func, .. }) = &mut resolved
+                {
+                    collation.apply(func);
+                }
+                Ok(Bound::Resolved(resolved))
+            }
             Err(error) => {
                 let mut error = PlanError::from(error).at(at);
                 if call.name.parts.len() > 1 && error.sqlstate == "42883" {

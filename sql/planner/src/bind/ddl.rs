@@ -1,17 +1,15 @@
-//! The other schema statements: databases, schemas, indexes, sequences, views, DROP, COMMENT.
+//! The other schema statements: schemas, sequences, views, DROP, COMMENT.
 
 use super::Binder;
 use super::alter::ddl;
-use super::scope::Clause;
-use super::table::{names, row_of};
 use crate::ast::{
-    CommentOn, CreateIndexStmt, CreateSequenceStmt, ExprKind, Ident, ObjectName, OptionValue, Pos,
-    Query, RoleSpec, SequenceOption, Stmt, TypeName,
+    CommentOn, CreateSequenceStmt, Ident, ObjectName, Pos, Query, RoleSpec, SequenceOption, Stmt,
+    TypeName,
 };
 use crate::error::{PlanError, Result};
 use crate::plan::{CommentTarget, DdlPlan, ObjectKind, Planned};
-use catalog::change::{NewIndexColumn, SequenceOptions};
-use catalog::{Dependency, NewIndex, NewSequence, NewView, Oid, Relation, ViewColumn};
+use catalog::change::SequenceOptions;
+use catalog::{Dependency, NewSequence, NewView, Oid, Relation, ViewColumn};
 use datum::SqlType;
 
 impl Binder<'_> {
@@ -74,60 +72,6 @@ impl Binder<'_> {
         })
     }
 
-    fn create_database(
-        &mut self,
-        name: &Ident,
-        options: &[(Ident, OptionValue)],
-    ) -> Result<Planned> {
-        let mut owner = None;
-        let mut connection_limit = None;
-        let mut is_template = None;
-        let mut allow_connections = None;
-        for (option, value) in options {
-            let on = crate::parse::option_is_on(value);
-            match option.name.as_str() {
-                "owner" => {
-                    if let Some(text) = value.text() {
-                        let role = Ident { name: text.to_string(), pos: option.pos };
-                        owner = Some(self.role(&RoleSpec::Name(role))?);
-                    }
-                }
-                "connection_limit" => {
-                    connection_limit = value.text().and_then(|t| t.parse().ok());
-                }
-                "is_template" => is_template = Some(on),
-                "allow_connections" => allow_connections = Some(on),
-                "encoding" => {
-                    let ok = value.text().is_none_or(|e| {
-                        matches!(
-                            e.to_ascii_uppercase().as_str(),
-                            "UTF8" | "UTF-8" | "UNICODE" | "6"
-                        )
-                    });
-                    if !ok {
-                        return Err(PlanError::unsupported("an encoding other than UTF8"));
-                    }
-                }
-                // One collation, one storage: nothing to choose.
-                "template" | "lc_collate" | "lc_ctype" | "locale" | "tablespace" | "strategy"
-                | "icu_locale" | "locale_provider" | "collation_version" | "oid" => {}
-                other => {
-                    let message = format!("option \"{other}\" not recognized");
-                    return Err(self.error("42601", message, option.pos));
-                }
-            }
-        }
-        let name = name.name.clone();
-        let plan = DdlPlan::CreateDatabase {
-            name,
-            owner,
-            connection_limit,
-            is_template,
-            allow_connections,
-        };
-        Ok(ddl(plan, "CREATE DATABASE"))
-    }
-
     fn create_schema(
         &mut self,
         name: Option<&Ident>,
@@ -149,83 +93,6 @@ impl Binder<'_> {
         let plan =
             DdlPlan::CreateSchema { name, if_not_exists, owner, elements: elements.to_vec() };
         Ok(ddl(plan, "CREATE SCHEMA"))
-    }
-
-    // ---- indexes ----
-
-    fn create_index(&mut self, stmt: &CreateIndexStmt) -> Result<Planned> {
-        let table = self.target(&stmt.table)?;
-        let method = stmt.method.as_ref().map_or("btree", |m| m.name.as_str());
-        if !matches!(method, "btree" | "hash" | "brin") {
-            let known = matches!(method, "gin" | "gist" | "spgist");
-            let error = match known {
-                true => PlanError::unsupported(format!("access method {method}")),
-                false => {
-                    PlanError::new("42704", format!("access method \"{method}\" does not exist"))
-                }
-            };
-            return Err(error);
-        }
-        let mut columns = Vec::new();
-        for element in &stmt.columns {
-            let ExprKind::Column(parts) = &element.expr.kind else {
-                return Err(PlanError::unsupported("an index on an expression")
-                    .at(self.at(element.expr.pos)));
-            };
-            let [name] = parts.as_slice() else {
-                return Err(self.error("42601", "an index column has one name", element.expr.pos));
-            };
-            let Some((_, column)) = table.column_named(&name.name) else {
-                return Err(PlanError::new(
-                    "42703",
-                    format!("column \"{}\" does not exist", name.name),
-                ));
-            };
-            let orderless = matches!(column.ty.ty, SqlType::Json | SqlType::Xid);
-            if orderless {
-                let message = format!(
-                    "data type {} has no default operator class for access method \"{method}\"",
-                    column.ty.ty.name()
-                );
-                return Err(PlanError::new("42704", message));
-            }
-            columns.push(NewIndexColumn {
-                name: name.name.clone(),
-                descending: element.descending,
-                nulls_first: element.nulls_first,
-            });
-        }
-        for name in &stmt.include {
-            if table.column_named(&name.name).is_none() {
-                return Err(PlanError::new(
-                    "42703",
-                    format!("column \"{}\" does not exist", name.name),
-                ));
-            }
-        }
-        let predicate = match &stmt.filter {
-            None => None,
-            Some(text) => {
-                let row = row_of(&table);
-                Some(self.over_row(text, &table.name, &row, Clause::IndexPredicate)?.0)
-            }
-        };
-        let index = NewIndex {
-            table: table.oid,
-            name: stmt.name.as_ref().map(|n| n.name.clone()),
-            unique: stmt.unique,
-            nulls_not_distinct: stmt.nulls_not_distinct,
-            columns,
-            include: names(&stmt.include),
-            predicate,
-            method: method.to_string(),
-        };
-        let plan = DdlPlan::CreateIndex {
-            index,
-            if_not_exists: stmt.if_not_exists,
-            concurrently: stmt.concurrently,
-        };
-        Ok(ddl(plan, "CREATE INDEX"))
     }
 
     // ---- sequences ----

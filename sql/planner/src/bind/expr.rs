@@ -12,7 +12,14 @@ use expr::{BoolTest, Comparison, Expr, Position, Subscript};
 impl Binder<'_> {
     /// An expression of the current level. A bare literal may stay of type unknown.
     pub(crate) fn expr(&mut self, ast: &Ast) -> Result<Expr> {
-        self.deeper(|b| b.expr_here(ast))
+        let (mut expr, collation) = self.collated(|b| b.deeper(|b| b.expr_here(ast)))?;
+        if let ExprKind::Binary(..) | ExprKind::Like { .. } | ExprKind::Quantified { .. } = ast.kind
+            && let Expr::Call { func, .. } | Expr::AnyAll { op: func, .. } = &mut expr
+        {
+            collation.apply(func);
+        }
+        self.collation = self.collation.merge(collation.of_result(expr.sql_type()));
+        Ok(expr)
     }
 
     pub(crate) fn exprs(&mut self, list: &[Ast]) -> Result<Vec<Expr>> {
@@ -162,9 +169,8 @@ impl Binder<'_> {
         for field in fields {
             match &field.kind {
                 // ROW(t.*) has the table's columns as fields.
-                ExprKind::Star(parts) => match self.whole_row(parts) {
-                    Some(Expr::Row { fields, .. }) => bound.extend(fields),
-                    Some(other) => bound.push(other),
+                ExprKind::Star(parts) => match self.table_fields(parts) {
+                    Some((fields, ..)) => bound.extend(fields),
                     None => return Err(self.no_table(parts)),
                 },
                 _ => bound.push(self.expr(field)?),
@@ -331,26 +337,6 @@ impl Binder<'_> {
         }
         let at = self.at(ast.pos);
         Ok(self.resolver.subscript(array, subscripts, at)?)
-    }
-
-    /// Text is ordered by bytes here, which is what these collations say.
-    pub(crate) fn check_collation(&self, name: &crate::ast::ObjectName) -> Result<()> {
-        let known = ["C", "POSIX", "default", "ucs_basic", "C.UTF-8", "C.utf8"];
-        if known.contains(&name.name()) {
-            return Ok(());
-        }
-        let message = format!("collation \"{}\" for encoding \"UTF8\" does not exist", name.name());
-        Err(self.error("42704", message, name.pos()))
-    }
-
-    fn collate(&mut self, arg: Expr, name: &crate::ast::ObjectName, pos: Pos) -> Result<Expr> {
-        let arg = self.resolver.default_unknown(arg)?;
-        self.check_collation(name)?;
-        if !arg.sql_type().is_text_like() {
-            let message = format!("collations are not supported by type {}", arg.sql_type().name());
-            return Err(self.error("42804", message, pos));
-        }
-        Ok(arg)
     }
 
     /// Refuses what the current clause cannot hold.

@@ -18,7 +18,7 @@ use crate::plan::{
 };
 use catalog::{ColumnId, Oid, Relation, RowKey, TableDescriptor, ViewDescriptor};
 use datum::{ColumnType, SqlType};
-use expr::{Expr, ResolvedCall};
+use expr::{Ctype, Expr, ResolvedCall};
 use std::sync::Arc;
 
 /// Tables that one FROM clause may join. Planning takes time with the cube of their number, and no
@@ -353,6 +353,7 @@ impl Binder<'_> {
                 expr: Expr::column(i, field.ty.clone()),
                 bare: true,
                 origin: None,
+                ctype: field.ctype,
             });
         }
         scope.star = (0..scope.columns.len()).collect();
@@ -591,6 +592,7 @@ pub(crate) fn table_fields(table: &TableDescriptor) -> Vec<Field> {
         .map(|c| Field {
             origin: Some((table.oid, c.id.0 as i16)),
             qualifier: Some(table.name.clone()),
+            ctype: Ctype::of_collation(c.collation.as_deref()),
             ..Field::new(c.name.clone(), c.ty.clone())
         })
         .collect()

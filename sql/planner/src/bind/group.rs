@@ -16,6 +16,31 @@ pub(crate) struct Grouping {
     pub groups: Vec<Expr>,
     /// `None`: plain GROUP BY.
     pub sets: Option<Vec<Vec<usize>>>,
+    /// For each group, the item of the select list that it stands for.
+    outputs: Vec<Option<usize>>,
+}
+
+impl Grouping {
+    /// The number of a key, which is added if it is new. `named`: the output that GROUP BY has named.
+    ///
+    /// Where there are grouping sets, two outputs of one expression are two keys, since a set may
+    /// hold only one of them. Keys are found by their expression, so the later one is wrapped in a
+    /// COALESCE, which leaves its value as it is.
+    fn key(&mut self, mut expr: Expr, named: Option<usize>, outputs: &mut [Output]) -> usize {
+        let output = named.or_else(|| outputs.iter().position(|output| output.expr == expr));
+        while let Some(known) = self.groups.iter().position(|group| *group == expr) {
+            match (output, self.outputs[known]) {
+                (Some(own), Some(other)) if own != other && self.sets.is_some() => {
+                    expr = Expr::Coalesce { ty: expr.ty().clone(), args: vec![expr] };
+                    outputs[own].expr = expr.clone();
+                }
+                _ => return known,
+            }
+        }
+        self.groups.push(expr);
+        self.outputs.push(output);
+        self.groups.len() - 1
+    }
 }
 
 /// PostgreSQL's bound on CUBE and its kin.
@@ -32,14 +57,15 @@ impl Binder<'_> {
     pub(crate) fn grouping_clause(
         &mut self,
         select: &Select,
-        outputs: &[Output],
+        outputs: &mut [Output],
     ) -> Result<Grouping> {
         let mut grouping = Grouping::default();
         let simple =
             select.group.iter().all(|item| matches!(item, GroupItem::Expr(_) | GroupItem::List(_)));
+        grouping.sets = (!simple).then(Vec::new);
         let mut sets: Vec<Vec<usize>> = vec![Vec::new()];
         for item in &select.group {
-            let own = self.group_sets(item, outputs, &mut grouping.groups)?;
+            let own = self.group_sets(item, outputs, &mut grouping)?;
             check_sets(sets.len().saturating_mul(own.len()))?;
             sets = sets
                 .iter()
@@ -69,8 +95,8 @@ impl Binder<'_> {
     fn group_sets(
         &mut self,
         item: &GroupItem,
-        outputs: &[Output],
-        groups: &mut Vec<Expr>,
+        outputs: &mut [Output],
+        groups: &mut Grouping,
     ) -> Result<Vec<Vec<usize>>> {
         let mut lists = |b: &mut Self, lists: &[Vec<Ast>]| -> Result<Vec<Vec<usize>>> {
             lists.iter().map(|list| b.group_list(list, outputs, groups)).collect()
@@ -115,22 +141,20 @@ impl Binder<'_> {
     fn group_list(
         &mut self,
         list: &[Ast],
-        outputs: &[Output],
-        groups: &mut Vec<Expr>,
+        outputs: &mut [Output],
+        groups: &mut Grouping,
     ) -> Result<Vec<usize>> {
         list.iter()
             .map(|ast| {
-                let expr = self.group_expr(ast, outputs)?;
-                Ok(groups.iter().position(|g| *g == expr).unwrap_or_else(|| {
-                    groups.push(expr);
-                    groups.len() - 1
-                }))
+                let (expr, output) = self.group_expr(ast, outputs)?;
+                Ok(groups.key(expr, output, outputs))
             })
             .collect()
     }
 
-    /// An input column, an output's name or ordinal, or an expression; in this order.
-    fn group_expr(&mut self, ast: &Ast, outputs: &[Output]) -> Result<Expr> {
+    /// An input column, an output's name or ordinal, or an expression; in this order. Also answers
+    /// which output was named.
+    fn group_expr(&mut self, ast: &Ast, outputs: &[Output]) -> Result<(Expr, Option<usize>)> {
         let mut found = self.ordinal(ast, outputs.len(), "GROUP BY")?;
         if let ExprKind::Column(parts) = &ast.kind
             && let [name] = parts.as_slice()
@@ -171,7 +195,7 @@ impl Binder<'_> {
             let message = "could not identify an equality operator for type json";
             return Err(self.error("42883", message, ast.pos));
         }
-        Ok(expr)
+        Ok((expr, found))
     }
 
     /// Puts the Aggregate on `rel` and rewrites `exprs` (all that is computed above it).

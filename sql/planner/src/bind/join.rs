@@ -2,7 +2,8 @@
 
 use super::Binder;
 use super::from::{Source, filter, join, lateral_apply};
-use super::scope::{Clause, Scope, ScopeColumn, ScopeTable};
+use super::locking::mark_rows;
+use super::scope::{Clause, Presence, Scope, ScopeColumn, ScopeTable, Witnesses};
 use crate::access::equal_pair;
 use crate::ast::{Expr as Ast, FromItem, Ident, JoinCondition, JoinType, Pos, TableAlias};
 use crate::error::{PlanError, Result};
@@ -26,8 +27,8 @@ impl Binder<'_> {
         alias: Option<&TableAlias>,
         pos: Pos,
     ) -> Result<Source> {
-        let left = self.from_item(left)?;
-        let (right, lateral) = self.beside(&left.scope, right)?;
+        let mut left = self.from_item(left)?;
+        let (mut right, lateral) = self.beside(&left.scope, right)?;
         if lateral && matches!(kind, JoinType::Right | JoinType::Full) {
             let message = "invalid reference to FROM-clause entry";
             return Err(self
@@ -35,11 +36,41 @@ impl Binder<'_> {
                 .detail("The combining JOIN type must be INNER or LEFT for a LATERAL reference."));
         }
         self.check_aliases(&left.scope, &right.scope)?;
+        if matches!(kind, JoinType::Right | JoinType::Full) {
+            self.make_nullable(&mut left);
+        }
+        if matches!(kind, JoinType::Left | JoinType::Full) {
+            self.make_nullable(&mut right);
+        }
         let mut source = self.combine(kind, left, right, lateral, condition, pos)?;
         if let Some(alias) = alias {
             source.scope = self.join_alias(source.scope, alias)?;
         }
         Ok(source)
+    }
+
+    /// Notes how to tell the rows in which an outer join has filled `side` with NULLs.
+    fn make_nullable(&self, side: &mut Source) {
+        let mut added = None;
+        for table in side.scope.tables.iter_mut().filter(|t| t.presence == Presence::Always) {
+            // A column of the primary key if there is one: GROUP BY may have it already.
+            let own = table.stored.as_ref().and_then(|(stored, start)| {
+                let not_null = stored.columns.iter().position(|column| column.not_null);
+                let ordinal = stored.primary_key_ordinals().first().copied().or(not_null)?;
+                Some(Presence::Witness(start + ordinal, stored.columns[ordinal].ty.clone()))
+            });
+            table.presence = match own {
+                Some(witness) => witness,
+                None if self.witnesses == Witnesses::Added => {
+                    let index = *added.get_or_insert_with(|| {
+                        mark_rows(&mut side.rel);
+                        side.rel.width() - 1
+                    });
+                    Presence::Witness(index, side.rel.fields[index].ty.clone())
+                }
+                None => Presence::Unknown,
+            };
+        }
     }
 
     fn combine(
@@ -235,6 +266,7 @@ impl Binder<'_> {
                 expr,
                 bare: true,
                 origin: left.origin,
+                ctype: left.ctype,
             });
         }
         star.append(&mut scope.star);

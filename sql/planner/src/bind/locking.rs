@@ -120,7 +120,7 @@ pub(crate) fn locked(clauses: &[Locking], parts: Vec<Part>) -> Result<Vec<RowSou
 }
 
 /// Adds a column that is never NULL: a row of NULLs is not the empty side of an outer join.
-fn mark_rows(rel: &mut Rel) {
+pub(crate) fn mark_rows(rel: &mut Rel) {
     let input = Box::new(std::mem::replace(rel, one_row()));
     let mut fields = input.fields.clone();
     let columns = fields.iter().enumerate();

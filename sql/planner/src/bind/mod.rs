@@ -7,11 +7,11 @@
 //! from.rs     FROM                 join.rs     JOIN
 //! query.rs    set operations, ORDER BY, LIMIT
 //! select.rs   SELECT               group.rs    GROUP BY and aggregates
-//! locking.rs  FOR UPDATE
+//! locking.rs  FOR UPDATE           collation.rs  COLLATE
 //! cte.rs      WITH                 window.rs   windows
 //! insert.rs, update.rs, target.rs  statements that change rows
 //! copy.rs, session.rs, split.rs    the other statements
-//! table.rs, alter.rs, ddl.rs, role.rs  schema changes
+//! table.rs, alter.rs, ddl.rs, index.rs, database.rs, role.rs  schema changes
 //! ```
 //!
 //! One idea carries the rest: while the expressions of a query level are bound, an aggregate, a window call, a
@@ -21,12 +21,15 @@
 
 mod alter;
 mod call;
+mod collation;
 mod copy;
 mod cte;
+mod database;
 mod ddl;
 mod expr;
 mod from;
 mod group;
+mod index;
 mod insert;
 mod join;
 mod locking;
@@ -53,7 +56,7 @@ use catalog::{Oid, Relation, ViewDescriptor};
 use cte::CteBinding;
 use datum::{ColumnType, Datum, SqlType};
 pub(crate) use from::one_row;
-use scope::Level;
+use scope::{Level, Witnesses};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
@@ -63,14 +66,14 @@ use std::sync::Arc;
 /// PostgreSQL's, with positions in the statement's own text.
 pub fn bind(statement: &Statement, context: &BindContext<'_>) -> Result<Planned> {
     let free = context.param_types.len();
-    let (planned, values) = bind_once(statement, context, Some(free))?;
+    let (planned, values) = bind_once(statement, context, Some(free), Witnesses::Omitted)?;
     let free = match values {
         // They have taken numbers that the statement's own parameters have.
         ValuesFirst::Computed if planned.params.len() > free => Some(planned.params.len()),
         ValuesFirst::Forgotten => None,
         ValuesFirst::None | ValuesFirst::Computed => return Ok(planned),
     };
-    Ok(bind_once(statement, context, free)?.0)
+    Ok(bind_once(statement, context, free, Witnesses::Omitted)?.0)
 }
 
 /// What became of subqueries that were to run first.
@@ -86,6 +89,7 @@ fn bind_once(
     statement: &Statement,
     context: &BindContext<'_>,
     free: Option<usize>,
+    witnesses: Witnesses,
 ) -> Result<(Planned, ValuesFirst)> {
     let declared = context
         .param_types
@@ -97,7 +101,13 @@ fn bind_once(
     let eval = EvalContext::new(context.types, &facts);
     let mut binder = Binder::new(context, &statement.text, Resolver::new(&eval, &params));
     binder.free_param = free;
+    binder.witnesses = witnesses;
+    binder.ignored.clone_from(&statement.ignored);
     let mut planned = binder.statement(&statement.ast)?;
+    if binder.witnesses == Witnesses::Missed {
+        return bind_once(statement, context, free, Witnesses::Added);
+    }
+    planned.ignored = std::mem::take(&mut binder.ignored);
     let values = match (binder.values.is_empty(), binder.free_param == free) {
         (false, _) => ValuesFirst::Forgotten,
         (true, false) => ValuesFirst::Computed,
@@ -168,6 +178,11 @@ pub(crate) struct Binder<'a> {
     /// Subqueries that run first, for `Plan::WithValues`, and the number of the next one's value; `None`: none may.
     values: Vec<Plan>,
     free_param: Option<usize>,
+    /// Of the operands that are bound so far of the current expression.
+    collation: collation::Collation,
+    witnesses: Witnesses,
+    /// For `Planned::ignored`.
+    ignored: Vec<String>,
 }
 
 /// The cost of binding one node, in the units of `expr::work`.
@@ -198,6 +213,9 @@ impl<'a> Binder<'a> {
             writes: Vec::new(),
             values: Vec::new(),
             free_param: None,
+            collation: Default::default(),
+            witnesses: Witnesses::Omitted,
+            ignored: Vec::new(),
         }
     }
 
@@ -213,6 +231,11 @@ impl<'a> Binder<'a> {
         pos: Pos,
     ) -> PlanError {
         PlanError::new(sqlstate, message).at(self.at(pos))
+    }
+
+    /// Has the client warned that a part of the statement has no effect.
+    pub(crate) fn ignore(&mut self, what: impl std::fmt::Display, why: &str) {
+        self.ignored.push(crate::ignored_text(what, why));
     }
 
     pub(crate) fn fresh_cte(&mut self) -> crate::plan::CteId {
@@ -387,7 +410,18 @@ pub(crate) fn planned(plan: Plan, tag: Tag) -> Planned {
     let (params, uses) = (Vec::new(), Vec::new());
     let (cacheable, notifies, acts_until_end) = (false, false, false);
     let (columns, as_of) = (None, None);
-    Planned { plan, params, columns, cacheable, tag, uses, as_of, notifies, acts_until_end }
+    Planned {
+        plan,
+        params,
+        columns,
+        cacheable,
+        tag,
+        uses,
+        as_of,
+        notifies,
+        acts_until_end,
+        ignored: Vec::new(),
+    }
 }
 
 pub(crate) fn out_columns(rel: &Rel) -> Vec<OutColumn> {

@@ -2,6 +2,7 @@
 
 use super::Binder;
 use super::call::{column_name, sort_key};
+use super::collation::Collation;
 use super::from::one_row;
 use super::locking::{not_allowed, words};
 use super::scope::{Clause, Scope, ScopeColumn};
@@ -103,7 +104,11 @@ impl Binder<'_> {
         }
         self.coerce_outputs(&mut left, &types, word)?;
         self.coerce_outputs(&mut right, &types, word)?;
-        let fields = left.fields.iter().map(|f| Field::new(f.name.clone(), f.ty.clone())).collect();
+        let field = |(l, r): (&Field, &Field)| Field {
+            ctype: Collation::implicit(l.ctype).merge(Collation::implicit(r.ctype)).ctype,
+            ..Field::new(l.name.clone(), l.ty.clone())
+        };
+        let fields = left.fields.iter().zip(&right.fields).map(field).collect();
         let (left, right) = (Box::new(left), Box::new(right));
         Ok(Rel::new(RelNode::SetOp { op, all, left, right }, fields))
     }
@@ -357,6 +362,7 @@ fn output_scope(rel: &Rel) -> Scope {
         expr: Expr::column(i, f.ty.clone()),
         bare: true,
         origin: None,
+        ctype: f.ctype,
     });
     Scope { columns: columns.collect(), ..Scope::default() }
 }

@@ -6,6 +6,7 @@
 //! depth `n - 1`, since exactly one Apply lies between two levels.
 
 use super::Binder;
+use super::collation::Collation;
 use super::locking::Part;
 use super::subquery::PendingSubquery;
 use crate::ast::{Ident, Pos, WindowSpec};
@@ -13,7 +14,7 @@ use crate::error::Result;
 use crate::plan::{AggregateCall, SetCall, WindowCall};
 use catalog::{Oid, TableDescriptor};
 use datum::{ColumnType, SqlType};
-use expr::Expr;
+use expr::{Ctype, Expr};
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -38,6 +39,8 @@ pub(crate) struct ScopeColumn {
     pub bare: bool,
     /// Relation and ordinal, for `Planned::uses`.
     pub origin: Option<(Oid, usize)>,
+    /// Of its collation.
+    pub ctype: Ctype,
 }
 
 #[derive(Clone, Debug)]
@@ -57,6 +60,28 @@ pub(crate) struct ScopeTable {
     pub scalar: bool,
     /// Not visible to this side (RIGHT JOIN LATERAL and the like): a reference is an error.
     pub blocked: bool,
+    pub presence: Presence,
+}
+
+/// Whether a table has a row in each row of its scope: one on the nullable side of an outer join
+/// may have none. Its whole row is then NULL, which is not the same as a row of NULLs.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Presence {
+    Always,
+    /// It has one exactly where this column is not NULL.
+    Witness(usize, ColumnType),
+    /// No column tells.
+    Unknown,
+}
+
+/// Whether the nullable sides of outer joins get a column to be the witness of tables that have none.
+/// Few statements need one, and it hides a plain table from the access paths.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Witnesses {
+    Omitted,
+    /// One was needed: the statement must be bound again.
+    Missed,
+    Added,
 }
 
 impl ScopeTable {
@@ -71,6 +96,7 @@ impl ScopeTable {
             relation: None,
             scalar: false,
             blocked: false,
+            presence: Presence::Always,
         }
     }
 }
@@ -90,6 +116,9 @@ impl Scope {
             if let Some((_, start)) = &mut table.stored {
                 *start += width;
             }
+            if let Presence::Witness(index, _) = &mut table.presence {
+                *index += width;
+            }
             self.tables.push(table);
         }
         self.star.extend(other.star.into_iter().map(|c| c + shift));
@@ -103,7 +132,13 @@ impl Scope {
     pub(crate) fn add_xmax(&mut self, index: usize) {
         let expr = Expr::column(index, ColumnType::plain(SqlType::Oid));
         self.xmax = Some(self.columns.len());
-        self.columns.push(ScopeColumn { name: "xmax".to_owned(), expr, bare: true, origin: None });
+        self.columns.push(ScopeColumn {
+            name: "xmax".to_owned(),
+            expr,
+            bare: true,
+            origin: None,
+            ctype: Ctype::default(),
+        });
     }
 
     pub(crate) fn table_named(&self, parts: &[Ident]) -> Option<&ScopeTable> {
@@ -433,6 +468,7 @@ impl Binder<'_> {
         let depth = self.levels.len() - 1 - level;
         let found = &self.levels[level].scope.columns[column];
         let mut expr = found.expr.clone();
+        self.collation = self.collation.merge(Collation::implicit(found.ctype));
         if let Some((relation, ordinal)) = found.origin {
             self.note_use(relation, Some(ordinal));
         }
@@ -445,25 +481,39 @@ impl Binder<'_> {
 
     /// `t` as a value: the row of table `t`.
     pub(crate) fn whole_row(&mut self, parts: &[Ident]) -> Option<Expr> {
-        for level in (0..self.levels.len()).rev() {
-            if self.levels[level].hidden {
-                continue;
-            }
-            let Some(table) = self.levels[level].scope.table_named(parts) else { continue };
-            let columns = table.columns.clone();
-            let scalar = table.scalar;
-            let names = columns.iter().map(|c| self.levels[level].scope.columns[*c].name.clone());
-            let names: Vec<String> = names.collect();
-            let pos = parts.first().map_or(0, |p| p.pos);
-            let mut fields: Vec<Expr> =
-                columns.into_iter().map(|c| self.read(level, c, pos)).collect();
-            if scalar && fields.len() == 1 {
-                return fields.pop();
-            }
-            let names = super::names_of(names.iter().map(String::as_str));
-            return Some(self.resolver.named_row(fields, names));
+        let (mut fields, level, table) = self.table_fields(parts)?;
+        if table.scalar && fields.len() == 1 {
+            return fields.pop();
         }
-        None
+        let columns = &self.levels[level].scope.columns;
+        let names = super::names_of(table.columns.iter().map(|c| columns[*c].name.as_str()));
+        let row = self.resolver.named_row(fields, names);
+        let mut witness = match table.presence {
+            Presence::Witness(index, ty) => Expr::column(index, ty),
+            Presence::Always => return Some(row),
+            Presence::Unknown => {
+                self.witnesses = Witnesses::Missed;
+                return Some(row);
+            }
+        };
+        make_outer(&mut witness, self.levels.len() - 1 - level);
+        let is_absent = Expr::IsNull { arg: Box::new(witness), negated: false };
+        let ty = row.ty().clone();
+        let branches = vec![(is_absent, Expr::null(ty.clone()))];
+        Some(Expr::Case { branches, otherwise: Some(Box::new(row)), ty })
+    }
+
+    /// The columns of table `t`, its level, and the table.
+    pub(crate) fn table_fields(
+        &mut self,
+        parts: &[Ident],
+    ) -> Option<(Vec<Expr>, usize, ScopeTable)> {
+        let mut visible = self.levels.iter().enumerate().rev().filter(|(_, level)| !level.hidden);
+        let (level, table) =
+            visible.find_map(|(at, level)| Some((at, level.scope.table_named(parts)?.clone())))?;
+        let pos = parts.first().map_or(0, |p| p.pos);
+        let fields = table.columns.iter().map(|c| self.read(level, *c, pos)).collect();
+        Some((fields, level, table))
     }
 }
 

@@ -27,10 +27,10 @@ use crate::ast::{
 };
 use crate::error::{PlanError, Result};
 use crate::plan::{
-    Field, FrameBound, ProjectItem, Rel, RelNode, RowSource, SortKey, WindowFunction,
+    Field, FrameBound, ProjectItem, Rel, RelNode, RowSource, SetCall, SortKey, WindowFunction,
 };
 use datum::ColumnType;
-use expr::Expr;
+use expr::{Ctype, Expr};
 use std::ops::Range;
 
 /// One item of the select list, stars expanded.
@@ -38,6 +38,8 @@ use std::ops::Range;
 pub(crate) struct Output {
     pub expr: Expr,
     pub name: String,
+    /// Of its collation.
+    pub ctype: Ctype,
 }
 
 /// An ORDER BY or DISTINCT ON item.
@@ -46,6 +48,16 @@ enum Key {
     Output(usize),
     /// Computed beside the select list.
     Extra(usize),
+}
+
+impl Key {
+    /// Among the `visible` outputs and the extras behind them.
+    fn position(&self, visible: usize) -> usize {
+        match self {
+            Key::Output(i) => *i,
+            Key::Extra(i) => visible + i,
+        }
+    }
 }
 
 impl Binder<'_> {
@@ -123,7 +135,8 @@ impl Binder<'_> {
                 output.expr = self.resolver.default_unknown(expr)?;
             }
         }
-        let grouping = self.in_clause(Clause::GroupBy, |b| b.grouping_clause(select, &outputs))?;
+        let grouping =
+            self.in_clause(Clause::GroupBy, |b| b.grouping_clause(select, &mut outputs))?;
         let having = match &select.having {
             Some(ast) => {
                 Some(self.in_clause(Clause::Having, |b| b.condition(ast, "argument of HAVING"))?)
@@ -161,11 +174,30 @@ impl Binder<'_> {
         }
         let hands_up = hands_up && merges_rows.is_none();
         let names: Vec<String> = outputs.iter().map(|o| o.name.clone()).collect();
+        let ctypes: Vec<Ctype> = outputs.iter().map(|o| o.ctype).collect();
         let mut exprs: Vec<Expr> = outputs.into_iter().map(|o| o.expr).collect();
         let visible = exprs.len();
         exprs.extend(extras);
         let mut having = having;
-        rel = self.compute(rel, grouped.then_some(grouping), &mut having, &mut exprs)?;
+        let sets;
+        (rel, sets) = self.compute(rel, grouped.then_some(grouping), &mut having, &mut exprs)?;
+        // As in PostgreSQL, set-returning functions wait for DISTINCT ON if there is an ORDER BY
+        // and neither of the two needs them.
+        let keys = order.iter().map(|(key, _)| key).chain(&distinct_on);
+        let keys: Vec<usize> = keys.map(|key| key.position(visible)).collect();
+        let is_ordered = !(sets.is_empty() || distinct_on.is_empty() || order.is_empty())
+            && keys.iter().all(|at| placeholders(&exprs[*at]).is_empty());
+        if is_ordered {
+            rel = compute_keys(rel, &mut exprs, &keys);
+            let column = |key: &Key| exprs[key.position(visible)].clone();
+            let sort = order.iter().map(|(key, item)| sort_key(column(key), item)).collect();
+            rel =
+                self.distinct_on(rel, distinct_on.iter().map(column).collect(), sort, select.pos)?;
+        }
+        if !sets.is_empty() {
+            rel = project_set(rel, sets, &mut exprs);
+        }
+        refuse_placeholders(&exprs)?;
         let computed = exprs.len();
         let mut parts = Vec::new();
         if hands_up || !clauses.is_empty() {
@@ -175,11 +207,17 @@ impl Binder<'_> {
             exprs.extend(joined);
         }
         rel = project(rel, exprs, &names);
+        rel.fields.iter_mut().zip(ctypes).for_each(|(field, ctype)| field.ctype = ctype);
         let sources = match hands_up {
             true => Vec::new(),
             false => locked(clauses, std::mem::take(&mut parts))?,
         };
-        rel = self.order_and_limit(rel, select, query, visible, order, distinct_on, sources)?;
+        rel = match query.filter(|_| is_ordered) {
+            Some(query) => self.limited(rel, query, None)?,
+            None => {
+                self.order_and_limit(rel, select, query, visible, order, distinct_on, sources)?
+            }
+        };
         let hidden = if hands_up { visible..computed } else { visible..rel.width() };
         parts.iter_mut().for_each(|part| part.shift(-(hidden.len() as isize)));
         Ok(Handed { rel: strip(rel, hidden), visible, parts })
@@ -206,12 +244,12 @@ impl Binder<'_> {
                         self.field_star(inner, ast.pos, &mut outputs)?;
                         continue;
                     }
-                    let expr = self.expr(ast)?;
+                    let (expr, collation) = self.collated(|b| b.expr(ast))?;
                     let name = match alias {
                         Some(alias) => alias.name.clone(),
                         None => column_name(ast),
                     };
-                    outputs.push(Output { expr, name });
+                    outputs.push(Output { expr, name, ctype: collation.ctype });
                 }
             }
         }
@@ -237,7 +275,8 @@ impl Binder<'_> {
         };
         for column in columns {
             let name = self.levels[level].scope.columns[column].name.clone();
-            outputs.push(Output { expr: self.read(level, column, pos), name });
+            let ctype = self.levels[level].scope.columns[column].ctype;
+            outputs.push(Output { expr: self.read(level, column, pos), name, ctype });
         }
         Ok(())
     }
@@ -245,9 +284,10 @@ impl Binder<'_> {
     /// `(e).*`: one column per field.
     fn field_star(&mut self, inner: &Ast, pos: Pos, outputs: &mut Vec<Output>) -> Result<()> {
         let record = self.expr(inner)?;
+        let ctype = Ctype::default();
         if let Expr::Row { fields, shape } = record {
-            let names = shape.names.iter().map(|n| n.to_string());
-            outputs.extend(fields.into_iter().zip(names).map(|(expr, name)| Output { expr, name }));
+            let output = |(index, expr)| Output { expr, name: shape.name(index).into(), ctype };
+            outputs.extend(fields.into_iter().enumerate().map(output));
             return Ok(());
         }
         let at = self.at(pos);
@@ -256,10 +296,10 @@ impl Binder<'_> {
                 PlanError::unsupported("(...).* of a record whose fields are not known").at(at)
             );
         };
-        for (index, (name, ty)) in shape.names.iter().zip(shape.types.iter()).enumerate() {
+        for (index, ty) in shape.types.iter().enumerate() {
             let record = Box::new(self.resolver.repeat(&record)?);
             let expr = Expr::Field { record, index, ty: ColumnType::plain(ty.clone()) };
-            outputs.push(Output { expr, name: name.to_string() });
+            outputs.push(Output { expr, name: shape.name(index).into(), ctype });
         }
         Ok(())
     }
@@ -322,14 +362,15 @@ impl Binder<'_> {
 
     // ---- the computing nodes ----
 
-    /// Aggregate, HAVING, subqueries, windows and set-returning functions; `exprs` end up over the result.
+    /// Aggregate, HAVING, subqueries and windows; `exprs` end up over the result, and so do the
+    /// set-returning calls, which are still to be placed.
     fn compute(
         &mut self,
         mut rel: Rel,
         grouping: Option<Grouping>,
         having: &mut Option<Expr>,
         exprs: &mut [Expr],
-    ) -> Result<Rel> {
+    ) -> Result<(Rel, Vec<SetCall>)> {
         let mut windows = std::mem::take(&mut self.level().windows);
         let mut sets = std::mem::take(&mut self.level().sets);
         let mut above: Option<(Vec<Expr>, usize)> = None;
@@ -382,21 +423,7 @@ impl Binder<'_> {
                 });
             }
         }
-        if !sets.is_empty() {
-            rel = project_set(rel, sets, exprs);
-        }
-        if let Some(left) = exprs.iter().flat_map(placeholders).next() {
-            return Err(PlanError::unsupported(format!(
-                "this use of a {}",
-                match left {
-                    Placeholder::Aggregate(_) | Placeholder::Grouping(_) => "aggregate",
-                    Placeholder::Window(_) => "window function",
-                    Placeholder::Set(_) => "set-returning function",
-                    Placeholder::Subquery(..) => "subquery",
-                }
-            )));
-        }
-        Ok(rel)
+        Ok((rel, sets))
     }
 
     // ---- what comes after the select list ----
@@ -411,12 +438,8 @@ impl Binder<'_> {
         distinct_on: Vec<Key>,
         sources: Vec<RowSource>,
     ) -> Result<Rel> {
-        let position = |key: &Key| match key {
-            Key::Output(i) => *i,
-            Key::Extra(i) => visible + i,
-        };
         let column = |rel: &Rel, key: &Key| {
-            let at = position(key);
+            let at = key.position(visible);
             Expr::column(at, rel.fields[at].ty.clone())
         };
         let mut keys: Vec<SortKey> =
@@ -428,23 +451,7 @@ impl Binder<'_> {
             }
             Some(Distinct::On(_)) => {
                 let on: Vec<Expr> = distinct_on.iter().map(|key| column(&rel, key)).collect();
-                let leading = keys.iter().take(on.len()).filter(|k| on.contains(&k.expr)).count();
-                if leading < keys.len().min(on.len()) {
-                    let message =
-                        "SELECT DISTINCT ON expressions must match initial ORDER BY expressions";
-                    return Err(self.error("42P10", message, select.pos));
-                }
-                for expr in &on {
-                    if !keys.iter().any(|k| k.expr == *expr) {
-                        keys.push(SortKey {
-                            expr: expr.clone(),
-                            descending: false,
-                            nulls_first: false,
-                        });
-                    }
-                }
-                let input = Box::new(sorted(rel, std::mem::take(&mut keys)));
-                rel = Rel::new(RelNode::DistinctOn { input, keys: on }, fields.clone());
+                rel = self.distinct_on(rel, on, std::mem::take(&mut keys), select.pos)?;
             }
             None => {}
         }
@@ -460,10 +467,60 @@ impl Binder<'_> {
             None => Ok(rel),
         }
     }
+
+    /// The first row by `keys` for each value of `on`, in that order.
+    fn distinct_on(
+        &self,
+        rel: Rel,
+        on: Vec<Expr>,
+        mut keys: Vec<SortKey>,
+        pos: Pos,
+    ) -> Result<Rel> {
+        let leading = keys.iter().take(on.len()).filter(|k| on.contains(&k.expr)).count();
+        if leading < keys.len().min(on.len()) {
+            let message = "SELECT DISTINCT ON expressions must match initial ORDER BY expressions";
+            return Err(self.error("42P10", message, pos));
+        }
+        for expr in &on {
+            if !keys.iter().any(|k| k.expr == *expr) {
+                keys.push(SortKey { expr: expr.clone(), descending: false, nulls_first: false });
+            }
+        }
+        let fields = rel.fields.clone();
+        Ok(Rel::new(RelNode::DistinctOn { input: Box::new(sorted(rel, keys)), keys: on }, fields))
+    }
+}
+
+/// Adds the expressions at `keys` as columns, and has `exprs` read those.
+fn compute_keys(input: Rel, exprs: &mut [Expr], keys: &[usize]) -> Rel {
+    let columns = input.fields.iter().enumerate();
+    let mut all: Vec<Expr> = columns.map(|(i, f)| Expr::column(i, f.ty.clone())).collect();
+    for at in keys {
+        if !matches!(exprs[*at], Expr::Column { .. }) {
+            let column = Expr::column(all.len(), exprs[*at].ty().clone());
+            all.push(std::mem::replace(&mut exprs[*at], column));
+        }
+    }
+    project(input, all, &[])
+}
+
+fn refuse_placeholders(exprs: &[Expr]) -> Result<()> {
+    if let Some(left) = exprs.iter().flat_map(placeholders).next() {
+        return Err(PlanError::unsupported(format!(
+            "this use of a {}",
+            match left {
+                Placeholder::Aggregate(_) | Placeholder::Grouping(_) => "aggregate",
+                Placeholder::Window(_) => "window function",
+                Placeholder::Set(_) => "set-returning function",
+                Placeholder::Subquery(..) => "subquery",
+            }
+        )));
+    }
+    Ok(())
 }
 
 /// Set-returning calls: all input columns stay, then one column per call.
-fn project_set(input: Rel, sets: Vec<crate::plan::SetCall>, exprs: &mut [Expr]) -> Rel {
+fn project_set(input: Rel, sets: Vec<SetCall>, exprs: &mut [Expr]) -> Rel {
     let start = input.width();
     let mut fields = input.fields.clone();
     let mut items: Vec<ProjectItem> = fields

@@ -202,7 +202,7 @@ impl Binder<'_> {
     }
 
     fn explain_option(
-        &self,
+        &mut self,
         options: &mut ExplainOptions,
         name: &Ident,
         value: Option<&str>,
@@ -212,6 +212,10 @@ impl Binder<'_> {
             Some(text) => OptionValue::Word(text.to_string()),
         };
         let on = option_is_on(&word);
+        let unreported = ["buffers", "costs", "memory", "serialize", "settings", "wal"];
+        if on && unreported.contains(&name.name.as_str()) {
+            self.ignore(format_args!("EXPLAIN option \"{}\"", name.name), "plans do not show that");
+        }
         match name.name.as_str() {
             "analyze" | "analyse" => options.analyze = on,
             "verbose" => options.verbose = on,

@@ -1,6 +1,7 @@
 //! Subqueries in expressions: bound now, placed as Applies when their level's tree is assembled.
 
 use super::Binder;
+use super::collation::Collation;
 use super::scope::{Placeholder, placeholders};
 use crate::ast::{Expr as Ast, ExprKind, Pos, Query};
 use crate::error::{PlanError, Result};
@@ -33,6 +34,7 @@ impl Binder<'_> {
             return Err(self.error("42601", "subquery must return only one column", pos));
         }
         let field = right.fields[0].clone();
+        self.collation = Collation::implicit(field.ctype);
         Ok(self.pend(ApplyKind::Scalar, right, vec![Field::new(field.name, field.ty)], pos))
     }
 
@@ -48,6 +50,7 @@ impl Binder<'_> {
             return Err(self.error("42601", "subquery must return only one column", pos));
         }
         let element = right.fields[0].ty.clone();
+        self.collation = Collation::implicit(right.fields[0].ctype);
         let ty = ColumnType::new(SqlType::array_of(element.ty), element.typmod);
         Ok(self.pend(ApplyKind::Array, right, vec![Field::new("array", ty)], pos))
     }
@@ -85,12 +88,20 @@ impl Binder<'_> {
             ExprKind::Row(fields) => {
                 fields.iter().map(|f| self.expr(f)).collect::<Result<Vec<_>>>()?
             }
-            _ => match self.expr(left)? {
-                Expr::Row { fields, .. } => fields,
-                other => vec![other],
-            },
+            _ => vec![self.expr(left)?],
         };
-        let right = self.subquery(query)?;
+        let (right, _) = self.collated(|b| b.subquery(query))?;
+        // A whole row is compared with one record, or else field by field.
+        let is_record = matches!(&*right.fields, [field] if field.ty.ty == SqlType::Record);
+        let left = match &*left {
+            [Expr::Row { fields, .. }] if !is_record => fields.clone(),
+            [row @ Expr::Case { otherwise: Some(inner), .. }]
+                if !is_record && row.shape().is_some() =>
+            {
+                inner.children().into_iter().cloned().collect()
+            }
+            _ => left,
+        };
         if right.width() != left.len() {
             let message = if right.width() < left.len() {
                 "subquery has too few columns"
@@ -106,7 +117,12 @@ impl Binder<'_> {
             .map(|(i, f)| Expr::column(RIGHT_BASE + i, f.ty.clone()))
             .collect();
         let test = if let ([left], [column]) = (left.as_slice(), columns.as_slice()) {
-            self.resolver.resolve_operator(op, Some(left.clone()), column.clone(), Position(at))?
+            let (left, column) = (Some(left.clone()), column.clone());
+            let mut test = self.resolver.resolve_operator(op, left, column, Position(at))?;
+            if let Expr::Call { func, .. } = &mut test {
+                self.collation.merge(Collation::implicit(right.fields[0].ctype)).apply(func);
+            }
+            test
         } else {
             let Some(comparison) = Comparison::from_symbol(op) else {
                 return Err(self.error(

@@ -16,13 +16,22 @@ use catalog::{
     NewKeyConstraint, NewTable, Oid, Relation, TableDescriptor,
 };
 use datum::{ColumnType, SqlType};
-use expr::Expr;
+use expr::{Ctype, Expr};
 
 /// A column of a table that is being made, as its expressions see it.
 #[derive(Clone, Debug)]
 pub(crate) struct NamedType {
     pub name: String,
     pub ty: ColumnType,
+    /// Of its collation.
+    pub ctype: Ctype,
+}
+
+impl NamedType {
+    pub(crate) fn declared(clause: &ColumnClause, ty: ColumnType) -> Self {
+        let ctype = Ctype::of_collation(clause.collation.as_ref().map(ObjectName::name));
+        Self { name: clause.name.name.clone(), ty, ctype }
+    }
 }
 
 /// A generated column reads none that is `generated` itself: these have no order.
@@ -42,6 +51,23 @@ pub(super) fn refuse_generated<'c>(
     }
 }
 
+/// A key that one CREATE TABLE states twice is made once, under the first name that is given.
+fn merge_equal_keys(table: &mut NewTable) {
+    for key in std::mem::take(&mut table.uniques) {
+        let is_equal = |other: &&mut NewKeyConstraint| {
+            other.columns == key.columns
+                && other.include == key.include
+                && other.nulls_not_distinct == key.nulls_not_distinct
+                && other.deferrable == key.deferrable
+                && other.initially_deferred == key.initially_deferred
+        };
+        match table.primary_key.iter_mut().chain(&mut table.uniques).find(is_equal) {
+            Some(earlier) => earlier.name = earlier.name.take().or(key.name),
+            None => table.uniques.push(key),
+        }
+    }
+}
+
 impl Binder<'_> {
     pub(crate) fn create_table(&mut self, stmt: &CreateTableStmt) -> Result<Planned> {
         let schema = self.creation_schema(&stmt.name)?;
@@ -56,14 +82,10 @@ impl Binder<'_> {
             match element {
                 TableElement::Column(column) => {
                     let ty = self.column_type(&column.ty)?.0;
-                    row.push(NamedType { name: column.name.name.clone(), ty });
+                    row.push(NamedType::declared(column, ty));
                 }
                 TableElement::Like { table: like, .. } => {
-                    let like = self.like_source(like)?;
-                    let columns = like.columns.iter();
-                    row.extend(
-                        columns.map(|c| NamedType { name: c.name.clone(), ty: c.ty.clone() }),
-                    );
+                    row.extend(row_of(&*self.like_source(like)?));
                 }
                 TableElement::Constraint(_) => {}
             }
@@ -77,8 +99,7 @@ impl Binder<'_> {
         for element in &stmt.elements {
             match element {
                 TableElement::Column(clause) => {
-                    let (column, constraints) =
-                        self.new_column(clause, &table.name.clone(), &row)?;
+                    let (column, constraints) = self.new_column(clause, &stmt.name, &row)?;
                     table.columns.push(column);
                     for constraint in constraints {
                         self.add_constraint(&mut table, constraint, &stmt.name)?;
@@ -94,6 +115,7 @@ impl Binder<'_> {
                 }
             }
         }
+        merge_equal_keys(&mut table);
         let generated = || table.columns.iter().filter(|c| c.generated.is_some());
         for column in generated() {
             refuse_generated(column, generated().map(|c| c.name.as_str()))?;
@@ -159,9 +181,10 @@ impl Binder<'_> {
     pub(crate) fn new_column(
         &mut self,
         clause: &ColumnClause,
-        table: &str,
+        table_name: &ObjectName,
         row: &[NamedType],
     ) -> Result<(NewColumn, Vec<NewConstraint>)> {
+        let table = table_name.name();
         let (ty, serial) = self.column_type(&clause.ty)?;
         let mut column = NewColumn::new(clause.name.name.clone(), ty.clone());
         let mut constraints = Vec::new();
@@ -170,7 +193,7 @@ impl Binder<'_> {
             column.not_null = true;
         }
         if let Some(collation) = &clause.collation {
-            self.check_collation(collation)?;
+            self.check_collation(collation, &ty.ty, collation.pos())?;
             column.collation = Some(collation.name().to_string());
         }
         for constraint in &clause.constraints {
@@ -209,10 +232,7 @@ impl Binder<'_> {
                     column.generated = Some((sql, columns));
                 }
                 ColumnConstraint::Table(clause) => {
-                    let own = ObjectName {
-                        parts: vec![Ident { name: table.to_string(), pos: clause.pos }],
-                    };
-                    let constraint = self.new_constraint(clause, &own, table, row)?;
+                    let constraint = self.new_constraint(clause, table_name, table, row)?;
                     if let NewConstraint::PrimaryKey(_) = constraint {
                         column.not_null = true;
                     }
@@ -410,17 +430,39 @@ impl Binder<'_> {
 
     /// Zero for a table that refers to itself while it is created.
     fn referenced_table(&self, name: &ObjectName, own: &ObjectName) -> Result<Oid> {
-        let same =
-            name.name() == own.name() && (name.schema().is_none() || name.schema() == own.schema());
-        match self.find_relation(name)? {
+        let found = self.find_relation(name)?;
+        if name.name() == own.name() && self.is_new_table(name, own, found.as_ref())? {
+            return Ok(0);
+        }
+        match found {
             Some(Relation::Table(table)) => Ok(table.oid),
-            Some(other) if !same => {
+            Some(other) => {
                 let message = format!("referenced relation \"{}\" is not a table", other.name());
                 Err(self.error("42809", message, name.pos()))
             }
-            _ if same => Ok(0),
-            _ => Err(PlanError::new("42P01", format!("relation \"{name}\" does not exist"))),
+            None => Err(PlanError::new("42P01", format!("relation \"{name}\" does not exist"))),
         }
+    }
+
+    /// Whether `name`, which finds `found` today, will find `own` once that is created.
+    fn is_new_table(
+        &self,
+        name: &ObjectName,
+        own: &ObjectName,
+        found: Option<&Relation<'_>>,
+    ) -> Result<bool> {
+        let schema = self.creation_schema(own)?;
+        let catalog = self.context.catalog;
+        Ok(match (name.schema(), found) {
+            _ if catalog.relation(schema, own.name()).is_some() && found.is_some() => false,
+            (Some(_), _) => self.creation_schema(name)? == schema,
+            (None, None) => true,
+            (None, Some(found)) => {
+                let path = catalog.search_schemas(self.context.database, &self.search_path);
+                let mut before = path.iter().take_while(|earlier| **earlier != found.schema());
+                before.any(|earlier| *earlier == schema)
+            }
+        })
     }
 
     // ---- LIKE ----
@@ -440,7 +482,13 @@ impl Binder<'_> {
         including: &[String],
     ) -> Result<()> {
         let source = self.like_source(name)?;
-        let has = |word: &str| including.iter().any(|w| w == word || w == "all");
+        let has = |word: &str| including.iter().any(|w| w == word);
+        let catalog = self.context.catalog;
+        if has("comments")
+            && catalog.comments().any(|(key, _)| key.object == source.oid && key.sub > 0)
+        {
+            self.ignore("INCLUDING COMMENTS", "comments are not copied");
+        }
         for column in &source.columns {
             let mut copy = NewColumn::new(column.name.clone(), column.ty.clone());
             copy.not_null = column.not_null;
@@ -454,10 +502,17 @@ impl Binder<'_> {
                 copy.generated = Some((generated.sql.clone(), uses));
             }
             if let (true, Some(identity)) = (has("identity"), &column.identity) {
-                copy.auto = Some(AutoIncrement::Identity {
-                    always: identity.always,
-                    options: SequenceOptions::default(),
+                let options = catalog.sequence(identity.sequence).map(|sequence| SequenceOptions {
+                    name: None,
+                    start: Some(sequence.start),
+                    increment: Some(sequence.increment),
+                    min: Some(sequence.min),
+                    max: Some(sequence.max),
+                    cache: Some(sequence.cache),
+                    cycle: Some(sequence.cycle),
                 });
+                let options = options.unwrap_or_default();
+                copy.auto = Some(AutoIncrement::Identity { always: identity.always, options });
             }
             new.columns.push(copy);
         }
@@ -481,6 +536,7 @@ impl Binder<'_> {
                         columns: column_names(&ids),
                         include: column_names(&index.include),
                         nulls_not_distinct: index.nulls_not_distinct,
+                        deferrable: constraint.deferrable,
                         ..NewKeyConstraint::default()
                     };
                     match index.primary {
@@ -543,7 +599,9 @@ impl Binder<'_> {
                 let message = format!("column \"{name}\" has pseudo-type {}", field.ty.ty.name());
                 return Err(PlanError::new("42P16", message));
             }
-            table.columns.push(NewColumn::new(name, field.ty.clone()));
+            let mut column = NewColumn::new(name, field.ty.clone());
+            column.collation = (field.ctype == Ctype::Ascii).then(|| "C".to_owned());
+            table.columns.push(column);
         }
         let query = Box::new(self.query_planned(rel));
         let plan = DdlPlan::CreateTableAs {
@@ -591,7 +649,12 @@ pub(crate) fn names(list: &[Ident]) -> Vec<String> {
 
 /// The row of a stored table, for what ALTER TABLE adds.
 pub(crate) fn row_of(table: &TableDescriptor) -> Vec<NamedType> {
-    table.columns.iter().map(|c| NamedType { name: c.name.clone(), ty: c.ty.clone() }).collect()
+    let named = |c: &catalog::ColumnDescriptor| NamedType {
+        name: c.name.clone(),
+        ty: c.ty.clone(),
+        ctype: Ctype::of_collation(c.collation.as_deref()),
+    };
+    table.columns.iter().map(named).collect()
 }
 
 fn named_scope(table: &str, row: &[NamedType]) -> Scope {
@@ -603,6 +666,7 @@ fn named_scope(table: &str, row: &[NamedType]) -> Scope {
             expr: Expr::column(i, c.ty.clone()),
             bare: true,
             origin: None,
+            ctype: c.ctype,
         })
         .collect();
     let all: Vec<usize> = (0..columns.len()).collect();

@@ -2,6 +2,7 @@
 
 use super::cursor::Parser;
 use super::lexer::Tok;
+use super::options::{KEY_ORDER, NO_STATISTICS};
 use crate::ast::{
     AlterDatabaseAction, AlterObjectAction, AlterTableAction, AlterTableStmt, Ident, ObjectName,
     OptionValue, SplitPoints, Stmt,
@@ -118,18 +119,14 @@ impl Parser<'_> {
             let column = self.name()?;
             return self.alter_column(column);
         }
-        if let Some(options) = self.changed_options()? {
+        if let Some(options) = self.changed_options(Self::table_options)? {
             return Ok(A::SetOptions(options));
         }
+        if self.storage_action()? {
+            return Ok(A::Nothing);
+        }
         for (words, what) in [
-            (&["set", "logged"][..], A::Nothing),
-            (&["set", "unlogged"], A::Nothing),
-            (&["set", "without"], A::Nothing),
-            (&["set", "tablespace"], A::Nothing),
-            (&["set", "access"], A::Nothing),
-            (&["cluster", "on"], A::Nothing),
-            (&["replica", "identity"], A::Nothing),
-            (&["disable", "trigger"], A::Unsupported("DISABLE TRIGGER")),
+            (&["disable", "trigger"][..], A::Unsupported("DISABLE TRIGGER")),
             (&["enable", "trigger"], A::Unsupported("ENABLE TRIGGER")),
             (&["enable", "row"], A::Unsupported("ROW LEVEL SECURITY")),
             (&["disable", "row"], A::Unsupported("ROW LEVEL SECURITY")),
@@ -145,11 +142,41 @@ impl Parser<'_> {
         Err(self.unexpected())
     }
 
+    /// An action on how the table is stored, if one comes next.
+    fn storage_action(&mut self) -> Result<bool> {
+        if self.accept_words(&["set", "tablespace"]) {
+            self.tablespace()?;
+        } else if self.accept_words(&["set", "access", "method"]) {
+            self.table_access_method()?;
+        } else if self.accept_words(&["set", "without"]) {
+            self.accept_one_of(&["cluster", "oids"]).ok_or_else(|| self.unexpected())?;
+        } else if self.at_words(&["set", "unlogged"]) {
+            self.advance();
+            self.unlogged();
+        } else if self.accept_words(&["cluster", "on"]) {
+            self.name()?;
+            self.ignore("CLUSTER ON", KEY_ORDER);
+        } else if self.accept_words(&["replica", "identity"]) {
+            if self.accept_words(&["using", "index"]) {
+                self.name()?;
+            } else if self.accept_one_of(&["full", "nothing"]).is_none() {
+                return self.expect_word("default").map(|()| true);
+            }
+            self.ignore("REPLICA IDENTITY", "there is no logical replication");
+        } else {
+            return Ok(self.accept_words(&["set", "logged"]));
+        }
+        Ok(true)
+    }
+
     /// `SET (name = value, …)`, also with WITH as in CREATE TABLE; `RESET (name, …)` has no values.
-    fn changed_options(&mut self) -> Result<Option<Vec<(String, Option<String>)>>> {
+    fn changed_options(
+        &mut self,
+        values: fn(&mut Self) -> Result<Vec<(String, String)>>,
+    ) -> Result<Option<Vec<(String, Option<String>)>>> {
         if self.at_one_of(&["set", "with"]) && self.peek_at(1) == &Tok::LParen {
             self.advance();
-            let options = self.storage_options()?;
+            let options = values(self)?;
             return Ok(Some(options.into_iter().map(|(k, v)| (k, Some(v))).collect()));
         }
         if self.at_word("reset") && self.peek_at(1) == &Tok::LParen {
@@ -196,8 +223,7 @@ impl Parser<'_> {
             return Ok(A::DropIdentity { column, if_exists: self.if_exists() });
         }
         if self.accept_words(&["drop", "expression"]) {
-            self.if_exists();
-            return Ok(A::DropExpression { column });
+            return Ok(A::DropExpression { column, if_exists: self.if_exists() });
         }
         if self.accept_words(&["add", "generated"]) {
             let always = self.accept_word("always");
@@ -215,14 +241,22 @@ impl Parser<'_> {
             }
             return Ok(A::SetIdentityAlways { column, always });
         }
-        if self.at_one_of(&["set", "reset"])
-            && (self.word_at(1, "statistics")
-                || self.word_at(1, "storage")
-                || self.word_at(1, "compression"))
-        {
-            return self.skip_action(A::SetColumnOptions { column, options: Vec::new() });
+        if self.accept_words(&["set", "statistics"]) {
+            self.integer()?;
+            self.ignore("SET STATISTICS", NO_STATISTICS);
+            return column_options(column, Vec::new());
         }
-        if let Some(options) = self.changed_options()? {
+        if self.at_words(&["set", "storage"]) || self.at_words(&["set", "compression"]) {
+            self.advance();
+            self.column_storage()?;
+            return column_options(column, Vec::new());
+        }
+        if let Some(options) = self.changed_options(Self::storage_options)? {
+            for (name, _) in
+                options.iter().filter(|(name, value)| name != "merge" && value.is_some())
+            {
+                self.ignore(format_args!("column option \"{name}\""), NO_STATISTICS);
+            }
             return column_options(column, options);
         }
         if self.at_word("restart") {

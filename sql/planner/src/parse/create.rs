@@ -11,18 +11,17 @@ use crate::error::Result;
 use crate::plan::ObjectKind;
 use catalog::{ForeignKeyAction, ForeignKeyMatch};
 
-/// <https://www.postgresql.org/docs/15/sql-createindex.html#SQL-CREATEINDEX-STORAGE-PARAMETERS>
-const INDEX_PARAMETERS: [&str; 7] = [
-    "autosummarize",
-    "buffering",
-    "deduplicate_items",
-    "fastupdate",
-    "fillfactor",
-    "gin_pending_list_limit",
-    "pages_per_range",
+static LIKE_OPTIONS: [&str; 9] = [
+    "comments",
+    "compression",
+    "constraints",
+    "defaults",
+    "generated",
+    "identity",
+    "indexes",
+    "statistics",
+    "storage",
 ];
-/// <https://www.postgresql.org/docs/15/sql-createview.html>
-const VIEW_PARAMETERS: [&str; 3] = ["check_option", "security_barrier", "security_invoker"];
 
 impl Parser<'_> {
     pub(super) fn create(&mut self) -> Result<Stmt> {
@@ -33,7 +32,7 @@ impl Parser<'_> {
         self.accept_one_of(&["global", "local"]);
         if self.accept_one_of(&["temporary", "temp"]).is_some() {
             temporary = true;
-        } else if self.accept_word("unlogged") {
+        } else if self.unlogged() {
             unlogged = true;
         }
         let Tok::Word(word) = self.peek() else { return Err(self.unexpected()) };
@@ -93,12 +92,12 @@ impl Parser<'_> {
             return self.unsupported("PARTITION BY");
         }
         if self.accept_word("using") {
-            self.name()?;
+            self.table_access_method()?;
         }
         let options = match self.at_word("with") && self.peek_at(1) == &Tok::LParen {
             true => {
                 self.advance();
-                self.storage_options()?
+                self.table_options()?
             }
             false => {
                 self.accept_words(&["without", "oids"]);
@@ -109,7 +108,7 @@ impl Parser<'_> {
             return self.unsupported("ON COMMIT DROP and DELETE ROWS");
         }
         if self.accept_word("tablespace") {
-            self.name()?;
+            self.tablespace()?;
         }
         if self.accept_word("as") {
             let query = CreateAsSource::Query(Box::new(self.query_or_execute()?));
@@ -169,10 +168,13 @@ impl Parser<'_> {
             let table = self.object_name()?;
             let mut including = Vec::new();
             while let Some(which) = self.accept_one_of(&["including", "excluding"]) {
-                let word = self.label()?.name;
-                match which {
-                    0 => including.push(word),
-                    _ => including.retain(|w| *w != word),
+                let words = match self.accept_one_of(&LIKE_OPTIONS) {
+                    Some(at) => &LIKE_OPTIONS[at..=at],
+                    None => self.expect_word("all").map(|()| &LIKE_OPTIONS[..])?,
+                };
+                including.retain(|word: &String| !words.contains(&word.as_str()));
+                if which == 0 {
+                    including.extend(words.iter().map(|word| (*word).to_owned()));
                 }
             }
             return Ok(TableElement::Like { table, including });
@@ -192,8 +194,7 @@ impl Parser<'_> {
                 clause.collation = Some(self.object_name()?);
                 continue;
             }
-            if self.accept_one_of(&["storage", "compression"]).is_some() {
-                self.label()?;
+            if self.column_storage()? {
                 continue;
             }
             let Some(constraint) = self.column_constraint(&clause.name)? else { return Ok(clause) };
@@ -202,7 +203,6 @@ impl Parser<'_> {
     }
 
     fn column_constraint(&mut self, column: &Ident) -> Result<Option<ColumnConstraint>> {
-        let pos = self.pos();
         let name = match self.accept_word("constraint") {
             true => Some(self.name()?),
             false => None,
@@ -247,12 +247,11 @@ impl Parser<'_> {
         } else {
             return Ok(None);
         };
-        Ok(Some(ColumnConstraint::Table(self.constraint_attributes(name, kind, pos)?)))
+        Ok(Some(ColumnConstraint::Table(self.constraint_attributes(name, kind)?)))
     }
 
     /// CONSTRAINT, PRIMARY KEY, UNIQUE, CHECK, FOREIGN KEY over the whole table.
     pub(super) fn table_constraint(&mut self) -> Result<Option<ConstraintClause>> {
-        let pos = self.pos();
         let name = match self.accept_word("constraint") {
             true => Some(self.name()?),
             false => None,
@@ -279,7 +278,7 @@ impl Parser<'_> {
         } else {
             return Ok(None);
         };
-        self.constraint_attributes(name, kind, pos).map(Some)
+        self.constraint_attributes(name, kind).map(Some)
     }
 
     fn key_constraint(&mut self, primary: bool) -> Result<ConstraintClauseKind> {
@@ -305,18 +304,6 @@ impl Parser<'_> {
             self.accept_words(&["nulls", "distinct"]);
         }
         found
-    }
-
-    /// `WITH (fillfactor = 70)`, `USING INDEX TABLESPACE x`: no meaning here.
-    fn index_parameters(&mut self) -> Result<()> {
-        if self.at_word("with") && self.peek_at(1) == &Tok::LParen {
-            self.advance();
-            self.idle_options(&INDEX_PARAMETERS)?;
-        }
-        if self.accept_words(&["using", "index", "tablespace"]) {
-            self.name()?;
-        }
-        Ok(())
     }
 
     fn references(&mut self, columns: Vec<Ident>) -> Result<ConstraintClauseKind> {
@@ -371,7 +358,6 @@ impl Parser<'_> {
         &mut self,
         name: Option<Ident>,
         kind: ConstraintClauseKind,
-        pos: u32,
     ) -> Result<ConstraintClause> {
         let mut clause = ConstraintClause {
             name,
@@ -379,7 +365,6 @@ impl Parser<'_> {
             not_valid: false,
             deferrable: false,
             initially_deferred: false,
-            pos,
         };
         loop {
             if self.accept_words(&["not", "deferrable"]) {
@@ -393,7 +378,9 @@ impl Parser<'_> {
                 clause.initially_deferred = false;
             } else if self.accept_words(&["not", "valid"]) {
                 clause.not_valid = true;
-            } else if !self.accept_words(&["no", "inherit"]) {
+            } else if self.accept_words(&["no", "inherit"]) {
+                self.ignore("NO INHERIT", "there is no table inheritance");
+            } else {
                 return Ok(clause);
             }
         }
@@ -429,16 +416,6 @@ impl Parser<'_> {
         })
     }
 
-    /// Options that mean nothing here.
-    fn idle_options(&mut self, known: &[&str]) -> Result<()> {
-        match self.storage_options()?.iter().find(|(name, _)| !known.contains(&name.as_str())) {
-            None => Ok(()),
-            Some((name, _)) => {
-                Err(crate::PlanError::new("22023", format!("unrecognized parameter \"{name}\"")))
-            }
-        }
-    }
-
     pub(super) fn option_name(&mut self) -> Result<String> {
         let mut name = self.label()?.name;
         while self.accept(&Tok::Dot) {
@@ -454,7 +431,7 @@ impl Parser<'_> {
         let name = self.object_name()?;
         let columns = self.optional_name_list()?;
         if self.accept_word("with") {
-            self.idle_options(&VIEW_PARAMETERS)?;
+            self.view_parameters()?;
         }
         self.expect_word("as")?;
         let (start, pos) = (self.at, self.pos());
@@ -556,7 +533,7 @@ impl Parser<'_> {
         let nulls_not_distinct = self.nulls_not_distinct();
         self.index_parameters()?;
         if self.accept_word("tablespace") {
-            self.name()?;
+            self.tablespace()?;
         }
         let filter = match self.accept_word("where") {
             true => Some(self.stored(|p| p.expr())?),
@@ -578,12 +555,9 @@ impl Parser<'_> {
 
     fn index_element(&mut self) -> Result<IndexElement> {
         let expr = self.expr()?;
-        // An operator class: it changes nothing for an ordered index.
-        if !self.at_one_of(&["asc", "desc", "nulls"]) && self.accept_name().is_some() {
-            while self.accept(&Tok::Dot) {
-                self.label()?;
-            }
-        }
+        let has_class = matches!(self.peek(), Tok::Word(_) | Tok::Quoted(_))
+            && !self.at_one_of(&["asc", "desc", "nulls"]);
+        let class = has_class.then(|| self.object_name()).transpose()?;
         let descending = self.accept_one_of(&["asc", "desc"]) == Some(1);
         let nulls_first = match self.accept_word("nulls") {
             true => match self.accept_one_of(&["first", "last"]) {
@@ -592,7 +566,7 @@ impl Parser<'_> {
             },
             false => None,
         };
-        Ok(IndexElement { expr, descending, nulls_first })
+        Ok(IndexElement { expr, class, descending, nulls_first })
     }
 
     // ---- databases and schemas ----

@@ -31,6 +31,8 @@ pub struct Parser<'a> {
     height: usize,
     /// AS OF SYSTEM TIME, as it was met in the statement so far.
     pub(super) as_of: Option<Arc<str>>,
+    /// For `Statement::ignored`.
+    pub(super) ignored: Vec<String>,
 }
 
 impl<'a> Parser<'a> {
@@ -47,6 +49,7 @@ impl<'a> Parser<'a> {
             depth: 0,
             height: 0,
             as_of: None,
+            ignored: Vec::new(),
         }
     }
 

@@ -381,6 +381,10 @@ impl Parser<'_> {
         let kind = match self.peek() {
             Tok::Int(digits) => ExprKind::Int(digits.clone()),
             Tok::Decimal(digits) => ExprKind::Decimal(digits.clone()),
+            // N'text' is of type `character`.
+            Tok::Str(text) if self.sql[self.token().start..].starts_with(['n', 'N']) => {
+                ExprKind::TypedLiteral(super::types::national_type(pos), text.clone())
+            }
             Tok::Str(text) => ExprKind::Str(text.clone()),
             Tok::Bits | Tok::HexBits => ExprKind::Bits,
             Tok::Param(n) => ExprKind::Param(*n),

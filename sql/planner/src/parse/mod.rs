@@ -22,6 +22,7 @@ mod cursor;
 mod dml;
 mod expr;
 pub(crate) mod lexer;
+mod options;
 mod query;
 mod role;
 mod session;
@@ -69,7 +70,13 @@ pub fn parse_interruptible(sql: &str, interrupt: Interrupt<'_>) -> Result<Vec<St
 pub fn parse_one(sql: &str) -> Result<Statement> {
     let mut statements = parse(sql)?;
     match statements.len() {
-        0 => Ok(Statement { text: sql.into(), offset: 0, ast: Arc::new(Stmt::Empty), as_of: None }),
+        0 => Ok(Statement {
+            text: sql.into(),
+            offset: 0,
+            ast: Arc::new(Stmt::Empty),
+            as_of: None,
+            ignored: Vec::new(),
+        }),
         1 => Ok(statements.remove(0)),
         _ => Err(crate::PlanError::syntax(
             "cannot insert multiple commands into a prepared statement",
@@ -110,6 +117,7 @@ impl Parser<'_> {
         let start = self.token().start;
         self.base = start;
         let outer_as_of = self.as_of.take();
+        let ignored_before = self.ignored.len();
         let ast = self.nested(|p| p.statement())?;
         let as_of = std::mem::replace(&mut self.as_of, outer_as_of);
         self.base = outer;
@@ -118,6 +126,7 @@ impl Parser<'_> {
             offset: self.positions.of(start) - 1,
             ast: Arc::new(ast),
             as_of,
+            ignored: self.ignored.split_off(ignored_before),
         })
     }
 }

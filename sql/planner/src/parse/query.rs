@@ -234,7 +234,7 @@ impl Parser<'_> {
         }
         if self.accept_word("into") {
             let temporary = self.accept_one_of(&["temporary", "temp"]).is_some();
-            self.accept_word("unlogged");
+            self.unlogged();
             self.accept_word("table");
             let name = self.object_name()?;
             select.into = Some(IntoTable { name, temporary });

@@ -191,3 +191,16 @@ fn of(name: ObjectName, pos: Pos) -> TypeName {
         pos,
     }
 }
+
+/// `character` of any length.
+pub(super) fn national_type(pos: Pos) -> TypeName {
+    let name = ObjectName { parts: vec![Ident { name: "bpchar".to_owned(), pos }] };
+    TypeName {
+        name,
+        modifiers: Vec::new(),
+        array: false,
+        interval_fields: None,
+        set_of: false,
+        pos,
+    }
+}

@@ -2,9 +2,25 @@
 
 use super::cursor::Parser;
 use super::lexer::Tok;
+use super::options::{KEY_ORDER, NO_STATISTICS};
 use crate::ast::{CopySource, CopyStmt, ExplainWords, Ident, ObjectName, OptionValue, Stmt};
 use crate::error::Result;
 use crate::plan::{CopyTarget, ObjectKind, TableLockMode};
+
+/// They tune work that is not needed here: old versions of rows go by themselves.
+const VACUUM_OPTIONS: [&str; 11] = [
+    "buffer_usage_limit",
+    "disable_page_skipping",
+    "freeze",
+    "index_cleanup",
+    "only_database_stats",
+    "parallel",
+    "process_main",
+    "process_toast",
+    "skip_database_stats",
+    "skip_locked",
+    "truncate",
+];
 
 impl Parser<'_> {
     pub(super) fn explain(&mut self) -> Result<Stmt> {
@@ -172,7 +188,8 @@ impl Parser<'_> {
                     "full" => full = on,
                     "verbose" => verbose = on,
                     "analyze" | "analyse" => analyze = on,
-                    _ => {}
+                    other if VACUUM_OPTIONS.contains(&other) => {}
+                    _ => return Err(self.unknown_option("VACUUM", &name)),
                 }
             }
         } else {
@@ -182,6 +199,12 @@ impl Parser<'_> {
             analyze = self.accept_one_of(&["analyze", "analyse"]).is_some();
         }
         let tables = self.maintained_tables()?;
+        if full {
+            self.ignore("VACUUM FULL", "compactions free space by themselves");
+        }
+        if analyze {
+            self.ignore("ANALYZE", NO_STATISTICS);
+        }
         Ok(Stmt::Vacuum { tables, analyze, full, verbose })
     }
 
@@ -190,12 +213,25 @@ impl Parser<'_> {
         let mut verbose = false;
         if self.peek() == &Tok::LParen {
             let list = self.option_list()?;
+            let known = ["verbose", "skip_locked", "buffer_usage_limit"];
+            if let Some((name, _)) = list.iter().find(|(n, _)| !known.contains(&n.name.as_str())) {
+                return Err(self.unknown_option("ANALYZE", name));
+            }
             verbose = list.iter().any(|(n, v)| n.name == "verbose" && option_is_on(v));
         } else {
             verbose |= self.accept_word("verbose");
         }
         let tables = self.maintained_tables()?;
+        self.ignore("ANALYZE", NO_STATISTICS);
         Ok(Stmt::Analyze { tables, verbose })
+    }
+
+    fn unknown_option(&self, statement: &str, name: &Ident) -> crate::PlanError {
+        self.error_at(
+            "42601",
+            format!("unrecognized {statement} option \"{}\"", name.name),
+            name.pos,
+        )
     }
 
     /// Tables with optional column lists, or nothing.
@@ -228,11 +264,13 @@ impl Parser<'_> {
             Tok::End | Tok::Semicolon => None,
             _ => Some(self.object_name()?),
         };
+        self.ignore("REINDEX", "no index is rebuilt; drop it and create it again for that");
         Ok(Stmt::Reindex { kind, name })
     }
 
     pub(super) fn cluster(&mut self) -> Result<Stmt> {
         self.expect_word("cluster")?;
+        self.ignore("CLUSTER", KEY_ORDER);
         self.accept_word("verbose");
         if matches!(self.peek(), Tok::End | Tok::Semicolon) {
             return Ok(Stmt::Cluster(None));

@@ -210,6 +210,7 @@ pub enum AlterTable {
     SetType {
         column: String,
         ty: ColumnType,
+        collation: Option<String>,
         using: expr::Expr,
         explicit_using: bool,
     },

@@ -72,6 +72,8 @@ pub struct Planned {
     /// Calls that, or another function whose effect ends with its transaction: what it reads must be read to the end
     /// before that commits.
     pub acts_until_end: bool,
+    /// Warnings about options of the statement that have no effect.
+    pub ignored: Vec<String>,
 }
 
 /// A result column as RowDescription shows it.

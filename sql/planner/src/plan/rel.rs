@@ -25,7 +25,7 @@
 use super::RowLock;
 use catalog::{Oid, TableDescriptor, VirtualTable};
 use datum::ColumnType;
-use expr::{BoundFunction, Expr};
+use expr::{BoundFunction, Ctype, Expr};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -52,11 +52,13 @@ pub struct Field {
     pub qualifier: Option<String>,
     /// Table OID and attnum, where it is a table's column unchanged.
     pub origin: Option<(Oid, i16)>,
+    /// Of its collation.
+    pub ctype: Ctype,
 }
 
 impl Field {
     pub fn new(name: impl Into<String>, ty: ColumnType) -> Self {
-        Self { name: name.into(), ty, qualifier: None, origin: None }
+        Self { name: name.into(), ty, qualifier: None, origin: None, ctype: Ctype::default() }
     }
 }
 

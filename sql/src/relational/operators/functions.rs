@@ -69,7 +69,9 @@ fn one_column(set: &SetCall, rows: Vec<Row>) -> Vec<Row> {
         return rows;
     }
     let types: Arc<[SqlType]> = columns.iter().map(|(_, ty)| ty.ty.clone()).collect();
-    rows.into_iter().map(|row| vec![Datum::record(types.clone(), row)]).collect()
+    let names: Arc<[Arc<str>]> = columns.iter().map(|(name, _)| name.clone()).collect();
+    let record = |row| Datum::named_record(Some(names.clone()), types.clone(), row);
+    rows.into_iter().map(|row| vec![record(row)]).collect()
 }
 
 /// A row of a set function in a place for one value.

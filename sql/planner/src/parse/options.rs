@@ -1,0 +1,121 @@
+//! Options about PostgreSQL's way of storing things. Dumps and migrations bring them, so they are
+//! accepted; the client is warned of each one that asks for something that does not happen.
+
+use super::cursor::Parser;
+use super::lexer::Tok;
+use crate::error::{PlanError, Result};
+
+/// <https://www.postgresql.org/docs/15/sql-createindex.html#SQL-CREATEINDEX-STORAGE-PARAMETERS>
+const INDEX_PARAMETERS: [&str; 7] = [
+    "autosummarize",
+    "buffering",
+    "deduplicate_items",
+    "fastupdate",
+    "fillfactor",
+    "gin_pending_list_limit",
+    "pages_per_range",
+];
+/// <https://www.postgresql.org/docs/15/sql-createview.html>
+const VIEW_PARAMETERS: [&str; 3] = ["check_option", "security_barrier", "security_invoker"];
+
+const ONE_LAYOUT: &str = "all tables and indexes are stored in the same way";
+pub(super) const NO_STATISTICS: &str = "the planner keeps no statistics";
+pub(super) const KEY_ORDER: &str = "rows are stored in the order of the primary key";
+
+impl Parser<'_> {
+    pub(super) fn ignore(&mut self, what: impl std::fmt::Display, why: &str) {
+        self.ignored.push(crate::ignored_text(what, why));
+    }
+
+    /// UNLOGGED, if it comes next.
+    pub(super) fn unlogged(&mut self) -> bool {
+        let found = self.accept_word("unlogged");
+        if found {
+            self.ignore("UNLOGGED", "every change is logged and replicated");
+        }
+        found
+    }
+
+    /// The name after TABLESPACE.
+    pub(super) fn tablespace(&mut self) -> Result<()> {
+        let name = self.name()?.name;
+        if name != "pg_default" {
+            self.ignore(format_args!("TABLESPACE \"{name}\""), "there are no tablespaces");
+        }
+        Ok(())
+    }
+
+    /// The name after a table's USING or SET ACCESS METHOD.
+    pub(super) fn table_access_method(&mut self) -> Result<()> {
+        match self.name()?.name.as_str() {
+            "heap" | "shanghai" => Ok(()),
+            name => {
+                Err(PlanError::new("42704", format!("access method \"{name}\" does not exist")))
+            }
+        }
+    }
+
+    /// A column's STORAGE or COMPRESSION with its value, if one comes next.
+    pub(super) fn column_storage(&mut self) -> Result<bool> {
+        let Some(which) = self.accept_one_of(&["storage", "compression"]) else { return Ok(false) };
+        if self.label()?.name != "default" {
+            self.ignore(["STORAGE", "COMPRESSION"][which], ONE_LAYOUT);
+        }
+        Ok(true)
+    }
+
+    /// A table's `(name = value, ...)`.
+    pub(super) fn table_options(&mut self) -> Result<Vec<(String, String)>> {
+        let options = self.storage_options()?;
+        for (name, value) in options.iter().filter(|(name, _)| !catalog::has_effect(name)) {
+            self.ignore_storage_parameter(name, value);
+        }
+        Ok(options)
+    }
+
+    /// `WITH (fillfactor = 70)`, `USING INDEX TABLESPACE x`.
+    pub(super) fn index_parameters(&mut self) -> Result<()> {
+        if self.at_word("with") && self.peek_at(1) == &Tok::LParen {
+            self.advance();
+            for (name, value) in self.known_options(&INDEX_PARAMETERS)? {
+                self.ignore_storage_parameter(&name, &value);
+            }
+        }
+        if self.accept_words(&["using", "index", "tablespace"]) {
+            self.tablespace()?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn view_parameters(&mut self) -> Result<()> {
+        for (name, value) in self.known_options(&VIEW_PARAMETERS)? {
+            if !is_off(&value) {
+                let why = "views are read-only and have no privileges";
+                self.ignore(format_args!("view option \"{name}\""), why);
+            }
+        }
+        Ok(())
+    }
+
+    fn ignore_storage_parameter(&mut self, name: &str, value: &str) {
+        let holds_anyway =
+            (name == "fillfactor" && value == "100") || (name == "oids" && is_off(value));
+        if !holds_anyway {
+            self.ignore(format_args!("storage parameter \"{name}\""), ONE_LAYOUT);
+        }
+    }
+
+    fn known_options(&mut self, known: &[&str]) -> Result<Vec<(String, String)>> {
+        let options = self.storage_options()?;
+        match options.iter().find(|(name, _)| !known.contains(&name.as_str())) {
+            None => Ok(options),
+            Some((name, _)) => {
+                Err(PlanError::new("22023", format!("unrecognized parameter \"{name}\"")))
+            }
+        }
+    }
+}
+
+fn is_off(value: &str) -> bool {
+    !super::option_is_on(&crate::ast::OptionValue::Word(value.to_owned()))
+}

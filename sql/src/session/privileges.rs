@@ -1,0 +1,201 @@
+//! What `has_*_privilege` and `pg_has_role` answer.
+//!
+//! Privileges are not enforced: every role may do everything with every object that exists. So the
+//! work here is to tell whether the role, the object and the privilege do exist. Memberships are kept.
+
+use super::facts::Facts;
+use crate::error::{SqlError, SqlResult};
+use catalog::virtual_tables::types;
+use catalog::{Oid, Relation};
+use datum::SqlType;
+use expr::SessionFacts;
+use expr::session_facts::{ObjectKind, ObjectName};
+
+pub(super) const PG_GLOBAL: Oid = 1664;
+const TABLESPACES: [(Oid, &str); 2] = [(1663, "pg_default"), (PG_GLOBAL, "pg_global")];
+const LANGUAGES: [(Oid, &str); 2] = [(12, "internal"), (14, "sql")];
+
+impl Facts {
+    /// `None` if no object has that oid.
+    pub(super) fn privilege(
+        &self,
+        kind: ObjectKind,
+        user: Option<&str>,
+        object: &ObjectName<'_>,
+        privileges: &str,
+    ) -> SqlResult<Option<bool>> {
+        if let Some(user) = user.filter(|user| *user != "public") {
+            self.user_oid(user)?;
+        }
+        let known = match kind {
+            ObjectKind::Table => "select insert update delete truncate references trigger",
+            ObjectKind::Column => "select insert update references",
+            ObjectKind::Sequence => "usage select update",
+            ObjectKind::Schema => "create usage",
+            ObjectKind::Database => "create connect temporary temp",
+            ObjectKind::Function => "execute",
+            ObjectKind::Tablespace => "create",
+            _ => "usage",
+        };
+        let found = self.find(kind, object)?;
+        parse_privileges(privileges, known)?;
+        if let (ObjectKind::Sequence, Some(oid)) = (kind, found) {
+            crate::sequence::expect(&self.catalog, oid)?;
+        }
+        Ok(found.map(|_| true))
+    }
+
+    pub(super) fn membership(
+        &self,
+        user: Option<&str>,
+        role: &ObjectName<'_>,
+        privileges: &str,
+    ) -> SqlResult<bool> {
+        let user = user.map_or_else(|| self.current_user(), str::to_owned);
+        let user = if user == "public" { Some(0) } else { self.user_oid(&user)? };
+        let role = match role {
+            ObjectName::Name(name) => self.user_oid(name)?,
+            ObjectName::Oid(oid) => Some(*oid),
+            ObjectName::Column { .. } => None,
+        };
+        let wanted = parse_privileges(privileges, "member usage")?;
+        // A session that trust admitted without a role is a superuser's.
+        let Some(user) = user else { return Ok(true) };
+        if self.catalog.role(user).is_some_and(|user| user.superuser) {
+            return Ok(true);
+        }
+        Ok(wanted.iter().any(|(privilege, with_option)| {
+            let roles = self.roles_of(user, privilege == "usage" && !with_option);
+            let mut grants = roles.iter().flat_map(|member| self.catalog.memberships(*member));
+            match with_option {
+                true => grants.any(|grant| Some(grant.role) == role && grant.admin_option),
+                false => role.is_some_and(|role| roles.contains(&role)),
+            }
+        }))
+    }
+
+    /// The role and those it is a member of; with `inherited`, only those whose privileges it has.
+    fn roles_of(&self, role: Oid, inherited: bool) -> Vec<Oid> {
+        let mut roles = vec![role];
+        let mut next = 0;
+        while let Some(member) = roles.get(next).copied() {
+            next += 1;
+            if inherited && !self.catalog.role(member).is_some_and(|member| member.inherit) {
+                continue;
+            }
+            for grant in self.catalog.memberships(member) {
+                if !roles.contains(&grant.role) {
+                    roles.push(grant.role);
+                }
+            }
+        }
+        roles
+    }
+
+    /// `None` for the session's own user if it has no role.
+    fn user_oid(&self, name: &str) -> SqlResult<Option<Oid>> {
+        match self.catalog.role_named(name) {
+            None if *name != *self.core.user => Err(missing("42704", "role", name)),
+            role => Ok(role.map(|role| role.oid)),
+        }
+    }
+
+    /// The oid of an object, or of a column's table; `None` if it was given by an oid that none has.
+    ///
+    /// # Errors
+    /// None has that name.
+    pub(super) fn find(&self, kind: ObjectKind, object: &ObjectName<'_>) -> SqlResult<Option<Oid>> {
+        match *object {
+            ObjectName::Oid(oid) => Ok(self.has_oid(kind, oid).then_some(oid)),
+            ObjectName::Name(name) => self.oid_of(kind, name).map(Some),
+            ObjectName::Column { table, table_oid, column, number } => {
+                let table = table.map_or(ObjectName::Oid(table_oid), ObjectName::Name);
+                let oid = self.find(ObjectKind::Table, &table)?;
+                let Some(relation) = oid.and_then(|oid| self.catalog.relation_by_oid(oid)) else {
+                    return Ok(None);
+                };
+                match column {
+                    Some(name) if !has_column(&relation, |_, own| own == name) => {
+                        let of = relation.name();
+                        let message =
+                            format!("column \"{name}\" of relation \"{of}\" does not exist");
+                        Err(SqlError::new("42703", message))
+                    }
+                    Some(_) => Ok(oid),
+                    None => {
+                        Ok(oid.filter(|_| has_column(&relation, |own, _| own as i16 == number)))
+                    }
+                }
+            }
+        }
+    }
+
+    pub(super) fn has_oid(&self, kind: ObjectKind, oid: Oid) -> bool {
+        match kind {
+            ObjectKind::Schema => self.catalog.schema_name(oid).is_some(),
+            ObjectKind::Database => self.catalog.database(oid).is_some(),
+            ObjectKind::Function => crate::virtual_context::has_function(oid),
+            ObjectKind::Type => types::by_oid(oid).is_some(),
+            ObjectKind::Language => LANGUAGES.iter().any(|(own, _)| *own == oid),
+            ObjectKind::Tablespace => TABLESPACES.iter().any(|(own, _)| *own == oid),
+            _ => self.catalog.relation_by_oid(oid).is_some(),
+        }
+    }
+
+    fn oid_of(&self, kind: ObjectKind, name: &str) -> SqlResult<Oid> {
+        let among =
+            |all: &[(Oid, &str)]| all.iter().find(|(_, own)| *own == name).map(|(oid, _)| *oid);
+        // A function or type, without its schema and what stands in parentheses.
+        let bare = name.split('(').next().unwrap_or(name).trim().to_ascii_lowercase();
+        let bare = bare.trim_start_matches("pg_catalog.");
+        let (found, sqlstate, word) = match kind {
+            ObjectKind::Schema => (self.catalog.schema_oid(self.database, name), "3F000", "schema"),
+            ObjectKind::Database => {
+                (self.catalog.database_named(name).map(|found| found.oid), "3D000", "database")
+            }
+            ObjectKind::Function => {
+                (expr::registry::functions(bare).first().map(|def| def.oid), "42883", "function")
+            }
+            ObjectKind::Type => (SqlType::from_name(bare).map(|ty| ty.oid()), "42704", "type"),
+            ObjectKind::Language => (among(&LANGUAGES), "42704", "language"),
+            ObjectKind::Tablespace => (among(&TABLESPACES), "42704", "tablespace"),
+            _ => (self.relation_oid(name), "42P01", "relation"),
+        };
+        found.ok_or_else(|| missing(sqlstate, word, name))
+    }
+}
+
+/// Whether `is_it` holds for the number and name of a column.
+fn has_column(relation: &Relation<'_>, is_it: impl Fn(usize, &str) -> bool) -> bool {
+    match relation {
+        Relation::Table(table) => table.columns.iter().any(|c| is_it(c.id.0.into(), &c.name)),
+        Relation::View(view) => (1..).zip(&view.columns).any(|(n, c)| is_it(n, &c.name)),
+        Relation::Virtual(table) => (1..).zip(&table.columns).any(|(n, c)| is_it(n, c.name)),
+        Relation::Index(_, index) => (1..=index.columns.len()).any(|n| is_it(n, "")),
+        Relation::Sequence(_) => {
+            (1..).zip(["last_value", "log_cnt", "is_called"]).any(|(n, name)| is_it(n, name))
+        }
+    }
+}
+
+/// Each privilege of a list, and whether it asks for the right to pass it on.
+fn parse_privileges(list: &str, known: &str) -> SqlResult<Vec<(String, bool)>> {
+    let parse = |written: &str| {
+        let lower = written.trim().to_ascii_lowercase();
+        let plain = lower.strip_suffix(" with grant option");
+        let plain = plain.or_else(|| lower.strip_suffix(" with admin option"));
+        let name = plain.unwrap_or(&lower);
+        match known.split(' ').any(|word| word == name) {
+            true => Ok((name.to_owned(), plain.is_some())),
+            false => {
+                let message = format!("unrecognized privilege type: \"{}\"", written.trim());
+                Err(SqlError::new("22023", message))
+            }
+        }
+    };
+    list.split(',').map(parse).collect()
+}
+
+fn missing(sqlstate: &str, word: &str, name: &str) -> SqlError {
+    SqlError::new(sqlstate, format!("{word} \"{name}\" does not exist"))
+}

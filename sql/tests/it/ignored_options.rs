@@ -1,0 +1,120 @@
+//! What has no effect here says so, and what cannot be answered is refused.
+
+use crate::harness::Database;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_option_without_effect_is_named_in_one_warning() {
+    let mut c = Database::new().connect().await;
+    c.run("create table t (id int primary key, s text); comment on column t.s is 'x'").await;
+    for (sql, what) in [
+        ("create database d1 lc_collate 'en_US.UTF-8'", "LC_COLLATE \"en_US.UTF-8\""),
+        ("create database d2 lc_ctype 'C'", "LC_CTYPE \"C\""),
+        ("create database d3 locale 'de_DE.UTF-8'", "LOCALE \"de_DE.UTF-8\""),
+        ("create database d4 locale_provider icu", "LOCALE_PROVIDER \"icu\""),
+        ("create database d5 tablespace fast", "TABLESPACE \"fast\""),
+        ("create unlogged table u1 (id int)", "UNLOGGED"),
+        ("select 1 as id into unlogged u2", "UNLOGGED"),
+        ("create table u3 (id int) with (fillfactor = 70)", "storage parameter \"fillfactor\""),
+        ("create table u4 (id int) tablespace fast", "TABLESPACE \"fast\""),
+        ("create table u5 (s text compression lz4)", "COMPRESSION"),
+        ("create table u6 (id int check (id > 0) no inherit)", "NO INHERIT"),
+        ("create table u7 (like t including all)", "INCLUDING COMMENTS"),
+        ("create table u8 (id int unique using index tablespace fast)", "TABLESPACE \"fast\""),
+        ("create schema s create unlogged table u (id int)", "UNLOGGED"),
+        ("create index on t using hash (s)", "access method \"hash\""),
+        ("create index on t (s) with (fillfactor = 70)", "storage parameter \"fillfactor\""),
+        ("create view v with (security_barrier) as select 1", "view option \"security_barrier\""),
+        ("alter table t set unlogged", "UNLOGGED"),
+        ("alter table t set tablespace fast", "TABLESPACE \"fast\""),
+        ("alter table t set (parallel_workers = 2)", "storage parameter \"parallel_workers\""),
+        ("alter table t cluster on t_pkey", "CLUSTER ON"),
+        ("alter table t replica identity full", "REPLICA IDENTITY"),
+        ("alter table t alter s set statistics 500", "SET STATISTICS"),
+        ("alter table t alter s set storage external", "STORAGE"),
+        ("alter table t alter s set (n_distinct = 5)", "column option \"n_distinct\""),
+        ("analyze t", "ANALYZE"),
+        ("vacuum analyze t", "ANALYZE"),
+        ("vacuum full t", "VACUUM FULL"),
+        ("reindex table t", "REINDEX"),
+        ("cluster t using t_pkey", "CLUSTER"),
+        ("explain (buffers) select 1", "EXPLAIN option \"buffers\""),
+        ("set lc_time = 'de_DE.UTF-8'", "parameter \"lc_time\""),
+        (
+            "select set_config('quote_all_identifiers', 'on', false)",
+            "parameter \"quote_all_identifiers\"",
+        ),
+        ("select pg_reload_conf()", "pg_reload_conf()"),
+    ] {
+        let answer = c.run(sql).await;
+        assert!(answer.contains(&format!("WARNING: {what} is ignored: ")), "{sql}: {answer}");
+        assert_eq!(answer.matches("WARNING").count(), 1, "{sql}: {answer}");
+        assert!(!answer.contains("ERROR"), "{sql}: {answer}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_option_that_holds_anyway_gets_no_warning() {
+    let mut c = Database::new().connect().await;
+    c.expect(&[
+        (
+            "create database d template template0 encoding 'UTF8' locale_provider libc locale 'C.UTF-8'",
+            "CREATE DATABASE",
+        ),
+        (
+            "create table t (id int) using heap with (fillfactor = 100) tablespace pg_default",
+            "CREATE TABLE",
+        ),
+        ("alter table t set logged, replica identity default, set without cluster", "ALTER TABLE"),
+        ("set lc_messages = 'C'", "SET"),
+        ("vacuum t", "VACUUM"),
+    ])
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_catalog_that_is_not_filled_in_warns() {
+    let mut c = Database::new().connect().await;
+    c.expect(&[
+        (
+            "select count(*) from pg_cast a, pg_cast b",
+            "0\nSELECT 1\nWARNING: pg_cast is not filled in: it shows no rows",
+        ),
+        ("select count(*) from pg_trigger", "0\nSELECT 1"),
+        ("show wal_level", "replica\nSHOW"),
+    ])
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_cannot_be_answered_is_refused() {
+    let mut c = Database::new().connect().await;
+    c.run("create table t (id int)").await;
+    for sql in [
+        "create database copy template shanghai",
+        "select pg_stat_get_live_tuples('t'::regclass)",
+        "select pg_get_functiondef(oid) from pg_proc where proname = 'lower'",
+        "select current_setting('last_guarantee')",
+        "select 'a' ~ '(?b)a'",
+    ] {
+        let answer = c.run(sql).await;
+        assert!(answer.starts_with("ERROR 0A000"), "{sql}: {answer}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pg_terminate_backend_waits_for_as_long_as_it_is_told() {
+    let db = Database::new();
+    let (mut c, other) = (db.connect().await, db.connect().await);
+    let pid = other.session.backend_key().0;
+    // No connection serves that session, so it stays until it is closed here.
+    let answer = c.run(&format!("select pg_terminate_backend({pid}, 100)")).await;
+    assert!(
+        answer.starts_with("f\n") && answer.contains("did not terminate within 100"),
+        "{answer}"
+    );
+    tokio::spawn(async move {
+        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+        other.session.close().await;
+    });
+    assert_eq!(c.run(&format!("select pg_terminate_backend({pid}, 30000)")).await, "t\nSELECT 1");
+}
