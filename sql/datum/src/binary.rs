@@ -16,7 +16,6 @@
 use std::sync::Arc;
 
 use num_bigint::BigInt;
-use num_integer::Integer;
 use num_traits::{Signed, ToPrimitive, Zero};
 
 use crate::numeric::pow10;
@@ -132,7 +131,7 @@ fn encode_numeric(n: &Numeric, out: &mut Vec<u8>) {
     };
     // Align the point to groups of four digits.
     let pad = (4 - scale % 4) % 4;
-    let mut rest = mantissa.abs() * pow10(pad);
+    let rest = mantissa.abs() * pow10(pad);
     let fraction_groups = i64::from((scale + pad) / 4);
     let mut groups: Vec<i16> = Vec::new();
     if let Some(mut small) = rest.to_u128() {
@@ -141,12 +140,10 @@ fn encode_numeric(n: &Numeric, out: &mut Vec<u8>) {
             small /= 10_000;
         }
     } else {
-        let base = BigInt::from(10_000);
-        while !rest.is_zero() {
-            let (quotient, group) = rest.div_rem(&base);
-            groups.push(group.to_i16().unwrap_or(0));
-            rest = quotient;
-        }
+        // Dividing by 10,000 again and again would be quadratic in up to 147,455 digits.
+        let (_, digits) = rest.to_radix_le(10);
+        let group = |digits: &[u8]| digits.iter().rfold(0, |sum, d| sum * 10 + i16::from(*d));
+        groups.extend(digits.chunks(4).map(group));
     }
     let weight = groups.len() as i64 - 1 - fraction_groups;
     let trailing = groups.iter().take_while(|g| **g == 0).count();

@@ -25,3 +25,12 @@ fn a_leading_minus_covers_all_fields_in_the_sql_standard_interval_style() {
         assert_eq!(text::to_string(&value, &SqlType::Interval, &TypeContext::default()), meaning);
     }
 }
+
+#[test]
+fn the_largest_numbers_have_their_binary_form() {
+    let largest = text::parse(&SqlType::Numeric.into(), "4e131071", &TypeContext::default());
+    let mut bytes = Vec::new();
+    binary::encode(&largest.unwrap(), &SqlType::Numeric, &mut bytes);
+    // One digit of base 10,000 with weight 32,767: 4000.
+    assert_eq!(bytes, [0, 1, 0x7f, 0xff, 0, 0, 0, 0, 0x0f, 0xa0]);
+}
