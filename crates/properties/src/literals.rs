@@ -6,8 +6,8 @@
 
 use crate::{Target, words};
 use datum::{
-    ByteaOutput, ColumnType, DateOrder, DateStyleFormat, Datum, IntervalStyle, SqlType, TimeZone,
-    TypeContext, binary, text,
+    ByteaOutput, ColumnType, DateOrder, DateStyleFormat, Datum, IntervalStyle, Jsonb, Numeric,
+    SqlType, TimeZone, TypeContext, binary, text,
 };
 use std::sync::LazyLock;
 
@@ -94,10 +94,24 @@ pub(crate) fn check_binary(ty: &ColumnType, bytes: &[u8]) {
 
 fn is_short(value: &Datum) -> bool {
     match value {
-        Datum::Numeric(number) => number
-            .to_parts()
-            .is_none_or(|(mantissa, scale)| mantissa.bits() / 3 + u64::from(scale) <= DIGITS_MAX),
+        Datum::Numeric(number) => is_short_number(number),
+        Datum::Jsonb(json) => is_short_json(json),
         Datum::Array(array) => array.items.iter().all(is_short),
+        _ => true,
+    }
+}
+
+fn is_short_number(number: &Numeric) -> bool {
+    number
+        .to_parts()
+        .is_none_or(|(digits, scale)| digits.bits() / 3 + u64::from(scale) <= DIGITS_MAX)
+}
+
+fn is_short_json(json: &Jsonb) -> bool {
+    match json {
+        Jsonb::Number(number) => is_short_number(number),
+        Jsonb::Array(items) => items.iter().all(is_short_json),
+        Jsonb::Object(object) => object.entries().iter().all(|(_, value)| is_short_json(value)),
         _ => true,
     }
 }
