@@ -21,7 +21,6 @@ async fn an_option_without_effect_is_named_in_one_warning() {
         ("create table u7 (like t including all)", "INCLUDING COMMENTS"),
         ("create table u8 (id int unique using index tablespace fast)", "TABLESPACE \"fast\""),
         ("create schema s create unlogged table u (id int)", "UNLOGGED"),
-        ("create index on t using hash (s)", "access method \"hash\""),
         ("create index on t (s) with (fillfactor = 70)", "storage parameter \"fillfactor\""),
         ("create view v with (security_barrier) as select 1", "view option \"security_barrier\""),
         ("alter table t set unlogged", "UNLOGGED"),

@@ -1,4 +1,4 @@
-//! CREATE INDEX. Every index is an ordered one, whatever access method it names.
+//! CREATE INDEX.
 
 use super::Binder;
 use super::alter::ddl;
@@ -25,12 +25,6 @@ impl Binder<'_> {
             };
             return Err(error);
         }
-        if method != "btree" {
-            self.ignore(
-                format_args!("access method \"{method}\""),
-                "every index is an ordered one",
-            );
-        }
         let mut columns = Vec::new();
         for element in &stmt.columns {
             let ExprKind::Column(parts) = &element.expr.kind else {
@@ -46,7 +40,8 @@ impl Binder<'_> {
                     format!("column \"{}\" does not exist", name.name),
                 ));
             };
-            if let Some(class) = &element.class {
+            // The catalog refuses the other methods.
+            if let Some(class) = element.class.as_ref().filter(|_| method == "btree") {
                 check_operator_class(class, method, &column.ty.ty)?;
             }
             let orderless = matches!(column.ty.ty, SqlType::Json | SqlType::Xid);
@@ -99,14 +94,8 @@ impl Binder<'_> {
 
 /// Each class that exists orders as the default class of its type does, so only the name is checked.
 fn check_operator_class(class: &ObjectName, method: &str, ty: &SqlType) -> Result<()> {
-    let name = match method {
-        "brin" => ["_minmax_ops", "_minmax_multi_ops", "_bloom_ops"]
-            .iter()
-            .find_map(|suffix| Some(format!("{}_ops", class.name().strip_suffix(suffix)?))),
-        _ => Some(class.name().to_owned()),
-    };
-    let name = name.filter(|_| class.schema().is_none_or(|schema| schema == "pg_catalog"));
-    match name.and_then(|name| operator_class_accepts(&name, ty)) {
+    let is_built_in = class.schema().is_none_or(|schema| schema == "pg_catalog");
+    match operator_class_accepts(class.name(), ty).filter(|_| is_built_in) {
         Some(true) => Ok(()),
         Some(false) => {
             let message = format!("operator class \"{class}\" does not accept data type {ty}");

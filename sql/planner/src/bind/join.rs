@@ -52,7 +52,9 @@ impl Binder<'_> {
     /// Notes how to tell the rows in which an outer join has filled `side` with NULLs.
     fn make_nullable(&self, side: &mut Source) {
         let mut added = None;
-        for table in side.scope.tables.iter_mut().filter(|t| t.presence == Presence::Always) {
+        // As in PostgreSQL 15, the alias of a join is always a row of its columns.
+        let tables = side.scope.tables.iter_mut().filter(|t| t.rowless != Some("a join"));
+        for table in tables.filter(|t| t.presence == Presence::Always) {
             // A column of the primary key if there is one: GROUP BY may have it already.
             let own = table.stored.as_ref().and_then(|(stored, start)| {
                 let not_null = stored.columns.iter().position(|column| column.not_null);
