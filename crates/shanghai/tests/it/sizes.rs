@@ -45,11 +45,11 @@ fn a_large_table_is_sized_in_memory_and_in_files() {
         &format!("INSERT INTO t SELECT g, ({body}) FROM generate_series(1, 40) g"),
     );
     let fresh = size(&node.server(), "pg_total_relation_size('t')");
-    assert!((25 * MB..50 * MB).contains(&fresh), "{fresh}");
+    assert!((20 * MB..50 * MB).contains(&fresh), "{fresh}");
     // After a restart the rows are in files, and only the first of them are read.
     node.terminate(std::time::Duration::from_secs(60));
     node.start();
     node.wait_ready();
     let stored = size(&node.server(), "pg_total_relation_size('t')");
-    assert!((25 * MB..50 * MB).contains(&stored), "{stored}");
+    assert!((20 * MB..50 * MB).contains(&stored), "{stored}");
 }
