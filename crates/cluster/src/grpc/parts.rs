@@ -20,8 +20,9 @@ use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 
-const PART_BYTES_MIN: usize = 16 << 10;
 /// A payload up to this size is sent whole.
+const WHOLE_BYTES_MAX: usize = 32 << 10;
+const PART_BYTES_MIN: usize = 8 << 10;
 const WINDOW_BYTES_MIN: usize = 2 * PART_BYTES_MIN;
 const WINDOW_BYTES_MAX: usize = 4 << 20;
 /// Added to the shortest round trip, for the time that the two nodes take to get to a part.
@@ -42,8 +43,8 @@ pub struct Window {
 struct State {
     unacknowledged: usize,
     round_trip_min: Option<Duration>,
-    /// When the present round trip began, and the bytes acknowledged in it.
-    round: Option<(Instant, usize)>,
+    /// Since the connection began.
+    acknowledged: u64,
     /// When the present epoch began, and the most bytes of a round in it and in the one before.
     epoch: Option<(Instant, [usize; 2])>,
 }
@@ -63,14 +64,18 @@ impl State {
         (2 * present.max(before)).clamp(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX)
     }
 
-    fn note_acknowledged(&mut self, bytes: usize, sent: Instant, now: Instant) {
-        let round_trip = self.round_trip_min.map_or(now - sent, |min| min.min(now - sent));
+    /// Measures over the part's whole flight, so acknowledgements that come in a bunch do not make
+    /// the path look faster than it is.
+    fn note_acknowledged(&mut self, part: &Credit, now: Instant) {
+        let flight = now - part.taken;
+        let round_trip = self.round_trip_min.map_or(flight, |min| min.min(flight));
         self.round_trip_min = Some(round_trip);
-        let goes_on = |(began, _): &(Instant, usize)| now - *began < round_trip + ROUND_TRIP_SLACK;
-        let (began, before) = self.round.filter(goes_on).unwrap_or((now, 0));
-        self.round = Some((began, before + bytes));
+        self.acknowledged += part.bytes as u64;
+        let round = round_trip + ROUND_TRIP_SLACK;
+        let share = round.div_duration_f64(flight.max(round));
+        let carried = ((self.acknowledged - part.acknowledged) as f64 * share) as usize;
         let best = self.best_rounds(now);
-        best[0] = best[0].max(before + bytes);
+        best[0] = best[0].max(carried);
     }
 }
 
@@ -79,6 +84,8 @@ struct Credit {
     window: Arc<Window>,
     bytes: usize,
     taken: Instant,
+    /// What the window had had acknowledged by then.
+    acknowledged: u64,
 }
 
 impl Window {
@@ -92,7 +99,8 @@ impl Window {
                 let bytes = (bytes_max / 8).max(PART_BYTES_MIN).min(left);
                 if state.unacknowledged + bytes <= bytes_max {
                     state.unacknowledged += bytes;
-                    return Credit { window: self.clone(), bytes, taken: now };
+                    let acknowledged = state.acknowledged;
+                    return Credit { window: self.clone(), bytes, taken: now, acknowledged };
                 }
             }
             self.freed.notified().await;
@@ -128,7 +136,7 @@ impl Outgoing {
 
     /// Returns when the last part is queued; at once for a small payload.
     pub async fn send(&self, call: u64, kind: Kind, mut payload: Bytes) {
-        if payload.len() > WINDOW_BYTES_MIN {
+        if payload.len() > WHOLE_BYTES_MAX {
             while !payload.is_empty() {
                 let credit = self.window.reserve(payload.len()).await;
                 let part = payload.split_to(credit.bytes);
@@ -143,7 +151,7 @@ impl Outgoing {
     /// The other side has received the oldest part.
     pub fn acknowledge(&self) {
         let Some(credit) = self.credits.lock().pop_front() else { return };
-        self.window.state.lock().note_acknowledged(credit.bytes, credit.taken, Instant::now());
+        self.window.state.lock().note_acknowledged(&credit, Instant::now());
     }
 
     /// The stream has ended: no part will be acknowledged any more.

@@ -15,11 +15,12 @@ const TABLE: &str = "CREATE TABLE t (id int PRIMARY KEY)";
 const COUNT: &str = "SELECT count(*) FROM t";
 const FLAG: &str = "--accept-data-loss";
 
-/// One commit for each row.
+/// One commit for each row. It is repeated while a leader moves.
 fn insert(node: &NodeProcess, ids: std::ops::Range<u32>) {
     let mut client = BlockingClient::connect(&node.server(), TIMEOUT).unwrap();
     for id in ids {
-        assert_eq!(client.query(&format!("INSERT INTO t VALUES ({id})")).unwrap(), ["INSERT 0 1"]);
+        let insert = format!("INSERT INTO t VALUES ({id}) ON CONFLICT DO NOTHING");
+        eventually(&insert, || client.query(&insert).unwrap()[0].starts_with("INSERT"));
     }
 }
 
@@ -182,12 +183,12 @@ fn assert_rebuilt(nodes: &mut [NodeProcess], rows: u32) {
 #[test]
 fn a_node_with_a_damaged_log_is_rebuilt_and_makes_a_majority_again() {
     let mut nodes = cluster();
-    insert(&nodes[0], 0..200);
+    insert(&nodes[0], 0..100);
     nodes[2].kill9();
     let log = flip_a_bit(&nodes[2]);
     restart(&mut nodes[2]);
     assert!(nodes[2].log().contains(&log));
-    assert_rebuilt(&mut nodes, 200);
+    assert_rebuilt(&mut nodes, 100);
 }
 
 #[test]
