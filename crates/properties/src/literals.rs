@@ -72,7 +72,7 @@ pub fn check(input: &[u8]) {
     let ty = TYPES[usize::from(*ty) % TYPES.len()].clone();
     let mut context = context(*settings);
     let Ok(literal) = binary::text_of(literal) else { return };
-    let Some(value) = text::parse(&ty, literal, &context).ok().filter(is_short) else { return };
+    let Some(value) = text::parse(&ty, literal, &context).ok().filter(is_checked) else { return };
 
     // The other styles print zone abbreviations, which are ambiguous, and some ignore the order.
     let printed = text::to_string(&value, &ty.ty, &context);
@@ -86,17 +86,20 @@ pub fn check(input: &[u8]) {
 
 /// Bytes that are accepted as the binary form of a value must print, and survive that form.
 pub(crate) fn check_binary(ty: &ColumnType, bytes: &[u8]) {
-    let Some(value) = binary::decode(ty, bytes).ok().filter(is_short) else { return };
+    let Some(value) = binary::decode(ty, bytes).ok().filter(is_checked) else { return };
     text::to_string(&value, &ty.ty, &TypeContext::default());
     let back = binary::decode(ty, &encoded(ty, &value));
     assert_eq!(back.as_ref(), Ok(&value), "{ty:?} in binary form");
 }
 
-fn is_short(value: &Datum) -> bool {
+/// Whether the round trips are tried for `value`.
+fn is_checked(value: &Datum) -> bool {
     match value {
+        // As in PostgreSQL, a POSIX zone (`ABC-41`) can give an offset that is no valid input itself.
+        Datum::Timetz { offset, .. } => offset.abs() < 16 * 3600,
         Datum::Numeric(number) => is_short_number(number),
         Datum::Jsonb(json) => is_short_json(json),
-        Datum::Array(array) => array.items.iter().all(is_short),
+        Datum::Array(array) => array.items.iter().all(is_checked),
         _ => true,
     }
 }

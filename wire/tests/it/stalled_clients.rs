@@ -1,9 +1,12 @@
 //! A client that stops reading or sending does not keep its locks against the operator's will.
 
-use crate::harness::{PATIENCE, Raw, Running, bind, execute, parse, query, start, sync, tags};
+use crate::harness::{
+    PATIENCE, Raw, Running, bind, execute, parse, query, start, start_with, sync, tags,
+};
 use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
+use wire::WireConfig;
 
 /// Far more than the sockets' buffers hold.
 const LARGE: &str = "select repeat('x', 100000) from generate_series(1, 400)";
@@ -73,7 +76,7 @@ async fn pg_terminate_backend_ends_a_stalled_client() {
 #[tokio::test(flavor = "multi_thread")]
 async fn statement_timeout_frees_the_locks_of_a_stalled_client() {
     let (server, other) = server_with_table().await;
-    let before = format!("set statement_timeout = 1500; begin; savepoint s; {TAKE_LOCK}");
+    let before = format!("set statement_timeout = 1500; begin; {TAKE_LOCK}");
     for (messages, tag) in activities() {
         let mut stalled = stall(&server, &before, &messages, tag).await;
         lock_comes_free(&other).await;
@@ -146,13 +149,14 @@ async fn pg_terminate_backend_ends_a_client_that_stalls_on_notifications_at_comm
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_drain_ends_stalled_clients_and_waits_for_a_slow_reader() {
-    let (server, _other) = server_with_table().await;
+    let config = WireConfig { drain_timeout: Duration::from_secs(600), ..WireConfig::default() };
+    let server = start_with(config).await;
+    server.client().await.batch_execute("create table t (n int)").await.expect("created");
     let mut stalled = Vec::new();
     for (messages, tag) in activities() {
         stalled.push(stall(&server, "begin", &messages, tag).await);
     }
     let mut slow = stall(&server, "begin", &query(LARGE), b'D').await;
-    let began = Instant::now();
     server.shutdown.cancel();
     // For longer than a stalled client is given.
     for _ in 1..400 {
@@ -160,6 +164,6 @@ async fn a_drain_ends_stalled_clients_and_waits_for_a_slow_reader() {
         sleep(Duration::from_millis(12)).await;
     }
     assert_eq!(tags(&slow.until(b'Z').await), "CZ");
-    server.task.await.expect("no panic").expect("an orderly end");
-    assert!(began.elapsed() < PATIENCE, "the drain ran into its own time-out");
+    let ended = timeout(PATIENCE, server.task).await.expect("the drain waits for stalled clients");
+    ended.expect("no panic").expect("an orderly end");
 }

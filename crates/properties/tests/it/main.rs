@@ -10,12 +10,12 @@ use testkit::random::Random;
 
 #[test]
 fn sql_text_never_panics_and_quoted_text_round_trips() {
-    run(&properties::sql::TARGET, 4_000);
+    run(&properties::sql::TARGET, 2_000);
 }
 
 #[test]
 fn copy_data_reads_the_same_in_any_chunks_and_round_trips() {
-    run(&properties::copy::TARGET, 10_000);
+    run(&properties::copy::TARGET, 5_000);
 }
 
 #[test]

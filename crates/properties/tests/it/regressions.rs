@@ -1,5 +1,6 @@
-//! Inputs that once broke a property. Those of the lexer are in `tests/slt/lexer.slt`.
+//! Inputs that were once misread. Those of the lexer are in `tests/slt/lexer.slt`.
 
+use copy_format::{CopyFormat, CopyHeader, CopyOptions, Records};
 use datum::{IntervalStyle, SqlType, TypeContext, binary, text};
 
 #[test]
@@ -33,4 +34,17 @@ fn the_largest_numbers_have_their_binary_form() {
     binary::encode(&largest.unwrap(), &SqlType::Numeric, &mut bytes);
     // One digit of base 10,000 with weight 32,767: 4000.
     assert_eq!(bytes, [0, 1, 0x7f, 0xff, 0, 0, 0, 0, 0x0f, 0xa0]);
+}
+
+#[test]
+fn utf16_without_a_byte_order_mark_is_named_even_in_a_header() {
+    for data in [b"i\0d\0\n\0", b"\0i\0d\0\n"] {
+        let options =
+            CopyOptions { header: CopyHeader::Present, ..CopyOptions::of(CopyFormat::Csv) };
+        let mut records = Records::new(options, vec!["id".into()]);
+        records.push(data);
+        let error = records.advance().unwrap_err();
+        assert_eq!((error.sqlstate, records.line()), ("22021", 1));
+        assert!(error.hint.unwrap().contains("UTF-16"));
+    }
 }

@@ -45,6 +45,8 @@ fn run(server: &Server, script: &[u8]) -> String {
 /// The first error's SQLSTATE and message, and the line that its context names.
 fn error_and_line(errors: &str) -> Option<(&str, Option<&str>)> {
     let error = errors.split_once("ERROR:  ")?.1.lines().next()?;
+    // After an invalid byte, PostgreSQL also lists the next ones.
+    let error = error.split(": 0x").next()?;
     let line = errors.rsplit_once("CONTEXT:  COPY t, line ");
     Some((error, line.and_then(|(_, rest)| rest.split(|c: char| !c.is_ascii_digit()).next())))
 }
@@ -85,6 +87,8 @@ fn csv_and_tsv_files_give_postgresqls_rows_or_its_error_and_line() {
                     assert_eq!(said, "", "{case}");
                     continue;
                 }
+                // psql cuts each line at its first zero byte, so the cause does not reach the server.
+                "UTF-16LE without a mark" => continue,
                 "empty last line" => "The line is empty",
                 "byte order mark" if options.ends_with("header)") => continue,
                 "byte order mark" => "byte order mark",
