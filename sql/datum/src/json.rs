@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use crate::{DatumError, Jsonb, Result, sqlstate};
 
 /// Deepest nesting read. Printing, comparing and dropping recurse too, on small stacks.
-const DEPTH_MAX: u32 = 1000;
+pub const DEPTH_MAX: u32 = 1000;
 
 /// Values within one that is kept, about as many as PostgreSQL allows: two bytes of text make a value
 /// of many more.

@@ -140,7 +140,10 @@ pub(crate) fn to_jsonb(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>) -> Re
     Ok(match value {
         Datum::Null => Jsonb::Null,
         Datum::Bool(v) => Jsonb::Bool(*v),
-        Datum::Jsonb(json) => (**json).clone(),
+        Datum::Jsonb(json) => {
+            check_depth(json)?;
+            (**json).clone()
+        }
         Datum::Numeric(v) if v.is_finite() => Jsonb::Number(v.clone()),
         Datum::Json(text) => datum::json::parse(text)?,
         value => match value.as_i64().filter(|_| !matches!(value, Datum::Oid(_))) {
@@ -152,6 +155,26 @@ pub(crate) fn to_jsonb(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>) -> Re
             }
         },
     })
+}
+
+/// Functions can nest documents deeper and deeper, and everything that reads one recurses.
+///
+/// # Errors
+/// 54001: it is nested deeper than the parser allows.
+pub(crate) fn check_depth(json: &Jsonb) -> Result<()> {
+    fn fits(json: &Jsonb, levels: u32) -> bool {
+        match json {
+            Jsonb::Array(items) => levels > 0 && items.iter().all(|item| fits(item, levels - 1)),
+            Jsonb::Object(object) => {
+                levels > 0 && object.entries().iter().all(|(_, value)| fits(value, levels - 1))
+            }
+            _ => true,
+        }
+    }
+    match fits(json, datum::json::DEPTH_MAX) {
+        true => Ok(()),
+        false => Err(ExprError::new("54001", "stack depth limit exceeded")),
+    }
 }
 
 /// A value as an object's key.

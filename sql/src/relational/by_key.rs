@@ -62,7 +62,7 @@ pub async fn short(rel: &Rel, exec: &Arc<ExecContext>) -> SqlResult<Option<Vec<R
 }
 
 /// `column = value`, for keys to answer.
-fn equals(column: Expr, value: Expr) -> Option<Expr> {
+pub fn equals(column: Expr, value: Expr) -> Option<Expr> {
     let types = TypeContext::default();
     let context = EvalContext::new(&types, &NoSession);
     let params = ParamTypes::default();

@@ -6,7 +6,7 @@
 use super::QueryContext;
 use super::append::Append;
 use super::batch::{ColumnBuilder, arrow_type};
-use super::by_key::{LOOKED_UP_ROWS_MAX, looked_up, short};
+use super::by_key::{LOOKED_UP_ROWS_MAX, equals, looked_up, short};
 use super::checkpoint;
 use super::fault::into_sql;
 use super::kernel::{self, Slot, column, comparable};
@@ -46,6 +46,9 @@ pub const BATCH_ROWS: usize = 8192;
 
 /// Planning a query with more columns than this, in all its nodes, takes DataFusion milliseconds in one piece.
 const LONG_PLANNING_COLUMNS: usize = 256;
+
+/// Further keys of a join are tested as its filter: DataFusion compares each key with each while it plans.
+const JOIN_KEYS_MAX: usize = 32;
 
 /// Stack that one level of lowering starts with: it may plan and run a whole subtree.
 const STACK_BYTES_MIN: usize = 1 << 20;
@@ -519,7 +522,17 @@ impl Lowering {
             JoinKind::Semi { .. } => JoinType::LeftSemi,
             JoinKind::Anti => JoinType::LeftAnti,
         };
-        let filter = filter.map(|filter| kernel::lower(filter, &both, &eval));
+        let (on, further) = on.split_at(on.len().min(JOIN_KEYS_MAX));
+        let mut conditions = Vec::new();
+        for (l, r) in further {
+            let mut r = r.clone();
+            r.map_columns(&|index| index + left.slots.len());
+            let condition = equals(l.clone(), r);
+            conditions.push(condition.ok_or_else(|| SqlError::internal("a join key without ="))?);
+        }
+        conditions.extend(filter.cloned());
+        let filter = (!conditions.is_empty())
+            .then(|| kernel::lower(&Expr::conjunction(conditions), &both, &eval));
         let builder = LogicalPlanBuilder::from(left.plan);
         let joined = if on.is_empty() && filter.is_none() && kind == JoinType::Inner {
             builder.cross_join(right.plan)

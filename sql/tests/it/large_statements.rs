@@ -89,9 +89,11 @@ async fn statements_that_double_with_each_level_are_refused() {
     let with = list(40, ",", |i| {
         format!("c{} as not materialized (select * from c{i} union all select * from c{i})", i + 1)
     });
-    c.expect(&[("create view v0 as select id from t", "CREATE VIEW")]).await;
+    // A long definition, so that few levels reach the limit.
+    let first = format!("create view v0 as select id from t where s <> '{}'", "x".repeat(200_000));
+    c.expect(&[(&first, "CREATE VIEW")]).await;
     let mut refused = String::new();
-    for level in 0..40 {
+    for level in 0..8 {
         let both = format!("select id from v{level} union all select id from v{level}");
         refused = c.run(&format!("create view v{} as {both}", level + 1)).await;
         if refused != "CREATE VIEW" {
@@ -150,6 +152,13 @@ async fn long_computations_hear_the_statement_timeout() {
         answers(&mut c, &sql, "ERROR 57014").await;
         assert!(began.elapsed() < Duration::from_secs(15), "{sql:.100}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_join_may_have_any_number_of_keys() {
+    let mut c = with_table().await;
+    let keys = list(3000, " and ", |i| format!("a.id / {0} = b.id / {0}", 3000 - i));
+    answers(&mut c, &format!("select count(*) from t a join t b on {keys}"), "20\n").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

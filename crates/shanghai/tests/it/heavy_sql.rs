@@ -1,6 +1,6 @@
 //! Statements that compute for minutes take nothing from the node but processor time.
 
-use crate::consistency::until;
+use crate::consistency::{ask, until};
 use crate::{binary, node};
 use std::process::{Child, Stdio};
 use std::time::Duration;
@@ -69,4 +69,17 @@ fn spill_files_of_a_crashed_node_are_removed_at_its_start() {
     psql(&node.server(), "SELECT g FROM generate_series(1, 3) g ORDER BY -g");
     let directories = std::fs::read_dir(node.data_dir().join("spill")).unwrap().count();
     assert_eq!(directories, 1, "the query engine has made its directory there");
+}
+
+#[test]
+fn functions_do_not_nest_jsonb_beyond_what_the_parser_takes() {
+    let node = node();
+    let deep = "(repeat('[', 1000) || repeat(']', 1000))::jsonb";
+    for sql in [
+        format!("SELECT jsonb_build_array(jsonb_build_array({deep})) IS NULL"),
+        format!("SELECT jsonb_set('[[[0]]]', '{{0,0,0}}', {deep}) IS NULL"),
+    ] {
+        let (answer, _) = ask(&node.server(), &sql);
+        assert!(answer.as_ref().is_err_and(|error| error.contains("54001")), "{answer:?}");
+    }
 }

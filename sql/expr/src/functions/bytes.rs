@@ -25,7 +25,7 @@ pub(super) fn register(r: &mut Registry) {
         if part.is_empty() {
             return Ok(Datum::Int4(1));
         }
-        let at = whole.windows(part.len()).position(|window| window == part);
+        let at = memchr::memmem::find(whole, part);
         Ok(Datum::Int4(at.map_or(0, |at| at as i32 + 1)))
     });
     r.strict("btrim(bytea, bytea) bytea", |args, _| trim(args, true, true));

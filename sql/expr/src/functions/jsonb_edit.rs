@@ -59,7 +59,9 @@ fn edit(args: &[Datum], change: Change) -> Result<Datum> {
     if !matches!(&**target, Jsonb::Object(_) | Jsonb::Array(_)) {
         return Err(ExprError::invalid_parameter("cannot set path in scalar"));
     }
-    apply(target, &path, 0, jsonb(args, 2)?, change).map(own)
+    let edited = apply(target, &path, 0, jsonb(args, 2)?, change)?;
+    crate::json_build::check_depth(&edited)?;
+    Ok(own(edited))
 }
 
 fn apply(

@@ -2,8 +2,9 @@
 
 use super::arrays::string_parts;
 use crate::args::{array, int4, interval, mismatch, numeric, timestamp, timestamptz};
-use crate::error::{ExprError, Result};
+use crate::error::{ExprError, Result, check_bytes};
 use crate::registry::{Invocation, Registry, Volatility};
+use crate::work::STEP;
 use datum::datetime;
 use datum::{Datum, Interval, Numeric, SqlType};
 
@@ -27,9 +28,10 @@ pub(super) fn register(r: &mut Registry) {
     ] {
         r.set(signature, numerics);
     }
-    r.set("generate_series(timestamp, timestamp, interval) timestamp", |args, _| {
+    r.set("generate_series(timestamp, timestamp, interval) timestamp", |args, call| {
         let step = interval(args, 2)?;
         series(timestamp(args, 0)?, timestamp(args, 1)?, step, Datum::Timestamp, |t| {
+            call.ctx.charge(STEP)?;
             Ok(datetime::timestamp_add(t, step)?)
         })
     });
@@ -37,6 +39,7 @@ pub(super) fn register(r: &mut Registry) {
     r.set("generate_series(timestamptz, timestamptz, interval) timestamptz", |args, call| {
         let (step, zone) = (interval(args, 2)?, &call.ctx.types.timezone);
         series(timestamptz(args, 0)?, timestamptz(args, 1)?, step, Datum::Timestamptz, |t| {
+            call.ctx.charge(STEP)?;
             Ok(datetime::timestamptz_add(t, step, zone)?)
         })
     });
@@ -103,7 +106,7 @@ fn too_many() -> ExprError {
 fn integers(args: &[Datum], call: &Invocation<'_>) -> Rows {
     let mut rows = Vec::new();
     for value in Integers::new(args, call.result_type())? {
-        call.ctx.charge(crate::work::STEP)?;
+        call.ctx.charge(STEP)?;
         rows.push(vec![value?]);
         if rows.len() > ROWS_MAX {
             return Err(too_many());
@@ -156,7 +159,7 @@ impl Iterator for Integers {
     }
 }
 
-fn numerics(args: &[Datum], _: &Invocation<'_>) -> Rows {
+fn numerics(args: &[Datum], call: &Invocation<'_>) -> Rows {
     let one = Numeric::ONE;
     let (start, stop) = (numeric(args, 0)?, numeric(args, 1)?);
     let step = if args.len() > 2 { numeric(args, 2)? } else { &one };
@@ -172,9 +175,13 @@ fn numerics(args: &[Datum], _: &Invocation<'_>) -> Rows {
         return Err(zero_step());
     }
     let mut rows = Vec::new();
-    let mut at = start.clone();
+    let (mut at, mut bytes) = (start.clone(), 0);
     while if step.is_negative() { at >= *stop } else { at <= *stop } {
-        rows.push(vec![Datum::Numeric(at.clone())]);
+        let row = vec![Datum::Numeric(at.clone())];
+        call.ctx.charge_for(&row)?;
+        bytes += row[0].size_bytes();
+        check_bytes(bytes)?;
+        rows.push(row);
         if rows.len() > ROWS_MAX {
             return Err(too_many());
         }

@@ -42,7 +42,7 @@ pub(super) fn pieces(template: &str) -> Vec<Piece> {
         }
         for key in KEYS {
             let matches = rest.get(..key.len()).is_some_and(|head| {
-                head == *key || (!is_name(key) && head.eq_ignore_ascii_case(key))
+                head == *key || (head.eq_ignore_ascii_case(key) && !is_name(key))
             });
             if !matches {
                 continue;

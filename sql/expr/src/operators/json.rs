@@ -8,6 +8,7 @@ use crate::error::{EvalResult, ExprError, Result, check_items};
 use crate::json_text;
 use crate::registry::{Invocation, Registry};
 use datum::{Datum, Jsonb, JsonbObject};
+use std::collections::HashSet;
 use std::sync::Arc;
 
 pub(super) fn register(r: &mut Registry) {
@@ -49,12 +50,12 @@ pub(super) fn register(r: &mut Registry) {
         Ok(Datum::Bool(has_key(jsonb(args, 0)?, text(args, 1)?)))
     });
     r.operator("jsonb ?| text[] bool", |args, _| {
-        let (value, keys) = (jsonb(args, 0)?, path_of(args, 1)?);
-        Ok(Datum::Bool(keys.iter().flatten().any(|key| has_key(value, key))))
+        let (has, keys) = (key_test(jsonb(args, 0)?), path_of(args, 1)?);
+        Ok(Datum::Bool(keys.iter().flatten().any(|key| has(key))))
     });
     r.operator("jsonb ?& text[] bool", |args, _| {
-        let (value, keys) = (jsonb(args, 0)?, path_of(args, 1)?);
-        Ok(Datum::Bool(keys.iter().flatten().all(|key| has_key(value, key))))
+        let (has, keys) = (key_test(jsonb(args, 0)?), path_of(args, 1)?);
+        Ok(Datum::Bool(keys.iter().flatten().all(|key| has(key))))
     });
     r.operator("jsonb || jsonb jsonb", |args, _| {
         check_items(args)?;
@@ -219,6 +220,21 @@ fn contains(whole: &Jsonb, part: &Jsonb, top: bool, ctx: &EvalContext<'_>) -> Re
     })
 }
 
+/// [`has_key`] for many keys: an array is read once.
+fn key_test(value: &Jsonb) -> impl Fn(&str) -> bool {
+    let mut strings = HashSet::new();
+    if let Jsonb::Array(items) = value {
+        strings.extend(items.iter().filter_map(|item| match item {
+            Jsonb::String(text) => Some(&**text),
+            _ => None,
+        }));
+    }
+    move |key| match value {
+        Jsonb::Array(_) => strings.contains(key),
+        _ => has_key(value, key),
+    }
+}
+
 fn has_key(value: &Jsonb, key: &str) -> bool {
     match value {
         Jsonb::Object(object) => object.get(key).is_some(),
@@ -246,14 +262,15 @@ fn concat(left: &Jsonb, right: &Jsonb) -> Jsonb {
 }
 
 fn without(value: &Jsonb, keys: &[&str]) -> Result<Jsonb> {
+    let keys: HashSet<&str> = keys.iter().copied().collect();
     match value {
         Jsonb::Object(object) => Ok(Jsonb::Object(JsonbObject::from_entries(
-            object.entries().iter().filter(|(key, _)| !keys.contains(&&**key)).cloned().collect(),
+            object.entries().iter().filter(|(key, _)| !keys.contains(&**key)).cloned().collect(),
         ))),
         Jsonb::Array(items) => Ok(Jsonb::Array(
             items
                 .iter()
-                .filter(|item| !matches!(item, Jsonb::String(text) if keys.contains(&&**text)))
+                .filter(|item| !matches!(item, Jsonb::String(text) if keys.contains(&**text)))
                 .cloned()
                 .collect(),
         )),
