@@ -48,3 +48,10 @@ fn utf16_without_a_byte_order_mark_is_named_even_in_a_header() {
         assert!(error.hint.unwrap().contains("UTF-16"));
     }
 }
+
+#[test]
+fn a_time_may_have_a_date_beyond_the_range_of_timestamps() {
+    let context = TypeContext::default();
+    let time = text::parse(&SqlType::Timetz.into(), "5000000-01-01 12:00+02", &context).unwrap();
+    assert_eq!(text::to_string(&time, &SqlType::Timetz, &context), "12:00:00+02");
+}

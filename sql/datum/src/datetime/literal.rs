@@ -75,7 +75,8 @@ pub fn parse_timetz(input: &str, ctx: &TypeContext) -> Result<(i64, i32)> {
     const NAME: &str = "time with time zone";
     let literal = Literal::read(input, NAME, ctx)?;
     let time = literal.time_of_day(ctx).ok_or_else(|| bad_format(NAME, input))?;
-    let days = literal.date.unwrap_or_else(|| local_today(ctx));
+    // The date only chooses the zone's offset, and may lie beyond the range of timestamps.
+    let days = literal.date.unwrap_or_else(|| local_today(ctx)).clamp(-100_000_000, 100_000_000);
     let zone = literal.zone.unwrap_or(ctx.timezone.clone());
     Ok((time, zone.offset_at_local(days * MICROS_PER_DAY + time)))
 }
