@@ -55,7 +55,7 @@ pub(crate) struct Flags {
     /// `g`, where a function allows it.
     pub global: bool,
     /// `b`, `e`: one of POSIX's older syntaxes.
-    pub posix_syntax: bool,
+    pub posix_syntax: Option<char>,
 }
 
 impl Flags {
@@ -84,7 +84,7 @@ impl Flags {
             'x' => self.expanded = true,
             't' => self.expanded = false,
             'q' => self.literal = true,
-            'b' | 'e' => self.posix_syntax = true,
+            'b' | 'e' => self.posix_syntax = Some(letter),
             other => return Err(other),
         }
         Ok(())

@@ -20,7 +20,7 @@ pub(super) fn parse(pattern: &str, flags: Flags, ctype: Ctype) -> Result<(Node, 
         let literals: Result<Vec<_>> = parser.rest.chars().map(|c| parser.literal(c)).collect();
         return Ok((Node::sequence(literals?), 0));
     }
-    if parser.flags.posix_syntax {
+    if parser.flags.posix_syntax.is_some_and(|flag| !reads_alike(parser.rest, flag)) {
         return Err(ExprError::unsupported("basic or extended syntax in regular expressions"));
     }
     let root = parser.alternatives()?;
@@ -366,4 +366,17 @@ impl<'a> Parser<'a> {
         self.rest = rest;
         taken
     }
+}
+
+/// Whether the pattern surely means the same in the advanced syntax as in the basic (`b`) or the extended one (`e`).
+fn reads_alike(pattern: &str, flag: char) -> bool {
+    if flag == 'b' {
+        let inner = pattern.strip_prefix('^').unwrap_or(pattern);
+        let inner = inner.strip_suffix('$').unwrap_or(inner);
+        return !inner.starts_with('*') && !inner.contains(|c| "\\()|+?{}^$".contains(c));
+    }
+    // The extended syntax has no escapes but of punctuation outside brackets, and nothing that begins or ends with `?`.
+    let mut escaped = pattern.split('\\').skip(1);
+    !escaped.any(|rest| pattern.contains('[') || rest.starts_with(char::is_alphanumeric))
+        && !["(?", "*?", "+?", "??", "}?"].iter().any(|advanced| pattern.contains(advanced))
 }
