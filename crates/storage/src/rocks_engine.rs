@@ -17,7 +17,7 @@ use crate::gc::{Filter, Garbage};
 use crate::keyspace;
 use crate::row_cache::RowCache;
 use crate::space::{Space, space_of};
-use crate::sync_mark::{LogLoss, LossKind, MarkFile, Replayed, Synced};
+use crate::sync_mark::{LogLoss, LossKind, MarkFile, Replayed, Synced, set_logs_aside};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use rocksdb::compaction_filter::CompactionFilter;
@@ -114,12 +114,15 @@ impl RocksEngine {
     /// shown what is left. If it fails, the directory stays as it was. Otherwise its batch is written
     /// in the step that erases the evidence, and the loss is not reported again.
     ///
+    /// What is left is always a state that the store once had. So a log with a gap is given up whole
+    /// once `on_loss` has accepted it, and `on_loss` is asked again with the state of the last flush.
+    ///
     /// # Errors
     /// Also those of `on_loss`.
     pub fn open_with<E: From<StorageError>>(
         dir: &Path,
         options: &RocksOptions,
-        on_loss: impl FnOnce(&LogLoss, &dyn EngineReader) -> Result<WriteBatch, E>,
+        mut on_loss: impl FnMut(&LogLoss, &dyn EngineReader) -> Result<WriteBatch, E>,
     ) -> Result<Self, E> {
         let space = space_of(dir).or_else(|| space_of(dir.parent()?));
         let options = &options.clone().fit(space);
@@ -144,10 +147,19 @@ impl RocksEngine {
             // Read-only, because a recovery that may write deletes the log that it could not read.
             let mut read_only = database_options(options);
             read_only.create_if_missing(false);
-            let db = Db::open_cf_descriptors_read_only(&read_only, dir, families(), false);
-            let db = db.map_err(classify)?;
-            if let Some(loss) = found.loss(&replayed(&db)?, dir) {
-                decision = on_loss(&loss, &RocksSnapshot::new(Arc::new(db)))?;
+            let replay = || {
+                let db = Db::open_cf_descriptors_read_only(&read_only, dir, families(), false);
+                db.map(Arc::new).map_err(classify)
+            };
+            let db = replay()?;
+            let replayed = replayed(&db)?;
+            if let Some(loss) = found.loss(&replayed, dir) {
+                decision = on_loss(&loss, &RocksSnapshot::new(db))?;
+                if replayed.has_gap() {
+                    tracing::warn!("the write-ahead log has a gap: going back to the last flush");
+                    set_logs_aside(dir)?;
+                    decision = on_loss(&loss, &RocksSnapshot::new(replay()?))?;
+                }
             }
         }
         let ballast = Ballast::new(dir, options.wal_bytes_max);

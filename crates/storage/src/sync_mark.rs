@@ -104,7 +104,7 @@ impl Mark {
     pub fn loss(&self, replayed: &Replayed, dir: &Path) -> Option<LogLoss> {
         let last = replayed.numbers.last().copied().unwrap_or(0);
         let first = replayed.numbers.first().copied().unwrap_or(0);
-        let has_gap = first != last;
+        let has_gap = replayed.has_gap();
         if last >= self.synced.number && !has_gap {
             return None;
         }
@@ -152,6 +152,26 @@ impl Mark {
         let mark = Self { synced: Synced { number, sequence, bytes }, logs: logs.try_into().ok()? };
         (u32::from_le_bytes(*checksum) == crc32fast::hash(content)).then_some(mark)
     }
+}
+
+impl Replayed {
+    /// Whether the replay went on beyond writes that are lost.
+    pub fn has_gap(&self) -> bool {
+        self.numbers.len() > 1
+    }
+}
+
+/// Renames the log files to `*.log.damaged`, newest first, so that the store opens as of its last flush.
+///
+/// # Errors
+/// Of the disk.
+pub(crate) fn set_logs_aside(dir: &Path) -> StorageResult<()> {
+    let failed = |error: io::Error| StorageError::Io(format!("{}: {error}", dir.display()));
+    for log in logs_in(dir).into_iter().rev() {
+        let path = dir.join(format!("{log:06}.log"));
+        fs::rename(&path, path.with_extension("log.damaged")).map_err(failed)?;
+    }
+    File::open(dir).and_then(|dir| dir.sync_all()).map_err(failed)
 }
 
 /// The numbers of the log files in `dir`, ascending.

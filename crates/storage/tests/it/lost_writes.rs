@@ -100,7 +100,7 @@ fn a_torn_end_is_told_from_damage_in_a_large_last_write() {
 }
 
 #[test]
-fn a_gap_between_intact_records_is_reported() {
+fn a_gap_between_intact_records_is_reported_and_nothing_beyond_it_is_kept() {
     // With its number, each write fills one of the log's blocks, and RocksDB skips a block of zeros.
     let (_measured, log) = written(0, 0);
     let opening = fs::metadata(log).unwrap().len() as usize;
@@ -118,6 +118,11 @@ fn a_gap_between_intact_records_is_reported() {
     bytes[BLOCK..2 * BLOCK].fill(0);
     fs::write(&log, bytes).unwrap();
     assert_eq!(loss_in(dir.path()).unwrap().kind, LossKind::Damaged);
+    let accept = |_: &LogLoss, _: &dyn EngineReader| Ok::<_, StorageError>(WriteBatch::new());
+    let engine = RocksEngine::open_with(dir.path(), &options(), accept).unwrap();
+    assert_eq!(engine.get(Cf::Local, &6u32.to_be_bytes()).unwrap(), None);
+    drop(engine);
+    assert_eq!(loss_in(dir.path()), None);
 }
 
 #[test]
