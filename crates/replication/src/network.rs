@@ -43,7 +43,7 @@ use tokio::time::Instant;
 
 /// The transport service that carries this.
 pub const RAFT_SERVICE: &str = "raft";
-const VERSION: u8 = 3;
+const VERSION: u8 = 4;
 /// A frame is sent when it holds this much.
 const FRAME_BYTES_MAX: usize = 2 << 20;
 /// A larger envelope is sent alone: on a slow link it would hold up the others in its frame.

@@ -380,6 +380,24 @@ impl Replica {
         }
     }
 
+    /// Why this replica must not follow a leader whose log has `ids`: the leader has replaced entries that
+    /// are applied here. That happens only if a loss was accepted while this node was down. Raft assumes
+    /// that committed entries match, and would acknowledge the leader's without storing them.
+    pub(crate) fn divergence(&self, mut ids: impl Iterator<Item = LogId>) -> Option<String> {
+        static LOGGED: std::sync::Once = std::sync::Once::new();
+        let applied = self.running().machine.applied()?;
+        // Each bootstrap member writes entry 0 by itself.
+        let replaced = ids.find(|id| (1..=applied.index).contains(&id.index) && *id > applied)?;
+        let reason = format!(
+            "{} has applied entry {}, which the cluster discarded when it accepted a data loss. Stop \
+             this node, move its data directory away, and start it again with --join",
+            self.range(),
+            replaced.index,
+        );
+        LOGGED.call_once(|| tracing::error!("{reason}"));
+        Some(reason)
+    }
+
     fn begin_rebuild(&self) {
         *self.standing.write() = Standing::surveying();
         self.allow_elections();

@@ -96,6 +96,10 @@ async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
             Reply::Absent
         }
         Message::Append(request) => {
+            let entries = request.entries.iter().map(|entry| entry.log_id);
+            if let Some(reason) = replica.divergence(entries.chain(request.prev_log_id)) {
+                return Reply::Failed(reason);
+            }
             if !request.entries.is_empty() {
                 replica.rouse();
             }

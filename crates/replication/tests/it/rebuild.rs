@@ -163,3 +163,28 @@ async fn after_damage_everywhere_nothing_leads_and_each_node_says_why() {
         assert_eq!(store.group(RANGE).unwrap().leadership(), Leadership::Follower);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_was_down_when_a_loss_was_accepted_acknowledges_nothing() {
+    let (mut cluster, [down, damaged, behind]) = three().await;
+    let older = copy_of(&*cluster.engines[&damaged]);
+    cluster.kill(behind, 1).await;
+    for n in 0..10 {
+        cluster.put(RANGE, &format!("discarded{n}"), "v").await;
+    }
+    cluster.engines[&down].sync_wal().unwrap();
+    cluster.kill(down, 1).await;
+    cluster.kill(damaged, 1).await;
+    cluster.restart(behind).await;
+    cluster.tuning.accept_data_loss = true;
+    revert(&mut cluster, damaged, older, Some(LossKind::Damaged)).await;
+    tokio::time::sleep(ELECTIONS).await;
+    is_rebuilt(&cluster, damaged, "early").await;
+    cluster.put(RANGE, "new", "v").await;
+
+    cluster.restart(down).await;
+    let (leader, replica) = cluster.leader(RANGE).await;
+    cluster.kill(damaged + behind - leader, 1).await;
+    let write = tokio::time::timeout(ELECTIONS, put(&replica, "alone", "v")).await;
+    assert!(write != Ok(Ok(Applied::Ok)), "the replica with another history made the majority");
+}
