@@ -333,7 +333,7 @@ impl Started {
                 plan_cache_entries_max: PLAN_CACHE_ENTRIES_MAX,
                 query_bytes_max: budget.memory.queries,
                 transaction_bytes_max: budget.memory.transaction,
-                spill: Some(crate::spill::prepare(&config.data_dir)?),
+                spill: Some(crate::spill::prepare(&config.data_dir)),
             },
         );
         transport.register(SQL_SERVICE, Arc::new(SqlService(server.clone())));

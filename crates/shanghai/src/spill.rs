@@ -1,23 +1,32 @@
 //! The directory `spill` in the data directory, where sorts and aggregates write what does not fit in memory.
 
-use anyhow::{Context, Result};
 use sql::SpillSpace;
 use std::path::Path;
+use std::{fs, io};
 
 /// Spill files take at most this much, and at most a quarter of the room that the disk has at the start.
 const BYTES_MAX: u64 = 32 << 30;
 
 /// Removes what an earlier run has left. The caller holds the engine's lock, so no other node uses the directory.
-///
-/// # Errors
-/// The directory cannot be emptied or created.
-pub fn prepare(data_dir: &Path) -> Result<SpillSpace> {
+pub fn prepare(data_dir: &Path) -> SpillSpace {
     let directory = data_dir.join("spill");
-    let context = || format!("spill directory {}", directory.display());
-    if directory.exists() {
-        std::fs::remove_dir_all(&directory).with_context(context)?;
+    if let Err(error) = empty(&directory) {
+        // A node on a full disk must still start.
+        tracing::warn!(%error, directory = %directory.display(), "failed to empty the spill directory");
     }
-    std::fs::create_dir(&directory).with_context(context)?;
-    let available = storage::space_of(&directory).map_or(u64::MAX, |space| space.available);
-    Ok(SpillSpace { directory, bytes_max: BYTES_MAX.min(available / 4) })
+    let available = storage::space_of(&directory).map_or(0, |space| space.available);
+    SpillSpace { directory, bytes_max: BYTES_MAX.min(available / 4) }
+}
+
+/// The directory itself stays: it may be a link to another disk, or a mount point.
+fn empty(directory: &Path) -> io::Result<()> {
+    fs::create_dir_all(directory)?;
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        match entry.file_type()?.is_dir() {
+            true => fs::remove_dir_all(entry.path())?,
+            false => fs::remove_file(entry.path())?,
+        }
+    }
+    Ok(())
 }
