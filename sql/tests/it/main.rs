@@ -8,6 +8,7 @@ mod ignored_options;
 #[path = "../../../crates/query/tests/it/support/mod.rs"]
 mod in_process_cluster;
 mod large_statements;
+mod lenient_syntax;
 mod locks;
 mod notifications;
 mod past;

@@ -170,6 +170,8 @@ struct Literal {
     date: Option<i64>,
     time: Option<i64>,
     zone: Option<TimeZone>,
+    /// The zone was given in letters only, as abbreviations are.
+    is_zone_short: bool,
 }
 
 #[derive(Debug, Default)]
@@ -189,6 +191,8 @@ struct Reader<'a> {
     afternoon: Option<bool>,
     bc: bool,
     zone: Option<TimeZone>,
+    /// The zone was given in letters only, as abbreviations are.
+    is_zone_short: bool,
     special: Option<Special>,
     julian_next: bool,
     time_next: bool,
@@ -211,8 +215,9 @@ impl Literal {
         match self.special {
             Some(Special::Now) => Some(ctx.timezone.to_local(ctx.now).rem_euclid(MICROS_PER_DAY)),
             Some(_) => None,
-            // The offset of a zone by name depends on the day.
+            // The offset of a zone by name depends on the day. An abbreviation stands for today's.
             None if self.zone.as_ref().is_some_and(TimeZone::depends_on_date)
+                && !self.is_zone_short
                 && self.date.is_none() =>
             {
                 None
@@ -532,6 +537,7 @@ impl Reader<'_> {
         if self.zone.is_some() {
             return Err(self.bad());
         }
+        self.is_zone_short = word.bytes().all(|byte| byte.is_ascii_alphabetic());
         self.zone = Some(match TimeZone::lookup_abbreviation_first(word) {
             Some(zone) => zone,
             None if word.contains('/') => {
@@ -582,7 +588,13 @@ impl Reader<'_> {
         }
         let time = self.finish_time()?;
         let date = self.finish_date()?;
-        Ok(Literal { special: None, date, time, zone: self.zone.take() })
+        Ok(Literal {
+            special: None,
+            date,
+            time,
+            zone: self.zone.take(),
+            is_zone_short: self.is_zone_short,
+        })
     }
 
     fn finish_time(&self) -> Result<Option<i64>> {

@@ -54,7 +54,8 @@ impl<'a> Parser<'a> {
         }
         self.accept("***:");
         let is_letter = |c: char| c.is_ascii_alphabetic();
-        if self.rest.strip_prefix("(?").is_some_and(|rest| rest.starts_with(is_letter)) {
+        let options = self.rest.strip_prefix("(?").filter(|_| !self.rest.starts_with("(?i:"));
+        if options.is_some_and(|rest| rest.starts_with(is_letter)) {
             self.accept("(?");
             let letters = self.take_while(usize::MAX, is_letter);
             let known = letters.chars().all(|c| c != 'g' && self.flags.add(c).is_ok());
@@ -148,7 +149,14 @@ impl<'a> Parser<'a> {
         if ["?=", "?!", "?<=", "?<!"].iter().any(|start| self.rest.starts_with(start)) {
             return Err(ExprError::unsupported("look-around in regular expressions"));
         }
-        let number = (!self.accept("?:")).then(|| {
+        // Beyond PostgreSQL: `(?i)` holds until its group ends, `(?i:...)` within its own.
+        if self.accept("?i)") {
+            self.flags.ignore_case = true;
+            return Ok(Node::sequence(Vec::new()));
+        }
+        let (outer_case, is_caseless) = (self.flags.ignore_case, self.accept("?i:"));
+        self.flags.ignore_case |= is_caseless;
+        let number = (!is_caseless && !self.accept("?:")).then(|| {
             self.groups += 1;
             self.groups
         });
@@ -158,6 +166,7 @@ impl<'a> Parser<'a> {
         }
         let inner = self.alternatives()?;
         self.depth -= 1;
+        self.flags.ignore_case = outer_case;
         match (self.accept(")"), number) {
             (false, _) => Err(invalid("parentheses () not balanced")),
             (true, Some(number)) => Ok(Node::group(number, inner)),
@@ -256,13 +265,10 @@ impl<'a> Parser<'a> {
             let element = self.bracket_element()?;
             let is_range = !self.rest.starts_with("-]") && self.accept("-");
             let last = is_range.then(|| self.bracket_element()).transpose()?;
-            let is_chained = is_range && self.rest.starts_with('-') && !self.rest.starts_with("-]");
             let added = match (element, last) {
                 (Element::Class(class), None) => class.ranges().to_vec(),
                 (Element::Char(c), None) => self.range(c, c),
-                (Element::Char(a), Some(Element::Char(z))) if a <= z && !is_chained => {
-                    self.range(a, z)
-                }
+                (Element::Char(a), Some(Element::Char(z))) if a <= z => self.range(a, z),
                 _ => return Err(invalid("invalid character range")),
             };
             self.count(size_of_val(added.as_slice()))?;

@@ -1,7 +1,7 @@
 //! Expressions, bound.
 
-use super::Binder;
 use super::scope::Clause;
+use super::{Binder, National};
 use crate::ast::{
     Expr as Ast, ExprKind, LikeKind, Operator, Pos, Quantified, Subscript as AstSubscript,
 };
@@ -126,6 +126,12 @@ impl Binder<'_> {
             },
             ExprKind::Cast(arg, ty) => self.cast(arg, ty, at),
             ExprKind::TypedLiteral(ty, text) => {
+                // Only in N'text' are the type and the text one token.
+                match self.national {
+                    _ if ty.name.pos() != ast.pos => {}
+                    National::Untyped => return Ok(Expr::unknown(text.as_str(), at)),
+                    National::Unmet | National::Typed => self.national = National::Typed,
+                }
                 let ty = self.ty(ty)?;
                 Ok(self.resolver.cast(Expr::unknown(text.as_str(), at), &ty, at)?)
             }

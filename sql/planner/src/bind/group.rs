@@ -24,20 +24,22 @@ impl Grouping {
     /// The number of a key, which is added if it is new. `named`: the output that GROUP BY has named.
     ///
     /// Where there are grouping sets, two outputs of one expression are two keys, since a set may
-    /// hold only one of them. Keys are found by their expression, so the later one is wrapped in a
+    /// hold only one of them. Keys are found by their expression, so the later output is wrapped in a
     /// COALESCE, which leaves its value as it is.
-    fn key(&mut self, mut expr: Expr, named: Option<usize>, outputs: &mut [Output]) -> usize {
+    fn key(&mut self, expr: Expr, named: Option<usize>, outputs: &mut [Output]) -> usize {
         let output = named.or_else(|| outputs.iter().position(|output| output.expr == expr));
-        while let Some(known) = self.groups.iter().position(|group| *group == expr) {
-            match (output, self.outputs[known]) {
-                (Some(own), Some(other)) if own != other && self.sets.is_some() => {
-                    expr = Expr::Coalesce { ty: expr.ty().clone(), args: vec![expr] };
-                    outputs[own].expr = expr.clone();
-                }
-                _ => return known,
+        let mut own = expr.clone();
+        if let Some(known) = self.groups.iter().position(|group| *group == expr) {
+            let pair = output.zip(self.outputs[known]).filter(|_| self.sets.is_some());
+            let Some((new, old)) = pair.filter(|(new, old)| new != old) else { return known };
+            let mut wrapped = expr;
+            while self.groups.contains(&wrapped) {
+                wrapped = Expr::Coalesce { ty: wrapped.ty().clone(), args: vec![wrapped] };
             }
+            outputs[new.max(old)].expr = wrapped.clone();
+            *(if new > old { &mut own } else { &mut self.groups[known] }) = wrapped;
         }
-        self.groups.push(expr);
+        self.groups.push(own);
         self.outputs.push(output);
         self.groups.len() - 1
     }

@@ -66,14 +66,24 @@ use std::sync::Arc;
 /// PostgreSQL's, with positions in the statement's own text.
 pub fn bind(statement: &Statement, context: &BindContext<'_>) -> Result<Planned> {
     let free = context.param_types.len();
-    let (planned, values) = bind_once(statement, context, Some(free), Witnesses::Omitted)?;
+    let (planned, values) =
+        bind_once(statement, context, Some(free), Witnesses::Omitted, National::Unmet)?;
     let free = match values {
         // They have taken numbers that the statement's own parameters have.
         ValuesFirst::Computed if planned.params.len() > free => Some(planned.params.len()),
         ValuesFirst::Forgotten => None,
         ValuesFirst::None | ValuesFirst::Computed => return Ok(planned),
     };
-    Ok(bind_once(statement, context, free, Witnesses::Omitted)?.0)
+    Ok(bind_once(statement, context, free, Witnesses::Omitted, National::Unmet)?.0)
+}
+
+/// How `N'text'` is read. It is of type `character`; but where that does not fit, as for a date, the statement is bound
+/// again with such literals untyped. Stored defaults, checks and views may rely on that.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum National {
+    Unmet,
+    Typed,
+    Untyped,
 }
 
 /// What became of subqueries that were to run first.
@@ -90,6 +100,7 @@ fn bind_once(
     context: &BindContext<'_>,
     free: Option<usize>,
     witnesses: Witnesses,
+    national: National,
 ) -> Result<(Planned, ValuesFirst)> {
     let declared = context
         .param_types
@@ -103,9 +114,19 @@ fn bind_once(
     binder.free_param = free;
     binder.witnesses = witnesses;
     binder.ignored.clone_from(&statement.ignored);
-    let mut planned = binder.statement(&statement.ast)?;
+    binder.national = national;
+    let mut planned = match binder.statement(&statement.ast) {
+        Err(error)
+            if binder.national == National::Typed
+                && matches!(error.sqlstate, "42804" | "42846" | "42883") =>
+        {
+            let untyped = bind_once(statement, context, free, witnesses, National::Untyped);
+            return untyped.map_err(|_| error);
+        }
+        planned => planned?,
+    };
     if binder.witnesses == Witnesses::Missed {
-        return bind_once(statement, context, free, Witnesses::Added);
+        return bind_once(statement, context, free, Witnesses::Added, national);
     }
     planned.ignored = std::mem::take(&mut binder.ignored);
     let values = match (binder.values.is_empty(), binder.free_param == free) {
@@ -181,6 +202,7 @@ pub(crate) struct Binder<'a> {
     /// Of the operands that are bound so far of the current expression.
     collation: collation::Collation,
     witnesses: Witnesses,
+    national: National,
     /// For `Planned::ignored`.
     ignored: Vec<String>,
 }
@@ -215,6 +237,7 @@ impl<'a> Binder<'a> {
             free_param: None,
             collation: Default::default(),
             witnesses: Witnesses::Omitted,
+            national: National::Unmet,
             ignored: Vec::new(),
         }
     }
