@@ -1,5 +1,6 @@
 //! The test tools themselves, and the rules of the repository.
 
+mod docs;
 mod memory_kv;
 mod tidy;
 mod workloads;

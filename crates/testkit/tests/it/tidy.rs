@@ -1,11 +1,11 @@
-//! The house rules that a machine can check: fences hold, the crate map is the workspace's, linked
-//! files exist, nothing unfinished is left behind.
+//! The house rules that a machine can check: fences hold, the crate map is the workspace's,
+//! nothing unfinished is left behind. `docs.rs` checks the documentation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-fn root() -> PathBuf {
+pub fn root() -> PathBuf {
     // Asked at run time: a target directory may serve several checkouts.
     let here = std::env::var("CARGO_MANIFEST_DIR").expect("set by cargo");
     Path::new(&here).join("../..").canonicalize().expect("the workspace")
@@ -93,41 +93,6 @@ fn the_crate_map_is_the_workspaces() {
         assert_eq!(edges, &actual, "edges of {name}: the map's on the left");
     }
     assert_eq!(drawn.len(), crates.len());
-}
-
-#[test]
-fn paths_that_documents_name_exist() {
-    for document in ["README.md", "ARCHITECTURE.md", "crates/README.md"] {
-        let text = fs::read_to_string(root().join(document)).unwrap();
-        for word in text.split(|c: char| c.is_whitespace() || "`(),;".contains(c)) {
-            let word = word.trim_end_matches('.');
-            let local = ["crates/", "sql/", "tests/", "examples/", "scripts/"];
-            if local.iter().any(|prefix| word.starts_with(prefix)) {
-                assert!(root().join(word).exists(), "{document} names {word}, which is not there");
-            }
-        }
-    }
-}
-
-/// Each promise in the table of CONSISTENCY.md names what holds it.
-#[test]
-fn tests_that_documents_name_exist() {
-    let mut files = Vec::new();
-    for (dir, _) in crates().values() {
-        rust_files(dir, &mut files);
-    }
-    let tests: String = files.iter().map(|file| fs::read_to_string(file).unwrap()).collect();
-    let text = fs::read_to_string(root().join("CONSISTENCY.md")).unwrap();
-    let (_, table) = text.split_once("| test |").expect("the table of anomalies");
-    let rows = table.lines().skip(2).take_while(|line| line.starts_with('|'));
-    let mut named = 0;
-    for name in rows.filter_map(|row| row.rsplit('|').nth(1)).flat_map(|cell| cell.split('`')) {
-        if name.contains('_') {
-            assert!(tests.contains(&format!("{name}() {{")), "there is no test {name}");
-            named += 1;
-        }
-    }
-    assert!(named >= 6, "{named} tests");
 }
 
 #[test]
