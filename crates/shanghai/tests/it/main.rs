@@ -16,6 +16,7 @@ mod hostile;
 mod large_cursors;
 mod logins;
 mod lost_writes;
+mod manual;
 mod notify;
 mod operations;
 mod partitions;
