@@ -244,10 +244,10 @@ fn every_flag_is_in_the_configuration_reference() {
     let options = read("crates/shanghai/src/config.rs");
     let reference = read("docs/configuration.md");
     let mut flags: Vec<String> = options
-        .split("env = \"SHANGHAI_")
+        .split("#[arg(long")
         .skip(1)
-        .filter_map(|rest| rest.split('"').next())
-        .map(|name| format!("`--{}`", name.to_lowercase().replace('_', "-")))
+        .filter_map(|rest| rest.split_once("pub ")?.1.split(':').next())
+        .map(|field| format!("`--{}`", field.replace('_', "-")))
         .collect();
     assert!(flags.len() >= 10, "only {flags:?} were recognized");
     flags.retain(|flag| !reference.contains(flag));
