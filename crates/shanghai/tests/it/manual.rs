@@ -101,10 +101,10 @@ impl Demo {
     fn kill(&mut self, pid: &str) {
         let number = pid.strip_prefix("PID").and_then(|number| number.parse::<usize>().ok());
         self.nodes[number.expect("PID1, PID2 or PID3") - 1].kill9();
-        let status = if self.has_majority() { 200 } else { 503 };
+        let has_majority = self.has_majority();
         for node in self.running() {
-            let settled = || node.http("/ready").is_some_and(|(actual, _)| actual == status);
-            wait_until("/ready reflects whether there is a majority", settled);
+            let is_ready = || node.http("/ready").is_some_and(|(status, _)| status == 200);
+            wait_until("readiness follows the majority", || is_ready() == has_majority);
         }
     }
 
