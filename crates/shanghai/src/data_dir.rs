@@ -21,7 +21,7 @@ use storage::{EngineReader, LogLoss, LossKind, RocksEngine, RocksOptions, WriteB
 
 const ENGINE: &str = "engine";
 /// A directory with other entries is shared with other programs, and keeps its permissions.
-const OWN_ENTRIES: [&str; 5] = [ENGINE, "spill", "sql.crt", "sql.key", "lost+found"];
+const OWN_ENTRIES: [&str; 6] = [ENGINE, "spill", "sql.crt", "sql.key", "sql.partial", "lost+found"];
 const PRIVATE: u32 = 0o700;
 /// The permission bits of users that are neither the owner nor in the group.
 const OTHERS: u32 = 0o007;
