@@ -93,7 +93,7 @@ async fn what_cannot_be_answered_is_refused() {
         "select pg_stat_get_live_tuples('t'::regclass)",
         "select pg_get_functiondef(oid) from pg_proc where proname = 'lower'",
         "select current_setting('last_guarantee')",
-        "select 'a' ~ '(?b)a'",
+        "select 'a' ~ '(?b)a+'",
     ] {
         let answer = c.run(sql).await;
         assert!(answer.starts_with("ERROR 0A000"), "{sql}: {answer}");

@@ -113,6 +113,11 @@ fn a_table_takes_only_so_many_provisional_writes() {
     nodes[0].start();
     nodes[1].start();
     let pending = "SELECT count(*) FROM shanghai.provisional_writes";
+    // Each transaction has a deadline of its own: an unoptimised node takes seconds for one.
+    for left in (0..10).rev().map(|parts| parts * 10_000) {
+        let has_drained = |count: &str| count.parse().is_ok_and(|count: u32| count <= left + 1);
+        until("the next transaction is drained", &server, pending, has_drained);
+    }
     until("everything is drained", &server, pending, |count| count == "0");
     insert("full", 0, 0).expect("there is room again");
     until("it is drained, too", &server, pending, |count| count == "0");

@@ -1,6 +1,6 @@
 //! Statements that compute for minutes take nothing from the node but processor time.
 
-use crate::consistency::{ask, until};
+use crate::consistency::{ask, has_three_replicas, until};
 use crate::{binary, node};
 use std::process::{Child, Stdio};
 use std::time::Duration;
@@ -34,8 +34,10 @@ fn assert_all_ended_with(clients: Vec<Child>, sqlstate: &str) {
 
 #[test]
 fn a_busy_node_serves_http_clients_and_raft_and_hears_cancel_requests() {
-    let nodes = NodeProcess::cluster(binary(), 3, &[]);
+    let mut nodes = NodeProcess::cluster(binary(), 3, &[]);
+    nodes.iter_mut().for_each(NodeProcess::wait_ready);
     psql(&nodes[0].server(), "CREATE TABLE t (id int PRIMARY KEY)");
+    has_three_replicas(&nodes[0].server());
     let clients = keep_busy(&nodes[0]);
     // Without the third node, each commit needs the busy one.
     nodes[2].pause();

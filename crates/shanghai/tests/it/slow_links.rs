@@ -6,6 +6,19 @@ use std::time::Duration;
 use testkit::simple_client::BlockingClient;
 use testkit::{Link, Network, NodeProcess, psql};
 
+/// The answer, after at most four refusals: while the link is full, a statement may be refused with 58030, which
+/// says that nothing was done.
+fn served(client: &mut BlockingClient, sql: &str) -> Vec<String> {
+    for _ in 0..4 {
+        let answer = client.query(sql).unwrap();
+        if !answer[0].starts_with("ERROR 58030") {
+            return answer;
+        }
+        std::thread::sleep(Duration::from_secs(2));
+    }
+    client.query(sql).unwrap()
+}
+
 #[test]
 fn a_3_mb_row_is_written_and_read_at_any_node_while_small_writes_go_on() {
     let network = Network::new(3);
@@ -28,15 +41,15 @@ fn a_3_mb_row_is_written_and_read_at_any_node_while_small_writes_go_on() {
         let large = scope.spawn(move || {
             for id in [0, 1] {
                 let insert = format!("INSERT INTO large VALUES ({id}, repeat('x', 3000000))");
-                assert_eq!(large[id].query(&insert).unwrap(), ["INSERT 0 1"]);
+                assert_eq!(served(&mut large[id], &insert), ["INSERT 0 1"]);
                 let read = format!("SELECT length(body) FROM large WHERE id = {id}");
-                assert_eq!(large[1 - id].query(&read).unwrap(), ["3000000", "SELECT 1"]);
+                assert_eq!(served(&mut large[1 - id], &read), ["3000000", "SELECT 1"]);
             }
         });
         let mut written = 0;
         while !large.is_finished() {
             let insert = format!("INSERT INTO small VALUES ({written})");
-            assert_eq!(small.query(&insert).unwrap(), ["INSERT 0 1"]);
+            assert_eq!(served(&mut small, &insert), ["INSERT 0 1"]);
             written += 1;
             std::thread::sleep(Duration::from_millis(100));
         }
