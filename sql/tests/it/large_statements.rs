@@ -166,12 +166,16 @@ async fn binding_hears_a_cancel_request() {
     let db = Database::new();
     let mut c = db.connect().await;
     let (pid, secret) = c.session.backend_key();
-    let sql = format!("select 1 in ({}1)", "1 + 1,".repeat(200_000));
+    let sql = format!("select 1 in ({}1)", "1 + 1,".repeat(400_000));
     let statement = c.session.split(&sql).unwrap().remove(0);
-    let binding = tokio::spawn(async move { c.session.plan(&statement).await.map(drop) });
-    tokio::time::sleep(Duration::from_millis(50)).await;
-    db.server.cancel(pid, secret).await;
-    assert_eq!(binding.await.unwrap().unwrap_err().sqlstate, "57014");
+    // A request from before the binder starts is ignored, so it is sent from another thread, a moment later.
+    let cancelling = tokio::spawn(async move {
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        db.server.cancel(pid, secret).await;
+    });
+    let bound = c.session.plan(&statement).await.map(drop);
+    cancelling.await.unwrap();
+    assert_eq!(bound.unwrap_err().sqlstate, "57014");
 }
 
 #[tokio::test(flavor = "multi_thread")]
