@@ -1,4 +1,4 @@
-//! Who gets a session, and what a client can take from the node before it has one.
+//! Which clients get a session, and what they can take from the node before that.
 
 use crate::harness::server::create_role;
 use crate::harness::{PATIENCE, Running, connect, start, start_with};

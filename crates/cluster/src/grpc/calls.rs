@@ -139,7 +139,7 @@ impl CallStream {
             waiting.ended = true;
             outgoing.abandon();
             for (_, caller) in waiting.calls.drain() {
-                let _ = caller.answer.send(Err(end.clone())); // Whoever asked may be gone.
+                let _ = caller.answer.send(Err(end.clone())); // The caller may be gone.
             }
         });
         Arc::new(stream)
@@ -280,7 +280,7 @@ async fn listen(
             }
             Kind::GivenUp | Kind::Call | Kind::Part | Kind::Received => Err(lost(address)),
         };
-        let _ = caller.answer.send(answer); // Whoever asked may be gone.
+        let _ = caller.answer.send(answer); // The caller may be gone.
     }
     lost(address)
 }
