@@ -457,7 +457,7 @@ impl Store {
     /// Makes the replica of a right half whose split was never applied here, since the left half's
     /// log was purged before: a snapshot of that came instead. Only where no replica is on record; on a
     /// node that has lost writes one may have voted all the same, so it is rebuilt (`rebuild.rs`).
-    /// Who applies a split writes the right
+    /// A replica that applies a split writes the right
     /// half's record before giving up its span, so there is none once nothing overlaps.
     pub(crate) async fn restore_replica(
         self: &Arc<Self>,
