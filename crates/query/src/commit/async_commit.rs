@@ -1,0 +1,181 @@
+//! Asynchronous commit of a transaction over several ranges: committed when every prewrite is
+//! applied, at the highest of their `min_commit`s (replication's evaluate/async_commit.rs).
+//!
+//! ```text
+//! client   floor ─▶ PrewriteAsync to all ─▶ COMMIT      one round
+//! behind                                     └─▶ ConcludeAsync to all ─▶ Release
+//! nobody left to do that: who meets an intent asks for all keys, then writes the record
+//! ```
+//!
+//! Only for few keys in few parts, and only where nothing has to be validated (protocol.md, rule 5).
+
+use crate::commit::phases::{Commit, Failure, PART_BYTES_MAX, Part};
+use crate::txn::coordinator::Shared;
+use crate::txn::held_locks::{Leftover, Touched};
+use crate::txn::transaction::Transaction;
+use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::{Key, KvError, KvResult, Timestamp, TxnId, TxnStatus};
+use futures::FutureExt;
+use replication::evaluate::{AsyncPrewrite, RangeError, RangeRequest, RangeResponse};
+use std::sync::atomic::Ordering;
+
+/// Keys that the primary's intent may name.
+const KEYS_MAX: usize = 256;
+const PARTS_MAX: usize = 16;
+
+impl Commit {
+    /// Decided once: what is prewritten asynchronously stays so when its parts are cut anew.
+    pub(crate) fn goes_async(&self, parts: &[Part]) -> bool {
+        if self.asynchronous.load(Ordering::Relaxed) {
+            return true;
+        }
+        let keys = self.writes.len() + self.locked.len();
+        let bytes: usize = parts.iter().map(|part| part.bytes).sum();
+        let nothing_to_validate =
+            self.reads.is_empty() || is_planted(PlantedBug::AsyncCommitWhileValidating);
+        // Else the catalog, or the next NOTIFY, might have to wait for a range of one table; and what may be committed
+        // already must be asked of the primary before it is written once more.
+        let goes = nothing_to_validate
+            && !self.sent.load(Ordering::Relaxed)
+            && !self.primary.is_system()
+            && (2..=PARTS_MAX).contains(&parts.len())
+            && keys <= KEYS_MAX
+            && bytes <= PART_BYTES_MAX;
+        self.asynchronous.store(goes, Ordering::Relaxed);
+        goes
+    }
+
+    pub(crate) async fn commit_async(
+        &self,
+        parts: Vec<Part>,
+        touched: Leftover,
+    ) -> Result<Timestamp, Failure> {
+        match self.prewrite_async(&parts).await {
+            Ok(at) => {
+                self.shared.finishing.lock().insert(self.txn, at);
+                tokio::spawn(self.clone().finish_async(parts, at, touched));
+                Ok(at)
+            }
+            Err(failure) => {
+                let outcome = self.roll_back(failure, &parts).await;
+                if outcome.is_ok() {
+                    // Others have finished it: nobody concludes it behind the client's back.
+                    self.asynchronous.store(false, Ordering::Relaxed);
+                }
+                outcome
+            }
+        }
+    }
+
+    async fn prewrite_async(&self, parts: &[Part]) -> Result<Timestamp, Failure> {
+        let floor = self.draw().await.map_err(Failure::No)?;
+        let all = self.writes.iter().map(|write| &write.key);
+        let all = all.chain(self.locked.iter().map(|locked| &locked.key));
+        let secondaries: Vec<Key> = all.filter(|key| **key != self.primary).cloned().collect();
+        let mut prewrites = Vec::with_capacity(parts.len());
+        for (at, part) in parts.iter().enumerate() {
+            let request = RangeRequest::PrewriteAsync(Box::new(AsyncPrewrite {
+                txn: self.txn,
+                primary: self.primary.clone(),
+                floor,
+                writes: part.writes.clone(),
+                locked: part.locked.clone(),
+                // The primary is in the first part.
+                secondaries: if at == 0 { secondaries.clone() } else { Vec::new() },
+            }));
+            prewrites.push(self.send_prewrite(part, request).boxed());
+        }
+        // All at once, or it would be several rounds: together they are no larger than one entry.
+        let answers = futures::future::join_all(prewrites).await;
+        // Of the answers alone, which are what lies on disk: whoever recovers the transaction finds the
+        // same. Intents of an earlier attempt keep the floor that they were prewritten with.
+        let none = Timestamp::ZERO;
+        answers.into_iter().try_fold(none, |highest, answer| Ok(highest.max(answer?)))
+    }
+
+    /// Behind the client's back: versions instead of intents, and records that say so.
+    async fn finish_async(self, parts: Vec<Part>, commit: Timestamp, mut touched: Leftover) {
+        let txn = self.txn;
+        let concluding = parts.iter().map(|part| {
+            let conclude = |keys| RangeRequest::ConcludeAsync { txn, commit, keys };
+            self.shared.tell_ranges(part.keys(), conclude).boxed()
+        });
+        let mut is_concluded = true;
+        for concluded in futures::future::join_all(concluding).await {
+            if let Err(error) = concluded {
+                tracing::info!(%txn, %error, "intents left to whoever meets them");
+                is_concluded = false;
+            }
+        }
+        if is_concluded {
+            // With it went all that it held there.
+            let was_told = |at: &Touched| {
+                let mut told = parts.iter().map(|part| &part.descriptor);
+                told.any(|told| told.generation == at.generation && told.span.contains(&at.key))
+            };
+            touched.touched.retain(|at| !was_told(at));
+        }
+        Transaction::release(&self.shared, self.txn, touched).await;
+        self.shared.finishing.lock().remove(&self.txn);
+    }
+}
+
+impl Shared {
+    /// Decides an abandoned transaction by what its prewrites left.
+    pub(crate) async fn recover_async(
+        &self,
+        txn: TxnId,
+        primary: &Key,
+        secondaries: Vec<Key>,
+        min_commit: Timestamp,
+    ) -> KvResult<TxnStatus> {
+        let request = match self.settle_secondaries(txn, secondaries, min_commit).await? {
+            Some(commit) => {
+                let (primary, keys) = (primary.clone(), Vec::new());
+                RangeRequest::CommitPrimary { txn, primary, commit, keys }
+            }
+            None => RangeRequest::Rollback { txn, primary: primary.clone() },
+        };
+        match self.at_key(primary, request).await {
+            Ok(RangeResponse::Committed(at)) => Ok(TxnStatus::Committed(at)),
+            Ok(RangeResponse::Status(status)) => Ok(status),
+            Ok(other) => Err(crate::txn::transaction::surprise("a recovery", &other)),
+            Err(KvError::Aborted { .. }) => Ok(TxnStatus::RolledBack),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The commit timestamp, if every intent is or was there; `None`: the primary must roll back.
+    async fn settle_secondaries(
+        &self,
+        txn: TxnId,
+        secondaries: Vec<Key>,
+        min_commit: Timestamp,
+    ) -> KvResult<Option<Timestamp>> {
+        let mut commit = min_commit;
+        let mut left = secondaries;
+        while !left.is_empty() {
+            let descriptor = self.sender.locate(&left[0]).await?;
+            let (here, elsewhere): (Vec<Key>, Vec<Key>) =
+                left.into_iter().partition(|key| descriptor.span.contains(key));
+            let request = RangeRequest::SettleSecondaries { txn, keys: here.clone() };
+            left = elsewhere;
+            match self.sender.send(&descriptor, request).await {
+                Ok((RangeResponse::Prewritten { min_commit }, _)) => {
+                    commit = commit.max(min_commit)
+                }
+                // One part was concluded already: all had been prewritten.
+                Ok((RangeResponse::Status(TxnStatus::Committed(at)), _)) => return Ok(Some(at)),
+                Ok((RangeResponse::Status(_), _)) => return Ok(None),
+                Ok((other, _)) => {
+                    return Err(crate::txn::transaction::surprise("a settling", &other));
+                }
+                Err(RangeError::WrongRange { .. }) => left.extend(here),
+                Err(error) => {
+                    return Err(crate::routing::sender::kv_error(descriptor.range, error));
+                }
+            }
+        }
+        Ok(Some(commit))
+    }
+}

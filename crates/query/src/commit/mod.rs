@@ -1,0 +1,15 @@
+//! The commit protocols, on the side of the coordinator.
+//!
+//! ```text
+//! phases.rs        one-phase and two-phase commit; unknown outcomes
+//! async_commit.rs  several ranges in one round of consensus
+//! bulk.rs          large transactions, which write ahead of their commit
+//! validate.rs      SERIALIZABLE's check that no read has changed
+//! ```
+//!
+//! Imports `txn` and `routing`.
+
+pub(crate) mod async_commit;
+pub(crate) mod bulk;
+pub(crate) mod phases;
+pub(crate) mod validate;

@@ -1,0 +1,651 @@
+//! Commit: everything in one range by one entry, everything else in two phases.
+//!
+//! ```text
+//! one range, small        Commit ─▶ done: one Raft command
+//! one range, SERIALIZABLE CommitValidated, likewise (validate.rs)
+//! large                   written ahead, then one record: bulk.rs
+//! several, node is alone  one entry in the log of one of them
+//! several, few keys       PrewriteAsync every part ─▶ committed; the rest in the background
+//! several                 Prewrite every part ─▶ C ─▶ CommitPrimary: decided
+//!                                                └─▶ Resolve the other parts: few in the
+//!                                                    background, many before the answer
+//! no answer to the decision: ask again until `outcome_timeout`, then OutcomeUnknown (40003)
+//! ```
+//!
+//! Two phases run in a task of their own: a client that goes away does not leave a commit half
+//! done. One phase needs none, the leader carries it through by itself.
+
+use crate::commit::bulk::BULK_BYTES_MIN;
+use crate::commit::validate::REDRAWS_MAX;
+use crate::routing::sender::kv_error;
+use crate::txn::coordinator::Shared;
+use crate::txn::transaction::{Transaction, surprise, tracks_reads};
+use core_domain::{
+    CommitReceipt, Key, KvError, KvResult, KvTransaction, RangeId, ReadSpan, Timestamp, TxnId,
+    TxnStatus,
+};
+use futures::{FutureExt, StreamExt};
+use replication::RangeDescriptor;
+use replication::evaluate::{
+    LockedKey, Outcome, RangeError, RangeRequest, RangeResponse, Share, Write,
+};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+/// Most that goes into one entry: commands are refused above 4 MiB.
+pub(crate) const PART_BYTES_MAX: usize = 1 << 20;
+const PART_KEYS_MAX: usize = 10_000;
+/// Parts prewritten or resolved at once.
+pub(crate) const PARTS_AT_ONCE: usize = 4;
+/// A commit of more parts is answered when its intents are resolved: whoever wrote so much waits for
+/// it, not those who come after.
+const BACKGROUND_PARTS_MAX: usize = 8;
+/// Between two looks at what became of an entry.
+const ASK_AGAIN: Duration = Duration::from_millis(10);
+/// It is decided all the same: not longer than this.
+const RESOLVE_WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// What one request of a commit carries.
+#[derive(Clone, Debug)]
+pub(crate) struct Part {
+    pub descriptor: Arc<RangeDescriptor>,
+    pub writes: Vec<Write>,
+    pub locked: Vec<LockedKey>,
+    pub bytes: usize,
+}
+
+impl Part {
+    fn new(descriptor: Arc<RangeDescriptor>) -> Self {
+        Self { descriptor, writes: Vec::new(), locked: Vec::new(), bytes: 0 }
+    }
+
+    pub(crate) fn keys(&self) -> Vec<Key> {
+        let written = self.writes.iter().map(|write| &write.key);
+        written.chain(self.locked.iter().map(|locked| &locked.key)).cloned().collect()
+    }
+
+    fn is_full(&self, more: usize) -> bool {
+        self.bytes > 0
+            && (self.bytes + more > PART_BYTES_MAX
+                || self.writes.len() + self.locked.len() >= PART_KEYS_MAX)
+    }
+}
+
+/// A commit under way, detached from the transaction's handle.
+#[derive(Clone)]
+pub(crate) struct Commit {
+    pub shared: Arc<Shared>,
+    pub txn: TxnId,
+    pub primary: Key,
+    pub writes: Arc<Vec<Write>>,
+    pub locked: Arc<Vec<LockedKey>>,
+    /// To be validated (protocol.md, rule 5).
+    pub reads: Arc<[ReadSpan]>,
+    /// A decision was sent and not answered: it may have been carried out, whatever comes after.
+    pub sent: Arc<AtomicBool>,
+    /// Prewritten so (async_commit.rs).
+    pub asynchronous: Arc<AtomicBool>,
+    /// Its timestamps are drawn as the session reads.
+    pub by_quorum: bool,
+}
+
+/// Why a commit did not succeed.
+pub(crate) enum Failure {
+    /// Certainly not committed, nor will it be.
+    No(KvError),
+    /// The keys moved between ranges: plan again.
+    Moved,
+    /// Somebody has read that it did not commit at or below `above`: draw again.
+    Pushed {
+        above: Timestamp,
+    },
+    Unknown,
+}
+
+impl Transaction {
+    pub(crate) async fn commit_buffer(&self) -> KvResult<CommitReceipt> {
+        let large = self.state.lock().buffer.bytes() > BULK_BYTES_MIN;
+        if large {
+            self.go_bulk();
+        }
+        if let Some(bulk) = self.bulk.get() {
+            return Box::pin(self.commit_bulk(bulk)).await;
+        }
+        let reads = self.take_reads();
+        let (writes, locked, snapshot) = self.take_writes()?;
+        let Some(primary) = self.primary_of(&writes) else {
+            let validated = match reads.is_empty() {
+                true => Ok(snapshot.unwrap_or_default()),
+                false => Box::pin(self.validate_alone(reads, locked)).await,
+            };
+            self.release_except(&[]).await;
+            let timestamp = validated?.max(self.newest_met());
+            self.remember_end(TxnStatus::Committed(timestamp));
+            return Ok(CommitReceipt { timestamp });
+        };
+        let commit = Commit {
+            shared: self.shared.clone(),
+            txn: self.id(),
+            primary,
+            writes: Arc::new(writes),
+            locked: Arc::new(locked),
+            reads: reads.into(),
+            sent: Arc::default(),
+            asynchronous: Arc::default(),
+            by_quorum: self.is_by_quorum(),
+        };
+        let started = Instant::now();
+        loop {
+            let parts = commit.parts().await;
+            let outcome = match parts.as_deref() {
+                Err(error) => Err(commit.failure(error.clone())),
+                Ok([part]) if commit.reads_within(part) => {
+                    let outcome = commit.one_phase(part, started).await;
+                    if let Ok(timestamp) = outcome {
+                        self.release_except(std::slice::from_ref(part)).await;
+                        return Ok(CommitReceipt { timestamp });
+                    }
+                    outcome
+                }
+                Ok(parts) => match Box::pin(commit.one_log(parts, started)).await {
+                    Some(Ok(timestamp)) => {
+                        self.release_except(parts).await;
+                        return Ok(CommitReceipt { timestamp });
+                    }
+                    Some(failed) => failed,
+                    None => self.two_phases(&commit, parts.to_vec(), started).await,
+                },
+            };
+            match outcome {
+                Ok(timestamp) if commit.asynchronous.load(Ordering::Relaxed) => {
+                    // The locks are freed when the intents are gone.
+                    self.end();
+                    return Ok(CommitReceipt { timestamp });
+                }
+                Ok(timestamp) => {
+                    self.release_except(&[]).await;
+                    return Ok(CommitReceipt { timestamp });
+                }
+                Err(Failure::Moved | Failure::Pushed { .. }) => {}
+                Err(Failure::No(error)) => {
+                    self.remember_rollback();
+                    self.release_except(&[]).await;
+                    return Err(error);
+                }
+                Err(Failure::Unknown) => {
+                    // Locks stay until they expire: the commit may yet be applied.
+                    self.end();
+                    self.shared.remember_unresolved(self.id(), commit.primary);
+                    self.shared.alive.lock().remove(&self.id());
+                    return Err(KvError::OutcomeUnknown { txn: self.id() });
+                }
+            }
+        }
+    }
+
+    /// Beside which key it is decided.
+    fn primary_of(&self, writes: &[Write]) -> Option<Key> {
+        let state = self.state.lock();
+        let told = state.fenced.as_ref().map(|fenced| &fenced.primary);
+        let told = told.filter(|key| writes.iter().any(|write| write.key == **key));
+        told.or(writes.first().map(|write| &write.key)).cloned()
+    }
+
+    /// Ends the statements; what there is to commit, in key order.
+    fn take_writes(&self) -> KvResult<(Vec<Write>, Vec<LockedKey>, Option<Timestamp>)> {
+        let mut state = self.state.lock();
+        if std::mem::replace(&mut state.ended, true) {
+            return Err(KvError::Aborted { txn: self.id() });
+        }
+        let buffer = std::mem::take(&mut state.buffer);
+        let mut locked = std::mem::take(&mut state.locked);
+        let mut writes = Vec::with_capacity(buffer.len());
+        for (key, value) in buffer.iter() {
+            let seen = locked.remove(key).map(|held| held.seen);
+            writes.push(Write { key: key.clone(), value: value.clone(), seen });
+        }
+        let locked = match writes.is_empty() && !tracks_reads(self.options()) {
+            true => {
+                // Nothing to check; they are released where they are.
+                state.locked = locked;
+                Vec::new()
+            }
+            false => locked
+                .into_iter()
+                // Nothing is stored under these: there is nothing to check.
+                .filter(|(key, _)| !key.is_advisory())
+                .map(|(key, held)| LockedKey { key, mode: held.mode, seen: held.seen })
+                .collect(),
+        };
+        Ok((writes, locked, state.snapshot))
+    }
+
+    /// Frees the locks in every range but those where the commit freed them.
+    pub(crate) async fn release_except(&self, done: &[Part]) {
+        let is_done = |range: &RangeId| done.iter().any(|part| part.descriptor.range == *range);
+        self.state.lock().touched.retain(|range, _| !is_done(range));
+        let left = self.end();
+        Self::release(&self.shared, self.id(), left).await;
+    }
+
+    async fn two_phases(
+        &self,
+        commit: &Commit,
+        parts: Vec<Part>,
+        started: Instant,
+    ) -> Result<Timestamp, Failure> {
+        // From now on the primary's leader must know that the transaction lives.
+        let at_primary = parts.iter().find(|part| part.descriptor.span.contains(&commit.primary));
+        if let Some(part) = at_primary {
+            self.touch(&part.descriptor, &commit.primary);
+        }
+        let commit = commit.clone();
+        let touched = self.touched();
+        let task = tokio::spawn(async move {
+            match commit.goes_async(&parts) {
+                true => commit.commit_async(parts, touched).await,
+                false => commit.two_phases(parts, started).await,
+            }
+        });
+        task.await.unwrap_or(Err(Failure::Unknown))
+    }
+}
+
+impl Commit {
+    /// The writes and locked keys, cut by range and size; the primary is in the first part.
+    async fn parts(&self) -> KvResult<Vec<Part>> {
+        let mut parts: Vec<Part> = Vec::new();
+        let mut open = Part::new(self.shared.sender.locate(&self.primary).await?);
+        for write in self.writes.iter() {
+            let bytes = write.key.len() + write.value.as_ref().map_or(0, |value| value.len());
+            self.make_room(&mut parts, &mut open, &write.key, bytes).await?;
+            open.bytes += bytes;
+            open.writes.push(write.clone());
+        }
+        for locked in self.locked.iter() {
+            // A locked key of the same range goes along with the writes: one entry.
+            let here = parts.iter_mut().chain([&mut open]).find(|part| {
+                part.descriptor.span.contains(&locked.key) && !part.is_full(locked.key.len())
+            });
+            if let Some(part) = here {
+                part.bytes += locked.key.len();
+                part.locked.push(locked.clone());
+                continue;
+            }
+            self.make_room(&mut parts, &mut open, &locked.key, locked.key.len()).await?;
+            open.bytes += locked.key.len();
+            open.locked.push(locked.clone());
+        }
+        parts.push(open);
+        Ok(parts)
+    }
+
+    /// The locked keys alone, cut by range and size.
+    pub(crate) async fn locked_parts(&self) -> KvResult<Vec<Part>> {
+        let mut parts: Vec<Part> = Vec::new();
+        for locked in self.locked.iter() {
+            let here = parts.iter_mut().find(|part| {
+                part.descriptor.span.contains(&locked.key) && !part.is_full(locked.key.len())
+            });
+            let part = match here {
+                Some(part) => part,
+                None => {
+                    parts.push(Part::new(self.shared.sender.locate(&locked.key).await?));
+                    parts.last_mut().expect("just pushed")
+                }
+            };
+            part.bytes += locked.key.len();
+            part.locked.push(locked.clone());
+        }
+        Ok(parts)
+    }
+
+    async fn make_room(
+        &self,
+        parts: &mut Vec<Part>,
+        open: &mut Part,
+        key: &Key,
+        bytes: usize,
+    ) -> KvResult<()> {
+        if open.descriptor.span.contains(key) && !open.is_full(bytes) {
+            return Ok(());
+        }
+        let descriptor = match open.descriptor.span.contains(key) {
+            true => open.descriptor.clone(),
+            false => self.shared.sender.locate(key).await?,
+        };
+        parts.push(std::mem::replace(open, Part::new(descriptor)));
+        Ok(())
+    }
+
+    /// A timestamp that the commit has to be above, or is at.
+    pub(crate) async fn draw(&self) -> KvResult<Timestamp> {
+        match self.primary.is_catalog() {
+            true => self.shared.oracle.draw_change(self.by_quorum).await,
+            false => self.shared.oracle.draw_by(self.by_quorum).await,
+        }
+    }
+
+    async fn one_phase(&self, part: &Part, started: Instant) -> Result<Timestamp, Failure> {
+        let floor = self.draw().await.map_err(|error| self.failure(error))?;
+        let request = match self.reads.is_empty() {
+            true => RangeRequest::Commit {
+                txn: self.txn,
+                primary: self.primary.clone(),
+                floor,
+                writes: part.writes.clone(),
+                locked: part.locked.clone(),
+            },
+            false => self.validated(part, floor),
+        };
+        self.decide(&part.descriptor, request, started).await
+    }
+
+    /// Commits in all ranges by one entry, if no other node has replicas of them (replication's evaluate/one_log.rs).
+    /// `None`: it takes two phases.
+    async fn one_log(
+        &self,
+        parts: &[Part],
+        started: Instant,
+    ) -> Option<Result<Timestamp, Failure>> {
+        let bytes: usize = parts.iter().map(|part| part.bytes).sum();
+        // As far as is known here: clusters must not pay for the attempt.
+        let is_alone = parts.iter().all(|part| part.descriptor.replicas.len() == 1);
+        let is_prewritten = self.asynchronous.load(Ordering::Relaxed);
+        if !is_alone || is_prewritten || bytes > PART_BYTES_MAX || !self.reads.is_empty() {
+            return None;
+        }
+        // The catalog's changes have an order of their own.
+        if self.primary.is_system() {
+            return None;
+        }
+        let store = &self.shared.sender.store;
+        let mut shares: BTreeMap<RangeId, Share> = BTreeMap::new();
+        for part in parts {
+            let range = part.descriptor.range;
+            let group = store.group(range)?;
+            self.shared.sender.evaluator().count_request(range, None, 1);
+            let (writes, locked) = (Vec::new(), Vec::new());
+            let share = shares.entry(range).or_insert(Share { group, writes, locked });
+            share.writes.extend_from_slice(&part.writes);
+            share.locked.extend_from_slice(&part.locked);
+        }
+        let floor = match self.draw().await {
+            Ok(floor) => floor,
+            Err(error) => return Some(Err(self.failure(error))),
+        };
+        let shares: Vec<Share> = shares.into_values().collect();
+        let mut attempt = 0;
+        loop {
+            let evaluator = self.shared.sender.evaluator();
+            match evaluator.commit_in_one_log(self.txn, &self.primary, floor, &shares).await {
+                Ok(committed) => return committed.map(Ok),
+                Err(RangeError::WrongRange { .. }) => {
+                    for part in parts {
+                        self.shared.sender.correct(part.descriptor.range, None).await;
+                    }
+                    return Some(Err(Failure::Moved));
+                }
+                Err(RangeError::Intents(foreign)) => {
+                    if let Err(error) = self.shared.clear_intents(foreign, attempt).await {
+                        return Some(Err(self.failure(error)));
+                    }
+                    attempt += 1;
+                }
+                Err(RangeError::Kv(error)) => return Some(Err(self.failure(error))),
+                Err(error) => {
+                    let may_be_done = matches!(error, RangeError::OutcomeUnknown { .. });
+                    if !self.sent.fetch_or(may_be_done, Ordering::Relaxed) && !may_be_done {
+                        // Somebody else leads, or is asked for: the sender finds out.
+                        return None;
+                    }
+                    if started.elapsed() >= self.shared.sender.tuning.outcome_timeout {
+                        return Some(Err(Failure::Unknown));
+                    }
+                    tokio::time::sleep(ASK_AGAIN).await;
+                }
+            }
+        }
+    }
+
+    /// Sends what decides the transaction until somebody knows how it was decided.
+    pub(crate) async fn decide(
+        &self,
+        descriptor: &RangeDescriptor,
+        request: RangeRequest,
+        started: Instant,
+    ) -> Result<Timestamp, Failure> {
+        let mut attempt = 0;
+        loop {
+            let sender = &self.shared.sender;
+            match sender.send_noting(descriptor, request.clone(), &self.sent).await {
+                Ok((RangeResponse::Committed(at), _)) => return Ok(at),
+                Ok((RangeResponse::Pushed { above }, _)) => return Err(Failure::Pushed { above }),
+                Ok((other, _)) => return Err(Failure::No(surprise("a commit", &other))),
+                Err(RangeError::WrongRange { .. }) => return Err(Failure::Moved),
+                Err(RangeError::Intents(foreign)) => {
+                    let cleared = self.shared.clear_intents(foreign, attempt).await;
+                    cleared.map_err(|error| self.failure(error))?;
+                    attempt += 1;
+                }
+                Err(RangeError::OutcomeUnknown { .. }) => {
+                    self.sent.store(true, Ordering::Relaxed);
+                    if started.elapsed() >= self.shared.sender.tuning.outcome_timeout {
+                        return Err(Failure::Unknown);
+                    }
+                }
+                Err(error) => {
+                    let error = kv_error(descriptor.range, error);
+                    if self.sent.load(Ordering::Relaxed)
+                        && matches!(error, KvError::Unavailable { .. })
+                        && started.elapsed() < self.shared.sender.tuning.outcome_timeout
+                    {
+                        continue;
+                    }
+                    return Err(self.failure(error));
+                }
+            }
+        }
+    }
+
+    /// After an attempt that may have succeeded, only the leader's own words are certain.
+    pub(crate) fn failure(&self, error: KvError) -> Failure {
+        let says_leader = match &error {
+            // Its own versions are in its way: it is committed.
+            KvError::Conflict { other, .. } => *other != self.txn,
+            KvError::LockLost { .. } | KvError::Aborted { .. } => true,
+            _ => false,
+        };
+        if self.sent.load(Ordering::Relaxed) && !says_leader {
+            Failure::Unknown
+        } else {
+            Failure::No(error)
+        }
+    }
+
+    async fn two_phases(&self, parts: Vec<Part>, started: Instant) -> Result<Timestamp, Failure> {
+        let prewritten = match self.prewrite(&parts).await {
+            Ok(min_commit) => min_commit,
+            Err(failure) => return self.roll_back(failure, &parts).await,
+        };
+        let decide = |at| self.commit_primary(&parts[0], at, started);
+        let committed = self.decide_validated(prewritten, decide).await;
+        match committed {
+            Ok(at) => {
+                let others: Vec<Part> = parts.into_iter().skip(1).collect();
+                let many = others.len() > BACKGROUND_PARTS_MAX;
+                let resolved = tokio::spawn(self.clone().resolve(others, Outcome::Committed(at)));
+                if many {
+                    // Decided all the same if the task is lost: others finish it.
+                    let _ = tokio::time::timeout(RESOLVE_WAIT_MAX, resolved).await;
+                }
+                Ok(at)
+            }
+            Err(Failure::Unknown) => Err(Failure::Unknown),
+            Err(failure) => self.roll_back(failure, &parts).await,
+        }
+    }
+
+    /// Draws a commit timestamp, validates, and has it decided, until nobody has read that it would not be.
+    pub(crate) async fn decide_validated<F: Future<Output = Result<Timestamp, Failure>>>(
+        &self,
+        prewritten: Timestamp,
+        decide: impl Fn(Timestamp) -> F,
+    ) -> Result<Timestamp, Failure> {
+        let mut min_commit = prewritten;
+        let mut redraws = 0;
+        loop {
+            let commit = self.draw_at_least(min_commit).await;
+            let commit = commit.map_err(|error| self.failure(error))?;
+            if !self.reads.is_empty() {
+                Box::pin(self.validate(commit, redraws)).await?;
+            }
+            match decide(commit).await {
+                Err(Failure::Pushed { above })
+                    if self.reads.is_empty() || redraws < REDRAWS_MAX =>
+                {
+                    min_commit = min_commit.max(above.next());
+                    redraws += 1;
+                }
+                Err(Failure::Pushed { .. }) => {
+                    let key = self.primary.clone();
+                    return Err(Failure::No(KvError::Conflict { key, other: self.txn }));
+                }
+                decided => return decided,
+            }
+        }
+    }
+
+    /// Prewrites every part; the highest `min_commit`.
+    pub(crate) async fn prewrite(&self, parts: &[Part]) -> Result<Timestamp, Failure> {
+        let mut requests = Vec::with_capacity(parts.len());
+        for part in parts {
+            requests.push(self.prewrite_part(part).boxed());
+        }
+        let answers: Vec<Result<Timestamp, Failure>> =
+            futures::stream::iter(requests).buffered(PARTS_AT_ONCE).collect().await;
+        let mut highest = Timestamp::ZERO;
+        for answer in answers {
+            highest = highest.max(answer?);
+        }
+        Ok(highest)
+    }
+
+    async fn prewrite_part(&self, part: &Part) -> Result<Timestamp, Failure> {
+        let request = RangeRequest::Prewrite {
+            txn: self.txn,
+            primary: self.primary.clone(),
+            writes: part.writes.clone(),
+            locked: part.locked.clone(),
+        };
+        self.send_prewrite(part, request).await
+    }
+
+    pub(crate) async fn send_prewrite(
+        &self,
+        part: &Part,
+        request: RangeRequest,
+    ) -> Result<Timestamp, Failure> {
+        let mut attempt = 0;
+        loop {
+            match self.shared.sender.send(&part.descriptor, request.clone()).await {
+                Ok((RangeResponse::Prewritten { min_commit }, _)) => return Ok(min_commit),
+                Ok((other, _)) => return Err(Failure::No(surprise("a prewrite", &other))),
+                Err(RangeError::WrongRange { .. }) => return Err(Failure::Moved),
+                Err(RangeError::Intents(foreign)) => {
+                    let cleared = self.shared.clear_intents(foreign, attempt).await;
+                    cleared.map_err(Failure::No)?;
+                    attempt += 1;
+                }
+                Err(error) => return Err(Failure::No(kv_error(part.descriptor.range, error))),
+            }
+        }
+    }
+
+    pub(crate) async fn commit_primary(
+        &self,
+        part: &Part,
+        commit: Timestamp,
+        started: Instant,
+    ) -> Result<Timestamp, Failure> {
+        let keys = part.keys();
+        let mut request = RangeRequest::CommitPrimary {
+            txn: self.txn,
+            primary: self.primary.clone(),
+            commit,
+            keys,
+        };
+        let mut descriptor = part.descriptor.clone();
+        loop {
+            match self.decide(&descriptor, request.clone(), started).await {
+                Err(Failure::Moved) => {
+                    // The intents moved along: decide at the primary alone, the rest is resolved.
+                    let located = self.shared.sender.locate(&self.primary).await;
+                    descriptor = located.map_err(|error| self.failure(error))?;
+                    request = RangeRequest::CommitPrimary {
+                        txn: self.txn,
+                        primary: self.primary.clone(),
+                        commit,
+                        keys: Vec::new(),
+                    };
+                }
+                Ok(at) => {
+                    if !Arc::ptr_eq(&descriptor, &part.descriptor) {
+                        let left = vec![part.clone()];
+                        tokio::spawn(self.clone().resolve(left, Outcome::Committed(at)));
+                    }
+                    return Ok(at);
+                }
+                Err(failure) => return Err(failure),
+            }
+        }
+    }
+
+    /// Decides the rollback at the primary, then cleans up; unless the commit came first.
+    pub(crate) async fn roll_back(
+        &self,
+        why: Failure,
+        parts: &[Part],
+    ) -> Result<Timestamp, Failure> {
+        let (txn, primary) = (self.txn, self.primary.clone());
+        if matches!(why, Failure::Moved) {
+            // Nothing is decided: the same transaction goes on with new parts. Its prewrites are
+            // repeated as they are, those of keys that moved included.
+            return Err(Failure::Moved);
+        }
+        let request = RangeRequest::Rollback { txn, primary: primary.clone() };
+        match self.shared.at_key(&primary, request).await {
+            Ok(RangeResponse::Status(TxnStatus::Committed(at))) => {
+                tokio::spawn(self.clone().resolve(parts.to_vec(), Outcome::Committed(at)));
+                Ok(at)
+            }
+            Ok(_) => {
+                self.clone().resolve(parts.to_vec(), Outcome::RolledBack).await;
+                Err(why)
+            }
+            // All its prewrites may be there: then it is committed.
+            Err(_) if self.asynchronous.load(Ordering::Relaxed) => Err(Failure::Unknown),
+            // Whoever meets the intents will roll back: nobody keeps the transaction alive.
+            Err(error) => {
+                tracing::info!(%txn, %error, "rollback left to others");
+                // One part's refusal says nothing of an earlier attempt that had all in one range.
+                Err(if self.sent.load(Ordering::Relaxed) { Failure::Unknown } else { why })
+            }
+        }
+    }
+
+    pub(crate) async fn resolve(self, parts: Vec<Part>, outcome: Outcome) {
+        let mut resolving = Vec::with_capacity(parts.len());
+        for part in &parts {
+            resolving.push(self.shared.resolve(self.txn, outcome, part.keys()).boxed());
+        }
+        let mut resolved = futures::stream::iter(resolving).buffer_unordered(PARTS_AT_ONCE);
+        while let Some(result) = resolved.next().await {
+            if let Err(error) = result {
+                tracing::debug!(txn = %self.txn, %error, "intents left to whoever meets them");
+            }
+        }
+    }
+}

@@ -1,0 +1,13 @@
+//! This node's part in garbage collection.
+//!
+//! ```text
+//! snapshots.rs  the oldest timestamp that this node reads at
+//! collector.rs  reports it, and advances the thresholds
+//! erasing.rs    erases dropped tables and indexes
+//! ```
+//!
+//! Imports `routing` and `txn`.
+
+pub(crate) mod collector;
+pub(crate) mod erasing;
+pub(crate) mod snapshots;

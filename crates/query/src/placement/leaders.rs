@@ -1,0 +1,181 @@
+//! Who should lead the ranges that are led here: looked at once a second.
+//!
+//! ```text
+//! this node is slow, drains or is decommissioned ─▶ all go to nodes that are well
+//! another node asks for most of a range          ─▶ that one goes there               (attraction.rs)
+//! this node leads more than others               ─▶ some that nobody attracts go      (spreading.rs)
+//! ```
+//!
+//! A leader gives its range away with the locks, to a replica that has nearly all of the log. Nothing is
+//! taken from a node that does not give: that is for Raft's elections.
+
+use crate::placement::attraction::{Attraction, Wishes};
+use crate::placement::spreading::{Free, Habits, Heirs, gifts, share_out};
+use crate::routing::sender::RangeSender;
+use crate::txn::coordinator::{Shared, TxnCoordinator};
+use cluster::{Health, Probe};
+use core_domain::{NodeId, NodeState, RangeId};
+use futures::StreamExt;
+use replication::evaluate::Load;
+use replication::{Replica, SYSTEM_RANGE};
+use serde::{Deserialize, Serialize};
+use std::sync::{Arc, Weak};
+
+/// Ranges that stand still for a moment at the same time.
+const GIVEN_AT_ONCE_MAX: usize = 64;
+
+/// What a node tells the others of itself, several times a second.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Vitals {
+    /// So many ranges.
+    pub led: u32,
+    /// One of them could go to a node that leads fewer.
+    pub gives: bool,
+    /// It should neither lead nor be read from.
+    pub is_slow: bool,
+    /// Its disk takes no more rows.
+    pub is_full: bool,
+}
+
+impl TxnCoordinator {
+    /// Lets the leaders of this node go to where they are better placed, until the coordinator is dropped.
+    /// `probes` tell whether this node is well enough to lead.
+    pub fn place_leaders(&self, attraction: Attraction, probes: Vec<Box<dyn Probe>>) {
+        tokio::spawn(watch(Arc::downgrade(&self.shared), attraction, Health::new(probes)));
+    }
+
+    /// Before an orderly end: nobody should have to wait for an election.
+    pub async fn give_leaders_away(&self) {
+        self.shared.sender.give_all_away().await;
+    }
+}
+
+async fn watch(shared: Weak<Shared>, attraction: Attraction, mut health: Health) {
+    let mut wishes = Wishes::default();
+    let mut habits = Habits::default();
+    let mut rounds = 0;
+    loop {
+        tokio::time::sleep(attraction.interval).await;
+        let Some(shared) = shared.upgrade() else { return };
+        let sender = &shared.sender;
+        let led = sender.led_here();
+        let is_slow = health.look();
+        let gives_all = is_slow || sender.is_leaving();
+        {
+            let mut vitals = sender.vitals.lock();
+            let gives = vitals.gives && !gives_all;
+            let is_full = sender.evaluator().is_disk_nearly_full();
+            *vitals = Vitals { led: led.len() as u32, gives, is_slow, is_full };
+        }
+        if gives_all {
+            sender.give_all_away().await;
+            continue;
+        }
+        let load = |replica: &Arc<Replica>| {
+            (replica.range(), sender.evaluator().take_load(replica.range()))
+        };
+        let load: Vec<(RangeId, Load)> = led.iter().map(load).collect();
+        habits.note(sender.node(), &load);
+        let heirs = sender.heirs();
+        for (replica, (range, load)) in led.iter().zip(&load) {
+            let heir = wishes.heir(*range, load, &attraction);
+            // One at a time: what stands still for a moment should not be everything.
+            if let Some(heir) = heir.filter(|heir| heirs.contains_key(heir))
+                && replica.has_caught_up(heir)
+            {
+                sender.give(*range, heir, "it asks for most").await;
+            }
+        }
+        rounds += 1;
+        if rounds % attraction.rounds.max(1) == 0 {
+            sender.spread(&led, &habits, &heirs).await;
+        }
+    }
+}
+
+impl RangeSender {
+    /// The other nodes that may lead more. Who never said how much it leads counts as full.
+    fn heirs(&self) -> Heirs {
+        let here = self.node();
+        let live = |peer: &cluster::Peer| peer.node != here && peer.state == NodeState::Live;
+        let others: Vec<NodeId> =
+            self.peers().into_iter().filter(live).map(|peer| peer.node).collect();
+        let heard = self.heard.lock();
+        let heir = |node| match heard.get(&node) {
+            None => Some((node, u32::MAX)),
+            Some(heard) if heard.is_silent() || heard.vitals.is_slow => None,
+            Some(heard) => Some((node, heard.vitals.led)),
+        };
+        others.into_iter().filter_map(heir).collect()
+    }
+
+    /// This node has said that it goes.
+    fn is_leaving(&self) -> bool {
+        let here = self.peers().into_iter().find(|peer| peer.node == self.node());
+        here.is_some_and(|peer| {
+            matches!(peer.state, NodeState::Draining | NodeState::Decommissioned)
+        })
+    }
+
+    async fn give_all_away(self: &Arc<Self>) {
+        let heirs = self.heirs();
+        let led = self.led_here();
+        let led: Vec<_> =
+            led.iter().map(|replica| (replica.range(), takers(replica, &heirs))).collect();
+        self.give_each(share_out(&led, heirs), "this node gives all away").await;
+    }
+
+    async fn give_each(self: &Arc<Self>, gifts: Vec<(RangeId, NodeId)>, why: &str) {
+        let giving = gifts.into_iter().map(|(range, heir)| self.give(range, heir, why));
+        futures::stream::iter(giving).buffer_unordered(GIVEN_AT_ONCE_MAX).collect::<Vec<_>>().await;
+    }
+
+    async fn give(self: &Arc<Self>, range: RangeId, heir: NodeId, why: &str) {
+        match self.transfer_here(range, heir).await {
+            Ok(true) => tracing::info!(%range, %heir, why, "another node leads"),
+            Ok(false) => {}
+            Err(error) => tracing::info!(%range, %heir, why, %error, "the leader stays"),
+        }
+    }
+
+    /// Gives some ranges away if this node leads more than others, and it is its turn.
+    async fn spread(self: &Arc<Self>, led: &[Arc<Replica>], habits: &Habits, heirs: &Heirs) {
+        let count = led.len() as u32;
+        let uneven = heirs.values().any(|theirs| theirs.saturating_add(2) <= count);
+        let gifts = if uneven {
+            // New advisory locks wait for a while when the system range has moved.
+            let free = led.iter().filter(|replica| replica.range() != SYSTEM_RANGE);
+            let free = free.filter(|replica| !habits.has_home(replica.range()));
+            let free = free.map(|replica| Free {
+                range: replica.range(),
+                takers: takers(replica, heirs),
+                is_at_rest: replica.is_at_rest(),
+            });
+            gifts(count, free.collect(), heirs)
+        } else {
+            Vec::new()
+        };
+        // First the others hear that there is something to give: of several, one does.
+        let was_told = std::mem::replace(&mut self.vitals.lock().gives, !gifts.is_empty());
+        if was_told && self.leads_most(count) {
+            self.give_each(gifts, "it leads fewer").await;
+        }
+    }
+
+    /// Whether every other node that has something to give leads less.
+    fn leads_most(&self, led: u32) -> bool {
+        let heard = self.heard.lock();
+        let mut givers = heard
+            .iter()
+            .filter(|(_, heard)| heard.vitals.gives && !heard.is_silent())
+            .map(|(node, heard)| (heard.vitals.led, *node));
+        givers.all(|giver| giver < (led, self.node()))
+    }
+}
+
+/// The nodes among `heirs` that could lead the replica's range now.
+fn takers(replica: &Replica, heirs: &Heirs) -> Vec<NodeId> {
+    let descriptor = replica.descriptor();
+    let voters = descriptor.voters().map(|place| place.node);
+    voters.filter(|node| heirs.contains_key(node) && replica.has_caught_up(*node)).collect()
+}

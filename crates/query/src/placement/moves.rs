@@ -1,0 +1,184 @@
+//! Ranges split, and leaderships handed over, at the node that leads.
+//!
+//! ```text
+//! split      ask the leader ─▶ an entry in the range's log
+//! transfer   ask the leader ─▶ its locks to the heir (`TakeOver`) ─▶ Raft's own transfer
+//!                              silence or refusal: nothing is given up
+//! ```
+
+use crate::routing::range_service::{Envelope, Reply, encode};
+use crate::routing::sender::{Miss, RangeSender, Target, kv_error};
+use core_domain::{Key, KvResult, NodeId, RangeId};
+use replication::evaluate::{Group, RangeError};
+use replication::{Applied, Leadership, RangeDescriptor, ReplicaPlace};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+impl RangeSender {
+    /// Makes the replica on `node` the leader of `range`; false if no live node knows of one there
+    /// that votes.
+    pub(crate) async fn transfer(self: &Arc<Self>, range: RangeId, node: NodeId) -> KvResult<bool> {
+        let started = Instant::now();
+        let mut attempt = 0;
+        loop {
+            let Some(descriptor) = self.describe(range).await else { return Ok(false) };
+            let outcome = match self.target(&descriptor, None, attempt) {
+                Some(Target::Here(_)) => {
+                    // A task of its own: a caller that goes away must not leave it half done.
+                    let sender = self.clone();
+                    let transfer = async move { sender.transfer_here(range, node).await };
+                    let failed = |_| RangeError::NotLeader { range, leader: None };
+                    tokio::spawn(transfer).await.map_err(failed).and_then(|done| done)
+                }
+                Some(Target::There(place)) => self.transfer_there(&place, range, node).await,
+                None => Err(RangeError::NotLeader { range, leader: None }),
+            };
+            match outcome {
+                Ok(done) => return Ok(done),
+                // Whoever leads by now is asked again; it may be the one on `node`.
+                Err(error) if started.elapsed() >= self.tuning.unavailable_timeout => {
+                    return Err(kv_error(range, error));
+                }
+                Err(RangeError::NotLeader { leader, .. }) => {
+                    self.cache.learn_leader(range, leader.as_ref());
+                }
+                Err(RangeError::NoQuorum { .. } | RangeError::OutcomeUnknown { .. }) => {}
+                Err(error) => return Err(kv_error(range, error)),
+            }
+            attempt += 1;
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+
+    async fn transfer_there(
+        &self,
+        place: &ReplicaPlace,
+        range: RangeId,
+        node: NodeId,
+    ) -> Result<bool, RangeError> {
+        let payload = encode(&Envelope::Transfer { range, node });
+        match self.call(&place.address, payload, self.tuning.outcome_timeout).await {
+            Ok(Reply::Transferred(outcome)) => outcome,
+            Ok(_) | Err(_) => Err(RangeError::NotLeader { range, leader: None }),
+        }
+    }
+
+    pub(crate) async fn transfer_here(
+        &self,
+        range: RangeId,
+        node: NodeId,
+    ) -> Result<bool, RangeError> {
+        let Some(replica) = self.store.group(range) else {
+            return Err(RangeError::NotLeader { range, leader: None });
+        };
+        if replica.leadership() == Leadership::Follower {
+            return Err(replica.not_leader().into());
+        }
+        let descriptor = replica.descriptor();
+        let Some(heir) = descriptor.voters().find(|place| place.node == node).cloned() else {
+            return Ok(false);
+        };
+        if heir.replica == replica.id() {
+            return Ok(true);
+        }
+        let group: Arc<dyn Group> = replica.clone();
+        let held = self.evaluator.hand_over(&group).await?;
+        let handing = async {
+            let payload = encode(&Envelope::TakeOver { range, held });
+            let address = self.where_now(heir).address;
+            match self.call(&address, payload, self.tuning.call_timeout).await {
+                Ok(Reply::TakenOver) => Ok(replica.transfer_to(node).await?),
+                // Nobody is there to lead: nothing is given up.
+                Ok(_) | Err(_) => {
+                    let reason = format!("{node} does not answer");
+                    Err(RangeError::NoQuorum { range, reason })
+                }
+            }
+        };
+        let outcome: Result<(), RangeError> = handing.await;
+        if outcome.is_err() {
+            self.evaluator.resume(range);
+        }
+        outcome.map(|()| true)
+    }
+
+    /// A range known by its number.
+    async fn describe(&self, range: RangeId) -> Option<Arc<RangeDescriptor>> {
+        if let Some(replica) = self.store.group(range) {
+            return Some(replica.descriptor());
+        }
+        self.ask_peers(Envelope::LocateRange { range }).await;
+        self.cache.get(range)
+    }
+
+    /// Splits `descriptor`'s range at its leader.
+    pub(crate) async fn split(
+        &self,
+        descriptor: &RangeDescriptor,
+        at: &Key,
+        right: RangeId,
+    ) -> Result<(), RangeError> {
+        let range = descriptor.range;
+        let started = Instant::now();
+        let mut attempt = 0;
+        loop {
+            let outcome = match self.target(descriptor, None, attempt) {
+                Some(Target::Here(_)) => self.split_here(range, at.clone(), right).await,
+                Some(Target::There(place)) => {
+                    let payload = encode(&Envelope::Split { range, at: at.clone(), right });
+                    let timeout = self.tuning.outcome_timeout;
+                    match self.call(&place.address, payload, timeout).await {
+                        Ok(Reply::Split(outcome)) => outcome,
+                        Ok(_) | Err(Miss::Maybe(_) | Miss::Moved(_)) => {
+                            let reason = "no answer to a split".into();
+                            Err(RangeError::OutcomeUnknown { range, reason })
+                        }
+                        Err(Miss::Not(_)) => Err(RangeError::NotLeader { range, leader: None }),
+                    }
+                }
+                None => Err(RangeError::NotLeader { range, leader: None }),
+            };
+            match outcome {
+                Err(RangeError::NotLeader { leader, .. })
+                    if started.elapsed() < self.tuning.unavailable_timeout =>
+                {
+                    self.cache.learn_leader(range, leader.as_ref());
+                }
+                Err(RangeError::NoQuorum { .. })
+                    if started.elapsed() < self.tuning.unavailable_timeout => {}
+                Err(RangeError::WrongRange { actual }) => {
+                    self.correct(range, actual.as_ref()).await;
+                    return Err(RangeError::WrongRange { actual });
+                }
+                Ok(()) => {
+                    self.correct(range, None).await;
+                    return Ok(());
+                }
+                Err(other) => return Err(other),
+            }
+            attempt += 1;
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+
+    pub(crate) async fn split_here(
+        &self,
+        range: RangeId,
+        at: Key,
+        right: RangeId,
+    ) -> Result<(), RangeError> {
+        let Some(replica) = self.store.group(range) else {
+            return Err(RangeError::NotLeader { range, leader: None });
+        };
+        let descriptor = replica.descriptor();
+        if !descriptor.span.contains(&at) || descriptor.span.start == at {
+            return Err(RangeError::WrongRange { actual: Some((*descriptor).clone()) });
+        }
+        match replica.split(at, right).await? {
+            Applied::Ok => Ok(()),
+            Applied::StaleGeneration { .. } | Applied::StaleTerm => {
+                Err(RangeError::WrongRange { actual: Some((*replica.descriptor()).clone()) })
+            }
+        }
+    }
+}

@@ -1,0 +1,21 @@
+//! How a request reaches the leader, or the nearest replica, of its range.
+//!
+//! ```text
+//! sender.rs         sends a request to the leader, with retries
+//! range_service.rs  the messages between nodes, and their handlers
+//! range_cache.rs    the last known range and leader of a key
+//! locate.rs         finds the range of a key
+//! relay.rs          calls a node through a third one
+//! heard.rs          liveness and latency of the other nodes
+//! nearest.rs        hedged reads of ranges without a local replica
+//! ```
+//!
+//! Imports `placement` for the state that nodes report. `nearest` also imports `txn` and `timestamp`.
+
+pub(crate) mod heard;
+pub(crate) mod locate;
+pub(crate) mod nearest;
+pub(crate) mod range_cache;
+pub(crate) mod range_service;
+pub(crate) mod relay;
+pub(crate) mod sender;

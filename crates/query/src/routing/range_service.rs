@@ -1,0 +1,146 @@
+//! What nodes ask each other about their ranges, and how this one answers.
+//!
+//! ```text
+//! Execute   a request ─▶ the evaluator, if the replica here leads       Locate   a key ─▶ its range, its leader
+//! Split, Transfer, TakeOver   what only the node concerned can do (moves.rs)
+//! Relay     a call that the sender cannot make itself: the link between the two is cut, and both reach this node
+//! ```
+//!
+//! A payload is `version byte, postcard`, also those of the node's other services.
+
+use crate::routing::sender::{RangeSender, weight};
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster::Handler;
+use core_domain::{Key, NodeId, RangeId, TxnId};
+use replication::evaluate::{Group, HeldLocks, RangeError, RangeRequest, RangeResponse};
+use replication::{RangeDescriptor, Replica, ReplicaPlace};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+/// The name under which nodes serve their ranges to each other.
+pub const RANGE_SERVICE: &str = "range";
+/// The same for what may have a long answer.
+pub const ROWS_SERVICE: &str = "rows";
+const FORMAT: u8 = 11;
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Envelope {
+    Execute {
+        range: RangeId,
+        /// Who asks.
+        from: NodeId,
+        request: RangeRequest,
+    },
+    /// Which range has this key (`before`: the keys just below it)?
+    Locate {
+        key: Key,
+        before: bool,
+    },
+    LocateRange {
+        range: RangeId,
+    },
+    /// Only at the leader.
+    Split {
+        range: RangeId,
+        at: Key,
+        right: RangeId,
+    },
+    /// Only at the leader.
+    Transfer {
+        range: RangeId,
+        node: NodeId,
+    },
+    Relay {
+        address: String,
+        has_rows: bool,
+        payload: Vec<u8>,
+        timeout: Duration,
+    },
+    /// At the node that is to lead it.
+    TakeOver {
+        range: RangeId,
+        held: HeldLocks,
+    },
+    /// Is this a transaction of yours?
+    Runs {
+        txn: TxnId,
+    },
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Reply {
+    Executed(Result<RangeResponse, RangeError>),
+    Located(Option<(RangeDescriptor, Option<ReplicaPlace>)>),
+    Split(Result<(), RangeError>),
+    Transferred(Result<bool, RangeError>),
+    TakenOver,
+    Relayed(Result<Vec<u8>, Unanswered>),
+    Runs(bool),
+}
+
+/// Why the node that a call was relayed to has not answered.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Unanswered {
+    pub reason: String,
+    pub may_be_done: bool,
+}
+
+pub(crate) fn encode<T: Serialize>(message: &T) -> Bytes {
+    postcard::to_extend(message, vec![FORMAT]).expect("plain data encodes into memory").into()
+}
+
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &Bytes) -> Result<T, String> {
+    match bytes.split_first() {
+        Some((&FORMAT, rest)) => postcard::from_bytes(rest).map_err(|error| error.to_string()),
+        _ => Err("a message of an unknown version".into()),
+    }
+}
+
+pub(crate) struct RangeService(pub Weak<RangeSender>);
+
+#[async_trait]
+impl Handler for RangeService {
+    async fn handle(&self, payload: Bytes) -> Result<Bytes, String> {
+        let sender = self.0.upgrade().ok_or("shutting down")?;
+        let reply = match decode(&payload)? {
+            Envelope::Execute { range, from, request } => match sender.store.group(range) {
+                Some(replica) => {
+                    let group: Arc<dyn Group> = replica;
+                    sender.evaluator.count_request(range, Some(from), weight(&request));
+                    Reply::Executed(sender.evaluator.execute(&group, request).await)
+                }
+                None => Reply::Executed(Err(RangeError::NotLeader { range, leader: None })),
+            },
+            Envelope::Locate { key, before } => Reply::Located(located(sender.local(&key, before))),
+            Envelope::LocateRange { range } => Reply::Located(located(sender.store.group(range))),
+            Envelope::Split { range, at, right } => {
+                Reply::Split(sender.split_here(range, at, right).await)
+            }
+            Envelope::Transfer { range, node } => {
+                // A task of its own: a caller that goes away must not leave it half done.
+                let transfer = async move { sender.transfer_here(range, node).await };
+                let failed = |_| RangeError::NotLeader { range, leader: None };
+                let done = tokio::spawn(transfer).await.map_err(failed);
+                return Ok(encode(&Reply::Transferred(done.and_then(|done| done))));
+            }
+            Envelope::Relay { address, has_rows, payload, timeout } => {
+                Reply::Relayed(sender.pass_on(&address, has_rows, payload.into(), timeout).await)
+            }
+            Envelope::TakeOver { range, held } => {
+                if let Some(replica) = sender.store.group(range) {
+                    sender.evaluator.take_over(&replica.descriptor(), held);
+                }
+                Reply::TakenOver
+            }
+            Envelope::Runs { txn } => Reply::Runs(sender.runs.get().is_none_or(|runs| runs(txn))),
+        };
+        Ok(encode(&reply))
+    }
+}
+
+fn located(replica: Option<Arc<Replica>>) -> Option<(RangeDescriptor, Option<ReplicaPlace>)> {
+    replica.map(|replica| ((*replica.descriptor()).clone(), replica.leader()))
+}

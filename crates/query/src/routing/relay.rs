@@ -1,0 +1,84 @@
+//! Calls to a node that this one does not hear, by way of another: links fail between two nodes, too.
+//!
+//! ```text
+//! n1 ──╳── n3, which leads      n1 ─▶ n2: Relay ─▶ n3      and back the same way
+//! ```
+//!
+//! Which node is in between changes with every call: it may not reach the other either.
+
+use crate::routing::heard::Heard;
+use crate::routing::range_service::{
+    Envelope, RANGE_SERVICE, ROWS_SERVICE, Reply, Unanswered, decode, encode,
+};
+use crate::routing::sender::{Miss, RangeSender};
+use bytes::Bytes;
+use cluster::TransportError;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+impl RangeSender {
+    /// The node to ask if `address` is another's that has been silent; `None`: it is called itself.
+    pub(crate) fn detour(&self, address: &str) -> Option<String> {
+        let silent = {
+            let heard = self.heard.lock();
+            let known = heard.iter().find(|(_, heard)| heard.address == address);
+            known.filter(|(_, heard)| Heard::is_silent(heard)).map(|(node, _)| *node)
+        };
+        let silent = silent?;
+        let between = self.reachable().into_iter().filter(|(node, _)| *node != silent);
+        let mut between: Vec<String> = between.map(|(_, address)| address).collect();
+        let turn = self.detours.fetch_add(1, Ordering::Relaxed);
+        (!between.is_empty()).then(|| between.swap_remove(turn % between.len()))
+    }
+
+    pub(crate) async fn relay(
+        &self,
+        between: &str,
+        address: &str,
+        service: &'static str,
+        payload: Bytes,
+        timeout: Duration,
+    ) -> Result<Reply, Miss> {
+        let payload = payload.to_vec();
+        let has_rows = service == ROWS_SERVICE;
+        let question =
+            encode(&Envelope::Relay { address: address.into(), has_rows, payload, timeout });
+        // The second leg shows no progress here.
+        let timeout = timeout + replication::transfer_time(question.len());
+        let answer = match self.transport.call(between, service, question, timeout).await {
+            Ok(bytes) => decode(&bytes).map_err(Miss::Maybe)?,
+            Err(error @ TransportError::TimedOut { .. }) => {
+                return Err(Miss::Maybe(format!("on the way to {address}: {error}")));
+            }
+            Err(error) => return Err(Miss::Not(error.to_string())),
+        };
+        match answer {
+            Reply::Relayed(Ok(reply)) => decode(&reply.into()).map_err(Miss::Maybe),
+            Reply::Relayed(Err(Unanswered { reason, may_be_done: true })) => {
+                Err(Miss::Maybe(reason))
+            }
+            Reply::Relayed(Err(Unanswered { reason, .. })) => Err(Miss::Not(reason)),
+            _ => Err(Miss::Maybe(format!("{between} answered another question"))),
+        }
+    }
+
+    /// Makes a call in another node's place.
+    pub(crate) async fn pass_on(
+        &self,
+        address: &str,
+        has_rows: bool,
+        payload: Bytes,
+        timeout: Duration,
+    ) -> Result<Vec<u8>, Unanswered> {
+        if !self.others().iter().any(|(_, known)| known == address) {
+            let reason = format!("{address} is no node that is known here");
+            return Err(Unanswered { reason, may_be_done: false });
+        }
+        let service = if has_rows { ROWS_SERVICE } else { RANGE_SERVICE };
+        let answer = self.transport.call(address, service, payload, timeout).await;
+        answer.map(|reply| reply.to_vec()).map_err(|error| Unanswered {
+            may_be_done: matches!(error, TransportError::TimedOut { .. }),
+            reason: error.to_string(),
+        })
+    }
+}

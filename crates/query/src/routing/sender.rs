@@ -1,0 +1,740 @@
+//! A request finds the leader of its range: here by a function call, elsewhere by a message (range_service.rs).
+//!
+//! ```text
+//! key ─▶ replica here? ─yes, leads─▶ evaluate, no bytes encoded
+//!   └──▶ cache, else ask the nodes ─▶ leader's address ─▶ call
+//!            NotLeader(hint) ─▶ there      WrongRange ─▶ learn, look up again
+//!            silence ─▶ the next replica   until `unavailable_timeout`
+//! ```
+//!
+//! What it does not do: decide what a failed commit means.
+
+use crate::placement::leaders::Vitals;
+use crate::routing::heard::{Heard, SILENCE};
+use crate::routing::range_cache::RangeCache;
+use crate::routing::range_service::{
+    Envelope, RANGE_SERVICE, ROWS_SERVICE, RangeService, Reply, decode, encode,
+};
+use bytes::Bytes;
+use cluster::{Peer, Transport, TransportError};
+use core_domain::{
+    Key, KvError, KvResult, NodeId, RangeId, Span, TableId, Timestamp, TxnId, WaitPolicy,
+};
+use parking_lot::Mutex;
+use replication::evaluate::{
+    BulkPart, Evaluator, Group, RangeError, RangeRequest, RangeResponse, TXN_EXPIRY, Victim,
+    WaitEdge,
+};
+use replication::{Leadership, RangeDescriptor, Replica, ReplicaPlace, SYSTEM_RANGE, Store};
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+/// A remote wait for a lock is renewed this often, so that no call stays open for ever.
+const LOCK_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// What an attempt gets that begins when the time is nearly over.
+const PATIENCE_MIN: Duration = Duration::from_millis(100);
+
+/// While a call is unanswered, how often to look whether its range has another leader.
+pub(crate) const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The nodes that are known, this one included.
+pub type PeerList = Arc<dyn Fn() -> Vec<Peer> + Send + Sync>;
+
+/// Times and sizes; simulation shrinks them.
+#[derive(Clone, Debug)]
+pub struct SendTuning {
+    /// How long a range may have no leader before its requests are refused.
+    pub unavailable_timeout: Duration,
+    /// How long one call may take.
+    pub call_timeout: Duration,
+    /// How long a commit whose outcome is unknown is asked for again.
+    pub outcome_timeout: Duration,
+    /// A range that takes more on the disk is split.
+    pub range_bytes_max: u64,
+    /// How often sizes are looked at.
+    pub size_check_interval: Duration,
+    /// A range that nobody has used for so long rests.
+    pub rest_after: Duration,
+}
+
+impl Default for SendTuning {
+    fn default() -> Self {
+        Self {
+            // As a rule an election is over by then.
+            unavailable_timeout: Duration::from_secs(2),
+            call_timeout: Duration::from_secs(1),
+            outcome_timeout: Duration::from_secs(10),
+            range_bytes_max: 512 << 20,
+            size_check_interval: Duration::from_secs(5),
+            rest_after: Duration::from_secs(5),
+        }
+    }
+}
+
+/// Who answered, after how many wrong turns and how long these took.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Served {
+    pub node: NodeId,
+    pub redirects: u32,
+    pub waited: Duration,
+}
+
+pub struct RangeSender {
+    pub(crate) store: Arc<Store>,
+    pub(crate) evaluator: Arc<Evaluator>,
+    pub(crate) transport: Arc<dyn Transport>,
+    peers: PeerList,
+    pub(crate) cache: RangeCache,
+    pub(crate) tuning: SendTuning,
+    /// Of the other nodes that have answered a closing.
+    pub(crate) heard: Mutex<HashMap<NodeId, Heard>>,
+    /// What they hear of this one.
+    pub(crate) vitals: Mutex<Vitals>,
+    /// Who else wants to know that a node has answered.
+    pub(crate) heartbeats: OnceLock<Box<dyn Fn(NodeId, bool) + Send + Sync>>,
+    /// Whether a transaction is this node's.
+    pub(crate) runs: OnceLock<Box<dyn Fn(TxnId) -> bool + Send + Sync>>,
+    pub(crate) started: Instant,
+    /// Calls made by way of another node.
+    pub(crate) detours: AtomicUsize,
+}
+
+/// Where one attempt goes.
+pub(crate) enum Target {
+    Here(Arc<dyn Group>),
+    There(ReplicaPlace),
+}
+
+/// What one attempt brought, besides an answer.
+pub(crate) enum Miss {
+    /// Nothing was done.
+    Not(String),
+    /// It may have been done.
+    Maybe(String),
+    /// It may have been done where it was asked; another node leads by now.
+    Moved(String),
+}
+
+impl RangeSender {
+    /// Serves this node's ranges to others from now on.
+    pub fn start(
+        store: Arc<Store>,
+        evaluator: Arc<Evaluator>,
+        transport: Arc<dyn Transport>,
+        peers: PeerList,
+        tuning: SendTuning,
+    ) -> Arc<Self> {
+        let sender = Arc::new(Self {
+            store,
+            evaluator,
+            transport,
+            peers,
+            cache: RangeCache::default(),
+            tuning,
+            heard: Mutex::default(),
+            vitals: Mutex::default(),
+            heartbeats: OnceLock::new(),
+            runs: OnceLock::new(),
+            started: Instant::now(),
+            detours: AtomicUsize::new(0),
+        });
+        let service = Arc::new(RangeService(Arc::downgrade(&sender)));
+        sender.transport.register(RANGE_SERVICE, service.clone());
+        sender.transport.register(ROWS_SERVICE, service);
+        sender
+    }
+
+    /// The waits in this node's queues; `again`: those of the last such call that go on.
+    pub(crate) fn own_waits(&self, again: bool) -> Vec<WaitEdge> {
+        self.evaluator.waits(again)
+    }
+
+    pub(crate) fn give_way(&self, victim: &Victim) {
+        self.evaluator.give_way(victim);
+    }
+
+    pub(crate) fn try_draw(&self) -> Option<core_domain::Timestamp> {
+        let system = self.store.group(SYSTEM_RANGE)?;
+        self.evaluator.try_draw(&*system)
+    }
+
+    pub(crate) fn led_here(&self) -> Vec<Arc<Replica>> {
+        let led = |replica: &Arc<Replica>| replica.leadership() != Leadership::Follower;
+        self.store.groups().into_iter().filter(led).collect()
+    }
+
+    /// The value of `key` at `at` and when it was committed, if it is led here and nothing has to be waited for.
+    pub(crate) fn try_get(
+        &self,
+        key: &Key,
+        at: Timestamp,
+    ) -> Option<Option<(Timestamp, Option<core_domain::Value>)>> {
+        let replica = self.store.group_at(key)?;
+        let version = self.evaluator.try_get(&*replica, key, at)?;
+        Some(version.map(|version| (version.commit, version.value)))
+    }
+
+    pub(crate) fn node(&self) -> NodeId {
+        self.store.node()
+    }
+
+    pub(crate) fn evaluator(&self) -> &Arc<Evaluator> {
+        &self.evaluator
+    }
+
+    /// Up to where all replicas here answer, so that a statement over any of them may have this snapshot. `None`:
+    /// there are none.
+    pub(crate) fn closed(&self) -> Option<Timestamp> {
+        let groups = self.store.groups();
+        groups.iter().map(|replica| self.evaluator.closed(&**replica)).min()
+    }
+
+    /// Up to where the replicas of `table` here answer; without any, up to where others are likely to.
+    pub(crate) fn closed_in(&self, table: TableId) -> Timestamp {
+        let closed = |replica: &Arc<Replica>| self.evaluator.closed(&**replica);
+        let (here, _) = self.store.groups_over(&Span::prefix(Key::table_prefix(table)));
+        let newest = || self.store.groups().iter().map(closed).max();
+        here.iter().map(closed).min().or_else(newest).unwrap_or(Timestamp::MAX)
+    }
+
+    /// Writes down up to where the replicas here answer, for this node's next life. Waits for the disk.
+    pub(crate) fn save_closed(&self) -> KvResult<()> {
+        let groups = self.store.groups();
+        self.evaluator.save_closed(groups.iter().map(|replica| &**replica as &dyn Group))
+    }
+
+    /// Whether this node leads `range`.
+    pub(crate) fn leadership(&self, range: RangeId) -> Leadership {
+        self.store.group(range).map_or(Leadership::Follower, |replica| replica.leadership())
+    }
+
+    /// The node that is believed to lead `range`.
+    pub(crate) fn led_by(&self, range: RangeId) -> Option<NodeId> {
+        let replica = self.store.group(range);
+        if replica.as_ref().is_some_and(|own| own.leadership() != Leadership::Follower) {
+            return Some(self.node());
+        }
+        let known = replica.and_then(|replica| replica.leader());
+        known.or_else(|| self.cache.leader(range)).map(|place| place.node)
+    }
+
+    pub(crate) fn others(&self) -> Vec<(NodeId, String)> {
+        Peer::others(&self.peers(), self.transport.local_address())
+    }
+
+    pub(crate) fn peers(&self) -> Vec<Peer> {
+        (self.peers)()
+    }
+
+    /// Sends to a range that is known by its id, the system range.
+    pub(crate) async fn to_range(
+        &self,
+        range: RangeId,
+        request: RangeRequest,
+    ) -> KvResult<RangeResponse> {
+        let descriptor = match self.store.group(range) {
+            Some(replica) => replica.descriptor(),
+            None => match self.cache.at(&Key::system("")).filter(|known| known.range == range) {
+                Some(known) => known,
+                None => {
+                    self.ask_peers(Envelope::LocateRange { range }).await;
+                    self.locate(&Key::system("")).await?
+                }
+            },
+        };
+        match self.send(&descriptor, request).await {
+            Ok((response, _)) => Ok(response),
+            Err(error) => Err(kv_error(descriptor.range, error)),
+        }
+    }
+
+    /// Sends `request` to the leader of `descriptor`'s range, wherever it is.
+    ///
+    /// # Errors
+    /// `WrongRange` (learnt from: locate again), `Intents`, `OutcomeUnknown` if it may have been
+    /// carried out, and `Kv`; `KvError::Unavailable` says that it was not.
+    pub(crate) async fn send(
+        &self,
+        descriptor: &RangeDescriptor,
+        request: RangeRequest,
+    ) -> Result<(RangeResponse, Served), RangeError> {
+        self.send_noting(descriptor, request, &AtomicBool::new(false)).await
+    }
+
+    /// The same, for what must not be done twice: `sent` is set once it may have been carried out, whatever comes
+    /// of later attempts.
+    pub(crate) async fn send_noting(
+        &self,
+        descriptor: &RangeDescriptor,
+        request: RangeRequest,
+        sent: &AtomicBool,
+    ) -> Result<(RangeResponse, Served), RangeError> {
+        let range = descriptor.range;
+        let asked = Instant::now();
+        let mut started = asked;
+        let (mut redirects, mut waited) = (0, Duration::ZERO);
+        let mut maybe = None;
+        let mut hint = None;
+        // The leader that was asked last had lost its majority.
+        let mut was_lost = false;
+        loop {
+            let begun = Instant::now();
+            let target = self.target(descriptor, hint.take(), redirects);
+            let miss = match target {
+                Some(target) => {
+                    let node = self.node_of(&target);
+                    let answer = self.attempt(range, target, &request, (asked, started)).await;
+                    let is_lost = matches!(answer, Ok(Err(RangeError::NoQuorum { .. })));
+                    let in_queue = wait_left(&request, asked).is_some() && !(was_lost && is_lost);
+                    was_lost = is_lost;
+                    if in_queue && begun.elapsed() > SILENCE {
+                        // So long it stood in a leader's queue.
+                        let until = match &answer {
+                            Ok(_) => Some(Instant::now()),
+                            Err(_) => self.heard.lock().get(&node).map(|heard| heard.at),
+                        };
+                        started = started.max(until.unwrap_or(begun));
+                    }
+                    match answer {
+                        Ok(Ok(response)) => {
+                            return Ok((response, Served { node, redirects, waited }));
+                        }
+                        Ok(Err(RangeError::NotLeader { leader, .. })) => {
+                            self.cache.learn_leader(range, leader.as_ref());
+                            hint = leader;
+                            Miss::Not("no replica that was asked leads".into())
+                        }
+                        Ok(Err(RangeError::NoQuorum { reason, .. })) => Miss::Not(reason),
+                        Ok(Err(RangeError::OutcomeUnknown { reason, .. })) => Miss::Maybe(reason),
+                        Ok(Err(RangeError::WrongRange { actual })) => {
+                            self.correct(range, actual.as_ref()).await;
+                            return Err(RangeError::WrongRange { actual });
+                        }
+                        Ok(Err(RangeError::Kv(KvError::LockTimeout { .. })))
+                            if wait_left(&request, asked).is_some() =>
+                        {
+                            // Only this call's share of the wait is over.
+                            started = Instant::now();
+                            continue;
+                        }
+                        Ok(Err(
+                            error @ (RangeError::Intents(_)
+                            | RangeError::Kv(_)
+                            | RangeError::NotClosed { .. }),
+                        )) => return Err(error),
+                        Err(miss) => miss,
+                    }
+                }
+                None => Miss::Not("no replica is known".into()),
+            };
+            redirects += 1;
+            if !matches!(miss, Miss::Not(_)) {
+                sent.store(true, Ordering::Relaxed);
+            }
+            let reason = match miss {
+                Miss::Not(reason) => reason,
+                Miss::Maybe(reason) => {
+                    maybe = Some(reason.clone());
+                    reason
+                }
+                Miss::Moved(reason) => {
+                    // The new leader gets its time, however long the old one was waited for.
+                    started = Instant::now();
+                    maybe = Some(reason.clone());
+                    reason
+                }
+            };
+            if started.elapsed() >= self.tuning.unavailable_timeout {
+                // Where it is now is asked next time, if there is anybody to ask.
+                if !self.reachable().is_empty() {
+                    self.cache.forget(range);
+                }
+                return Err(match maybe {
+                    Some(reason) if has_effects(&request) => {
+                        RangeError::OutcomeUnknown { range, reason }
+                    }
+                    _ => KvError::Unavailable { range, reason: self.explain(descriptor, &reason) }
+                        .into(),
+                });
+            }
+            // Two nodes that each believe that the other leads are given time to learn.
+            match hint.is_none() {
+                true => tokio::time::sleep(Duration::from_millis(10 << redirects.min(3))).await,
+                false if redirects > 2 => tokio::time::sleep(Duration::from_millis(2)).await,
+                false => {}
+            }
+            waited += begun.elapsed();
+        }
+    }
+
+    fn node_of(&self, target: &Target) -> NodeId {
+        match target {
+            Target::Here(_) => self.store.node(),
+            Target::There(place) => place.node,
+        }
+    }
+
+    /// The leader if known, else one replica after the other.
+    pub(crate) fn target(
+        &self,
+        descriptor: &RangeDescriptor,
+        hint: Option<ReplicaPlace>,
+        attempt: u32,
+    ) -> Option<Target> {
+        let local = self.store.group(descriptor.range);
+        if let Some(replica) = &local
+            && replica.leadership() != Leadership::Follower
+        {
+            return Some(Target::Here(replica.clone()));
+        }
+        let own = self.store.node();
+        let believed = hint
+            .or_else(|| local.as_ref().and_then(|replica| replica.leader()))
+            .or_else(|| self.cache.leader(descriptor.range))
+            .filter(|place| place.node != own);
+        // Every third attempt goes round, in case what is believed is wrong.
+        if let Some(place) = believed
+            && attempt % 3 != 2
+        {
+            return Some(Target::There(self.where_now(place)));
+        }
+        let others: Vec<&ReplicaPlace> =
+            descriptor.voters().filter(|place| place.node != own).collect();
+        if others.is_empty() {
+            return local.map(|replica| Target::Here(replica as Arc<dyn Group>));
+        }
+        // One that hangs would use up the time. Should it lead, the others say so.
+        let heard = others.iter().copied().filter(|place| !self.is_silent(place.node));
+        let heard: Vec<&ReplicaPlace> = heard.collect();
+        let others = if heard.is_empty() { others } else { heard };
+        let place = others[attempt as usize % others.len()].clone();
+        Some(Target::There(self.where_now(place)))
+    }
+
+    /// `asked` is when the request was made; `started`, since when a leader is looked for.
+    async fn attempt(
+        &self,
+        range: RangeId,
+        target: Target,
+        request: &RangeRequest,
+        (asked, started): (Instant, Instant),
+    ) -> Result<Result<RangeResponse, RangeError>, Miss> {
+        match target {
+            Target::Here(group) => {
+                self.evaluator.count_request(range, None, weight(request));
+                let asks_others = matches!(request, RangeRequest::Confirmed(_))
+                    || !matches!(group.leadership(), Leadership::Serving { .. });
+                if asks_others && let Some(left) = self.patience(request, started) {
+                    // It waits for a quorum first.
+                    let answer = Box::pin(self.evaluator.execute(&group, request.clone()));
+                    let answer = tokio::time::timeout(left, answer).await;
+                    return answer.map_err(|_| Miss::Not("no quorum answers".into()));
+                }
+                Ok(self.evaluator.execute(&group, request.clone()).await)
+            }
+            // Boxed, since the local way is copied with the room that this one takes.
+            Target::There(place) => {
+                Box::pin(self.attempt_there(range, place, request, (asked, started))).await
+            }
+        }
+    }
+
+    /// How long the answer to a question that costs a leader nothing is waited for; `None`: others take
+    /// their time.
+    fn patience(&self, request: &RangeRequest, started: Instant) -> Option<Duration> {
+        is_quick(request).then(|| self.left(started))
+    }
+
+    fn left(&self, started: Instant) -> Duration {
+        let left = self.tuning.unavailable_timeout.saturating_sub(started.elapsed());
+        left.max(PATIENCE_MIN)
+    }
+
+    async fn attempt_there(
+        &self,
+        range: RangeId,
+        place: ReplicaPlace,
+        request: &RangeRequest,
+        (asked, started): (Instant, Instant),
+    ) -> Result<Result<RangeResponse, RangeError>, Miss> {
+        let patience = self.patience(request, started).unwrap_or(Duration::MAX);
+        let is_in_queue = wait_left(request, asked).is_some() && !has_effects(request);
+        let (request, timeout) = self.for_the_road(request, asked);
+        let mut timeout = timeout.min(patience);
+        let is_lost = || self.is_silent(place.node) && self.detour(&place.address).is_none();
+        if is_in_queue && is_lost() {
+            timeout = timeout.min(self.left(started));
+        }
+        let service = if has_rows(&request) { ROWS_SERVICE } else { RANGE_SERVICE };
+        let is_replicated = has_effects(&request);
+        let payload = encode(&Envelope::Execute { range, from: self.node(), request });
+        if is_replicated {
+            // The leader sends as much to its followers before it answers.
+            timeout += replication::transfer_time(payload.len());
+        }
+        let reply = tokio::select! {
+            biased;
+            reply = self.call_service(&place.address, service, payload, timeout) => reply?,
+            miss = self.another_leader(range, place.node) => return Err(miss),
+            () = self.falls_silent(place.node), if is_in_queue => {
+                return Err(Miss::Maybe(format!("{} has fallen silent", place.node)));
+            }
+        };
+        match reply {
+            Reply::Executed(result) => Ok(result),
+            _ => Err(Miss::Maybe(format!("{} answered another question", place.node))),
+        }
+    }
+
+    /// Ends once the replica here, or another node if there is none, hears of a new leader that is not on `node`. A
+    /// node that hangs keeps its connections: without this, its calls would be waited for until they time out.
+    async fn another_leader(&self, range: RangeId, node: NodeId) -> Miss {
+        let led_by = || match self.store.group(range) {
+            Some(replica) => replica.leader(),
+            // Hearsay: not while the node itself is heard.
+            None => self.cache.leader(range).filter(|_| self.is_silent(node)),
+        };
+        let before = led_by().map(|place| place.node);
+        loop {
+            tokio::time::sleep(LEADER_CHECK_INTERVAL).await;
+            if self.store.group(range).is_none() && self.is_silent(node) {
+                self.ask_peers(Envelope::LocateRange { range }).await;
+            }
+            let now = led_by().map(|place| place.node);
+            let Some(leader) = now.filter(|leader| *leader != node) else { continue };
+            let reason = format!("{node} does not answer, and {leader} leads now");
+            if now != before {
+                return Miss::Moved(reason);
+            }
+            // It was asked on a guess, or by the word of one who had not heard of the election.
+            if self.is_silent(node) && !self.is_silent(leader) {
+                return Miss::Maybe(reason);
+            }
+        }
+    }
+
+    pub(crate) async fn call(
+        &self,
+        address: &str,
+        payload: Bytes,
+        timeout: Duration,
+    ) -> Result<Reply, Miss> {
+        self.call_service(address, RANGE_SERVICE, payload, timeout).await
+    }
+
+    async fn call_service(
+        &self,
+        address: &str,
+        service: &'static str,
+        payload: Bytes,
+        timeout: Duration,
+    ) -> Result<Reply, Miss> {
+        if let Some(between) = self.detour(address) {
+            return Box::pin(self.relay(&between, address, service, payload, timeout)).await;
+        }
+        let answer = self.transport.call(address, service, payload, timeout).await;
+        match answer {
+            Ok(bytes) => decode(&bytes).map_err(Miss::Maybe),
+            Err(error @ (TransportError::Unreachable { .. } | TransportError::Refused { .. })) => {
+                Err(Miss::Not(error.to_string()))
+            }
+            Err(error @ TransportError::TimedOut { .. }) => Err(Miss::Maybe(error.to_string())),
+        }
+    }
+
+    /// The request as another node gets it, and how long to wait for the answer.
+    fn for_the_road(&self, request: &RangeRequest, asked: Instant) -> (RangeRequest, Duration) {
+        let left = wait_left(request, asked).unwrap_or_default();
+        let mut request = request.clone();
+        let mut timeout = self.tuning.call_timeout;
+        match &mut request {
+            RangeRequest::Lock { wait: WaitPolicy::Wait(limit), .. } => {
+                let wait = left.min(LOCK_WAIT_MAX);
+                *limit = Some(wait);
+                timeout += wait;
+            }
+            RangeRequest::BulkWrite(BulkPart { wait: WaitPolicy::Wait(limit), .. }) => {
+                let wait = left.min(LOCK_WAIT_MAX);
+                *limit = Some(wait);
+                timeout = self.tuning.outcome_timeout + wait;
+            }
+            // A new leader hears first what is held.
+            RangeRequest::Lock { keys, .. } if keys.first().is_some_and(Key::is_advisory) => {
+                timeout += TXN_EXPIRY;
+            }
+            RangeRequest::Commit { .. }
+            | RangeRequest::CommitValidated(_)
+            | RangeRequest::Validate { .. }
+            | RangeRequest::PrewriteAsync(_)
+            | RangeRequest::ConcludeAsync { .. }
+            | RangeRequest::SettleSecondaries { .. }
+            | RangeRequest::PushTxn { .. }
+            | RangeRequest::Prewrite { .. }
+            | RangeRequest::CommitPrimary { .. }
+            | RangeRequest::Resolve { .. }
+            | RangeRequest::Rollback { .. }
+            | RangeRequest::BulkWrite(_)
+            | RangeRequest::BulkPrepare { .. }
+            | RangeRequest::BulkCommit { .. }
+            | RangeRequest::BulkDecide { .. }
+            | RangeRequest::Fence { .. }
+            | RangeRequest::SettleFence { .. }
+            | RangeRequest::Erase { .. }
+            | RangeRequest::QueryTxn { .. }
+            | RangeRequest::MoveMarks { .. }
+            | RangeRequest::FindIntents { .. }
+            | RangeRequest::FindTxn { .. } => timeout = self.tuning.outcome_timeout,
+            RangeRequest::Confirmed(inner) => {
+                let (inner, timeout) = self.for_the_road(inner, asked);
+                return (RangeRequest::Confirmed(Box::new(inner)), timeout);
+            }
+            RangeRequest::Lock { .. }
+            | RangeRequest::Get { .. }
+            | RangeRequest::GetVersion { .. }
+            | RangeRequest::Scan { .. }
+            | RangeRequest::OwnGet { .. }
+            | RangeRequest::OwnScan { .. }
+            | RangeRequest::Release { .. }
+            | RangeRequest::ReleaseKeys { .. }
+            | RangeRequest::Reassert { .. }
+            | RangeRequest::ReportWaits(_)
+            | RangeRequest::ListWaits
+            | RangeRequest::WeakenKeys { .. }
+            | RangeRequest::Heartbeat { .. }
+            | RangeRequest::Report { .. }
+            | RangeRequest::Draw { .. } => {}
+        }
+        (request, timeout)
+    }
+
+    /// Why a range is unavailable, with the replicas that are missing.
+    fn explain(&self, descriptor: &RangeDescriptor, reason: &str) -> String {
+        let known = self.peers();
+        let heard = self.heard.lock();
+        let is_silent = |node: NodeId| {
+            !known.iter().any(|peer| peer.node == node)
+                || heard.get(&node).is_some_and(Heard::is_silent)
+        };
+        let missing: Vec<String> = descriptor
+            .voters()
+            .filter(|place| place.node != self.store.node() && is_silent(place.node))
+            .map(|place| format!("{} on {} ({})", place.replica, place.node, place.address))
+            .collect();
+        match missing.is_empty() {
+            true => reason.to_owned(),
+            false => format!("{reason}; missing replicas: {}", missing.join(", ")),
+        }
+    }
+}
+
+/// As how many requests it counts where leaders go to who asks most.
+pub(crate) fn weight(request: &RangeRequest) -> u64 {
+    match request {
+        RangeRequest::Confirmed(inner) => weight(inner),
+        RangeRequest::Draw { count, .. } => u64::from(*count),
+        _ => 1,
+    }
+}
+
+/// Whether it costs a leader nothing.
+fn is_quick(request: &RangeRequest) -> bool {
+    let request = match request {
+        RangeRequest::Confirmed(inner) => inner,
+        request => request,
+    };
+    matches!(
+        request,
+        RangeRequest::Draw { .. }
+            | RangeRequest::Get { .. }
+            | RangeRequest::GetVersion { .. }
+            | RangeRequest::Scan { .. }
+            | RangeRequest::OwnGet { .. }
+            | RangeRequest::OwnScan { .. }
+    )
+}
+
+/// Whether the answer is many rows, as a rule.
+fn has_rows(request: &RangeRequest) -> bool {
+    match request {
+        RangeRequest::Confirmed(inner) => has_rows(inner),
+        RangeRequest::Scan { .. } | RangeRequest::OwnScan { .. } => true,
+        RangeRequest::Get { keys, .. } | RangeRequest::OwnGet { keys, .. } => keys.len() > 1,
+        _ => false,
+    }
+}
+
+/// What is left of a wait for a lock that began at `since`; `None` if nothing is, or it is no wait.
+fn wait_left(request: &RangeRequest, since: Instant) -> Option<Duration> {
+    match request {
+        RangeRequest::Confirmed(inner) => wait_left(inner, since),
+        RangeRequest::Lock { wait: WaitPolicy::Wait(limit), .. }
+        | RangeRequest::BulkWrite(BulkPart { wait: WaitPolicy::Wait(limit), .. }) => match limit {
+            None => Some(Duration::MAX),
+            Some(limit) => limit.checked_sub(since.elapsed()),
+        },
+        _ => None,
+    }
+}
+
+/// Whether it matters if a request was carried out without an answer.
+fn has_effects(request: &RangeRequest) -> bool {
+    match request {
+        RangeRequest::Commit { .. }
+        | RangeRequest::CommitValidated(_)
+        | RangeRequest::PrewriteAsync(_)
+        | RangeRequest::ConcludeAsync { .. }
+        | RangeRequest::SettleSecondaries { .. }
+        | RangeRequest::Prewrite { .. }
+        | RangeRequest::CommitPrimary { .. }
+        | RangeRequest::Resolve { .. }
+        | RangeRequest::Rollback { .. }
+        | RangeRequest::BulkWrite(_)
+        | RangeRequest::BulkPrepare { .. }
+        | RangeRequest::BulkCommit { .. }
+        | RangeRequest::BulkDecide { .. }
+        | RangeRequest::Erase { .. } => true,
+        RangeRequest::Confirmed(inner) => has_effects(inner),
+        RangeRequest::Get { .. }
+        | RangeRequest::GetVersion { .. }
+        | RangeRequest::Scan { .. }
+        | RangeRequest::OwnGet { .. }
+        | RangeRequest::OwnScan { .. }
+        | RangeRequest::Lock { .. }
+        // Raised again it is the same, and it goes with its transaction.
+        | RangeRequest::Fence { .. }
+        | RangeRequest::SettleFence { .. }
+        | RangeRequest::QueryTxn { .. }
+        | RangeRequest::PushTxn { .. }
+        | RangeRequest::Validate { .. }
+        | RangeRequest::FindTxn { .. }
+        | RangeRequest::Release { .. }
+        | RangeRequest::ReleaseKeys { .. }
+        | RangeRequest::Reassert { .. }
+        | RangeRequest::ReportWaits(_)
+        | RangeRequest::ListWaits
+        | RangeRequest::WeakenKeys { .. }
+        | RangeRequest::Heartbeat { .. }
+        | RangeRequest::Report { .. }
+        | RangeRequest::MoveMarks { .. }
+        | RangeRequest::FindIntents { .. }
+        | RangeRequest::Draw { .. } => false,
+    }
+}
+
+/// For senders that do not tell outcomes apart.
+pub(crate) fn kv_error(range: RangeId, error: RangeError) -> KvError {
+    match error {
+        RangeError::Kv(error) => error,
+        RangeError::NotLeader { .. }
+        | RangeError::WrongRange { .. }
+        | RangeError::Intents(_)
+        | RangeError::NoQuorum { .. }
+        | RangeError::NotClosed { .. }
+        | RangeError::OutcomeUnknown { .. } => {
+            KvError::Unavailable { range, reason: error.to_string() }
+        }
+    }
+}

@@ -1,0 +1,357 @@
+//! Reads that need no leader: a statement takes the newest snapshot that the replicas here can serve together.
+//!
+//! ```text
+//! the spans that it reads ─▶ the lowest closed timestamp of their replicas here (closing.rs)
+//! below the session's token? ─▶ the leaders close now, and this node waits to have applied it
+//! slow to? ─▶ the leaders answer instead, if they can
+//! ```
+//!
+//! A range that is led here is no obstacle to a causal read: its leader answers at any timestamp. Where
+//! nothing was ever closed, as on a node that is alone, statements read as strong ones do.
+//!
+//! What was closed before a node was started again serves for as long as it hears no leader.
+
+use crate::routing::heard::SILENCE;
+use crate::timestamp::closing::{CLOSE_WAIT_MAX, PAUSE};
+use crate::txn::coordinator::Shared;
+use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::{
+    ConsistencyLevel, Key, KvError, KvResult, NodeId, PointRead, ReadWish, Span, Timestamp,
+    WriteBuffer,
+};
+use futures::stream::{self, StreamExt};
+use replication::evaluate::{Group, RangeError, RangeRequest, RangeResponse};
+use replication::{Leadership, RangeDescriptor, Replica, SYSTEM_RANGE};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+/// So long a provisional writer waits until it sees what its session has written through Raft.
+const OWN_WAIT_MAX: Duration = Duration::from_millis(100);
+/// A replica that lags more than this is not asked while there is a leader.
+const LEFT_BEHIND: Duration = Duration::from_secs(5);
+/// Calls under way to learn up to where replicas elsewhere answer.
+const ASKED_AT_ONCE: usize = 64;
+
+impl Shared {
+    /// The lowest snapshot that is as wished, if the oracle need not be asked for it.
+    pub(crate) fn lowest(&self, wish: &ReadWish) -> Option<Timestamp> {
+        let after = match wish.level {
+            ConsistencyLevel::Causal if !is_planted(PlantedBug::TokenIsIgnored) => wish.after,
+            _ => Timestamp::ZERO,
+        };
+        let after = after.max(wish.floor);
+        match wish.staleness_max {
+            None => Some(after),
+            Some(bound) => Some(self.draws.lock().within(bound, Instant::now())?.max(after)),
+        }
+    }
+
+    /// `Duration::MAX`: this node has not heard of the oracle since its start, and has no other clock.
+    pub(crate) fn staleness(&self, at: Timestamp) -> Duration {
+        self.draws.lock().staleness(at, Instant::now()).unwrap_or(Duration::MAX)
+    }
+
+    /// The newest snapshot of `spans` that the replicas here serve together, no older than wished, and its
+    /// age; `None`: read as a strong statement does.
+    ///
+    /// # Errors
+    /// `Behind`.
+    pub(crate) async fn near_snapshot(
+        &self,
+        wish: &ReadWish,
+        spans: &[Span],
+    ) -> KvResult<Option<(Timestamp, Duration)>> {
+        if self.alone.load(Ordering::Acquire) {
+            return Ok(None);
+        }
+        let is_first = self.draws.lock().seek();
+        if is_first {
+            // Without one timestamp of its own, a node can date nothing.
+            let _ = tokio::time::timeout(SILENCE / 2, self.draw_noted()).await;
+        }
+        let after = match self.lowest(wish) {
+            Some(after) => after,
+            None => self.draw_noted().await.map_err(|error| {
+                let bound = wish.staleness_max.unwrap_or_default();
+                KvError::Behind(format!("no snapshot within max_staleness {bound:?}: {error}"))
+            })?,
+        };
+        let ceiling = wish.ceiling.unwrap_or(Timestamp::MAX);
+        if after > ceiling {
+            let text = format!("the schema is known here up to {ceiling}, and not at {after}");
+            return Err(KvError::Behind(text));
+        }
+        let hand_off = self.hand_off.get().filter(|_| wish.level == ConsistencyLevel::Eventual);
+        // Readers here lay these on top no more. Asked again at the end, since more may be forgotten meanwhile.
+        let forgotten =
+            || hand_off.map(|log| log.forgotten_in(spans)).unwrap_or_default().min(ceiling);
+        let after = after.max(forgotten());
+        let dated = |at: Option<Timestamp>| {
+            let at = at.map(|at| at.max(after).max(forgotten()).min(ceiling));
+            let at = at.filter(|at| *at != Timestamp::ZERO)?;
+            Some((at, self.staleness(at)))
+        };
+        let mut replicas = Vec::new();
+        let mut all_here = true;
+        for span in spans {
+            let (here, complete) = self.sender.store.groups_over(span);
+            replicas.extend(here);
+            all_here &= complete;
+        }
+        if spans.is_empty() {
+            // No rows of tables: nothing that would have to be waited for.
+            let system = self.sender.store.group(SYSTEM_RANGE);
+            let system = system.map(|replica| self.sender.evaluator().closed(&*replica));
+            return Ok(dated(self.likely_elsewhere().into_iter().chain(system).min()));
+        }
+        if replicas.iter().any(|replica| self.serves(replica, after) == Timestamp::ZERO) {
+            return Ok(None);
+        }
+        let together = |replicas: &[Arc<Replica>]| {
+            replicas.iter().map(|replica| self.serves(replica, after)).min()
+        };
+        let mut upto = match together(&replicas) {
+            Some(upto) if upto < after => {
+                if !self.reach_or_lead(&replicas, after, wish.wait_max).await? {
+                    return Ok(None);
+                }
+                together(&replicas)
+            }
+            upto => upto,
+        };
+        if !all_here || replicas.is_empty() {
+            upto = upto.into_iter().chain(self.served_elsewhere(spans).await).min();
+        }
+        Ok(dated(upto))
+    }
+
+    /// What others serve is not known here: this they are likely to have by now.
+    fn likely_elsewhere(&self) -> Option<Timestamp> {
+        self.draws.lock().settled()
+    }
+
+    /// Up to where the nearest replicas of `spans` answer, as far as there are none here: a range without a leader
+    /// stays where it is.
+    async fn served_elsewhere(&self, spans: &[Span]) -> Option<Timestamp> {
+        let mut elsewhere = BTreeMap::new();
+        for span in spans {
+            let mut next = Some(span.start.clone());
+            while let Some(key) = next {
+                let Ok(descriptor) = self.sender.locate(&key).await else { break };
+                let end = &descriptor.span.end;
+                let is_last = end.is_empty() || (!span.end.is_empty() && *end >= span.end);
+                next = (!is_last).then(|| end.clone());
+                if self.sender.store.group(descriptor.range).is_none() {
+                    elsewhere.insert(descriptor.range, descriptor);
+                }
+            }
+        }
+        let asked: Vec<_> = elsewhere.values().map(|range| self.served_nearest(range)).collect();
+        let served: Vec<_> = stream::iter(asked).buffer_unordered(ASKED_AT_ONCE).collect().await;
+        served.into_iter().flatten().chain(self.likely_elsewhere()).min()
+    }
+
+    /// Up to where a replica here answers, or `after` if that is more and it leads.
+    pub(crate) fn serves(&self, replica: &Arc<Replica>, after: Timestamp) -> Timestamp {
+        let closed = self.sender.evaluator().closed(&**replica);
+        if self.is_outdated(replica, closed, self.staleness(closed)) {
+            return Timestamp::ZERO;
+        }
+        match replica.leadership() {
+            // Where nothing was ever closed, statements are strong.
+            Leadership::Serving { .. } if closed > Timestamp::ZERO => closed.max(after),
+            _ => closed,
+        }
+    }
+
+    /// Whether there is a leader to ask instead of a replica that may have hours to catch up on: `at` was
+    /// closed before this node was started, or its leader has gone on without it.
+    fn is_outdated(&self, replica: &Replica, at: Timestamp, staleness: Duration) -> bool {
+        let evaluator = self.sender.evaluator();
+        let has_more = || {
+            let promised = evaluator.promised(replica.range()).physical_ms();
+            promised.saturating_sub(at.physical_ms()) > LEFT_BEHIND.as_millis() as u64
+        };
+        let is_left_behind = staleness > LEFT_BEHIND && has_more();
+        if at > evaluator.closed_before_start() && !is_left_behind {
+            return false;
+        }
+        let has_oracle = self.draws.lock().within(SILENCE, Instant::now()).is_some();
+        // One that was removed does not know who leads.
+        let leader = self.sender.led_by(replica.range());
+        has_oracle && leader.map_or(is_left_behind, |node| self.hears(node))
+    }
+
+    fn hears(&self, node: NodeId) -> bool {
+        let heard = self.sender.heard.lock();
+        node == self.sender.node() || heard.get(&node).is_some_and(|heard| !heard.is_silent())
+    }
+
+    fn has_leader(&self, replica: &Replica) -> bool {
+        self.sender.led_by(replica.range()).is_some_and(|node| self.hears(node))
+    }
+
+    /// As [`reach`](Self::reach); false: they do not, or are slow to, and leaders can be asked. Something undecided
+    /// may hold a replica back that a leader would clear away.
+    async fn reach_or_lead(
+        &self,
+        replicas: &[Arc<Replica>],
+        at: Timestamp,
+        wait_max: Duration,
+    ) -> KvResult<bool> {
+        let reached = tokio::select! {
+            biased;
+            reached = self.reach(replicas, at, wait_max) => reached,
+            () = self.leaders_answer(replicas) => return Ok(false),
+        };
+        let Err(behind) = reached else { return Ok(true) };
+        match tokio::time::timeout(CLOSE_WAIT_MAX, self.draw_noted()).await {
+            Ok(Ok(_)) => Ok(false),
+            Ok(Err(_)) | Err(_) => Err(behind),
+        }
+    }
+
+    /// Ends when `replicas` have been waited for long enough, and the oracle and their leaders are in reach.
+    async fn leaders_answer(&self, replicas: &[Arc<Replica>]) {
+        loop {
+            tokio::time::sleep(self.own_patience()).await;
+            let Ok(at) = self.draw_noted().await else { continue };
+            // Each is asked: that its node is heard does not say that it has a majority.
+            let asked = replicas.iter().map(|replica| async move {
+                let nothing = RangeRequest::Get { keys: Vec::new(), at };
+                self.sender.send(&replica.descriptor(), nothing).await
+            });
+            if futures::future::try_join_all(asked).await.is_ok() {
+                return;
+            }
+        }
+    }
+
+    /// An eventual session that writes to what it has written through Raft would be in conflict with itself. So the
+    /// replicas here get as far as `at` first, if that takes but a moment. Whether they do.
+    pub(crate) async fn seek_own(&self, at: Timestamp, spans: &[Span]) -> bool {
+        if self.alone.load(Ordering::Acquire) {
+            return false;
+        }
+        let mut replicas = Vec::new();
+        for span in spans {
+            let (here, all_here) = self.sender.store.groups_over(span);
+            if !all_here {
+                return false;
+            }
+            replicas.extend(here);
+        }
+        let is_hopeless = {
+            let mut missed = self.own_missed.lock();
+            missed.retain(|_, since| since.elapsed() < SILENCE);
+            let is_missed = |replica: &Arc<Replica>| missed.contains_key(&replica.range());
+            replicas.iter().any(|replica| is_missed(replica) || !self.has_leader(replica))
+        };
+        if is_hopeless {
+            return false;
+        }
+        let reached = self.reach(&replicas, at, OWN_WAIT_MAX).await.is_ok();
+        if !reached {
+            let behind = replicas.iter().filter(|replica| self.serves(replica, at) < at);
+            let missed = behind.map(|replica| (replica.range(), Instant::now()));
+            self.own_missed.lock().extend(missed);
+        }
+        reached
+    }
+
+    /// Waits until the replicas, which are here, answer at `at`.
+    async fn reach(
+        &self,
+        replicas: &[Arc<Replica>],
+        at: Timestamp,
+        wait_max: Duration,
+    ) -> KvResult<()> {
+        let started = Instant::now();
+        loop {
+            let mut behind = replicas.iter().filter(|replica| self.serves(replica, at) < at);
+            let Some(first) = behind.next() else { return Ok(()) };
+            let waited = started.elapsed();
+            if waited >= wait_max {
+                return Err(KvError::Behind(format!(
+                    "range {} has not reached {at} on {} within {wait_max:?}: it is at {}",
+                    first.range(),
+                    self.sender.node(),
+                    self.serves(first, at)
+                )));
+            }
+            let evaluator = self.sender.evaluator();
+            let unpromised = [first].into_iter().chain(behind);
+            let unpromised =
+                unpromised.filter(|replica| evaluator.promised(replica.range()) < at).cloned();
+            let asked = self.ask_to_close(unpromised.collect(), at);
+            if tokio::time::timeout(wait_max - waited, asked).await.is_ok() {
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+    }
+
+    /// Answers a read at `at` from the nearest replica that can; `None`: ask the leader.
+    ///
+    /// # Errors
+    /// `Behind` in `Kv`, `WrongRange`, of the disk.
+    pub(crate) async fn read_near(
+        &self,
+        descriptor: &RangeDescriptor,
+        request: &RangeRequest,
+        at: Timestamp,
+        wish: &ReadWish,
+    ) -> Result<Option<(RangeResponse, NodeId)>, RangeError> {
+        let here = self.sender.node();
+        // One that waits for its first snapshot has no span.
+        let replica = self.sender.store.group(descriptor.range);
+        if let Some(replica) = replica.filter(|replica| !replica.descriptor().span.is_empty()) {
+            let group: Arc<dyn Group> = replica.clone();
+            let read = || match self.sender.evaluator().read_closed(&group, request) {
+                Ok(response) => Ok(Some((response, here))),
+                Err(RangeError::NotClosed { .. }) => Ok(None),
+                Err(error) => Err(error),
+            };
+            let answer = read()?;
+            if answer.is_some()
+                || wish.level == ConsistencyLevel::Strong
+                || matches!(replica.leadership(), Leadership::Serving { .. })
+            {
+                return Ok(answer);
+            }
+            return match self.reach_or_lead(&[replica], at, wish.wait_max).await? {
+                true => read(),
+                false => Ok(None),
+            };
+        }
+        match wish.level {
+            ConsistencyLevel::Strong => Ok(None),
+            _ => Ok(self.read_elsewhere(descriptor, request).await),
+        }
+    }
+
+    /// Provisional writes are part of what eventual readers see.
+    pub(crate) fn hints(&self, wish: &ReadWish, at: Timestamp) -> Option<Arc<WriteBuffer>> {
+        self.hand_off.get().filter(|_| wish.level == ConsistencyLevel::Eventual)?.overlay_at(at)
+    }
+
+    /// The newest that the replica here has of `key`, if that is as wished.
+    pub(crate) fn try_get_near(&self, key: &Key, wish: &ReadWish) -> Option<PointRead> {
+        if self.alone.load(Ordering::Acquire) || wish.ceiling.is_some() {
+            return None;
+        }
+        let after = self.lowest(wish)?;
+        let replica = self.sender.store.group_at(key)?;
+        let (at, version) = self.sender.evaluator().try_get_closed(&*replica, key, after)?;
+        let staleness = self.staleness(at);
+        if self.is_outdated(&replica, at, staleness) {
+            return None;
+        }
+        let (seen, value) =
+            version.map(|version| (version.commit, version.value)).unwrap_or_default();
+        let (node, served) = (self.sender.node(), wish.level);
+        let (waited, redirects) = Default::default();
+        Some(PointRead { value, at, seen, node, served, staleness, waited, redirects })
+    }
+}

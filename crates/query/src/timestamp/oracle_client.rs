@@ -1,0 +1,210 @@
+//! Timestamps from the oracle.
+//!
+//! Where the oracle is led here, a draw is a few atomic loads and a mutex. Elsewhere, concurrent
+//! draws share one call; a draw joins only a call that is not yet sent (protocol.md, rule 12), or
+//! it could get a number older than its own question. While a call is under way the next draws gather,
+//! but not for long: over a distance, calls overlap. Draws that a majority confirms have batches of their
+//! own.
+
+use crate::routing::sender::RangeSender;
+use crate::txn::transaction::surprise;
+use async_trait::async_trait;
+use core_domain::{KvError, KvResult, Timestamp};
+use parking_lot::Mutex;
+use replication::SYSTEM_RANGE;
+use replication::evaluate::{RangeRequest, RangeResponse, TimestampSource};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+/// A draw waits so long for the call before it: its oracle is far away, or does not answer at all.
+const GATHERING_MAX: Duration = Duration::from_millis(5);
+/// Calls beside the one that is under way.
+const BESIDES_MAX: usize = 16;
+
+pub struct OracleClient {
+    sender: Arc<RangeSender>,
+    batch: Arc<Mutex<Batch>>,
+    confirmed: Arc<Mutex<Batch>>,
+    /// When the catalog has changed, as answers from elsewhere say.
+    catalog: Arc<AtomicU64>,
+}
+
+#[derive(Default)]
+struct Batch {
+    /// Not yet sent: how many timestamps each wants.
+    waiting: Vec<(u32, oneshot::Sender<KvResult<Timestamp>>)>,
+    /// All draws until now, and those of them that were sent.
+    asked: u64,
+    sent: u64,
+    under_way: bool,
+    besides: usize,
+    /// A majority confirms that the oracle still was one.
+    by_quorum: bool,
+}
+
+impl OracleClient {
+    pub fn new(sender: Arc<RangeSender>) -> Arc<Self> {
+        let confirmed = Arc::new(Mutex::new(Batch { by_quorum: true, ..Batch::default() }));
+        Arc::new(Self { sender, batch: Arc::default(), confirmed, catalog: Arc::default() })
+    }
+
+    /// When the catalog has changed before the last draw, or later.
+    pub fn catalog_changed(&self) -> Timestamp {
+        let heard = Timestamp(self.catalog.load(Ordering::Acquire));
+        heard.max(self.sender.evaluator().catalog_changed())
+    }
+
+    pub(crate) fn hear_of_catalog(&self, changed: Timestamp) {
+        self.catalog.fetch_max(changed.0, Ordering::AcqRel);
+    }
+
+    /// A timestamp greater than every one whose draw had ended when this one began.
+    pub async fn draw(&self) -> KvResult<Timestamp> {
+        if let Some(drawn) = self.sender.try_draw() {
+            return Ok(drawn);
+        }
+        self.draw_with(&self.batch, 1).await
+    }
+
+    /// As [`draw`](Self::draw), also if a lease should have lasted too long.
+    pub async fn draw_confirmed(&self) -> KvResult<Timestamp> {
+        self.draw_with(&self.confirmed, 1).await
+    }
+
+    /// One or the other.
+    pub async fn draw_by(&self, quorum: bool) -> KvResult<Timestamp> {
+        match quorum {
+            true => self.draw_confirmed().await,
+            false => self.draw().await,
+        }
+    }
+
+    /// Where a change of the schema is to be committed in two phases: whoever draws after it hears of that.
+    pub async fn draw_change(&self, quorum: bool) -> KvResult<Timestamp> {
+        let draw = RangeRequest::Draw { count: 1, changes: true };
+        let request = if quorum { RangeRequest::Confirmed(Box::new(draw)) } else { draw };
+        match self.sender.to_range(SYSTEM_RANGE, request).await? {
+            RangeResponse::Drawn { first, catalog } => {
+                self.hear_of_catalog(catalog);
+                Ok(first)
+            }
+            other => Err(surprise("a draw", &other)),
+        }
+    }
+
+    /// Two different ones, ascending, by one question.
+    pub async fn draw_two_by(&self, quorum: bool) -> KvResult<[Timestamp; 2]> {
+        if !quorum
+            && let Some(first) = self.sender.try_draw()
+            && let Some(second) = self.sender.try_draw()
+        {
+            return Ok([first, second]);
+        }
+        let batch = if quorum { &self.confirmed } else { &self.batch };
+        let first = self.draw_with(batch, 2).await?;
+        Ok([first, first.next()])
+    }
+
+    /// The first of `count` consecutive ones.
+    async fn draw_with(&self, shared: &Arc<Mutex<Batch>>, count: u32) -> KvResult<Timestamp> {
+        let (answer, mut answered) = oneshot::channel();
+        let number = {
+            let mut batch = shared.lock();
+            batch.waiting.push((count, answer));
+            batch.asked += 1;
+            if !batch.under_way {
+                batch.under_way = true;
+                tokio::spawn(draw_batches(self.line(), shared.clone()));
+            }
+            batch.asked
+        };
+        let answer = match tokio::time::timeout(GATHERING_MAX, &mut answered).await {
+            Ok(answer) => answer,
+            Err(_) => {
+                let is_stuck = {
+                    let mut batch = shared.lock();
+                    let is_stuck = batch.sent < number && batch.besides < BESIDES_MAX;
+                    batch.besides += usize::from(is_stuck);
+                    is_stuck
+                };
+                if is_stuck {
+                    let (line, shared) = (self.line(), shared.clone());
+                    tokio::spawn(async move {
+                        draw_waiting(&line, &shared).await;
+                        shared.lock().besides -= 1;
+                    });
+                }
+                answered.await
+            }
+        };
+        answer.unwrap_or(Err(KvError::ShuttingDown))
+    }
+
+    fn line(&self) -> Line {
+        Line { sender: self.sender.clone(), catalog: self.catalog.clone() }
+    }
+}
+
+/// To the oracle, for a task of its own.
+struct Line {
+    sender: Arc<RangeSender>,
+    catalog: Arc<AtomicU64>,
+}
+
+/// One call after the other, while somebody waits.
+async fn draw_batches(line: Line, shared: Arc<Mutex<Batch>>) {
+    loop {
+        {
+            let mut batch = shared.lock();
+            batch.under_way = !batch.waiting.is_empty();
+            if !batch.under_way {
+                return;
+            }
+        }
+        draw_waiting(&line, &shared).await;
+    }
+}
+
+async fn draw_waiting(line: &Line, shared: &Mutex<Batch>) {
+    let (waiting, by_quorum) = {
+        let mut batch = shared.lock();
+        batch.sent = batch.asked;
+        (std::mem::take(&mut batch.waiting), batch.by_quorum)
+    };
+    let count = waiting.iter().map(|(count, _)| count).sum();
+    if count == 0 {
+        return;
+    }
+    let draw = RangeRequest::Draw { count, changes: false };
+    let request = if by_quorum { RangeRequest::Confirmed(Box::new(draw)) } else { draw };
+    let mut drawn = match line.sender.to_range(SYSTEM_RANGE, request).await {
+        Ok(RangeResponse::Drawn { first, catalog }) => {
+            line.catalog.fetch_max(catalog.0, Ordering::AcqRel);
+            Ok(first)
+        }
+        Ok(other) => Err(surprise("a draw", &other)),
+        Err(error) => Err(error),
+    };
+    for (count, answer) in waiting {
+        // Whoever asked may be gone; the numbers are not used again.
+        let _ = answer.send(drawn.clone());
+        drawn = drawn.map(|first| Timestamp(first.0 + u64::from(count)));
+    }
+}
+
+#[async_trait]
+impl TimestampSource for OracleClient {
+    async fn draw(&self) -> KvResult<Timestamp> {
+        OracleClient::draw(self).await
+    }
+
+    async fn draw_confirmed(&self) -> KvResult<Timestamp> {
+        OracleClient::draw_confirmed(self).await
+    }
+
+    fn catalog_changed(&self) -> Timestamp {
+        OracleClient::catalog_changed(self)
+    }
+}

@@ -1,0 +1,496 @@
+//! What a transaction holds at the leaders of its ranges: locks, and the word that it lives.
+//!
+//! ```text
+//! lock ─▶ touch: where to release ─▶ leader ─▶ noted, with the version that was newest
+//!    heartbeats follow the locks into ranges that have split off
+//!    ROLLBACK TO: steps undone, newest first      the end: released wherever touched
+//! ```
+//!
+//! Advisory locks guard nothing that a commit would look at again: they are asserted while they are held,
+//! and a transaction that cannot is over.
+
+use crate::txn::coordinator::Shared;
+use crate::txn::transaction::{Transaction, TxnState, UNKNOWN, surprise};
+use core_domain::{
+    Generation, Key, KvError, KvResult, LockMode, LockedValue, SavepointId, Timestamp, TxnId,
+    WaitPolicy,
+};
+use hashbrown::HashMap;
+use replication::RangeDescriptor;
+use replication::evaluate::{RangeRequest, RangeResponse};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// A wait after which an advisory lock is confirmed before its holder goes on.
+const CONFIRM_AFTER: Duration = Duration::from_millis(500);
+
+/// Where locks were asked for.
+#[derive(Clone, Debug)]
+pub(crate) struct Touched {
+    /// In the range.
+    pub key: Key,
+    /// The range's, before the first lock. It may have split since, and its right half have moved.
+    pub generation: Generation,
+}
+
+/// What a transaction leaves behind at leaders.
+#[derive(Default)]
+pub(crate) struct Leftover {
+    pub touched: Vec<Touched>,
+    pub locked: HashMap<Key, HeldLock>,
+}
+
+/// A lock, and the newest version when it was taken (protocol.md, rule 3).
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct HeldLock {
+    pub mode: LockMode,
+    pub seen: Timestamp,
+    /// Whether there was a row: whoever holds the key of none guards nothing else by it.
+    was_there: bool,
+    /// `ForUpdate` was asked for, which `mode` does not tell once the row is written.
+    was_for_update: bool,
+    /// The number of the call that asked for it last, and what was held before that.
+    call: u64,
+    before: Option<LockMode>,
+}
+
+impl HeldLock {
+    pub fn is_for_update(&self) -> bool {
+        // It may have been weakened since.
+        self.was_for_update && self.mode.covers(LockMode::ForUpdate)
+    }
+}
+
+/// A lock that was asked for, or asked to be stronger, after a savepoint.
+pub(crate) struct LockStep {
+    /// The latest one at the time.
+    savepoint: SavepointId,
+    key: Key,
+    /// What was held of the key before.
+    before: Option<LockMode>,
+}
+
+impl TxnState {
+    /// Forgets what was locked since `savepoint`: keys to be freed, and those to be held in a weaker
+    /// mode again.
+    pub(crate) fn undo_locks(
+        &mut self,
+        savepoint: SavepointId,
+    ) -> (Vec<Key>, Vec<(Key, LockMode)>) {
+        let mut before = HashMap::new();
+        while let Some(step) = self.lock_steps.pop_if(|step| step.savepoint >= savepoint) {
+            // The oldest step of a key is what counts.
+            before.insert(step.key, step.before);
+        }
+        let (mut freed, mut weakened) = (Vec::new(), Vec::new());
+        let snapshot = self.snapshot.unwrap_or_default();
+        for (key, mode) in before {
+            // What it says of the row was seen, and nobody is kept from changing that any more.
+            if let (Some(reads), Some(held)) = (&mut self.reads, self.locked.get(&key)) {
+                reads.note_key(&key, snapshot.max(held.seen));
+            }
+            match (mode, self.locked.get_mut(&key)) {
+                (Some(mode), Some(held)) => {
+                    held.mode = mode;
+                    weakened.push((key, mode));
+                }
+                // Unlocked since.
+                (Some(_), None) => {}
+                (None, _) => freed.push(key),
+            }
+        }
+        (freed, weakened)
+    }
+
+    fn hold(
+        &mut self,
+        key: &Key,
+        mode: LockMode,
+        seen: Timestamp,
+        was_there: bool,
+    ) -> KvResult<()> {
+        let call = self.lock_calls;
+        let new = HeldLock { mode, seen, was_there, was_for_update: false, call, before: None };
+        let held = self.locked.entry(key.clone()).or_insert(new);
+        if held.call != call {
+            (held.call, held.before) = (call, Some(held.mode));
+        }
+        // A deletion that was seen may have been collected since: the commit looks closer.
+        if held.seen != seen && seen != Timestamp::ZERO {
+            if held.mode != LockMode::KeyShare || !was_there {
+                // The lock was lost in between and somebody else wrote.
+                return Err(KvError::Conflict { key: key.clone(), other: UNKNOWN });
+            }
+            // Others may change the rest of a row whose key is held.
+            held.seen = seen;
+        }
+        held.was_for_update = held.is_for_update() || mode == LockMode::ForUpdate;
+        held.mode = held.mode.and(mode);
+        Ok(())
+    }
+
+    /// How many of `keys`, from the first, go into one request, and by which snapshot it judges them. What was claimed
+    /// and written is the transaction's own, however young the deletion below it is.
+    fn judged_alike(&self, keys: &[Key], snapshot: Timestamp) -> (usize, Option<Timestamp>) {
+        let is_own = |key: &Key| {
+            self.locked.get(key).is_some_and(|held| held.seen > snapshot)
+                && self.buffer.get(key).is_some()
+        };
+        let first = is_own(&keys[0]);
+        (keys.iter().take_while(|key| is_own(key) == first).count(), (!first).then_some(snapshot))
+    }
+
+    /// Those of `keys` whose locks may guard more than their rows. Advisory ones are asserted.
+    fn held_among(&self, keys: &[Key]) -> Vec<Key> {
+        if self.locked.is_empty() {
+            return Vec::new();
+        }
+        let is_held = |key: &&Key| {
+            let guards = |held: &HeldLock| held.was_there && held.mode != LockMode::KeyShare;
+            self.locked.get(*key).is_some_and(guards) && !key.is_advisory()
+        };
+        keys.iter().filter(is_held).cloned().collect()
+    }
+
+    /// Of `keys`, those that are held and not written, and how they are to be held then.
+    pub(crate) fn only_hold(&mut self, keys: &[Key]) -> Vec<(Key, LockMode)> {
+        let mut weakened = Vec::new();
+        for key in keys.iter().filter(|key| self.buffer.get(key).is_none()) {
+            if let Some(held) = self.locked.get_mut(key) {
+                held.mode = held.mode.unchanging();
+                held.was_for_update = held.mode == LockMode::ForUpdate;
+                weakened.push((key.clone(), held.mode));
+            }
+        }
+        weakened
+    }
+
+    /// Undoes the last call for locks on `keys`: those to be freed, and those to be held in a weaker mode again.
+    pub(crate) fn undo_call(&mut self, keys: &[Key]) -> (Vec<Key>, Vec<(Key, LockMode)>) {
+        let (mut freed, mut weakened) = (Vec::new(), Vec::new());
+        for key in keys {
+            let call = self.lock_calls;
+            match self.locked.get_mut(key) {
+                Some(held) if held.call == call && held.before.is_none() => {
+                    if self.buffer.get(key).is_none() {
+                        self.locked.remove(key);
+                        freed.push(key.clone());
+                    }
+                }
+                Some(held) => {
+                    if held.call == call {
+                        (held.mode, held.call) = (held.before.unwrap_or(held.mode), 0);
+                    }
+                    weakened.push((key.clone(), held.mode));
+                }
+                None => freed.push(key.clone()),
+            }
+        }
+        (freed, weakened)
+    }
+}
+
+impl Transaction {
+    pub(crate) fn touch(&self, descriptor: &RangeDescriptor, key: &Key) {
+        let first = {
+            let mut state = self.state.lock();
+            let first = state.touched.is_empty();
+            state
+                .touched
+                .entry(descriptor.range)
+                .or_insert_with(|| Touched { key: key.clone(), generation: descriptor.generation });
+            first
+        };
+        if first {
+            self.shared.alive.lock().insert(self.id(), self.me.clone());
+        }
+    }
+
+    /// A newer version than `snapshot`'s is a conflict.
+    pub(crate) async fn lock_all(
+        &self,
+        keys: &[Key],
+        mode: LockMode,
+        wait: WaitPolicy,
+        snapshot: Option<Timestamp>,
+    ) -> KvResult<Vec<LockedValue>> {
+        self.running()?;
+        self.refuse_past("lock")?;
+        if self.is_provisional() {
+            return self.look(keys).await;
+        }
+        self.ensure_id().await?;
+        let waited_before = {
+            let mut state = self.state.lock();
+            state.lock_calls += 1;
+            state.guarantee.waited
+        };
+        let started = Instant::now();
+        if self.bulk.get().is_some() {
+            Box::pin(self.settle_keys(keys)).await?;
+        }
+        let mut answers = Vec::with_capacity(keys.len());
+        while answers.len() < keys.len() {
+            let left = &keys[answers.len()..];
+            let descriptor = self.shared.sender.locate(&left[0]).await?;
+            let run = left.iter().take_while(|key| descriptor.span.contains(key)).count().max(1);
+            let (run, snapshot) = match snapshot {
+                Some(snapshot) => self.state.lock().judged_alike(&left[..run], snapshot),
+                None => (run, None),
+            };
+            self.note_steps(&left[..run], mode);
+            let Some(locked) =
+                self.lock_in_range(&descriptor, &left[..run], mode, wait, snapshot).await?
+            else {
+                continue;
+            };
+            for (key, locked) in left.iter().zip(locked) {
+                match self.note_lock(key, mode, locked) {
+                    Ok(locked) => answers.push(locked),
+                    Err(error) => return Err(Box::pin(self.name_the_other(error)).await),
+                }
+            }
+        }
+        // Whatever it was for.
+        self.state.lock().guarantee.waited = waited_before + started.elapsed();
+        if keys.first().is_some_and(Key::is_advisory) {
+            Box::pin(self.confirm(started)).await?;
+        }
+        Ok(answers)
+    }
+
+    async fn lock_in_range(
+        &self,
+        descriptor: &RangeDescriptor,
+        keys: &[Key],
+        mode: LockMode,
+        wait: WaitPolicy,
+        snapshot: Option<Timestamp>,
+    ) -> KvResult<Option<Vec<LockedValue>>> {
+        self.touch(descriptor, &keys[0]);
+        let held = self.state.lock().held_among(keys);
+        let request =
+            RangeRequest::Lock { txn: self.id(), keys: keys.to_vec(), held, mode, wait, snapshot };
+        match self.ask(descriptor, request).await? {
+            Some(RangeResponse::Locked(values)) => Ok(Some(values)),
+            Some(other) => Err(surprise("a lock", &other)),
+            None => Ok(None),
+        }
+    }
+
+    /// Remembers what is about to be locked, if there is a savepoint: a request that fails or is given
+    /// up may have locked some of it.
+    pub(crate) fn note_steps(&self, keys: &[Key], mode: LockMode) {
+        if mode == LockMode::Unchanged {
+            return;
+        }
+        let mut state = self.state.lock();
+        let Some(savepoint) = state.buffer.last_savepoint() else { return };
+        for key in keys {
+            let before = state.locked.get(key).map(|held| held.mode);
+            if before.is_none_or(|before| !before.covers(mode)) {
+                state.lock_steps.push(LockStep { savepoint, key: key.clone(), before });
+            }
+        }
+    }
+
+    /// Remembers a lock; own writes lie over the committed value.
+    pub(crate) fn note_lock(
+        &self,
+        key: &Key,
+        mode: LockMode,
+        locked: LockedValue,
+    ) -> KvResult<LockedValue> {
+        let LockedValue::Locked { value, committed_at, there_since } = locked else {
+            return Ok(locked);
+        };
+        let mut state = self.state.lock();
+        if state.ended {
+            return Err(KvError::Aborted { txn: self.id() });
+        }
+        if key.is_advisory() {
+            state.confirmed.get_or_insert_with(Instant::now);
+            // Its holder reads and writes nothing, and may live as long as its session.
+            state.held = None;
+        }
+        state.newest_met = state.newest_met.max(committed_at);
+        if mode != LockMode::Unchanged {
+            state.hold(key, mode, committed_at, value.is_some())?;
+        }
+        let value = match state.buffer.get(key) {
+            Some(own) => own.clone(),
+            None => value,
+        };
+        Ok(LockedValue::Locked { value, committed_at, there_since })
+    }
+
+    pub(crate) fn has_advisory_locks(&self) -> bool {
+        self.state.lock().confirmed.is_some()
+    }
+
+    /// An advisory lock that was asked for at `asked` has been granted: when did the leader say so?
+    pub(crate) async fn confirm(&self, asked: Instant) -> KvResult<()> {
+        if asked.elapsed() <= CONFIRM_AFTER {
+            let mut state = self.state.lock();
+            state.confirmed = state.confirmed.map(|at| at.min(asked));
+            return Ok(());
+        }
+        // The answer may be old: what counts is that the lock is held now.
+        let now = Instant::now();
+        self.reassert().await;
+        {
+            let mut state = self.state.lock();
+            let confirmed = state.confirmed.is_none_or(|at| at >= now);
+            state.ended |= !confirmed;
+        }
+        self.running()
+    }
+
+    /// Tells the leader that the advisory locks are held. Once one is lost, every call is refused.
+    pub(crate) async fn reassert(&self) {
+        // What has lapsed is not asserted: others may have had it since.
+        if self.running().is_err() {
+            return;
+        }
+        let _turn = self.turn.lock().await;
+        let asserted: Vec<(Key, LockMode)> = {
+            let state = self.state.lock();
+            let advisory = state.locked.iter().filter(|(key, _)| key.is_advisory());
+            advisory.map(|(key, held)| (key.clone(), held.mode)).collect()
+        };
+        if asserted.is_empty() {
+            return;
+        }
+        let sent = Instant::now();
+        let answer = self.assert_all(asserted).await;
+        let mut state = self.state.lock();
+        match answer {
+            Ok(()) => state.confirmed = state.confirmed.map(|at| at.max(sent)),
+            Err(KvError::Aborted { .. }) => {
+                tracing::warn!(txn = %self.id(), "an advisory lock was lost");
+                state.ended = true;
+            }
+            Err(error) => tracing::debug!(txn = %self.id(), %error, "locks not asserted"),
+        }
+    }
+
+    async fn assert_all(&self, locks: Vec<(Key, LockMode)>) -> KvResult<()> {
+        let request = |locks| RangeRequest::Reassert { txn: self.id(), locks };
+        self.ask_each_range(locks, |(key, _)| key, request).await
+    }
+
+    pub(crate) async fn release_keys(&self, keys: Vec<Key>) -> KvResult<()> {
+        let request = |keys| RangeRequest::ReleaseKeys { txn: self.id(), keys };
+        self.ask_each_range(keys, |key| key, request).await
+    }
+
+    /// Holds keys in weaker modes again.
+    pub(crate) async fn weaken_keys(&self, locks: Vec<(Key, LockMode)>) -> KvResult<()> {
+        let request = |locks| RangeRequest::WeakenKeys { txn: self.id(), locks };
+        self.ask_each_range(locks, |(key, _)| key, request).await
+    }
+
+    /// Where leaders must hear that the transaction lives: one key of each range.
+    pub(crate) async fn heartbeat_keys(&self) -> Vec<Key> {
+        let mut changed = Vec::new();
+        for Touched { key, generation } in self.touched().touched {
+            if let Ok(now) = self.shared.sender.locate(&key).await
+                && now.generation != generation
+            {
+                changed.push(now);
+            }
+        }
+        if !changed.is_empty()
+            && let Err(error) = self.follow_locks(changed).await
+        {
+            tracing::debug!(txn = %self.id(), %error, "where the locks are is not known");
+        }
+        self.touched().touched.into_iter().map(|touched| touched.key).collect()
+    }
+
+    /// The locks of ranges that have `changed` may be in other ranges by now.
+    async fn follow_locks(&self, changed: Vec<Arc<RangeDescriptor>>) -> KvResult<()> {
+        let locked = self.state.lock().locked.keys().cloned().collect();
+        let mut holding = locate_all(&self.shared, locked).await?;
+        if let Some(bulk) = self.bulk.get() {
+            holding.extend(Box::pin(bulk.places(&self.shared)).await?);
+        }
+        let mut state = self.state.lock();
+        // Once it has ended nothing is held.
+        if state.touched.is_empty() {
+            return Ok(());
+        }
+        for (now, key) in holding {
+            let generation = now.generation;
+            state.touched.entry(now.range).or_insert(Touched { key, generation });
+        }
+        for now in changed {
+            if let Some(before) = state.touched.get_mut(&now.range) {
+                before.generation = now.generation;
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads one key in each range that the commit will need. Those of blind writes may never have been
+    /// asked for anything.
+    pub(crate) async fn ask_leaders(&self) -> KvResult<()> {
+        let keys: Vec<Key> = {
+            let state = self.state.lock();
+            let written = state.buffer.iter().map(|(key, _)| key);
+            written.chain(state.locked.keys().filter(|key| !key.is_advisory())).cloned().collect()
+        };
+        if keys.is_empty() {
+            return Ok(());
+        }
+        let places = locate_all(&self.shared, keys).await?.into_iter();
+        let at = self.shared.oracle.draw().await?;
+        let request = |keys| RangeRequest::Get { keys, at };
+        self.ask_each_range(places.map(|(_, key)| key).collect(), |key| key, request).await
+    }
+
+    /// Where locks were asked for, by the ranges' keys alone.
+    pub(crate) fn touched(&self) -> Leftover {
+        let touched = self.state.lock().touched.values().cloned().collect();
+        Leftover { touched, locked: HashMap::new() }
+    }
+
+    /// Frees the locks at every leader that was asked for some.
+    pub(crate) async fn release(shared: &Shared, txn: TxnId, left: Leftover) {
+        shared.alive.lock().remove(&txn);
+        if let Err(error) = Self::release_everywhere(shared, txn, left).await {
+            tracing::debug!(%txn, %error, "locks left to expire");
+        }
+    }
+
+    async fn release_everywhere(shared: &Shared, txn: TxnId, left: Leftover) -> KvResult<()> {
+        let mut split = false;
+        let mut failed = Ok(());
+        for Touched { key, generation } in left.touched {
+            let now = shared.sender.locate(&key).await;
+            split |= now.is_ok_and(|now| now.generation != generation);
+            let released = shared.at_key(&key, RangeRequest::Release { txn }).await;
+            failed = failed.and(released.map(drop));
+        }
+        if split {
+            for (_, key) in locate_all(shared, left.locked.into_keys().collect()).await? {
+                shared.at_key(&key, RangeRequest::Release { txn }).await?;
+            }
+        }
+        failed
+    }
+}
+
+/// One of `keys` for each range that they are in.
+async fn locate_all(
+    shared: &Shared,
+    mut keys: Vec<Key>,
+) -> KvResult<Vec<(Arc<RangeDescriptor>, Key)>> {
+    let mut found = Vec::new();
+    while let Some(key) = keys.pop() {
+        let descriptor = shared.sender.locate(&key).await?;
+        keys.retain(|other| !descriptor.span.contains(other));
+        found.push((descriptor, key));
+    }
+    Ok(found)
+}
