@@ -1,5 +1,5 @@
-//! Opens the data directory: its permissions, and what becomes of a node whose write-ahead log has
-//! lost synced writes.
+//! Opens the data directory: its format, its permissions, and what becomes of a node whose
+//! write-ahead log has lost synced writes.
 //!
 //! ```text
 //! the node          lost                then
@@ -9,10 +9,10 @@
 //! ```
 
 use crate::config::Config;
-use crate::identity;
+use crate::{format, identity};
 use anyhow::{Context, Result, bail};
 use core_domain::NodeId;
-use replication::rebuild;
+use replication::range::rebuild;
 use std::fs::{self, DirBuilder, Permissions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
@@ -29,17 +29,20 @@ const OTHERS: u32 = 0o007;
 /// Creates the directory if it is missing, and opens the engine in it.
 ///
 /// # Errors
-/// Of the disk; a lone node's lost writes, unless they are accepted.
+/// Of the disk; a format that this release does not know; a lone node's lost writes, unless they are accepted.
 pub fn open(config: &Config, options: &RocksOptions) -> Result<RocksEngine> {
     let engine_dir = config.data_dir.join(ENGINE);
-    prepare(&config.data_dir, &engine_dir)
-        .with_context(|| format!("data directory {}", config.data_dir.display()))?;
+    let name = || format!("data directory {}", config.data_dir.display());
+    format::check(&engine_dir).with_context(name)?;
+    prepare(&config.data_dir, &engine_dir).with_context(name)?;
     if config.accept_data_loss {
         tracing::warn!("--accept-data-loss is meant for one start: leave it out the next time");
     }
     let on_loss = |loss: &LogLoss, left: &dyn EngineReader| decide(config, loss, left);
-    RocksEngine::open_with(&engine_dir, options, on_loss)
-        .with_context(|| format!("opening {}", engine_dir.display()))
+    let engine = RocksEngine::open_with(&engine_dir, options, on_loss)
+        .with_context(|| format!("opening {}", engine_dir.display()))?;
+    format::record(&engine_dir).with_context(name)?;
+    Ok(engine)
 }
 
 fn decide(config: &Config, loss: &LogLoss, left: &dyn EngineReader) -> Result<WriteBatch> {

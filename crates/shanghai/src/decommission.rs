@@ -18,7 +18,7 @@ use clap::Args;
 use cluster::{GrpcTransport, Handler, Membership, Transport};
 use core_domain::{KvStore, NodeState};
 use replication::Store;
-use replication::placement::VOTERS;
+use replication::range::placement::VOTERS;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::Engine;

@@ -1,9 +1,9 @@
 //! What evaluation needs of a replica. The replica, and the fake log of evaluation's tests.
 
-use crate::command::{Applied, Command};
-use crate::descriptor::{RangeDescriptor, ReplicaPlace};
 use crate::error::Result;
-use crate::replica::{Leadership, Replica};
+use crate::range::command::{Applied, Command};
+use crate::range::descriptor::{RangeDescriptor, ReplicaPlace};
+use crate::range::replica::{Leadership, Replica};
 use async_trait::async_trait;
 use core_domain::{RangeId, Timestamp};
 use std::sync::Arc;

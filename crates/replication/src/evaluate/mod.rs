@@ -3,37 +3,15 @@
 //! ```text
 //! request.rs     what can be asked, what is answered
 //! group.rs       what evaluation needs of a replica
-//! gate.rs        the leader's memory of one range: term, max_ts, entries in flight
-//! pipeline.rs    evaluated effects of many transactions → one log entry
-//! convoy.rs      prewrites of all ranges led here leave together
-//! flight.rs      entries in flight
-//! lock_table.rs  who holds and who waits, for all ranges led here
-//! record.rs      status records, markers, intents: their bytes
-//! intents.rs     the leader's memory of the latter
-//! read.rs        Get, GetVersion, Scan     under rule 1
-//! try_read.rs    a read of one key, if nothing has to be waited for
-//! closed.rs      reads of the recent past, at any replica         under rule 18
-//! closing_disk.rs  how far these went, for the node's next life
-//! lock.rs        Lock, Release, ReleaseKeys, WeakenKeys, Heartbeat
-//! try_lock.rs    a lock of one row, if nothing has to be waited for
-//! advisory.rs    Reassert: locks that guard nothing stored
-//! deadlock.rs    circles of waiters through several nodes
-//! commit.rs      Commit in one phase       under rules 1, 3, 4
-//! one_log.rs     commits over several ranges of a node that is alone
-//! two_phase.rs   Prewrite, CommitPrimary, Resolve, Rollback, QueryTxn
-//! bulk.rs        BulkWrite, BulkCommit …   transactions that write ahead of their commit
-//! hidden.rs      what a leader knows about these
-//! async_commit.rs  PrewriteAsync, ConcludeAsync, SettleSecondaries
-//! concluded.rs   what the latter are about to write
-//! hand_over.rs   locks go along to the next leader   under rule 2
-//! validate.rs    CommitValidated, Validate, PushTxn, under rule 5
-//! fence.rs       Fence: nobody else writes where the schema changes       under rule 22
-//! erase.rs       Erase: all versions of what nothing refers to any more
-//! garbage.rs     Report, MoveMarks, FindIntents: what garbage collection may drop
-//! dead_runs.rs   runs of deleted keys that scans leap over
-//! oracle.rs      Draw                      under rule 12
-//! load.rs        from where a range is asked
+//! state/         what a leader keeps about its range's transactions
+//! read/          reads at a timestamp
+//! lock/          row locks, advisory locks, schema fences
+//! commit/        the commit protocols
+//! propose/       evaluated writes become log entries
+//! system/        the timestamp oracle, garbage collection
 //! ```
+//!
+//! Evaluation imports `range`, and proposes only through [`Group`].
 //!
 //! A one-phase commit, from the request to the answer (rules are protocol.md's):
 //!
@@ -49,77 +27,53 @@
 //!
 //! Followers know nothing of this: they apply bytes.
 
-mod advisory;
-mod async_commit;
-mod bulk;
-mod closed;
-mod closing_disk;
 mod commit;
-mod concluded;
-mod convoy;
-mod dead_runs;
-mod deadlock;
-mod erase;
-mod fence;
-mod flight;
-mod garbage;
-mod gate;
 mod group;
-mod hand_over;
-mod hidden;
-mod intents;
-mod load;
 mod lock;
-mod lock_table;
-mod one_log;
-mod oracle;
-mod pipeline;
+mod propose;
 mod read;
-mod record;
 mod request;
-mod try_lock;
-mod try_read;
-mod two_phase;
-mod validate;
+mod state;
+mod system;
 
 #[cfg(test)]
 mod tests;
 
-pub use bulk::{BulkPart, BulkScope};
-pub use closed::Closing;
-pub use deadlock::{Victim, WaitEdge, WaitReport};
-pub use gate::Admission;
+pub use commit::bulk::{BulkPart, BulkScope};
+pub use commit::one_log::Share;
 pub use group::{Group, Guest};
-pub use hand_over::{HeldLocks, Holder};
-pub(crate) use hidden::{committed, committed_by, copy_records};
-pub use load::Load;
-pub use lock_table::{Acquired, LockTable, Ticket, Wake};
-pub use one_log::Share;
-pub use record::{Intents, LockIntent, Outcome, WriteIntent};
+pub use lock::deadlock::{Victim, WaitEdge, WaitReport};
+pub use lock::hand_over::{HeldLocks, Holder};
+pub use lock::lock_table::{Acquired, LockTable, Ticket, Wake};
+pub use read::closed::Closing;
 pub use request::{
     AsyncPrewrite, ForeignIntent, LockedKey, RangeError, RangeRequest, RangeResponse,
     ValidatedCommit, Write,
 };
+pub use state::gate::Admission;
+pub(crate) use state::hidden::{committed, committed_by, copy_records};
+pub use state::load::Load;
+pub use state::record::{Intents, LockIntent, Outcome, WriteIntent};
 pub use storage::Marks;
 
-use crate::descriptor::RangeDescriptor;
 use crate::error::ReplicationError;
-use crate::observer::Observer;
-use crate::replica::Leadership;
+use crate::range::descriptor::RangeDescriptor;
+use crate::range::observer::Observer;
+use crate::range::replica::Leadership;
 use async_trait::async_trait;
-use closing_disk::ClosingDisk;
-use convoy::Convoys;
 use core_domain::{Clock, Key, KvError, KvResult, RangeId, Span, Timestamp, TxnId};
-use deadlock::WaitGraph;
-use garbage::Reports;
-use gate::Gate;
-use oracle::Oracle;
+use lock::deadlock::WaitGraph;
 use parking_lot::{Mutex, RwLock};
+use propose::convoy::Convoys;
+use read::closing_disk::ClosingDisk;
+use state::gate::Gate;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use storage::{Engine, gc};
+use system::garbage::Reports;
+use system::oracle::Oracle;
 use tokio::sync::Notify;
 
 /// A transaction that was not heard of for so long is taken for dead: its locks are freed, and its
@@ -181,7 +135,7 @@ impl Evaluator {
             locks: Mutex::default(),
             graph: Mutex::default(),
             gates: RwLock::default(),
-            convoys: Convoys::new(convoy::PATIENCE),
+            convoys: Convoys::new(propose::convoy::PATIENCE),
             source: OnceLock::new(),
             disk_nearly_full: AtomicBool::new(false),
             grows: Arc::default(),

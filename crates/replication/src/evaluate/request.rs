@@ -1,10 +1,10 @@
 //! What can be asked of a range's leader, and what it answers. Sent between nodes by postcard, with
 //! the version of the service in its name.
 
-use super::bulk::{BulkPart, BulkScope};
-use super::deadlock::{Victim, WaitEdge, WaitReport};
-use super::record::Outcome;
-use crate::descriptor::{RangeDescriptor, ReplicaPlace};
+use crate::evaluate::commit::bulk::{BulkPart, BulkScope};
+use crate::evaluate::lock::deadlock::{Victim, WaitEdge, WaitReport};
+use crate::evaluate::state::record::Outcome;
+use crate::range::descriptor::{RangeDescriptor, ReplicaPlace};
 use core_domain::{
     Generation, Key, KvError, LockMode, LockedValue, NodeId, RangeId, ReadSpan, ScanPage, Span,
     Timestamp, TxnId, TxnStatus, Value, WaitPolicy,

@@ -10,9 +10,9 @@ mod moves;
 mod validation;
 
 use super::*;
-use crate::command::{Applied, Body, Command};
-use crate::descriptor::{ReplicaPlace, SYSTEM_RANGE};
-use crate::replica::Leadership;
+use crate::range::command::{Applied, Body, Command};
+use crate::range::descriptor::{ReplicaPlace, SYSTEM_RANGE};
+use crate::range::replica::Leadership;
 use core_domain::{Generation, LockMode, LockedValue, NodeId, SystemClock, TxnId, WaitPolicy};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use storage::{CrashEngine, WriteBatch};
@@ -151,7 +151,7 @@ struct Leader {
 
 impl Leader {
     fn new(range: RangeId) -> Self {
-        Self::with_patience(range, super::convoy::PATIENCE)
+        Self::with_patience(range, crate::evaluate::propose::convoy::PATIENCE)
     }
 
     fn with_patience(range: RangeId, of_convoys: Duration) -> Self {

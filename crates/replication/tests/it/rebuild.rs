@@ -1,7 +1,8 @@
 //! A replica that has forgotten votes and entries never counts until it has them again.
 
 use crate::support::{Cluster, RANGE, address, contents, eventually, get, peers, put, tuning};
-use replication::{Applied, Leadership, rebuild};
+use replication::range::rebuild;
+use replication::{Applied, Leadership};
 use std::sync::Arc;
 use std::time::Duration;
 use storage::{Cf, CrashEngine, Engine, IterOptions, LogLoss, LossKind, WriteBatch};

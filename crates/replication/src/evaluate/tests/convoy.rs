@@ -2,7 +2,7 @@
 
 use super::async_commit::{prewrite, prewritten};
 use super::*;
-use crate::evaluate::convoy::{LATE_MAX, PATIENCE};
+use crate::evaluate::propose::convoy::{LATE_MAX, PATIENCE};
 
 const FOR_EVER: Duration = Duration::from_secs(3600);
 const A_WHILE: Duration = Duration::from_millis(50);

@@ -1,0 +1,86 @@
+//! A leader gives way to another: rule 2's second half.
+//!
+//! ```text
+//! old leader                                              new leader
+//! nothing is evaluated any more; what is in flight lands
+//! what is locked ────────────────────────────────────────▶ taken over, before it leads
+//! Raft's transfer ───────────────────────────────────────▶ leads, starts, keeps the locks
+//! waiters are told to ask there
+//! ```
+//!
+//! Locks are only memory: where any of this fails, transactions that had some are refused at COMMIT. They count in the
+//! term after the old leader's: in a later one somebody else may have led, and granted them to others.
+
+use crate::evaluate::{Evaluator, Group, RangeError};
+use crate::range::descriptor::RangeDescriptor;
+use crate::range::replica::Leadership;
+use core_domain::{Key, LockMode, RangeId, TxnId};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// What is in flight longer is not waited for.
+const LANDING_TIMEOUT: Duration = Duration::from_millis(500);
+const LANDING_CHECK_INTERVAL: Duration = Duration::from_millis(1);
+
+/// What goes along with a range's leadership.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HeldLocks {
+    /// The term that ends.
+    pub term: u64,
+    pub holders: Vec<Holder>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Holder {
+    pub txn: TxnId,
+    /// How much longer it counts as alive, unless it is heard of.
+    pub left: Duration,
+    pub locks: Vec<(Key, LockMode)>,
+}
+
+impl Evaluator {
+    /// Stops evaluating for a range that is led here, and answers its locks.
+    ///
+    /// # Errors
+    /// `NotLeader` if it is not; `NoQuorum` while more is locked than can go along.
+    pub async fn hand_over(&self, group: &Arc<dyn Group>) -> Result<HeldLocks, RangeError> {
+        let not_leader = || RangeError::NotLeader { range: group.range(), leader: group.leader() };
+        let term = match group.leadership() {
+            Leadership::Serving { term } | Leadership::Unconfirmed { term } => term,
+            Leadership::Follower => return Err(not_leader()),
+        };
+        if self.locks.lock().is_crowded_in(&group.descriptor().span) {
+            let reason = "its locks are too many to go along".into();
+            return Err(RangeError::NoQuorum { range: group.range(), reason });
+        }
+        let (flights, locks_count) = self.gate(group.range()).give_way(term);
+        let landed = async {
+            for flight in &flights {
+                flight.landed().await;
+                // Whoever proposed it holds it until its locks are free.
+                while Arc::strong_count(flight) > 1 {
+                    tokio::time::sleep(LANDING_CHECK_INTERVAL).await;
+                }
+            }
+        };
+        if tokio::time::timeout(LANDING_TIMEOUT, landed).await.is_err() {
+            tracing::info!(range = %group.range(), "handed over with entries in flight");
+        }
+        let held = || self.locks.lock().held_in(&group.descriptor().span, self.clock.monotonic());
+        Ok(HeldLocks { term, holders: if locks_count { held() } else { Vec::new() } })
+    }
+
+    /// The hand-over failed: if this node still leads, it serves again, with the locks that it has.
+    pub fn resume(&self, range: RangeId) {
+        self.gate(range).resume();
+    }
+
+    /// At the node that is to lead `descriptor`'s range: takes the locks that come along.
+    pub fn take_over(&self, descriptor: &RangeDescriptor, held: HeldLocks) {
+        let HeldLocks { term, holders } = held;
+        let take =
+            || self.locks.lock().take_over(&descriptor.span, holders, self.clock.monotonic());
+        self.gate(descriptor.range).expect_leadership(term, &descriptor.span, take);
+    }
+}

@@ -1,0 +1,20 @@
+//! openraft, connected to the disk and the network.
+//!
+//! ```text
+//! types.rs     openraft's type configuration
+//! log.rs       the logs of all ranges, written by one thread
+//! machine.rs   applies entries to the engine
+//! snapshot.rs  a range's state, sent in chunks
+//! network.rs   sends Raft messages
+//! service.rs   receives them
+//! ```
+//!
+//! Imports `range`. Only `machine` imports `evaluate`: it tells storage when a large transaction commits,
+//! and copies transaction records in a split.
+
+pub(crate) mod log;
+pub(crate) mod machine;
+pub(crate) mod network;
+pub(crate) mod service;
+pub(crate) mod snapshot;
+pub(crate) mod types;

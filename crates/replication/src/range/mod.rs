@@ -1,0 +1,25 @@
+//! Ranges and this node's replicas of them.
+//!
+//! ```text
+//! descriptor.rs  a range's span, generation and replicas
+//! command.rs     what goes into the log, and its bytes
+//! replica.rs     proposals, leadership, leases, membership
+//! store.rs       opens, creates, finds and removes replicas
+//! observer.rs    leadership changes and splits, for the layer above
+//! placement.rs   which nodes hold a range
+//! rebuild.rs     replicas whose disk lost writes
+//! size.rs        the size and the middle of a range
+//! probes.rs      whether the disk and the replicas keep up
+//! ```
+//!
+//! Imports `raft`. Only `replica` imports `evaluate`; the store tells the evaluator of changes through `Observer`.
+
+pub mod command;
+pub mod descriptor;
+pub mod observer;
+pub mod placement;
+pub(crate) mod probes;
+pub mod rebuild;
+pub mod replica;
+pub(crate) mod size;
+pub mod store;

@@ -1,0 +1,692 @@
+//! Every replica of this node.
+//!
+//! ```text
+//! open ─▶ for each replica that is alone: apply its log, which may have writes of other ranges (evaluate/one_log.rs)
+//!      ─▶ for each replica on disk: finish its snapshot, check its log, start its group
+//!      ─▶ serve "raft": frames of envelopes, each to its replica
+//!      ─▶ housekeeping: start right halves of splits, remove replicas, purge logs
+//! ```
+
+use crate::error::{ReplicationError, Result};
+use crate::raft::log::format::{self, Tag};
+use crate::raft::log::group::{last_on_disk, read_record, storage_error};
+use crate::raft::log::{GroupLog, LogTrace, LogWriter};
+use crate::raft::machine::{HostEvent, Machine, Meta, Spans, Surroundings};
+use crate::raft::network::{Peers, RAFT_SERVICE};
+use crate::raft::service::RaftService;
+use crate::raft::snapshot;
+use crate::raft::types::{LogId, Place};
+use crate::range::descriptor::RangeDescriptor;
+use crate::range::observer::Observer;
+use crate::range::rebuild::{self, Rebuilds};
+use crate::range::replica::{Leadership, Replica};
+use bytes::Bytes;
+use cluster::{Peer, Transport};
+use core_domain::{Key, NodeId, NodeState, RangeId, ReplicaId, Span};
+use futures::StreamExt;
+use openraft::LogIdOptionExt;
+use parking_lot::{Mutex, RwLock};
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use storage::{Cf, Engine, EngineReader, IterOptions, WriteBatch};
+use tokio::sync::mpsc;
+
+/// Ranges whose replicas are put right at the same time: one may have to wait for a node that is silent.
+const RECONCILED_AT_ONCE: usize = 8;
+
+/// Times and limits. Simulation shrinks them.
+#[derive(Clone, Debug)]
+pub struct Tuning {
+    pub heartbeat_interval: Duration,
+    pub election_timeout_min: Duration,
+    /// Also the lease: at most one second (protocol.md, rule 11).
+    pub election_timeout_max: Duration,
+    /// After that, the outcome of a proposal is unknown.
+    pub propose_timeout: Duration,
+    /// A log that holds more is purged, up to a quarter that stays for slow followers.
+    pub log_bytes_max: u64,
+    pub log_entries_max: u64,
+    pub housekeeping_interval: Duration,
+    /// How long a new replica may take to catch up before the attempt is given up.
+    pub catch_up_timeout: Duration,
+    /// A follower that has applied nothing for so long, and does not rest, asks whether it still belongs to its range.
+    pub doubt_after: Duration,
+    /// Replicas that lost writes before this start go on with the longest log that is left, even if
+    /// too few others are intact to vouch for it (`rebuild.rs`).
+    pub accept_data_loss: bool,
+}
+
+impl Default for Tuning {
+    fn default() -> Self {
+        Self {
+            heartbeat_interval: Duration::from_millis(150),
+            election_timeout_min: Duration::from_millis(600),
+            election_timeout_max: Duration::from_millis(1000),
+            propose_timeout: Duration::from_secs(10),
+            log_bytes_max: 64 << 20,
+            log_entries_max: 50_000,
+            housekeeping_interval: Duration::from_secs(1),
+            catch_up_timeout: Duration::from_secs(60),
+            doubt_after: Duration::from_secs(15),
+            accept_data_loss: false,
+        }
+    }
+}
+
+impl Tuning {
+    pub(crate) fn raft_config(&self, range: RangeId) -> Result<openraft::Config> {
+        let config = openraft::Config {
+            cluster_name: range.to_string(),
+            heartbeat_interval: self.heartbeat_interval.as_millis() as u64,
+            election_timeout_min: self.election_timeout_min.as_millis() as u64,
+            election_timeout_max: self.election_timeout_max.as_millis() as u64,
+            install_snapshot_timeout: 600_000,
+            max_payload_entries: 1024,
+            snapshot_policy: openraft::SnapshotPolicy::Never,
+            // Housekeeping purges, by bytes.
+            max_in_snapshot_log_to_keep: u64::MAX,
+            purge_batch_size: 256,
+            removed_leader_step_down: openraft::StepDownPolicy::Never,
+            enable_pre_vote: Some(true),
+            // `Pulse` does that.
+            quorum_loss_probe_interval: None,
+            // A restart always begins a new term: what leaders keep in memory is gone.
+            enable_leader_restore: Some(false),
+            // The leader sends a follower again what it has lost; `rebuild.rs` keeps that safe.
+            allow_log_reversion: Some(true),
+            ..openraft::Config::default()
+        };
+        config.validate().map_err(|error| ReplicationError::Refused(error.to_string()))
+    }
+}
+
+/// Used as `Arc<Store>`.
+pub struct Store {
+    around: Surroundings,
+    peers: Arc<Peers>,
+    writer: Arc<LogWriter>,
+    tuning: Arc<Tuning>,
+    groups: RwLock<BTreeMap<RangeId, Arc<Replica>>>,
+    /// Ranges whose replica here must not be started: their disk lost what it had promised.
+    damaged: RwLock<BTreeMap<RangeId, ReplicationError>>,
+    /// Serialises creation and removal of replicas.
+    pub(crate) changing: tokio::sync::Mutex<()>,
+    /// The nodes that replicas are placed on, and how often these have changed.
+    placed_on: Mutex<(u64, Vec<Peer>)>,
+    /// Snapshots of which chunks come, by their ids.
+    arriving: Mutex<HashMap<RangeId, u64>>,
+    pub(crate) rebuilds: Rebuilds,
+}
+
+impl Store {
+    /// Opens every replica that the engine holds, and starts to serve them to other nodes. Leases
+    /// run on tokio's clock, as openraft does; there is no other.
+    pub async fn open(
+        engine: Arc<dyn Engine>,
+        node: NodeId,
+        transport: Arc<dyn Transport>,
+        observer: Arc<dyn Observer>,
+        trace: Arc<dyn LogTrace>,
+        tuning: Tuning,
+    ) -> Result<Arc<Self>> {
+        let writer = LogWriter::start(engine.clone(), trace)
+            .map_err(|error| ReplicationError::Storage(error.to_string()))?;
+        let (host, events) = mpsc::unbounded_channel();
+        let spans = Arc::new(Spans::default());
+        let rebuilds = Rebuilds::load(&*engine, tuning.accept_data_loss)?;
+        let store = Arc::new(Self {
+            around: Surroundings { node, engine, observer, spans, host },
+            peers: Peers::new(transport.clone()),
+            writer,
+            tuning: Arc::new(tuning),
+            groups: RwLock::default(),
+            damaged: RwLock::default(),
+            changing: tokio::sync::Mutex::new(()),
+            placed_on: Mutex::default(),
+            arriving: Mutex::default(),
+            rebuilds,
+        });
+        for (range, meta) in store.replicas_on_disk()? {
+            store.apply_alone(range, meta.replica).await?;
+        }
+        for (range, meta) in store.replicas_on_disk()? {
+            match store.start_replica(range, meta.replica, false).await {
+                Ok(_) => {}
+                Err(error @ ReplicationError::Damaged(_)) => store.set_damaged(range, error),
+                Err(error) => return Err(error),
+            }
+        }
+        snapshot::sweep_staging(&**store.engine())?;
+        transport.register(RAFT_SERVICE, Arc::new(RaftService::new(Arc::downgrade(&store))));
+        tokio::spawn(keep_house(Arc::downgrade(&store), events));
+        tokio::spawn(keep_logs_short(Arc::downgrade(&store)));
+        tokio::spawn(ask_in_doubt(Arc::downgrade(&store)));
+        tokio::spawn(rebuild::run(Arc::downgrade(&store)));
+        Ok(store)
+    }
+
+    pub fn node(&self) -> NodeId {
+        self.around.node
+    }
+
+    pub fn engine(&self) -> &Arc<dyn Engine> {
+        &self.around.engine
+    }
+
+    pub fn group(&self, range: RangeId) -> Option<Arc<Replica>> {
+        self.groups.read().get(&range).cloned()
+    }
+
+    /// The replica here whose applied span has `key`.
+    pub fn group_at(&self, key: &Key) -> Option<Arc<Replica>> {
+        let range = {
+            let spans = self.around.spans.lock();
+            spans.iter().find(|(_, span)| span.contains(key)).map(|(range, _)| *range)
+        };
+        // One that waits for its first snapshot holds its span already, and has none of it.
+        let group = range.and_then(|range| self.group(range));
+        group.filter(|group| group.descriptor().span.contains(key))
+    }
+
+    /// The replicas here that hold part of `span`, and whether together they hold all of it.
+    pub fn groups_over(&self, span: &Span) -> (Vec<Arc<Replica>>, bool) {
+        let mut held: Vec<(Span, RangeId)> = {
+            let spans = self.around.spans.lock();
+            let over = spans.iter().filter_map(|(id, held)| Some((held.intersect(span)?, *id)));
+            over.filter(|(part, _)| !part.is_empty()).collect()
+        };
+        held.sort_by(|a, b| a.0.start.cmp(&b.0.start));
+        let mut next = Some(span.start.clone());
+        for (part, _) in &held {
+            if next.as_ref() == Some(&part.start) {
+                next = Some(part.end.clone()).filter(|end| *end != span.end);
+            }
+        }
+        let groups: Vec<_> = held.iter().filter_map(|(_, range)| self.group(*range)).collect();
+        let complete = next.is_none() && groups.len() == held.len();
+        (groups, complete)
+    }
+
+    /// In the order of their ids.
+    pub fn groups(&self) -> Vec<Arc<Replica>> {
+        self.groups.read().values().cloned().collect()
+    }
+
+    /// While this stays, every replica here that rested still does, and none has voted.
+    pub fn unrest(&self) -> u64 {
+        self.writer.unrest()
+    }
+
+    /// There are ranges, and none has a replica elsewhere.
+    pub fn is_alone(&self) -> bool {
+        let groups = self.groups.read();
+        !groups.is_empty() && groups.values().all(|group| group.descriptor().replicas.len() == 1)
+    }
+
+    pub fn descriptors(&self) -> Vec<Arc<RangeDescriptor>> {
+        self.groups().iter().map(|replica| replica.descriptor()).collect()
+    }
+
+    /// Ranges that cannot be served from this node's disk any more, and why.
+    pub fn damaged(&self) -> BTreeMap<RangeId, ReplicationError> {
+        self.damaged.read().clone()
+    }
+
+    /// Founds ranges with one voter on each of `founders`, in this order; replica ids are the
+    /// positions, counted from one. Every founder calls this with the same arguments; Raft elects
+    /// one leader among a majority of them. Ranges that are here already are left as they are.
+    pub async fn bootstrap(
+        self: &Arc<Self>,
+        founders: &[(NodeId, String)],
+        ranges: &[(RangeId, Span)],
+    ) -> Result<()> {
+        for (range, span) in ranges {
+            let descriptor = RangeDescriptor::founding(*range, span.clone(), founders);
+            let replica = self.founders_replica(&descriptor).await?;
+            let members = descriptor
+                .replicas
+                .iter()
+                .map(|place| {
+                    let address = place.address.clone();
+                    (place.replica, Place { node: place.node, address })
+                })
+                .collect::<BTreeMap<_, _>>();
+            let initialized = replica.running().raft.initialize(members).await;
+            if let Err(error) = initialized {
+                // Another founder's messages may have come first: then it is initialized.
+                tracing::info!(%range, %error, "already initialized");
+            }
+        }
+        Ok(())
+    }
+
+    /// As [`bootstrap`](Self::bootstrap), for a founder that finds the cluster at work: its replicas wait to hear of
+    /// their members. Who founds campaigns without asking first, and would depose the leaders with all their locks.
+    pub async fn bootstrap_late(
+        self: &Arc<Self>,
+        founders: &[(NodeId, String)],
+        ranges: &[(RangeId, Span)],
+    ) -> Result<()> {
+        for (range, span) in ranges {
+            self.founders_replica(&RangeDescriptor::founding(*range, span.clone(), founders))
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn founders_replica(
+        self: &Arc<Self>,
+        descriptor: &RangeDescriptor,
+    ) -> Result<Arc<Replica>> {
+        let place = descriptor.replica_on(self.node()).ok_or_else(|| {
+            ReplicationError::Refused(format!("{} is not a founder", self.node()))
+        })?;
+        // One that is here may have been stopped before it heard of its members.
+        match self.group(descriptor.range) {
+            Some(present) => Ok(present),
+            None => {
+                self.create_replica(descriptor.range, place.replica, Some(descriptor), false).await
+            }
+        }
+    }
+
+    /// Tells where nodes listen now. Groups may have no other way to find each other: to be told before there is a quorum.
+    pub fn hear_of(&self, peers: &[Peer]) {
+        self.peers.set_addresses(peers);
+    }
+
+    /// Tells where nodes listen now, and brings every range that is led from here to its number of
+    /// voters on those that stay.
+    pub async fn reconcile(self: &Arc<Self>, peers: &[Peer]) {
+        let stays = |peer: &&Peer| match peer.state {
+            // Who drains is about to be started again, as a rule, and who is suspect may only be late.
+            NodeState::Joining | NodeState::Live | NodeState::Suspect | NodeState::Draining => true,
+            NodeState::Decommissioned | NodeState::Dead => false,
+        };
+        let live: Vec<Peer> = peers.iter().filter(stays).cloned().collect();
+        self.hear_of(peers);
+        let changes = {
+            let mut placed_on = self.placed_on.lock();
+            if placed_on.1 != live {
+                *placed_on = (placed_on.0 + 1, live.clone());
+            }
+            placed_on.0
+        };
+        let mut led = self.groups();
+        // At rest, nothing but other nodes makes other replicas necessary.
+        led.retain(|replica| {
+            replica.leadership() != Leadership::Follower
+                && (!(replica.is_at_rest() && replica.placed_at() == changes)
+                    || replica.lacks_a_follower())
+        });
+        let live = &live;
+        let reconciling = futures::stream::iter(led).for_each_concurrent(
+            RECONCILED_AT_ONCE,
+            |replica| async move {
+                match replica.reconcile(live).await {
+                    // A learner has yet to become a voter.
+                    Ok(()) => {
+                        let descriptor = replica.descriptor();
+                        if descriptor.voters().count() == descriptor.replicas.len() {
+                            replica.set_placed_at(changes);
+                        }
+                    }
+                    Err(error) => {
+                        tracing::info!(range = %replica.range(), %error, "not reconciled yet");
+                    }
+                }
+            },
+        );
+        reconciling.await;
+    }
+
+    /// Stops every group and the log writer. Nothing that was acknowledged is lost by not calling
+    /// this.
+    pub async fn shutdown(&self) {
+        for replica in self.groups() {
+            replica.stop().await;
+        }
+        let writer = self.writer.clone();
+        let stopped = tokio::task::spawn_blocking(move || writer.stop()).await;
+        if let Err(error) = stopped {
+            tracing::warn!(%error, "the log writer did not stop in order");
+        }
+    }
+
+    pub(crate) fn writer(&self) -> &LogWriter {
+        &self.writer
+    }
+
+    pub(crate) fn peers(&self) -> &Arc<Peers> {
+        &self.peers
+    }
+
+    /// Keeps a part of a snapshot. One that broke off before it was whole goes with the first part of the next.
+    pub(crate) fn receive_chunk(
+        &self,
+        range: RangeId,
+        id: u64,
+        sequence: u32,
+        chunk: Bytes,
+    ) -> Result<()> {
+        if sequence == 0
+            && let Some(before) = self.arriving.lock().insert(range, id)
+            && before != id
+        {
+            snapshot::forget_staged(&**self.engine(), range, before)?;
+        }
+        snapshot::stage_chunk(&**self.engine(), range, id, sequence, chunk)
+    }
+
+    /// All parts of snapshot `id` were sent: from now on they are the installation's.
+    pub(crate) fn has_arrived(&self, range: RangeId, id: u64) {
+        let mut arriving = self.arriving.lock();
+        if arriving.get(&range) == Some(&id) {
+            arriving.remove(&range);
+        }
+    }
+
+    /// Holds `span` for `range` unless another replica here holds part of it.
+    pub(crate) fn reserve_span(
+        &self,
+        range: RangeId,
+        span: &Span,
+    ) -> std::result::Result<(), RangeId> {
+        let mut spans = self.around.spans.lock();
+        let other = spans
+            .iter()
+            .find(|(other, held)| **other != range && !held.is_empty() && held.overlaps(span));
+        match other {
+            Some((other, _)) => Err(*other),
+            None => {
+                let before = spans.get(&range);
+                if before.is_none_or(Span::is_empty) {
+                    spans.insert(range, span.clone());
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Writes and starts a replica; without a descriptor it waits for a snapshot.
+    pub(crate) async fn create_replica(
+        self: &Arc<Self>,
+        range: RangeId,
+        id: ReplicaId,
+        descriptor: Option<&RangeDescriptor>,
+        may_have_voted: bool,
+    ) -> Result<Arc<Replica>> {
+        let _changing = self.changing.lock().await;
+        if let Some(present) = self.group(range) {
+            return if present.id() == id {
+                Ok(present)
+            } else {
+                Err(ReplicationError::Refused(format!(
+                    "{range} has replica {} here, not {id}",
+                    present.id()
+                )))
+            };
+        }
+        let tombstone: Option<ReplicaId> = read_record(&**self.engine(), range, Tag::Tombstone)?;
+        if tombstone.is_some_and(|smallest| id < smallest) {
+            return Err(ReplicationError::Refused(format!("replica {id} of {range} was removed")));
+        }
+        let mut batch = WriteBatch::new();
+        batch.put(Cf::Raft, format::key(range, Tag::Meta), format::seal(&Meta { replica: id }));
+        if let Some(descriptor) = descriptor {
+            let record = format::seal(descriptor);
+            batch.put(Cf::Raft, format::key(range, Tag::Descriptor), record);
+        }
+        if may_have_voted {
+            rebuild::mark(&mut batch, range);
+        }
+        self.engine().write(batch, true).map_err(storage_error)?;
+        self.start_replica(range, id, true).await
+    }
+
+    /// Whether this replica neither is on the disk nor was removed from it.
+    pub(crate) fn has_no_trace_of(&self, range: RangeId, id: ReplicaId) -> bool {
+        // In this order: a removal replaces the first record by the second.
+        let meta = read_record::<Meta>(&**self.engine(), range, Tag::Meta);
+        let tombstone = read_record::<ReplicaId>(&**self.engine(), range, Tag::Tombstone);
+        meta.is_ok_and(|meta| meta.is_none_or(|meta| meta.replica < id))
+            && tombstone.is_ok_and(|smallest| smallest.is_none_or(|smallest| smallest <= id))
+    }
+
+    /// Makes the replica of a right half whose split was never applied here, since the left half's
+    /// log was purged before: a snapshot of that came instead. Only where no replica is on record; on a
+    /// node that has lost writes one may have voted all the same, so it is rebuilt (`rebuild.rs`).
+    /// A replica that applies a split writes the right
+    /// half's record before giving up its span, so there is none once nothing overlaps.
+    pub(crate) async fn restore_replica(
+        self: &Arc<Self>,
+        id: ReplicaId,
+        descriptor: &RangeDescriptor,
+    ) -> Result<()> {
+        let range = descriptor.range;
+        match self.group(range) {
+            Some(former) if former.id() < id => {
+                return Err(ReplicationError::Refused(format!("{} has yet to go", former.id())));
+            }
+            Some(_) => return Ok(()),
+            None => {}
+        }
+        if let Some(other) = self.overlapping(range, &descriptor.span) {
+            return Err(ReplicationError::Refused(format!("{other} here has yet to split")));
+        }
+        if read_record::<Meta>(&**self.engine(), range, Tag::Meta)?.is_some() {
+            return Err(ReplicationError::Refused(format!("{range} was here before")));
+        }
+        self.create_replica(range, id, None, self.rebuilds.has_ever_lost()).await?;
+        tracing::info!(%range, replica = %id, "a replica was missing since a split");
+        Ok(())
+    }
+
+    fn overlapping(&self, range: RangeId, span: &Span) -> Option<RangeId> {
+        let spans = self.around.spans.lock();
+        let mut others = spans.iter().filter(|(other, held)| **other != range && !held.is_empty());
+        others.find(|(_, held)| held.overlaps(span)).map(|(other, _)| *other)
+    }
+
+    /// Applies what the log of a range without other replicas still has: all of it is committed.
+    async fn apply_alone(&self, range: RangeId, id: ReplicaId) -> Result<()> {
+        let applied: Option<LogId> = read_record(&**self.engine(), range, Tag::Applied)?;
+        if last_on_disk(&**self.engine(), range)? <= applied.index() {
+            return Ok(());
+        }
+        let applied = async {
+            let log = GroupLog::open(range, self.engine().clone(), self.writer.clone())?;
+            let machine = Machine::open(self.around.clone(), id, log)?;
+            machine.apply_alone().await
+        };
+        match applied.await {
+            Ok(()) => Ok(()),
+            // Who starts it will find the same.
+            Err(error @ ReplicationError::Damaged(_)) => {
+                tracing::error!(%range, %error, "other ranges may lack the last commits that this log had for them");
+                Ok(())
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn start_replica(
+        self: &Arc<Self>,
+        range: RangeId,
+        id: ReplicaId,
+        is_new: bool,
+    ) -> Result<Arc<Replica>> {
+        let replica = Replica::start(
+            range,
+            id,
+            self.around.clone(),
+            self.peers.clone(),
+            self.writer.clone(),
+            self.tuning.clone(),
+            is_new,
+        )
+        .await?;
+        self.groups.write().insert(range, replica.clone());
+        if replica.is_rebuilding() {
+            self.rebuilds.wake();
+        }
+        Ok(replica)
+    }
+
+    /// Stops a replica, deletes its data, and leaves a tombstone so that it never comes back.
+    pub(crate) async fn remove_replica(
+        self: &Arc<Self>,
+        range: RangeId,
+        id: ReplicaId,
+    ) -> Result<()> {
+        let _changing = self.changing.lock().await;
+        let Some(replica) = self.group(range).filter(|replica| replica.id() == id) else {
+            return Ok(());
+        };
+        self.groups.write().remove(&range);
+        replica.stop().await;
+        self.writer.barrier().await.map_err(|e| ReplicationError::Storage(e.to_string()))?;
+        let span = replica.descriptor().span.clone();
+        let mut batch = WriteBatch::new();
+        if !span.is_empty() {
+            snapshot::delete_span(&mut batch, &span);
+        }
+        let next = RangeId(range.0 + 1);
+        batch.delete_range(Cf::Raft, format::range_start(range), format::range_start(next));
+        let tombstone = format::seal(&ReplicaId(id.0 + 1));
+        batch.put(Cf::Raft, format::key(range, Tag::Tombstone), tombstone);
+        self.engine().write(batch, true).map_err(storage_error)?;
+        let arriving = self.arriving.lock().remove(&range);
+        if let Some(id) = arriving {
+            snapshot::forget_staged(&**self.engine(), range, id)?;
+        }
+        self.around.spans.lock().remove(&range);
+        self.around.observer.removed(range);
+        tracing::info!(%range, replica = %id, "replica removed");
+        Ok(())
+    }
+
+    fn set_damaged(&self, range: RangeId, error: ReplicationError) {
+        tracing::error!(%range, %error, "the replica is retired: its log is damaged");
+        self.damaged.write().insert(range, error);
+    }
+
+    fn replicas_on_disk(&self) -> Result<Vec<(RangeId, Meta)>> {
+        let mut found = Vec::new();
+        for range in ranges_on_disk(&**self.engine())? {
+            match read_record::<Meta>(&**self.engine(), range, Tag::Meta) {
+                Ok(Some(meta)) => found.push((range, meta)),
+                Ok(None) => {} // A tombstone.
+                Err(error) => self.set_damaged(range, error),
+            }
+        }
+        Ok(found)
+    }
+
+    async fn carry_out(self: &Arc<Self>, event: HostEvent) -> Result<()> {
+        match event {
+            HostEvent::Split { right, elect } => {
+                let _changing = self.changing.lock().await;
+                if self.group(right).is_some() {
+                    return Ok(());
+                }
+                let Some(meta) = read_record::<Meta>(&**self.engine(), right, Tag::Meta)? else {
+                    return Ok(());
+                };
+                let replica = self.start_replica(right, meta.replica, true).await?;
+                if elect {
+                    tokio::spawn(async move {
+                        if let Err(error) = replica.lead_first_half().await {
+                            tracing::warn!(range = %right, %error, "the right half is not led yet");
+                        }
+                    });
+                }
+                Ok(())
+            }
+            HostEvent::Removed { range, replica } => self.remove_replica(range, replica).await,
+        }
+    }
+
+    /// Purges logs that grew beyond their limits.
+    async fn purge_logs(&self) {
+        for replica in self.groups() {
+            let running = replica.running();
+            let held = running.log.last().next_index() - running.log.purged().next_index();
+            if running.log.bytes_since_purge() < self.tuning.log_bytes_max
+                && held < self.tuning.log_entries_max
+            {
+                continue;
+            }
+            let applied: Option<LogId> = running.machine.applied();
+            let upto = running.log.purged().next_index() + held / 4 * 3;
+            let upto = upto.min(applied.index().unwrap_or(0));
+            if let Err(error) = replica.purge_log(upto).await {
+                tracing::info!(range = %replica.range(), %error, "the log is not purged yet");
+            }
+        }
+    }
+}
+
+/// The ranges that have records on the disk, those of removed replicas included.
+pub(crate) fn ranges_on_disk(engine: &dyn EngineReader) -> Result<Vec<RangeId>> {
+    let mut found = Vec::new();
+    let mut next = Some(RangeId(0));
+    while let Some(from) = next {
+        let lower = Some(format::range_start(from));
+        let mut iter = engine.iter(Cf::Raft, IterOptions { lower, ..IterOptions::default() });
+        iter.seek_to_first();
+        iter.status().map_err(storage_error)?;
+        let Some(range) = iter.valid().then(|| format::range_of(iter.key())).flatten() else {
+            break;
+        };
+        found.push(range);
+        next = range.0.checked_add(1).map(RangeId);
+    }
+    Ok(found)
+}
+
+/// Waits for nothing else: the right half of a split is not led before it is started.
+async fn keep_house(store: Weak<Store>, mut events: mpsc::UnboundedReceiver<HostEvent>) {
+    while let Some(event) = events.recv().await {
+        let Some(store) = store.upgrade() else { return };
+        if let Err(error) = store.carry_out(event).await {
+            tracing::error!(%error, "housekeeping failed");
+        }
+    }
+}
+
+/// A replica that was removed while it was away may know nobody who could tell it.
+async fn ask_in_doubt(store: Weak<Store>) {
+    let mut before: HashMap<RangeId, u64> = HashMap::new();
+    while let Some(doubt_after) = store.upgrade().map(|store| store.tuning.doubt_after) {
+        tokio::time::sleep(doubt_after).await;
+        let Some(store) = store.upgrade() else { return };
+        let mut followers = store.groups();
+        followers.retain(|r| r.leadership() == Leadership::Follower && !r.is_at_rest());
+        let now = followers.iter().map(|replica| (replica.range(), replica.applied_index()));
+        let now: HashMap<RangeId, u64> = now.collect();
+        followers.retain(|replica| before.get(&replica.range()) == now.get(&replica.range()));
+        let asking = followers.iter().map(|replica| async move {
+            replica.ask_whether_it_belongs().await;
+            if replica.leader().is_none() {
+                replica.offer_to_members().await;
+            }
+        });
+        futures::future::join_all(asking).await;
+        before = now;
+    }
+}
+
+async fn keep_logs_short(store: Weak<Store>) {
+    let Some(interval) = store.upgrade().map(|store| store.tuning.housekeeping_interval) else {
+        return;
+    };
+    let mut tick = tokio::time::interval(interval);
+    tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    loop {
+        tick.tick().await;
+        let Some(store) = store.upgrade() else { return };
+        store.purge_logs().await;
+    }
+}
