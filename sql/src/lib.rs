@@ -1,22 +1,15 @@
 //! SQL text in, rows out: sessions, transactions, plans executed on the key-value interface.
 //!
 //! ```text
-//! server.rs        Server: one per process; catalog cache, plan cache, registry of sessions
-//! login.rs         which clients get a session: verifiers, LOGIN, CONNECTION LIMIT
-//! peers.rs         what the servers of a cluster ask each other about their sessions
-//! session/         Session: settings, transaction state, statements
-//! prepared.rs      Prepared: one planned statement, re-planned when the catalog moves
-//! outcome.rs       Outcome, RowStream, CopyIn, CopyOut: what a statement answers
-//! stored_row.rs    rows that are sent as they lie in the store
-//! error.rs         SqlError, Notice: SQLSTATE, position, detail, hint
-//! oltp/            point and short-range reads, straight on KvTransaction
-//! write/           the one Write operator: constraints, indexes, foreign keys, RETURNING
-//! displaced.rs     rows of a kept snapshot whose unique values the transaction has used again
-//! ddl/             schema changes as transactions, with their backfills
-//! copy/            COPY: text, csv and binary, both ways
-//! relational/      everything else: DataFusion
-//! notify/          LISTEN and NOTIFY, events of the cluster
-//! handoff/         what is stored of provisional writes once they come into their tables
+//! server/    what the sessions of one process share
+//! session/   one client's settings, transaction and statements
+//! exec/      runs a plan in a transaction; imports neither `session` nor `server`
+//! locks/     table locks, advisory locks, and the views of all locks
+//! handoff/   applies provisional writes to their tables, and resolves conflicts
+//! notify/    LISTEN and NOTIFY, events of the cluster
+//! settings/  the settings that exist, and one session's values
+//! error.rs   SqlError, Notice: SQLSTATE, position, detail, hint
+//! cpu.rs     keeps long computations from starving the runtime
 //! ```
 //!
 //! How `wire` drives a session:
@@ -46,47 +39,23 @@
 //! Invariants, as absences: nothing here knows ranges, replicas or sockets; no statement is retried
 //! after a row of it has left; no plan outlives the catalog version that it was made for.
 
-mod catalog_cache;
-pub mod context;
-mod copy;
 mod cpu;
-mod ddl;
-mod displaced;
 pub mod error;
-mod explain;
-mod guarantees;
+mod exec;
 mod handoff;
-mod literals;
-mod lock_view;
-mod login;
+mod locks;
 mod notify;
-mod number_blocks;
-mod oltp;
-pub mod outcome;
-mod peers;
-mod plan_cache;
-pub mod prepared;
-pub mod relational;
-mod row_locks;
-mod sequence;
 pub mod server;
 pub mod session;
 pub mod settings;
-pub mod sizes;
-mod stored_row;
-mod table_code;
-mod table_locks;
-mod virtual_context;
-mod write;
 
-pub use context::ExecContext;
 pub use cpu::{release_worker, supervised};
 pub use error::{Notice, Severity, SqlError, SqlResult};
-pub use guarantees::{StatementCount, WaitCount};
+pub use exec::outcome::{CopyFormat, CopyIn, CopyOut, Outcome, Row, RowSource, RowStream};
+pub use exec::relational::SpillSpace;
+pub use exec::stored_row::{Field, StoredRow};
 pub use notify::Notification;
-pub use outcome::{CopyFormat, CopyIn, CopyOut, Outcome, Row, RowSource, RowStream};
-pub use prepared::{ColumnDesc, Prepared, Statement};
-pub use relational::SpillSpace;
+pub use server::guarantees::{StatementCount, WaitCount};
 pub use server::{ClusterView, ConnectParams, NoCluster, Server, ServerConfig};
+pub use session::prepared::{ColumnDesc, Prepared, Statement};
 pub use session::{Session, TransactionStatus};
-pub use stored_row::{Field, StoredRow};

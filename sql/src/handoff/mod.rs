@@ -9,8 +9,13 @@
 //!
 //! Numbers in keys have twenty digits; values are a byte of format version and postcard, those of sides
 //! as the table stores them.
+//!
+//! `drain.rs` applies provisional writes and `resolve.rs` resolves open conflicts, each in an internal
+//! session: they may import `session`, `server` and `exec`.
 
+mod drain;
 pub(crate) mod record;
+mod resolve;
 
 use crate::error::{SqlError, SqlResult};
 use catalog::table::ROWS_INDEX;

@@ -6,8 +6,8 @@
 
 use super::{decode, encode};
 use crate::error::{SqlError, SqlResult};
-use crate::outcome::Row;
-use crate::table_code::TableCode;
+use crate::exec::outcome::Row;
+use crate::exec::table_code::TableCode;
 use catalog::virtual_tables::ConflictInfo;
 use core_domain::token::Dot;
 use core_domain::{Hint, HintChange, Key, KvTransaction, ReadAt, ScanOptions, Span, Value};

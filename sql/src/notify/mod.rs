@@ -13,6 +13,8 @@
 //!
 //! Invariants, as absences: no notification is heard whose transaction did not commit; a listener that has
 //! missed one is not kept in the dark, its session ends.
+//!
+//! Of the rest of this crate it imports `error`, and `SessionCore` to wake a listener.
 
 pub(crate) mod events;
 pub(crate) mod listeners;

@@ -3,8 +3,8 @@
 use super::Session;
 use super::facts::{Deadline, Facts};
 use crate::error::{SqlError, SqlResult};
-use crate::outcome::{Outcome, RowStream};
-use crate::prepared::{ColumnDesc, Statement, VersionedPlan};
+use crate::exec::outcome::{Outcome, RowStream};
+use crate::session::prepared::{ColumnDesc, Statement, VersionedPlan};
 use crate::settings::registry::{at, position};
 use crate::settings::{Settings, is_causal_token, join_values};
 use core_domain::TxnOptions;

@@ -3,7 +3,7 @@
 use super::Session;
 use super::transaction::Block;
 use crate::error::{SqlError, SqlResult};
-use crate::write::deferred;
+use crate::exec::write::deferred;
 
 impl Session {
     /// `names`: `None` for ALL.

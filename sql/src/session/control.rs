@@ -3,13 +3,13 @@
 use super::statement::failed_block;
 use super::transaction::{AtCommit, Block, Savepoint, Transaction};
 use super::{Session, now_micros};
-use crate::ddl;
 use crate::error::{SqlError, SqlResult};
-use crate::outcome::Outcome;
+use crate::exec::ddl;
+use crate::exec::outcome::Outcome;
+use crate::exec::write::deferred::Deferred;
+use crate::locks::table_locks::TableGuards;
 use crate::settings::isolation_level;
 use crate::settings::registry::at;
-use crate::table_locks::TableGuards;
-use crate::write::deferred::Deferred;
 use core_domain::{KvError, Timestamp, TxnId};
 use planner::{TxnModes, TxnPlan};
 use std::sync::atomic::Ordering;

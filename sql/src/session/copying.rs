@@ -2,10 +2,10 @@
 
 use super::Session;
 use super::transaction::Block;
-use crate::copy;
 use crate::error::{SqlError, SqlResult};
-use crate::outcome::{CopyIn, Outcome};
-use crate::prepared::{Prepared, VersionedPlan};
+use crate::exec::copy;
+use crate::exec::outcome::{CopyIn, Outcome};
+use crate::session::prepared::{Prepared, VersionedPlan};
 use bytes::Bytes;
 use catalog::{Catalog, TableDescriptor};
 use core_domain::Guarantee;

@@ -1,13 +1,13 @@
 //! The part of a session that others see: functions that ask for settings, cancel requests,
 //! pg_stat_activity.
 
-use super::advisory::Advisory;
 use crate::error::{Notice, SqlError, SqlResult};
+use crate::exec::write::deferred::Deferred;
+use crate::locks::advisory::Advisory;
 use crate::notify::mailbox::Mailbox;
 use crate::notify::pending::Pending;
 use crate::server::ConnectParams;
 use crate::settings::{Effective, Settings};
-use crate::write::deferred::Deferred;
 use core_domain::Timestamp;
 use parking_lot::Mutex;
 use std::collections::HashMap;

@@ -4,13 +4,13 @@
 //! it is fetched (found.rs). The receipt of a FETCH is that of DECLARE, grown older.
 
 use super::found::{Found, Next};
-use super::parts::Tables;
 use super::transaction::Block;
 use super::{Session, now_micros};
 use crate::error::{SqlError, SqlResult};
-use crate::outcome::{Outcome, RowStream};
-use crate::prepared::{ColumnDesc, Prepared, VersionedPlan};
-use crate::relational::Kept;
+use crate::exec::outcome::{Outcome, RowStream};
+use crate::exec::parts::Tables;
+use crate::exec::relational::Kept;
+use crate::session::prepared::{ColumnDesc, Prepared, VersionedPlan};
 use catalog::virtual_tables::CursorInfo;
 use core_domain::{Guarantee, Key};
 use datum::Datum;

@@ -1,17 +1,17 @@
 //! What SQL functions may ask of the session: current_user, settings, sequences, names of objects.
 
-use super::advisory::Wanted;
 use super::core::SessionCore;
 use super::limits::{Limits, cancelled, timed_out, transaction_timed_out};
 use super::lost_race::describe;
 use super::privileges::PG_GLOBAL;
 use crate::error::{About, SqlError, SqlResult};
-use crate::lock_view::LocksSeen;
-use crate::peers::Signal;
-use crate::sequence;
+use crate::exec::sequence;
+use crate::locks::advisory::Wanted;
+use crate::locks::lock_view::LocksSeen;
 use crate::server::Server;
+use crate::server::peers::Signal;
+use crate::server::sizes::Sizes;
 use crate::settings::registry::{at, position};
-use crate::sizes::Sizes;
 use catalog::keys::SequenceState;
 use catalog::{Catalog, CommentKey, Relation, deparse};
 use core_domain::{ConsistencyLevel, KvTransaction, TxnId, TxnStatus, WaitPolicy};

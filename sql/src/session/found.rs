@@ -10,14 +10,14 @@
 //! a stream that locks (`parts.rs`): it need not find all rows. What the transaction itself has written is in no other snapshot: a cursor that it
 //! declares later has its rows in memory, however many.
 
-use super::dispatch::{Produced, run_rows, with_values};
 use super::facts::Deadline;
 use super::limits::Limits;
-use super::parts;
-use crate::context::ExecContext;
 use crate::error::{SqlError, SqlResult};
-use crate::outcome::{Row, RowStream};
-use crate::relational::{Kept, ToLock};
+use crate::exec::context::ExecContext;
+use crate::exec::dispatch::{Produced, run_rows, with_values};
+use crate::exec::outcome::{Row, RowStream};
+use crate::exec::parts;
+use crate::exec::relational::{Kept, ToLock};
 use core_domain::{ConsistencyLevel, Guarantee, IsolationLevel, Timestamp, TxnOptions};
 use parking_lot::Mutex;
 use planner::{CursorPlan, FetchDirection, FetchPlan, Plan};

@@ -6,8 +6,8 @@
 use super::Session;
 use super::transaction::Block;
 use crate::error::{SqlError, SqlResult};
-use crate::outcome::Outcome;
-use crate::prepared::VersionedPlan;
+use crate::exec::outcome::Outcome;
+use crate::session::prepared::VersionedPlan;
 use planner::TableLockMode;
 
 impl Session {

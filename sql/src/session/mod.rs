@@ -4,10 +4,11 @@
 //! core.rs         the part that functions and other sessions see
 //! transaction.rs  the transaction's state
 //! planning.rs     text to plan: plan cache, re-planning when the catalog has moved
+//! prepared.rs     a planned statement
+//! literals.rs     texts that differ only in integers share a plan
 //! begin.rs        where a statement begins: transaction, tables, snapshot
 //! point.rs        one row by its key, the shortest way
 //! statement.rs    running a plan: retries, time-outs, cancel
-//! dispatch.rs     a plan goes to what runs its kind
 //! lost_race.rs    40001: begin again, or say why not
 //! unavailable.rs  58030: what is out of reach
 //! past.rs         AS OF SYSTEM TIME
@@ -19,19 +20,17 @@
 //! found.rs        the rows of a cursor
 //! named.rs        prepared statements by name, and lists of what has one
 //! portal.rs       cursors that the extended protocol has bound
-//! parts.rs        those of them that lock their rows
 //! notifications.rs  LISTEN, UNLISTEN, NOTIFY
 //! provisional.rs  writes of eventual sessions, and what their token says of them
-//! drain.rs        how these come into their tables
-//! resolve.rs      resolve_conflict(): what was left to people
 //! copying.rs      COPY's calls from the wire
 //! facts.rs        what SQL functions may ask
-//! advisory.rs     pg_advisory_lock and its kin
+//! virtual_context.rs  what system relations show beyond the catalog
 //! limits.rs       what ends a statement before it is done
 //! interrupt.rs    the same before it executes
 //! ```
+//!
+//! May import every other part of this crate.
 
-pub(crate) mod advisory;
 mod begin;
 mod command;
 mod constraints;
@@ -39,31 +38,30 @@ mod control;
 mod copying;
 pub(crate) mod core;
 mod cursor;
-pub(crate) mod dispatch;
-mod drain;
 pub(crate) mod facts;
 mod found;
 mod interrupt;
 pub(crate) mod limits;
+mod literals;
 mod lock_table;
 mod lost_race;
 mod named;
 mod notifications;
-pub(crate) mod parts;
 mod past;
 mod planning;
 mod point;
 mod point_write;
 pub mod portal;
+pub(crate) mod prepared;
 mod privileges;
 pub(crate) mod provisional;
 mod ranges;
-mod resolve;
 mod set_config;
 pub(crate) mod statement;
 mod tables;
 pub(crate) mod transaction;
 mod unavailable;
+mod virtual_context;
 
 pub use core::{Activity, SessionCore};
 pub(crate) use facts::Deadline;

@@ -1,10 +1,10 @@
 //! What a session has given names to: prepared statements, shared by PREPARE and the protocol, and cursors.
 
 use super::{Session, now_micros};
-use crate::context::Named;
 use crate::error::{SqlError, SqlResult};
-use crate::outcome::Outcome;
-use crate::prepared::Prepared;
+use crate::exec::context::Named;
+use crate::exec::outcome::Outcome;
+use crate::session::prepared::Prepared;
 use catalog::virtual_tables::PreparedInfo;
 use std::sync::Arc;
 

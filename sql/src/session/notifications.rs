@@ -11,10 +11,10 @@
 use super::Session;
 use super::transaction::Block;
 use crate::error::{SqlError, SqlResult};
+use crate::exec::outcome::Outcome;
 use crate::notify::Notification;
 use crate::notify::events::message;
 use crate::notify::pending::Pending;
-use crate::outcome::Outcome;
 use crate::server::Server;
 use core_domain::{DomainEvent, KvTransaction, SeenEvent, TxnOptions};
 use planner::Plan;

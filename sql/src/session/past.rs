@@ -16,9 +16,9 @@
 use super::control::begin_conflict;
 use super::transaction::Block;
 use super::{Session, now_micros};
-use crate::catalog_cache;
 use crate::error::{SqlError, SqlResult};
-use crate::prepared::VersionedPlan;
+use crate::server::catalog_cache;
+use crate::session::prepared::VersionedPlan;
 use catalog::persistence;
 use core_domain::{KvTransaction, ReadAt, Timestamp};
 use datum::datetime::{parse_interval, parse_timestamptz};

@@ -40,7 +40,7 @@ impl Facts {
         let found = self.find(kind, object)?;
         parse_privileges(privileges, known)?;
         if let (ObjectKind::Sequence, Some(oid)) = (kind, found) {
-            crate::sequence::expect(&self.catalog, oid)?;
+            crate::exec::sequence::expect(&self.catalog, oid)?;
         }
         Ok(found.map(|_| true))
     }
@@ -134,7 +134,7 @@ impl Facts {
         match kind {
             ObjectKind::Schema => self.catalog.schema_name(oid).is_some(),
             ObjectKind::Database => self.catalog.database(oid).is_some(),
-            ObjectKind::Function => crate::virtual_context::has_function(oid),
+            ObjectKind::Function => crate::session::virtual_context::has_function(oid),
             ObjectKind::Type => types::by_oid(oid).is_some(),
             ObjectKind::Language => LANGUAGES.iter().any(|(own, _)| *own == oid),
             ObjectKind::Tablespace => TABLESPACES.iter().any(|(own, _)| *own == oid),

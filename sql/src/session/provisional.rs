@@ -6,7 +6,7 @@
 use super::Session;
 use crate::error::{SqlError, SqlResult};
 use crate::handoff::Progress;
-use crate::prepared::VersionedPlan;
+use crate::session::prepared::VersionedPlan;
 use catalog::{Catalog, Resolution};
 use core_domain::token::Dot;
 use core_domain::{

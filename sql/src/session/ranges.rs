@@ -3,7 +3,7 @@
 use super::Session;
 use super::transaction::Block;
 use crate::error::{SqlError, SqlResult};
-use crate::outcome::Outcome;
+use crate::exec::outcome::Outcome;
 use core_domain::KvStore;
 use planner::{RangesPlan, Tag};
 

@@ -11,21 +11,21 @@
 //! left. So is the first statement of a block, with its whole transaction. Later in a block a lost
 //! race is the client's to handle (40001).
 
-use super::advisory::{SessionLocks, are_waited_for};
 use super::core::Active;
-use super::dispatch::run_plan;
 use super::facts::Deadline;
 use super::limits::timed_out;
-use super::parts::{self, FirstPart, Tables};
 use super::planning::describe;
 use super::transaction::Block;
 use super::{Receipt, Session, lost_race, now_micros};
-use crate::context::ExecContext;
-use crate::ddl;
 use crate::error::{SqlError, SqlResult};
-use crate::outcome::{Outcome, Row, RowSource, RowStream};
-use crate::prepared::{Prepared, VersionedPlan};
+use crate::exec::context::ExecContext;
+use crate::exec::ddl;
+use crate::exec::dispatch::run_plan;
+use crate::exec::outcome::{Outcome, Row, RowSource, RowStream};
+use crate::exec::parts::{self, FirstPart, Tables};
+use crate::locks::advisory::{SessionLocks, are_waited_for};
 use crate::server::Server;
+use crate::session::prepared::{Prepared, VersionedPlan};
 use crate::settings::Effective;
 use async_trait::async_trait;
 use catalog::Catalog;

@@ -10,10 +10,10 @@
 //! In `None` every statement is its own transaction and may be executed again from its start when
 //! it loses a race. The key-value transaction is begun by the first statement that needs one.
 
-use crate::displaced::Displaced;
+use crate::exec::displaced::Displaced;
+use crate::exec::write::deferred;
+use crate::locks::table_locks::TableGuards;
 use crate::server::Server;
-use crate::table_locks::TableGuards;
-use crate::write::deferred;
 use catalog::Catalog;
 use core_domain::{IsolationLevel, KvResult, KvTransaction, SavepointId, Timestamp, TxnOptions};
 use datum::TypeContext;

@@ -2,7 +2,7 @@
 
 use super::Session;
 use crate::error::{About, SqlError};
-use crate::prepared::Prepared;
+use crate::session::prepared::Prepared;
 use catalog::TableDescriptor;
 use core_domain::{ConsistencyLevel, Key, Span};
 use std::sync::Arc;

@@ -12,7 +12,8 @@
 //! savepoint, walks it backwards. The values that execution reads on each statement are kept
 //! parsed in [`Effective`].
 //!
-//! What it does not do: decide who may set what for whom (roles), or persist anything.
+//! What it does not do: decide who may set what for whom (roles), or persist anything. Of the rest of this
+//! crate it imports only `error`.
 
 mod domain;
 pub mod registry;

@@ -1,0 +1,264 @@
+//! What one execution of a statement works with.
+
+use crate::error::{Notice, SqlResult};
+use crate::exec::displaced::{self, Displaced};
+use crate::exec::outcome::Row;
+use crate::exec::table_code::TableCode;
+use crate::exec::write::Unseen;
+use crate::locks::lock_view::LocksSeen;
+use crate::server::Server;
+use crate::session::facts::Facts;
+use crate::session::limits::Limits;
+use crate::session::{Deadline, SessionCore};
+use catalog::Catalog;
+use catalog::virtual_tables::{CursorInfo, PreparedInfo};
+use core_domain::{
+    Key, KvResult, KvTransaction, ReadAt, ScanOptions, ScanPage, Span, Timestamp, WaitPolicy,
+};
+use datum::{Datum, TypeContext};
+use expr::{EvalContext, OwnedContext, SessionFacts as _};
+use planner::{CteId, RowLockWait};
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// What a session has given names to.
+#[derive(Default)]
+pub(crate) struct Named {
+    pub prepared: Vec<PreparedInfo>,
+    pub cursors: Vec<CursorInfo>,
+}
+
+/// Made once per execution; everything in it is cheap to clone. Executors share it as an `Arc`.
+pub struct ExecContext {
+    pub server: Arc<Server>,
+    pub session: Arc<SessionCore>,
+    /// The session's database.
+    pub database: u32,
+    /// The role it runs as, zero if the catalog has none of that name.
+    pub role: u32,
+    /// The search path, `$user` resolved.
+    pub schemas: Arc<[String]>,
+    /// The statement has been begun: reads see its snapshot.
+    pub txn: Arc<dyn KvTransaction>,
+    pub snapshot: Timestamp,
+    /// How queries read at `snapshot`.
+    pub(crate) read_at: ReadAt,
+    /// The catalog the plan was made for.
+    pub catalog: Arc<Catalog>,
+    /// `now` is the transaction's start.
+    pub types: Arc<TypeContext>,
+    pub params: Arc<[Datum]>,
+    /// Microseconds since 1970 UTC.
+    pub statement_timestamp: i64,
+    pub(crate) facts: Arc<Facts>,
+    pub(crate) deadline: Arc<Deadline>,
+    pub(crate) limits: Limits,
+    pub lock_timeout: Option<Duration>,
+    /// What it writes is laid over rows that may change meanwhile, index entries included.
+    pub(crate) is_provisional: bool,
+    pub(crate) locks: Arc<LocksSeen>,
+    /// RETURNING rows of writing CTEs, for `RelNode::CteRef`.
+    pub cte_rows: HashMap<CteId, Arc<Vec<Row>>>,
+    /// The one that WHERE CURRENT OF means.
+    pub current_row: Option<Key>,
+    /// If system relations are read.
+    pub(crate) named: Option<Arc<Named>>,
+    /// `txn` again, in a statement whose WITH queries write.
+    pub(crate) unseen: Option<Arc<Unseen>>,
+    /// If `txn` keeps its snapshot.
+    pub(crate) displaced: Option<Arc<Displaced>>,
+}
+
+impl ExecContext {
+    /// For evaluating expressions on rows.
+    pub fn eval(&self) -> EvalContext<'_> {
+        EvalContext::new(&self.types, &*self.facts)
+            .with_params(&self.params)
+            .with_statement_timestamp(self.statement_timestamp)
+    }
+
+    /// The same, owned, for functions inside the relational engine.
+    pub fn owned_eval(&self) -> OwnedContext {
+        OwnedContext {
+            types: self.types.clone(),
+            params: self.params.clone(),
+            subqueries: Arc::from([]),
+            statement_timestamp: self.statement_timestamp,
+            facts: self.facts.clone(),
+        }
+    }
+
+    pub(crate) fn warn_of_ignored(&self, planned: &planner::Planned) {
+        for text in &planned.ignored {
+            self.session.warn_once(text);
+        }
+    }
+
+    /// A copy that also knows the rows of a writing CTE.
+    pub fn with_cte_rows(&self, id: CteId, rows: Vec<Row>) -> Self {
+        let mut cte_rows = self.cte_rows.clone();
+        cte_rows.insert(id, Arc::new(rows));
+        Self { cte_rows, ..self.shallow_clone() }
+    }
+
+    /// A copy that also knows what its subqueries have answered.
+    pub fn with_params(&self, params: Vec<Datum>) -> Self {
+        Self { params: params.into(), ..self.shallow_clone() }
+    }
+
+    /// A copy whose reads do not see what is written through it.
+    pub(crate) fn with_unseen(&self, unseen: Arc<Unseen>) -> Self {
+        // What functions write, as nextval may, goes the same way.
+        let facts = Arc::new(Facts { txn: unseen.clone(), ..(*self.facts).clone() });
+        Self { txn: unseen.clone(), unseen: Some(unseen), facts, ..self.shallow_clone() }
+    }
+
+    /// A copy for another statement that goes on with what this one has found.
+    pub(crate) fn with_limits(&self, limits: Limits) -> Self {
+        let deadline = Arc::new(Deadline::at(limits.statement));
+        let facts = Facts { limits, deadline: deadline.clone(), ..(*self.facts).clone() };
+        let (facts, lock_timeout) = (Arc::new(facts), limits.lock);
+        Self { facts, deadline, limits, lock_timeout, ..self.shallow_clone() }
+    }
+
+    /// A copy that waits for rows as long as the session says by now.
+    pub(crate) fn with_current_lock_timeout(&self) -> Self {
+        Self { lock_timeout: self.session.effective().lock_timeout, ..self.shallow_clone() }
+    }
+
+    /// A copy whose queries go on seeing what they see now, whatever statements follow.
+    pub(crate) fn for_later(&self) -> Self {
+        let mark = self.txn.savepoint_of_locks().0;
+        Self { read_at: ReadAt::Earlier { snapshot: self.snapshot, mark }, ..self.shallow_clone() }
+    }
+
+    /// Whether other statements may have come since its own.
+    pub(crate) fn is_for_later(&self) -> bool {
+        matches!(self.read_at, ReadAt::Earlier { .. })
+    }
+
+    /// Of a row that is found, and may be fetched after other statements.
+    pub(crate) fn watch(&self, key: &Key) {
+        if self.is_for_later() {
+            self.txn.watch_writes(key);
+        }
+    }
+
+    /// Whether a later statement of the transaction has written `key`, which is [watched](Self::watch).
+    pub(crate) fn is_written_since(&self, key: &Key) -> bool {
+        matches!(self.read_at, ReadAt::Earlier { mark, .. } if self.txn.has_written(key, mark))
+    }
+
+    /// A copy that reads by `txn`, however long its own transaction lasts.
+    pub(crate) fn apart(&self, txn: Arc<dyn KvTransaction>) -> Self {
+        let limits = Limits { transaction: None, ..self.limits };
+        Self { txn, displaced: None, ..self.with_limits(limits) }
+    }
+
+    /// A copy that works on a changed catalog; nobody else knows `new_sequences` yet.
+    pub fn with_catalog(&self, catalog: Arc<Catalog>, new_sequences: &[u32]) -> Self {
+        let mut facts = Facts { catalog: catalog.clone(), ..(*self.facts).clone() };
+        facts.changed_sequences.extend(new_sequences);
+        let facts = Arc::new(facts);
+        Self { catalog, facts, ..self.shallow_clone() }
+    }
+
+    fn shallow_clone(&self) -> Self {
+        Self {
+            server: self.server.clone(),
+            session: self.session.clone(),
+            database: self.database,
+            role: self.role,
+            schemas: self.schemas.clone(),
+            txn: self.txn.clone(),
+            snapshot: self.snapshot,
+            read_at: self.read_at,
+            catalog: self.catalog.clone(),
+            types: self.types.clone(),
+            params: self.params.clone(),
+            statement_timestamp: self.statement_timestamp,
+            facts: self.facts.clone(),
+            deadline: self.deadline.clone(),
+            limits: self.limits,
+            lock_timeout: self.lock_timeout,
+            is_provisional: self.is_provisional,
+            locks: self.locks.clone(),
+            cte_rows: self.cte_rows.clone(),
+            current_row: self.current_row.clone(),
+            named: self.named.clone(),
+            unseen: self.unseen.clone(),
+            displaced: self.displaced.clone(),
+        }
+    }
+
+    /// The displaced rows, if a read of `span` meets one.
+    pub(crate) fn displaced_in(&self, span: &Span, read_at: ReadAt) -> Option<&Displaced> {
+        self.displaced.as_deref().filter(|rows| read_at == ReadAt::Snapshot && rows.touches(span))
+    }
+
+    pub(crate) fn is_displaced(&self, key: &Key) -> bool {
+        self.displaced.as_ref().is_some_and(|rows| rows.has(key))
+    }
+
+    /// Whether `row`, which a query has found under `key`, is a displaced one, and not what has taken its place.
+    ///
+    /// # Errors
+    /// The displaced one is damaged.
+    pub(crate) fn is_displaced_row(
+        &self,
+        code: &TableCode,
+        key: &Key,
+        row: &[Datum],
+    ) -> SqlResult<bool> {
+        self.displaced.as_ref().map_or(Ok(false), |rows| rows.has_row(code, key, row))
+    }
+
+    /// For who is about to lock rows, and knows only their keys.
+    ///
+    /// # Errors
+    /// 40001 if one of them may be a displaced one.
+    pub(crate) fn refuse_displaced<'k>(
+        &self,
+        keys: impl IntoIterator<Item = &'k Key>,
+    ) -> KvResult<()> {
+        let found = keys.into_iter().find(|key| self.is_displaced(key));
+        found.map_or(Ok(()), |key| Err(displaced::changed(key)))
+    }
+
+    /// One page of a table's rows, displaced ones among them.
+    ///
+    /// # Errors
+    /// As [`Displaced::scan`].
+    pub(crate) async fn scan_rows(&self, span: &Span, options: ScanOptions) -> SqlResult<ScanPage> {
+        let Some(displaced) = self.displaced_in(span, options.read_at) else {
+            return Ok(self.txn.scan(span, options).await?);
+        };
+        let (shown, rest) = displaced.scan(&*self.txn, span, options).await?;
+        let rows = shown.into_iter().map(|(key, shown)| (key, shown.into_value())).collect();
+        Ok(ScanPage { rows, rest })
+    }
+
+    pub fn notice(&self, notice: Notice) {
+        self.session.notice(notice);
+    }
+
+    /// How a writing statement waits for locks.
+    pub fn wait(&self) -> WaitPolicy {
+        WaitPolicy::Wait(self.lock_timeout)
+    }
+
+    pub fn wait_policy(&self, wait: RowLockWait) -> WaitPolicy {
+        match wait {
+            RowLockWait::Wait => self.wait(),
+            RowLockWait::NoWait => WaitPolicy::NoWait,
+            RowLockWait::SkipLocked => WaitPolicy::SkipLocked,
+        }
+    }
+
+    /// # Errors
+    /// 57014 if a cancel request has come or the time is over: long loops ask now and then.
+    pub fn check_cancel(&self) -> SqlResult<()> {
+        Ok(self.facts.check_cancel()?)
+    }
+}

@@ -1,0 +1,300 @@
+//! COPY: rows in and out as text, csv or binary.
+//!
+//! ```text
+//! in    bytes ─▶ copy_format::Records ─▶ values ─▶ defaults ─▶ write::Writer, a batch at a time
+//! out   query ─▶ RowStream ─▶ copy_format::Encoder ─▶ bytes
+//! ```
+//!
+//! Memory is bounded by one batch and one record, plus what the key-value transaction buffers: a
+//! COPY is one transaction. The context of an error names the line that caused it, or the lines of
+//! the batch if no single row did.
+//!
+//! What it does not do: files and programs on the server (0A000).
+
+pub(crate) use copy_format::Encoder;
+
+use crate::error::{SqlError, SqlResult};
+use crate::exec::context::ExecContext;
+use crate::exec::dispatch::{Produced, run_rows};
+use crate::exec::oltp::{passes, project};
+use crate::exec::outcome::{CopyFormat, CopyIn, CopyOut, CopyOutStage, Outcome, Row};
+use crate::exec::relational::row_bytes;
+use crate::exec::table_code::TableCode;
+use crate::exec::write::lines::{self, KeyLines};
+use crate::exec::write::{Effects, Rules, Writer};
+use crate::session::prepared::VersionedPlan;
+use catalog::rows::Lineage;
+use copy_format::{Records, excerpt};
+use datum::{ColumnType, Datum};
+use planner::{CopyDirection, CopyFrom, CopyPlan, CopyTarget, Plan};
+use std::sync::Arc;
+
+/// Rows written with one round of locks, or bytes of them.
+const BATCH_ROWS: usize = 1000;
+const BATCH_BYTES: usize = 16 << 20;
+
+pub(crate) struct CopyInState {
+    ctx: Arc<ExecContext>,
+    /// Keeps the plan, which says what to do with each row.
+    plan: Arc<VersionedPlan>,
+    code: Arc<TableCode>,
+    records: Records,
+    types: Vec<ColumnType>,
+    batch: Vec<Row>,
+    /// The line of each row in `batch`.
+    batch_lines: Vec<u64>,
+    batch_bytes: usize,
+    unconfirmed: KeyLines,
+    effects: Effects,
+    rows: u64,
+    binary: bool,
+    /// The COPY is its own transaction.
+    alone: bool,
+    /// A snapshot that is read afterwards may have rows in the places of the new ones, which then have to be found.
+    may_displace: bool,
+    /// Of rows that are loaded: the transaction may have deleted others in their places.
+    lineage: Lineage,
+}
+
+pub(crate) fn begin_in(
+    plan: &CopyPlan,
+    versioned: Arc<VersionedPlan>,
+    ctx: Arc<ExecContext>,
+    alone: bool,
+    is_new_table: bool,
+) -> SqlResult<CopyIn> {
+    client_only(&plan.target)?;
+    utf8_only(plan.options.encoding.as_deref())?;
+    let CopyDirection::From(from) = &plan.direction else {
+        return Err(SqlError::internal("COPY TO does not read"));
+    };
+    let columns = from.columns.iter().map(|ordinal| &from.table.columns[*ordinal]);
+    let names: Vec<String> = columns.clone().map(|c| c.name.clone()).collect();
+    let types: Vec<ColumnType> = columns.map(|c| c.ty.clone()).collect();
+    let format = format_of(plan.options.format);
+    let code = ctx.server.codes.get(&from.table, &ctx.catalog)?;
+    let may_replace = !code.row_keys.is_hidden() && ctx.txn.may_have_written(&code.row_keys.span());
+    Ok(CopyIn {
+        format,
+        columns: names.len(),
+        state: CopyInState {
+            records: Records::new(plan.options.clone(), names),
+            types,
+            code,
+            plan: versioned,
+            batch: Vec::new(),
+            batch_lines: Vec::new(),
+            batch_bytes: 0,
+            unconfirmed: KeyLines::default(),
+            effects: Effects::default(),
+            rows: 0,
+            binary: format == CopyFormat::Binary,
+            alone,
+            may_displace: ctx.displaced.is_some() && !alone && !is_new_table,
+            lineage: if may_replace { Lineage::born_in(ctx.txn.id()) } else { Lineage::default() },
+            ctx,
+        },
+    })
+}
+
+impl CopyInState {
+    pub fn is_alone(&self) -> bool {
+        self.alone
+    }
+
+    pub fn ctx(&self) -> &ExecContext {
+        &self.ctx
+    }
+
+    /// The CONTEXT line.
+    pub fn context(&self) -> String {
+        lines::context(&self.code.table.name, self.records.line())
+    }
+
+    pub async fn write(&mut self, chunk: &[u8]) -> SqlResult<()> {
+        self.records.push(chunk);
+        self.drain().await
+    }
+
+    pub async fn finish(&mut self) -> SqlResult<u64> {
+        self.records.end_input();
+        self.drain().await?;
+        self.flush().await?;
+        let writer = Writer::new(&self.ctx, self.code.clone());
+        writer.settle(&mut self.unconfirmed).await?;
+        std::mem::take(&mut self.effects).finish(&self.ctx).await?;
+        Ok(self.rows)
+    }
+
+    async fn drain(&mut self) -> SqlResult<()> {
+        let plan = self.plan.clone();
+        let from = copy_from(&plan)?;
+        loop {
+            match self.read_row(from) {
+                Ok(true) => {}
+                Ok(false) => return Ok(()),
+                Err(error) => {
+                    // The first bad line is reported, and rows before this one are not checked yet.
+                    let lines = &self.batch_lines;
+                    let writer = Writer { ctx: &self.ctx, code: self.code.clone(), lines };
+                    writer.check(&mut self.batch, &rules(from))?;
+                    return Err(error);
+                }
+            }
+            if self.batch.len() >= BATCH_ROWS || self.batch_bytes >= BATCH_BYTES {
+                self.flush().await?;
+            }
+        }
+    }
+
+    /// Adds the next record to the batch, unless WHERE leaves it out. `false`: there is none yet.
+    fn read_row(&mut self, from: &CopyFrom) -> SqlResult<bool> {
+        if !self.records.advance().map_err(|error| self.in_line(error.into()))? {
+            return Ok(false);
+        }
+        let values = self.values()?;
+        if !self.binary && self.records.has_byte_order_mark() {
+            let warning =
+                SqlError::warning("01000", "the first value begins with a byte order mark")
+                    .with_hint("To leave it out, save the data as UTF-8 without one.");
+            self.ctx.session.notice(warning.with_context(self.context()));
+        }
+        let eval = self.ctx.eval();
+        let row = project(&from.project, &values, &eval).map_err(|error| self.in_line(error))?;
+        if passes(from.filter.as_ref(), &row, &eval).map_err(|error| self.in_line(error))? {
+            self.batch_bytes += row_bytes(&row);
+            self.batch.push(row);
+            self.batch_lines.push(self.records.line());
+        }
+        Ok(true)
+    }
+
+    fn in_line(&self, error: SqlError) -> SqlError {
+        match self.records.line_excerpt() {
+            Some(line) => error.with_context(format!("{}: \"{line}\"", self.context())),
+            None => error.with_context(self.context()),
+        }
+    }
+
+    /// The fields of the current record as values.
+    fn values(&self) -> SqlResult<Row> {
+        let mut row = Vec::with_capacity(self.types.len());
+        for (i, ty) in self.types.iter().enumerate() {
+            let Some(bytes) = self.records.field(i) else {
+                row.push(Datum::Null);
+                continue;
+            };
+            let value = match self.binary {
+                true => datum::binary::decode(ty, bytes),
+                false => datum::binary::text_of(bytes)
+                    .and_then(|text| datum::text::parse(ty, text, &self.ctx.types)),
+            };
+            row.push(value.map_err(|error| {
+                let column = &self.records.name(i);
+                let shown = match self.binary {
+                    true => String::new(),
+                    false => format!(": \"{}\"", excerpt(bytes)),
+                };
+                let error =
+                    SqlError::from(if i == 0 { self.records.explain(error) } else { error });
+                error.with_context(format!("{}, column {column}{shown}", self.context()))
+            })?);
+        }
+        Ok(row)
+    }
+
+    async fn flush(&mut self) -> SqlResult<()> {
+        let lines = std::mem::take(&mut self.batch_lines);
+        let (Some(first), Some(last)) = (lines.first(), lines.last()) else { return Ok(()) };
+        let plan = self.plan.clone();
+        let rules = rules(copy_from(&plan)?);
+        let batch = std::mem::take(&mut self.batch);
+        self.batch_bytes = 0;
+        let writer = Writer { ctx: &self.ctx, code: self.code.clone(), lines: &lines };
+        let effects = &mut self.effects;
+        let written = match self.may_displace {
+            true => Box::pin(writer.insert(batch, &rules, effects)).await.map(drop),
+            false => writer.load(batch, self.lineage, &rules, effects, &mut self.unconfirmed).await,
+        };
+        written.map_err(|error| match error.context {
+            Some(_) => error,
+            None => {
+                let table = &self.code.table.name;
+                error.with_context(format!("COPY {table}, lines {first} to {last}"))
+            }
+        })?;
+        self.rows += lines.len() as u64;
+        Ok(())
+    }
+}
+
+fn rules(from: &CopyFrom) -> Rules<'_> {
+    Rules { checks: &from.checks, generated: &from.generated }
+}
+
+fn copy_from(plan: &VersionedPlan) -> SqlResult<&CopyFrom> {
+    match &plan.planned.plan {
+        Plan::Copy(copy) => match &copy.direction {
+            CopyDirection::From(from) => Ok(from),
+            CopyDirection::To { .. } => Err(SqlError::internal("COPY TO does not read")),
+        },
+        _ => Err(SqlError::internal("a COPY without its plan")),
+    }
+}
+
+pub(crate) async fn begin_out(plan: &CopyPlan, ctx: &Arc<ExecContext>) -> SqlResult<Outcome> {
+    client_only(&plan.target)?;
+    utf8_only(plan.options.encoding.as_deref())?;
+    let CopyDirection::To { query } = &plan.direction else {
+        return Err(SqlError::internal("COPY FROM does not write"));
+    };
+    let columns = query.columns.as_deref().unwrap_or_default();
+    let names: Vec<String> = columns.iter().map(|c| c.name.clone()).collect();
+    let types: Vec<ColumnType> = columns.iter().map(|c| c.ty.clone()).collect();
+    let rows = match run_rows(&query.plan, query.tag, ctx).await? {
+        Produced::Stream(rows) => rows,
+        Produced::Written(_) => return Err(SqlError::unsupported("COPY of a writing statement")),
+    };
+    let options = plan.options.clone();
+    let encoder = Encoder::new(options, names, types, (*ctx.types).clone());
+    Ok(Outcome::CopyOut(Box::new(CopyOut {
+        format: format_of(plan.options.format),
+        columns: columns.len(),
+        rows,
+        encoder,
+        copied: 0,
+        stage: CopyOutStage::Header,
+    })))
+}
+
+fn format_of(format: planner::CopyFormat) -> CopyFormat {
+    match format {
+        planner::CopyFormat::Text => CopyFormat::Text,
+        planner::CopyFormat::Csv => CopyFormat::Csv,
+        planner::CopyFormat::Binary => CopyFormat::Binary,
+    }
+}
+
+/// What the bytes of another encoding mean is not guessed.
+fn utf8_only(encoding: Option<&str>) -> SqlResult<()> {
+    let Some(name) = encoding else { return Ok(()) };
+    let plain: String = name.chars().filter(char::is_ascii_alphanumeric).collect();
+    match plain.to_ascii_lowercase().as_str() {
+        "utf8" | "unicode" | "sqlascii" => Ok(()),
+        _ => {
+            Err(SqlError::unsupported(format!("COPY in encoding \"{name}\""))
+                .with_hint("Use UTF8."))
+        }
+    }
+}
+
+fn client_only(target: &CopyTarget) -> SqlResult<()> {
+    match target {
+        CopyTarget::Client => Ok(()),
+        CopyTarget::File(_) => {
+            Err(SqlError::unsupported("COPY with a file on the server")
+                .with_hint("Use psql's \\copy."))
+        }
+        CopyTarget::Program(_) => Err(SqlError::unsupported("COPY with a program")),
+    }
+}

@@ -1,0 +1,212 @@
+//! What a schema change does to rows: fill indexes, copy tables, check constraints.
+//!
+//! All of it reads the newest rows, the transaction's own included: nobody writes to the table, but for VALIDATE.
+
+use super::code_of;
+use crate::error::{SqlError, SqlResult};
+use crate::exec::context::ExecContext;
+use crate::exec::oltp::access::Cursor;
+use crate::exec::outcome::Row;
+use crate::exec::table_code::TableCode;
+use crate::exec::write::{check_old_rows, violation};
+use catalog::change::Validation;
+use catalog::{Catalog, ConstraintKind, Rewrite};
+use core_domain::{Key, ReadAt, Value};
+use datum::Datum;
+use expr::Expr;
+use planner::Check;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+/// Puts every row of the table into a new index.
+pub(super) async fn fill_index(table: u32, index: u32, ctx: &Arc<ExecContext>) -> SqlResult<()> {
+    let code = code_of(table, ctx)?;
+    let all: Vec<usize> = (0..code.width()).collect();
+    let mut cursor = Cursor::by_key_prefix(&code, &[], ReadAt::Latest)?;
+    while let Some(page) = cursor.next(ctx, &all, usize::MAX).await? {
+        ctx.check_cancel()?;
+        let rows: Vec<(Key, Row)> = page.into_iter().map(|found| (found.key, found.row)).collect();
+        insert(&code, entries(&code, Some(index), &rows, ctx)?, ctx).await?;
+    }
+    insert(&code, Vec::new(), ctx).await
+}
+
+/// Writes what must be new. A duplicate may be found late, at the latest by a call without rows.
+async fn insert(code: &TableCode, new: Vec<(Key, Value)>, ctx: &ExecContext) -> SqlResult<()> {
+    if let Some(key) = ctx.txn.insert(new, ctx.wait()).await? {
+        return Err(violation::duplicate_in_new(code, &key, &ctx.types)?);
+    }
+    Ok(ctx.txn.relieve().await?)
+}
+
+/// The entries of rows in one index, or in all. All are new: so are the indexes.
+fn entries(
+    code: &TableCode,
+    only: Option<u32>,
+    rows: &[(Key, Row)],
+    ctx: &ExecContext,
+) -> SqlResult<Vec<(Key, Value)>> {
+    let mut new = Vec::new();
+    for index in code.indexes.iter().filter(|i| only.is_none_or(|only| only == i.index.id)) {
+        let eval = ctx.eval();
+        for (key, row) in rows {
+            let included = match &index.predicate {
+                Some(predicate) => matches!(predicate.eval(row, &eval)?, Datum::Bool(true)),
+                None => true,
+            };
+            if included {
+                let entry = index.keys.entry(row, key)?;
+                new.push((entry.key, entry.value));
+            }
+        }
+    }
+    Ok(new)
+}
+
+/// Copies a table's rows to its new storage, converted to its new columns.
+pub(super) async fn rewrite(
+    rewrite: &Rewrite,
+    old: &Arc<Catalog>,
+    conversions: &HashMap<u32, Vec<(String, Expr)>>,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<()> {
+    let code = code_of(rewrite.table, ctx)?;
+    let old_table = old.table(rewrite.table).ok_or_else(|| {
+        SqlError::internal(format!("table {} was not there before", rewrite.table))
+    })?;
+    // Not through the cache: it holds one version per table, the new one.
+    let from = Arc::new(TableCode::new(old_table, old)?);
+    let parts = code.parts(&ctx.catalog)?;
+    // Those that held before.
+    let holds = |check: &&Check| {
+        code.table.constraint_named(&check.name).is_some_and(|constraint| constraint.validated)
+    };
+    let checks: Vec<&Check> = parts.checks.iter().filter(holds).collect();
+    // Per new column: where its value comes from.
+    let sources: Vec<Option<usize>> =
+        code.table.columns.iter().map(|column| old_table.ordinal(column.id)).collect();
+    let mut converted: HashMap<usize, &Expr> = HashMap::new();
+    for (name, expr) in conversions.get(&rewrite.table).into_iter().flatten() {
+        if let Some((ordinal, _)) = code.table.column_named(name) {
+            converted.insert(ordinal, expr);
+        }
+    }
+    let all: Vec<usize> = (0..from.width()).collect();
+    let mut cursor = Cursor::by_key_prefix(&from, &[], ReadAt::Latest)?;
+    while let Some(page) = cursor.next(ctx, &all, usize::MAX).await? {
+        ctx.check_cancel()?;
+        let hidden = match code.row_keys.is_hidden() {
+            true => ctx.server.numbers.row_ids(page.len()).await?,
+            false => 0..0,
+        };
+        let mut hidden = hidden.into_iter();
+        let mut rows = Vec::with_capacity(page.len());
+        {
+            let eval = ctx.eval();
+            for found in page {
+                let mut row = Vec::with_capacity(sources.len());
+                for (ordinal, source) in sources.iter().enumerate() {
+                    row.push(match (converted.get(&ordinal), source) {
+                        (Some(expr), _) => expr.eval(&found.row, &eval)?,
+                        (None, Some(source)) => found.row[*source].clone(),
+                        (None, None) => parts.defaults[ordinal].eval(&[], &eval)?,
+                    });
+                }
+                for (ordinal, expr) in &parts.generated {
+                    row[*ordinal] = expr.eval(&row, &eval)?;
+                }
+                let mut columns = code.table.columns.iter().zip(&row);
+                if let Some(ordinal) = columns.position(|(c, value)| c.not_null && value.is_null())
+                {
+                    return Err(contains_nulls(&code, ordinal));
+                }
+                for check in &checks {
+                    if matches!(check.expr.eval(&row, &eval)?, Datum::Bool(false)) {
+                        return Err(violated(&code, &check.name));
+                    }
+                }
+                let key = match hidden.next() {
+                    Some(id) => code.row_keys.hidden(id),
+                    None => code.row_keys.of_row(&row)?,
+                };
+                rows.push((key, row));
+            }
+        }
+        let mut new = entries(&code, None, &rows, ctx)?;
+        new.extend(rows.into_iter().map(|(key, row)| (key, code.encoder.encode(&row))));
+        insert(&code, new, ctx).await?;
+    }
+    insert(&code, Vec::new(), ctx).await
+}
+
+fn contains_nulls(code: &TableCode, ordinal: usize) -> SqlError {
+    let column = &code.table.columns[ordinal].name;
+    SqlError::new(
+        "23502",
+        format!("column \"{column}\" of relation \"{}\" contains null values", code.table.name),
+    )
+    .with_table(&code.schema_name, &code.table.name)
+    .with_column(column)
+}
+
+/// Checks what a new constraint says about rows that are there.
+pub(super) async fn validate(validation: &Validation, ctx: &Arc<ExecContext>) -> SqlResult<()> {
+    match *validation {
+        Validation::NotNull { table, column } => {
+            let code = code_of(table, ctx)?;
+            let Some(ordinal) = code.table.ordinal(column) else { return Ok(()) };
+            let mut cursor = Cursor::by_key_prefix(&code, &[], ReadAt::Latest)?;
+            while let Some(page) = cursor.next(ctx, &[ordinal], usize::MAX).await? {
+                ctx.check_cancel()?;
+                if page.iter().any(|found| found.row[ordinal].is_null()) {
+                    return Err(contains_nulls(&code, ordinal));
+                }
+            }
+            Ok(())
+        }
+        Validation::Constraint { table, constraint } => {
+            let code = code_of(table, ctx)?;
+            let Some(found) = code.table.constraint(constraint).cloned() else { return Ok(()) };
+            match &found.kind {
+                ConstraintKind::PrimaryKey { .. } | ConstraintKind::Unique { .. } => Ok(()),
+                ConstraintKind::Check(_) => validate_check(&code, &found.name, ctx).await,
+                ConstraintKind::ForeignKey(key) => check_old_rows(ctx, &code, &found, key).await,
+            }
+        }
+    }
+}
+
+/// VALIDATE CONSTRAINT has writers beside it: a row that moves while the table is read must not be missed.
+async fn now(ctx: &ExecContext) -> SqlResult<ReadAt> {
+    Ok(ReadAt::At(ctx.server.kv.now().await?))
+}
+
+fn violated(code: &TableCode, check: &str) -> SqlError {
+    let table = &code.table.name;
+    let message =
+        format!("check constraint \"{check}\" of relation \"{table}\" is violated by some row");
+    SqlError::new("23514", message).with_table(&code.schema_name, table).with_constraint(check)
+}
+
+async fn validate_check(
+    code: &Arc<TableCode>,
+    name: &str,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<()> {
+    let parts = code.parts(&ctx.catalog)?;
+    let Some(check) = parts.checks.iter().find(|check| check.name == name) else {
+        return Err(SqlError::internal(format!("check {name} is not in its table's plan")));
+    };
+    let wanted = check.expr.columns();
+    let mut cursor = Cursor::by_key_prefix(code, &[], now(ctx).await?)?;
+    while let Some(page) = cursor.next(ctx, &wanted, usize::MAX).await? {
+        ctx.check_cancel()?;
+        let eval = ctx.eval();
+        for found in page {
+            if matches!(check.expr.eval(&found.row, &eval)?, Datum::Bool(false)) {
+                return Err(violated(code, name));
+            }
+        }
+    }
+    Ok(())
+}

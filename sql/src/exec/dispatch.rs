@@ -1,0 +1,146 @@
+//! A plan goes to what runs its kind: keys, the relational engine, a writer, COPY, EXPLAIN.
+//!
+//! All it has is the statement's context. Transactions, limits and second attempts are statement.rs's.
+
+use super::parts::{self, FirstPart};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::context::ExecContext;
+use crate::exec::outcome::{Outcome, RowStream};
+use crate::exec::{copy, explain, oltp, relational, write};
+use crate::session::prepared::{ColumnDesc, VersionedPlan};
+use datum::Datum;
+use planner::{CteId, Plan, Tag, UtilityPlan, WritePlan};
+use std::sync::Arc;
+
+/// `first`: of a portal that locks its rows as they are fetched.
+pub(crate) async fn run_plan(
+    plan: &Arc<VersionedPlan>,
+    columns: &Option<Arc<[ColumnDesc]>>,
+    ctx: &Arc<ExecContext>,
+    first: Option<FirstPart>,
+) -> SqlResult<Outcome> {
+    let planned = &plan.planned;
+    ctx.warn_of_ignored(planned);
+    let with_rows = |rows: RowStream| {
+        let columns = columns.clone().unwrap_or_else(|| Arc::from([]));
+        Outcome::Rows { columns, rows }
+    };
+    match &planned.plan {
+        Plan::Explain(statement) => {
+            let lines = Box::pin(explain::execute(statement, &planned.uses, ctx)).await?;
+            let rows = lines.into_iter().map(|line| vec![Datum::text(line)]).collect();
+            Ok(with_rows(RowStream::ready_tagged(rows, "EXPLAIN")))
+        }
+        Plan::Copy(statement) => Box::pin(copy::begin_out(statement, ctx)).await,
+        Plan::Utility(utility) => run_utility(utility, planned.tag, ctx),
+        other => {
+            let produced = match first {
+                Some(first) => Box::pin(parts::run(other, planned.tag, ctx, first)).await?,
+                None => run_rows(other, planned.tag, ctx).await?,
+            };
+            let written = match produced {
+                Produced::Stream(rows) => return Ok(with_rows(rows)),
+                Produced::Written(written) => written,
+            };
+            let tag = planned.tag.render(written.count);
+            Ok(match columns {
+                Some(_) => {
+                    with_rows(RowStream::ready_tagged(written.rows, tag).keeping(written.kept))
+                }
+                None => Outcome::Complete { tag },
+            })
+        }
+    }
+}
+
+pub(crate) enum Produced {
+    Stream(RowStream),
+    Written(write::Written),
+}
+
+/// Runs what produces rows: queries and writes.
+pub(crate) async fn run_rows(plan: &Plan, tag: Tag, ctx: &Arc<ExecContext>) -> SqlResult<Produced> {
+    // A future is as large as its largest branch, and is copied on its way up: point reads keep
+    // theirs small by boxing the others.
+    match plan {
+        Plan::Oltp(oltp) => oltp::execute(oltp, ctx).await.map(Produced::Stream),
+        Plan::Query(query) => {
+            Box::pin(relational::execute(&query.rel, ctx)).await.map(Produced::Stream)
+        }
+        Plan::Write(write) => Box::pin(write::execute(write, ctx)).await.map(Produced::Written),
+        Plan::WithWrites { writes, body } => {
+            Box::pin(run_with_writes(writes, body, tag, ctx)).await
+        }
+        Plan::WithValues { first, queries, body } => {
+            let ctx = Box::pin(with_values(*first, queries, ctx)).await?;
+            Box::pin(run_rows(body, tag, &ctx)).await
+        }
+        _ => Err(SqlError::unsupported(format!("{} here", tag.0))),
+    }
+}
+
+/// What a statement runs with after its subqueries that come first.
+pub(crate) async fn with_values(
+    first: usize,
+    queries: &[Plan],
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<Arc<ExecContext>> {
+    let mut params = ctx.params.to_vec();
+    params.resize(first, Datum::Null);
+    for query in queries {
+        let Produced::Stream(mut rows) = run_rows(query, Tag("SELECT"), ctx).await? else {
+            return Err(SqlError::internal("a subquery writes"));
+        };
+        let mut values = Vec::new();
+        while let Some(batch) = rows.next(2).await? {
+            values.extend(batch.into_iter().flatten());
+            if values.len() > 1 {
+                let message = "more than one row returned by a subquery used as an expression";
+                return Err(SqlError::new("21000", message));
+            }
+        }
+        params.push(values.pop().unwrap_or(Datum::Null));
+    }
+    Ok(Arc::new(ctx.with_params(params)))
+}
+
+async fn run_with_writes(
+    writes: &[(CteId, WritePlan)],
+    body: &Plan,
+    tag: Tag,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<Produced> {
+    let unseen = Arc::new(write::Unseen::new(ctx.txn.clone()));
+    let mut ctx = Arc::new(ctx.with_unseen(unseen.clone()));
+    let mut kept = Vec::with_capacity(writes.len());
+    for (id, write) in writes {
+        let written = write::execute(write, &ctx).await?;
+        kept.push(written.kept);
+        ctx = Arc::new(ctx.with_cte_rows(*id, written.rows));
+    }
+    let mut produced = run_rows(body, tag, &ctx).await?;
+    if let Produced::Stream(rows) = &mut produced {
+        rows.read_ahead().await?;
+    }
+    unseen.take_effects().finish(&ctx).await?;
+    unseen.show()?;
+    Ok(produced)
+}
+
+/// What is honest to do for PostgreSQL's maintenance commands.
+fn run_utility(plan: &UtilityPlan, tag: Tag, ctx: &ExecContext) -> SqlResult<Outcome> {
+    let done = Ok(Outcome::Complete { tag: tag.0.to_owned() });
+    match plan {
+        UtilityPlan::Vacuum { .. } if ctx.facts.in_block => {
+            Err(SqlError::new("25001", "VACUUM cannot run inside a transaction block"))
+        }
+        // Old versions go by themselves; there are no statistics yet; the log is synced at every
+        // commit; indexes have no bloat. Nothing is left to be done.
+        UtilityPlan::Vacuum { .. }
+        | UtilityPlan::Analyze { .. }
+        | UtilityPlan::Checkpoint
+        | UtilityPlan::Reindex
+        | UtilityPlan::Cluster => done,
+        UtilityPlan::LockTable { .. } => Err(SqlError::internal("sessions lock tables")),
+    }
+}

@@ -1,0 +1,40 @@
+//! Runs a plan in a transaction that has been begun.
+//!
+//! ```text
+//! context.rs        ExecContext: all that one execution works with
+//! dispatch.rs       hands a plan to the executor for its kind
+//! oltp/             point and short-range reads
+//! relational/       all other queries, on DataFusion
+//! write/            the Write operator: constraints, indexes, foreign keys, RETURNING
+//! copy/             COPY in both directions
+//! ddl/              schema changes and their backfills
+//! explain.rs        EXPLAIN
+//! outcome.rs        what a statement answers: a row stream, a tag, or a COPY
+//! parts.rs          queries that lock their rows as the client fetches them
+//! row_locks.rs      errors and clean-up of row locks
+//! displaced.rs      snapshot rows whose unique values the transaction has reused
+//! table_code.rs     a table's codecs and compiled constraints
+//! stored_row.rs     rows that are sent without being decoded
+//! sequence.rs       sequence values, in cached blocks
+//! number_blocks.rs  hidden row ids, in cached blocks
+//! ```
+//!
+//! This folder and those in it may import `error`, `cpu` and `settings`, and no other part of this
+//! crate. A test checks that.
+
+pub(crate) mod context;
+pub(crate) mod copy;
+pub(crate) mod ddl;
+pub(crate) mod dispatch;
+pub(crate) mod displaced;
+pub(crate) mod explain;
+pub(crate) mod number_blocks;
+pub(crate) mod oltp;
+pub(crate) mod outcome;
+pub(crate) mod parts;
+pub(crate) mod relational;
+pub(crate) mod row_locks;
+pub(crate) mod sequence;
+pub(crate) mod stored_row;
+pub(crate) mod table_code;
+pub(crate) mod write;

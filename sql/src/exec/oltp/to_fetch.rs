@@ -1,0 +1,133 @@
+//! FOR UPDATE by one table's keys, for a client that fetches in parts: rows are found a page at a time, and locked when
+//! they are fetched.
+//!
+//! ```text
+//! fetch 2             1 2 locked     3 … 1000 found     the rest not read
+//! another statement   1 2 locked     all the rest found, before the snapshot moves
+//! fetch 1             1 2 3 locked
+//! ```
+//!
+//! No more are found than a LIMIT takes. If some of them drop out, the scan goes on at its snapshot.
+
+use super::access::{Cursor, Found};
+use super::{Window, lock, passes, project};
+use crate::error::SqlResult;
+use crate::exec::context::ExecContext;
+use crate::exec::outcome::Row;
+use crate::exec::relational::{Kept, row_bytes};
+use crate::exec::table_code::TableCode;
+use planner::{Access, OltpPlan};
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+pub(crate) struct ToFetch {
+    plan: OltpPlan,
+    code: Arc<TableCode>,
+    cursor: Cursor,
+    window: Window,
+    ctx: Arc<ExecContext>,
+    /// Not locked, and not known to pass the filter.
+    found: VecDeque<Found>,
+    kept: Kept,
+}
+
+impl ToFetch {
+    /// `None`: `plan` locks no more rows than those of the first part anyway.
+    ///
+    /// # Errors
+    /// What its keys and its LIMIT meet.
+    pub async fn open(
+        plan: &OltpPlan,
+        ctx: &Arc<ExecContext>,
+        first_part: usize,
+    ) -> SqlResult<Option<Self>> {
+        let Some(table) = plan.table.as_ref().filter(|_| plan.lock.is_some()) else {
+            return Ok(None);
+        };
+        let window = Window::of(plan, &ctx.eval())?;
+        let is_single = matches!(plan.access, Access::PkGet { .. } | Access::IndexGet { .. });
+        if is_single && first_part > 0 || window.left.is_some_and(|left| left <= first_part as u64)
+        {
+            return Ok(None);
+        }
+        let code = ctx.server.codes.get(table, &ctx.catalog)?;
+        let cursor = Cursor::open(&plan.access, &code, ctx, ctx.read_at).await?;
+        let (plan, ctx, found, kept) = (plan.clone(), ctx.clone(), VecDeque::new(), Kept::new());
+        Ok(Some(Self { plan, code, cursor, window, ctx, found, kept }))
+    }
+
+    /// The next `wanted` rows, locked; fewer at the end.
+    ///
+    /// # Errors
+    /// What the reads, the locks and the expressions meet.
+    pub async fn next(&mut self, wanted: usize) -> SqlResult<Vec<Row>> {
+        let mut rows = Vec::new();
+        while rows.len() < wanted && !self.window.is_over() {
+            let chosen = self.choose((wanted - rows.len()).min(self.window.wanted()))?;
+            if chosen.is_empty() {
+                let Some(page) = self.page().await? else { break };
+                page.iter().for_each(|found| self.ctx.watch(&found.key));
+                self.found = page.into();
+                continue;
+            }
+            let locked = lock(chosen, &self.plan, &self.code, &self.cursor, &self.ctx).await?;
+            for found in self.window.cut(locked) {
+                rows.push(project(&self.plan.project, &found.row, &self.ctx.eval())?);
+            }
+        }
+        Ok(rows)
+    }
+
+    /// It may have been set since the last part.
+    pub fn renew_lock_timeout(&mut self) {
+        self.ctx = Arc::new(self.ctx.with_current_lock_timeout());
+    }
+
+    /// Before another statement of the transaction begins.
+    ///
+    /// # Errors
+    /// What the reads meet; 53200.
+    pub async fn find_rest(&mut self) -> SqlResult<()> {
+        while self.found.len() < self.window.wanted()
+            && let Some(page) = self.page().await?
+        {
+            // One that is volatile may take advisory locks, and is asked of what is fetched only.
+            let filter = self.plan.filter.as_ref().filter(|filter| !filter.is_volatile());
+            for found in page {
+                // Where it fails, it does so again if the row is fetched.
+                if passes(filter, &found.row, &self.ctx.eval()).unwrap_or(true) {
+                    self.kept
+                        .bytes(size_of::<Found>() + found.key.len() + row_bytes(&found.row))?;
+                    self.found.push_back(found);
+                }
+            }
+        }
+        self.ctx = Arc::new(self.ctx.for_later());
+        self.cursor.go_on_at(self.ctx.read_at);
+        self.found.iter().for_each(|found| self.ctx.watch(&found.key));
+        Ok(())
+    }
+
+    /// Of what is found, the next `wanted` to lock. As in PostgreSQL, what the transaction itself has changed since
+    /// does not come.
+    fn choose(&mut self, wanted: usize) -> SqlResult<Vec<Found>> {
+        let mut chosen = Vec::new();
+        while chosen.len() < wanted
+            && let Some(found) = self.found.pop_front()
+        {
+            if passes(self.plan.filter.as_ref(), &found.row, &self.ctx.eval())?
+                && !self.ctx.is_written_since(&found.key)
+            {
+                chosen.push(found);
+            }
+        }
+        Ok(chosen)
+    }
+
+    async fn page(&mut self) -> SqlResult<Option<Vec<Found>>> {
+        self.ctx.check_cancel()?;
+        let missing = self.window.wanted().saturating_sub(self.found.len());
+        let hint = if self.plan.filter.is_some() { usize::MAX } else { missing };
+        self.cursor.next(&self.ctx, &self.plan.columns, hint).await
+    }
+}

@@ -1,0 +1,347 @@
+//! What a statement answers: rows as a stream, a tag, or the start of a COPY.
+
+use crate::error::{SqlError, SqlResult};
+use crate::exec::parts::Tables;
+use crate::exec::relational::Kept;
+use crate::exec::stored_row::StoredRow;
+use crate::session::core::Active;
+use crate::session::prepared::ColumnDesc;
+use async_trait::async_trait;
+use datum::Datum;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// One row, in the order of the statement's columns.
+pub type Row = Vec<Datum>;
+
+pub enum Outcome {
+    /// Rows follow; the tag comes from the stream once it has ended.
+    Rows { columns: Arc<[ColumnDesc]>, rows: RowStream },
+    /// Done; the CommandComplete tag.
+    Complete { tag: String },
+    /// Send CopyInResponse, then hand the data to `Session::copy_write` and `copy_finish`.
+    CopyIn(Box<CopyIn>),
+    /// Send CopyOutResponse, then `next` until `None`, then its tag.
+    CopyOut(Box<CopyOut>),
+    /// The text held no statement.
+    Empty,
+}
+
+/// Produces rows; implemented by the executors.
+#[async_trait]
+pub trait RowSource: Send {
+    /// The next rows, at most `rows_max` (at least one); `None` at the end.
+    async fn next(&mut self, rows_max: usize) -> SqlResult<Option<Vec<Row>>>;
+
+    /// Gets ready for other statements of its transaction, without making its rows. False: it cannot.
+    async fn find_rest(&mut self) -> SqlResult<bool> {
+        Ok(false)
+    }
+}
+
+/// Rows as they are asked for. Dropping it early is fine.
+pub struct RowStream {
+    source: Source,
+    returned: u64,
+    pub(crate) tag: TagKind,
+    /// Set when the stream fails, so that the session's transaction is known to have failed.
+    failed: Option<Arc<AtomicBool>>,
+    /// Counts the rows that are in memory.
+    _kept: Option<Kept>,
+    _active: Option<Active>,
+    /// Of a portal that locks rows.
+    pub(crate) tables: Tables,
+}
+
+enum Source {
+    Ready(std::vec::IntoIter<Row>),
+    /// In memory, too.
+    Stored(std::vec::IntoIter<StoredRow>),
+    Pull(Box<dyn RowSource>),
+    Failed(SqlError),
+    Done,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum TagKind {
+    /// "SELECT n", n the rows returned.
+    Counted(&'static str),
+    /// Known before: "INSERT 0 3", "SHOW".
+    Fixed(String),
+}
+
+impl RowStream {
+    /// Rows that are there already ("SELECT n").
+    pub fn ready(rows: Vec<Row>) -> Self {
+        Self::with_tag(Source::Ready(rows.into_iter()), TagKind::Counted("SELECT "))
+    }
+
+    /// Rows that are there already, not decoded ("SELECT n").
+    pub(crate) fn stored(rows: Vec<StoredRow>) -> Self {
+        Self::with_tag(Source::Stored(rows.into_iter()), TagKind::Counted("SELECT "))
+    }
+
+    /// Rows that are there already, with a tag of their own.
+    pub fn ready_tagged(rows: Vec<Row>, tag: impl Into<String>) -> Self {
+        Self::with_tag(Source::Ready(rows.into_iter()), TagKind::Fixed(tag.into()))
+    }
+
+    /// Rows that `source` produces on demand ("SELECT n").
+    pub fn pull(source: Box<dyn RowSource>) -> Self {
+        Self::with_tag(Source::Pull(source), TagKind::Counted("SELECT "))
+    }
+
+    fn with_tag(source: Source, tag: TagKind) -> Self {
+        let tables = Tables::default();
+        Self { source, returned: 0, tag, failed: None, _kept: None, _active: None, tables }
+    }
+
+    pub(crate) fn counted(mut self, word: &'static str) -> Self {
+        self.tag = TagKind::Counted(word);
+        self
+    }
+
+    /// What has counted the rows that are ready.
+    pub(crate) fn keeping(mut self, kept: Kept) -> Self {
+        self._kept = Some(kept);
+        self
+    }
+
+    /// Its session is shown as active until the rows are read, or given up.
+    pub(crate) fn keep_active(&mut self, active: Active) {
+        self._active = Some(active);
+    }
+
+    pub(crate) fn note_failure_in(&mut self, failed: Arc<AtomicBool>) {
+        self.failed = Some(failed);
+    }
+
+    /// Lets the rows come through another source.
+    pub(crate) fn wrap(&mut self, source: impl FnOnce(RowStream) -> Box<dyn RowSource>) {
+        let tag = self.tag.clone();
+        let inner = std::mem::replace(self, Self::ready(Vec::new()));
+        *self = Self { tag, ..Self::pull(source(inner)) };
+    }
+
+    /// Whether every row is in memory already (no more I/O, no more errors).
+    pub fn is_ready(&self) -> bool {
+        !matches!(self.source, Source::Pull(_))
+    }
+
+    /// The next row, if it is in memory as it was stored.
+    pub fn next_stored(&mut self) -> Option<StoredRow> {
+        let Source::Stored(rows) = &mut self.source else { return None };
+        let row = rows.next()?;
+        self.returned += 1;
+        Some(row)
+    }
+
+    /// As [`next`](Self::next), of rows that are in memory; `None` if that would have to wait, or fails.
+    pub fn next_ready(&mut self, rows_max: usize) -> Option<Option<Vec<Row>>> {
+        let rows = match &mut self.source {
+            Source::Done => return Some(None),
+            Source::Pull(_) | Source::Failed(_) => return None,
+            Source::Stored(rows) => {
+                let rows = rows.by_ref().take(rows_max.max(1)).map(|row| row.decode());
+                match rows.collect::<SqlResult<Vec<Row>>>() {
+                    Ok(rows) => rows,
+                    Err(error) => {
+                        self.source = Source::Failed(error);
+                        return None;
+                    }
+                }
+            }
+            Source::Ready(rows) if rows.len() <= rows_max => std::mem::take(rows).collect(),
+            Source::Ready(rows) => rows.by_ref().take(rows_max.max(1)).collect::<Vec<Row>>(),
+        };
+        if rows.is_empty() {
+            self.source = Source::Done;
+            return Some(None);
+        }
+        self.returned += rows.len() as u64;
+        Some(Some(rows))
+    }
+
+    /// At most `rows_max` rows; fewer does not mean the end. `None` means the end, also when asked
+    /// again.
+    ///
+    /// # Errors
+    /// Whatever the execution meets; the stream has then ended and the transaction has failed.
+    pub async fn next(&mut self, rows_max: usize) -> SqlResult<Option<Vec<Row>>> {
+        if let Some(rows) = self.next_ready(rows_max) {
+            return Ok(rows);
+        }
+        let next = match &mut self.source {
+            Source::Done | Source::Ready(_) | Source::Stored(_) => Ok(None),
+            Source::Failed(error) => Err(error.clone()),
+            Source::Pull(source) => source.next(rows_max.max(1)).await,
+        };
+        let rows = match next {
+            Ok(rows) => rows,
+            Err(error) => {
+                self.source = Source::Done;
+                if let Some(failed) = &self.failed {
+                    failed.store(true, Ordering::Release);
+                }
+                return Err(error);
+            }
+        };
+        match &rows {
+            Some(rows) => self.returned += rows.len() as u64,
+            None => self.source = Source::Done,
+        }
+        Ok(rows)
+    }
+
+    /// Every row that is left.
+    ///
+    /// # Errors
+    /// As [`RowStream::next`]; 53200 if they are too many to keep.
+    pub async fn collect(&mut self) -> SqlResult<Vec<Row>> {
+        Ok(self.collect_kept().await?.0)
+    }
+
+    async fn collect_kept(&mut self) -> SqlResult<(Vec<Row>, Kept)> {
+        let kept = Kept::new();
+        let mut all = Vec::new();
+        while let Some(mut rows) = self.next(usize::MAX).await? {
+            kept.rows_once(&rows)?;
+            all.append(&mut rows);
+        }
+        Ok((all, kept))
+    }
+
+    /// As [`RowSource::find_rest`].
+    ///
+    /// # Errors
+    /// As [`RowStream::collect`].
+    pub(crate) async fn find_rest(&mut self) -> SqlResult<bool> {
+        match &mut self.source {
+            Source::Pull(source) => source.find_rest().await,
+            Source::Ready(_) | Source::Stored(_) | Source::Failed(_) | Source::Done => Ok(true),
+        }
+    }
+
+    /// Makes every row that is left ready.
+    ///
+    /// # Errors
+    /// As [`RowStream::collect`].
+    pub(crate) async fn read_ahead(&mut self) -> SqlResult<()> {
+        if self.is_ready() {
+            return Ok(());
+        }
+        let returned = self.returned;
+        let (rows, kept) = self.collect_kept().await?;
+        self.source = Source::Ready(rows.into_iter());
+        self.returned = returned;
+        self._kept = Some(kept);
+        Ok(())
+    }
+
+    /// The CommandComplete tag, once `next` has answered `None`.
+    pub fn tag(&self) -> String {
+        match &self.tag {
+            TagKind::Counted(word) => format!("{word}{}", self.returned),
+            TagKind::Fixed(tag) => tag.clone(),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CopyFormat {
+    Text,
+    Csv,
+    Binary,
+}
+
+impl CopyFormat {
+    /// The format code of CopyInResponse and CopyOutResponse, for the whole and for each column.
+    pub fn is_binary(self) -> bool {
+        self == CopyFormat::Binary
+    }
+}
+
+/// A COPY FROM STDIN under way.
+pub struct CopyIn {
+    pub format: CopyFormat,
+    pub columns: usize,
+    pub(crate) state: crate::exec::copy::CopyInState,
+}
+
+/// A COPY TO STDOUT under way.
+pub struct CopyOut {
+    pub format: CopyFormat,
+    pub columns: usize,
+    pub(crate) rows: RowStream,
+    pub(crate) encoder: crate::exec::copy::Encoder,
+    pub(crate) copied: u64,
+    pub(crate) stage: CopyOutStage,
+}
+
+/// Payloads of CopyData, one for each row: clients count on that.
+#[derive(Default)]
+pub struct CopyChunk {
+    bytes: Vec<u8>,
+    ends: Vec<usize>,
+}
+
+impl CopyChunk {
+    pub fn messages(&self) -> impl Iterator<Item = &[u8]> {
+        let starts = std::iter::once(&0).chain(&self.ends);
+        starts.zip(&self.ends).map(|(start, end)| &self.bytes[*start..*end])
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CopyOutStage {
+    Header,
+    Rows,
+    Done,
+}
+
+impl CopyOut {
+    /// Rows encoded into one chunk at most.
+    const ROWS_PER_CHUNK: usize = 500;
+
+    /// What comes next; `None` at the end.
+    ///
+    /// # Errors
+    /// As [`RowStream::next`].
+    pub async fn next(&mut self) -> SqlResult<Option<CopyChunk>> {
+        let mut chunk = CopyChunk::default();
+        while chunk.ends.is_empty() && self.stage != CopyOutStage::Done {
+            match self.stage {
+                CopyOutStage::Header => {
+                    self.encoder.header(&mut chunk.bytes);
+                    // The one of the binary format is in the same message as the first row.
+                    if !self.format.is_binary() && !chunk.bytes.is_empty() {
+                        chunk.ends.push(chunk.bytes.len());
+                    }
+                    self.stage = CopyOutStage::Rows;
+                }
+                CopyOutStage::Rows => match self.rows.next(Self::ROWS_PER_CHUNK).await? {
+                    Some(rows) => {
+                        for row in &rows {
+                            self.encoder.row(row, &mut chunk.bytes)?;
+                            chunk.ends.push(chunk.bytes.len());
+                        }
+                        self.copied += rows.len() as u64;
+                    }
+                    None => {
+                        self.encoder.trailer(&mut chunk.bytes);
+                        if !chunk.bytes.is_empty() {
+                            chunk.ends.push(chunk.bytes.len());
+                        }
+                        self.stage = CopyOutStage::Done;
+                    }
+                },
+                CopyOutStage::Done => {}
+            }
+        }
+        Ok((!chunk.ends.is_empty()).then_some(chunk))
+    }
+
+    pub fn tag(&self) -> String {
+        format!("COPY {}", self.copied)
+    }
+}

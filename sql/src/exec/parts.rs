@@ -1,0 +1,156 @@
+//! A query with FOR UPDATE that the protocol has bound, and fetches in parts: as in PostgreSQL, a row is locked when it is
+//! fetched, and nobody is waited for who has one that is not.
+//!
+//! The first part is locked while the statement runs, which may so be executed again if it loses a race. Other
+//! statements may come between the parts. What sorts or groups rows after they are locked needs them all, and locks them.
+
+use super::dispatch::{Produced, run_rows, with_values};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::context::ExecContext;
+use crate::exec::oltp::ToFetch;
+use crate::exec::outcome::{Row, RowSource, RowStream};
+use crate::exec::relational::ToLock;
+use async_trait::async_trait;
+use catalog::{Catalog, TableDescriptor};
+use planner::{OltpPlan, Plan, RelationUse, Tag};
+use std::sync::Arc;
+
+/// Rows that are locked and handed on at once, however many are asked for.
+const BATCH_ROWS: usize = 1000;
+
+/// What the client asks for when the statement is executed.
+#[derive(Clone, Copy)]
+pub(crate) struct FirstPart {
+    pub rows: usize,
+    /// The transaction ends after it, and the portal with that.
+    pub is_last: bool,
+}
+
+/// The tables of a cursor or a portal that locks rows, as they were when it began.
+#[derive(Default)]
+pub(crate) struct Tables(Vec<Arc<TableDescriptor>>);
+
+impl Tables {
+    /// None if `query` locks nothing: its snapshot stays what it is.
+    pub(crate) fn of(query: &Plan, uses: &[RelationUse], catalog: &Catalog) -> Self {
+        let uses = uses.iter().filter(|_| locks_rows(query));
+        Self(uses.filter_map(|used| catalog.table(used.relation).cloned()).collect())
+    }
+
+    /// `changed`: the catalog, if the transaction has changed it. PostgreSQL would have refused the change.
+    ///
+    /// # Errors
+    /// 55006.
+    pub(crate) fn refuse_changed(&self, cursor: &str, changed: Option<&Catalog>) -> SqlResult<()> {
+        match changed {
+            Some(catalog) if self.0.iter().any(|table| catalog.table(table.oid) != Some(table)) => {
+                let message = format!("a table of cursor \"{cursor}\" has been changed since");
+                Err(SqlError::new("55006", message))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Whether it matters to `plan` how many of its rows are fetched.
+pub(crate) fn locks_rows(plan: &Plan) -> bool {
+    match plan {
+        Plan::WithValues { body, .. } => locks_rows(body),
+        Plan::Oltp(_) | Plan::Query(_) => plan.writes(),
+        _ => false,
+    }
+}
+
+/// As [`run_rows`], locking no more than `first`.
+pub(crate) async fn run(
+    plan: &Plan,
+    tag: Tag,
+    ctx: &Arc<ExecContext>,
+    first: FirstPart,
+) -> SqlResult<Produced> {
+    let (plan, ctx) = match plan {
+        Plan::WithValues { first, queries, body } => {
+            (&**body, with_values(*first, queries, ctx).await?)
+        }
+        plan => (plan, ctx.clone()),
+    };
+    let rest = match plan {
+        Plan::Oltp(oltp) => {
+            ToFetch::open(oltp, &ctx, first.rows).await?.map(|rest| Rest::ByKey(Box::new(rest)))
+        }
+        Plan::Query(query) => {
+            ToLock::find(&query.rel, &ctx).await?.map(|rest| Rest::Found(Box::new(rest)))
+        }
+        _ => None,
+    };
+    let Some(mut rest) = rest else { return run_rows(plan, tag, &ctx).await };
+    let wanted = first.rows.min(BATCH_ROWS);
+    let rows = rest.next(wanted).await?;
+    if rows.len() < wanted {
+        return Ok(Produced::Stream(RowStream::ready(rows)));
+    }
+    let left = if first.is_last { first.rows - wanted } else { usize::MAX };
+    Ok(Produced::Stream(RowStream::pull(Box::new(Parts { locked: rows.into_iter(), rest, left }))))
+}
+
+/// For a cursor: the rows of `plan`, none of them locked yet, ready for other statements. `None`: it locks none.
+pub(crate) async fn unfetched(
+    plan: &OltpPlan,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<Option<RowStream>> {
+    let Some(mut rest) = ToFetch::open(plan, ctx, 0).await? else { return Ok(None) };
+    rest.find_rest().await?;
+    let (locked, rest) = (Vec::new().into_iter(), Rest::ByKey(Box::new(rest)));
+    Ok(Some(RowStream::pull(Box::new(Parts { locked, rest, left: usize::MAX }))))
+}
+
+struct Parts {
+    locked: std::vec::IntoIter<Row>,
+    rest: Rest,
+    /// How many of `rest` can still be fetched.
+    left: usize,
+}
+
+enum Rest {
+    ByKey(Box<ToFetch>),
+    Found(Box<ToLock>),
+}
+
+impl Rest {
+    fn renew_lock_timeout(&mut self) {
+        match self {
+            Rest::ByKey(rest) => rest.renew_lock_timeout(),
+            Rest::Found(rest) => rest.renew_lock_timeout(),
+        }
+    }
+
+    /// Fewer at the end.
+    async fn next(&mut self, wanted: usize) -> SqlResult<Vec<Row>> {
+        match self {
+            Rest::ByKey(rest) => rest.next(wanted).await,
+            Rest::Found(rest) => rest.next(wanted).await,
+        }
+    }
+}
+
+#[async_trait]
+impl RowSource for Parts {
+    async fn next(&mut self, rows_max: usize) -> SqlResult<Option<Vec<Row>>> {
+        if self.locked.len() == 0 {
+            self.rest.renew_lock_timeout();
+            let rows = self.rest.next(rows_max.min(self.left).min(BATCH_ROWS)).await?;
+            self.left = self.left.saturating_sub(rows.len());
+            self.locked = rows.into_iter();
+        }
+        let rows: Vec<Row> = self.locked.by_ref().take(rows_max).collect();
+        Ok((!rows.is_empty()).then_some(rows))
+    }
+
+    async fn find_rest(&mut self) -> SqlResult<bool> {
+        match &mut self.rest {
+            Rest::ByKey(rest) => rest.find_rest().await?,
+            Rest::Found(rest) => rest.watch_rest()?,
+        }
+        Ok(true)
+    }
+}

@@ -1,0 +1,177 @@
+//! The memory that all statements of a node may take together for rows they keep: sorts, hash tables,
+//! what `operators/` collects, cursors, the input of writes and what they return. Beyond it a statement
+//! ends with 53200; sorts and aggregates spill to temporary files before that.
+
+use super::fault::into_sql;
+use crate::error::SqlResult;
+use crate::exec::outcome::Row;
+use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
+use datafusion::execution::memory_pool::{
+    GreedyMemoryPool, MemoryConsumer, MemoryPool, MemoryReservation,
+};
+use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
+use datum::Datum;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock, OnceLock};
+
+/// Bytes of rows kept by statements at one time, if no server says otherwise.
+pub const QUERY_BYTES_MAX: usize = 1 << 30;
+
+/// Spill files that one sort or aggregate has open while it merges; more runs are merged in several passes.
+const SPILL_FILES_OPEN_MAX: usize = 16;
+
+static BYTES_MAX: OnceLock<usize> = OnceLock::new();
+static SPILL: OnceLock<SpillSpace> = OnceLock::new();
+
+/// Where sorts and aggregates write what does not fit in memory.
+#[derive(Clone, Debug)]
+pub struct SpillSpace {
+    /// Exists, and is used for nothing else.
+    pub directory: PathBuf,
+    /// Of all spill files together; a statement that needs more ends with 53100.
+    pub bytes_max: u64,
+}
+
+/// The budget of this process: the first server's, if no statement was before. Without `spill`, files go to the
+/// system's temporary directory.
+pub fn limit(bytes_max: usize, spill: Option<&SpillSpace>) {
+    let _ = BYTES_MAX.set(bytes_max);
+    if let Some(spill) = spill {
+        let _ = SPILL.set(spill.clone());
+    }
+}
+
+/// Bytes that the statements of this process may keep together.
+pub fn budget() -> usize {
+    *BYTES_MAX.get_or_init(|| QUERY_BYTES_MAX)
+}
+
+/// What every query of this process runs in.
+pub fn runtime() -> Arc<RuntimeEnv> {
+    static RUNTIME: LazyLock<Arc<RuntimeEnv>> = LazyLock::new(|| {
+        let with_disk = |disk: DiskManagerBuilder| {
+            RuntimeEnvBuilder::new()
+                .with_memory_pool(Arc::new(GreedyMemoryPool::new(budget())))
+                .with_disk_manager_builder(disk.with_max_spill_merge_fan_in(SPILL_FILES_OPEN_MAX))
+                .build_arc()
+        };
+        let mut disk = DiskManagerBuilder::default();
+        if let Some(SpillSpace { directory, bytes_max }) = SPILL.get() {
+            disk.set_mode(DiskManagerMode::Directories(vec![directory.clone()]));
+            disk.set_max_temp_directory_size(*bytes_max);
+        }
+        with_disk(disk)
+            .or_else(|error| {
+                tracing::warn!(%error, "cannot use the spill directory; large queries will fail");
+                with_disk(DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled))
+            })
+            .expect("a runtime without a disk, object stores and caches needs nothing")
+    });
+    RUNTIME.clone()
+}
+
+/// Bytes of rows that are kept now.
+pub fn kept_bytes() -> usize {
+    runtime().memory_pool.reserved()
+}
+
+/// So much is not worth the others' notice.
+const UNCOUNTED_BYTES: usize = 4 << 10;
+
+/// Counts the rows that one statement keeps; given back when it is dropped.
+#[derive(Default)]
+pub struct Kept {
+    bytes: AtomicUsize,
+    reserved: OnceLock<MemoryReservation>,
+}
+
+impl Kept {
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// # Errors
+    /// 53200 if the statements of this node keep too much already.
+    ///
+    /// Counts them twice, because they become the batches of the next node while they are still there.
+    pub fn rows(&self, rows: &[Row]) -> SqlResult<()> {
+        self.bytes(2 * rows.iter().map(|row| row_bytes(row)).sum::<usize>())
+    }
+
+    /// Rows that become nothing else.
+    ///
+    /// # Errors
+    /// As [`Kept::rows`].
+    pub fn rows_once(&self, rows: &[Row]) -> SqlResult<()> {
+        self.bytes(rows.iter().map(|row| row_bytes(row)).sum())
+    }
+
+    /// # Errors
+    /// As [`Kept::rows`].
+    pub fn bytes(&self, bytes: usize) -> SqlResult<()> {
+        let before = self.bytes.fetch_add(bytes, Ordering::Relaxed);
+        if before + bytes <= UNCOUNTED_BYTES {
+            return Ok(());
+        }
+        let register = || MemoryConsumer::new("rows").register(&runtime().memory_pool);
+        let uncounted = if before <= UNCOUNTED_BYTES { before } else { 0 };
+        self.reserved.get_or_init(register).try_grow(uncounted + bytes).map_err(into_sql)
+    }
+
+    /// What was counted so far is kept no more.
+    pub fn give_back(&self) {
+        self.bytes.store(0, Ordering::Relaxed);
+        self.reserved.get().map(MemoryReservation::free);
+    }
+}
+
+/// Counts the values that expressions compute for one batch or page of rows, which no operator keeps yet. They have a
+/// budget of their own, of the same size: a sort that has filled the other one spills only when the next batch comes.
+#[derive(Default)]
+pub struct Computed {
+    unreserved: usize,
+    reserved: Option<MemoryReservation>,
+}
+
+impl Computed {
+    /// Bytes that are reserved at a time; most batches stay below.
+    const STEP_BYTES: usize = 1 << 20;
+
+    /// # Errors
+    /// 53200 if the statements of this node are computing too much at once.
+    pub fn bytes(&mut self, bytes: usize) -> SqlResult<()> {
+        static POOL: LazyLock<Arc<dyn MemoryPool>> =
+            LazyLock::new(|| Arc::new(GreedyMemoryPool::new(budget())));
+        self.unreserved += bytes;
+        if self.unreserved < Self::STEP_BYTES {
+            return Ok(());
+        }
+        let register = || MemoryConsumer::new("computed values").register(&POOL);
+        let reserved = self.reserved.get_or_insert_with(register);
+        reserved.try_grow(std::mem::take(&mut self.unreserved)).map_err(into_sql)
+    }
+}
+
+pub fn row_bytes(row: &[Datum]) -> usize {
+    size_of::<Row>() + row.iter().map(Datum::size_bytes).sum::<usize>()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rows_are_counted_until_they_are_let_go() {
+        let row = vec![Datum::bytea(vec![0; 1 << 20])];
+        let rows = vec![row; QUERY_BYTES_MAX >> 20];
+        let error = Kept::new().rows_once(&rows).unwrap_err();
+        assert_eq!(error.sqlstate, "53200");
+        let kept = Kept::new();
+        kept.rows_once(&rows[..10]).unwrap();
+        let counted = kept.reserved.get().map_or(0, MemoryReservation::size);
+        assert!(counted > 10 << 20, "{counted} bytes");
+        drop(kept);
+        Kept::new().rows_once(&rows[..rows.len() / 2]).unwrap();
+    }
+}

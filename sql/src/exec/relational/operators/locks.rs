@@ -1,0 +1,189 @@
+//! FOR UPDATE and its kin over a relational query.
+//!
+//! The rows that the query finds are locked. Where one of them has changed since the statement's
+//! snapshot, READ COMMITTED looks again (PostgreSQL's manual, 13.2.1): the query runs over the newest
+//! version of that row, beside the same rows of the other tables as before, and nothing else.
+//!
+//! ```text
+//! SELECT t.id, n, m FROM t JOIN u ON t.id = u.id WHERE n < 50 FOR UPDATE OF t
+//! found 1|10|100     t's row has n = 11 by now     t = (1, 11), u = (1, 100)     ─▶ 1|11|100
+//! found 2|20|200     t's row has n = 90 by now     t = (2, 90), u = (2, 200)     ─▶ no row; it stays locked
+//! ```
+//!
+//! Under REPEATABLE READ a changed row is a conflict, raised by the lock itself.
+//!
+//! No more rows are locked than are wanted (`unlocked.rs`).
+
+use crate::error::{SqlError, SqlResult};
+use crate::exec::context::ExecContext;
+use crate::exec::displaced;
+use crate::exec::outcome::Row;
+use crate::exec::relational::lower::Lowering;
+use crate::exec::row_locks;
+use crate::exec::table_code::TableCode;
+use catalog::TableDescriptor;
+use core_domain::{Key, LockMode, LockedValue};
+use datum::Datum;
+use planner::RowLock;
+use planner::plan::{Rel, RelNode, RowSource, SourceId, SourceRows};
+use std::collections::HashMap;
+use std::sync::Arc;
+
+/// What has become of a row that was found.
+#[derive(Clone, Default)]
+struct Fate {
+    /// It is not returned: deleted, or held by somebody for whom SKIP LOCKED does not wait.
+    is_out: bool,
+    /// The newest versions of what has changed in it.
+    changed: HashMap<SourceId, Row>,
+}
+
+/// Locks rows that `input` has `found`; answers what is left of them, in the newest versions.
+pub(super) async fn lock(
+    lowering: &mut Lowering,
+    input: &Rel,
+    sources: &[RowSource],
+    found: Vec<Row>,
+) -> SqlResult<Vec<Row>> {
+    let exec = lowering.context.exec.clone();
+    let mut fates = vec![Fate::default(); found.len()];
+    for source in sources {
+        if let (Some(table), Some(lock)) = (&source.table, source.lock) {
+            let source = Locked { source, table, lock, in_order: is_sorted(input) };
+            lock_source(&exec, &source, &found, &mut fates).await?;
+        }
+    }
+    let mut kept = Vec::with_capacity(found.len());
+    for (row, fate) in found.into_iter().zip(fates).filter(|(_, fate)| !fate.is_out) {
+        if fate.changed.is_empty() {
+            kept.push(row);
+            continue;
+        }
+        let old = rows_of(sources, &row, &HashMap::new());
+        let new = rows_of(sources, &row, &fate.changed);
+        kept.extend(lowering.rows(&input.over_changed_rows(&old, &new, &[])).await?);
+    }
+    Ok(kept)
+}
+
+/// As [`ExecContext::watch`], of all that is to be locked of the rows that were `found`.
+pub(super) fn watch(exec: &ExecContext, sources: &[RowSource], found: &[Row]) -> SqlResult<()> {
+    if !exec.is_for_later() {
+        return Ok(());
+    }
+    for source in sources {
+        let (Some(table), Some(_)) = (&source.table, source.lock) else { continue };
+        let code = exec.server.codes.get(table, &exec.catalog)?;
+        for row in found {
+            if let Some(key) = key_of(&code, &row[source.columns.clone()])? {
+                exec.watch(&key);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Whether the query says in which order its rows come.
+fn is_sorted(input: &Rel) -> bool {
+    match &input.node {
+        RelNode::Sort { .. } => true,
+        RelNode::Project { input, .. }
+        | RelNode::Filter { input, .. }
+        | RelNode::Limit { input, .. } => is_sorted(input),
+        _ => false,
+    }
+}
+
+struct Locked<'a> {
+    source: &'a RowSource,
+    table: &'a Arc<TableDescriptor>,
+    lock: RowLock,
+    /// As the rows come. Else in key order, so that two queries over the same rows cannot wait for each other.
+    in_order: bool,
+}
+
+/// Locks what a source has given to the rows that were `found`.
+async fn lock_source(
+    exec: &ExecContext,
+    Locked { source, table, lock, in_order }: &Locked<'_>,
+    found: &[Row],
+    fates: &mut [Fate],
+) -> SqlResult<()> {
+    let code = exec.server.codes.get(table, &exec.catalog)?;
+    // A row may come by several times: one lock.
+    let mut wanted: Vec<(Key, Vec<usize>)> = Vec::new();
+    let mut places = HashMap::new();
+    for (at, row) in found.iter().enumerate().filter(|(at, _)| !fates[*at].is_out) {
+        let row = &row[source.columns.clone()];
+        if let Some(key) = key_of(&code, row)? {
+            if exec.is_displaced_row(&code, &key, row)? {
+                return Err(displaced::changed(&key).into());
+            }
+            let place = *places.entry(key.clone()).or_insert(wanted.len());
+            match wanted.get_mut(place) {
+                Some((_, rows)) => rows.push(at),
+                None => wanted.push((key, vec![at])),
+            }
+        }
+    }
+    if !in_order {
+        wanted.sort_unstable();
+    }
+    let keys: Vec<Key> = wanted.iter().map(|(key, _)| key.clone()).collect();
+    let locked = row_locks::lock(exec, &code, &keys, *lock).await?;
+    for ((key, rows), locked) in wanted.into_iter().zip(locked) {
+        let newest = match locked {
+            _ if exec.is_written_since(&key) => None,
+            LockedValue::Locked { committed_at, .. } if committed_at <= exec.snapshot => continue,
+            LockedValue::Locked { value: Some(value), .. } => {
+                if lock.mode == LockMode::KeyShare
+                    && row_locks::keeps_snapshot(exec, &code, &key, &value).await?
+                {
+                    continue;
+                }
+                Some(code.decode_all(&value)?)
+            }
+            LockedValue::Locked { value: None, .. } | LockedValue::Skipped => None,
+        };
+        for at in rows {
+            match &newest {
+                None => fates[at].is_out = true,
+                Some(newest) => {
+                    let mut newest = newest.clone();
+                    // A hidden row id stays what it is.
+                    newest.extend_from_slice(&found[at][source.columns.clone()][newest.len()..]);
+                    fates[at].changed.insert(source.id, newest);
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The key of a table's row; `None` on the empty side of an outer join.
+pub(super) fn key_of(code: &TableCode, row: &[Datum]) -> SqlResult<Option<Key>> {
+    if row.iter().all(Datum::is_null) {
+        return Ok(None);
+    }
+    if !code.row_keys.is_hidden() {
+        return Ok(Some(code.row_keys.of_row(row)?));
+    }
+    match row.last() {
+        Some(Datum::Int8(id)) => Ok(Some(code.row_keys.hidden(*id))),
+        _ => Err(SqlError::internal("a hidden row id is not an int8")),
+    }
+}
+
+/// The rows that `row` was made of, `changed` ones in their newest version.
+fn rows_of(sources: &[RowSource], row: &[Datum], changed: &HashMap<SourceId, Row>) -> SourceRows {
+    let rows = sources.iter().map(|source| {
+        let values = match changed.get(&source.id) {
+            Some(newest) => newest.as_slice(),
+            None => &row[source.columns.clone()],
+        };
+        // An outer join had nothing there.
+        let is_empty = values.iter().all(Datum::is_null);
+        (source.id, if is_empty { Vec::new() } else { vec![values.to_vec()] })
+    });
+    rows.collect()
+}

@@ -1,0 +1,485 @@
+//! INSERT ... ON CONFLICT: rows one after the other, each against what is there by then.
+
+use super::lock_refused;
+use super::referential::Effects;
+use super::unique::{Occupied, exclusive_keys};
+use super::writer::{Change, Placed, Rules, Writer};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::oltp::passes;
+use crate::exec::outcome::Row;
+use crate::exec::relational::Kept;
+use catalog::rows::Lineage;
+use catalog::table::{IndexId, ROWS_INDEX};
+use core_domain::{Key, KvError, LockMode, LockedValue, ReadAt, Value, WaitPolicy};
+use datum::Datum;
+use expr::Expr;
+use planner::{Check, ConflictAction, OnConflict};
+use std::collections::{HashMap, HashSet};
+
+/// How often others may come first before a place counts as taken.
+const RACES_MAX: usize = 20;
+
+/// Keys of rows that this statement has inserted or updated: not to be updated again.
+#[derive(Default)]
+pub(super) struct Touched {
+    keys: HashSet<Key>,
+    kept: Kept,
+}
+
+impl Touched {
+    fn note(&mut self, key: Key) -> SqlResult<()> {
+        let bytes = 2 * size_of::<Key>() + key.len();
+        if self.keys.insert(key) { self.kept.bytes(bytes) } else { Ok(()) }
+    }
+}
+
+/// Inserts a chunk; answers the rows inserted or updated, and which of them are the latter.
+pub(super) async fn insert(
+    writer: &Writer<'_>,
+    rows: Vec<Row>,
+    rules: &Rules<'_>,
+    clause: &OnConflict,
+    touched: &mut Touched,
+    effects: &mut Effects,
+) -> SqlResult<(Vec<Row>, HashSet<usize>)> {
+    let placed = writer.place(rows, rules).await?;
+    let mut ground = Ground::new(writer, clause);
+    ground.prepare(&placed.iter().collect::<Vec<_>>()).await?;
+    let (mut out, mut updated) = (Vec::with_capacity(placed.len()), HashSet::new());
+    for place in placed {
+        // What was in the way may have been moved by a row before this one.
+        if ground.in_the_way(&place, &ground.occupied)?.is_none() && !ground.holds(&place) {
+            ground.prepare(&[&place]).await?;
+        }
+        match (ground.in_the_way(&place, &ground.occupied)?, &clause.action) {
+            (None, action) => {
+                writer.refuse_duplicate(&place, &ground.occupied)?;
+                if matches!(action, ConflictAction::Update { .. }) {
+                    touched.note(place.key.clone())?;
+                }
+                let row = writer.put(place, &mut ground.occupied)?;
+                effects.rows_written(writer, std::iter::once((None, &row))).await?;
+                out.push(row);
+            }
+            (Some(_), ConflictAction::Nothing) => {}
+            (
+                Some(Obstacle { row: existing, .. }),
+                ConflictAction::Update { set, filter, checks, .. },
+            ) => {
+                if touched.keys.contains(&existing) {
+                    return Err(twice());
+                }
+                let action = Action { set, filter: filter.as_ref(), checks };
+                let changed = ground.update(&existing, place.row, &action, rules, effects).await?;
+                if let Some((key, row)) = changed {
+                    touched.note(existing)?;
+                    touched.note(key)?;
+                    updated.insert(out.len());
+                    out.push(row);
+                }
+            }
+        }
+    }
+    writer.ctx.txn.relieve().await?;
+    Ok((out, updated))
+}
+
+struct Action<'a> {
+    set: &'a [(usize, Expr)],
+    filter: Option<&'a Expr>,
+    checks: &'a [Check],
+}
+
+/// A row in the way, and by which of the arbiters, from zero.
+struct Obstacle {
+    row: Key,
+    arbiter: usize,
+}
+
+/// What the rows of a chunk meet. A row in the way is locked itself, as by UPDATE, and not what is unique about
+/// it; who does nothing only waits for those who change it.
+struct Ground<'a> {
+    writer: &'a Writer<'a>,
+    clause: &'a OnConflict,
+    occupied: Occupied,
+    /// Rows as they were when they were locked last.
+    met: HashMap<Key, (Row, Lineage)>,
+    /// Those of them that are in the way of a place.
+    kept: HashSet<Key>,
+    /// Locked in a mode that leaves them as they are.
+    only_held: HashSet<Key>,
+}
+
+impl<'a> Ground<'a> {
+    fn new(writer: &'a Writer<'a>, clause: &'a OnConflict) -> Self {
+        let (occupied, met, kept, only_held) = Default::default();
+        Self { writer, clause, occupied, met, kept, only_held }
+    }
+
+    /// Finds what is in the way of `places`, and claims those where nothing is.
+    async fn prepare(&mut self, places: &[&Placed]) -> SqlResult<()> {
+        let mut left = self.settle(places, ReadAt::Snapshot).await?;
+        for _ in 0..RACES_MAX {
+            if left.is_empty() {
+                return Ok(());
+            }
+            self.writer.ctx.check_cancel()?;
+            left = self.settle(&left, ReadAt::Latest).await?;
+        }
+        // An entry whose row has other values, as provisional writes may leave for a while: it counts.
+        let keys = exclusive_keys(&self.writer.code, left);
+        self.occupied.extend(self.writer.claim(keys, self.writer.ctx.wait()).await?);
+        Ok(())
+    }
+
+    /// Meets the rows that are shown in the way of `places`, and claims the other places. Answers those where
+    /// somebody came first.
+    async fn settle<'p>(
+        &mut self,
+        places: &[&'p Placed],
+        shown_at: ReadAt,
+    ) -> SqlResult<Vec<&'p Placed>> {
+        let keys: Vec<Key> = places.iter().flat_map(|place| self.arbiters(place)).collect();
+        let values = self.writer.ctx.txn.multi_get(&keys, shown_at).await?;
+        let shown = keys.into_iter().zip(values).collect();
+        let mut found = Vec::with_capacity(places.len());
+        for place in places {
+            found.push((*place, self.in_the_way(place, &shown)?));
+        }
+        let mut late = Vec::new();
+        // In the statement's order, and none together with one that is busy: who waits for a row has nothing yet of
+        // those after it.
+        let (mut left, mut together) = (&found[..], found.len());
+        while !left.is_empty() {
+            let (next, rest) = left.split_at(together.min(left.len()));
+            let taken = match next {
+                [_] => Some(self.take(next, self.writer.ctx.wait()).await?),
+                _ => self.take_at_once(next).await?,
+            };
+            let Some(some) = taken else {
+                together = 1;
+                continue;
+            };
+            late.extend(some);
+            (left, together) = (rest, 2 * together);
+        }
+        Ok(late)
+    }
+
+    /// `None`: somebody would have to be waited for, and nothing is held that was not held before.
+    async fn take_at_once<'p>(
+        &mut self,
+        places: &[(&'p Placed, Option<Obstacle>)],
+    ) -> SqlResult<Option<Vec<&'p Placed>>> {
+        let txn = &self.writer.ctx.txn;
+        let before = txn.savepoint_of_locks();
+        let ground = (self.occupied.clone(), self.met.clone(), self.kept.clone());
+        match self.take(places, WaitPolicy::NoWait).await {
+            Err(error) if error.sqlstate == "55P03" => {
+                (self.occupied, self.met, self.kept) = ground;
+                txn.release_since(before).await?;
+                Ok(None)
+            }
+            taken => taken.map(Some),
+        }
+    }
+
+    /// Locks the rows in the way first, then the places where none is.
+    async fn take<'p>(
+        &mut self,
+        places: &[(&'p Placed, Option<Obstacle>)],
+        wait: WaitPolicy,
+    ) -> SqlResult<Vec<&'p Placed>> {
+        let (ctx, code) = (self.writer.ctx, &self.writer.code);
+        if self.await_earlier_arbiters(places, wait).await? {
+            return Ok(places.iter().map(|(place, _)| *place).collect());
+        }
+        let rows = places.iter().filter_map(|(_, row)| Some(row.as_ref()?.row.clone())).collect();
+        let mut newer = self.meet(rows, wait).await?;
+        let mut aside = Vec::new();
+        for (place, row) in places {
+            let Some(Obstacle { row, .. }) = row else { continue };
+            match self.compare(place, row)? {
+                true => _ = self.kept.insert(row.clone()),
+                false => aside.push(row.clone()),
+            }
+        }
+        aside.retain(|row| !self.kept.contains(row));
+        // Others may change or delete them from now on.
+        aside.iter().for_each(|row| _ = self.met.remove(row));
+        if !aside.is_empty() && matches!(self.clause.action, ConflictAction::Update { .. }) {
+            ctx.txn.give_up(&aside).await?;
+        }
+        newer.retain(|row| self.kept.contains(row));
+        if !newer.is_empty() && ctx.txn.options().isolation.keeps_snapshot() {
+            // Refused, unless they are the transaction's own.
+            ctx.txn.lock(&newer, LockMode::Unchanged, wait).await?;
+        }
+        self.announce_changes(places, wait).await?;
+        let mut free = Vec::new();
+        for (place, _) in places {
+            if self.in_the_way(place, &self.occupied)?.is_none() {
+                free.push(*place);
+            }
+        }
+        let mut claimed = self.claim(&free, wait).await?;
+        let (mut late, mut claims) = (Vec::new(), HashSet::new());
+        for place in free {
+            match self.in_the_way(place, &claimed)? {
+                Some(_) => late.push(place),
+                None => claims.extend(exclusive_keys(code, [place])),
+            }
+        }
+        if !late.is_empty() {
+            let mut others = exclusive_keys(code, late.iter().copied());
+            others.retain(|key| !claims.contains(key));
+            others.iter().for_each(|key| claimed.forget(key));
+            ctx.txn.give_up(&others).await?;
+        }
+        self.occupied.extend(claimed);
+        Ok(late)
+    }
+
+    /// Arbiters are asked in their order: where a row is in the way by a later one, who inserts a value of an earlier one
+    /// is waited for. Answers whether such a value is there by then.
+    async fn await_earlier_arbiters(
+        &self,
+        places: &[(&Placed, Option<Obstacle>)],
+        wait: WaitPolicy,
+    ) -> SqlResult<bool> {
+        let mut earlier = Vec::new();
+        for (place, shown) in places {
+            let count = shown.as_ref().map_or(0, |shown| shown.arbiter);
+            earlier.extend(self.arbiters(place).into_iter().take(count));
+        }
+        if earlier.is_empty() {
+            return Ok(false);
+        }
+        if wait == WaitPolicy::NoWait {
+            // One request for each range.
+            earlier.sort_unstable();
+        }
+        let found = self.writer.ctx.txn.claim(&earlier, LockMode::Unchanged, wait).await?;
+        Ok(found.iter().any(|found| matches!(found, LockedValue::Locked { value: Some(_), .. })))
+    }
+
+    /// Of the rows in the way that are only held, locks those for their change that WHERE is going to let through: in
+    /// one request instead of one for each.
+    async fn announce_changes(
+        &mut self,
+        places: &[(&Placed, Option<Obstacle>)],
+        wait: WaitPolicy,
+    ) -> SqlResult<()> {
+        let ctx = self.writer.ctx;
+        let (filter, changes_key) = match &self.clause.action {
+            ConflictAction::Update { filter: Some(filter), changes_key, .. }
+                if !filter.is_volatile() =>
+            {
+                (filter, *changes_key)
+            }
+            ConflictAction::Update { .. } | ConflictAction::Nothing => return Ok(()),
+        };
+        let mut rows = Vec::new();
+        for (place, row) in places {
+            let Some((key, (old, _))) =
+                row.as_ref().and_then(|shown| self.met.get_key_value(&shown.row))
+            else {
+                continue;
+            };
+            let both = [&old[..], &place.row[..]].concat();
+            // An error comes again when it is this row's turn.
+            if passes(Some(filter), &both, &ctx.eval()).unwrap_or(false)
+                && self.only_held.remove(key)
+            {
+                rows.push(key.clone());
+            }
+        }
+        rows.sort_unstable();
+        ctx.txn.lock(&rows, changing(changes_key), wait).await?;
+        Ok(())
+    }
+
+    /// Claims places where nothing is shown in the way as the clause has it. By another unique key a row may be: who
+    /// only holds that row is not waited for.
+    async fn claim(&self, free: &[&Placed], wait: WaitPolicy) -> SqlResult<Occupied> {
+        let keys = exclusive_keys(&self.writer.code, free.iter().copied());
+        let arbiters: Vec<Key> = free.iter().flat_map(|place| self.arbiters(place)).collect();
+        if arbiters.len() == keys.len() && (keys.len() <= 1 || wait == WaitPolicy::NoWait) {
+            return self.writer.claim(keys, wait).await;
+        }
+        if let Some(claimed) = self.writer.try_claim(&keys).await?
+            && keys.iter().all(|key| claimed.get(key).is_none())
+        {
+            return Ok(claimed);
+        }
+        if wait == WaitPolicy::NoWait {
+            return Err(KvError::LockNotAvailable { key: keys[0].clone() }.into());
+        }
+        let txn = &self.writer.ctx.txn;
+        txn.give_up(&keys).await?;
+        // The arbiters are asked first, and who waits holds none of the places after the one that he waits for.
+        if arbiters != keys[..1] {
+            for key in &arbiters {
+                if let Some(found) = self.writer.settled(key, wait).await? {
+                    return Ok(Occupied::from_iter([(key.clone(), Some(found))]));
+                }
+            }
+        }
+        loop {
+            let before = txn.savepoint_of_locks();
+            let claimed = self.writer.claim_places(free).await?;
+            if keys.iter().all(|key| claimed.get(key).is_none()) {
+                return Ok(claimed);
+            }
+            txn.release_since(before).await?;
+            // All at one moment: who came first with another key may have the arbiter's value, too.
+            let now = keys.iter().cloned().zip(txn.multi_get(&keys, ReadAt::Latest).await?);
+            let mut taken = now.filter(|(_, value)| value.is_some()).peekable();
+            if taken.peek().is_some() {
+                return Ok(taken.collect());
+            }
+            self.writer.ctx.check_cancel()?;
+        }
+    }
+
+    /// Where a row would be in the way as the clause has it.
+    fn arbiters(&self, place: &Placed) -> Vec<Key> {
+        let code = &self.writer.code;
+        let row = (!code.row_keys.is_hidden() && self.covers(ROWS_INDEX)).then_some(&place.key);
+        let entries = code.indexes.iter().zip(&place.entries);
+        let entries = entries.filter(|(index, _)| self.covers(index.index.id));
+        let entries = entries.filter_map(|(_, entry)| entry.as_ref().filter(|e| e.exclusive));
+        row.into_iter().chain(entries.map(|entry| &entry.key)).cloned().collect()
+    }
+
+    fn covers(&self, index: IndexId) -> bool {
+        self.clause.arbiters.as_ref().is_none_or(|list| list.contains(&index))
+    }
+
+    /// What `occupied` has in the way of `place`.
+    fn in_the_way(&self, place: &Placed, occupied: &Occupied) -> SqlResult<Option<Obstacle>> {
+        let code = &self.writer.code;
+        for (arbiter, key) in self.arbiters(place).iter().enumerate() {
+            if let Some(value) = occupied.get(key) {
+                return Ok(Some(Obstacle { row: code.row_key(key, value)?, arbiter }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Locks `rows` and notes what they are by now. Answers those that have changed since the snapshot.
+    async fn meet(&mut self, mut rows: Vec<Key>, wait: WaitPolicy) -> SqlResult<Vec<Key>> {
+        let mut newer = Vec::new();
+        if rows.is_empty() {
+            return Ok(newer);
+        }
+        rows.sort_unstable();
+        rows.dedup();
+        let ctx = self.writer.ctx;
+        let mode = match self.clause.action {
+            ConflictAction::Nothing => LockMode::Unchanged,
+            // Whether it changes them, WHERE has yet to say.
+            ConflictAction::Update { changes_key, filter: Some(_), .. } => {
+                self.only_held.extend(rows.iter().cloned());
+                if changes_key { LockMode::ForUpdate } else { LockMode::ForNoKeyUpdate }
+            }
+            ConflictAction::Update { changes_key, .. } => changing(changes_key),
+        };
+        let locked = ctx.txn.claim(&rows, mode, wait).await?;
+        for (key, locked) in rows.into_iter().zip(locked) {
+            match locked {
+                LockedValue::Locked { value: Some(value), committed_at, .. } => {
+                    newer.extend((committed_at > ctx.snapshot).then(|| key.clone()));
+                    let row = self.writer.code.decode_all(&value)?;
+                    self.met.insert(key, (row, Lineage::of(&value)?));
+                }
+                LockedValue::Locked { value: None, .. } => _ = self.met.remove(&key),
+                LockedValue::Skipped => return Err(lock_refused()),
+            }
+        }
+        Ok(newer)
+    }
+
+    /// Whether the newest version of a row is still in the way of `place`, as the clause has it. If so, all that it
+    /// occupies of it is noted.
+    fn compare(&mut self, place: &Placed, key: &Key) -> SqlResult<bool> {
+        let Some((row, _)) = self.met.get(key) else { return Ok(false) };
+        let mut occupied = Occupied::default();
+        if *key == place.key {
+            occupied.set(key.clone(), Some(Value::new()));
+        }
+        for (index, proposed) in self.writer.code.indexes.iter().zip(&place.entries) {
+            let entry = self.writer.entry(index, row, key)?.filter(|entry| entry.exclusive);
+            if let (Some(entry), Some(proposed)) = (entry, proposed)
+                && entry.key == proposed.key
+            {
+                occupied.set(entry.key, Some(entry.value));
+            }
+        }
+        let is_in_the_way = self.in_the_way(place, &occupied)?.is_some();
+        if is_in_the_way {
+            self.occupied.extend(occupied);
+        }
+        Ok(is_in_the_way)
+    }
+
+    /// Whether `place` can be written to.
+    fn holds(&self, place: &Placed) -> bool {
+        exclusive_keys(&self.writer.code, [place]).iter().all(|key| self.occupied.knows(key))
+    }
+
+    /// DO UPDATE; `None` if its WHERE says no.
+    async fn update(
+        &mut self,
+        key: &Key,
+        excluded: Row,
+        action: &Action<'_>,
+        rules: &Rules<'_>,
+        effects: &mut Effects,
+    ) -> SqlResult<Option<(Key, Row)>> {
+        let lost = || SqlError::internal("a row in the way was not met");
+        let (old, mut lineage) = self.met.get(key).cloned().ok_or_else(lost)?;
+        let both: Vec<Datum> = old.iter().chain(&excluded).cloned().collect();
+        let eval = self.writer.ctx.eval();
+        if !passes(action.filter, &both, &eval)? {
+            return Ok(None);
+        }
+        let ctx = self.writer.ctx;
+        let changes_key =
+            matches!(self.clause.action, ConflictAction::Update { changes_key: true, .. });
+        if self.only_held.remove(key) {
+            ctx.txn.lock(std::slice::from_ref(key), changing(changes_key), ctx.wait()).await?;
+        }
+        // PostgreSQL holds it FOR UPDATE then, whatever the values are.
+        if changes_key {
+            lineage.rekeyed = ctx.txn.id();
+        }
+        let mut new = old.clone();
+        for (ordinal, expr) in action.set {
+            new[*ordinal] = expr.eval(&both, &eval)?;
+        }
+        let rules = Rules { checks: action.checks, generated: rules.generated };
+        let change = Change { key: key.clone(), old, lineage, new };
+        let occupied = &mut self.occupied;
+        let mut rows =
+            self.writer.update_among(vec![change], &rules, effects, occupied, None).await?;
+        let row = rows.pop().ok_or_else(|| SqlError::internal("an update lost its row"))?;
+        let row_keys = &self.writer.code.row_keys;
+        let key = if row_keys.is_hidden() { key.clone() } else { row_keys.of_row(&row)? };
+        Ok(Some((key, row)))
+    }
+}
+
+fn changing(changes_key: bool) -> LockMode {
+    match changes_key {
+        true => LockMode::Exclusive,
+        false => LockMode::NoKeyExclusive,
+    }
+}
+
+fn twice() -> SqlError {
+    SqlError::new("21000", "ON CONFLICT DO UPDATE command cannot affect row a second time")
+        .with_hint(
+            "Ensure that no rows proposed for insertion within the same command have duplicate constrained values.",
+        )
+}

@@ -1,0 +1,188 @@
+//! Foreign keys that are checked at the end of their transaction.
+//!
+//! Until then nobody is kept from anything by them: who refers to a parent does not lock it, nor children whoever
+//! removes their parent.
+
+use super::parents::{self, Parent};
+use super::referential::{Children, parent_key, parent_of};
+use super::{CHUNK_ROWS, violation};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::context::ExecContext;
+use crate::exec::outcome::Row;
+use crate::exec::relational::{Kept, row_bytes};
+use catalog::ConstraintDescriptor;
+use core_domain::{Key, LockMode};
+use datum::Datum;
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::Arc;
+
+/// What SET CONSTRAINTS has said in a transaction: of all, and of some since.
+#[derive(Clone, Default)]
+pub(crate) struct Timing {
+    all: Option<bool>,
+    some: HashMap<u32, bool>,
+}
+
+/// Rows that refer to a parent, which has to be there in the end.
+#[derive(Clone)]
+pub(crate) struct Reference {
+    /// The rows' table.
+    pub table: u32,
+    /// What they have in the constraint's columns.
+    pub values: Row,
+    /// What to say if the parent is gone; `None`: that there is none.
+    pub gone: Option<SqlError>,
+}
+
+/// What a transaction has put off.
+#[derive(Default)]
+pub(crate) struct Deferred {
+    pub timing: Timing,
+    /// With the constraint and the parent's key, each once.
+    references: Vec<((u32, Key), Reference)>,
+    known: HashSet<(u32, Key)>,
+    kept: Kept,
+}
+
+/// What is put off at a savepoint.
+pub(crate) struct Mark {
+    timing: Timing,
+    references: usize,
+}
+
+impl Timing {
+    /// `None`: all constraints.
+    pub fn set(&mut self, constraints: Option<&[u32]>, deferred: bool) {
+        match constraints {
+            Some(some) => self.some.extend(some.iter().map(|constraint| (*constraint, deferred))),
+            None => *self = Self { all: Some(deferred), some: HashMap::new() },
+        }
+    }
+
+    pub fn defers(&self, constraint: &ConstraintDescriptor) -> bool {
+        let said = self.some.get(&constraint.oid).copied().or(self.all);
+        constraint.deferrable && said.unwrap_or(constraint.initially_deferred)
+    }
+}
+
+impl Deferred {
+    /// Of several references to one parent, the first tells what is wrong.
+    ///
+    /// # Errors
+    /// 53200.
+    pub fn put_off(&mut self, constraint: u32, parent: Key, reference: Reference) -> SqlResult<()> {
+        let of = (constraint, parent);
+        if self.known.contains(&of) {
+            return Ok(());
+        }
+        // Before it counts as known: after a return to a savepoint it may be put off again.
+        self.kept.bytes(of.1.len() + row_bytes(&reference.values))?;
+        self.known.insert(of.clone());
+        self.references.push((of, reference));
+        Ok(())
+    }
+
+    pub fn mark(&self) -> Mark {
+        Mark { timing: self.timing.clone(), references: self.references.len() }
+    }
+
+    pub fn rollback_to(&mut self, mark: &Mark) {
+        self.timing.clone_from(&mark.timing);
+        for (undone, _) in self.references.drain(mark.references..) {
+            self.known.remove(&undone);
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.references.is_empty()
+    }
+
+    /// What was put off of `constraints` (`None`: of all), by the children's table and the constraint. It stays: what
+    /// is right by now may be taken back with a savepoint.
+    pub fn of(&self, constraints: Option<&[u32]>) -> BTreeMap<(u32, u32), Vec<Reference>> {
+        let mut found: BTreeMap<_, Vec<Reference>> = BTreeMap::new();
+        for ((constraint, _), reference) in &self.references {
+            if constraints.is_none_or(|some| some.contains(constraint)) {
+                let of_one = found.entry((reference.table, *constraint)).or_default();
+                of_one.push(reference.clone());
+            }
+        }
+        found
+    }
+}
+
+/// Looks for the parents, by the schema as it is now, and keeps them there.
+///
+/// # Errors
+/// 23503.
+pub(crate) async fn check(
+    ctx: &Arc<ExecContext>,
+    (table, constraint): (u32, u32),
+    references: Vec<Reference>,
+) -> SqlResult<()> {
+    let Some(table) = ctx.catalog.table(table) else { return Ok(()) };
+    let Some((constraint, key)) = table.foreign_keys().find(|(known, _)| known.oid == constraint)
+    else {
+        return Ok(());
+    };
+    let child = ctx.server.codes.get(table, &ctx.catalog)?;
+    let parent = parent_of(ctx, key)?;
+    let columns = table.ordinals(key.columns.iter().copied());
+    let row_of = |values: &Row| {
+        let mut row = vec![Datum::Null; table.columns.len()];
+        columns.iter().zip(values).for_each(|(column, value)| row[*column] = value.clone());
+        row
+    };
+    // Without a key: the parent's type, changed since, cannot hold the value.
+    let mut wanted: Vec<(Option<Key>, Reference)> = Vec::with_capacity(references.len());
+    for reference in references {
+        let row = row_of(&reference.values);
+        wanted.push((parent_key(ctx, key, table, &columns, &parent, &row)?, reference));
+    }
+    wanted.sort_by(|(a, _), (b, _)| a.cmp(b));
+    for wanted in wanted.chunks(CHUNK_ROWS) {
+        ctx.check_cancel()?;
+        let keys: Vec<Key> = wanted.iter().filter_map(|(key, _)| key.clone()).collect();
+        let mut there = parents::hold(ctx, &parent, &keys).await?.into_iter();
+        for (parent_key, Reference { values, gone, .. }) in wanted {
+            if parent_key.is_some() && there.next() == Some(Parent::Held) {
+                continue;
+            }
+            let children = Children { code: &child, columns: &columns, values, kept: Kept::new() };
+            let found = children.find(ctx).await?;
+            // Somebody may be about to delete or move them.
+            if !found.is_empty()
+                && !children.lock(found, LockMode::KeyShare, 1, ctx).await?.is_empty()
+            {
+                return Err(gone.clone().unwrap_or_else(|| {
+                    let (name, row) = (&constraint.name, row_of(values));
+                    violation::no_parent(&child, name, key, &parent.table, &row, &ctx.types)
+                }));
+            }
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::exec::relational::memory::QUERY_BYTES_MAX;
+
+    #[test]
+    fn what_memory_has_refused_can_be_put_off_after_a_return_to_a_savepoint() {
+        let others = Kept::new();
+        others.bytes(QUERY_BYTES_MAX).unwrap();
+        let mut deferred = Deferred::default();
+        let put_off = |deferred: &mut Deferred| {
+            let values = vec![Datum::text("v".repeat(10_000))];
+            deferred.put_off(1, Key::from(&b"p"[..]), Reference { table: 2, values, gone: None })
+        };
+        let savepoint = deferred.mark();
+        assert_eq!(put_off(&mut deferred).unwrap_err().sqlstate, "53200");
+        deferred.rollback_to(&savepoint);
+        drop(others);
+        put_off(&mut deferred).unwrap();
+        assert_eq!(deferred.of(None).len(), 1);
+    }
+}

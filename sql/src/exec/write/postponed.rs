@@ -1,0 +1,78 @@
+//! UNIQUE … DEFERRABLE: an UPDATE may give a row a value that another row gives up later in the same statement.
+//!
+//! ```text
+//! UPDATE t SET u = u + 1     u: 1, 2     entry 1 removed, entry 2 removed ─▶ entries 2 and 3 put
+//! ```
+//!
+//! A unique index has one entry for a value, so the new ones are put after the old ones of their chunk are gone, and those
+//! whose place is still taken then, after the last chunk. No row is without its entry beyond the UPDATE: nothing waits for
+//! COMMIT.
+
+use super::CHUNK_ROWS;
+use super::writer::Writer;
+use crate::error::SqlResult;
+use crate::exec::relational::Kept;
+use catalog::keys::IndexEntry;
+use core_domain::Key;
+use std::collections::HashSet;
+
+/// Index entries of rows that are written already.
+#[derive(Default)]
+pub(super) struct Postponed {
+    /// Of the last chunk.
+    pub new: Vec<IndexEntry>,
+    /// Their places were taken, or somebody else was at them.
+    left: Vec<IndexEntry>,
+    kept: Kept,
+}
+
+impl Postponed {
+    /// After a chunk: puts those that nothing is in the way of.
+    ///
+    /// # Errors
+    /// 53200, and those of the store.
+    pub async fn put_free(&mut self, writer: &Writer<'_>) -> SqlResult<()> {
+        let txn = &writer.ctx.txn;
+        let mut claimed = writer.try_claim(&keys_of(&self.new)).await?;
+        let before = self.left.len();
+        for entry in self.new.drain(..) {
+            match claimed.as_mut().filter(|claimed| claimed.get(&entry.key).is_none()) {
+                Some(claimed) => {
+                    claimed.set(entry.key.clone(), Some(entry.value.clone()));
+                    txn.put(entry.key, entry.value)?;
+                }
+                None => {
+                    self.kept
+                        .bytes(size_of::<IndexEntry>() + entry.key.len() + entry.value.len())?;
+                    self.left.push(entry);
+                }
+            }
+        }
+        txn.give_up(&keys_of(&self.left[before..])).await?;
+        Ok(txn.relieve().await?)
+    }
+
+    /// After the last chunk.
+    ///
+    /// # Errors
+    /// 23505, and what ends a wait.
+    pub async fn put_rest(self, writer: &Writer<'_>) -> SqlResult<()> {
+        let txn = &writer.ctx.txn;
+        for chunk in self.left.chunks(CHUNK_ROWS) {
+            let mut occupied = writer.claim_in_turn(&keys_of(chunk), &HashSet::new()).await?;
+            for IndexEntry { key, value, .. } in chunk {
+                if occupied.get(key).is_some() {
+                    return Err(writer.duplicate(&[], key)?);
+                }
+                occupied.set(key.clone(), Some(value.clone()));
+                txn.put(key.clone(), value.clone())?;
+            }
+            txn.relieve().await?;
+        }
+        Ok(())
+    }
+}
+
+fn keys_of(entries: &[IndexEntry]) -> Vec<Key> {
+    entries.iter().map(|entry| entry.key.clone()).collect()
+}

@@ -1,0 +1,521 @@
+//! Which rows an UPDATE or DELETE changes: found at the snapshot, then, a chunk at a time, locked and
+//! looked at again if they have changed since.
+//!
+//! ```text
+//! UPDATE t SET n = n + 1 WHERE id = 7              lock
+//! UPDATE t SET n = n + 1 WHERE id = 7 AND n < 9    read ─▶ lock     nothing locked if n is 9
+//! ```
+//!
+//! A row that the snapshot does not show, or not as one that matches, is neither waited for nor held
+//! (PostgreSQL's manual, 13.2.1). Where the key is the whole condition the row is nearly always there,
+//! and the lock answers it: whether the snapshot has it is asked only if the answer leaves a doubt.
+//!
+//! A scan that cannot meet what is written behind it finds a chunk at a time, too: such a statement may change more
+//! rows than there is memory for their keys.
+
+use super::key_changes::KeyChanges;
+use super::{CHUNK_ROWS, lock_refused};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::context::ExecContext;
+use crate::exec::oltp::access::{Cursor, pinned_key};
+use crate::exec::oltp::passes;
+use crate::exec::outcome::Row;
+use crate::exec::relational::{self, Kept, row_bytes};
+use crate::exec::row_locks::{let_go, refused};
+use crate::exec::table_code::TableCode;
+use catalog::rows::Lineage;
+use core_domain::{Key, KvError, KvResult, LockMode, LockedValue, ReadAt};
+use datum::Datum;
+use expr::Expr;
+use planner::plan::{Rel, SourceId, SourceRows};
+use planner::{Access, TargetSource, WriteOp, WritePlan};
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A wait for a pinned key is looked into after this long: it may be for a row that is only being
+/// inserted. Most waits for a hot row are shorter.
+const LOOK_AFTER: Duration = Duration::from_millis(100);
+
+/// A row to change: its newest version, locked.
+pub(super) struct Target {
+    pub key: Key,
+    pub old: Row,
+    pub lineage: Lineage,
+    /// Columns of other tables that came with it.
+    pub extra: Row,
+}
+
+/// What is asked again of rows that have changed since the snapshot.
+enum Question<'p> {
+    Condition(Option<&'p Expr>),
+    /// The whole query, over their newest versions and the other tables as they were: what it works out from a
+    /// row must not be of an older one.
+    Query {
+        rel: &'p Rel,
+        key_width: usize,
+        joined: SourceId,
+        target: Option<SourceId>,
+    },
+}
+
+/// The keys that were found.
+pub(super) struct Targets<'p> {
+    /// With what a query answered: [row key][columns of other tables].
+    found: std::vec::IntoIter<(Key, Row)>,
+    /// Finds more, when these have been changed.
+    scan: Option<Box<Scan<'p>>>,
+    /// Further answers of a query that cannot be asked again, for a row that it has found beside several.
+    partners: HashMap<Key, Vec<Row>>,
+    question: Question<'p>,
+    /// The only key found is what the statement names; nobody has looked for its row.
+    pinned: bool,
+    /// Keys of displaced rows under which the transaction's own row was found, and not the old one.
+    displacing: HashSet<Key>,
+    /// The primary key is assigned.
+    may_move: bool,
+    /// Where rows of earlier chunks have been moved to: somebody may have deleted the row that was found there.
+    moved_to: HashSet<Key>,
+    code: Arc<TableCode>,
+    ctx: Arc<ExecContext>,
+    /// Unless `key_changes` knows better.
+    mode: LockMode,
+    key_changes: Option<KeyChanges<'p>>,
+    /// Counts `found`.
+    kept: Kept,
+}
+
+/// Begins to find the rows of `plan`, an UPDATE or DELETE.
+pub(super) async fn find<'p>(
+    plan: &'p WritePlan,
+    source: &'p TargetSource,
+    code: &Arc<TableCode>,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<Targets<'p>> {
+    let (set, mode) = match &plan.op {
+        WriteOp::Update(update) => (&update.set[..], update.lock_mode()),
+        WriteOp::Insert(_) | WriteOp::Delete(_) => (&[][..], LockMode::Exclusive),
+    };
+    let mut targets = Targets {
+        found: Vec::new().into_iter(),
+        scan: None,
+        partners: HashMap::new(),
+        question: Question::Condition(None),
+        pinned: false,
+        displacing: HashSet::new(),
+        may_move: moves_rows(plan),
+        moved_to: HashSet::new(),
+        code: code.clone(),
+        ctx: ctx.clone(),
+        mode,
+        key_changes: None,
+        kept: Kept::new(),
+    };
+    if mode == LockMode::Exclusive && !set.is_empty() {
+        targets.key_changes = KeyChanges::of(set, code);
+    }
+    match source {
+        TargetSource::Keys { access, filter, recheck } => {
+            // In WITH, reads and locks take turns (unseen.rs).
+            let is_plain = ctx.unseen.is_none() && targets.key_changes.is_none();
+            if is_plain
+                && filter.is_none()
+                && let Some(key) = pinned_key(access, code, &ctx.eval())?
+            {
+                return Ok(targets.only(key));
+            }
+            targets.question = Question::Condition(recheck.as_ref().or(filter.as_ref()));
+            let key_changes = targets.key_changes.as_ref();
+            let mut scan = Scan::open(access, filter.as_ref(), key_changes, code, ctx).await?;
+            // An UPDATE may put index entries anywhere.
+            let stays_behind =
+                set.is_empty() || matches!(access, Access::PkRange(_)) && !targets.may_move;
+            if is_plain && stays_behind {
+                targets.scan = Some(Box::new(scan));
+                return Ok(targets);
+            }
+            targets.scan_on(&mut scan, usize::MAX).await?;
+        }
+        TargetSource::Rel { rel, key_width, joined, target } => {
+            let (key_width, joined, target) = (*key_width, *joined, *target);
+            targets.question = Question::Query { rel, key_width, joined, target };
+            let looks_again = !ctx.txn.options().isolation.keeps_snapshot();
+            targets.query(rel, key_width, looks_again && target.is_none()).await?;
+        }
+        TargetSource::CurrentOf(_) => {
+            let key = ctx.current_row.clone();
+            let key = key.ok_or_else(|| SqlError::unsupported("WHERE CURRENT OF here"))?;
+            // The cursor has locked it.
+            targets.displacing.insert(key.clone());
+            return Ok(targets.only(key));
+        }
+    }
+    Ok(targets)
+}
+
+/// Whether a column of the primary key gets a value.
+fn moves_rows(plan: &WritePlan) -> bool {
+    let WriteOp::Update(update) = &plan.op else { return false };
+    let is_of_key = |(at, _): &(usize, Expr)| plan.table.row_key_ordinals().contains(at);
+    update.changes_key && update.set.iter().any(is_of_key) || plan.generated.iter().any(is_of_key)
+}
+
+/// The rows of the snapshot that an access finds and a condition lets pass.
+struct Scan<'p> {
+    cursor: Cursor,
+    filter: Option<&'p Expr>,
+    /// The columns that are looked at.
+    wanted: Vec<usize>,
+}
+
+impl<'p> Scan<'p> {
+    async fn open(
+        access: &Access,
+        filter: Option<&'p Expr>,
+        key_changes: Option<&KeyChanges<'_>>,
+        code: &Arc<TableCode>,
+        ctx: &ExecContext,
+    ) -> SqlResult<Self> {
+        let mut wanted = filter.map(Expr::columns).unwrap_or_default();
+        wanted.extend(key_changes.into_iter().flat_map(KeyChanges::columns));
+        wanted.sort_unstable();
+        wanted.dedup();
+        let cursor = Cursor::open(access, code, ctx, ReadAt::Snapshot).await?;
+        Ok(Self { cursor, filter, wanted })
+    }
+
+    /// The keys of the next page, which may be none; `None` at the end.
+    async fn next(
+        &mut self,
+        key_changes: &mut Option<KeyChanges<'_>>,
+        code: &TableCode,
+        ctx: &ExecContext,
+    ) -> SqlResult<Option<Vec<Key>>> {
+        let Some(page) = self.cursor.next(ctx, &self.wanted, usize::MAX).await? else {
+            return Ok(None);
+        };
+        ctx.check_cancel()?;
+        let (eval, mut keys) = (ctx.eval(), Vec::new());
+        for row in page {
+            if !passes(self.filter, &row.row, &eval)? {
+                continue;
+            }
+            if let Some(key_changes) = key_changes {
+                key_changes.try_on(&row.key, &row.row, code, &eval);
+            }
+            match row.key_to_lock() {
+                Ok(key) => keys.push(key),
+                Err(error) => return Err(Box::pin(refused(ctx, &code.table, true, error)).await),
+            }
+        }
+        Ok(Some(keys))
+    }
+}
+
+fn row_key(code: &TableCode, key: &[Datum]) -> SqlResult<Key> {
+    if !code.row_keys.is_hidden() {
+        return Ok(code.row_keys.of_values(key)?);
+    }
+    match key {
+        [Datum::Int8(id)] => Ok(code.row_keys.hidden(*id)),
+        _ => Err(SqlError::internal("a hidden row id is not an int8")),
+    }
+}
+
+impl Targets<'_> {
+    /// The row that the statement names.
+    fn only(mut self, key: Key) -> Self {
+        (self.found, self.pinned) = (vec![(key, Row::new())].into_iter(), true);
+        self
+    }
+
+    /// Finds `rows` more, or what there is; whether `scan` may have others.
+    async fn scan_on(&mut self, scan: &mut Scan<'_>, rows: usize) -> SqlResult<bool> {
+        self.kept.give_back();
+        let mut found = Vec::new();
+        while found.len() < rows
+            && let Some(keys) = scan.next(&mut self.key_changes, &self.code, &self.ctx).await?
+        {
+            for key in keys {
+                self.kept.bytes(size_of::<(Key, Row)>() + key.len())?;
+                if self.ctx.is_displaced(&key) {
+                    self.displacing.insert(key.clone());
+                }
+                found.push((key, Row::new()));
+            }
+        }
+        self.found = found.into_iter();
+        Ok(self.found.len() >= rows)
+    }
+
+    /// Finds what `rel` answers. `keeps_partners`: also what it answers for a row after the first time.
+    async fn query(&mut self, rel: &Rel, key_width: usize, keeps_partners: bool) -> SqlResult<()> {
+        // The whole row is asked for, too, where a key may stand for two, and to try SET on it.
+        let displaced = self.ctx.displaced_in(&self.code.row_keys.span(), ReadAt::Snapshot);
+        let is_wider = displaced.is_some() || self.key_changes.is_some();
+        let wider = is_wider.then(|| rel.with_target_row(self.code.width()));
+        let mut stream = relational::execute(wider.as_ref().unwrap_or(rel), &self.ctx).await?;
+        let (mut found, mut seen, mut old) = (Vec::new(), HashSet::new(), HashSet::new());
+        while let Some(rows) = stream.next(CHUNK_ROWS).await? {
+            for mut row in rows {
+                let key = row_key(&self.code, &row[..key_width])?;
+                let whole = row.split_off(rel.width());
+                if wider.is_some() && self.ctx.is_displaced(&key) {
+                    match self.ctx.is_displaced_row(&self.code, &key, &whole)? {
+                        true => old.insert(key.clone()),
+                        false => self.displacing.insert(key.clone()),
+                    };
+                }
+                if let Some(key_changes) =
+                    self.key_changes.as_mut().filter(|_| !seen.contains(&key))
+                {
+                    let joined = [&whole[..], &row[key_width..]].concat();
+                    key_changes.try_on(&key, &joined, &self.code, &self.ctx.eval());
+                }
+                let bytes = 2 * size_of::<Key>() + key.len() + row_bytes(&row);
+                match seen.insert(key.clone()) {
+                    true => found.push((key, row)),
+                    false if keeps_partners => self.partners.entry(key).or_default().push(row),
+                    false => continue,
+                }
+                self.kept.bytes(bytes)?;
+            }
+        }
+        self.displacing.retain(|key| !old.contains(key));
+        self.found = found.into_iter();
+        Ok(())
+    }
+
+    /// Locks a key before anybody has looked for its row. Empty: the snapshot has none.
+    async fn lock_pinned(&self, keys: &[Key], mode: LockMode) -> KvResult<Vec<LockedValue>> {
+        let ctx = &self.ctx;
+        let mut locking = ctx.txn.lock(keys, mode, ctx.wait());
+        let mut locked = tokio::select! {
+            biased;
+            locked = &mut locking => Some(locked),
+            // Its clock begins, and costs, only if the lock is waited for.
+            () = async { tokio::time::sleep(LOOK_AFTER).await } => None,
+        };
+        let was_there = |locked: &LockedValue| match locked {
+            LockedValue::Locked { value: Some(_), there_since, .. } => *there_since <= ctx.snapshot,
+            LockedValue::Locked { value: None, .. } | LockedValue::Skipped => false,
+        };
+        let in_doubt = match &locked {
+            Some(Ok(locked)) => !locked.iter().all(was_there),
+            Some(Err(error)) => is_about_others(error),
+            // Somebody has the key: to insert its row, perhaps.
+            None => true,
+        };
+        let shows_row = !in_doubt || {
+            let mut looking = ctx.txn.get(&keys[0], ReadAt::Snapshot);
+            // Both go on: a split waits for requests under way, and those after it for the split.
+            let row = match &locked {
+                Some(_) => looking.await,
+                None => tokio::select! {
+                    biased;
+                    done = &mut locking => {
+                        locked = Some(done);
+                        looking.await
+                    }
+                    row = &mut looking => row,
+                },
+            };
+            row?.is_some()
+        };
+        if shows_row {
+            return match locked {
+                Some(locked) => locked,
+                None => locking.await,
+            };
+        }
+        drop(locking);
+        ctx.txn.give_up(keys).await?;
+        Ok(Vec::new())
+    }
+
+    /// The next rows, locked; `kept` counts them. `None`: there are no more.
+    pub async fn next(&mut self, kept: &Kept) -> SqlResult<Option<Vec<Target>>> {
+        if self.found.len() == 0
+            && let Some(mut scan) = self.scan.take()
+            && Box::pin(self.scan_on(&mut scan, CHUNK_ROWS)).await?
+        {
+            self.scan = Some(scan);
+        }
+        let ctx = &self.ctx;
+        ctx.check_cancel()?;
+        let mode_of = |key| self.key_changes.as_ref().map_or(self.mode, |known| known.mode(key));
+        let mut modes = self.found.as_slice().iter().take(CHUNK_ROWS).map(|(key, _)| mode_of(key));
+        let Some(mode) = modes.next() else { return Ok(None) };
+        let rows = 1 + modes.take_while(|next| *next == mode).count();
+        let chunk: Vec<(Key, Row)> = self.found.by_ref().take(rows).collect();
+        let keys: Vec<Key> = chunk.iter().map(|(key, _)| key.clone()).collect();
+        let may_be_old = |key: &&Key| !self.displacing.contains(*key);
+        let allowed = ctx.refuse_displaced(keys.iter().filter(may_be_old));
+        let locked = match allowed {
+            Ok(()) if self.pinned => self.lock_pinned(&keys, mode).await,
+            Ok(()) => ctx.txn.lock(&keys, mode, ctx.wait()).await,
+            Err(error) => Err(error),
+        };
+        let mut locked = match locked {
+            Ok(locked) => locked,
+            Err(error) => return Err(Box::pin(refused(ctx, &self.code.table, true, error)).await),
+        };
+        let_go(ctx, &keys, &mut locked).await?;
+        let (mut changed, mut passed_over) = (Vec::new(), Vec::new());
+        let mut targets = Vec::with_capacity(chunk.len());
+        for ((key, mut row), locked) in chunk.into_iter().zip(locked) {
+            // A row that another part of the statement has changed is left alone.
+            if ctx.unseen.as_ref().is_some_and(|unseen| unseen.wrote(&key))
+                || self.moved_to.contains(&key)
+            {
+                continue;
+            }
+            let (value, committed_at) = match locked {
+                LockedValue::Locked { value: Some(value), committed_at, .. } => {
+                    (value, committed_at)
+                }
+                LockedValue::Locked { value: None, .. } => continue,
+                LockedValue::Skipped => return Err(lock_refused()),
+            };
+            let (old, lineage) = (self.code.decode_all(&value)?, Lineage::of(&value)?);
+            kept.bytes(row_bytes(&old))?;
+            let has_changed = committed_at > ctx.snapshot;
+            let extra = match self.question {
+                Question::Query { .. } if has_changed => {
+                    changed.push(Target { key, old, lineage, extra: row });
+                    continue;
+                }
+                Question::Condition(condition)
+                    if has_changed && !passes(condition, &old, &ctx.eval())? =>
+                {
+                    passed_over.push(key);
+                    continue;
+                }
+                Question::Query { key_width, .. } => row.split_off(key_width),
+                Question::Condition(_) => row,
+            };
+            targets.push(Target { key, old, lineage, extra });
+        }
+        if !changed.is_empty() {
+            passed_over.extend(changed.iter().map(|target| target.key.clone()));
+            let again = self.ask_again(changed).await?;
+            let still: HashSet<&Key> = again.iter().map(|target| &target.key).collect();
+            passed_over.retain(|key| !still.contains(key));
+            targets.extend(again);
+            let places: HashMap<&Key, usize> = keys.iter().zip(0..).collect();
+            targets.sort_by_key(|target| places.get(&target.key).copied());
+        }
+        if !passed_over.is_empty() {
+            // They stay locked, as in PostgreSQL, but who finds a duplicate in one has nothing to wait for.
+            ctx.txn.only_hold(&passed_over).await?;
+        }
+        Ok(Some(targets))
+    }
+
+    /// `new` is what has become of the last chunk's rows: none is changed once more, under whatever key.
+    ///
+    /// # Errors
+    /// 53200.
+    pub fn note_changed(&mut self, new: &[Row]) -> SqlResult<()> {
+        if !self.may_move || self.found.len() == 0 {
+            return Ok(());
+        }
+        for row in new {
+            let key = self.code.row_keys.of_row(row)?;
+            self.kept.bytes(2 * size_of::<Key>() + key.len())?;
+            self.moved_to.insert(key);
+        }
+        Ok(())
+    }
+
+    /// Those of the rows that the query still finds, beside rows of other tables that it found them beside before.
+    /// The `extra` of the `changed` is all that it answered before.
+    async fn ask_again(&self, changed: Vec<Target>) -> SqlResult<Vec<Target>> {
+        let Question::Query { rel, key_width, joined, target } = self.question else {
+            return Ok(Vec::new());
+        };
+        let is_hidden = self.code.row_keys.is_hidden();
+        // A row as FROM joins it: with the hidden row id that it has kept, and those beside it.
+        let whole = |row: &Row, answered: &Row| -> Row {
+            let key = if is_hidden { 0 } else { key_width };
+            row.iter().chain(&answered[key..]).cloned().collect()
+        };
+        let keys: Vec<Key> = changed.iter().map(|target| target.key.clone()).collect();
+        let seen = self.ctx.txn.multi_get(&keys, ReadAt::Snapshot).await?;
+        let mut versions: HashMap<Key, (Row, Row, Lineage)> = HashMap::with_capacity(changed.len());
+        let mut answers = Vec::with_capacity(changed.len());
+        for (Target { key, old: newest, lineage, extra: answer }, seen) in
+            changed.into_iter().zip(seen)
+        {
+            if let Some(seen) = seen {
+                versions.insert(key.clone(), (self.code.decode_all(&seen)?, newest, lineage));
+                let others = self.partners.get(&key).into_iter().flatten().cloned();
+                answers.extend([answer].into_iter().chain(others).map(|row| (key.clone(), row)));
+            }
+        }
+        if let Some(target) = target {
+            let old = answers.iter().map(|(key, answer)| whole(&versions[key].0, answer));
+            answers =
+                self.ask(&rel.over_rows(&SourceRows::from([(target, old.collect())]))).await?;
+        }
+        let key_columns = match is_hidden {
+            true => vec![self.code.table.columns.len()],
+            false => self.code.table.row_key_ordinals(),
+        };
+        let mut targets = Vec::with_capacity(versions.len());
+        let rounds = match rel.keeps_partners(joined) {
+            true => in_rounds(answers),
+            false => vec![answers],
+        };
+        for answers in rounds {
+            let joined_rows = |(key, answer): &(Key, Row)| {
+                let (old, new, _) = versions.get(key)?;
+                Some((whole(old, answer), whole(new, answer)))
+            };
+            let (old, new): (Vec<Row>, Vec<Row>) = answers.iter().filter_map(joined_rows).unzip();
+            if old.is_empty() {
+                continue;
+            }
+            let [old, new] = [old, new].map(|rows| SourceRows::from([(joined, rows)]));
+            let found = self.ask(&rel.over_changed_rows(&old, &new, &key_columns)).await?;
+            for (key, mut answer) in found {
+                // Beside several it is changed once.
+                if let Some((_, newest, lineage)) = versions.remove(&key) {
+                    let extra = answer.split_off(key_width);
+                    targets.push(Target { key, old: newest, lineage, extra });
+                }
+            }
+        }
+        Ok(targets)
+    }
+
+    /// What a query like the one that found the rows answers, by their keys.
+    async fn ask(&self, rel: &Rel) -> SqlResult<Vec<(Key, Row)>> {
+        let Question::Query { key_width, .. } = self.question else { return Ok(Vec::new()) };
+        let found = relational::collect(rel, &self.ctx).await?;
+        found.into_iter().map(|row| Ok((row_key(&self.code, &row[..key_width])?, row))).collect()
+    }
+}
+
+/// Parts in which each key comes once, since one row beside several is several to a join.
+fn in_rounds(answers: Vec<(Key, Row)>) -> Vec<Vec<(Key, Row)>> {
+    let mut seen: HashMap<Key, usize> = HashMap::new();
+    let mut rounds: Vec<Vec<(Key, Row)>> = Vec::new();
+    for (key, answer) in answers {
+        let round = seen.entry(key.clone()).or_default();
+        if *round == rounds.len() {
+            rounds.push(Vec::new());
+        }
+        rounds[*round].push((key, answer));
+        *round += 1;
+    }
+    rounds
+}
+
+/// Whether a lock was refused because of what others do with the key.
+fn is_about_others(error: &KvError) -> bool {
+    matches!(
+        error,
+        KvError::Conflict { .. } | KvError::Deadlock { .. } | KvError::LockTimeout { .. }
+    )
+}

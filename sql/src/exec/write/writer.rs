@@ -1,0 +1,482 @@
+//! Rows and index entries of one table: the level below SQL's statements.
+
+use super::lines::KeyLines;
+use super::postponed::Postponed;
+use super::referential::Effects;
+use super::unique::Occupied;
+use super::violation;
+use crate::error::{SqlError, SqlResult};
+use crate::exec::context::ExecContext;
+use crate::exec::outcome::Row;
+use crate::exec::table_code::{IndexCode, TableCode};
+use catalog::keys::IndexEntry;
+use catalog::rows::Lineage;
+use core_domain::{Key, ReadAt};
+use datum::Datum;
+use expr::Expr;
+use planner::Check;
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+pub(crate) struct Writer<'a> {
+    pub ctx: &'a Arc<ExecContext>,
+    pub code: Arc<TableCode>,
+    /// COPY's line for each row of the batch; empty for other statements.
+    pub lines: &'a [u64],
+}
+
+/// What new rows must satisfy besides NOT NULL and keys.
+#[derive(Clone, Copy)]
+pub(crate) struct Rules<'a> {
+    pub checks: &'a [Check],
+    pub generated: &'a [(usize, Expr)],
+}
+
+/// A row to be replaced. Its key is locked.
+pub(crate) struct Change {
+    pub key: Key,
+    pub old: Row,
+    /// That of `old`.
+    pub lineage: Lineage,
+    pub new: Row,
+}
+
+/// A new row with its key and index entries.
+pub(super) struct Placed {
+    pub row: Row,
+    pub key: Key,
+    /// By position in `TableCode::indexes`; `None` where a partial index leaves the row out.
+    pub entries: Vec<Option<IndexEntry>>,
+    /// That of the row which it is a new version of, if it is.
+    pub heritage: Option<Lineage>,
+}
+
+impl<'a> Writer<'a> {
+    pub fn new(ctx: &'a Arc<ExecContext>, code: Arc<TableCode>) -> Self {
+        Self { ctx, code, lines: &[] }
+    }
+
+    /// Inserts whole rows; answers them with generated columns filled in.
+    ///
+    /// # Errors
+    /// 23502, 23514, 23505. Foreign keys are checked by `Effects::finish`.
+    pub async fn insert(
+        &self,
+        rows: Vec<Row>,
+        rules: &Rules<'_>,
+        effects: &mut Effects,
+    ) -> SqlResult<Vec<Row>> {
+        self.insert_placed(self.place(rows, rules).await?, effects).await
+    }
+
+    async fn insert_placed(
+        &self,
+        placed: Vec<Placed>,
+        effects: &mut Effects,
+    ) -> SqlResult<Vec<Row>> {
+        let looked_for = self.looked_for(&placed);
+        let mut occupied = self.claim_places(&placed.iter().collect::<Vec<_>>()).await?;
+        self.refuse_newer(looked_for, &occupied).await?;
+        let mut inserted = Vec::with_capacity(placed.len());
+        for (at, place) in placed.into_iter().enumerate() {
+            let free = self.refuse_duplicate(&place, &occupied);
+            let row = free.and_then(|()| self.put(place, &mut occupied));
+            inserted.push(row.map_err(|error| self.blame(at, error))?);
+        }
+        effects.rows_written(self, inserted.iter().map(|row| (None, row))).await?;
+        self.ctx.txn.relieve().await?;
+        Ok(inserted)
+    }
+
+    /// Inserts rows that nobody asks back: COPY. A duplicate may be found late, at the latest by
+    /// [`Writer::settle`]. It displaces nothing: no later statement may read a snapshot that has rows in their places.
+    /// Whether others were there before, nobody asks: all get `lineage`.
+    ///
+    /// # Errors
+    /// As `insert`.
+    pub async fn load(
+        &self,
+        rows: Vec<Row>,
+        lineage: Lineage,
+        rules: &Rules<'_>,
+        effects: &mut Effects,
+        unconfirmed: &mut KeyLines,
+    ) -> SqlResult<()> {
+        let placed = self.place(rows, rules).await?;
+        let hidden = self.code.row_keys.is_hidden();
+        let mut new = Vec::with_capacity(placed.len());
+        for (at, place) in placed.iter().enumerate() {
+            let row = (!hidden, &place.key, self.code.encoder.encode_with(&place.row, lineage));
+            let entries = place.entries.iter().flatten();
+            let entries = entries.map(|entry| (entry.exclusive, &entry.key, entry.value.clone()));
+            for (is_unique, key, value) in std::iter::once(row).chain(entries) {
+                if is_unique {
+                    unconfirmed.note(key, self.lines[at]);
+                    new.push((key.clone(), value));
+                } else {
+                    self.ctx.txn.put(key.clone(), value).map_err(|error| self.blame(at, error))?;
+                }
+            }
+        }
+        if !new.is_empty()
+            && let Some(key) = self.ctx.txn.insert(new, self.ctx.wait()).await?
+        {
+            return Err(self.blame_line(unconfirmed.line_of(&key), self.duplicate(&placed, &key)?));
+        }
+        if unconfirmed.is_full() {
+            self.settle(unconfirmed).await?;
+        }
+        self.ctx.txn.relieve().await?;
+        effects.rows_written(self, placed.iter().map(|place| (None, &place.row))).await
+    }
+
+    /// Waits until the store has checked the keys of every `load` so far.
+    ///
+    /// # Errors
+    /// 23505.
+    pub async fn settle(&self, unconfirmed: &mut KeyLines) -> SqlResult<()> {
+        if let Some(key) = self.ctx.txn.insert(Vec::new(), self.ctx.wait()).await? {
+            return Err(self.blame_line(unconfirmed.line_of(&key), self.duplicate(&[], &key)?));
+        }
+        unconfirmed.clear();
+        Ok(())
+    }
+
+    /// What to say about `key`, which holds something. Its row may be of an earlier batch: then the
+    /// key alone tells its columns.
+    pub(super) fn duplicate(&self, placed: &[Placed], key: &Key) -> SqlResult<SqlError> {
+        let types = &self.ctx.types;
+        let columns_of = |keys| violation::columns_of(&self.code, keys, key);
+        if self.code.row_keys.span().contains(key) {
+            let row = match placed.iter().find(|place| place.key == *key) {
+                Some(place) => place.row.clone(),
+                None => columns_of(self.code.row_keys.keys())?,
+            };
+            return Ok(violation::duplicate_row_key(&self.code, &row, types));
+        }
+        for (at, index) in self.code.indexes.iter().enumerate() {
+            if index.keys.all().contains(key) {
+                let of =
+                    |place: &&Placed| place.entries[at].as_ref().is_some_and(|e| e.key == *key);
+                let row = match placed.iter().find(of) {
+                    Some(place) => place.row.clone(),
+                    None => columns_of(&index.keys)?,
+                };
+                return Ok(violation::duplicate_entry(&self.code, index, &row, types));
+            }
+        }
+        Ok(SqlError::internal(format!("{key} is of no index of {}", self.code.table.name)))
+    }
+
+    pub(super) fn refuse_duplicate(&self, place: &Placed, occupied: &Occupied) -> SqlResult<()> {
+        let types = &self.ctx.types;
+        if !self.code.row_keys.is_hidden() && occupied.get(&place.key).is_some() {
+            return Err(violation::duplicate_row_key(&self.code, &place.row, types));
+        }
+        for (index, entry) in self.code.indexes.iter().zip(&place.entries) {
+            if let Some(entry) = entry
+                && entry.exclusive
+                && occupied.get(&entry.key).is_some()
+            {
+                return Err(violation::duplicate_entry(&self.code, index, &place.row, types));
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces rows; answers the new ones with generated columns filled in.
+    ///
+    /// # Errors
+    /// 23502, 23514, 23505.
+    pub async fn update(
+        &self,
+        changes: Vec<Change>,
+        rules: &Rules<'_>,
+        effects: &mut Effects,
+    ) -> SqlResult<Vec<Row>> {
+        self.update_among(changes, rules, effects, &mut Occupied::default(), None).await
+    }
+
+    /// [`Writer::update`] in a statement that goes on by what is in `occupied`. New entries of DEFERRABLE constraints
+    /// are left to `postponed`, if there is that.
+    pub(super) async fn update_among(
+        &self,
+        mut changes: Vec<Change>,
+        rules: &Rules<'_>,
+        effects: &mut Effects,
+        occupied: &mut Occupied,
+        mut postponed: Option<&mut Postponed>,
+    ) -> SqlResult<Vec<Row>> {
+        for change in &mut changes {
+            self.complete(&mut change.new, rules)?;
+        }
+        // What each change removes and adds: (position of the index, old entry, new entry).
+        let mut plans = Vec::with_capacity(changes.len());
+        let (mut to_lock, mut left) = (Vec::new(), HashSet::new());
+        // Others may move the entry while this row is still laid over theirs.
+        let leaves_all = self.ctx.is_provisional;
+        for change in &changes {
+            let key = self.moved_key(change)?;
+            let mut changes_key = key.is_some();
+            let mut entries = Vec::new();
+            for (at, index) in self.code.indexes.iter().enumerate() {
+                let before = self.entry(index, &change.old, &change.key)?;
+                let mut after =
+                    self.entry(index, &change.new, key.as_ref().unwrap_or(&change.key))?;
+                if before == after && !leaves_all {
+                    continue;
+                }
+                let is_unique = before.iter().chain(&after).any(|entry| entry.exclusive);
+                // No foreign key refers to a partial index: its entries' own locks are enough.
+                changes_key |= is_unique && index.predicate.is_none();
+                if let Some(postponed) = postponed.as_mut().filter(|_| index.is_deferrable)
+                    && unique_key(&after).is_some_and(|new| unique_key(&before) != Some(new))
+                {
+                    postponed.new.extend(after.take());
+                }
+                entries.push((at, before, after));
+            }
+            // The row may have been locked as one whose keys stay.
+            let row = changes_key.then(|| change.key.clone());
+            for old in row.into_iter().chain(entries.iter().filter_map(|(_, e, _)| unique_key(e))) {
+                to_lock.push(old.clone());
+                left.insert(old);
+            }
+            to_lock.extend(key.clone());
+            to_lock.extend(entries.iter().filter_map(|(_, _, after)| unique_key(after)));
+            let lineage = self.handed_on(change, key.as_ref(), changes_key && !leaves_all);
+            plans.push((key, lineage, entries));
+        }
+        occupied.extend(self.claim_in_turn(&to_lock, &left).await?);
+        for (change, (moved, lineage, entries)) in changes.iter().zip(plans) {
+            let types = &self.ctx.types;
+            if let Some(new_key) = &moved {
+                if occupied.get(new_key).is_some() {
+                    return Err(violation::duplicate_row_key(&self.code, &change.new, types));
+                }
+                self.ctx.txn.delete(change.key.clone())?;
+                occupied.set(change.key.clone(), None);
+            }
+            let value = self.code.encoder.encode_with(&change.new, lineage);
+            let key = moved.unwrap_or_else(|| change.key.clone());
+            occupied.set(key.clone(), Some(value.clone()));
+            self.ctx.txn.put(key, value)?;
+            for (at, before, after) in entries {
+                // An entry whose key stays is overwritten, not removed.
+                let stays = |e: &IndexEntry| after.as_ref().is_some_and(|a| a.key == e.key);
+                let same_key = before.as_ref().is_some_and(stays);
+                if let Some(before) = before.filter(|e| !stays(e)) {
+                    occupied.set(before.key.clone(), None);
+                    self.ctx.txn.delete(before.key)?;
+                }
+                if let Some(after) = after {
+                    if after.exclusive && !same_key && occupied.get(&after.key).is_some() {
+                        let index = &self.code.indexes[at];
+                        return Err(violation::duplicate_entry(
+                            &self.code,
+                            index,
+                            &change.new,
+                            types,
+                        ));
+                    }
+                    occupied.set(after.key.clone(), Some(after.value.clone()));
+                    self.ctx.txn.put(after.key, after.value)?;
+                }
+            }
+        }
+        self.ctx.txn.relieve().await?;
+        effects.rows_written(self, changes.iter().map(|c| (Some(&c.old), &c.new))).await?;
+        for change in &changes {
+            effects.row_changed(self, &change.old, Some(&change.new))?;
+        }
+        Ok(changes.into_iter().map(|change| change.new).collect())
+    }
+
+    /// The lineage of a row's new version.
+    fn handed_on(&self, change: &Change, moves_to: Option<&Key>, changes_key: bool) -> Lineage {
+        let mut lineage =
+            moves_to.map_or(change.lineage, |to| change.lineage.moved(&change.key, to));
+        if changes_key || self.ctx.txn.holds_for_update(&change.key) {
+            lineage.rekeyed = self.ctx.txn.id();
+        }
+        lineage
+    }
+
+    /// Removes rows whose keys are locked.
+    pub async fn delete(&self, rows: Vec<(Key, Row)>, effects: &mut Effects) -> SqlResult<()> {
+        let mut removed = Vec::with_capacity(rows.len());
+        let mut to_lock = Vec::new();
+        for (key, row) in &rows {
+            removed.push(key.clone());
+            for index in &self.code.indexes {
+                if let Some(entry) = self.entry(index, row, key)? {
+                    if entry.exclusive {
+                        to_lock.push(entry.key.clone());
+                    }
+                    removed.push(entry.key);
+                }
+            }
+        }
+        // Whoever wants to insert the same unique value waits for this transaction.
+        self.claim(to_lock, self.ctx.wait()).await?;
+        for key in removed {
+            self.ctx.txn.delete(key)?;
+        }
+        self.ctx.txn.relieve().await?;
+        for (_, row) in &rows {
+            effects.row_changed(self, row, None)?;
+        }
+        Ok(())
+    }
+
+    /// Rows under locked keys give way to others, all at once: constraints see the outcome only.
+    ///
+    /// # Errors
+    /// As `insert`.
+    pub async fn replace(
+        &self,
+        changes: Vec<(Key, Option<Row>, Option<Row>)>,
+        rules: &Rules<'_>,
+        effects: &mut Effects,
+    ) -> SqlResult<()> {
+        let (mut gone, mut changed) = (Vec::new(), Vec::new());
+        let (mut before, mut new) = (Vec::new(), Vec::new());
+        for (key, old, row) in changes {
+            match (old, row) {
+                (Some(old), Some(row)) => {
+                    before.push(Some(old.clone()));
+                    changed.push((key, old));
+                    new.push(row);
+                }
+                (None, Some(row)) => {
+                    before.push(None);
+                    new.push(row);
+                }
+                (Some(old), None) => gone.push((key, old)),
+                (None, None) => {}
+            }
+        }
+        let keys: Vec<Key> = changed.iter().map(|(key, _)| key.clone()).collect();
+        let stored = self.ctx.txn.multi_get(&keys, ReadAt::Latest).await?;
+        let stored: HashMap<Key, _> = keys.into_iter().zip(stored).collect();
+        let mut placed = self.place(new, rules).await?;
+        for place in &mut placed {
+            // Who waits for such a row goes on with it.
+            let old = stored.get(&place.key).and_then(Option::as_deref);
+            place.heritage = old.map(Lineage::of).transpose()?;
+        }
+        self.delete(gone, effects).await?;
+        // What becomes of their relatives is asked when the new rows are there.
+        self.delete(changed, &mut Effects::default()).await?;
+        let new = self.insert_placed(placed, &mut Effects::default()).await?;
+        effects.rows_written(self, before.iter().map(Option::as_ref).zip(&new)).await?;
+        for (old, new) in before.iter().zip(&new) {
+            if let Some(old) = old {
+                effects.row_changed(self, old, Some(new))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Completes new rows and works out where they go.
+    pub(super) async fn place(&self, rows: Vec<Row>, rules: &Rules<'_>) -> SqlResult<Vec<Placed>> {
+        let hidden = match self.code.row_keys.is_hidden() {
+            true => self.ctx.server.numbers.row_ids(rows.len()).await?,
+            false => 0..0,
+        };
+        let mut hidden = hidden.into_iter();
+        let mut placed = Vec::with_capacity(rows.len());
+        for (at, row) in rows.into_iter().enumerate() {
+            let place = self.place_row(row, hidden.next(), rules);
+            placed.push(place.map_err(|error| self.blame(at, error))?);
+        }
+        Ok(placed)
+    }
+
+    fn place_row(&self, mut row: Row, id: Option<i64>, rules: &Rules<'_>) -> SqlResult<Placed> {
+        self.complete(&mut row, rules)?;
+        let key = match id {
+            Some(id) => self.code.row_keys.hidden(id),
+            None => self.code.row_keys.of_row(&row)?,
+        };
+        let mut entries = Vec::with_capacity(self.code.indexes.len());
+        for index in &self.code.indexes {
+            entries.push(self.entry(index, &row, &key)?);
+        }
+        Ok(Placed { row, key, entries, heritage: None })
+    }
+
+    /// Whether `rows` satisfy NOT NULL and CHECK. Nothing is written.
+    ///
+    /// # Errors
+    /// 23502, 23514.
+    pub fn check(&self, rows: &mut [Row], rules: &Rules<'_>) -> SqlResult<()> {
+        let mut rows = rows.iter_mut().enumerate();
+        rows.try_for_each(|(at, row)| self.complete(row, rules).map_err(|e| self.blame(at, e)))
+    }
+
+    /// Writes a row at its place, which is free.
+    pub(super) fn put(&self, place: Placed, occupied: &mut Occupied) -> SqlResult<Row> {
+        let born = || occupied.was_used(&place.key).then(|| Lineage::born_in(self.ctx.txn.id()));
+        let lineage = place.heritage.or_else(born).unwrap_or_default();
+        let value = self.code.encoder.encode_with(&place.row, lineage);
+        if !self.code.row_keys.is_hidden() {
+            occupied.set(place.key.clone(), Some(value.clone()));
+        }
+        self.ctx.txn.put(place.key, value)?;
+        for entry in place.entries.into_iter().flatten() {
+            if entry.exclusive {
+                occupied.set(entry.key.clone(), Some(entry.value.clone()));
+            }
+            self.ctx.txn.put(entry.key, entry.value)?;
+        }
+        Ok(place.row)
+    }
+
+    /// Generated columns, NOT NULL, CHECK.
+    pub(super) fn complete(&self, row: &mut Row, rules: &Rules<'_>) -> SqlResult<()> {
+        let eval = self.ctx.eval();
+        for (ordinal, expr) in rules.generated {
+            row[*ordinal] = expr.eval(row, &eval)?;
+        }
+        for (ordinal, column) in self.code.table.columns.iter().enumerate() {
+            if column.not_null && row[ordinal].is_null() {
+                return Err(violation::not_null(&self.code, ordinal, row, &self.ctx.types));
+            }
+        }
+        for check in rules.checks {
+            if matches!(check.expr.eval(row, &eval)?, Datum::Bool(false)) {
+                return Err(violation::check(&self.code, &check.name, row, &self.ctx.types));
+            }
+        }
+        Ok(())
+    }
+
+    /// The entry of a row in an index; `None` if the index leaves the row out.
+    pub(super) fn entry(
+        &self,
+        index: &IndexCode,
+        row: &[Datum],
+        key: &Key,
+    ) -> SqlResult<Option<IndexEntry>> {
+        if let Some(predicate) = &index.predicate
+            && !matches!(predicate.eval(row, &self.ctx.eval())?, Datum::Bool(true))
+        {
+            return Ok(None);
+        }
+        Ok(Some(index.keys.entry(row, key)?))
+    }
+
+    /// The row's new key, if it changes.
+    fn moved_key(&self, change: &Change) -> SqlResult<Option<Key>> {
+        if self.code.row_keys.is_hidden() {
+            return Ok(None);
+        }
+        let key = self.code.row_keys.of_row(&change.new)?;
+        Ok((key != change.key).then_some(key))
+    }
+}
+
+fn unique_key(entry: &Option<IndexEntry>) -> Option<Key> {
+    entry.as_ref().filter(|entry| entry.exclusive).map(|entry| entry.key.clone())
+}

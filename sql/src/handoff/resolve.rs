@@ -1,0 +1,161 @@
+//! `resolve_conflict(id, choice)`: somebody decides about a conflict that was left open.
+//!
+//! ```text
+//! 'ours'     the provisional writer's row          'merged'   the change between before and ours, made
+//! 'theirs'   the one that the table had                       to the row as it is now, column by column
+//!                                                  'table'    the row stays as it is now
+//! ```
+//!
+//! Whoever chooses a side has seen both: if the table has a third row by now, only the last two are possible.
+
+use super::drain::{RowChange, lock, same, write_rows};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::write::Effects;
+use crate::handoff::record::{ConflictId, ConflictRecord, Sides, row_text};
+use crate::server::Server;
+use crate::session::Session;
+use catalog::conflict::{Conflict, Verdict, merge_columns};
+use catalog::{Catalog, Oid, Resolution};
+use core_domain::{ReadAt, Timestamp, TxnOptions, Value};
+use std::sync::Arc;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Choice {
+    Ours,
+    Theirs,
+    Merged,
+    Table,
+}
+
+impl Choice {
+    fn parse(text: &str) -> SqlResult<Self> {
+        match text {
+            "ours" => Ok(Self::Ours),
+            "theirs" => Ok(Self::Theirs),
+            "merged" => Ok(Self::Merged),
+            "table" => Ok(Self::Table),
+            _ => Err(SqlError::new("22023", format!("invalid choice: \"{text}\""))
+                .with_hint("It is one of 'ours', 'theirs', 'merged' and 'table'.")),
+        }
+    }
+}
+
+impl Server {
+    /// In a transaction of its own; the row as it is then, `None` if there is none, and when that was.
+    /// `database` and `catalog` are the asker's.
+    ///
+    /// # Errors
+    /// 22P02, 22023, 42704 for arguments that name nothing; 55000 if it was decided already, or the row
+    /// is another one by now; 0A000 for another database's; what a constraint says.
+    pub(crate) async fn resolve_conflict(
+        self: &Arc<Self>,
+        (database, catalog): (Oid, &Catalog),
+        id: &str,
+        choice: &str,
+    ) -> SqlResult<(Option<String>, Timestamp)> {
+        let (id, choice_made) = (ConflictId::parse(id)?, Choice::parse(choice)?);
+        let txn = self.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
+        txn.begin_statement().await?;
+        let record = decode(id, txn.get(&id.key(), ReadAt::Snapshot).await?)?;
+        drop(txn);
+        let group = record.key.table().map(|table| table.group);
+        let owner = catalog.databases().find(|known| Some(known.group) == group);
+        if let Some(owner) = owner.filter(|owner| owner.oid != database) {
+            let message = format!("conflict \"{id}\" is in another database");
+            let hint = format!("Connect to \"{}\".", owner.name);
+            return Err(SqlError::new("0A000", message).with_hint(hint));
+        }
+        let mut session = self.inner_session(group).await?;
+        let resolved = session.resolve(id, choice_made, choice).await;
+        if resolved.is_err() {
+            session.abort().await;
+        }
+        Ok((resolved?, session.seen))
+    }
+}
+
+fn decode(id: ConflictId, stored: Option<Value>) -> SqlResult<ConflictRecord> {
+    let stored = stored
+        .ok_or_else(|| SqlError::new("42704", format!("conflict \"{id}\" does not exist")))?;
+    ConflictRecord::decode(&stored)
+}
+
+impl Session {
+    async fn resolve(
+        &mut self,
+        id: ConflictId,
+        choice: Choice,
+        outcome: &str,
+    ) -> SqlResult<Option<String>> {
+        self.start_transaction(crate::session::now_micros());
+        let kv = self.txn.open(&self.server).await?;
+        kv.begin_writing().await?;
+        let record = decode(id, lock(&*kv, &id.key()).await?.0)?;
+        if !record.is_open {
+            let message = format!("conflict \"{id}\" is resolved: {}", record.outcome);
+            return Err(SqlError::new("55000", message));
+        }
+        let catalog = self.catalog().await?;
+        let place = record.key.table();
+        let held = match place.and_then(|place| catalog.table_by_storage(place)) {
+            Some(table) => {
+                let ctx = self.hold_for_writes(&*self.server.codes.get(table, &catalog)?).await?;
+                // It may have been emptied meanwhile.
+                let table = place.and_then(|place| ctx.catalog.table_by_storage(place)).cloned();
+                table.map(|table| (ctx, table))
+            }
+            None => None,
+        };
+        let Some((ctx, table)) = held else {
+            if choice != Choice::Table {
+                let message = "the conflict's table was dropped, emptied or rewritten";
+                return Err(SqlError::new("55000", message)
+                    .with_hint("Choose 'table' to leave it at that."));
+            }
+            record.close(&*kv, id, outcome)?;
+            self.commit().await?;
+            return Ok(None);
+        };
+        let code = self.server.codes.get(&table, &ctx.catalog)?;
+        let decode = |value: &Option<Value>| value.as_ref().map(|v| code.decode_all(v)).transpose();
+        let sides = Sides::load(&*kv, id).await?;
+        let (before, ours) = (decode(&sides.before)?, decode(&sides.ours)?);
+        let theirs = decode(&sides.theirs)?;
+        let now = decode(&lock(&*kv, &record.key).await?.0)?;
+        let is_on_record =
+            [&ours, &theirs].iter().any(|row| same(&code, row.as_ref(), now.as_ref()));
+        let row = match choice {
+            Choice::Table => now.clone(),
+            Choice::Merged => {
+                let resolution = Resolution::of(&code.table)?;
+                let conflict = Conflict {
+                    before: before.as_deref(),
+                    ours: ours.as_deref(),
+                    theirs: now.as_deref(),
+                    ours_is_later: true,
+                    merges: resolution.as_ref().map_or(&[], |known| &known.merges),
+                };
+                match merge_columns(&conflict)?.fit(&code.table)? {
+                    Verdict::Ours => ours,
+                    Verdict::Theirs => now.clone(),
+                    Verdict::Merged(row) => Some(row),
+                }
+            }
+            Choice::Ours if is_on_record => ours,
+            Choice::Theirs if is_on_record => theirs,
+            Choice::Ours | Choice::Theirs => {
+                let now = now.map_or("deleted".to_owned(), |row| row_text(&code, &row));
+                return Err(SqlError::new("55000", "the row has changed since the conflict")
+                    .with_detail(format!("It is now: {now}"))
+                    .with_hint("Choose 'merged' or 'table', or change it by UPDATE before."));
+            }
+        };
+        let text = row.as_ref().map(|row| row_text(&code, row));
+        let key = record.key.clone();
+        let change = RowChange { code, key, old: now, new: row, mark: None, is_renewed: false };
+        write_rows(&ctx, &[&change], Effects::default()).await?;
+        record.close(&*kv, id, outcome)?;
+        self.commit().await?;
+        Ok(text)
+    }
+}

@@ -1,0 +1,201 @@
+//! Who holds and who waits among the cluster's sessions, as PostgreSQL's views show it.
+//!
+//! ```text
+//! relation        tables that statements share or change            table_locks.rs
+//! advisory        every lock that is held, and one waited for       session/advisory.rs
+//! virtualxid      each open transaction, by itself
+//! transactionid   each that has written or is waited for, by itself; and, not granted, its waiters
+//! tuple           rows that are waited for: the first waiter has it, those behind it do not
+//! ```
+//!
+//! Row locks that nobody waits for are not listed, as in PostgreSQL, which keeps them in the rows.
+//! Who waits for a schema change of another node is not shown to wait: its node asks now and then.
+
+use crate::error::SqlResult;
+use crate::locks::table_locks::TableWait;
+use crate::server::Server;
+use crate::server::peers::{Report, SessionReport};
+use crate::session::SessionCore;
+use catalog::Catalog;
+use catalog::virtual_tables::LockInfo;
+use core_domain::{LockMode, LockWait, TxnId};
+use std::collections::{BTreeSet, HashMap};
+use tokio::sync::OnceCell;
+
+/// What one statement sees. It looks once: `pg_blocking_pids` of every session would otherwise ask
+/// all nodes as often, and wait for a silent one each time.
+#[derive(Default)]
+pub(crate) struct LocksSeen(OnceCell<Locks>);
+
+impl LocksSeen {
+    /// # Errors
+    /// Whoever knows the waits of the cluster does not answer.
+    pub async fn get(&self, server: &Server, asker: &SessionCore) -> SqlResult<&Locks> {
+        self.0.get_or_try_init(|| Locks::gather(server, asker)).await
+    }
+}
+
+pub(crate) struct Locks {
+    all: Report,
+    /// The sessions' transactions, and the holders of their advisory locks.
+    owners: HashMap<u64, i32>,
+    waits: Vec<LockWait>,
+}
+
+impl Locks {
+    async fn gather(server: &Server, asker: &SessionCore) -> SqlResult<Self> {
+        let (waits, all) = tokio::join!(server.kv.lock_waits(), server.report_of_all(asker));
+        let mut owners = HashMap::new();
+        for session in &all.sessions {
+            owners.extend(session.transactions().map(|txn| (txn, session.pid)));
+        }
+        Ok(Self { all, owners, waits: waits? })
+    }
+
+    pub fn sessions(&self) -> &[SessionReport] {
+        &self.all.sessions
+    }
+
+    /// `pg_blocking_pids`; 0 stands for a transaction of a node that did not answer.
+    pub fn blocking(&self, pid: i32) -> Vec<i32> {
+        let waits = self.waits.iter().filter(|wait| self.is_of(wait.waiter.0, pid));
+        let rows = waits.flat_map(|wait| wait.blockers.iter().map(|blocker| blocker.0));
+        let waits =
+            self.all.table_waits.iter().filter(|blocked| self.is_of(blocked.wait.owner, pid));
+        let tables =
+            waits.flat_map(|blocked| blocked.holders.iter().chain(&blocked.ahead).copied());
+        let pids: BTreeSet<i32> = rows.chain(tables).map(|txn| self.pid(txn)).collect();
+        pids.into_iter().collect()
+    }
+
+    fn pid(&self, txn: u64) -> i32 {
+        self.owners.get(&txn).copied().unwrap_or(0)
+    }
+
+    fn is_of(&self, txn: u64, pid: i32) -> bool {
+        self.owners.get(&txn) == Some(&pid)
+    }
+
+    /// What a session waits for.
+    pub fn wait_event(&self, pid: i32) -> Option<(&'static str, &'static str)> {
+        if let Some(wait) = self.waits.iter().find(|wait| self.is_of(wait.waiter.0, pid)) {
+            let event = match (wait.key.is_advisory(), self.is_first(wait)) {
+                (true, _) => "advisory",
+                (false, true) => "transactionid",
+                (false, false) => "tuple",
+            };
+            return Some(("Lock", event));
+        }
+        let waits = self.all.table_waits.iter().any(|b| self.is_of(b.wait.owner, pid));
+        waits.then_some(("Lock", "relation"))
+    }
+
+    /// The session's transaction, if it has written.
+    pub fn written_by(&self, session: &SessionReport) -> Option<u64> {
+        Some(session.txn).filter(|id| self.all.written.contains(id))
+    }
+
+    /// Whether nobody waits for the same key before it.
+    fn is_first(&self, wait: &LockWait) -> bool {
+        let waits_too = |txn: &TxnId| {
+            self.waits.iter().any(|other| other.waiter == *txn && other.key == wait.key)
+        };
+        !wait.blockers.iter().any(waits_too)
+    }
+
+    pub fn infos(&self, catalog: &Catalog) -> Vec<LockInfo> {
+        let mut infos = Vec::new();
+        for session in &self.all.sessions {
+            self.add_session(session, &mut infos);
+        }
+        for lock in &self.all.tables {
+            infos.extend(self.table_info(catalog, lock, true));
+        }
+        for blocked in &self.all.table_waits {
+            infos.extend(self.table_info(catalog, &blocked.wait, false));
+        }
+        for wait in self.waits.iter().filter(|wait| !wait.key.is_advisory()) {
+            self.add_row_wait(catalog, wait, &mut infos);
+        }
+        infos
+    }
+
+    fn add_session(&self, session: &SessionReport, infos: &mut Vec<LockInfo>) {
+        let id = session.txn;
+        let own = LockInfo {
+            pid: session.pid,
+            holder: id,
+            mode: "ExclusiveLock",
+            granted: true,
+            ..LockInfo::default()
+        };
+        if id != 0 {
+            let virtual_id = Some(format!("{}/{id}", session.pid));
+            infos.push(LockInfo { kind: "virtualxid", virtual_id, ..own.clone() });
+        }
+        let waited_for =
+            || self.waits.iter().any(|w| !w.key.is_advisory() && w.blockers.contains(&TxnId(id)));
+        if id != 0 && (self.all.written.contains(&id) || waited_for()) {
+            infos.push(LockInfo { kind: "transactionid", transaction: Some(id), ..own });
+        }
+        infos.extend(session.advisory.iter().map(|lock| LockInfo {
+            kind: "advisory",
+            database: Some(lock.database),
+            advisory: Some((lock.class, lock.object, lock.sub)),
+            pid: session.pid,
+            holder: id,
+            mode: if lock.shared { "ShareLock" } else { "ExclusiveLock" },
+            granted: lock.granted,
+            ..LockInfo::default()
+        }));
+    }
+
+    fn table_info(&self, catalog: &Catalog, lock: &TableWait, granted: bool) -> Option<LockInfo> {
+        Some(LockInfo {
+            kind: "relation",
+            database: database_of(catalog, lock.table),
+            relation: Some(lock.table),
+            pid: *self.owners.get(&lock.owner)?,
+            holder: lock.owner,
+            mode: lock.mode.name(),
+            granted,
+            ..LockInfo::default()
+        })
+    }
+
+    fn add_row_wait(&self, catalog: &Catalog, wait: &LockWait, infos: &mut Vec<LockInfo>) {
+        let Some(pid) = self.owners.get(&wait.waiter.0) else { return };
+        let own = LockInfo { pid: *pid, holder: wait.waiter.0, ..LockInfo::default() };
+        let first = self.is_first(wait);
+        let table = wait.key.table().and_then(|id| catalog.table_by_storage(id));
+        if let Some(table) = table {
+            infos.push(LockInfo {
+                kind: "tuple",
+                database: database_of(catalog, table.oid),
+                relation: Some(table.oid),
+                mode: match wait.mode {
+                    LockMode::KeyShare => "AccessShareLock",
+                    LockMode::Share | LockMode::Unchanged => "RowShareLock",
+                    LockMode::ForNoKeyUpdate | LockMode::NoKeyExclusive => "ExclusiveLock",
+                    LockMode::ForUpdate | LockMode::Exclusive => "AccessExclusiveLock",
+                },
+                granted: first,
+                ..own.clone()
+            });
+        }
+        if let Some(blocker) = wait.blockers.first().filter(|_| first || table.is_none()) {
+            infos.push(LockInfo {
+                kind: "transactionid",
+                transaction: Some(blocker.0),
+                mode: "ShareLock",
+                granted: false,
+                ..own
+            });
+        }
+    }
+}
+
+fn database_of(catalog: &Catalog, table: u32) -> Option<u32> {
+    let group = catalog.table(table)?.id.group;
+    catalog.databases().find(|database| database.group == group).map(|database| database.oid)
+}

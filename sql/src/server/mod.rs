@@ -1,0 +1,479 @@
+//! What the sessions of one process share: the store, the catalog cache, the plan cache, the
+//! sequence blocks, the registry of sessions.
+//!
+//! ```text
+//! catalog_cache.rs  the newest catalog that this process knows
+//! plan_cache.rs     prepared statements by their text
+//! login.rs          which clients get a session
+//! peers.rs          what servers ask each other about their sessions
+//! guarantees.rs     statement counts by guarantee
+//! sizes.rs          the sizes of tables and indexes
+//! ```
+//!
+//! May import every other part of this crate.
+
+pub(crate) mod catalog_cache;
+pub(crate) mod guarantees;
+mod login;
+pub(crate) mod peers;
+pub(crate) mod plan_cache;
+pub mod sizes;
+
+use crate::error::{SqlError, SqlResult};
+use crate::exec::number_blocks::NumberBlocks;
+use crate::exec::relational::{SpillSpace, memory};
+use crate::exec::sequence::Sequences;
+use crate::exec::table_code::TableCodes;
+use crate::locks::table_locks::{Blocked, TableLocks};
+use crate::notify::events::EventLog;
+use crate::notify::listeners::Listeners;
+use crate::server::catalog_cache::CatalogCache;
+use crate::server::guarantees::{Guarantees, StatementCount, WaitCount};
+use crate::server::login::Logins;
+use crate::server::peers::Signal;
+use crate::server::plan_cache::PlanCache;
+use crate::session::prepared::Prepared;
+use crate::session::{Session, SessionCore};
+use crate::settings::Settings;
+use async_trait::async_trait;
+use bytes::Bytes;
+use catalog::virtual_tables::{NodeInfo, RangeInfo};
+use catalog::{Catalog, DatabaseDescriptor};
+use core_domain::{
+    ClusterId, EventBus, KvStore, KvTransaction, LocalEvents, NodeId, SystemClock, Timestamp,
+    TokenKey, TxnId,
+};
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+/// What a server is told at its start.
+pub struct ServerConfig {
+    pub node: NodeId,
+    pub cluster: ClusterId,
+    /// Authenticates the cluster's causal tokens.
+    pub token_key: TokenKey,
+    /// `shanghai.nodes`, `shanghai.ranges`, and the way to the other nodes' servers.
+    pub cluster_view: Arc<dyn ClusterView>,
+    pub events: Arc<dyn EventBus>,
+    pub plan_cache_entries_max: usize,
+    /// Bytes of rows that all statements together may keep in memory. The first server of a process
+    /// decides.
+    pub query_bytes_max: usize,
+    /// The default of `transaction_memory`.
+    pub transaction_bytes_max: usize,
+    /// Where they spill beyond that; `None`: the system's temporary directory. The first server decides, too.
+    pub spill: Option<SpillSpace>,
+}
+
+impl ServerConfig {
+    /// One node, alone: tests.
+    pub fn single(cluster: ClusterId, token_key: TokenKey) -> Self {
+        let (node, clock) = (NodeId(1), Arc::new(SystemClock::default()));
+        Self {
+            node,
+            cluster,
+            token_key,
+            cluster_view: Arc::new(NoCluster),
+            events: Arc::new(LocalEvents::new(node, clock)),
+            plan_cache_entries_max: 4096,
+            query_bytes_max: memory::QUERY_BYTES_MAX,
+            transaction_bytes_max: 256 << 20,
+            spill: None,
+        }
+    }
+}
+
+/// What the cluster looks like from here: the rows of `shanghai.nodes` and `shanghai.ranges`.
+#[async_trait]
+pub trait ClusterView: Send + Sync {
+    fn nodes(&self) -> Vec<NodeInfo>;
+    fn ranges(&self) -> Vec<RangeInfo>;
+
+    /// For each replica here that overlaps `span`: its range, and about how much of `span` its files hold.
+    fn file_bytes(&self, _span: &core_domain::Span) -> Vec<(u64, u64)> {
+        Vec::new()
+    }
+
+    /// What [`Server::answer`] says on another node.
+    ///
+    /// # Errors
+    /// Why there was no answer within `timeout`; the question may have arrived.
+    async fn ask(
+        &self,
+        node: NodeId,
+        _question: Bytes,
+        _timeout: Duration,
+    ) -> Result<Bytes, String> {
+        Err(format!("there is no way to node {}", node.0))
+    }
+}
+
+/// A view of nothing.
+pub struct NoCluster;
+
+impl ClusterView for NoCluster {
+    fn nodes(&self) -> Vec<NodeInfo> {
+        Vec::new()
+    }
+
+    fn ranges(&self) -> Vec<RangeInfo> {
+        Vec::new()
+    }
+}
+
+/// What a client says about itself at start-up.
+#[derive(Clone, Debug, Default)]
+pub struct ConnectParams {
+    pub user: String,
+    pub database: String,
+    /// The start-up message's `options`: `-c name=value` and `--name=value`.
+    pub options: String,
+    /// The other start-up parameters that name settings: application_name, client_encoding, ...
+    pub settings: Vec<(String, String)>,
+    /// `None`: the server itself.
+    pub peer: Option<SocketAddr>,
+}
+
+/// One per process.
+pub struct Server {
+    pub(crate) kv: Arc<dyn KvStore>,
+    pub(crate) config: ServerConfig,
+    pub(crate) catalog: Arc<CatalogCache>,
+    pub(crate) plans: PlanCache<Arc<Prepared>>,
+    /// By texts whose literals are lifted; `None`: such a text does not mean the same.
+    pub(crate) templates: PlanCache<Option<Arc<Prepared>>>,
+    pub(crate) codes: TableCodes,
+    pub(crate) numbers: NumberBlocks,
+    pub(crate) sequences: Sequences,
+    pub(crate) table_locks: TableLocks,
+    pub(crate) guarantees: Guarantees,
+    pub(crate) listeners: Arc<Listeners>,
+    pub(crate) events: EventLog,
+    /// Rows in `shanghai.conflicts` that this node has written, by strategy.
+    pub(crate) conflicts: Mutex<BTreeMap<String, u64>>,
+    /// Microseconds since 1970.
+    pub(crate) started_at: i64,
+    /// The newest timestamp any session has seen: no token beyond it was given out here.
+    newest_seen: AtomicU64,
+    /// Transactions of this node, ended ones now and then taken out.
+    open: Mutex<Vec<Weak<dyn KvTransaction>>>,
+    sessions: Mutex<HashMap<i32, Arc<SessionCore>>>,
+    logins: Logins,
+    next_pid: AtomicI32,
+    shutting_down: AtomicBool,
+}
+
+/// Of a process id, what counts the sessions of a node; above it is the node.
+const PID_BITS: u32 = 22;
+const NODES_TOLD_APART: u64 = 1 << (31 - PID_BITS);
+
+/// Whether a session with this process id can be one of that node's.
+pub(crate) fn may_be_on(pid: i32, node: u64) -> bool {
+    u64::try_from(pid >> PID_BITS) == Ok(node % NODES_TOLD_APART)
+}
+
+impl Server {
+    pub fn new(kv: Arc<dyn KvStore>, config: ServerConfig) -> Arc<Self> {
+        memory::limit(config.query_bytes_max, config.spill.as_ref());
+        let server = Arc::new(Self {
+            catalog: Arc::new(CatalogCache::new(kv.clone())),
+            plans: PlanCache::new(config.plan_cache_entries_max),
+            templates: PlanCache::new(config.plan_cache_entries_max),
+            codes: TableCodes::default(),
+            numbers: NumberBlocks::new(kv.clone()),
+            sequences: Sequences::new(kv.clone()),
+            table_locks: TableLocks::default(),
+            guarantees: Guarantees::default(),
+            listeners: Listeners::new(kv.clone()),
+            events: EventLog::default(),
+            conflicts: Mutex::default(),
+            started_at: crate::session::now_micros(),
+            newest_seen: AtomicU64::new(0),
+            open: Mutex::default(),
+            sessions: Mutex::default(),
+            logins: Logins::default(),
+            next_pid: AtomicI32::new(1),
+            shutting_down: AtomicBool::new(false),
+            kv,
+            config,
+        });
+        server.follow_events();
+        let told = Arc::downgrade(&server);
+        server.kv.watch_waits(Arc::new(move || match told.upgrade() {
+            Some(server) => server.other_waits(),
+            None => Vec::new(),
+        }));
+        server
+    }
+
+    /// Waits that the store's lock tables do not show: for who holds a table, and of a session that
+    /// holds advisory locks, which waits as whichever of its two transactions it has asked by.
+    pub(crate) fn other_waits(&self) -> Vec<(TxnId, TxnId)> {
+        let mut waits = Vec::new();
+        for core in self.sessions.lock().values() {
+            let running = TxnId(core.txn_id.load(Ordering::Relaxed));
+            if let Some(holder) = core.advisory.holder()
+                && running != TxnId(0)
+            {
+                waits.extend([(running, holder), (holder, running)]);
+            }
+        }
+        for Blocked { wait, holders, .. } in self.table_locks.waits() {
+            waits.extend(holders.into_iter().map(|other| (TxnId(wait.owner), TxnId(other))));
+        }
+        waits
+    }
+
+    /// The open transactions of this node that have written something.
+    pub(crate) fn written(&self) -> BTreeSet<u64> {
+        let open = self.open.lock().clone();
+        let open = open.iter().filter_map(Weak::upgrade);
+        open.filter(|kv| kv.has_writes()).map(|kv| kv.id().0).collect()
+    }
+
+    /// Remembers a transaction for [`Server::written`].
+    pub(crate) fn opened(&self, kv: &Arc<dyn KvTransaction>) {
+        let mut open = self.open.lock();
+        if open.len() == open.capacity() {
+            open.retain(|known| known.strong_count() > 0);
+        }
+        open.push(Arc::downgrade(kv));
+    }
+
+    /// Opens a session.
+    ///
+    /// # Errors
+    /// 3D000 no such database, 42704/22023 a wrong option, 57P03 shutting down, 28000 a role
+    /// without LOGIN, 53300 beyond a CONNECTION LIMIT.
+    pub async fn connect(self: &Arc<Self>, params: ConnectParams) -> SqlResult<Session> {
+        if self.is_shutting_down() {
+            return Err(SqlError::fatal("57P03", "the database system is shutting down"));
+        }
+        let name = match params.database.as_str() {
+            "" => params.user.as_str(),
+            name => name,
+        };
+        let (catalog, database) = self.find_database(name).await?;
+        if !database.allow_connections && params.peer.is_some() {
+            return Err(SqlError::fatal(
+                "55000",
+                format!("database \"{name}\" is not currently accepting connections"),
+            ));
+        }
+        let mut settings = Settings::new(&params.user);
+        let kilobytes = self.config.transaction_bytes_max >> 10;
+        settings.set_reset_value("transaction_memory", &kilobytes.to_string()).map_err(fatal)?;
+        let role = catalog.role_named(&params.user).map_or(0, |role| role.oid);
+        for (name, value) in catalog.settings_for(database.oid, role) {
+            // A stored value that has become invalid must not lock everyone out.
+            if let Err(error) = settings.set_reset_value(name, value) {
+                tracing::warn!(%error, name, "stored setting ignored");
+            }
+        }
+        for (name, value) in options(&params.options)? {
+            settings.set_reset_value(&name, &value).map_err(fatal)?;
+        }
+        for (name, value) in &params.settings {
+            settings.set_reset_value(name, value).map_err(fatal)?;
+        }
+        let core = Arc::new(SessionCore::new(
+            self.new_pid(),
+            rand_secret(),
+            &params,
+            database.name.clone(),
+            settings,
+        ));
+        if params.peer.is_some() {
+            let role = catalog.role_named(&params.user);
+            self.logins.enter(core.pid, role.map(Arc::as_ref), &database)?;
+        }
+        self.sessions.lock().insert(core.pid, core.clone());
+        Session::open(self.clone(), core, database, role).await
+    }
+
+    /// Unlike that of any session here, or on another node: who sees one elsewhere must not end a
+    /// stranger with it.
+    fn new_pid(&self) -> i32 {
+        let node = (self.config.node.0 % NODES_TOLD_APART) as i32;
+        let sessions = self.sessions.lock();
+        loop {
+            let number = self.next_pid.fetch_add(1, Ordering::Relaxed) & ((1 << PID_BITS) - 1);
+            let pid = (node << PID_BITS) | number;
+            if pid != 0 && !sessions.contains_key(&pid) {
+                return pid;
+            }
+        }
+    }
+
+    async fn find_database(
+        self: &Arc<Self>,
+        name: &str,
+    ) -> SqlResult<(Arc<Catalog>, Arc<DatabaseDescriptor>)> {
+        let mut catalog = self.catalog.for_login().await?;
+        if catalog.database_named(name).is_none() {
+            catalog = self.catalog.refresh().await?;
+        }
+        let database = catalog.database_named(name).cloned().ok_or_else(|| {
+            SqlError::fatal("3D000", format!("database \"{name}\" does not exist"))
+        })?;
+        Ok((catalog, database))
+    }
+
+    /// The cancel request's side: a wrong secret does nothing. The session may be on another node: a
+    /// load balancer sends the request to any.
+    pub async fn cancel(&self, pid: i32, secret: i32) {
+        if let Err(reason) = self.signal(pid, Signal::Request { secret }).await {
+            tracing::info!(pid, %reason, "a cancel request may not have reached its session");
+        }
+    }
+
+    /// False if there is no such session on this node.
+    pub(crate) fn signal_here(&self, pid: i32, signal: Signal) -> bool {
+        let core = self.sessions.lock().get(&pid).cloned();
+        let Some(core) = core else { return false };
+        match signal {
+            Signal::Request { secret } if secret != core.secret => return false,
+            Signal::Request { .. } | Signal::Cancel => core.cancel(),
+            Signal::Terminate => core.terminate(),
+        }
+        true
+    }
+
+    pub fn session_count(&self) -> usize {
+        self.sessions.lock().len()
+    }
+
+    /// Statements by the guarantee that they asked for and got.
+    pub fn statement_counts(&self) -> Vec<StatementCount> {
+        self.guarantees.counts()
+    }
+
+    /// Answered statements that waited, by the level that they asked for.
+    pub fn wait_counts(&self) -> impl Iterator<Item = WaitCount> {
+        self.guarantees.waits().into_iter()
+    }
+
+    /// Provisional transactions that this node knows and that are not in their tables yet, and the
+    /// conflicts that it has put on record since its start, by strategy.
+    pub fn provisional_counts(&self) -> (usize, BTreeMap<String, u64>) {
+        let waiting = self.kv.hand_off().map_or(0, |log| log.pending().len());
+        (waiting, self.conflicts.lock().clone())
+    }
+
+    /// Copies of provisional transactions that other nodes turned out to lack, and were given by this one.
+    pub fn provisional_copies_repaired(&self) -> u64 {
+        self.kv.hand_off().map_or(0, |log| log.repaired())
+    }
+
+    /// Bytes of the rows that statements keep at the moment.
+    pub fn query_bytes(&self) -> usize {
+        memory::kept_bytes()
+    }
+
+    /// Refuses new sessions and ends the others with 57P01 at their next statement.
+    pub fn shut_down(&self) {
+        self.shutting_down.store(true, Ordering::Release);
+        for core in self.sessions.lock().values() {
+            core.wake();
+        }
+    }
+
+    /// Ends every session of this node, as `pg_terminate_backend` would.
+    pub fn terminate_all(&self) {
+        self.sessions.lock().values().for_each(|core| core.terminate());
+    }
+
+    pub fn is_shutting_down(&self) -> bool {
+        self.shutting_down.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn forget(&self, pid: i32) {
+        self.logins.leave(pid);
+        self.sessions.lock().remove(&pid);
+    }
+
+    pub(crate) fn sessions(&self) -> Vec<Arc<SessionCore>> {
+        let mut all: Vec<_> = self.sessions.lock().values().cloned().collect();
+        all.sort_by_key(|core| core.pid);
+        all
+    }
+
+    pub(crate) fn saw(&self, timestamp: Timestamp) {
+        self.newest_seen.fetch_max(timestamp.0, Ordering::Relaxed);
+    }
+
+    pub(crate) fn newest_seen(&self) -> Timestamp {
+        Timestamp(self.newest_seen.load(Ordering::Relaxed))
+    }
+}
+
+fn fatal(mut error: SqlError) -> SqlError {
+    error.severity = crate::error::Severity::Fatal;
+    error
+}
+
+/// A secret that others cannot guess from the sessions before: seeded by the system once per use.
+fn rand_secret() -> i32 {
+    use std::hash::{BuildHasher, RandomState};
+    RandomState::new().hash_one(crate::session::now_micros()) as i32
+}
+
+/// Splits `-c a=b --c-d=e` as PostgreSQL does: blanks separate, a backslash keeps the next character.
+fn options(text: &str) -> SqlResult<Vec<(String, String)>> {
+    let mut words = Vec::new();
+    let mut word = String::new();
+    let mut chars = text.chars();
+    while let Some(c) = chars.next() {
+        match c {
+            '\\' => word.extend(chars.next()),
+            c if c.is_whitespace() => {
+                if !word.is_empty() {
+                    words.push(std::mem::take(&mut word));
+                }
+            }
+            c => word.push(c),
+        }
+    }
+    if !word.is_empty() {
+        words.push(word);
+    }
+    let mut list = Vec::new();
+    let mut words = words.into_iter();
+    while let Some(word) = words.next() {
+        let assignment = if word == "-c" {
+            words.next().unwrap_or_default()
+        } else if let Some(rest) = word.strip_prefix("--") {
+            rest.to_owned()
+        } else if let Some(rest) = word.strip_prefix("-c") {
+            rest.to_owned()
+        } else {
+            return Err(SqlError::fatal(
+                "42601",
+                format!("invalid command-line argument for server process: {word}"),
+            ));
+        };
+        let Some((name, value)) = assignment.split_once('=') else {
+            return Err(SqlError::fatal("42601", format!("-c {assignment} requires a value")));
+        };
+        list.push((name.replace('-', "_"), value.to_owned()));
+    }
+    Ok(list)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::options;
+
+    #[test]
+    fn options_are_read_in_both_spellings() {
+        let read = options(r"-c consistency=causal --search-path=a,\ b -cwork_mem=8MB").unwrap();
+        let read: Vec<(&str, &str)> = read.iter().map(|(n, v)| (n.as_str(), v.as_str())).collect();
+        let expected = [("consistency", "causal"), ("search_path", "a, b"), ("work_mem", "8MB")];
+        assert_eq!(read, expected);
+        assert!(options("-x").is_err());
+    }
+}

@@ -1,0 +1,285 @@
+//! What the servers of a cluster ask each other about their sessions.
+//!
+//! ```text
+//! pg_locks                    Report ─▶ all, at once      their sessions, who holds which tables
+//! shanghai.ranges             Ranges ─▶ all, at once      those that they have replicas of
+//! pg_terminate_backend(pid)   Signal ─▶ the pid's node    whether it has such a session
+//! a client's cancel request   the same, with its secret
+//! pg_relation_size            FileBytes ─▶ all, at once   how much of a span their replicas hold
+//! setval, RESTART             ForgetNumbers ─▶ all, at once
+//! ```
+//!
+//! A message is `version byte, postcard`. [`ClusterView::ask`](crate::ClusterView::ask) brings it there.
+
+use crate::error::SqlError;
+use crate::locks::advisory::AdvisoryInfo;
+use crate::locks::table_locks::{Blocked, TableWait};
+use crate::server::{Server, may_be_on};
+use crate::session::SessionCore;
+use bytes::Bytes;
+use catalog::virtual_tables::{NodeInfo, RangeInfo};
+use core_domain::{NodeId, NodeState, Span};
+use futures::future::join_all;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+const FORMAT: u8 = 1;
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
+/// How much of a statement's text others see. PostgreSQL shows 1,024 bytes, unless told otherwise.
+const QUERY_BYTES_MAX: usize = 10_000;
+
+#[derive(Serialize, Deserialize)]
+enum Question {
+    /// Answered by a [`Report`].
+    Report,
+    /// Answered by whether there is such a session.
+    Signal { pid: i32, signal: Signal },
+    /// Answered by a list of [`RangeInfo`].
+    Ranges,
+    /// These sequences have begun anew: numbers that are still in memory are void. Answered by true.
+    ForgetNumbers(Vec<u32>),
+    /// Answered as [`ClusterView::file_bytes`](crate::ClusterView::file_bytes) is.
+    FileBytes(Span),
+}
+
+/// What somebody else does to a session.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) enum Signal {
+    /// `pg_cancel_backend`.
+    Cancel,
+    /// `pg_terminate_backend`.
+    Terminate,
+    /// A client's cancel request: nobody else knows the secret.
+    Request { secret: i32 },
+}
+
+/// The sessions of a node, or of several.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Report {
+    /// In the order of their process ids.
+    pub sessions: Vec<SessionReport>,
+    /// Open transactions that have written something.
+    pub written: BTreeSet<u64>,
+    pub tables: Vec<TableWait>,
+    pub table_waits: Vec<Blocked>,
+}
+
+/// Times are microseconds since 1970, zero if there is none.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct SessionReport {
+    pub pid: i32,
+    /// The login role.
+    pub user: String,
+    pub database: String,
+    pub application_name: String,
+    pub peer: Option<SocketAddr>,
+    pub connected_at: i64,
+    pub state: String,
+    pub state_change: i64,
+    pub query: String,
+    pub query_start: i64,
+    pub transaction_start: i64,
+    /// What the running transaction goes by, zero if there is none.
+    pub txn: u64,
+    pub advisory: Vec<AdvisoryInfo>,
+    /// The transaction that holds these.
+    pub advisory_holder: Option<u64>,
+}
+
+impl Report {
+    fn add(&mut self, other: Report) {
+        self.sessions.extend(other.sessions);
+        self.written.extend(other.written);
+        self.tables.extend(other.tables);
+        self.table_waits.extend(other.table_waits);
+    }
+}
+
+impl SessionReport {
+    fn of(core: &SessionCore) -> Self {
+        let activity = core.activity.lock().clone();
+        let application = core.settings.lock().show("application_name");
+        let shown = activity.query.floor_char_boundary(QUERY_BYTES_MAX);
+        Self {
+            pid: core.pid,
+            user: core.user.to_string(),
+            database: core.database.clone(),
+            application_name: application.unwrap_or_default(),
+            peer: core.peer,
+            connected_at: core.connected_at,
+            state: activity.state.to_owned(),
+            state_change: activity.state_change,
+            query: activity.query[..shown].to_owned(),
+            query_start: activity.query_start,
+            transaction_start: activity.transaction_start,
+            txn: core.txn_id.load(Ordering::Relaxed),
+            advisory: core.advisory.infos(),
+            advisory_holder: core.advisory.holder().map(|holder| holder.0),
+        }
+    }
+
+    /// What it may hold locks by.
+    pub fn transactions(&self) -> impl Iterator<Item = u64> {
+        let running = Some(self.txn).filter(|id| *id != 0);
+        running.into_iter().chain(self.advisory_holder)
+    }
+}
+
+impl Server {
+    /// Answers the server of another node.
+    ///
+    /// # Errors
+    /// The question is of another version.
+    pub fn answer(&self, question: &[u8]) -> Result<Bytes, String> {
+        Ok(match decode(question)? {
+            Question::Report => encode(&self.report()),
+            Question::Signal { pid, signal } => encode(&self.signal_here(pid, signal)),
+            Question::Ranges => encode(&self.config.cluster_view.ranges()),
+            Question::FileBytes(span) => encode(&self.config.cluster_view.file_bytes(&span)),
+            Question::ForgetNumbers(sequences) => {
+                sequences.iter().for_each(|sequence| self.sequences.forget(*sequence));
+                encode(&true)
+            }
+        })
+    }
+
+    fn report(&self) -> Report {
+        Report {
+            sessions: self.sessions().iter().map(|core| SessionReport::of(core)).collect(),
+            written: self.written(),
+            tables: self.table_locks.held(),
+            table_waits: self.table_locks.waits(),
+        }
+    }
+
+    /// The sessions of all nodes. Those of one that does not answer are missing; `asker` is told so.
+    pub(crate) async fn report_of_all(&self, asker: &SessionCore) -> Report {
+        let question = encode(&Question::Report);
+        let asked = self.other_nodes().into_iter().map(|node| {
+            let question = question.clone();
+            async move {
+                let answer = self.ask::<Report>(&node, question).await;
+                (node, answer)
+            }
+        });
+        let answers = join_all(asked).await;
+        let mut all = self.report();
+        for (node, answer) in answers {
+            match answer {
+                Ok(report) => all.add(report),
+                // It is expected to go.
+                Err(_) if node.state == NodeState::Decommissioned.to_string() => {}
+                Err(reason) => {
+                    let text = format!("the sessions of node {} are not shown: {reason}", node.id);
+                    asker.notice(SqlError::warning("01000", text));
+                }
+            }
+        }
+        all.sessions.sort_by_key(|session| session.pid);
+        all
+    }
+
+    /// The ranges of all nodes that are there, each as the newest that is known of it.
+    pub(crate) async fn ranges_of_all(&self) -> Vec<RangeInfo> {
+        let question = encode(&Question::Ranges);
+        let others = self.other_nodes_heard();
+        let asked = others.iter().map(|node| self.ask::<Vec<RangeInfo>>(node, question.clone()));
+        let answers = join_all(asked).await.into_iter().flatten();
+        let mut all: BTreeMap<u64, RangeInfo> = BTreeMap::new();
+        // This node's own word comes first: somebody else may not know yet that he does not lead any more.
+        for range in self.config.cluster_view.ranges().into_iter().chain(answers.flatten()) {
+            let known = all.entry(range.id).or_insert_with(|| range.clone());
+            let knowledge = |range: &RangeInfo| (range.generation, range.leader.is_some());
+            if knowledge(&range) > knowledge(known) {
+                *known = range;
+            }
+        }
+        all.into_values().collect()
+    }
+
+    /// About how much of `span` lies in files, by the largest replica of each range.
+    pub(crate) async fn file_bytes_of_all(&self, span: &Span) -> u64 {
+        let question = encode(&Question::FileBytes(span.clone()));
+        let others = self.other_nodes_heard();
+        let asked = others.iter().map(|node| self.ask::<Vec<(u64, u64)>>(node, question.clone()));
+        let answers = join_all(asked).await.into_iter().flatten().flatten();
+        let mut largest: BTreeMap<u64, u64> = BTreeMap::new();
+        for (range, bytes) in self.config.cluster_view.file_bytes(span).into_iter().chain(answers) {
+            let known = largest.entry(range).or_default();
+            *known = bytes.max(*known);
+        }
+        largest.values().sum()
+    }
+
+    /// Sequences have begun anew. A node that does not answer uses up its block first.
+    pub(crate) async fn forget_numbers(&self, sequences: &[u32]) {
+        sequences.iter().for_each(|sequence| self.sequences.forget(*sequence));
+        let question = encode(&Question::ForgetNumbers(sequences.to_vec()));
+        let others = self.other_nodes_heard();
+        let told = others.iter().map(|node| self.ask::<bool>(node, question.clone()));
+        join_all(told).await;
+    }
+
+    /// Reaches a session on any node; false if there is none that it is for.
+    ///
+    /// # Errors
+    /// Why the session's node did not answer. It may have heard.
+    pub(crate) async fn signal(&self, pid: i32, signal: Signal) -> Result<bool, String> {
+        if self.signal_here(pid, signal) {
+            return Ok(true);
+        }
+        let question = encode(&Question::Signal { pid, signal });
+        let mut outcome = Ok(false);
+        let mut nodes = self.other_nodes();
+        nodes.retain(|node| may_be_on(pid, node.id));
+        for node in nodes {
+            match self.ask(&node, question.clone()).await {
+                Ok(true) => return Ok(true),
+                Ok(false) => {}
+                Err(reason) => outcome = Err(reason),
+            }
+        }
+        outcome
+    }
+
+    /// One for each address: a node that lost its disk is back as another.
+    fn other_nodes(&self) -> Vec<NodeInfo> {
+        let mut nodes = self.config.cluster_view.nodes();
+        nodes.sort_by_key(|node| Reverse(node.id));
+        let mut addresses = HashSet::new();
+        nodes.retain(|node| !node.is_local && addresses.insert(node.rpc_address.clone()));
+        nodes
+    }
+
+    fn other_nodes_heard(&self) -> Vec<NodeInfo> {
+        let mut others = self.other_nodes();
+        let gone = [NodeState::Suspect, NodeState::Dead, NodeState::Decommissioned];
+        others.retain(|node| !gone.iter().any(|state| node.state == state.to_string()));
+        others
+    }
+
+    async fn ask<T: DeserializeOwned>(
+        &self,
+        node: &NodeInfo,
+        question: Bytes,
+    ) -> Result<T, String> {
+        let view = &self.config.cluster_view;
+        decode(&view.ask(NodeId(node.id), question, ANSWER_TIMEOUT).await?)
+    }
+}
+
+fn encode<T: Serialize>(message: &T) -> Bytes {
+    postcard::to_extend(message, vec![FORMAT]).expect("plain data encodes into memory").into()
+}
+
+fn decode<T: DeserializeOwned>(message: &[u8]) -> Result<T, String> {
+    match message.split_first() {
+        Some((&FORMAT, rest)) => postcard::from_bytes(rest).map_err(|error| error.to_string()),
+        _ => Err("a message of an unknown version".into()),
+    }
+}

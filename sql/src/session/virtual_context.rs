@@ -1,0 +1,259 @@
+//! What `pg_catalog` and `shanghai` show beyond the catalog: settings, sessions, functions.
+
+use crate::error::SqlResult;
+use crate::exec::context::ExecContext;
+use crate::handoff::is_row;
+use crate::handoff::record::conflicts;
+use crate::locks::lock_view::Locks;
+use crate::settings::registry::{Domain, SPECS, Scope, Unit};
+use catalog::VirtualContext;
+use catalog::keys::SequenceState;
+use catalog::virtual_tables::{
+    FunctionInfo, ProvisionalInfo, SessionInfo, SettingInfo, VirtualTable,
+};
+use expr::{ArgPattern, FuncRef, FunctionKind, Volatility};
+use std::collections::HashMap;
+use std::sync::{Arc, OnceLock};
+
+impl ExecContext {
+    /// Made for a statement that reads this system relation.
+    ///
+    /// # Errors
+    /// Whoever knows the waits of the cluster does not answer.
+    pub async fn virtual_context(&self, table: &VirtualTable) -> SqlResult<VirtualContext> {
+        let locks = match table.name {
+            "pg_locks" | "pg_stat_activity" | "pg_stat_database" => {
+                Some(self.locks.get(&self.server, &self.session).await?)
+            }
+            _ => None,
+        };
+        let conflicts = match table.name {
+            "conflicts" => conflicts(&*self.txn).await?,
+            _ => Vec::new(),
+        };
+        let provisional_writes = match table.name {
+            "provisional_writes" => self.provisional_infos(),
+            _ => Vec::new(),
+        };
+        let ranges = match table.name {
+            "nodes" | "ranges" => self.server.ranges_of_all().await,
+            _ => Vec::new(),
+        };
+        let events = match table.name {
+            "events" => self.server.events.infos(&self.catalog),
+            _ => Vec::new(),
+        };
+        let sequences = match table.name {
+            "pg_sequences" => self.sequence_states().await?,
+            _ => HashMap::new(),
+        };
+        if table.is_unfilled() {
+            self.session.warn_once(&format!("{} is not filled in: it shows no rows", table.name));
+        }
+        let named = |name| self.named.as_ref().filter(|_| table.name == name);
+        Ok(VirtualContext {
+            prepared: named("pg_prepared_statements").map_or_else(Vec::new, |n| n.prepared.clone()),
+            cursors: named("pg_cursors").map_or_else(Vec::new, |n| n.cursors.clone()),
+            events,
+            conflicts,
+            provisional_writes,
+            database: self.database,
+            role: self.role,
+            search_path: self.schemas.to_vec(),
+            now: self.types.now,
+            sequences,
+            functions: functions(),
+            settings: self.setting_infos(),
+            sessions: locks.map(|locks| self.session_infos(locks)).unwrap_or_default(),
+            locks: locks.map(|locks| locks.infos(&self.catalog)).unwrap_or_default(),
+            nodes: self.server.config.cluster_view.nodes(),
+            ranges,
+            ..VirtualContext::default()
+        })
+    }
+
+    /// Of the sequences that have given out a number.
+    async fn sequence_states(&self) -> SqlResult<HashMap<u32, SequenceState>> {
+        let mut states = HashMap::new();
+        for sequence in self.catalog.sequences_of(self.database) {
+            let is_own = self.facts.changed_sequences.contains(&sequence.oid);
+            let value = self.server.sequences.last_value(&*self.txn, sequence, is_own).await?;
+            if let Some(last_value) = value {
+                states.insert(sequence.oid, SequenceState { last_value, is_called: true });
+            }
+        }
+        Ok(states)
+    }
+
+    fn provisional_infos(&self) -> Vec<ProvisionalInfo> {
+        let hints = self.server.kv.hand_off().map(|log| log.pending()).unwrap_or_default();
+        let infos = hints.iter().flat_map(|hint| {
+            let rows = hint.changes.iter().filter(|change| is_row(&change.key));
+            rows.map(|change| ProvisionalInfo {
+                id: hint.dot.to_string(),
+                node: hint.dot.node.0,
+                key: change.key.clone(),
+                deletes: change.value.is_none(),
+                written: hint.written_ms as i64 * 1000,
+            })
+        });
+        infos.collect()
+    }
+
+    fn setting_infos(&self) -> Vec<SettingInfo> {
+        let settings = self.session.settings.lock();
+        let infos = SPECS.iter().enumerate().map(|(at, spec)| SettingInfo {
+            name: spec.name.to_owned(),
+            value: settings.get(at).to_string(),
+            unit: unit(spec.domain).map(str::to_owned),
+            category: "Settings".to_owned(),
+            description: spec.description.to_owned(),
+            context: match spec.scope {
+                Scope::Session => "user",
+                Scope::Backend => "backend",
+                Scope::Internal => "internal",
+            }
+            .to_owned(),
+            kind: match spec.domain {
+                Domain::Bool => "bool",
+                Domain::Int { .. } => "integer",
+                Domain::Real { .. } => "real",
+                Domain::Enum(_) => "enum",
+                Domain::Text
+                | Domain::TimeZone
+                | Domain::DateStyle
+                | Domain::SearchPath
+                | Domain::ClientEncoding
+                | Domain::CausalToken => "string",
+            }
+            .to_owned(),
+            source: settings.source(at).to_owned(),
+            min: match spec.domain {
+                Domain::Int { min, .. } => Some(min.to_string()),
+                Domain::Real { min, .. } => Some(min.to_string()),
+                _ => None,
+            },
+            max: match spec.domain {
+                Domain::Int { max, .. } => Some(max.to_string()),
+                Domain::Real { max, .. } => Some(max.to_string()),
+                _ => None,
+            },
+            choices: match spec.domain {
+                Domain::Enum(values) => values.iter().map(|v| (*v).to_owned()).collect(),
+                _ => Vec::new(),
+            },
+            boot_value: spec.default.to_owned(),
+            reset_value: settings.reset_value(at).to_owned(),
+            pending_restart: false,
+        });
+        let mut infos: Vec<SettingInfo> = infos.collect();
+        infos.sort_by_key(|info| info.name.to_ascii_lowercase());
+        infos
+    }
+
+    fn session_infos(&self, locks: &Locks) -> Vec<SessionInfo> {
+        let known = |micros: i64| (micros != 0).then_some(micros);
+        let infos = locks.sessions().iter().map(|session| {
+            let idle = session.state.starts_with("idle").then_some(("Client", "ClientRead"));
+            // A statement on its own began its transaction.
+            let begun = match (session.transaction_start, session.state.as_str()) {
+                (0, "active") => session.query_start,
+                (begun, _) => begun,
+            };
+            SessionInfo {
+                pid: session.pid,
+                database: self.catalog.database_named(&session.database).map_or(0, |d| d.oid),
+                role: self.catalog.role_named(&session.user).map_or(0, |r| r.oid),
+                role_name: session.user.clone(),
+                application_name: session.application_name.clone(),
+                client_address: session.peer.map(|peer| peer.ip().to_string()),
+                client_port: session.peer.map(|peer| i32::from(peer.port())),
+                started: session.connected_at,
+                transaction_started: known(begun),
+                query_started: known(session.query_start),
+                state_changed: known(session.state_change),
+                state: session.state.clone(),
+                query: session.query.clone(),
+                wait_event: locks.wait_event(session.pid).or(idle),
+                transaction: locks.written_by(session),
+            }
+        });
+        infos.collect()
+    }
+}
+
+fn unit(domain: Domain) -> Option<&'static str> {
+    match domain {
+        Domain::Int { unit, .. } => match unit {
+            Unit::None => None,
+            Unit::Milliseconds => Some("ms"),
+            Unit::Seconds => Some("s"),
+            Unit::Minutes => Some("min"),
+            Unit::Kilobytes => Some("kB"),
+            Unit::Blocks => Some("8kB"),
+        },
+        _ => None,
+    }
+}
+
+/// Whether pg_proc has a row with this oid.
+pub(crate) fn has_function(oid: u32) -> bool {
+    let of_arrays = catalog::virtual_tables::array_functions();
+    functions().iter().chain(&of_arrays).any(|function| function.oid == oid)
+}
+
+/// The function registry as pg_proc lists it.
+fn functions() -> Arc<[FunctionInfo]> {
+    static FUNCTIONS: OnceLock<Arc<[FunctionInfo]>> = OnceLock::new();
+    FUNCTIONS
+        .get_or_init(|| {
+            let all = expr::registry::all_functions().into_iter();
+            all.filter(|f| !f.0.is_operator).map(function).collect()
+        })
+        .clone()
+}
+
+fn function(function: FuncRef) -> FunctionInfo {
+    let def = function.0;
+    FunctionInfo {
+        oid: def.oid,
+        name: def.name.to_owned(),
+        kind: match def.kind {
+            FunctionKind::Scalar(_) | FunctionKind::Set { .. } => b'f',
+            FunctionKind::Aggregate(_) => b'a',
+            FunctionKind::Window(_) => b'w',
+        },
+        arguments: def.args.iter().map(type_oid).collect(),
+        returns: type_oid(&def.returns),
+        returns_set: def.returns_set(),
+        strict: def.strict,
+        volatility: match def.volatility {
+            Volatility::Immutable => b'i',
+            Volatility::Stable => b's',
+            Volatility::Volatile => b'v',
+        },
+        variadic: match def.args.last() {
+            Some(last) if def.variadic => type_oid(last),
+            _ => 0,
+        },
+        defaults: def.defaults.len() as i16,
+        direct_arguments: match def.kind {
+            FunctionKind::Aggregate(aggregate) => aggregate.ordered_set_direct.map(|n| n as i16),
+            FunctionKind::Scalar(_) | FunctionKind::Set { .. } | FunctionKind::Window(_) => None,
+        },
+        description: None,
+    }
+}
+
+/// PostgreSQL's OIDs of the polymorphic types.
+fn type_oid(pattern: &ArgPattern) -> u32 {
+    match pattern {
+        ArgPattern::Exact(ty) => ty.oid(),
+        ArgPattern::Any => 2276,
+        ArgPattern::AnyElement => 2283,
+        ArgPattern::AnyArray => 2277,
+        ArgPattern::AnyNonArray => 2776,
+        ArgPattern::AnyCompatible => 5077,
+        ArgPattern::AnyCompatibleArray => 5078,
+    }
+}
