@@ -1,7 +1,6 @@
 //! What a session answers when it cannot do what was asked, in the fields of PostgreSQL's
 //! ErrorResponse and NoticeResponse.
 
-use crate::session::limits::ends_connection;
 use core_domain::{Key, KvError, RangeId, TableId, TxnId};
 use std::fmt;
 
@@ -301,4 +300,9 @@ impl SqlError {
         let sqlstate = sqlstate.into();
         Self(Box::new(Fields { sqlstate, message, detail, hint, ..Fields::default() }))
     }
+}
+
+/// Errors that came by way of an expression, which knows no severity, and end the connection.
+fn ends_connection(error: &SqlError) -> bool {
+    matches!(error.sqlstate.as_str(), "57P01" | "57P02" | "25P04")
 }

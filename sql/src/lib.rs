@@ -51,11 +51,13 @@ pub mod settings;
 
 pub use cpu::{release_worker, supervised};
 pub use error::{Notice, Severity, SqlError, SqlResult};
-pub use exec::outcome::{CopyFormat, CopyIn, CopyOut, Outcome, Row, RowSource, RowStream};
+pub use exec::outcome::{
+    ColumnDesc, CopyFormat, CopyIn, CopyOut, Outcome, Row, RowSource, RowStream,
+};
 pub use exec::relational::SpillSpace;
 pub use exec::stored_row::{Field, StoredRow};
 pub use notify::Notification;
 pub use server::guarantees::{StatementCount, WaitCount};
 pub use server::{ClusterView, ConnectParams, NoCluster, Server, ServerConfig};
-pub use session::prepared::{ColumnDesc, Prepared, Statement};
+pub use session::prepared::{Prepared, Statement};
 pub use session::{Session, TransactionStatus};

@@ -2,21 +2,18 @@
 
 use crate::error::{Notice, SqlResult};
 use crate::exec::displaced::{self, Displaced};
+use crate::exec::host::Host;
+use crate::exec::limits::{Deadline, Limits};
 use crate::exec::outcome::Row;
 use crate::exec::table_code::TableCode;
 use crate::exec::write::Unseen;
-use crate::locks::lock_view::LocksSeen;
-use crate::server::Server;
-use crate::session::facts::Facts;
-use crate::session::limits::Limits;
-use crate::session::{Deadline, SessionCore};
-use catalog::Catalog;
 use catalog::virtual_tables::{CursorInfo, PreparedInfo};
+use catalog::{Catalog, TableDescriptor};
 use core_domain::{
     Key, KvResult, KvTransaction, ReadAt, ScanOptions, ScanPage, Span, Timestamp, WaitPolicy,
 };
 use datum::{Datum, TypeContext};
-use expr::{EvalContext, OwnedContext, SessionFacts as _};
+use expr::{EvalContext, OwnedContext};
 use planner::{CteId, RowLockWait};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -30,9 +27,8 @@ pub(crate) struct Named {
 }
 
 /// Made once per execution; everything in it is cheap to clone. Executors share it as an `Arc`.
-pub struct ExecContext {
-    pub server: Arc<Server>,
-    pub session: Arc<SessionCore>,
+pub(crate) struct ExecContext {
+    pub host: Arc<dyn Host>,
     /// The session's database.
     pub database: u32,
     /// The role it runs as, zero if the catalog has none of that name.
@@ -51,13 +47,11 @@ pub struct ExecContext {
     pub params: Arc<[Datum]>,
     /// Microseconds since 1970 UTC.
     pub statement_timestamp: i64,
-    pub(crate) facts: Arc<Facts>,
     pub(crate) deadline: Arc<Deadline>,
     pub(crate) limits: Limits,
     pub lock_timeout: Option<Duration>,
     /// What it writes is laid over rows that may change meanwhile, index entries included.
     pub(crate) is_provisional: bool,
-    pub(crate) locks: Arc<LocksSeen>,
     /// RETURNING rows of writing CTEs, for `RelNode::CteRef`.
     pub cte_rows: HashMap<CteId, Arc<Vec<Row>>>,
     /// The one that WHERE CURRENT OF means.
@@ -71,9 +65,19 @@ pub struct ExecContext {
 }
 
 impl ExecContext {
+    /// The codecs and constraints of `table`.
+    pub fn code(&self, table: &Arc<TableDescriptor>) -> SqlResult<Arc<TableCode>> {
+        self.host.shared().codes.get(table, &self.catalog)
+    }
+
+    /// Reads at a freshly allocated timestamp.
+    pub async fn read_at_now(&self) -> KvResult<ReadAt> {
+        Ok(ReadAt::At(self.host.shared().kv.now().await?))
+    }
+
     /// For evaluating expressions on rows.
     pub fn eval(&self) -> EvalContext<'_> {
-        EvalContext::new(&self.types, &*self.facts)
+        EvalContext::new(&self.types, &*self.host)
             .with_params(&self.params)
             .with_statement_timestamp(self.statement_timestamp)
     }
@@ -85,13 +89,13 @@ impl ExecContext {
             params: self.params.clone(),
             subqueries: Arc::from([]),
             statement_timestamp: self.statement_timestamp,
-            facts: self.facts.clone(),
+            facts: self.host.clone(),
         }
     }
 
     pub(crate) fn warn_of_ignored(&self, planned: &planner::Planned) {
         for text in &planned.ignored {
-            self.session.warn_once(text);
+            self.host.warn_once(text);
         }
     }
 
@@ -110,21 +114,20 @@ impl ExecContext {
     /// A copy whose reads do not see what is written through it.
     pub(crate) fn with_unseen(&self, unseen: Arc<Unseen>) -> Self {
         // What functions write, as nextval may, goes the same way.
-        let facts = Arc::new(Facts { txn: unseen.clone(), ..(*self.facts).clone() });
-        Self { txn: unseen.clone(), unseen: Some(unseen), facts, ..self.shallow_clone() }
+        let host = self.host.with_txn(unseen.clone());
+        Self { txn: unseen.clone(), unseen: Some(unseen), host, ..self.shallow_clone() }
     }
 
     /// A copy for another statement that goes on with what this one has found.
     pub(crate) fn with_limits(&self, limits: Limits) -> Self {
         let deadline = Arc::new(Deadline::at(limits.statement));
-        let facts = Facts { limits, deadline: deadline.clone(), ..(*self.facts).clone() };
-        let (facts, lock_timeout) = (Arc::new(facts), limits.lock);
-        Self { facts, deadline, limits, lock_timeout, ..self.shallow_clone() }
+        let host = self.host.with_limits(limits, deadline.clone());
+        Self { host, deadline, limits, lock_timeout: limits.lock, ..self.shallow_clone() }
     }
 
     /// A copy that waits for rows as long as the session says by now.
     pub(crate) fn with_current_lock_timeout(&self) -> Self {
-        Self { lock_timeout: self.session.effective().lock_timeout, ..self.shallow_clone() }
+        Self { lock_timeout: self.host.effective().lock_timeout, ..self.shallow_clone() }
     }
 
     /// A copy whose queries go on seeing what they see now, whatever statements follow.
@@ -158,16 +161,13 @@ impl ExecContext {
 
     /// A copy that works on a changed catalog; nobody else knows `new_sequences` yet.
     pub fn with_catalog(&self, catalog: Arc<Catalog>, new_sequences: &[u32]) -> Self {
-        let mut facts = Facts { catalog: catalog.clone(), ..(*self.facts).clone() };
-        facts.changed_sequences.extend(new_sequences);
-        let facts = Arc::new(facts);
-        Self { catalog, facts, ..self.shallow_clone() }
+        let host = self.host.with_catalog(catalog.clone(), new_sequences);
+        Self { catalog, host, ..self.shallow_clone() }
     }
 
     fn shallow_clone(&self) -> Self {
         Self {
-            server: self.server.clone(),
-            session: self.session.clone(),
+            host: self.host.clone(),
             database: self.database,
             role: self.role,
             schemas: self.schemas.clone(),
@@ -178,12 +178,10 @@ impl ExecContext {
             types: self.types.clone(),
             params: self.params.clone(),
             statement_timestamp: self.statement_timestamp,
-            facts: self.facts.clone(),
             deadline: self.deadline.clone(),
             limits: self.limits,
             lock_timeout: self.lock_timeout,
             is_provisional: self.is_provisional,
-            locks: self.locks.clone(),
             cte_rows: self.cte_rows.clone(),
             current_row: self.current_row.clone(),
             named: self.named.clone(),
@@ -240,7 +238,7 @@ impl ExecContext {
     }
 
     pub fn notice(&self, notice: Notice) {
-        self.session.notice(notice);
+        self.host.notice(notice);
     }
 
     /// How a writing statement waits for locks.
@@ -259,6 +257,6 @@ impl ExecContext {
     /// # Errors
     /// 57014 if a cancel request has come or the time is over: long loops ask now and then.
     pub fn check_cancel(&self) -> SqlResult<()> {
-        Ok(self.facts.check_cancel()?)
+        Ok(self.host.check_cancel()?)
     }
 }

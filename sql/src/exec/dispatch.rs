@@ -5,21 +5,20 @@
 use super::parts::{self, FirstPart};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
+use crate::exec::outcome::ColumnDesc;
 use crate::exec::outcome::{Outcome, RowStream};
 use crate::exec::{copy, explain, oltp, relational, write};
-use crate::session::prepared::{ColumnDesc, VersionedPlan};
 use datum::Datum;
-use planner::{CteId, Plan, Tag, UtilityPlan, WritePlan};
+use planner::{CteId, Plan, Planned, Tag, UtilityPlan, WritePlan};
 use std::sync::Arc;
 
 /// `first`: of a portal that locks its rows as they are fetched.
 pub(crate) async fn run_plan(
-    plan: &Arc<VersionedPlan>,
+    planned: &Planned,
     columns: &Option<Arc<[ColumnDesc]>>,
     ctx: &Arc<ExecContext>,
     first: Option<FirstPart>,
 ) -> SqlResult<Outcome> {
-    let planned = &plan.planned;
     ctx.warn_of_ignored(planned);
     let with_rows = |rows: RowStream| {
         let columns = columns.clone().unwrap_or_else(|| Arc::from([]));
@@ -131,7 +130,7 @@ async fn run_with_writes(
 fn run_utility(plan: &UtilityPlan, tag: Tag, ctx: &ExecContext) -> SqlResult<Outcome> {
     let done = Ok(Outcome::Complete { tag: tag.0.to_owned() });
     match plan {
-        UtilityPlan::Vacuum { .. } if ctx.facts.in_block => {
+        UtilityPlan::Vacuum { .. } if ctx.host.in_block() => {
             Err(SqlError::new("25001", "VACUUM cannot run inside a transaction block"))
         }
         // Old versions go by themselves; there are no statistics yet; the log is synced at every

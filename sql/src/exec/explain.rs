@@ -6,7 +6,7 @@
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::dispatch::{Produced, run_rows};
-use crate::session::provisional::takes_hints;
+use crate::exec::write::provisional::takes_hints;
 use core_domain::{ConsistencyLevel, Guarantee, Key, NodeId, Span};
 use planner::{
     Access, ExplainFormat, ExplainPlan, InsertSource, KeyList, KeyRange, OltpPlan, Plan, Planned,
@@ -26,7 +26,7 @@ pub(crate) async fn execute(
     }
     let mut tree = Tree::default();
     tree.plan(&plan.plan.plan, 0);
-    let asked = ctx.session.effective().consistency;
+    let asked = ctx.host.effective().consistency;
     if !plan.options.analyze {
         let planned = planned_guarantee(&plan.plan, uses, asked, ctx).await?;
         tree.lines.push(format!("Guarantee: {planned}"));
@@ -71,12 +71,10 @@ async fn planned_guarantee(
     }
     let tables = uses.iter().filter_map(|used| ctx.catalog.table(used.relation));
     let spans: Vec<Span> = tables.map(|table| Span::prefix(Key::table_prefix(table.id))).collect();
-    let (here, server) = (ctx.server.config.node, &ctx.server);
+    let here = ctx.host.node();
     let ranges = match guarantee.served {
-        ConsistencyLevel::Strong => server.ranges_of_all().await,
-        ConsistencyLevel::Causal | ConsistencyLevel::Eventual => {
-            server.config.cluster_view.ranges()
-        }
+        ConsistencyLevel::Strong => ctx.host.all_ranges().await,
+        ConsistencyLevel::Causal | ConsistencyLevel::Eventual => ctx.host.local_ranges(),
     };
     for range in ranges {
         let node = match guarantee.served {

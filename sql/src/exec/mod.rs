@@ -2,6 +2,8 @@
 //!
 //! ```text
 //! context.rs        ExecContext: all that one execution works with
+//! host.rs           what it may ask of its session and server
+//! limits.rs         its time limits
 //! dispatch.rs       hands a plan to the executor for its kind
 //! oltp/             point and short-range reads
 //! relational/       all other queries, on DataFusion
@@ -28,6 +30,8 @@ pub(crate) mod ddl;
 pub(crate) mod dispatch;
 pub(crate) mod displaced;
 pub(crate) mod explain;
+pub(crate) mod host;
+pub(crate) mod limits;
 pub(crate) mod number_blocks;
 pub(crate) mod oltp;
 pub(crate) mod outcome;

@@ -4,15 +4,23 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::parts::Tables;
 use crate::exec::relational::Kept;
 use crate::exec::stored_row::StoredRow;
-use crate::session::core::Active;
-use crate::session::prepared::ColumnDesc;
 use async_trait::async_trait;
-use datum::Datum;
+use datum::{ColumnType, Datum};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// One row, in the order of the statement's columns.
 pub type Row = Vec<Datum>;
+
+/// One column of a result, as RowDescription tells it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ColumnDesc {
+    pub name: Arc<str>,
+    pub ty: ColumnType,
+    /// The table and column it comes from, zero for expressions.
+    pub table_oid: u32,
+    pub attnum: i16,
+}
 
 pub enum Outcome {
     /// Rows follow; the tag comes from the stream once it has ended.
@@ -48,7 +56,7 @@ pub struct RowStream {
     failed: Option<Arc<AtomicBool>>,
     /// Counts the rows that are in memory.
     _kept: Option<Kept>,
-    _active: Option<Active>,
+    _active: Option<Box<dyn Send + Sync>>,
     /// Of a portal that locks rows.
     pub(crate) tables: Tables,
 }
@@ -108,8 +116,8 @@ impl RowStream {
     }
 
     /// Its session is shown as active until the rows are read, or given up.
-    pub(crate) fn keep_active(&mut self, active: Active) {
-        self._active = Some(active);
+    pub(crate) fn keep_active(&mut self, active: impl Send + Sync + 'static) {
+        self._active = Some(Box::new(active));
     }
 
     pub(crate) fn note_failure_in(&mut self, failed: Arc<AtomicBool>) {

@@ -22,7 +22,7 @@ use crate::exec::write::{Effects, Rules, Writer};
 use crate::handoff::record::{ConflictId, ConflictRecord, Sides};
 use crate::handoff::{Mark, Progress, forget_old, is_row};
 use crate::server::{ConnectParams, Server};
-use crate::session::{Session, now_micros};
+use crate::session::Session;
 use catalog::Resolution;
 use catalog::bootstrap::{BOOTSTRAP_ROLE, SHANGHAI_DATABASE};
 use catalog::conflict::{Conflict, Verdict};
@@ -207,9 +207,7 @@ type Met = Vec<(ConflictRecord, Sides)>;
 
 impl Session {
     async fn drain(&mut self, hints: &[&Arc<Hint>]) -> SqlResult<Vec<(Dot, Timestamp)>> {
-        self.start_transaction(now_micros());
-        let kv = self.txn.open(&self.server).await?;
-        kv.begin_writing().await?;
+        let kv = self.begin_internal().await?;
         // In one order, since other nodes may drain the same.
         let origins: BTreeMap<Origin, Dot> =
             hints.iter().map(|hint| (origin(hint), hint.dot)).collect();
@@ -293,24 +291,10 @@ impl Session {
         let tables: BTreeMap<u32, _> = tables.map(|table| (table.oid, table.clone())).collect();
         let mut ctx = None;
         for table in tables.values() {
-            let code = self.server.codes.get(table, &catalog)?;
+            let code = self.server.shared.codes.get(table, &catalog)?;
             ctx = Some(self.hold_for_writes(&code).await?);
         }
         Ok(ctx)
-    }
-
-    pub(crate) async fn hold_for_writes(
-        &mut self,
-        code: &TableCode,
-    ) -> SqlResult<Arc<ExecContext>> {
-        self.begin_like(&format!("DELETE FROM {}", code.quoted_name())).await
-    }
-
-    /// Begins a statement as `sql` would, which is not run, and holds the tables that it would hold.
-    pub(crate) async fn begin_like(&mut self, sql: &str) -> SqlResult<Arc<ExecContext>> {
-        let prepared = self.prepare(sql, &[]).await?;
-        let begun = self.hold_and_begin(&prepared.plan(), &prepared, &Arc::from([])).await?;
-        Ok(begun.1)
     }
 }
 
@@ -380,7 +364,7 @@ async fn bring_in(
         let table = ctx.zip(id).and_then(|(ctx, id)| ctx.catalog.table_by_storage(id));
         match ctx.zip(table) {
             Some((ctx, table)) => {
-                let code = ctx.server.codes.get(table, &ctx.catalog)?;
+                let code = ctx.code(table)?;
                 let meeting = meet(&**kv, &code, hint, change, ahead, written).await?;
                 decisions.push(decide(code, hint, &change.key, meeting)?);
             }

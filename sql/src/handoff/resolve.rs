@@ -87,9 +87,7 @@ impl Session {
         choice: Choice,
         outcome: &str,
     ) -> SqlResult<Option<String>> {
-        self.start_transaction(crate::session::now_micros());
-        let kv = self.txn.open(&self.server).await?;
-        kv.begin_writing().await?;
+        let kv = self.begin_internal().await?;
         let record = decode(id, lock(&*kv, &id.key()).await?.0)?;
         if !record.is_open {
             let message = format!("conflict \"{id}\" is resolved: {}", record.outcome);
@@ -99,7 +97,8 @@ impl Session {
         let place = record.key.table();
         let held = match place.and_then(|place| catalog.table_by_storage(place)) {
             Some(table) => {
-                let ctx = self.hold_for_writes(&*self.server.codes.get(table, &catalog)?).await?;
+                let ctx =
+                    self.hold_for_writes(&*self.server.shared.codes.get(table, &catalog)?).await?;
                 // It may have been emptied meanwhile.
                 let table = place.and_then(|place| ctx.catalog.table_by_storage(place)).cloned();
                 table.map(|table| (ctx, table))
@@ -116,7 +115,7 @@ impl Session {
             self.commit().await?;
             return Ok(None);
         };
-        let code = self.server.codes.get(&table, &ctx.catalog)?;
+        let code = self.server.shared.codes.get(&table, &ctx.catalog)?;
         let decode = |value: &Option<Value>| value.as_ref().map(|v| code.decode_all(v)).transpose();
         let sides = Sides::load(&*kv, id).await?;
         let (before, ours) = (decode(&sides.before)?, decode(&sides.ours)?);

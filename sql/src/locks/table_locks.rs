@@ -34,9 +34,9 @@
 //! (`ddl/mod.rs`).
 
 use crate::error::{SqlError, SqlResult};
+use crate::exec::limits::Limits;
 use crate::server::Server;
 use crate::session::SessionCore;
-use crate::session::limits::Limits;
 use core_domain::TxnId;
 use parking_lot::Mutex;
 use planner::TableLockMode;

@@ -20,10 +20,9 @@ pub(crate) mod plan_cache;
 pub mod sizes;
 
 use crate::error::{SqlError, SqlResult};
-use crate::exec::number_blocks::NumberBlocks;
+use crate::exec::host::Shared;
 use crate::exec::relational::{SpillSpace, memory};
 use crate::exec::sequence::Sequences;
-use crate::exec::table_code::TableCodes;
 use crate::locks::table_locks::{Blocked, TableLocks};
 use crate::notify::events::EventLog;
 use crate::notify::listeners::Listeners;
@@ -146,8 +145,7 @@ pub struct Server {
     pub(crate) plans: PlanCache<Arc<Prepared>>,
     /// By texts whose literals are lifted; `None`: such a text does not mean the same.
     pub(crate) templates: PlanCache<Option<Arc<Prepared>>>,
-    pub(crate) codes: TableCodes,
-    pub(crate) numbers: NumberBlocks,
+    pub(crate) shared: Shared,
     pub(crate) sequences: Sequences,
     pub(crate) table_locks: TableLocks,
     pub(crate) guarantees: Guarantees,
@@ -183,8 +181,7 @@ impl Server {
             catalog: Arc::new(CatalogCache::new(kv.clone())),
             plans: PlanCache::new(config.plan_cache_entries_max),
             templates: PlanCache::new(config.plan_cache_entries_max),
-            codes: TableCodes::default(),
-            numbers: NumberBlocks::new(kv.clone()),
+            shared: Shared::new(kv.clone()),
             sequences: Sequences::new(kv.clone()),
             table_locks: TableLocks::default(),
             guarantees: Guarantees::default(),

@@ -10,15 +10,15 @@
 //! must not follow the old schema, and what a change drops stays until those who were open before
 //! it are gone.
 
-use super::facts::{Deadline, Facts};
-use super::limits::Limits;
-use super::provisional::resolves;
+use super::facts::Facts;
 use super::tables::mode_of_reading;
 use super::transaction::Block;
 use super::{Session, now_micros};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
-use crate::locks::lock_view::LocksSeen;
+use crate::exec::limits::{Deadline, Limits};
+use crate::exec::table_code::TableCode;
+use crate::exec::write::provisional::resolves;
 use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::FIRST_NORMAL_OID;
 use core_domain::{ConsistencyLevel, Key, KvTransaction, ReadAt, ReadWish, Span, Timestamp, TxnId};
@@ -84,6 +84,28 @@ impl Session {
                 plan = self.hold_tables(&plan, prepared).await?;
             }
         }
+    }
+
+    /// Begins a writing transaction that the server runs for itself.
+    pub(crate) async fn begin_internal(&mut self) -> SqlResult<Arc<dyn KvTransaction>> {
+        self.start_transaction(now_micros());
+        let kv = self.txn.open(&self.server).await?;
+        kv.begin_writing().await?;
+        Ok(kv)
+    }
+
+    pub(crate) async fn hold_for_writes(
+        &mut self,
+        code: &TableCode,
+    ) -> SqlResult<Arc<ExecContext>> {
+        self.begin_like(&format!("DELETE FROM {}", code.quoted_name())).await
+    }
+
+    /// Begins a statement as `sql` would, which is not run, and holds the tables that it would hold.
+    pub(super) async fn begin_like(&mut self, sql: &str) -> SqlResult<Arc<ExecContext>> {
+        let prepared = self.prepare(sql, &[]).await?;
+        let begun = self.hold_and_begin(&prepared.plan(), &prepared, &Arc::from([])).await?;
+        Ok(begun.1)
     }
 
     /// Knows the schema as of the last timestamp that somebody here has drawn.
@@ -306,7 +328,6 @@ impl Session {
         let reads_system = plan.planned.uses.iter().any(is_system);
         let limits = self.limits();
         let deadline = Arc::new(Deadline::at(limits.statement));
-        let locks: Arc<LocksSeen> = Arc::default();
         let facts = Facts {
             server: self.server.clone(),
             core: self.core.clone(),
@@ -316,13 +337,12 @@ impl Session {
             txn: kv.clone(),
             deadline: deadline.clone(),
             limits,
-            locks: locks.clone(),
+            locks: Arc::default(),
             in_block: self.txn.block != Block::None,
             changed_sequences: self.txn.at_commit.changed_sequences.clone(),
         };
         Ok(Arc::new(ExecContext {
-            server: self.server.clone(),
-            session: self.core.clone(),
+            host: Arc::new(facts),
             database: self.database.oid,
             role: self.role,
             schemas: self.effective.schemas.clone(),
@@ -333,12 +353,10 @@ impl Session {
             types,
             params,
             statement_timestamp: now_micros(),
-            facts: Arc::new(facts),
             deadline,
             limits,
             lock_timeout: self.effective.lock_timeout,
             is_provisional: self.txn.provisional == Some(true),
-            locks,
             cte_rows: HashMap::new(),
             current_row,
             named: reads_system.then(|| Arc::new(self.named())),

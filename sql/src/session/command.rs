@@ -1,10 +1,12 @@
 //! SET, SHOW, RESET, DISCARD, and SQL's own prepared statements.
 
 use super::Session;
-use super::facts::{Deadline, Facts};
+use super::facts::Facts;
 use crate::error::{SqlError, SqlResult};
+use crate::exec::limits::Deadline;
+use crate::exec::outcome::ColumnDesc;
 use crate::exec::outcome::{Outcome, RowStream};
-use crate::session::prepared::{ColumnDesc, Statement, VersionedPlan};
+use crate::session::prepared::{Statement, VersionedPlan};
 use crate::settings::registry::{at, position};
 use crate::settings::{Settings, is_causal_token, join_values};
 use core_domain::TxnOptions;

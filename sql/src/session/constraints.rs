@@ -75,7 +75,7 @@ impl Session {
             for (of, references) in put_off {
                 let catalog = self.catalog().await?;
                 let Some(table) = catalog.table(of.0) else { continue };
-                let child = self.server.codes.get(table, &catalog)?;
+                let child = self.server.shared.codes.get(table, &catalog)?;
                 let sql = format!("INSERT INTO {} DEFAULT VALUES", child.quoted_name());
                 let ctx = self.begin_like(&sql).await?;
                 deferred::check(&ctx, of, references).await?;

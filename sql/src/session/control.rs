@@ -1,10 +1,11 @@
 //! BEGIN, COMMIT, ROLLBACK, SAVEPOINT: the transaction's state machine.
 
+use super::schema;
 use super::statement::failed_block;
-use super::transaction::{AtCommit, Block, Savepoint, Transaction};
+use super::transaction::{Block, Savepoint, Transaction};
 use super::{Session, now_micros};
 use crate::error::{SqlError, SqlResult};
-use crate::exec::ddl;
+use crate::exec::ddl::AtCommit;
 use crate::exec::outcome::Outcome;
 use crate::exec::write::deferred::Deferred;
 use crate::locks::table_locks::TableGuards;
@@ -360,7 +361,7 @@ impl Session {
     ///
     /// # Errors
     /// Everything was rolled back, except for 40003.
-    pub(super) async fn commit(&mut self) -> SqlResult<()> {
+    pub(crate) async fn commit(&mut self) -> SqlResult<()> {
         if self.has_failed() {
             self.abort().await;
             return Err(failed_block());
@@ -428,12 +429,12 @@ impl Session {
 
     fn after_commit(&self, at_commit: AtCommit) {
         if !at_commit.new_groups.is_empty() {
-            tokio::spawn(ddl::split_off(self.server.clone(), at_commit.new_groups));
+            tokio::spawn(schema::split_off(self.server.clone(), at_commit.new_groups));
         }
     }
 
     /// Rolls back whatever is there.
-    pub(super) async fn abort(&mut self) {
+    pub(crate) async fn abort(&mut self) {
         let txn = std::mem::take(&mut self.txn);
         if let Some(kv) = &txn.kv {
             // Its client may have been told of it, as of a duplicate.

@@ -7,10 +7,11 @@ use super::found::{Found, Next};
 use super::transaction::Block;
 use super::{Session, now_micros};
 use crate::error::{SqlError, SqlResult};
+use crate::exec::outcome::ColumnDesc;
 use crate::exec::outcome::{Outcome, RowStream};
 use crate::exec::parts::Tables;
 use crate::exec::relational::Kept;
-use crate::session::prepared::{ColumnDesc, Prepared, VersionedPlan};
+use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::virtual_tables::CursorInfo;
 use core_domain::{Guarantee, Key};
 use datum::Datum;
@@ -68,7 +69,7 @@ impl Session {
         let limits = ctx.limits.reached(&core);
         let found = tokio::select! {
             biased;
-            found = Found::find(plan, &ctx) => found,
+            found = Found::find(&self.server, plan, &ctx) => found,
             error = tokio::task::coop::unconstrained(limits) => Err(error),
         };
         let (found, guarantee) = found?;

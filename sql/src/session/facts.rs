@@ -1,10 +1,11 @@
 //! What SQL functions may ask of the session: current_user, settings, sequences, names of objects.
 
 use super::core::SessionCore;
-use super::limits::{Limits, cancelled, timed_out, transaction_timed_out};
+use super::limits::{cancelled, timed_out, transaction_timed_out};
 use super::lost_race::describe;
 use super::privileges::PG_GLOBAL;
 use crate::error::{About, SqlError, SqlResult};
+use crate::exec::limits::{Deadline, Limits};
 use crate::exec::sequence;
 use crate::locks::advisory::Wanted;
 use crate::locks::lock_view::LocksSeen;
@@ -18,7 +19,6 @@ use core_domain::{ConsistencyLevel, KvTransaction, TxnId, TxnStatus, WaitPolicy}
 use datum::TypeContext;
 use expr::session_facts::{AdvisoryKey, ObjectKind, ObjectName, RelationSize};
 use expr::{ExprError, SessionFacts};
-use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -39,23 +39,6 @@ pub(crate) struct Facts {
     pub in_block: bool,
     /// Sequences that this transaction has restarted or altered.
     pub changed_sequences: Vec<u32>,
-}
-
-/// When `statement_timeout` ends a statement. A client's pauses between the rows of one put it off.
-pub(crate) struct Deadline(Mutex<Option<Instant>>);
-
-impl Deadline {
-    pub fn at(end: Option<Instant>) -> Self {
-        Self(Mutex::new(end))
-    }
-
-    pub fn get(&self) -> Option<Instant> {
-        *self.0.lock()
-    }
-
-    pub fn renew(&self, end: Option<Instant>) {
-        *self.0.lock() = end;
-    }
 }
 
 impl From<SqlError> for ExprError {

@@ -10,14 +10,14 @@
 //! a stream that locks (`parts.rs`): it need not find all rows. What the transaction itself has written is in no other snapshot: a cursor that it
 //! declares later has its rows in memory, however many.
 
-use super::facts::Deadline;
-use super::limits::Limits;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::dispatch::{Produced, run_rows, with_values};
+use crate::exec::limits::{Deadline, Limits};
 use crate::exec::outcome::{Row, RowStream};
 use crate::exec::parts;
 use crate::exec::relational::{Kept, ToLock};
+use crate::server::Server;
 use core_domain::{ConsistencyLevel, Guarantee, IsolationLevel, Timestamp, TxnOptions};
 use parking_lot::Mutex;
 use planner::{CursorPlan, FetchDirection, FetchPlan, Plan};
@@ -64,7 +64,11 @@ pub(super) struct Stream {
 
 impl Found {
     /// Runs a cursor's query; also what the rows were served with.
-    pub async fn find(cursor: &CursorPlan, ctx: &Arc<ExecContext>) -> SqlResult<(Self, Guarantee)> {
+    pub async fn find(
+        server: &Server,
+        cursor: &CursorPlan,
+        ctx: &Arc<ExecContext>,
+    ) -> SqlResult<(Self, Guarantee)> {
         let (plan, ctx) = match &cursor.query.plan {
             Plan::WithValues { first, queries, body } => {
                 (&**body, with_values(*first, queries, ctx).await?)
@@ -88,7 +92,7 @@ impl Found {
             let stream = Stream::new(Vec::new(), Kept::new(), rest, &ctx);
             return Ok((Found::Next(Some(Box::new(Next::Stream(stream)))), ctx.txn.guarantee()));
         }
-        let apart = apart(cursor, &ctx).await?;
+        let apart = apart(server, cursor, &ctx).await?;
         let is_apart = apart.is_some();
         let rows_max = if is_apart { SMALL_ROWS_MAX } else { ROWS_MAX };
         let ctx = apart.unwrap_or(ctx);
@@ -131,8 +135,12 @@ impl Found {
 
 /// A copy of `ctx` that reads at the same snapshot, in a transaction of its own. `None`: it would not do the same, or
 /// not be enough.
-async fn apart(cursor: &CursorPlan, ctx: &Arc<ExecContext>) -> SqlResult<Option<Arc<ExecContext>>> {
-    let (txn, settings) = (&ctx.txn, ctx.session.effective());
+async fn apart(
+    server: &Server,
+    cursor: &CursorPlan,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<Option<Arc<ExecContext>>> {
+    let (txn, settings) = (&ctx.txn, ctx.host.effective());
     let options = txn.options();
     // Its commit looks at what was read.
     let is_checked = options.isolation == IsolationLevel::Serializable && !options.read_only;
@@ -151,8 +159,8 @@ async fn apart(cursor: &CursorPlan, ctx: &Arc<ExecContext>) -> SqlResult<Option<
     }
     let as_of = Some(ctx.snapshot);
     let options = TxnOptions { read_only: true, as_of, ..TxnOptions::default() };
-    let own = ctx.server.kv.begin(options).await?;
-    ctx.server.opened(&own);
+    let own = server.kv.begin(options).await?;
+    server.opened(&own);
     own.begin_statement().await?;
     Ok(Some(Arc::new(ctx.apart(own))))
 }

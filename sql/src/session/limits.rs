@@ -5,16 +5,8 @@
 
 use super::SessionCore;
 use crate::error::SqlError;
-use std::time::Duration;
+use crate::exec::limits::Limits;
 use tokio::time::{Instant, sleep_until};
-
-/// Times of one statement.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Limits {
-    pub statement: Option<Instant>,
-    pub transaction: Option<Instant>,
-    pub lock: Option<Duration>,
-}
 
 impl Limits {
     /// Returns when the statement must end, and says why.
@@ -57,9 +49,4 @@ pub(crate) fn timed_out() -> SqlError {
 
 pub(crate) fn transaction_timed_out() -> SqlError {
     SqlError::fatal("25P04", "terminating connection due to transaction timeout")
-}
-
-/// Errors that came by way of an expression, which knows no severity, and end the connection.
-pub(crate) fn ends_connection(error: &SqlError) -> bool {
-    matches!(error.sqlstate.as_str(), "57P01" | "57P02" | "25P04")
 }

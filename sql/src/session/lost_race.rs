@@ -8,9 +8,9 @@
 //! ```
 
 use super::Session;
-use super::limits::Limits;
 use super::provisional::name_full_table;
 use crate::error::{About, Loss, LostRace, READ_WRITE_DEPENDENCIES, SqlError};
+use crate::exec::limits::Limits;
 use catalog::keys::{IndexKeys, RowKeys};
 use catalog::table::ROWS_INDEX;
 use catalog::{Catalog, TableDescriptor};

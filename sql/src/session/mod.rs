@@ -23,6 +23,8 @@
 //! notifications.rs  LISTEN, UNLISTEN, NOTIFY
 //! provisional.rs  writes of eventual sessions, and what their token says of them
 //! copying.rs      COPY's calls from the wire
+//! schema.rs       the locks of a schema change
+//! host.rs         what execution may ask
 //! facts.rs        what SQL functions may ask
 //! virtual_context.rs  what system relations show beyond the catalog
 //! limits.rs       what ends a statement before it is done
@@ -40,6 +42,7 @@ pub(crate) mod core;
 mod cursor;
 pub(crate) mod facts;
 mod found;
+mod host;
 mod interrupt;
 pub(crate) mod limits;
 mod literals;
@@ -56,6 +59,7 @@ pub(crate) mod prepared;
 mod privileges;
 pub(crate) mod provisional;
 mod ranges;
+mod schema;
 mod set_config;
 pub(crate) mod statement;
 mod tables;
@@ -64,7 +68,6 @@ mod unavailable;
 mod virtual_context;
 
 pub use core::{Activity, SessionCore};
-pub(crate) use facts::Deadline;
 pub(crate) use point::PointPlan;
 pub(crate) use point_write::PointWrite;
 
@@ -114,7 +117,7 @@ pub struct Session {
     open_stream: Option<statement::OpenStream>,
     last_guarantee: Receipt,
     /// The causal token's timestamp: everything this session has seen.
-    seen: Timestamp,
+    pub(crate) seen: Timestamp,
     dots: Vec<core_domain::token::Dot>,
     /// How long the statement that is about to begin has waited for these.
     dots_awaited: Duration,

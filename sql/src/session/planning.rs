@@ -7,9 +7,10 @@ use super::point_write::PointWrite;
 use super::statement::failed_block;
 use super::tables::{read_tables, shared_tables};
 use crate::error::{SqlError, SqlResult};
+use crate::exec::outcome::ColumnDesc;
 use crate::server::plan_cache::CacheKey;
 use crate::session::literals;
-use crate::session::prepared::{ColumnDesc, PlanKey, Prepared, Statement, VersionedPlan};
+use crate::session::prepared::{PlanKey, Prepared, Statement, VersionedPlan};
 use catalog::Catalog;
 use catalog::deparse::Names;
 use core_domain::ConsistencyLevel;
@@ -377,7 +378,7 @@ impl Session {
     }
 
     /// The catalog that statements of this session see now.
-    pub(super) async fn catalog(&self) -> SqlResult<Arc<Catalog>> {
+    pub(crate) async fn catalog(&self) -> SqlResult<Arc<Catalog>> {
         match &self.txn.catalog {
             Some(changed) => Ok(changed.clone()),
             None => self.server.catalog.current().await,

@@ -17,10 +17,10 @@
 //! The answer and the receipt are those of the ordinary way, and so are errors, since whatever else could
 //! end in one goes there. The causal token moves to what was seen, not to when: often it stays.
 
-use super::limits::Limits;
 use super::transaction::Block;
 use super::{Session, now_micros};
 use crate::error::SqlResult;
+use crate::exec::limits::Limits;
 use crate::exec::outcome::{Outcome, Row, RowStream};
 use crate::exec::table_code::TableCode;
 use crate::session::prepared::{Prepared, VersionedPlan};
@@ -169,7 +169,8 @@ impl Session {
             Some(code) => code,
             None => {
                 let Plan::Oltp(oltp) = &plan.planned.plan else { return None };
-                let code = self.server.codes.get(oltp.table.as_ref()?, &plan.catalog).ok()?;
+                let code =
+                    self.server.shared.codes.get(oltp.table.as_ref()?, &plan.catalog).ok()?;
                 point.code.get_or_init(|| code)
             }
         };

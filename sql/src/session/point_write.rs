@@ -200,7 +200,7 @@ impl Session {
         let code = match write.code.get() {
             Some(code) => code,
             None => {
-                let code = self.server.codes.get(table, &plan.catalog).ok()?;
+                let code = self.server.shared.codes.get(table, &plan.catalog).ok()?;
                 write.code.get_or_init(|| code)
             }
         };
@@ -221,7 +221,7 @@ impl Session {
             (Target::New, WriteOp::Insert(InsertOp { source: InsertSource::Values(rows), .. })) => {
                 let new = rows[0].iter().map(|value| value.eval(&[], &eval).ok());
                 let new = new.collect::<Option<Vec<Datum>>>()?;
-                let id = self.server.numbers.take(1)?.start;
+                let id = self.server.shared.numbers.take(1)?.start;
                 (code.row_keys.hidden(id), new, Lineage::default(), "INSERT 0 1")
             }
             _ => return None,

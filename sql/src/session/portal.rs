@@ -6,9 +6,10 @@
 use super::Session;
 use super::cursor::no_cursor;
 use crate::error::{SqlError, SqlResult};
+use crate::exec::outcome::ColumnDesc;
 use crate::exec::outcome::{Outcome, Row, RowStream};
 use crate::exec::relational::Kept;
-use crate::session::prepared::{ColumnDesc, Prepared};
+use crate::session::prepared::Prepared;
 use datum::Datum;
 use parking_lot::Mutex;
 use planner::{FetchDirection, FetchPlan};

@@ -4,9 +4,10 @@
 //! plans the text again and swaps the plan inside; if the columns then differ from those that the
 //! client was told, it is 0A000, as in PostgreSQL.
 
+use crate::exec::outcome::ColumnDesc;
 use crate::session::{PointPlan, PointWrite};
 use catalog::Catalog;
-use datum::{ColumnType, SqlType};
+use datum::SqlType;
 use parking_lot::RwLock;
 use planner::{Plan, Planned, TableLockMode, Tag};
 use std::sync::Arc;
@@ -19,16 +20,6 @@ pub struct Statement {
     /// Where it begins in the whole text, in characters: added to the positions of errors.
     pub offset: u32,
     pub(crate) parsed: Arc<planner::Statement>,
-}
-
-/// One column of a result, as RowDescription tells it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ColumnDesc {
-    pub name: Arc<str>,
-    pub ty: ColumnType,
-    /// The table and column it comes from, zero for expressions.
-    pub table_oid: u32,
-    pub attnum: i16,
 }
 
 /// A prepared statement. Shared between sessions through the plan cache.

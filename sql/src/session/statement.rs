@@ -12,15 +12,15 @@
 //! race is the client's to handle (40001).
 
 use super::core::Active;
-use super::facts::Deadline;
 use super::limits::timed_out;
 use super::planning::describe;
+use super::schema;
 use super::transaction::Block;
 use super::{Receipt, Session, lost_race, now_micros};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
-use crate::exec::ddl;
 use crate::exec::dispatch::run_plan;
+use crate::exec::limits::Deadline;
 use crate::exec::outcome::{Outcome, Row, RowSource, RowStream};
 use crate::exec::parts::{self, FirstPart, Tables};
 use crate::locks::advisory::{SessionLocks, are_waited_for};
@@ -318,7 +318,7 @@ impl Session {
         let outcome = if let Plan::Ddl(statement) = &plan.planned.plan {
             tokio::select! {
                 biased;
-                result = Box::pin(ddl::execute(self, statement, &plan.planned, &ctx)) => {
+                result = Box::pin(schema::execute(self, statement, &plan.planned, &ctx)) => {
                     Ok(Outcome::Complete { tag: result? })
                 }
                 error = limits => Err(error),
@@ -327,7 +327,7 @@ impl Session {
             let first = self.first_part.map(|rows| FirstPart { rows, is_last: alone });
             tokio::select! {
                 biased;
-                result = run_plan(&plan, &columns, &ctx, first) => result,
+                result = run_plan(&plan.planned, &columns, &ctx, first) => result,
                 error = limits => Err(error),
             }
         };
@@ -412,10 +412,10 @@ impl Session {
         let (core, limits) = (self.core.clone(), self.limits());
         let version = tokio::select! {
             biased;
-            version = ddl::lock_catalog(&*kv, wait) => version?,
+            version = schema::lock_catalog(&*kv, wait) => version?,
             error = limits.reached(&core) => return Err(error),
         };
-        let catalog = ddl::newest(self, &*kv, version).await?;
+        let catalog = schema::newest(self, &*kv, version).await?;
         let Some(parsed) = &prepared.parsed else {
             return Err(SqlError::internal("DDL without a statement"));
         };
@@ -451,7 +451,7 @@ impl Session {
             return Err(SqlError::unsupported("this statement in CREATE SCHEMA"));
         };
         let ctx = self.begin_statement(&plan, Arc::from([])).await?;
-        ddl::execute(self, element, &plan.planned, &ctx).await.map(|_| ())
+        schema::execute(self, element, &plan.planned, &ctx).await.map(|_| ())
     }
 
     /// In a block, rows that are still to come survive the block's next statement.

@@ -10,6 +10,7 @@
 //! In `None` every statement is its own transaction and may be executed again from its start when
 //! it loses a race. The key-value transaction is begun by the first statement that needs one.
 
+use crate::exec::ddl::AtCommit;
 use crate::exec::displaced::Displaced;
 use crate::exec::write::deferred;
 use crate::locks::table_locks::TableGuards;
@@ -81,22 +82,6 @@ pub(crate) struct Savepoint {
     pub constraints: deferred::Mark,
     pub catalog: Option<Arc<Catalog>>,
     pub at_commit: AtCommit,
-}
-
-/// What remains to be done once the transaction has committed.
-#[derive(Clone, Default)]
-pub(crate) struct AtCommit {
-    /// Table groups that want a range of their own.
-    pub new_groups: Vec<u32>,
-    /// Sequences whose cached blocks are void.
-    pub changed_sequences: Vec<u32>,
-}
-
-impl AtCommit {
-    pub fn append(&mut self, mut other: AtCommit) {
-        self.new_groups.append(&mut other.new_groups);
-        self.changed_sequences.append(&mut other.changed_sequences);
-    }
 }
 
 impl Transaction {

@@ -1,5 +1,6 @@
 //! What `pg_catalog` and `shanghai` show beyond the catalog: settings, sessions, functions.
 
+use super::facts::Facts;
 use crate::error::SqlResult;
 use crate::exec::context::ExecContext;
 use crate::handoff::is_row;
@@ -15,20 +16,24 @@ use expr::{ArgPattern, FuncRef, FunctionKind, Volatility};
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
-impl ExecContext {
+impl Facts {
     /// Made for a statement that reads this system relation.
     ///
     /// # Errors
     /// Whoever knows the waits of the cluster does not answer.
-    pub async fn virtual_context(&self, table: &VirtualTable) -> SqlResult<VirtualContext> {
+    pub(super) async fn gather_virtual_context(
+        &self,
+        ctx: &ExecContext,
+        table: &VirtualTable,
+    ) -> SqlResult<VirtualContext> {
         let locks = match table.name {
             "pg_locks" | "pg_stat_activity" | "pg_stat_database" => {
-                Some(self.locks.get(&self.server, &self.session).await?)
+                Some(self.locks.get(&self.server, &self.core).await?)
             }
             _ => None,
         };
         let conflicts = match table.name {
-            "conflicts" => conflicts(&*self.txn).await?,
+            "conflicts" => conflicts(&*ctx.txn).await?,
             _ => Vec::new(),
         };
         let provisional_writes = match table.name {
@@ -44,13 +49,13 @@ impl ExecContext {
             _ => Vec::new(),
         };
         let sequences = match table.name {
-            "pg_sequences" => self.sequence_states().await?,
+            "pg_sequences" => self.sequence_states(ctx).await?,
             _ => HashMap::new(),
         };
         if table.is_unfilled() {
-            self.session.warn_once(&format!("{} is not filled in: it shows no rows", table.name));
+            self.core.warn_once(&format!("{} is not filled in: it shows no rows", table.name));
         }
-        let named = |name| self.named.as_ref().filter(|_| table.name == name);
+        let named = |name| ctx.named.as_ref().filter(|_| table.name == name);
         Ok(VirtualContext {
             prepared: named("pg_prepared_statements").map_or_else(Vec::new, |n| n.prepared.clone()),
             cursors: named("pg_cursors").map_or_else(Vec::new, |n| n.cursors.clone()),
@@ -58,9 +63,9 @@ impl ExecContext {
             conflicts,
             provisional_writes,
             database: self.database,
-            role: self.role,
+            role: ctx.role,
             search_path: self.schemas.to_vec(),
-            now: self.types.now,
+            now: ctx.types.now,
             sequences,
             functions: functions(),
             settings: self.setting_infos(),
@@ -73,11 +78,11 @@ impl ExecContext {
     }
 
     /// Of the sequences that have given out a number.
-    async fn sequence_states(&self) -> SqlResult<HashMap<u32, SequenceState>> {
+    async fn sequence_states(&self, ctx: &ExecContext) -> SqlResult<HashMap<u32, SequenceState>> {
         let mut states = HashMap::new();
         for sequence in self.catalog.sequences_of(self.database) {
-            let is_own = self.facts.changed_sequences.contains(&sequence.oid);
-            let value = self.server.sequences.last_value(&*self.txn, sequence, is_own).await?;
+            let is_own = self.changed_sequences.contains(&sequence.oid);
+            let value = self.server.sequences.last_value(&*ctx.txn, sequence, is_own).await?;
             if let Some(last_value) = value {
                 states.insert(sequence.oid, SequenceState { last_value, is_called: true });
             }
@@ -101,7 +106,7 @@ impl ExecContext {
     }
 
     fn setting_infos(&self) -> Vec<SettingInfo> {
-        let settings = self.session.settings.lock();
+        let settings = self.core.settings.lock();
         let infos = SPECS.iter().enumerate().map(|(at, spec)| SettingInfo {
             name: spec.name.to_owned(),
             value: settings.get(at).to_string(),

@@ -72,7 +72,7 @@ pub(crate) fn begin_in(
     let names: Vec<String> = columns.clone().map(|c| c.name.clone()).collect();
     let types: Vec<ColumnType> = columns.map(|c| c.ty.clone()).collect();
     let format = format_of(plan.options.format);
-    let code = ctx.server.codes.get(&from.table, &ctx.catalog)?;
+    let code = ctx.code(&from.table)?;
     let may_replace = !code.row_keys.is_hidden() && ctx.txn.may_have_written(&code.row_keys.span());
     Ok(CopyIn {
         format,
@@ -157,7 +157,7 @@ impl CopyInState {
             let warning =
                 SqlError::warning("01000", "the first value begins with a byte order mark")
                     .with_hint("To leave it out, save the data as UTF-8 without one.");
-            self.ctx.session.notice(warning.with_context(self.context()));
+            self.ctx.host.notice(warning.with_context(self.context()));
         }
         let eval = self.ctx.eval();
         let row = project(&from.project, &values, &eval).map_err(|error| self.in_line(error))?;

@@ -24,7 +24,7 @@ pub(super) struct More {
 }
 
 /// How existing tables must be held while the plan is carried out.
-pub(super) fn tables_of(plan: &DdlPlan, catalog: &Catalog) -> Vec<(u32, TableLockMode)> {
+pub(crate) fn tables_of(plan: &DdlPlan, catalog: &Catalog) -> Vec<(u32, TableLockMode)> {
     let tables_behind = |oids: &[u32]| -> Vec<(u32, TableLockMode)> {
         let table = |oid: &u32| match catalog.relation_by_oid(*oid) {
             Some(Relation::Table(table) | Relation::Index(table, _)) => {
@@ -277,9 +277,8 @@ fn drop_database(
     if database.oid == ctx.database {
         return Err(SqlError::new("55006", "cannot drop the currently open database"));
     }
-    let others: Vec<_> = ctx.server.sessions().into_iter().filter(|s| s.database == name).collect();
-    if !others.is_empty() && !force {
-        let count = others.len();
+    let count = ctx.host.sessions_in(name);
+    if count > 0 && !force {
         let detail = match count {
             1 => "There is 1 other session using the database.".to_owned(),
             _ => format!("There are {count} other sessions using the database."),
@@ -290,9 +289,7 @@ fn drop_database(
         )
         .with_detail(detail));
     }
-    for other in others {
-        other.terminate();
-    }
+    ctx.host.terminate_sessions_in(name);
     Ok(change.drop_database(database.oid)?)
 }
 
@@ -420,7 +417,7 @@ fn alter_settings(
             if crate::settings::is_causal_token(name) {
                 return Err(SqlError::new("55P02", "parameter \"causal_token\" cannot be stored"));
             }
-            let (_, text) = ctx.session.settings.lock().check(name, &text)?;
+            let (_, text) = ctx.host.settings().lock().check(name, &text)?;
             Some(text)
         }
     };

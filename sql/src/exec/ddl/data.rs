@@ -96,7 +96,7 @@ pub(super) async fn rewrite(
     while let Some(page) = cursor.next(ctx, &all, usize::MAX).await? {
         ctx.check_cancel()?;
         let hidden = match code.row_keys.is_hidden() {
-            true => ctx.server.numbers.row_ids(page.len()).await?,
+            true => ctx.host.shared().numbers.row_ids(page.len()).await?,
             false => 0..0,
         };
         let mut hidden = hidden.into_iter();
@@ -178,7 +178,7 @@ pub(super) async fn validate(validation: &Validation, ctx: &Arc<ExecContext>) ->
 
 /// VALIDATE CONSTRAINT has writers beside it: a row that moves while the table is read must not be missed.
 async fn now(ctx: &ExecContext) -> SqlResult<ReadAt> {
-    Ok(ReadAt::At(ctx.server.kv.now().await?))
+    Ok(ctx.read_at_now().await?)
 }
 
 fn violated(code: &TableCode, check: &str) -> SqlError {

@@ -1,7 +1,7 @@
 //! Schema changes as transactions.
 //!
 //! ```text
-//! lock /system/catalog/version      DDL is serialised, and planned on the newest catalog (session)
+//! lock /system/catalog/version      DDL is serialised, and planned on the newest catalog (session/schema.rs)
 //! hold the tables alone             in this process: writers use the descriptor they planned with; those of
 //!                                   other nodes are fenced off
 //! change.rs     plan ─▶ CatalogChange ─▶ new catalog, key writes, work to do
@@ -17,88 +17,71 @@ mod change;
 mod data;
 pub(crate) mod role;
 
+pub(crate) use change::tables_of;
+
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::dispatch::{Produced, run_rows};
 use crate::exec::outcome::RowStream;
 use crate::exec::table_code::TableCode;
 use crate::exec::write::{CHUNK_ROWS, Effects, Rules, Writer};
-use crate::server::Server;
-use crate::server::catalog_cache;
-use crate::session::Session;
-use crate::session::transaction::{AtCommit, Block};
 use catalog::keys::{SequenceState, sequence_key};
-use catalog::{Catalog, CatalogUpdate, TableDescriptor, persistence};
-use core_domain::{Key, KvTransaction, LockMode, LockedValue, ReadAt, Span, WaitPolicy};
-use planner::{DdlPlan, Planned, TableLockMode};
+use catalog::{Catalog, CatalogUpdate, TableDescriptor};
+use core_domain::LockMode;
+use planner::{DdlPlan, Planned};
 use std::sync::Arc;
 
-/// Makes this transaction the only one that changes the catalog; answers the catalog's version.
-pub(crate) async fn lock_catalog(txn: &dyn KvTransaction, wait: WaitPolicy) -> SqlResult<u64> {
-    let key = persistence::version_key();
-    let locked = txn.lock(std::slice::from_ref(&key), LockMode::Exclusive, wait).await?;
-    match locked.first() {
-        Some(LockedValue::Locked { value: Some(value), .. }) => {
-            Ok(persistence::decode_version(value)?)
-        }
-        Some(LockedValue::Locked { value: None, .. } | LockedValue::Skipped) | None => {
-            Err(SqlError::internal("the catalog has no version"))
-        }
+/// What remains to be done once the transaction has committed.
+#[derive(Clone, Default)]
+pub(crate) struct AtCommit {
+    /// Table groups that want a range of their own.
+    pub new_groups: Vec<u32>,
+    /// Sequences whose cached blocks are void.
+    pub changed_sequences: Vec<u32>,
+}
+
+impl AtCommit {
+    pub fn append(&mut self, mut other: AtCommit) {
+        self.new_groups.append(&mut other.new_groups);
+        self.changed_sequences.append(&mut other.changed_sequences);
     }
 }
 
-/// Executes a plan that was made on the newest catalog, which is locked; answers the tag.
-pub(crate) async fn execute(
-    session: &mut Session,
-    plan: &DdlPlan,
-    planned: &Planned,
-    ctx: &Arc<ExecContext>,
-) -> SqlResult<String> {
-    refuse_in_block(session, plan)?;
-    let named = change::tables_of(plan, &ctx.catalog);
-    for (table, mode) in &named {
-        hold_table(session, *table, *mode, ctx).await?;
+/// A schema change that is worked out, and not yet written.
+pub(crate) struct SchemaChange {
+    update: CatalogUpdate,
+    more: change::More,
+}
+
+impl SchemaChange {
+    /// `plan` must have been made on the newest catalog, which is locked.
+    pub fn new(plan: &DdlPlan, ctx: &ExecContext) -> SqlResult<Self> {
+        let owner = match ctx.role {
+            0 => catalog::bootstrap::BOOTSTRAP_ROLE,
+            role => role,
+        };
+        let mut change = ctx.catalog.change(ctx.database, owner, &ctx.schemas);
+        let more = change::apply(plan, &mut change, ctx)?;
+        Ok(Self { update: change.finish(), more })
     }
-    let owner = match ctx.role {
-        0 => catalog::bootstrap::BOOTSTRAP_ROLE,
-        role => role,
-    };
-    let mut change = ctx.catalog.change(ctx.database, owner, &ctx.schemas);
-    let more = change::apply(plan, &mut change, ctx)?;
-    let update = change.finish();
-    let changed = update.catalog.clone();
-    // By CASCADE it may reach further than it says.
-    let is_named = |oid| named.iter().any(|(table, _)| *table == oid);
-    let stays = |old: &Arc<TableDescriptor>| {
-        changed.table(old.oid).is_some_and(|new| Arc::ptr_eq(old, new))
-    };
-    for old in ctx.catalog.tables().filter(|old| !is_named(old.oid) && !stays(old)) {
-        hold_table(session, old.oid, TableLockMode::AccessExclusive, ctx).await?;
+
+    /// The catalog after the change.
+    pub fn catalog(&self) -> &Arc<Catalog> {
+        &self.update.catalog
     }
-    let is_new = |new: &&Arc<TableDescriptor>| {
-        ctx.catalog.table(new.oid).is_none_or(|old| !Arc::ptr_eq(old, new))
-    };
-    changed.tables().filter(is_new).try_for_each(|table| check_texts(table, &changed))?;
-    let work = carry_out(session, update, &more, ctx).await?;
-    ctx.warn_of_ignored(planned);
-    session.txn.at_commit.append(work);
-    session.txn.catalog = Some(changed.clone());
-    match plan {
-        DdlPlan::CreateTableAs { query, with_data, .. } => {
-            let Some(table) = more.created_table else { return Ok(planned.tag.render(0)) };
-            let rows = match with_data {
-                true => fill_table(table, query, &changed, ctx).await?,
-                false => 0,
-            };
-            Ok(format!("SELECT {rows}"))
-        }
-        DdlPlan::CreateSchema { name, elements, .. } => {
-            for element in elements {
-                Box::pin(session.execute_in_schema(element, name)).await?;
-            }
-            Ok(planned.tag.0.to_owned())
-        }
-        _ => Ok(planned.tag.0.to_owned()),
+
+    pub fn created_table(&self) -> Option<u32> {
+        self.more.created_table
+    }
+
+    /// The caller holds every table that changes.
+    pub async fn carry_out(self, ctx: &Arc<ExecContext>) -> SqlResult<AtCommit> {
+        let changed = self.catalog();
+        let is_new = |new: &&Arc<TableDescriptor>| {
+            ctx.catalog.table(new.oid).is_none_or(|old| !Arc::ptr_eq(old, new))
+        };
+        changed.tables().filter(is_new).try_for_each(|table| check_texts(table, changed))?;
+        carry_out(self.update, &self.more, ctx).await
     }
 }
 
@@ -107,43 +90,8 @@ fn check_texts(table: &Arc<TableDescriptor>, catalog: &Catalog) -> SqlResult<()>
     TableCode::new(table, catalog)?.parts(catalog).map(drop)
 }
 
-/// From others of this process by a lock, from those of other nodes by a fence.
-async fn hold_table(
-    session: &mut Session,
-    table: u32,
-    mode: TableLockMode,
-    ctx: &ExecContext,
-) -> SqlResult<()> {
-    let server = ctx.server.clone();
-    // A fence refuses those, too, who only hold rows, as children do their parents: here they can be waited for.
-    let is_fenced = mode.keeps_writers_out() && !ctx.txn.is_alone().await?;
-    let mode = if is_fenced { mode.max(TableLockMode::Exclusive) } else { mode };
-    let guards = session.txn.guards(&server, ctx.txn.id().0);
-    guards.hold(table, mode, &ctx.session, ctx.limits).await?;
-    if !is_fenced {
-        return Ok(());
-    }
-    let Some(table) = ctx.catalog.table(table) else { return Ok(()) };
-    let rows = Span::prefix(Key::table_prefix(table.id));
-    Ok(ctx.txn.fence(&rows, &persistence::version_key()).await?)
-}
-
-fn refuse_in_block(session: &Session, plan: &DdlPlan) -> SqlResult<()> {
-    let what = match plan {
-        DdlPlan::CreateDatabase { .. } => "CREATE DATABASE",
-        DdlPlan::DropDatabase { .. } => "DROP DATABASE",
-        DdlPlan::CreateIndex { concurrently: true, .. } => "CREATE INDEX CONCURRENTLY",
-        _ => return Ok(()),
-    };
-    if session.txn.block == Block::None {
-        return Ok(());
-    }
-    Err(SqlError::new("25001", format!("{what} cannot run inside a transaction block")))
-}
-
 /// Writes the new descriptors and does the work on data.
 async fn carry_out(
-    session: &mut Session,
     update: CatalogUpdate,
     more: &change::More,
     ctx: &Arc<ExecContext>,
@@ -197,7 +145,6 @@ async fn carry_out(
     for validation in &update.validations {
         data::validate(validation, &ctx).await?;
     }
-    let _ = session;
     Ok(AtCommit { new_groups: update.new_groups, changed_sequences })
 }
 
@@ -217,7 +164,7 @@ async fn write_sequence(
 }
 
 /// CREATE TABLE AS: the query's rows into the new table.
-async fn fill_table(
+pub(crate) async fn fill_table(
     table: u32,
     query: &Planned,
     catalog: &Arc<catalog::Catalog>,
@@ -244,36 +191,5 @@ fn code_of(table: u32, ctx: &ExecContext) -> SqlResult<Arc<TableCode>> {
     let table = ctx.catalog.table(table).ok_or_else(|| {
         SqlError::internal(format!("table {table} is not in its own new catalog"))
     })?;
-    ctx.server.codes.get(table, &ctx.catalog)
-}
-
-/// Gives committed table groups ranges of their own. One that gets none shares its neighbour's.
-pub(crate) async fn split_off(server: Arc<Server>, groups: Vec<u32>) {
-    for group in groups {
-        if let Err(error) = server.kv.split_at(&Key::group_start(group)).await {
-            tracing::warn!(%error, group, "a table group has no range of its own yet");
-        }
-    }
-}
-
-/// The newest catalog, once its lock is held.
-pub(crate) async fn newest(
-    session: &Session,
-    txn: &dyn KvTransaction,
-    version: u64,
-) -> SqlResult<Arc<catalog::Catalog>> {
-    if let Some(changed) = &session.txn.catalog {
-        return Ok(changed.clone());
-    }
-    let known = session.server.catalog.current().await?;
-    if known.version() == version {
-        return Ok(known);
-    }
-    // First: another change may come as soon as it is loaded, should the lock have been lost.
-    let now = session.server.kv.now().await?;
-    let loaded = catalog_cache::load(txn, ReadAt::Latest).await?;
-    let loaded = loaded.ok_or_else(|| SqlError::internal("the catalog is gone"))?;
-    let loaded = Arc::new(loaded);
-    session.server.catalog.install(loaded.clone(), now);
-    Ok(loaded)
+    ctx.code(table)
 }

@@ -48,7 +48,7 @@ pub(crate) async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResul
     if window.is_over() {
         return Ok(RowStream::ready(Vec::new()));
     }
-    let code = ctx.server.codes.get(table, &ctx.catalog)?;
+    let code = ctx.code(table)?;
     let mut cursor = Cursor::open(&plan.access, &code, ctx, ctx.read_at).await?;
     if !plan.aggregates.is_empty() {
         let row = aggregate::run(plan, &code, &mut cursor, ctx).await?;

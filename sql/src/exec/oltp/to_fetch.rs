@@ -50,7 +50,7 @@ impl ToFetch {
         {
             return Ok(None);
         }
-        let code = ctx.server.codes.get(table, &ctx.catalog)?;
+        let code = ctx.code(table)?;
         let cursor = Cursor::open(&plan.access, &code, ctx, ctx.read_at).await?;
         let (plan, ctx, found, kept) = (plan.clone(), ctx.clone(), VecDeque::new(), Kept::new());
         Ok(Some(Self { plan, code, cursor, window, ctx, found, kept }))

@@ -186,7 +186,7 @@ impl Lowering {
                 }
                 RelNode::VirtualScan { table, columns } => {
                     let exec = &self.context.exec;
-                    let context = exec.virtual_context(table.0).await?;
+                    let context = exec.host.virtual_context(exec, table.0).await?;
                     let rows = table.0.rows(&exec.catalog, &context);
                     let rows: Vec<Row> = rows
                         .into_iter()

@@ -125,7 +125,7 @@ pub(crate) async fn check(
     else {
         return Ok(());
     };
-    let child = ctx.server.codes.get(table, &ctx.catalog)?;
+    let child = ctx.code(table)?;
     let parent = parent_of(ctx, key)?;
     let columns = table.ordinals(key.columns.iter().copied());
     let row_of = |values: &Row| {

@@ -24,6 +24,7 @@ pub(crate) mod lines;
 mod new_rows;
 mod parents;
 mod postponed;
+pub(crate) mod provisional;
 mod referential;
 mod targets;
 mod unique;
@@ -85,7 +86,7 @@ impl Written {
 }
 
 pub(crate) async fn execute(plan: &WritePlan, ctx: &Arc<ExecContext>) -> SqlResult<Written> {
-    let code = ctx.server.codes.get(&plan.table, &ctx.catalog)?;
+    let code = ctx.code(&plan.table)?;
     let writer = Writer::new(ctx, code);
     let mut effects = Effects::default();
     let mut written = Written { count: 0, rows: Vec::new(), kept: Kept::new() };

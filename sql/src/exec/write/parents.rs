@@ -80,7 +80,7 @@ async fn newest_row(
     key: &Key,
 ) -> SqlResult<Option<(Key, Lineage)>> {
     // At one moment, or the row might have left the key that its entry names.
-    let now = ReadAt::At(ctx.server.kv.now().await?);
+    let now = ctx.read_at_now().await?;
     let Some(found) = ctx.txn.get(key, now).await? else { return Ok(None) };
     let row = table.row_key(key, &found)?;
     let value = if row == *key { Some(found) } else { ctx.txn.get(&row, now).await? };

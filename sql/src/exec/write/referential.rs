@@ -131,8 +131,8 @@ impl Effects {
         let values =
             |row: &Row| -> Row { ordinals.iter().map(|column| row[*column].clone()).collect() };
         // Where nothing comes between a statement and its commit, `finish` is late enough.
-        if ctx.facts.in_block && self.waits(ctx, constraint) {
-            let mut deferred = ctx.session.deferred.lock();
+        if ctx.host.in_block() && self.waits(ctx, constraint) {
+            let mut deferred = ctx.host.deferred().lock();
             for (parent_key, (_, row)) in wanted {
                 let reference = Reference { table: table.oid, values: values(row), gone: None };
                 deferred.put_off(constraint.oid, parent_key, reference)?;
@@ -164,7 +164,7 @@ impl Effects {
 
     /// Whether `constraint` is to be looked at when the transaction ends.
     fn waits(&self, ctx: &ExecContext, constraint: &ConstraintDescriptor) -> bool {
-        !self.at_once && ctx.session.deferred.lock().timing.defers(constraint)
+        !self.at_once && ctx.host.deferred().lock().timing.defers(constraint)
     }
 
     /// A row was updated or deleted: its children may care.
@@ -269,7 +269,7 @@ impl Effects {
         {
             return Ok(());
         }
-        let child = ctx.server.codes.get(table, &ctx.catalog)?;
+        let child = ctx.code(table)?;
         let columns = table.ordinals(key.columns.iter().copied());
         let wanted = referenced.iter().zip(&columns).map(|(from, to)| {
             let (from_ty, to_ty) = (&parent.table.columns[*from].ty, &table.columns[*to].ty);
@@ -310,7 +310,7 @@ impl Effects {
                     Some(parent) if waits => {
                         let reference =
                             Reference { table: table.oid, values: wanted, gone: Some(error) };
-                        ctx.session.deferred.lock().put_off(constraint.oid, parent, reference)
+                        ctx.host.deferred().lock().put_off(constraint.oid, parent, reference)
                     }
                     _ => Err(error),
                 }
@@ -420,7 +420,7 @@ pub(crate) async fn check_old_rows(
     key: &ForeignKey,
 ) -> SqlResult<()> {
     let parent = parent_of(ctx, key)?;
-    let now = ReadAt::At(ctx.server.kv.now().await?);
+    let now = ctx.read_at_now().await?;
     let columns = child.table.ordinals(key.columns.iter().copied());
     let mut cursor = Cursor::by_key_prefix(child, &[], now)?;
     let writer = Writer::new(ctx, child.clone());
@@ -450,7 +450,7 @@ pub(crate) fn parent_of(ctx: &ExecContext, key: &ForeignKey) -> SqlResult<Arc<Ta
     let table = ctx.catalog.table(key.referenced_table).ok_or_else(|| {
         SqlError::internal(format!("a foreign key points at table {}", key.referenced_table))
     })?;
-    ctx.server.codes.get(table, &ctx.catalog)
+    ctx.code(table)
 }
 
 /// The key under which the parent of `row` is found; `None` if its type cannot hold the value.
@@ -510,7 +510,7 @@ impl Children<'_> {
     /// As they are at one moment, or one that moves meanwhile might not be met.
     pub async fn find(&self, ctx: &ExecContext) -> SqlResult<Vec<Found>> {
         let Self { code, columns, .. } = self;
-        let now = ReadAt::At(ctx.server.kv.now().await?);
+        let now = ctx.read_at_now().await?;
         // An index whose leading columns are the constraint's, in any order, finds them without a scan.
         let leads = |ordinals: &[usize]| {
             ordinals.len() >= columns.len()

@@ -73,7 +73,7 @@ pub(super) fn watch(exec: &ExecContext, sources: &[RowSource], found: &[Row]) ->
     }
     for source in sources {
         let (Some(table), Some(_)) = (&source.table, source.lock) else { continue };
-        let code = exec.server.codes.get(table, &exec.catalog)?;
+        let code = exec.code(table)?;
         for row in found {
             if let Some(key) = key_of(&code, &row[source.columns.clone()])? {
                 exec.watch(&key);
@@ -109,7 +109,7 @@ async fn lock_source(
     found: &[Row],
     fates: &mut [Fate],
 ) -> SqlResult<()> {
-    let code = exec.server.codes.get(table, &exec.catalog)?;
+    let code = exec.code(table)?;
     // A row may come by several times: one lock.
     let mut wanted: Vec<(Key, Vec<usize>)> = Vec::new();
     let mut places = HashMap::new();

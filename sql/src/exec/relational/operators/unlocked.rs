@@ -12,11 +12,11 @@
 use super::locks::{key_of, lock, watch};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
+use crate::exec::limits::Limits;
 use crate::exec::oltp::passes;
 use crate::exec::outcome::Row;
 use crate::exec::relational::QueryContext;
 use crate::exec::relational::lower::Lowering;
-use crate::session::limits::Limits;
 use catalog::TableDescriptor;
 use core_domain::Key;
 use expr::Expr;
@@ -333,7 +333,7 @@ impl ToLock {
             }
         };
         let exec = &self.lowering.context.exec;
-        let code = exec.server.codes.get(table, &exec.catalog)?;
+        let code = exec.code(table)?;
         let key = match &self.rows.last {
             Some(row) => key_of(&code, &row[columns])?,
             None => None,

@@ -1,0 +1,81 @@
+//! All that execution may ask of the session and the server that run it.
+
+use super::context::ExecContext;
+use super::limits::{Deadline, Limits};
+use super::number_blocks::NumberBlocks;
+use super::table_code::TableCodes;
+use super::write::deferred::Deferred;
+use crate::error::{Notice, SqlResult};
+use crate::settings::{Effective, Settings};
+use async_trait::async_trait;
+use catalog::virtual_tables::{RangeInfo, VirtualTable};
+use catalog::{Catalog, VirtualContext};
+use core_domain::{KvStore, KvTransaction, NodeId};
+use expr::SessionFacts;
+use parking_lot::Mutex;
+use std::sync::Arc;
+
+/// What all executions of a process share.
+pub(crate) struct Shared {
+    pub kv: Arc<dyn KvStore>,
+    pub codes: TableCodes,
+    pub numbers: NumberBlocks,
+}
+
+impl Shared {
+    pub fn new(kv: Arc<dyn KvStore>) -> Self {
+        Self { codes: TableCodes::default(), numbers: NumberBlocks::new(kv.clone()), kv }
+    }
+}
+
+/// The session as one execution sees it. SQL functions see the [`SessionFacts`] part.
+#[async_trait]
+pub(crate) trait Host: SessionFacts {
+    fn shared(&self) -> &Shared;
+
+    /// Whether the transaction may have more statements than this one.
+    fn in_block(&self) -> bool;
+
+    fn settings(&self) -> &Mutex<Settings>;
+
+    fn effective(&self) -> Arc<Effective> {
+        self.settings().lock().effective().clone()
+    }
+
+    /// The constraint checks that wait for the transaction's end.
+    fn deferred(&self) -> &Mutex<Deferred>;
+
+    fn notice(&self, notice: Notice);
+
+    /// Sends a WARNING, unless the same one is already waiting to be sent.
+    fn warn_once(&self, message: &str);
+
+    /// The number of this node's sessions that are connected to `database`.
+    fn sessions_in(&self, database: &str) -> usize;
+
+    fn terminate_sessions_in(&self, database: &str);
+
+    fn node(&self) -> NodeId;
+
+    /// The ranges that have a replica on this node.
+    fn local_ranges(&self) -> Vec<RangeInfo>;
+
+    /// The ranges of the cluster, as far as the other nodes answer.
+    async fn all_ranges(&self) -> Vec<RangeInfo>;
+
+    /// What the system relation `table` shows beyond the catalog.
+    async fn virtual_context(
+        &self,
+        ctx: &ExecContext,
+        table: &VirtualTable,
+    ) -> SqlResult<VirtualContext>;
+
+    /// A copy whose functions read and write through `txn`.
+    fn with_txn(&self, txn: Arc<dyn KvTransaction>) -> Arc<dyn Host>;
+
+    /// A copy whose functions are interrupted by these limits.
+    fn with_limits(&self, limits: Limits, deadline: Arc<Deadline>) -> Arc<dyn Host>;
+
+    /// A copy whose functions see `catalog`, in which the transaction has created `new_sequences`.
+    fn with_catalog(&self, catalog: Arc<Catalog>, new_sequences: &[u32]) -> Arc<dyn Host>;
+}

@@ -1,0 +1,46 @@
+//! Which statements may write provisionally.
+
+use crate::error::SqlResult;
+use catalog::{Catalog, Resolution};
+use planner::{Plan, Planned, WriteOp, WritePlan};
+
+/// Whether every table whose rows `plan` changes has a way to resolve conflicts, it sends no notification, and no
+/// row is locked by FOR UPDATE: provisional transactions lock nothing.
+pub(crate) fn takes_hints(planned: &Planned, catalog: &Catalog) -> SqlResult<bool> {
+    if planned.notifies {
+        return Ok(false);
+    }
+    if let Plan::Explain(explain) = &planned.plan {
+        return takes_hints(&explain.plan, catalog);
+    }
+    let plan = match &planned.plan {
+        Plan::WithValues { queries, body, .. } if !queries.iter().any(Plan::writes) => body,
+        plan => plan,
+    };
+    let (mut written, last): (Vec<&WritePlan>, &Plan) = match plan {
+        Plan::WithWrites { writes, body } => {
+            (writes.iter().map(|(_, write)| write).collect(), &**body)
+        }
+        alone => (Vec::new(), alone),
+    };
+    if let Plan::Write(write) = last {
+        written.push(write);
+    } else if written.is_empty() || last.writes() {
+        return Ok(false);
+    }
+    for write in written {
+        let table = write.table.oid;
+        // Foreign keys may carry a change on to children.
+        let children = !matches!(&write.op, WriteOp::Insert(insert) if insert.on_conflict.is_none())
+            && catalog.referenced_by(table).next().is_some();
+        if children || !resolves(catalog, table)? || write.locks_what_it_reads() {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+pub(crate) fn resolves(catalog: &Catalog, table: u32) -> SqlResult<bool> {
+    let resolution = catalog.table(table).map(|table| Resolution::of(table)).transpose()?;
+    Ok(resolution.flatten().is_some())
+}

@@ -1,0 +1,87 @@
+//! The session's answers to what execution asks of it.
+
+use super::facts::Facts;
+use crate::error::{Notice, SqlResult};
+use crate::exec::context::ExecContext;
+use crate::exec::host::{Host, Shared};
+use crate::exec::limits::{Deadline, Limits};
+use crate::exec::write::deferred::Deferred;
+use crate::settings::Settings;
+use async_trait::async_trait;
+use catalog::virtual_tables::{RangeInfo, VirtualTable};
+use catalog::{Catalog, VirtualContext};
+use core_domain::{KvTransaction, NodeId};
+use parking_lot::Mutex;
+use std::sync::Arc;
+
+#[async_trait]
+impl Host for Facts {
+    fn shared(&self) -> &Shared {
+        &self.server.shared
+    }
+
+    fn in_block(&self) -> bool {
+        self.in_block
+    }
+
+    fn settings(&self) -> &Mutex<Settings> {
+        &self.core.settings
+    }
+
+    fn deferred(&self) -> &Mutex<Deferred> {
+        &self.core.deferred
+    }
+
+    fn notice(&self, notice: Notice) {
+        self.core.notice(notice);
+    }
+
+    fn warn_once(&self, message: &str) {
+        self.core.warn_once(message);
+    }
+
+    fn sessions_in(&self, database: &str) -> usize {
+        self.server.sessions().iter().filter(|session| session.database == database).count()
+    }
+
+    fn terminate_sessions_in(&self, database: &str) {
+        for session in self.server.sessions().iter().filter(|session| session.database == database)
+        {
+            session.terminate();
+        }
+    }
+
+    fn node(&self) -> NodeId {
+        self.server.config.node
+    }
+
+    fn local_ranges(&self) -> Vec<RangeInfo> {
+        self.server.config.cluster_view.ranges()
+    }
+
+    async fn all_ranges(&self) -> Vec<RangeInfo> {
+        self.server.ranges_of_all().await
+    }
+
+    async fn virtual_context(
+        &self,
+        ctx: &ExecContext,
+        table: &VirtualTable,
+    ) -> SqlResult<VirtualContext> {
+        self.gather_virtual_context(ctx, table).await
+    }
+
+    fn with_txn(&self, txn: Arc<dyn KvTransaction>) -> Arc<dyn Host> {
+        Arc::new(Self { txn, ..self.clone() })
+    }
+
+    fn with_limits(&self, limits: Limits, deadline: Arc<Deadline>) -> Arc<dyn Host> {
+        Arc::new(Self { limits, deadline, ..self.clone() })
+    }
+
+    fn with_catalog(&self, catalog: Arc<Catalog>, new_sequences: &[u32]) -> Arc<dyn Host> {
+        let mut facts = Self { catalog, ..self.clone() };
+        facts.changed_sequences.extend(new_sequences);
+        Arc::new(facts)
+    }
+}

@@ -1,0 +1,135 @@
+//! The session's part in a schema change: the catalog's lock, table locks and fences. `exec::ddl` does the work.
+
+use super::Session;
+use super::transaction::Block;
+use crate::error::{SqlError, SqlResult};
+use crate::exec::context::ExecContext;
+use crate::exec::ddl::{self, SchemaChange};
+use crate::server::{Server, catalog_cache};
+use catalog::{TableDescriptor, persistence};
+use core_domain::{Key, KvTransaction, LockMode, LockedValue, ReadAt, Span, WaitPolicy};
+use planner::{DdlPlan, Planned, TableLockMode};
+use std::sync::Arc;
+
+/// Makes this transaction the only one that changes the catalog; answers the catalog's version.
+pub(super) async fn lock_catalog(txn: &dyn KvTransaction, wait: WaitPolicy) -> SqlResult<u64> {
+    let key = persistence::version_key();
+    let locked = txn.lock(std::slice::from_ref(&key), LockMode::Exclusive, wait).await?;
+    match locked.first() {
+        Some(LockedValue::Locked { value: Some(value), .. }) => {
+            Ok(persistence::decode_version(value)?)
+        }
+        Some(LockedValue::Locked { value: None, .. } | LockedValue::Skipped) | None => {
+            Err(SqlError::internal("the catalog has no version"))
+        }
+    }
+}
+
+/// Executes a plan that was made on the newest catalog, which is locked; answers the tag.
+pub(super) async fn execute(
+    session: &mut Session,
+    plan: &DdlPlan,
+    planned: &Planned,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<String> {
+    refuse_in_block(session, plan)?;
+    let named = ddl::tables_of(plan, &ctx.catalog);
+    for (table, mode) in &named {
+        hold_table(session, *table, *mode, ctx).await?;
+    }
+    let change = SchemaChange::new(plan, ctx)?;
+    let (changed, created_table) = (change.catalog().clone(), change.created_table());
+    // CASCADE may reach tables that the statement does not name.
+    let is_named = |oid| named.iter().any(|(table, _)| *table == oid);
+    let stays = |old: &Arc<TableDescriptor>| {
+        changed.table(old.oid).is_some_and(|new| Arc::ptr_eq(old, new))
+    };
+    for old in ctx.catalog.tables().filter(|old| !is_named(old.oid) && !stays(old)) {
+        hold_table(session, old.oid, TableLockMode::AccessExclusive, ctx).await?;
+    }
+    let work = change.carry_out(ctx).await?;
+    ctx.warn_of_ignored(planned);
+    session.txn.at_commit.append(work);
+    session.txn.catalog = Some(changed.clone());
+    match plan {
+        DdlPlan::CreateTableAs { query, with_data, .. } => {
+            let Some(table) = created_table else { return Ok(planned.tag.render(0)) };
+            let rows = match with_data {
+                true => ddl::fill_table(table, query, &changed, ctx).await?,
+                false => 0,
+            };
+            Ok(format!("SELECT {rows}"))
+        }
+        DdlPlan::CreateSchema { name, elements, .. } => {
+            for element in elements {
+                Box::pin(session.execute_in_schema(element, name)).await?;
+            }
+            Ok(planned.tag.0.to_owned())
+        }
+        _ => Ok(planned.tag.0.to_owned()),
+    }
+}
+
+/// Keeps this node's sessions out with a table lock, and other nodes' writers with a fence.
+async fn hold_table(
+    session: &mut Session,
+    table: u32,
+    mode: TableLockMode,
+    ctx: &ExecContext,
+) -> SqlResult<()> {
+    // A fence also refuses transactions that only lock rows, as foreign-key checks do. Wait for the local ones.
+    let is_fenced = mode.keeps_writers_out() && !ctx.txn.is_alone().await?;
+    let mode = if is_fenced { mode.max(TableLockMode::Exclusive) } else { mode };
+    let guards = session.txn.guards(&session.server, ctx.txn.id().0);
+    guards.hold(table, mode, &session.core, ctx.limits).await?;
+    if !is_fenced {
+        return Ok(());
+    }
+    let Some(table) = ctx.catalog.table(table) else { return Ok(()) };
+    let rows = Span::prefix(Key::table_prefix(table.id));
+    Ok(ctx.txn.fence(&rows, &persistence::version_key()).await?)
+}
+
+fn refuse_in_block(session: &Session, plan: &DdlPlan) -> SqlResult<()> {
+    let what = match plan {
+        DdlPlan::CreateDatabase { .. } => "CREATE DATABASE",
+        DdlPlan::DropDatabase { .. } => "DROP DATABASE",
+        DdlPlan::CreateIndex { concurrently: true, .. } => "CREATE INDEX CONCURRENTLY",
+        _ => return Ok(()),
+    };
+    if session.txn.block == Block::None {
+        return Ok(());
+    }
+    Err(SqlError::new("25001", format!("{what} cannot run inside a transaction block")))
+}
+
+/// Gives committed table groups ranges of their own. One that gets none shares its neighbour's.
+pub(super) async fn split_off(server: Arc<Server>, groups: Vec<u32>) {
+    for group in groups {
+        if let Err(error) = server.kv.split_at(&Key::group_start(group)).await {
+            tracing::warn!(%error, group, "a table group has no range of its own yet");
+        }
+    }
+}
+
+/// The newest catalog, once its lock is held.
+pub(super) async fn newest(
+    session: &Session,
+    txn: &dyn KvTransaction,
+    version: u64,
+) -> SqlResult<Arc<catalog::Catalog>> {
+    if let Some(changed) = &session.txn.catalog {
+        return Ok(changed.clone());
+    }
+    let known = session.server.catalog.current().await?;
+    if known.version() == version {
+        return Ok(known);
+    }
+    // First: another change may come as soon as it is loaded, should the lock have been lost.
+    let now = session.server.kv.now().await?;
+    let loaded = catalog_cache::load(txn, ReadAt::Latest).await?;
+    let loaded = loaded.ok_or_else(|| SqlError::internal("the catalog is gone"))?;
+    let loaded = Arc::new(loaded);
+    session.server.catalog.install(loaded.clone(), now);
+    Ok(loaded)
+}
