@@ -24,6 +24,7 @@ mod position;
 
 pub use bind::{bind, constant};
 pub use error::{PlanError, Result};
+pub use parse::lexer::{Tok, Token, tokenize};
 pub use parse::{parse, parse_interruptible, parse_one};
 pub use plan::*;
 

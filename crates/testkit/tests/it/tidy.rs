@@ -54,7 +54,7 @@ fn rust_files(dir: &Path, out: &mut Vec<PathBuf>) {
 fn fenced_libraries_stay_in_their_crates() {
     let fences = [
         ("pgwire", vec!["wire"]),
-        ("sqlparser", vec![]),
+        ("sqlparser", vec!["planner"]),
         ("datafusion", vec!["sql"]),
         ("openraft", vec!["replication"]),
         ("rocksdb", vec!["storage"]),

@@ -1,6 +1,7 @@
 //! Text into statements: a recursive-descent parser of PostgreSQL's grammar.
 //!
 //! ```text
+//! scanner.rs   sqlparser's tokenizer          escapes.rs    escapes in strings
 //! lexer.rs     tokens                         cursor.rs     Parser: looking, expecting, errors, names, lists
 //! types.rs     type names                     expr.rs       expressions, by precedence
 //! call.rs      functions and SQL's own call syntax
@@ -20,11 +21,13 @@ mod call;
 mod create;
 mod cursor;
 mod dml;
+mod escapes;
 mod expr;
 pub(crate) mod lexer;
 mod options;
 mod query;
 mod role;
+mod scanner;
 mod session;
 mod statement;
 mod types;
@@ -36,7 +39,7 @@ use crate::ast::Stmt;
 use crate::error::Result;
 use crate::{Interrupt, Statement};
 use cursor::Parser;
-use lexer::{Tok, tokenize};
+use lexer::{Tok, tokenize, tokenize_interruptible};
 use std::sync::Arc;
 
 /// How deep expressions and queries may nest.
@@ -51,7 +54,7 @@ pub fn parse(sql: &str) -> Result<Vec<Statement>> {
 
 /// As [`parse`], for text that may be long.
 pub fn parse_interruptible(sql: &str, interrupt: Interrupt<'_>) -> Result<Vec<Statement>> {
-    let tokens = tokenize(sql)?;
+    let tokens = tokenize_interruptible(sql, interrupt)?;
     let mut parser = Parser::new(sql, &tokens, interrupt);
     let mut statements = Vec::new();
     loop {

@@ -4,3 +4,4 @@ mod access_paths;
 mod binding;
 mod semantics;
 mod support;
+mod tokens;
