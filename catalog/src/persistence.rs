@@ -13,9 +13,12 @@
 //! /system/catalog/setting/<database>/<role>      list of (name, value)
 //! ```
 //!
-//! Numbers in keys are ten decimal digits, so that keys sort and people can read them. A value is
-//! one byte of format version (1) and then the descriptor as postcard. Every DDL transaction writes
-//! `version`, so DDL is serialised by that key's lock; a node reloads when the value has moved.
+//! Numbers in keys are ten decimal digits, so that keys sort and people can read them. An object's
+//! value is a [`record`]: written as version 2, and also read as version 1 (`version1.rs`). A record
+//! keeps its version until DDL changes its object. Every DDL transaction writes `version`, so DDL is
+//! serialised by that key's lock; a node reloads when the value has moved.
+
+mod version1;
 
 use crate::database::{CommentKey, DatabaseDescriptor, RoleDescriptor, SchemaDescriptor};
 use crate::error::CatalogError;
@@ -24,11 +27,9 @@ use crate::snapshot::{Catalog, SettingScope};
 use crate::table::TableDescriptor;
 use crate::{Oid, Result};
 use core_domain::key::CATALOG_PATH;
-use core_domain::{Key, Span, Value};
+use core_domain::{Key, Span, Value, record};
 use serde::{Serialize, de::DeserializeOwned};
 use std::sync::Arc;
-
-const FORMAT: u8 = 1;
 
 /// An object with a key of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,6 +68,17 @@ pub fn decode_version(value: &[u8]) -> Result<u64> {
     Ok(u64::from_be_bytes(bytes))
 }
 
+/// Reads an object's record, of any version. `T` is the descriptor that `key` names.
+///
+/// # Errors
+/// XX001 if the value is not such a record.
+pub fn decode<T: DeserializeOwned>(key: &Key, value: &[u8]) -> Result<T> {
+    let kind = split_key(key).map_or("", |(kind, _)| kind);
+    let name = format_args!("value of {key}");
+    let current = version1::upgrade(kind, name, value).map_err(CatalogError::corrupt)?;
+    record::decode(name, &current).map_err(CatalogError::corrupt)
+}
+
 impl Catalog {
     /// Builds a catalog from a scan of [`span`], in any order. `None` if there was nothing: the
     /// cluster is new, see `bootstrap::writes`.
@@ -86,9 +98,7 @@ impl Catalog {
 
 fn load_one(catalog: &mut Catalog, key: &Key, value: &[u8]) -> Result<()> {
     let bad_key = || CatalogError::corrupt(format_args!("unexpected key {key}"));
-    let path = std::str::from_utf8(&key.as_slice()[1..]).map_err(|_| bad_key())?;
-    let mut parts = path.strip_prefix(CATALOG_PATH).ok_or_else(bad_key)?.split('/');
-    let kind = parts.next().ok_or_else(bad_key)?;
+    let (kind, parts) = split_key(key).ok_or_else(bad_key)?;
     let numbers: Vec<i64> =
         parts.map(str::parse).collect::<std::result::Result<_, _>>().map_err(|_| bad_key())?;
     match (kind, numbers.as_slice()) {
@@ -180,17 +190,12 @@ pub fn snapshot(catalog: &Catalog) -> Vec<(Key, Value)> {
 }
 
 fn encode<T: Serialize + ?Sized>(value: &T) -> Value {
-    let bytes = postcard::to_extend(value, vec![FORMAT]);
-    bytes.expect("descriptors hold only what postcard can encode, and a Vec grows").into()
+    record::encode(value).into()
 }
 
-fn decode<T: DeserializeOwned>(key: &Key, value: &[u8]) -> Result<T> {
-    match value.split_first() {
-        Some((&FORMAT, body)) => postcard::from_bytes(body)
-            .map_err(|e| CatalogError::corrupt(format_args!("value of {key}: {e}"))),
-        Some((other, _)) => {
-            Err(CatalogError::corrupt(format_args!("value of {key} has unknown format {other}")))
-        }
-        None => Err(CatalogError::corrupt(format_args!("value of {key} is empty"))),
-    }
+/// The kind of object that a catalog key names, and the numbers that follow it.
+fn split_key(key: &Key) -> Option<(&str, impl Iterator<Item = &str>)> {
+    let path = std::str::from_utf8(key.as_slice().get(1..)?).ok()?;
+    let mut parts = path.strip_prefix(CATALOG_PATH)?.split('/');
+    Some((parts.next()?, parts))
 }

@@ -44,6 +44,7 @@ pub struct TableDescriptor {
     pub version: u64,
 }
 
+/// Columns make up most of a stored catalog, so their empty fields are not stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ColumnDescriptor {
     pub id: ColumnId,
@@ -52,14 +53,21 @@ pub struct ColumnDescriptor {
     pub ty: ColumnType,
     pub not_null: bool,
     /// DEFAULT as SQL text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default: Option<String>,
     /// What rows written before `ADD COLUMN ... DEFAULT constant` read as: a value, encoded by
     /// `datum::codec`. Such rows are never rewritten.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(with = "core_domain::record::optional_bytes")]
     pub missing: Option<Vec<u8>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generated: Option<Generated>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity: Option<Identity>,
     /// Sequences that `default` calls `nextval` on; `DROP SEQUENCE` looks here.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub default_sequences: Vec<Oid>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub collation: Option<String>,
 }
 

@@ -4,4 +4,5 @@ mod ddl;
 mod dependencies;
 mod encodings;
 mod fixture;
+mod stored;
 mod system_tables;

@@ -14,11 +14,14 @@
 //! The decision is [`decide`], pure; [`Greeter`] asks around and answers others. A founder that
 //! comes late finds members and *claims* its position, which the cluster grants once: a founder
 //! whose disk was wiped gets a fresh identity instead, because its old replicas voted.
+//!
+//! The answer to a greeting is a [`record`]. A listed node that refuses the greeting, as one of
+//! another format does, may already belong to a cluster, so no cluster is founded while it refuses.
 
-use crate::transport::{Handler, Transport};
+use crate::transport::{Handler, Transport, TransportError};
 use async_trait::async_trait;
 use bytes::Bytes;
-use core_domain::{ClusterId, NodeId};
+use core_domain::{ClusterId, NodeId, record};
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -120,14 +123,32 @@ impl Greeter {
 
     /// One round of greetings to every listed address, then the decision.
     pub async fn step(&self, transport: &dyn Transport) -> Step {
-        let greetings = self.join.iter().map(|address| async move {
-            let answer =
-                transport.call(address, HELLO_SERVICE, Bytes::new(), HELLO_TIMEOUT).await.ok()?;
-            let hello: Hello = postcard::from_bytes(&answer).ok()?;
-            Some((address.clone(), hello))
-        });
-        let heard = futures::future::join_all(greetings).await.into_iter().flatten().collect();
-        decide(self.nonce, &self.join, &heard)
+        let greetings = self.join.iter().map(|address| greet(transport, address));
+        let answers = futures::future::join_all(greetings).await;
+        let (mut heard, mut refusals) = (BTreeMap::new(), Vec::new());
+        for (address, answer) in self.join.iter().zip(answers) {
+            match answer {
+                Ok(hello) => heard.extend(hello.map(|hello| (address.clone(), hello))),
+                Err(reason) => refusals.push(reason),
+            }
+        }
+        match decide(self.nonce, &self.join, &heard) {
+            Step::Found(_) | Step::Wait(_) if !refusals.is_empty() => {
+                Step::Wait(refusals.join("; "))
+            }
+            step => step,
+        }
+    }
+}
+
+/// `None` if the node does not answer; an error if it refuses or its answer is unreadable.
+async fn greet(transport: &dyn Transport, address: &str) -> Result<Option<Hello>, String> {
+    match transport.call(address, HELLO_SERVICE, Bytes::new(), HELLO_TIMEOUT).await {
+        Ok(answer) => record::decode(format_args!("the greeting of {address}"), &answer)
+            .map(Some)
+            .map_err(|error| error.to_string()),
+        Err(refusal @ TransportError::Refused { .. }) => Err(refusal.to_string()),
+        Err(TransportError::Unreachable { .. } | TransportError::TimedOut { .. }) => Ok(None),
     }
 }
 
@@ -139,7 +160,7 @@ impl Handler for Greeter {
             join: self.join.clone(),
             identity: self.identity.read().clone(),
         };
-        postcard::to_stdvec(&hello).map(Bytes::from).map_err(|error| error.to_string())
+        Ok(record::encode(&hello).into())
     }
 }
 

@@ -5,12 +5,13 @@
 //! answers travel in parts, between which the small ones pass (`parts.rs`).
 //!
 //! Each cluster numbers its nodes and ranges from one, and a node may listen where another cluster's did: calls from
-//! one cluster to another are refused.
+//! one cluster to another are refused. So are calls between nodes of different formats (`method.rs`).
 //!
 //! Not here: retries (the caller knows what may be repeated) and ordering between calls.
 
 mod calls;
 mod codec;
+mod method;
 mod parts;
 
 use crate::formation::Identity;
@@ -20,6 +21,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use calls::{CallStream, Kin, SERVICE_HEADER, answer_calls};
 use codec::{Frame, FrameCodec};
+use core_domain::record::FORMAT;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use parking_lot::RwLock;
@@ -37,7 +39,6 @@ use tonic::transport::server::Connected;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status, Streaming};
 
-const PATH: &str = "/shanghai.Node/Calls";
 /// The largest message between nodes: a snapshot chunk or a log batch stays well below.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -184,6 +185,11 @@ fn classify(address: &str, status: &Status) -> TransportError {
         Code::Unavailable if status.message().contains("connect") => {
             unreachable(address, status.message())
         }
+        // Only a node of format 1 does not know the method.
+        Code::Unimplemented => {
+            let reason = method::mismatch(method::UNNUMBERED_FORMAT, FORMAT);
+            TransportError::Refused { address: address.into(), reason }
+        }
         _ => lost(address),
     }
 }
@@ -224,11 +230,12 @@ impl tonic::codegen::Service<http::Request<Body>> for NodeService {
     }
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        let method = CallsMethod(self.clone());
+        let service = self.clone();
         Box::pin(async move {
-            if request.uri().path() != PATH {
+            let Some(caller_format) = method::format_of(request.uri().path()) else {
                 return Ok(Status::unimplemented("no such method").into_http());
-            }
+            };
+            let method = CallsMethod { service, caller_format };
             let mut grpc = tonic::server::Grpc::new(FrameCodec)
                 .max_decoding_message_size(MESSAGE_BYTES_MAX)
                 .max_encoding_message_size(MESSAGE_BYTES_MAX);
@@ -237,7 +244,10 @@ impl tonic::codegen::Service<http::Request<Body>> for NodeService {
     }
 }
 
-struct CallsMethod(NodeService);
+struct CallsMethod {
+    service: NodeService,
+    caller_format: u32,
+}
 
 impl tonic::server::StreamingService<Frame> for CallsMethod {
     type Response = Frame;
@@ -250,10 +260,22 @@ impl tonic::server::StreamingService<Frame> for CallsMethod {
             return std::future::ready(Err(Status::invalid_argument("calls of no service")));
         };
         let caller = Kin::read(request.metadata());
-        let NodeService { handlers, kin, stopping } = self.0.clone();
+        let NodeService { handlers, kin, stopping } = self.service.clone();
+        let caller_format = self.caller_format;
+        if caller_format != FORMAT {
+            let reason = method::mismatch(FORMAT, caller_format);
+            tracing::warn!(%service, "refusing calls: {reason}");
+        }
+        let refusal = move || match caller_format {
+            FORMAT if caller.is_foreign_to(&kin.read()) => {
+                Some("this node is of another cluster".to_owned())
+            }
+            FORMAT => None,
+            other => Some(method::mismatch(FORMAT, other)),
+        };
         let window = request.extensions().get::<Arc<Window>>().cloned().unwrap_or_default();
         let calls = request.into_inner();
-        let answers = answer_calls(service, handlers, (caller, kin), calls, window, stopping);
+        let answers = answer_calls(service, handlers, refusal, calls, window, stopping);
         std::future::ready(Ok(Response::new(Box::pin(answers))))
     }
 }

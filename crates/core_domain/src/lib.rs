@@ -11,6 +11,7 @@
 //! handoff.rs      Hint: provisional writes
 //! write_buffer.rs WriteBuffer: a running transaction's own writes, pure
 //! read_set.rs     ReadSet: what a serializable transaction has read, pure
+//! record.rs       the encoding of records that gain fields; the data format's number
 //! error.rs        KvError, classified by what the caller can do
 //! node.rs         NodeState, Locality, ReplicationMode
 //! event.rs        DomainEvent, EventBus: what nodes tell each other
@@ -31,6 +32,7 @@ pub mod kv;
 pub mod node;
 pub mod planted;
 pub mod read_set;
+pub mod record;
 pub mod time;
 pub mod token;
 pub mod write_buffer;

@@ -1,14 +1,19 @@
 //! Who this node is, and whose, kept in its engine's `local` family.
 //!
 //! ```text
-//! identity    version (1), postcard of `Saved`
-//! cluster     version (1), postcard of `ClusterRecord`, once the node is registered there
-//! others      version (1), postcard of `Others`
+//! identity    `Saved`
+//! cluster     `ClusterRecord`, once the node is registered there
+//! others      `Others`
 //! ```
+//!
+//! Each is a [`record`]. Every start rewrites `identity` before it writes any other record. A binary
+//! of format 1, which does not know the directory's format file, stops when it reads that.
 
 use crate::registry::ClusterRecord;
-use anyhow::{Context, Result, bail};
+use crate::version1;
+use anyhow::Result;
 use cluster::Identity;
+use core_domain::record;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use storage::{Cf, Engine, EngineReader, WriteBatch};
@@ -16,7 +21,6 @@ use storage::{Cf, Engine, EngineReader, WriteBatch};
 const KEY: &str = "identity";
 const CLUSTER_KEY: &str = "cluster";
 const OTHERS_KEY: &str = "others";
-const FORMAT: u8 = 1;
 /// There if the node is to leave the cluster for good.
 const DECOMMISSIONED_KEY: &[u8] = b"decommissioned";
 
@@ -38,7 +42,7 @@ pub struct Others {
 }
 
 pub fn load_others(engine: &dyn EngineReader) -> Result<Others> {
-    Ok(read(engine, OTHERS_KEY)?.unwrap_or_default())
+    Ok(read::<version1::Others, _>(engine, OTHERS_KEY)?.unwrap_or_default())
 }
 
 /// Durable when it returns.
@@ -47,7 +51,7 @@ pub fn save_others(engine: &dyn Engine, others: &Others) -> Result<()> {
 }
 
 pub fn load(engine: &dyn EngineReader) -> Result<Option<Saved>> {
-    read(engine, KEY)
+    read::<version1::Saved, _>(engine, KEY)
 }
 
 /// Durable when it returns.
@@ -57,7 +61,7 @@ pub fn save(engine: &dyn Engine, saved: &Saved) -> Result<()> {
 
 /// With it, the node needs nobody to start again.
 pub fn load_cluster(engine: &dyn Engine) -> Result<Option<ClusterRecord>> {
-    read(engine, CLUSTER_KEY)
+    read::<version1::ClusterRecord, _>(engine, CLUSTER_KEY)
 }
 
 /// Durable when it returns.
@@ -65,25 +69,20 @@ pub fn save_cluster(engine: &dyn Engine, record: &ClusterRecord) -> Result<()> {
     write(engine, CLUSTER_KEY, record)
 }
 
-fn read<T: DeserializeOwned>(engine: &dyn EngineReader, key: &str) -> Result<Option<T>> {
+/// `V1` is the layout that `T` had in version 1.
+fn read<V1, T>(engine: &dyn EngineReader, key: &str) -> Result<Option<T>>
+where
+    V1: Serialize + DeserializeOwned,
+    T: DeserializeOwned,
+{
     let Some(bytes) = engine.get(Cf::Local, key.as_bytes())? else { return Ok(None) };
-    match bytes.split_first() {
-        Some((&FORMAT, body)) => {
-            let record = postcard::from_bytes::<T>(body);
-            record.with_context(|| format!("this node's record {key:?}")).map(Some)
-        }
-        Some((format, _)) => {
-            bail!("this node's record {key:?} has format {format}, which is not known here")
-        }
-        None => bail!("this node's record {key:?} is empty"),
-    }
+    let name = format_args!("this node's record {key:?}");
+    Ok(Some(record::decode(name, &record::upgrade::<V1>(name, &bytes)?)?))
 }
 
-fn write<T: Serialize>(engine: &dyn Engine, key: &'static str, record: &T) -> Result<()> {
-    let mut bytes = vec![FORMAT];
-    bytes.extend(postcard::to_stdvec(record)?);
+fn write<T: Serialize>(engine: &dyn Engine, key: &'static str, value: &T) -> Result<()> {
     let mut batch = WriteBatch::new();
-    batch.put(Cf::Local, key, bytes);
+    batch.put(Cf::Local, key, record::encode(value));
     Ok(engine.write(batch, true)?)
 }
 

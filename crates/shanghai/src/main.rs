@@ -5,10 +5,12 @@
 //! node.rs       one node: from an empty directory to SQL and back to a clean end
 //! budget.rs     memory and file descriptors, divided between their users
 //! data_dir.rs   the directory's permissions; what follows from lost writes
+//! format.rs     the directory's format number
 //! identity.rs   who this node is, on disk
 //! decommission.rs  a node leaves for good
 //! registry.rs   the cluster's register of nodes, and how empty nodes get an identity
 //! spill.rs      the directory for queries' temporary files
+//! version1.rs   how format 1 stored the identity and the registry
 //! view.rs       what the node tells of its cluster: virtual tables and metrics
 //! watch.rs      what the node sees happen, for shanghai.events
 //! ```
@@ -17,10 +19,12 @@ mod budget;
 mod config;
 mod data_dir;
 mod decommission;
+mod format;
 mod identity;
 mod node;
 mod registry;
 mod spill;
+mod version1;
 mod view;
 mod watch;
 

@@ -9,14 +9,18 @@
 //! An empty node asks any member for an identity (service `join`). A founder that comes late is
 //! given its own position, unless a node has registered under it: then its disk was wiped, its old
 //! replicas have voted, and it gets a fresh id.
+//!
+//! The two records, the join request and its answer are encoded as a [`record`]. The counter is a
+//! bare postcard `u64`, which the transaction coordinator also reads.
 
-use anyhow::{Context, Result, anyhow};
+use crate::version1;
+use anyhow::{Result, anyhow};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{Handler, Identity, Transport};
 use core_domain::{
     ClusterId, Key, KvError, KvStore, KvTransaction, LockMode, LockedValue, NodeId, ScanOptions,
-    Span, TokenKey, TxnOptions, WaitPolicy, next_node_key,
+    Span, TokenKey, TxnOptions, Value, WaitPolicy, next_node_key, record,
 };
 use futures::future::BoxFuture;
 use serde::de::DeserializeOwned;
@@ -48,6 +52,44 @@ pub struct NodeRecord {
 #[derive(Serialize, Deserialize)]
 struct JoinRequest {
     address: String,
+}
+
+/// A value in the registry.
+pub trait Entry: Sized {
+    fn encode(&self) -> Value;
+    fn decode(key: &Key, value: &[u8]) -> Result<Self, KvError>;
+}
+
+impl Entry for ClusterRecord {
+    fn encode(&self) -> Value {
+        record::encode(self).into()
+    }
+
+    fn decode(key: &Key, value: &[u8]) -> Result<Self, KvError> {
+        decode_record::<version1::ClusterRecord, _>(key, value)
+    }
+}
+
+impl Entry for NodeRecord {
+    fn encode(&self) -> Value {
+        record::encode(self).into()
+    }
+
+    fn decode(key: &Key, value: &[u8]) -> Result<Self, KvError> {
+        decode_record::<version1::NodeRecord, _>(key, value)
+    }
+}
+
+/// The node counter.
+impl Entry for u64 {
+    fn encode(&self) -> Value {
+        postcard::to_stdvec(self).expect("a number encodes into memory").into()
+    }
+
+    fn decode(key: &Key, value: &[u8]) -> Result<Self, KvError> {
+        let decoded = postcard::from_bytes(value);
+        decoded.map_err(|error| KvError::Corruption(format!("value of {key}: {error}")))
+    }
 }
 
 fn cluster_key() -> Key {
@@ -101,7 +143,7 @@ pub async fn addresses(kv: &dyn KvStore) -> Result<Vec<String>> {
         let nodes = Span::new(first.clone(), end.clone());
         Box::pin(async move {
             let page = txn.scan(&nodes, ScanOptions::default()).await?;
-            let records = page.rows.iter().map(|(_, value)| decode::<NodeRecord>(value));
+            let records = page.rows.iter().map(|(key, value)| NodeRecord::decode(key, value));
             records.map(|record| Ok(record?.address)).collect()
         })
     })
@@ -118,9 +160,9 @@ pub struct JoinService {
 impl Handler for JoinService {
     async fn handle(&self, payload: Bytes) -> Result<Bytes, String> {
         let request: JoinRequest =
-            postcard::from_bytes(&payload).map_err(|error| error.to_string())?;
+            record::decode("the join request", &payload).map_err(|error| error.to_string())?;
         let identity = self.admit(&request).await.map_err(|error| format!("{error:#}"))?;
-        postcard::to_stdvec(&identity).map(Bytes::from).map_err(|error| error.to_string())
+        Ok(record::encode(&identity).into())
     }
 }
 
@@ -159,9 +201,9 @@ impl JoinService {
 /// Asks a member for an identity.
 pub async fn ask_to_join(transport: &dyn Transport, via: &str) -> Result<Identity> {
     let request = JoinRequest { address: transport.local_address().to_owned() };
-    let payload = postcard::to_stdvec(&request)?.into();
+    let payload = record::encode(&request).into();
     let answer = transport.call(via, JOIN_SERVICE, payload, JOIN_TIMEOUT).await?;
-    postcard::from_bytes(&answer).context("the member's answer")
+    Ok(record::decode("the answer to the join request", &answer)?)
 }
 
 /// Whether the cluster had no majority to answer with.
@@ -208,14 +250,11 @@ async fn in_transaction<T>(
 }
 
 /// Locks a key and reads its newest value.
-async fn read_locked<T: DeserializeOwned>(
-    txn: &dyn KvTransaction,
-    key: &Key,
-) -> Result<Option<T>, KvError> {
+async fn read_locked<T: Entry>(txn: &dyn KvTransaction, key: &Key) -> Result<Option<T>, KvError> {
     let locked =
         txn.lock(std::slice::from_ref(key), LockMode::Exclusive, WaitPolicy::Wait(None)).await?;
     match locked.into_iter().next() {
-        Some(LockedValue::Locked { value: Some(value), .. }) => decode(&value).map(Some),
+        Some(LockedValue::Locked { value: Some(value), .. }) => T::decode(key, &value).map(Some),
         Some(LockedValue::Locked { value: None, .. }) => Ok(None),
         Some(LockedValue::Skipped) | None => {
             Err(KvError::Internal("a lock was asked for and not answered".into()))
@@ -223,13 +262,22 @@ async fn read_locked<T: DeserializeOwned>(
     }
 }
 
-fn decode<T: DeserializeOwned>(value: &[u8]) -> Result<T, KvError> {
-    postcard::from_bytes(value).map_err(|error| KvError::Corruption(error.to_string()))
+/// `V1` is the layout that `T` had in version 1, where registry records had no version byte. None of
+/// them begins with the byte 2: a node's begins with the length of a socket address, at least 6, and
+/// the cluster's with the varint of a random 128-bit id, whose first byte has its high bit set.
+fn decode_record<V1, T>(key: &Key, value: &[u8]) -> Result<T, KvError>
+where
+    V1: Serialize + DeserializeOwned,
+    T: DeserializeOwned,
+{
+    let name = format_args!("value of {key}");
+    record::upgrade_unversioned::<V1>(name, value)
+        .and_then(|current| record::decode(name, &current))
+        .map_err(|error| KvError::Corruption(error.to_string()))
 }
 
-fn write<T: Serialize>(txn: &dyn KvTransaction, key: Key, value: &T) -> Result<(), KvError> {
-    let bytes = postcard::to_stdvec(value).map_err(|error| KvError::Internal(error.to_string()))?;
-    txn.put(key, bytes.into())
+fn write(txn: &dyn KvTransaction, key: Key, value: &impl Entry) -> Result<(), KvError> {
+    txn.put(key, value.encode())
 }
 
 #[cfg(test)]

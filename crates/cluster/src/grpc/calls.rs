@@ -10,13 +10,13 @@
 
 use super::codec::{Frame, FrameCodec, HEAD_BYTES, Kind};
 use super::parts::{Incoming, Outgoing, Window};
-use super::{Handlers, MESSAGE_BYTES_MAX, PATH, classify, lost, unreachable};
+use super::{Handlers, MESSAGE_BYTES_MAX, classify, lost, method, unreachable};
 use crate::formation::Identity;
 use crate::transport::TransportError;
 use bytes::Bytes;
 use core_domain::ClusterId;
 use futures::{FutureExt, Stream, StreamExt};
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -25,7 +25,6 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
-use tonic::codegen::http::uri::PathAndQuery;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
@@ -55,7 +54,7 @@ impl Kin {
     }
 
     /// Whether the two are certainly of different clusters.
-    fn is_foreign_to(&self, other: &Self) -> bool {
+    pub fn is_foreign_to(&self, other: &Self) -> bool {
         self.cluster.is_some_and(|id| other.cluster.is_some_and(|theirs| theirs != id))
             || self.founders.is_some()
                 && other.founders.is_some()
@@ -241,7 +240,7 @@ async fn open(
     let mut request = Request::new(calls);
     request.metadata_mut().insert(SERVICE_HEADER, MetadataValue::from_static(service));
     kin.write(request.metadata_mut());
-    let path = PathAndQuery::from_static(PATH);
+    let path = method::path();
     let response = grpc.streaming(request, path, FrameCodec).await;
     response.map(Response::into_inner).map_err(|status| classify(address, &status))
 }
@@ -290,10 +289,11 @@ fn received<T>(mut queue: mpsc::UnboundedReceiver<T>) -> impl Stream<Item = T> {
 }
 
 /// The answering end: answers to what comes in, each as soon as it is there. `own` may yet become known.
+/// `refusal` is asked at each call; a call that it gives a reason for reaches no handler.
 pub(super) fn answer_calls(
     service: Arc<str>,
     handlers: Handlers,
-    (caller, own): (Kin, Arc<RwLock<Kin>>),
+    refusal: impl Fn() -> Option<String> + Send + Sync + 'static,
     mut calls: Streaming<Frame>,
     window: Arc<Window>,
     stopping: CancellationToken,
@@ -307,12 +307,12 @@ pub(super) fn answer_calls(
                 Kind::Part if parts.add(call, &payload) => answers.signal(call, Kind::Received),
                 Kind::Part => return,
                 Kind::Received => answers.acknowledge(),
-                Kind::Call if caller.is_foreign_to(&own.read()) => {
-                    parts.retain(|other| other != call);
-                    let reason = "this node is of another cluster".into();
-                    answers.send(call, Kind::Refusal, reason).await;
-                }
                 Kind::Call => {
+                    if let Some(reason) = refusal() {
+                        parts.retain(|other| other != call);
+                        answers.send(call, Kind::Refusal, reason.into()).await;
+                        continue;
+                    }
                     let payload = parts.complete(call, payload);
                     let answering = answer(service.clone(), handlers.clone(), payload);
                     let answers = answers.clone();

@@ -1,0 +1,3 @@
+//! The cluster crate through its public interface.
+
+mod handshake;

@@ -1,0 +1,176 @@
+//! The stored directories of `tests/data` open with all of their data, and a directory of a later
+//! format is refused.
+
+use crate::consistency::until;
+use crate::{binary, file, node};
+use core_domain::record::FORMAT;
+use std::collections::BTreeMap;
+use std::fs::{self, Permissions};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, SystemTime};
+use testkit::{Network, NodeProcess, Server, psql, psql_file};
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+const FORMAT_FILE: &str = "engine/FORMAT";
+/// The RPC port that the stored nodes had.
+const STORED_RPC_PORT: u16 = 5434;
+
+fn archives() -> Vec<PathBuf> {
+    let entries = fs::read_dir(file("tests/data")).unwrap().map(|entry| entry.unwrap().path());
+    entries.filter(|path| path.extension() == Some("xz".as_ref())).collect()
+}
+
+/// A node on a copy of a stored directory, not yet started.
+fn unpack(archive: &Path) -> NodeProcess {
+    let mut node = NodeProcess::new(binary(), Vec::new(), &[]);
+    node.rpc_port = STORED_RPC_PORT;
+    let mut tar = Command::new("tar");
+    tar.args(["--no-same-owner", "-xf"]).arg(archive);
+    assert!(tar.current_dir(node.data_dir().parent().unwrap()).status().unwrap().success());
+    node
+}
+
+/// Runs `test` on each stored directory. A stored node dials the address that it had, so each gets a
+/// network namespace of its own.
+fn for_each_stored_node(test: impl Fn(NodeProcess) + Sync) {
+    let archives = archives();
+    assert!(!archives.is_empty());
+    for archive in archives {
+        println!("{}", archive.display());
+        Network::new(1).inside(0, || test(unpack(&archive)));
+    }
+}
+
+fn start(node: &mut NodeProcess) {
+    node.start();
+    node.wait_ready();
+}
+
+fn recorded_format(node: &NodeProcess) -> Option<u32> {
+    let text = fs::read_to_string(node.data_dir().join(FORMAT_FILE)).ok()?;
+    Some(text.trim().parse().unwrap())
+}
+
+fn assert_passes_check(server: &Server) {
+    let (output, errors) = psql_file(server, &file("tests/data/check.sql"), &["-At"]);
+    assert_eq!(errors, "");
+    assert_eq!(output, fs::read_to_string(file("tests/data/check.out")).unwrap());
+}
+
+#[test]
+fn stored_directories_open_whole_and_survive_ddl_and_restarts() {
+    for_each_stored_node(|mut node| {
+        // What a crash in the middle of an upgrade leaves.
+        fs::write(node.data_dir().join("engine/FORMAT.partial"), "").unwrap();
+        start(&mut node);
+        assert_eq!(recorded_format(&node), Some(FORMAT));
+        node.kill9();
+        start(&mut node);
+        assert_passes_check(&node.server());
+
+        let shop = node.server().with_database("shop");
+        let run = |sql: &str| psql(&shop, sql).trim().to_owned();
+        let before = run("SELECT txid_current()");
+        run("ALTER TABLE stock ADD COLUMN unit text DEFAULT 'kg';
+             ALTER TABLE sales.customers ADD COLUMN note text;
+             CREATE INDEX orders_by_total ON sales.orders (total);
+             ALTER SEQUENCE tickets RESTART WITH 7000;
+             ALTER VIEW sales.spent RENAME TO totals;
+             ALTER ROLE clerk CREATEDB;
+             ALTER TABLE kinds DROP COLUMN t;
+             DELETE FROM kinds;
+             DROP TABLE no_key");
+        node.kill9();
+        start(&mut node);
+        assert_eq!(run("SELECT * FROM stock"), "1|10|kg");
+        assert_eq!(run("SELECT count(*), min(tier) FROM sales.customers"), "196|basic");
+        assert_eq!(run("SELECT nextval('tickets')"), "7000");
+        assert_eq!(run("SELECT max(total) FROM sales.totals"), "8985");
+        let settings = "SELECT setconfig FROM pg_db_role_setting";
+        assert_eq!(run(settings), "{consistency=causal}");
+        // The rewritten descriptor of orders still cascades.
+        run("DELETE FROM sales.customers WHERE id = 8");
+        assert_eq!(run("SELECT count(*) FROM sales.orders WHERE customer = 8"), "0");
+        // A read of the past compares the stored descriptor with the rewritten one.
+        assert_eq!(run(&format!("SELECT min(s) FROM kinds AS OF SYSTEM TIME '{before}'")), "-7");
+
+        assert!(node.terminate(TIMEOUT).success());
+        node.start_with(&[], &["--auth", "scram-sha-256"]);
+        node.wait_ready();
+        let clerk = Server { user: "clerk".into(), ..shop.clone() };
+        for (password, is_accepted) in [("secret", true), ("wrong", false)] {
+            let mut login = clerk.command("psql");
+            login.env("PGPASSWORD", password).args(["-Xc", "SELECT 1"]);
+            assert_eq!(login.output().unwrap().status.success(), is_accepted, "{password}");
+        }
+    });
+}
+
+#[test]
+fn a_new_node_joins_a_stored_cluster() {
+    for_each_stored_node(|mut stored| {
+        start(&mut stored);
+        let mut new = NodeProcess::new(binary(), vec![STORED_RPC_PORT], &[]);
+        start(&mut new);
+        let live =
+            "SELECT array_agg(node_id ORDER BY node_id) FROM shanghai.nodes WHERE state = 'live'";
+        until("both nodes are live", &new.server(), live, |nodes| nodes == "{1,2}");
+        let stock = "SELECT n FROM stock";
+        until("the stock is read", &new.server().with_database("shop"), stock, |n| n == "10");
+        // A node that cannot read another's registry entry only logs it.
+        for log in [stored.log(), new.log()] {
+            assert!(!log.contains("is malformed"), "{log}");
+        }
+    });
+}
+
+/// Each path under `path`, with its permissions, time of modification and a hash of its contents.
+fn listing(path: &Path) -> BTreeMap<PathBuf, (u32, SystemTime, u64)> {
+    let metadata = fs::metadata(path).unwrap();
+    let (mut entries, mut hasher) = (BTreeMap::new(), DefaultHasher::new());
+    if metadata.is_dir() {
+        entries.extend(fs::read_dir(path).unwrap().flat_map(|e| listing(&e.unwrap().path())));
+    } else {
+        fs::read(path).unwrap().hash(&mut hasher);
+    }
+    let entry = (metadata.permissions().mode(), metadata.modified().unwrap(), hasher.finish());
+    entries.insert(path.to_owned(), entry);
+    entries
+}
+
+#[test]
+fn a_later_or_unreadable_format_is_refused_and_the_directory_is_untouched() {
+    let mut node = node();
+    assert_eq!(recorded_format(&node), Some(FORMAT));
+    psql(&node.server(), "CREATE TABLE t AS SELECT 1 AS a");
+    node.kill9();
+    // A normal start would undo each of these.
+    let dir = node.data_dir();
+    for name in ["engine/LOCK", "engine/BALLAST", "sql.crt", "sql.key"] {
+        fs::remove_file(dir.join(name)).ok();
+    }
+    fs::write(dir.join("spill/run"), "left over").unwrap();
+    fs::set_permissions(&dir, Permissions::from_mode(0o755)).unwrap();
+
+    let later = FORMAT + 1;
+    let too_new = format!("it has format {later}, and this release reads formats 1 to {FORMAT}");
+    let unreadable = "FORMAT does not hold a format number";
+    for (text, message) in
+        [(&*format!("{later}\n"), &*too_new), ("", unreadable), ("two", unreadable)]
+    {
+        fs::write(dir.join(FORMAT_FILE), text).unwrap();
+        let (before, logged) = (listing(&dir), node.log().len());
+        node.start();
+        assert_eq!(node.wait_for_exit(TIMEOUT).code(), Some(1));
+        let said = node.log().split_off(logged);
+        assert!(said.contains(message) && said.contains(dir.to_str().unwrap()), "{said}");
+        assert_eq!(listing(&dir), before);
+    }
+
+    fs::write(dir.join(FORMAT_FILE), FORMAT.to_string()).unwrap();
+    start(&mut node);
+    assert_eq!(psql(&node.server(), "SELECT a FROM t").trim(), "1");
+}
