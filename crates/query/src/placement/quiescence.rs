@@ -35,7 +35,7 @@
 //! ever. The system range never rests, since everybody draws from it.
 
 use crate::txn::coordinator::Shared;
-use core_domain::{NodeId, RangeId, Timestamp};
+use core_domain::{LogSequenceNumber, NodeId, RangeId, Timestamp};
 use parking_lot::Mutex;
 use replication::evaluate::Group;
 use replication::{Leadership, Replica, Resting, SYSTEM_RANGE, Word};
@@ -143,7 +143,7 @@ impl Roster {
 }
 
 /// Requests for a range and entries of its log, so far.
-type Activity = (u64, u64);
+type Activity = (u64, LogSequenceNumber);
 
 /// Since when the ranges that could rest have done nothing.
 #[derive(Default)]
@@ -321,8 +321,10 @@ mod tests {
         const NONE: [u64; 0] = [];
         let start = Instant::now();
         let mut idle = Idle::default();
-        let mut look = |seconds, awake: &[(u64, Activity)]| {
-            let awake = awake.iter().map(|(range, activity)| (RangeId(*range), *activity));
+        let mut look = |seconds, awake: &[(u64, (u64, u64))]| {
+            let awake = awake.iter().map(|&(range, (requests, applied))| {
+                (RangeId(range), (requests, LogSequenceNumber(applied)))
+            });
             let after = Duration::from_secs(5);
             let found = idle.look(awake, start + Duration::from_secs(seconds), after);
             let mut found: Vec<u64> = found.into_iter().map(|range| range.0).collect();
@@ -338,7 +340,7 @@ mod tests {
 
     fn resting(range: u64, since: u64) -> Resting {
         let (range, since) = (RangeId(range), Timestamp(since));
-        Resting { range, leader: ReplicaId(1), term: 1, index: 9, since }
+        Resting { range, leader: ReplicaId(1), term: 1, index: LogSequenceNumber(9), since }
     }
 
     const HERE: NodeId = NodeId(1);

@@ -7,8 +7,8 @@ use crate::support::*;
 use async_trait::async_trait;
 use core_domain::planted::{PlantedBug, plant};
 use core_domain::{
-    IsolationLevel, Key, KvResult, KvStore, KvTransaction, LockMode, LockedValue, NodeId, RangeId,
-    ReadAt, Timestamp, TxnId, TxnOptions, Value,
+    IsolationLevel, Key, KvResult, KvStore, KvTransaction, LockMode, LockedValue,
+    LogSequenceNumber, NodeId, RangeId, ReadAt, Timestamp, TxnId, TxnOptions, Value,
 };
 use query::GcTuning;
 use replication::evaluate::{Group, Outcome as Decided, RangeRequest, RangeResponse, Write};
@@ -155,7 +155,7 @@ impl Group for Held {
     fn leadership(&self) -> Leadership {
         self.inner.leadership()
     }
-    fn applied_index(&self) -> u64 {
+    fn applied_index(&self) -> LogSequenceNumber {
         self.inner.applied_index()
     }
     fn contents(&self) -> Option<u64> {

@@ -5,7 +5,7 @@ use crate::range::command::{Applied, Command};
 use crate::range::descriptor::{RangeDescriptor, ReplicaPlace};
 use crate::range::replica::{Leadership, Replica};
 use async_trait::async_trait;
-use core_domain::{RangeId, Timestamp};
+use core_domain::{LogSequenceNumber, RangeId, Timestamp};
 use std::sync::Arc;
 use tokio::sync::OwnedRwLockReadGuard;
 
@@ -19,7 +19,7 @@ pub trait Group: Send + Sync + 'static {
     fn descriptor(&self) -> Arc<RangeDescriptor>;
     fn leadership(&self) -> Leadership;
     /// Entries up to here are applied here.
-    fn applied_index(&self) -> u64;
+    fn applied_index(&self) -> LogSequenceNumber;
     /// Another value means that the replica's data may have been replaced in between, other than by its
     /// log; `None`: they are being replaced, or are gone.
     fn contents(&self) -> Option<u64>;
@@ -63,7 +63,7 @@ impl Group for Replica {
         Replica::leadership(self)
     }
 
-    fn applied_index(&self) -> u64 {
+    fn applied_index(&self) -> LogSequenceNumber {
         Replica::applied_index(self)
     }
 

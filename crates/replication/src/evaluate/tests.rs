@@ -13,7 +13,9 @@ use super::*;
 use crate::range::command::{Applied, Body, Command};
 use crate::range::descriptor::{ReplicaPlace, SYSTEM_RANGE};
 use crate::range::replica::Leadership;
-use core_domain::{Generation, LockMode, LockedValue, NodeId, SystemClock, TxnId, WaitPolicy};
+use core_domain::{
+    Generation, LockMode, LockedValue, LogSequenceNumber, NodeId, SystemClock, TxnId, WaitPolicy,
+};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use storage::{CrashEngine, WriteBatch};
 use tokio::sync::Semaphore;
@@ -83,8 +85,8 @@ impl Group for FakeGroup {
         }
     }
 
-    fn applied_index(&self) -> u64 {
-        self.entries.load(Ordering::SeqCst)
+    fn applied_index(&self) -> LogSequenceNumber {
+        LogSequenceNumber(self.entries.load(Ordering::SeqCst))
     }
 
     fn contents(&self) -> Option<u64> {

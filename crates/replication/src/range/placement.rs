@@ -19,7 +19,7 @@ use crate::range::command::{Body, Command};
 use crate::range::descriptor::{RangeDescriptor, ReplicaPlace, ReplicaRole};
 use crate::range::replica::{Leadership, Replica, has_nearly_all};
 use cluster::Peer;
-use core_domain::{Generation, NodeId, NodeState, ReplicaId};
+use core_domain::{Generation, LogSequenceNumber, NodeId, NodeState, ReplicaId};
 use openraft::{ChangeMembers, LogIdOptionExt, ServerState};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -356,7 +356,8 @@ impl Replica {
     }
 
     /// Forgets log entries up to `upto`, which are applied.
-    pub(crate) async fn purge_log(&self, upto: u64) -> Result<()> {
+    pub(crate) async fn purge_log(&self, upto: LogSequenceNumber) -> Result<()> {
+        let upto = upto.0;
         let running = self.running();
         let trigger = running.raft.trigger();
         trigger.snapshot().await.map_err(|fatal| self.stopped(fatal))?;

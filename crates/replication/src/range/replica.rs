@@ -18,7 +18,7 @@ use crate::range::descriptor::{RangeDescriptor, ReplicaPlace, ReplicaRole};
 use crate::range::rebuild::{self, Standing};
 use crate::range::store::Tuning;
 use core_domain::planted::{PlantedBug, is_planted};
-use core_domain::{NodeId, RangeId, ReplicaId};
+use core_domain::{LogSequenceNumber, NodeId, RangeId, ReplicaId};
 use mirror::{Mirror, Watched};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader, RaftError};
@@ -132,8 +132,8 @@ impl Replica {
         self.running.read().machine.descriptor()
     }
 
-    pub fn applied_index(&self) -> u64 {
-        self.running.read().machine.applied().map_or(0, |applied| applied.index)
+    pub fn applied_index(&self) -> LogSequenceNumber {
+        LogSequenceNumber(self.running.read().machine.applied().map_or(0, |applied| applied.index))
     }
 
     pub(crate) fn contents(&self) -> Option<u64> {
@@ -207,7 +207,7 @@ impl Replica {
 
     /// Lets followers know at once what is committed.
     pub fn hurry_followers(&self) {
-        self.running().wanted.send_replace(self.applied_index());
+        self.running().wanted.send_replace(self.applied_index().0);
     }
 
     /// Replicates a command; answers once it is applied here.

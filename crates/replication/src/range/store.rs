@@ -22,7 +22,7 @@ use crate::range::rebuild::{self, Rebuilds};
 use crate::range::replica::{Leadership, Replica};
 use bytes::Bytes;
 use cluster::{Peer, Transport};
-use core_domain::{Key, NodeId, NodeState, RangeId, ReplicaId, Span};
+use core_domain::{Key, LogSequenceNumber, NodeId, NodeState, RangeId, ReplicaId, Span};
 use futures::StreamExt;
 use openraft::LogIdOptionExt;
 use parking_lot::{Mutex, RwLock};
@@ -620,7 +620,7 @@ impl Store {
             }
             let applied: Option<LogId> = running.machine.applied();
             let upto = running.log.purged().next_index() + held / 4 * 3;
-            let upto = upto.min(applied.index().unwrap_or(0));
+            let upto = LogSequenceNumber(upto.min(applied.index().unwrap_or(0)));
             if let Err(error) = replica.purge_log(upto).await {
                 tracing::info!(range = %replica.range(), %error, "the log is not purged yet");
             }
@@ -658,14 +658,14 @@ async fn keep_house(store: Weak<Store>, mut events: mpsc::UnboundedReceiver<Host
 
 /// A replica that was removed while it was away may know nobody who could tell it.
 async fn ask_in_doubt(store: Weak<Store>) {
-    let mut before: HashMap<RangeId, u64> = HashMap::new();
+    let mut before: HashMap<RangeId, LogSequenceNumber> = HashMap::new();
     while let Some(doubt_after) = store.upgrade().map(|store| store.tuning.doubt_after) {
         tokio::time::sleep(doubt_after).await;
         let Some(store) = store.upgrade() else { return };
         let mut followers = store.groups();
         followers.retain(|r| r.leadership() == Leadership::Follower && !r.is_at_rest());
         let now = followers.iter().map(|replica| (replica.range(), replica.applied_index()));
-        let now: HashMap<RangeId, u64> = now.collect();
+        let now: HashMap<RangeId, LogSequenceNumber> = now.collect();
         followers.retain(|replica| before.get(&replica.range()) == now.get(&replica.range()));
         let asking = followers.iter().map(|replica| async move {
             replica.ask_whether_it_belongs().await;

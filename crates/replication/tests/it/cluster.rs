@@ -261,7 +261,7 @@ async fn a_node_that_missed_a_split_gets_the_right_half_after_the_log_was_purged
     cluster.kill(away, 7).await;
     let right = RangeId(2);
     assert_eq!(leader.split(Key::from(&b"m"[..]), right).await, Ok(Applied::Ok));
-    let split_at = leader.applied_index();
+    let split_at = leader.applied_index().0;
     for n in 0..200 {
         cluster.put(RANGE, &format!("b/{n}"), "v").await;
     }

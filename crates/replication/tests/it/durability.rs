@@ -2,7 +2,7 @@
 
 use crate::support::{RANGE, contents, eventually, get, put, single};
 use cluster::MemoryNetwork;
-use core_domain::Span;
+use core_domain::{LogSequenceNumber, Span};
 use parking_lot::Mutex;
 use replication::{Applied, Leadership, LogTrace, Store};
 use std::path::Path;
@@ -68,10 +68,10 @@ struct Recorder(Mutex<Vec<Event>>);
 struct Tracer(Arc<Recorder>);
 
 impl LogTrace for Tracer {
-    fn written(&self, _: core_domain::RangeId, index: u64) {
+    fn written(&self, _: core_domain::RangeId, LogSequenceNumber(index): LogSequenceNumber) {
         self.0.0.lock().push(Event::Written(index));
     }
-    fn acknowledging(&self, _: core_domain::RangeId, index: u64) {
+    fn acknowledging(&self, _: core_domain::RangeId, LogSequenceNumber(index): LogSequenceNumber) {
         self.0.0.lock().push(Event::Acknowledged(index));
     }
     fn disk_failed(&self, error: &StorageError) {

@@ -27,7 +27,9 @@ use crate::evaluate::{
 };
 use crate::range::replica::Leadership;
 use core_domain::planted::{PlantedBug, is_planted};
-use core_domain::{Generation, Key, KvError, KvResult, RangeId, Timestamp, TxnId};
+use core_domain::{
+    Generation, Key, KvError, KvResult, LogSequenceNumber, RangeId, Timestamp, TxnId,
+};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::collections::{HashMap, VecDeque};
@@ -41,7 +43,7 @@ use storage::{Cf, EngineReader, keyspace};
 pub struct Closing {
     pub range: RangeId,
     pub generation: Generation,
-    pub index: u64,
+    pub index: LogSequenceNumber,
     pub at: Timestamp,
 }
 
@@ -82,7 +84,7 @@ impl Closed {
         self.upto = self.upto.max(upto);
     }
 
-    fn upto(&mut self, applied: u64) -> Timestamp {
+    fn upto(&mut self, applied: LogSequenceNumber) -> Timestamp {
         while let Some(next) = self.pending.pop_front_if(|next| next.index <= applied) {
             self.raise(next.at);
         }
@@ -131,7 +133,7 @@ impl Place<'_> {
     }
 
     /// Stops evaluating in `term`, as before a hand-over, if nothing is undecided. Answers the last entry applied.
-    fn shut(&self, term: u64) -> Option<u64> {
+    fn shut(&self, term: u64) -> Option<LogSequenceNumber> {
         let descriptor = self.group.descriptor();
         let mut state = self.gate.state.lock();
         let is_idle = state.serves(&Admission { term, descriptor: descriptor.clone() })
@@ -221,7 +223,7 @@ impl Evaluator {
 
     /// Stops evaluating a range that is led here in `term`, until the next request. Answers its last entry; `None`:
     /// something is undecided, or was never evaluated.
-    pub fn shut(self: &Arc<Self>, group: &Arc<dyn Group>, term: u64) -> Option<u64> {
+    pub fn shut(self: &Arc<Self>, group: &Arc<dyn Group>, term: u64) -> Option<LogSequenceNumber> {
         let gate = self.gate(group.range());
         Place::new(self, group, &gate).shut(term)
     }
@@ -235,7 +237,7 @@ impl Evaluator {
     pub fn closed(&self, group: &dyn Group) -> Timestamp {
         let applied = match is_planted(PlantedBug::ServesBeforeApplied) {
             false => group.applied_index(),
-            true => u64::MAX,
+            true => LogSequenceNumber(u64::MAX),
         };
         let at_rest = group.closed_at_rest();
         let gate = self.gate(group.range());
@@ -362,7 +364,7 @@ mod tests {
 
     fn closing(generation: u64, index: u64, at: u64) -> Closing {
         let (range, generation) = (RangeId(7), Generation(generation));
-        Closing { range, generation, index, at: Timestamp(at) }
+        Closing { range, generation, index: LogSequenceNumber(index), at: Timestamp(at) }
     }
 
     #[test]
@@ -372,10 +374,10 @@ mod tests {
             closed.note(closing(1, index, at));
         }
         assert_eq!(closed.promised(), Timestamp(300));
-        assert_eq!(closed.upto(4), Timestamp(0));
-        assert_eq!(closed.upto(11), Timestamp(200));
-        assert_eq!(closed.upto(11), Timestamp(200));
-        assert_eq!(closed.upto(12), Timestamp(300));
+        assert_eq!(closed.upto(LogSequenceNumber(4)), Timestamp(0));
+        assert_eq!(closed.upto(LogSequenceNumber(11)), Timestamp(200));
+        assert_eq!(closed.upto(LogSequenceNumber(11)), Timestamp(200));
+        assert_eq!(closed.upto(LogSequenceNumber(12)), Timestamp(300));
     }
 
     #[test]
@@ -383,10 +385,16 @@ mod tests {
         let mut closed = Closed::default();
         closed.note(closing(1, 5, 100));
         closed.raise(Timestamp(500));
-        assert_eq!((closed.promised(), closed.upto(5)), (Timestamp(500), Timestamp(500)));
+        assert_eq!(
+            (closed.promised(), closed.upto(LogSequenceNumber(5))),
+            (Timestamp(500), Timestamp(500))
+        );
         closed.note(closing(1, 6, 400));
         closed.note(closing(1, 6, 600));
-        assert_eq!((closed.upto(5), closed.upto(6)), (Timestamp(500), Timestamp(600)));
+        assert_eq!(
+            (closed.upto(LogSequenceNumber(5)), closed.upto(LogSequenceNumber(6))),
+            (Timestamp(500), Timestamp(600))
+        );
     }
 
     /// Of the left half's closings, those from before the split hold on the right, too.
@@ -396,7 +404,7 @@ mod tests {
         for (generation, index, at) in [(1, 5, 100), (1, 9, 200), (2, 11, 300)] {
             closed.note(closing(generation, index, at));
         }
-        assert_eq!(closed.upto(6), Timestamp(100));
-        assert_eq!(closed.before(Generation(2)).upto(0), Timestamp(200));
+        assert_eq!(closed.upto(LogSequenceNumber(6)), Timestamp(100));
+        assert_eq!(closed.before(Generation(2)).upto(LogSequenceNumber(0)), Timestamp(200));
     }
 }

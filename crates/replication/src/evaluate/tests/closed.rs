@@ -43,7 +43,7 @@ impl NextLife {
         let engine = Arc::new(leader.group.engine.crash(0));
         let group = FakeGroup::new(leader.group.range, engine.clone());
         group.leads.store(false, Ordering::SeqCst);
-        group.entries.store(leader.group.applied_index(), Ordering::SeqCst);
+        group.entries.store(leader.group.applied_index().0, Ordering::SeqCst);
         Self { evaluator: Evaluator::new(engine, Arc::new(SystemClock::default())), group }
     }
 
@@ -94,9 +94,9 @@ async fn what_was_closed_is_served_after_a_restart_once_as_much_is_applied() {
 
     // As if the disk had kept less of the state than of the record.
     let behind = Evaluator::new(next.group.engine.clone(), Arc::new(SystemClock::default()));
-    next.group.entries.store(closing.index - 1, Ordering::SeqCst);
+    next.group.entries.store(closing.index.0 - 1, Ordering::SeqCst);
     assert_eq!(behind.closed(&*next.group), Timestamp::ZERO);
-    next.group.entries.store(closing.index, Ordering::SeqCst);
+    next.group.entries.store(closing.index.0, Ordering::SeqCst);
     assert_eq!(behind.closed(&*next.group), closing.at);
 }
 
@@ -117,7 +117,7 @@ async fn a_right_half_is_served_after_a_restart_as_the_whole_was() {
     let evaluator = Evaluator::new(engine.clone(), Arc::new(SystemClock::default()));
     let group = FakeGroup::new(RIGHT, engine);
     assert_eq!(evaluator.closed(&*group), Timestamp::ZERO, "the split is not applied");
-    group.entries.store(closing.index + 1, Ordering::SeqCst);
+    group.entries.store(closing.index.0 + 1, Ordering::SeqCst);
     assert_eq!(evaluator.closed(&*group), closing.at);
 }
 

@@ -28,7 +28,7 @@ async fn prewrites_that_come_while_a_convoy_is_under_way_share_the_next() {
     first.group.release();
     prewritten(early.await.unwrap());
     prewritten(late.await.unwrap());
-    assert_eq!(second.group.applied_index(), 1);
+    assert_eq!(second.group.applied_index().0, 1);
 }
 
 /// Or its client would wait for two rounds.

@@ -6,8 +6,8 @@ mod golden;
 use crate::raft::log::format;
 use crate::raft::log::group::GroupLog;
 use crate::raft::types::{Entry, LogId, TypeConfig, Vote};
-use core_domain::RangeId;
 use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::{LogSequenceNumber, RangeId};
 use openraft::entry::RaftEntry;
 use openraft::storage::IOFlushed;
 use parking_lot::{Condvar, Mutex};
@@ -22,12 +22,12 @@ use tokio::sync::oneshot;
 /// Sees what the writer does, in order: for tests that must prove an order.
 pub trait LogTrace: Send + Sync + 'static {
     /// Entries up to `index` are written, not yet durable.
-    fn written(&self, range: RangeId, index: u64) {
+    fn written(&self, range: RangeId, index: LogSequenceNumber) {
         let _ = (range, index);
     }
     fn synced(&self) {}
     /// About to tell Raft that entries up to `index` are durable.
-    fn acknowledging(&self, range: RangeId, index: u64) {
+    fn acknowledging(&self, range: RangeId, index: LogSequenceNumber) {
         let _ = (range, index);
     }
     /// The disk failed a log write or fsync: what is on it is unknown. The production hook ends
@@ -289,7 +289,7 @@ impl Worker {
         match request {
             Request::Append { log, entries, .. } => {
                 if let Some(last) = entries.last() {
-                    self.trace.written(log.range(), last.index());
+                    self.trace.written(log.range(), LogSequenceNumber(last.index()));
                     log.mark_written(last.index());
                 }
             }
@@ -306,7 +306,7 @@ impl Worker {
             Request::Append { log, entries, done } => {
                 if let Some(last) = entries.last() {
                     log.mark_synced(last.index());
-                    self.trace.acknowledging(log.range(), last.index());
+                    self.trace.acknowledging(log.range(), LogSequenceNumber(last.index()));
                 }
                 done.io_completed(Ok(()));
             }

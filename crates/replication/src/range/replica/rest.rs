@@ -11,7 +11,7 @@
 use super::{Leadership, Replica, Running};
 use crate::raft::types::{TypeConfig, VoteRequest};
 use crate::range::descriptor::RangeDescriptor;
-use core_domain::{NodeId, RangeId, ReplicaId, Timestamp};
+use core_domain::{LogSequenceNumber, NodeId, RangeId, ReplicaId, Timestamp};
 use openraft::LogIdOptionExt;
 use openraft::async_runtime::WatchReceiver;
 use openraft::type_config::TypeConfigExt;
@@ -29,7 +29,7 @@ pub struct Resting {
     pub leader: ReplicaId,
     pub term: u64,
     /// With this entry applied, a replica has everything.
-    pub index: u64,
+    pub index: LogSequenceNumber,
     /// Drawn before the rest began. What its leader's node closes from then on is closed here, too.
     pub since: Timestamp,
 }
@@ -96,7 +96,7 @@ impl Rest {
         }
     }
 
-    fn closed(&self, applied: u64) -> Option<Timestamp> {
+    fn closed(&self, applied: LogSequenceNumber) -> Option<Timestamp> {
         let closed = self.word.closed();
         (closed >= self.resting.since && applied >= self.resting.index).then_some(closed)
     }
@@ -125,7 +125,7 @@ impl Replica {
         since: Timestamp,
         word: &Arc<Word>,
         is_silent: impl Fn(NodeId) -> bool,
-        shut: impl FnOnce(u64) -> Option<u64>,
+        shut: impl FnOnce(u64) -> Option<LogSequenceNumber>,
     ) {
         let mut rest = self.rest.lock();
         let Leadership::Serving { term } = self.leadership() else { return };

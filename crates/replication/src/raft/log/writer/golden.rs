@@ -12,7 +12,7 @@
 use super::{LogTrace, LogWriter, Queue, Worker};
 use crate::raft::log::{GroupLog, format};
 use crate::raft::types::{Entry, Proposal, Vote, log_id};
-use core_domain::{RangeId, ReplicaId};
+use core_domain::{LogSequenceNumber, RangeId, ReplicaId};
 use goldenscript::{Command, Context};
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
@@ -35,7 +35,7 @@ fn log_writer() {
 struct Events(Mutex<String>);
 
 impl LogTrace for Events {
-    fn written(&self, range: RangeId, index: u64) {
+    fn written(&self, range: RangeId, LogSequenceNumber(index): LogSequenceNumber) {
         *self.0.lock() += &format!("written {} up to {index}\n", range.0);
     }
 
@@ -43,7 +43,7 @@ impl LogTrace for Events {
         *self.0.lock() += "synced\n";
     }
 
-    fn acknowledging(&self, range: RangeId, index: u64) {
+    fn acknowledging(&self, range: RangeId, LogSequenceNumber(index): LogSequenceNumber) {
         *self.0.lock() += &format!("acknowledging {} up to {index}\n", range.0);
     }
 
