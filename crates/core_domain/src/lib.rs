@@ -18,8 +18,9 @@
 //! planted.rs      bugs that tests put in to try their checkers
 //! ```
 //!
-//! Invariants, as absences: nothing here touches a disk, a network, or the wall clock; nothing
-//! here knows SQL, Raft or RocksDB; there is no second definition of any of these words elsewhere.
+//! Invariants, as absences: nothing here touches a disk or a network; only `SystemClock` reads the wall
+//! clock; nothing here knows SQL, Raft or RocksDB; there is no second definition of any of these words
+//! elsewhere.
 
 pub mod consistency;
 pub mod dropped;

@@ -15,9 +15,9 @@
 //! sync_mark.rs     detects a write-ahead log that has lost synced writes
 //! ```
 //!
-//! Invariants, as absences: storage knows nothing about ranges, Raft, transactions that are still
-//! running, or SQL. Nothing here reads a clock or draws a timestamp. `rocksdb` is named nowhere
-//! else.
+//! Invariants, as absences: storage knows nothing about ranges, Raft, locks or SQL. It never decides a
+//! transaction's outcome: it stores uncommitted versions (`hidden.rs`) and asks its caller whether each is
+//! visible. Nothing here reads the wall clock or allocates a timestamp. `rocksdb` is named nowhere else.
 
 mod ballast;
 pub mod crash_engine;
