@@ -21,6 +21,7 @@ impl Parser<'_> {
             "sequence" => self.alter_sequence(),
             "schema" => self.alter_schema(),
             "database" => self.alter_database(),
+            "user" if self.at_user_mapping() => self.unsupported("ALTER USER MAPPING"),
             "role" | "user" | "group" => self.alter_role(),
             "system" => self.alter_system(),
             "range" => self.alter_range(),
@@ -40,6 +41,16 @@ impl Parser<'_> {
             "operator" => self.unsupported("ALTER OPERATOR"),
             "statistics" => self.unsupported("ALTER STATISTICS"),
             "tablespace" => self.unsupported("ALTER TABLESPACE"),
+            "foreign" if self.word_at(1, "data") => self.unsupported("ALTER FOREIGN DATA WRAPPER"),
+            "foreign" => self.unsupported("ALTER FOREIGN TABLE"),
+            "aggregate" => self.unsupported("ALTER AGGREGATE"),
+            "collation" => self.unsupported("ALTER COLLATION"),
+            "conversion" => self.unsupported("ALTER CONVERSION"),
+            "event" => self.unsupported("ALTER EVENT TRIGGER"),
+            "routine" => self.unsupported("ALTER ROUTINE"),
+            "rule" => self.unsupported("ALTER RULE"),
+            "server" => self.unsupported("ALTER SERVER"),
+            "text" => self.unsupported("ALTER TEXT SEARCH"),
             _ => Err(self.unexpected()),
         }
     }
@@ -131,6 +142,16 @@ impl Parser<'_> {
             (&["enable", "row"], A::Unsupported("ROW LEVEL SECURITY")),
             (&["disable", "row"], A::Unsupported("ROW LEVEL SECURITY")),
             (&["force", "row"], A::Unsupported("ROW LEVEL SECURITY")),
+            (&["no", "force", "row"], A::Unsupported("ROW LEVEL SECURITY")),
+            (&["enable", "always", "trigger"], A::Unsupported("ENABLE TRIGGER")),
+            (&["enable", "replica", "trigger"], A::Unsupported("ENABLE TRIGGER")),
+            (&["enable", "rule"], A::Unsupported("ENABLE RULE")),
+            (&["enable", "always", "rule"], A::Unsupported("ENABLE RULE")),
+            (&["enable", "replica", "rule"], A::Unsupported("ENABLE RULE")),
+            (&["disable", "rule"], A::Unsupported("DISABLE RULE")),
+            (&["of"], A::Unsupported("ALTER TABLE OF")),
+            (&["not", "of"], A::Unsupported("ALTER TABLE NOT OF")),
+            (&["no", "inherit"], A::Unsupported("NO INHERIT")),
             (&["inherit"], A::Unsupported("INHERIT")),
             (&["attach"], A::Unsupported("ATTACH PARTITION")),
             (&["detach"], A::Unsupported("DETACH PARTITION")),
@@ -188,9 +209,7 @@ impl Parser<'_> {
     }
 
     fn skip_action(&mut self, action: AlterTableAction) -> Result<AlterTableAction> {
-        while !matches!(self.peek(), Tok::Comma | Tok::Semicolon | Tok::End) {
-            self.advance();
-        }
+        self.skip_to(&[Tok::Comma, Tok::Semicolon]);
         Ok(action)
     }
 
@@ -207,7 +226,7 @@ impl Parser<'_> {
     fn alter_column(&mut self, column: Ident) -> Result<AlterTableAction> {
         use AlterTableAction as A;
         if self.accept_words(&["set", "default"]) {
-            let default = Some(self.stored(|p| p.plain_expr())?);
+            let default = Some(self.stored(|p| p.expr())?);
             return Ok(A::SetDefault { column, default });
         }
         if self.accept_words(&["drop", "default"]) {
@@ -261,6 +280,9 @@ impl Parser<'_> {
         }
         if self.at_word("restart") {
             return Err(crate::PlanError::unsupported("ALTER COLUMN ... RESTART"));
+        }
+        for option in ["increment", "start", "minvalue", "maxvalue", "cache", "cycle", "no"] {
+            self.refuse(&["set", option], "ALTER COLUMN ... SET with a sequence option")?;
         }
         self.accept_words(&["set", "data"]);
         self.expect_word("type")?;
@@ -326,6 +348,8 @@ impl Parser<'_> {
             let action = AlterObjectAction::Owner(self.role_spec()?);
             return Ok(Stmt::AlterObject { kind: ObjectKind::Sequence, name, if_exists, action });
         }
+        self.refuse(&["set", "logged"], "ALTER SEQUENCE ... SET LOGGED")?;
+        self.refuse(&["set", "unlogged"], "ALTER SEQUENCE ... SET UNLOGGED")?;
         let options = self.sequence_options()?;
         Ok(Stmt::AlterSequence { name, if_exists, options })
     }

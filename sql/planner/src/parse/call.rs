@@ -126,6 +126,9 @@ impl Parser<'_> {
             match self.peek() {
                 Tok::Op(op) if op == "<" => descending = false,
                 Tok::Op(op) if op == ">" => descending = true,
+                Tok::Op(op) => {
+                    return Err(crate::PlanError::unsupported(format!("ORDER BY ... USING {op}")));
+                }
                 _ => return Err(self.unexpected()),
             }
             self.advance();
@@ -239,6 +242,15 @@ impl Parser<'_> {
                     _ => Vec::new(),
                 };
                 return Ok(Some(self.special_call(word, args, pos)));
+            }
+            "xmlexists" | "xmlforest" | "xmlparse" | "xmlpi" | "xmlroot" | "xmlserialize"
+            | "xmltable" | "xmlelement"
+                if self.peek_at(1) == &Tok::LParen =>
+            {
+                return Err(crate::PlanError::unsupported(word.to_uppercase()));
+            }
+            "collation" if self.word_at(1, "for") => {
+                return Err(crate::PlanError::unsupported("COLLATION FOR"));
             }
             "extract" | "position" | "substring" | "overlay" | "trim" | "treat" | "collation" => {}
             _ => return Ok(None),

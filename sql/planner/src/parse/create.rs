@@ -43,7 +43,9 @@ impl Parser<'_> {
             "unique" | "index" => self.create_index(),
             "database" => self.create_database(),
             "schema" => self.create_schema(),
+            "user" if self.at_user_mapping() => self.unsupported("CREATE USER MAPPING"),
             "role" | "user" | "group" => self.create_role(),
+            "access" => self.unsupported("CREATE ACCESS METHOD"),
             "recursive" => self.unsupported("CREATE RECURSIVE VIEW"),
             "materialized" => self.unsupported("CREATE MATERIALIZED VIEW"),
             "function" => self.unsupported("CREATE FUNCTION"),
@@ -57,7 +59,7 @@ impl Parser<'_> {
             "operator" => self.unsupported("CREATE OPERATOR"),
             "cast" => self.unsupported("CREATE CAST"),
             "collation" => self.unsupported("CREATE COLLATION"),
-            "conversion" => self.unsupported("CREATE CONVERSION"),
+            "conversion" | "default" => self.unsupported("CREATE CONVERSION"),
             "foreign" => self.unsupported("CREATE FOREIGN TABLE"),
             "server" => self.unsupported("CREATE SERVER"),
             "language" | "trusted" | "procedural" => self.unsupported("CREATE LANGUAGE"),
@@ -214,7 +216,11 @@ impl Parser<'_> {
             return Ok(Some(ColumnConstraint::Null));
         }
         if self.accept_word("default") {
-            return Ok(Some(ColumnConstraint::Default(self.stored(|p| p.plain_expr())?)));
+            let default = self.stored(|p| p.plain_expr())?;
+            for words in [&["is", "distinct"][..], &["is", "not", "distinct"]] {
+                self.refuse(words, "IS DISTINCT FROM in a DEFAULT without parentheses")?;
+            }
+            return Ok(Some(ColumnConstraint::Default(default)));
         }
         if self.accept_word("generated") {
             let always = self.accept_word("always");
@@ -269,8 +275,7 @@ impl Parser<'_> {
             self.expect_word("references")?;
             self.references(columns)?
         } else if self.at_word("exclude")
-            && matches!(self.peek_at(1), Tok::LParen | Tok::Word(_))
-            && name.is_some()
+            && (self.peek_at(1) == &Tok::LParen || self.word_at(1, "using"))
         {
             return Err(crate::PlanError::unsupported("EXCLUDE"));
         } else if name.is_some() {
@@ -322,6 +327,9 @@ impl Parser<'_> {
         while self.at_word("on") {
             self.advance();
             match self.accept_one_of(&["delete", "update"]) {
+                Some(0) if self.at_word("set") && self.peek_at(2) == &Tok::LParen => {
+                    return Err(crate::PlanError::unsupported("a column list in ON DELETE SET"));
+                }
                 Some(0) => on_delete = self.foreign_key_action()?,
                 Some(_) => on_update = self.foreign_key_action()?,
                 None => return Err(self.unexpected()),
@@ -407,6 +415,9 @@ impl Parser<'_> {
                 let value = match p.peek() {
                     Tok::Str(v) | Tok::Word(v) | Tok::Quoted(v) | Tok::Int(v) | Tok::Decimal(v) => {
                         v.clone()
+                    }
+                    Tok::Op(sign) if sign == "-" => {
+                        return Err(crate::PlanError::unsupported("a negative storage parameter"));
                     }
                     _ => return Err(p.unexpected()),
                 };
@@ -558,6 +569,9 @@ impl Parser<'_> {
         let has_class = matches!(self.peek(), Tok::Word(_) | Tok::Quoted(_))
             && !self.at_one_of(&["asc", "desc", "nulls"]);
         let class = has_class.then(|| self.object_name()).transpose()?;
+        if has_class && self.peek() == &Tok::LParen {
+            return Err(crate::PlanError::unsupported("an operator class with parameters"));
+        }
         let descending = self.accept_one_of(&["asc", "desc"]) == Some(1);
         let nulls_first = match self.accept_word("nulls") {
             true => match self.accept_one_of(&["first", "last"]) {
@@ -636,6 +650,9 @@ impl Parser<'_> {
             }
             return Ok(Stmt::DropDatabase { name, if_exists, force });
         }
+        if self.at_user_mapping() {
+            return self.unsupported("DROP USER MAPPING");
+        }
         if self.accept_one_of(&["role", "user", "group"]).is_some() {
             let if_exists = self.if_exists();
             let names = self.list(|p| p.role_spec())?;
@@ -674,7 +691,22 @@ impl Parser<'_> {
             ("publication", "DROP PUBLICATION"),
             ("rule", "DROP RULE"),
             ("tablespace", "DROP TABLESPACE"),
+            ("access", "DROP ACCESS METHOD"),
+            ("cast", "DROP CAST"),
+            ("collation", "DROP COLLATION"),
+            ("conversion", "DROP CONVERSION"),
+            ("event", "DROP EVENT TRIGGER"),
+            ("foreign", "DROP FOREIGN TABLE"),
+            ("language", "DROP LANGUAGE"),
+            ("routine", "DROP ROUTINE"),
+            ("server", "DROP SERVER"),
+            ("statistics", "DROP STATISTICS"),
+            ("subscription", "DROP SUBSCRIPTION"),
+            ("text", "DROP TEXT SEARCH"),
         ];
+        if self.at_words(&["foreign", "data"]) {
+            return self.unsupported("DROP FOREIGN DATA WRAPPER");
+        }
         match known.iter().find(|(word, _)| self.at_word(word)) {
             Some((_, feature)) => self.unsupported(feature),
             None => Err(self.unexpected()),
@@ -699,6 +731,9 @@ impl Parser<'_> {
         } else if self.accept_word("constraint") {
             let name = self.name()?;
             self.expect_word("on")?;
+            if !self.word_at(1, "is") && self.peek_at(1) != &Tok::Dot {
+                self.refuse(&["domain"], "COMMENT ON CONSTRAINT of a domain")?;
+            }
             CommentOn::Constraint { name, table: self.object_name()? }
         } else {
             let what = self.label()?.name.to_uppercase();

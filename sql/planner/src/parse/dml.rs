@@ -70,7 +70,13 @@ impl Parser<'_> {
         let target = if self.accept_words(&["on", "constraint"]) {
             Some(ConflictTarget::Constraint(self.name()?))
         } else if self.peek() == &Tok::LParen {
-            let columns = self.parenthesised(|p| p.exprs())?;
+            let columns = self.parenthesised(|p| {
+                let columns = p.exprs()?;
+                if p.accept_name().is_some() {
+                    return Err(crate::PlanError::unsupported("an operator class in ON CONFLICT"));
+                }
+                Ok(columns)
+            })?;
             let filter = match self.accept_word("where") {
                 true => Some(self.expr()?),
                 false => None,

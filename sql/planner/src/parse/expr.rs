@@ -129,7 +129,8 @@ impl Parser<'_> {
             let left = Box::new(take(left));
             return Ok(node(ExprKind::Quantified { op, all, left, right }, pos));
         }
-        let right = self.binary(right_power)?;
+        // NOT may start a right operand, and takes all that binds tighter than itself: `a = NOT b`.
+        let right = self.binary(if self.at_word("not") { NOT } else { right_power })?;
         let comparison = matches!(op.name.as_str(), "<" | ">" | "=" | "<=" | ">=" | "<>");
         // a < b < c is an error: comparisons do not associate.
         if comparison
@@ -165,6 +166,8 @@ impl Parser<'_> {
                 self.advance();
                 Ok(Some(node(ExprKind::IsNull(Box::new(take(left)), true), pos)))
             }
+            // Without TO, the word belongs to SUBSTRING(text SIMILAR pattern ESCAPE character).
+            "similar" if !self.word_at(1, "to") => Ok(None),
             "between" | "in" | "like" | "ilike" | "similar" if min <= LIKE => {
                 self.membership(left, false).map(Some)
             }
@@ -236,6 +239,10 @@ impl Parser<'_> {
         let own = Box::new(take(left));
         self.advance();
         let negated = self.accept_word("not");
+        self.refuse(&["document"], "IS DOCUMENT")?;
+        if self.at_one_of(&["normalized", "nfc", "nfd", "nfkc", "nfkd"]) {
+            return Err(crate::PlanError::unsupported("IS NORMALIZED"));
+        }
         let kind = match self.accept_one_of(&["null", "true", "false", "unknown", "distinct"]) {
             Some(0) => ExprKind::IsNull(own, negated),
             Some(1) => ExprKind::IsBool(own, Some(true), negated),
@@ -389,7 +396,7 @@ impl Parser<'_> {
             Tok::Bits | Tok::HexBits => ExprKind::Bits,
             Tok::Param(n) => ExprKind::Param(*n),
             Tok::LParen => return self.in_parentheses(),
-            Tok::Quoted(_) => return self.name_or_call(),
+            Tok::Quoted(_) => return self.typed_literal()?.map_or_else(|| self.name_or_call(), Ok),
             Tok::Word(_) => return self.word(),
             _ => return Err(self.unexpected()),
         };
@@ -529,7 +536,7 @@ impl Parser<'_> {
 
     /// `date '2024-01-01'`, `timestamp(3) with time zone '...'`, `interval '1' day`.
     fn typed_literal(&mut self) -> Result<Option<Expr>> {
-        let Tok::Word(word) = self.peek() else { return Ok(None) };
+        let (Tok::Word(word) | Tok::Quoted(word)) = self.peek() else { return Ok(None) };
         let many_worded = matches!(
             word.as_str(),
             "time"
@@ -548,7 +555,9 @@ impl Parser<'_> {
         );
         let literal_next = matches!(self.peek_at(1), Tok::Str(_));
         let qualified = self.peek_at(1) == &Tok::Dot && matches!(self.peek_at(3), Tok::Str(_));
-        if !(many_worded || literal_next || qualified) {
+        let with_length = self.peek_at(1) == &Tok::LParen
+            && matches!((self.peek_at(2), self.peek_at(4)), (Tok::Int(_), Tok::Str(_)));
+        if !(many_worded || literal_next || qualified || with_length) {
             return Ok(None);
         }
         let start = self.at;

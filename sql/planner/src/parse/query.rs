@@ -152,6 +152,7 @@ impl Parser<'_> {
 
     fn cte_body(&mut self) -> Result<CteBody> {
         let with = self.with()?;
+        self.refuse(&["merge"], "MERGE")?;
         if self.at_word("insert") {
             return Ok(CteBody::Insert(Box::new(self.insert(with)?)));
         }
@@ -279,6 +280,10 @@ impl Parser<'_> {
             }
             let expr = p.expr()?;
             if let ExprKind::Star(qualifier) = expr.kind {
+                // PostgreSQL accepts a label after `t.*` and ignores it.
+                if p.accept_word("as") {
+                    p.label()?;
+                }
                 return Ok(SelectItem::Star { qualifier, pos });
             }
             let alias = match p.accept_word("as") {

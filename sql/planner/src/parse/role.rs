@@ -166,6 +166,7 @@ impl Parser<'_> {
             p.role_spec()
         })?;
         grant_option |= self.accept_words(&["with", "grant", "option"]);
+        self.refuse(&["granted", "by"], "GRANTED BY for privileges")?;
         self.cascade();
         let privileges = names.into_iter().map(|n| n.name.to_uppercase()).collect();
         Ok(Stmt::Grant(Box::new(GrantStmt { revoke, privileges, on, roles, grant_option })))

@@ -61,10 +61,33 @@ impl Parser<'_> {
 
     /// A statement that is PostgreSQL's but not there yet: skips to its end.
     pub(super) fn unsupported(&mut self, feature: &'static str) -> Result<Stmt> {
-        while !matches!(self.peek(), Tok::Semicolon | Tok::End) {
+        self.skip_to(&[Tok::Semicolon]);
+        Ok(Stmt::Unsupported(feature))
+    }
+
+    /// Skips to the first of `ends` outside parentheses, or to the end of the text.
+    pub(super) fn skip_to(&mut self, ends: &[Tok]) {
+        let mut depth = 0usize;
+        loop {
+            match self.peek() {
+                Tok::End => return,
+                Tok::LParen => depth += 1,
+                Tok::RParen => depth = depth.saturating_sub(1),
+                tok if depth == 0 && ends.contains(tok) => return,
+                _ => {}
+            }
             self.advance();
         }
-        Ok(Stmt::Unsupported(feature))
+    }
+
+    /// Fails with 0A000 if a clause that Shanghai lacks starts with `words` here.
+    pub(super) fn refuse(&self, words: &[&str], feature: &str) -> Result<()> {
+        if self.at_words(words) { Err(crate::PlanError::unsupported(feature)) } else { Ok(()) }
+    }
+
+    /// `USER MAPPING`, as opposed to a role named `mapping`.
+    pub(super) fn at_user_mapping(&self) -> bool {
+        self.at_words(&["user", "mapping", "for"]) || self.at_words(&["user", "mapping", "if"])
     }
 
     fn query_statement(&mut self) -> Result<Stmt> {

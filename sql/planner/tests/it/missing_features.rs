@@ -1,0 +1,64 @@
+//! PostgreSQL's syntax for a feature that Shanghai lacks fails with 0A000 and the feature's name.
+
+use crate::support::World;
+
+#[test]
+fn missing_features_are_named() {
+    let world = World::new();
+    for (sql, feature) in [
+        ("create user mapping for public server s", "CREATE USER MAPPING"),
+        ("create access method m type table handler h", "CREATE ACCESS METHOD"),
+        ("create rule r as on delete to t do (notify a; notify b)", "CREATE RULE"),
+        ("alter user mapping for public server s options (a 'b')", "ALTER USER MAPPING"),
+        ("alter collation c rename to d", "ALTER COLLATION"),
+        ("alter foreign data wrapper w rename to v", "ALTER FOREIGN DATA WRAPPER"),
+        ("alter foreign table f rename to g", "ALTER FOREIGN TABLE"),
+        ("drop user mapping if exists for public server s", "DROP USER MAPPING"),
+        ("drop foreign data wrapper w", "DROP FOREIGN DATA WRAPPER"),
+        ("drop text search parser p", "DROP TEXT SEARCH"),
+        ("alter table t enable replica rule r", "ENABLE RULE"),
+        ("alter table t no force row level security", "ROW LEVEL SECURITY"),
+        ("alter table t attach partition u for values in (1, 2)", "ATTACH PARTITION"),
+        (
+            "alter table t alter id set increment by 2",
+            "ALTER COLUMN ... SET with a sequence option",
+        ),
+        ("alter table t set (fillfactor = -1)", "a negative storage parameter"),
+        ("alter sequence s set unlogged", "ALTER SEQUENCE ... SET UNLOGGED"),
+        ("create table x (a int, exclude (a with =))", "EXCLUDE"),
+        (
+            "create table x (a int references t on delete set null (a))",
+            "a column list in ON DELETE SET",
+        ),
+        ("create index on t (a int4_ops (b = 1))", "an operator class with parameters"),
+        ("comment on constraint c on domain d is ''", "COMMENT ON CONSTRAINT of a domain"),
+        ("grant select on t to public granted by current_user", "GRANTED BY for privileges"),
+        (
+            "insert into t values (1) on conflict (id int4_ops) do nothing",
+            "an operator class in ON CONFLICT",
+        ),
+        ("with m as (merge into t using u on true when matched then delete) table m", "MERGE"),
+        ("copy (merge into t using u on true when matched then delete) to stdout", "MERGE"),
+        ("select s is not nfc normalized from t", "IS NORMALIZED"),
+        ("select s is document from t", "IS DOCUMENT"),
+        ("select collation for (s) from t", "COLLATION FOR"),
+        ("select s from t order by s using ~<~", "ORDER BY ... USING ~<~"),
+        ("select * from xmltable('/a' passing '<a/>' columns b int)", "XMLTABLE"),
+    ] {
+        let error = world.plan(sql).err().unwrap_or_else(|| panic!("{sql} was planned"));
+        assert_eq!(error, planner::PlanError::unsupported(feature).at(error.position), "{sql}");
+    }
+}
+
+#[test]
+fn words_of_missing_features_remain_usable_as_names() {
+    for sql in [
+        "create user mapping login",
+        "drop user mapping",
+        "create table x (exclude int, xmltable int)",
+        "comment on constraint c on domain is ''",
+        "select xmlpi, document from x",
+    ] {
+        assert_eq!(planner::parse(sql).err(), None, "{sql}");
+    }
+}
