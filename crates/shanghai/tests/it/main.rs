@@ -29,6 +29,7 @@ mod resources;
 mod saved_files;
 mod schema_changes;
 mod scripts;
+mod second_opinion;
 mod semantics;
 mod sessions;
 mod sizes;
