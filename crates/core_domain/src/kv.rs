@@ -24,6 +24,7 @@ use crate::error::KvResult;
 use crate::handoff::{HandOff, LeftHint};
 use crate::id::{NodeId, RangeId, TxnId};
 use crate::key::{Key, Span, Value};
+use crate::node::ReplicationMode;
 use crate::time::Timestamp;
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -212,6 +213,9 @@ pub type OtherWaits = Arc<dyn Fn() -> Vec<(TxnId, TxnId)> + Send + Sync>;
 /// without commit rolls back in the background.
 ///
 /// All errors are [`crate::KvError`]; after one that `is_retryable`, only `rollback` is of use.
+///
+/// A method has a default only if that is right for every implementation, wrappers included, so that the
+/// compiler reports an omission.
 #[async_trait]
 pub trait KvTransaction: Send + Sync {
     /// Until something is locked or written, one that stands for it and is no timestamp: who only reads
@@ -223,61 +227,42 @@ pub trait KvTransaction: Send + Sync {
     ///
     /// # Errors
     /// The oracle was needed and did not answer.
-    async fn assign_id(&self) -> KvResult<TxnId> {
-        Ok(self.id())
-    }
+    async fn assign_id(&self) -> KvResult<TxnId>;
 
     /// Starts a statement and answers its snapshot.
     async fn begin_statement(&self) -> KvResult<Timestamp>;
 
     /// Starts a statement that locks or writes: assigns the id, and answers the snapshot.
-    async fn begin_writing(&self) -> KvResult<Timestamp> {
-        self.assign_id().await?;
-        self.begin_statement().await
-    }
+    async fn begin_writing(&self) -> KvResult<Timestamp>;
 
     /// Starts a statement that only reads, in `spans` for the most part, and answers its snapshot. An
     /// implementation may give more than is wished, never less.
     ///
     /// # Errors
     /// `Behind` if no replica gets as far as that.
-    async fn begin_reading(&self, _wish: &ReadWish, _spans: &[Span]) -> KvResult<Timestamp> {
-        self.begin_statement().await
-    }
+    async fn begin_reading(&self, wish: &ReadWish, spans: &[Span]) -> KvResult<Timestamp>;
 
     /// From now on writes are provisional: nothing is locked, `lock` answers what is seen here, and the
-    /// commit leaves a hint on this node and `copies` others. False: they will be ordinary ones, since
-    /// there is nobody to be cut off from. To be asked before the first write.
-    fn write_provisionally(&self, _copies: usize) -> bool {
-        false
-    }
+    /// commit leaves a hint on this node and `copies` others. Returns the mode that the writes will have:
+    /// `Quorum` if there is no other node to be cut off from. To be asked before the first write.
+    fn write_provisionally(&self, copies: usize) -> ReplicationMode;
 
     /// Whether reads show provisional writes: index entries may then be those of an older row.
-    fn sees_hints(&self) -> bool {
-        false
-    }
+    fn sees_hints(&self) -> bool;
 
     /// What the commit of provisional writes left.
-    fn left_hint(&self) -> Option<LeftHint> {
-        None
-    }
+    fn left_hint(&self) -> Option<LeftHint>;
 
     /// A statement of its own that reads `key` alone under the strong guarantee, with this transaction's writes,
     /// if nothing has to be waited for and no snapshot is kept.
-    fn try_get(&self, _key: &Key) -> Option<PointRead> {
-        None
-    }
+    fn try_get(&self, key: &Key) -> Option<PointRead>;
 
     /// As [`begin_writing`](Self::begin_writing), if nothing has to be waited for and no snapshot is kept.
-    fn try_begin_writing(&self) -> Option<Timestamp> {
-        None
-    }
+    fn try_begin_writing(&self) -> Option<Timestamp>;
 
     /// Locks a row that the snapshot shows, if nobody is in the way: its newest version. `None`: as if it had not been
     /// asked for.
-    fn try_lock(&self, _key: &Key, _mode: LockMode) -> Option<Value> {
-        None
-    }
+    fn try_lock(&self, key: &Key, mode: LockMode) -> Option<Value>;
 
     async fn get(&self, key: &Key, at: ReadAt) -> KvResult<Option<Value>>;
 
@@ -298,9 +283,7 @@ pub trait KvTransaction: Send + Sync {
     fn may_have_written(&self, span: &Span) -> bool;
 
     /// Who has changed `key` since the snapshot, as far as that can be found out: for errors to name.
-    async fn changed_by(&self, _key: &Key) -> Option<TxnId> {
-        None
-    }
+    async fn changed_by(&self, key: &Key) -> Option<TxnId>;
 
     /// One page; call again with `rest`.
     async fn scan(&self, span: &Span, options: ScanOptions) -> KvResult<ScanPage>;
@@ -363,33 +346,23 @@ pub trait KvTransaction: Send + Sync {
     /// Locks, checks and writes keys that must hold nothing: the first found that holds something
     /// already. It may be found late, at the next call: one without rows waits for all before. As for
     /// [`claim`](Self::claim), what a snapshot shows there does not count.
-    async fn insert(&self, rows: Vec<(Key, Value)>, wait: WaitPolicy) -> KvResult<Option<Key>> {
-        insert_by_locks(self, rows, wait).await
-    }
+    async fn insert(&self, rows: Vec<(Key, Value)>, wait: WaitPolicy) -> KvResult<Option<Key>>;
 
     /// Between two chunks of rows: brings the transaction back within its memory.
-    async fn relieve(&self) -> KvResult<()> {
-        Ok(())
-    }
+    async fn relieve(&self) -> KvResult<()>;
 
     /// How much the transaction may hold in memory.
-    fn limit_memory(&self, bytes_max: u64) {
-        let _ = bytes_max;
-    }
+    fn limit_memory(&self, bytes_max: u64);
 
     /// From now on a majority confirms what leaders answer, whatever their leases say. A snapshot that
     /// is kept stays as it is.
-    fn read_by_quorum(&self, by_quorum: bool) {
-        let _ = by_quorum;
-    }
+    fn read_by_quorum(&self, by_quorum: bool);
 
     fn savepoint(&self) -> SavepointId;
 
     /// A savepoint to which no writes are undone, so that they may be sent ahead all the same: for
     /// [`release_since`](Self::release_since) before anything is written, and for [`ReadAt::Earlier`].
-    fn savepoint_of_locks(&self) -> SavepointId {
-        self.savepoint()
-    }
+    fn savepoint_of_locks(&self) -> SavepointId;
 
     /// Undoes every write buffered since; the savepoint itself stays. Locks stay: see
     /// [`release_since`](Self::release_since).
@@ -400,9 +373,7 @@ pub trait KvTransaction: Send + Sync {
     ///
     /// # Errors
     /// A leader did not answer; its locks go with the transaction.
-    async fn release_since(&self, _savepoint: SavepointId) -> KvResult<()> {
-        Ok(())
-    }
+    async fn release_since(&self, savepoint: SavepointId) -> KvResult<()>;
 
     /// The schema of what is in `span` changes: nobody else writes there until this transaction is over, nor
     /// does whoever began before its commit later. What others have committed there is seen by later reads.
@@ -410,26 +381,20 @@ pub trait KvTransaction: Send + Sync {
     ///
     /// # Errors
     /// `Unavailable`: a range has no leader.
-    async fn fence(&self, _span: &Span, _decided_by: &Key) -> KvResult<()> {
-        Ok(())
-    }
+    async fn fence(&self, span: &Span, decided_by: &Key) -> KvResult<()>;
 
     /// Whether there is no other node, nor will be until the transaction ends.
     ///
     /// # Errors
     /// `Unavailable`: the system range has no leader.
-    async fn is_alone(&self) -> KvResult<bool> {
-        Ok(true)
-    }
+    async fn is_alone(&self) -> KvResult<bool>;
 
     /// Asks the leader of each range that has a part in the commit whether it is there: before the commit
     /// holds something that others wait for.
     ///
     /// # Errors
     /// `Unavailable`: one is not.
-    async fn reach_leaders(&self) -> KvResult<()> {
-        Ok(())
-    }
+    async fn reach_leaders(&self) -> KvResult<()>;
 
     /// A place after every write so far.
     fn mark(&self) -> u64;
@@ -439,12 +404,10 @@ pub trait KvTransaction: Send + Sync {
     fn has_written(&self, key: &Key, since: u64) -> bool;
 
     /// From now on [`has_written`](Self::has_written) forgets no write of `key`.
-    fn watch_writes(&self, _key: &Key) {}
+    fn watch_writes(&self, key: &Key);
 
     /// Whether it is so large that some of its writes have left its buffer ahead of the commit.
-    fn has_sent_ahead(&self) -> bool {
-        false
-    }
+    fn has_sent_ahead(&self) -> bool;
 
     /// Bytes and keys buffered, for limits.
     fn buffered_bytes(&self) -> u64;
@@ -454,12 +417,10 @@ pub trait KvTransaction: Send + Sync {
     fn guarantee(&self) -> Guarantee;
 
     /// Its user has waited for something else, and counts that as the statement's.
-    fn note_wait(&self, _waited: Duration) {}
+    fn note_wait(&self, waited: Duration);
 
     /// The newest version that its locks have met, which its snapshots need not have.
-    fn newest_met(&self) -> Timestamp {
-        Timestamp::ZERO
-    }
+    fn newest_met(&self) -> Timestamp;
 
     async fn commit(&self) -> KvResult<CommitReceipt>;
     async fn rollback(&self);
@@ -515,37 +476,27 @@ pub trait KvStore: Send + Sync {
 
     /// A read of one key, if it can be answered as wished without waiting. `None`: begin a
     /// transaction.
-    fn try_get(&self, _key: &Key, _wish: &ReadWish) -> Option<PointRead> {
-        None
-    }
+    fn try_get(&self, key: &Key, wish: &ReadWish) -> Option<PointRead>;
 
     /// The same, also if another node has to be asked or another transaction waited for. `None`: begin a
     /// transaction, as for every level but strong.
     ///
     /// # Errors
     /// `Unavailable`: the key's leader, or the oracle, does not answer.
-    async fn get(&self, _key: &Key, _wish: &ReadWish) -> KvResult<Option<PointRead>> {
-        Ok(None)
-    }
+    async fn get(&self, key: &Key, wish: &ReadWish) -> KvResult<Option<PointRead>>;
 
     /// The node's provisional writes, if it takes any.
-    fn hand_off(&self) -> Option<Arc<dyn HandOff>> {
-        None
-    }
+    fn hand_off(&self) -> Option<Arc<dyn HandOff>>;
 
     /// A fresh timestamp from the oracle.
     async fn now(&self) -> KvResult<Timestamp>;
 
     /// The last timestamp that this node has got from the oracle, and how long ago.
-    fn last_drawn(&self) -> Option<(Timestamp, Duration)> {
-        None
-    }
+    fn last_drawn(&self) -> Option<(Timestamp, Duration)>;
 
     /// When the catalog has changed, or later: as of the last timestamp that a transaction of this node was given.
     /// Whose schema is older must look again.
-    fn catalog_changed(&self) -> Timestamp {
-        Timestamp::ZERO
-    }
+    fn catalog_changed(&self) -> Timestamp;
 
     /// The outcome of a transaction that ended some time ago.
     async fn txn_status(&self, txn: TxnId) -> KvResult<TxnStatus>;

@@ -3,6 +3,7 @@
 //!
 //! ```text
 //! memory_kv.rs      KvStore in memory, with real versions and waiting locks
+//! overtime.rs       lets a load run on until it has done enough
 //! node_process.rs   one Shanghai node as a child process
 //! disk.rs           a disk that hangs when a test says so
 //! network.rs        a machine for each node, and a switch between them that cuts, delays and loses
@@ -26,6 +27,7 @@ pub mod disk;
 pub mod memory_kv;
 pub mod network;
 pub mod node_process;
+pub mod overtime;
 pub mod postgres;
 pub mod random;
 pub mod simple_client;
@@ -34,7 +36,7 @@ pub mod workload;
 
 pub use client::{Server, pgbench, psql, psql_file};
 pub use disk::{AMPLE_BYTES, Disk};
-pub use memory_kv::MemoryKv;
+pub use memory_kv::{FastPaths, MemoryKv};
 pub use network::{Link, Network};
 pub use node_process::NodeProcess;
 pub use postgres::Postgres;

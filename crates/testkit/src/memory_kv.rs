@@ -15,19 +15,21 @@
 
 use async_trait::async_trait;
 use core_domain::dropped::{dropped_rows, dropped_span};
+use core_domain::kv::insert_by_locks;
 use core_domain::write_buffer::{covered_span, rest_after};
 use core_domain::{
-    Clock, CommitReceipt, ConsistencyLevel, Guarantee, IsolationLevel, Key, KvError, KvResult,
-    KvStore, KvTransaction, LockMode, LockWait, LockedValue, NodeId, OtherWaits, PointRead,
-    RangeId, ReadAt, ReadSet, ReadWish, SavepointId, ScanOptions, ScanPage, Span, SystemClock,
-    Timestamp, TxnId, TxnOptions, TxnStatus, Value, WaitPolicy, WriteBuffer,
+    Clock, CommitReceipt, ConsistencyLevel, Guarantee, HandOff, IsolationLevel, Key, KvError,
+    KvResult, KvStore, KvTransaction, LeftHint, LockMode, LockWait, LockedValue, NodeId,
+    OtherWaits, PointRead, RangeId, ReadAt, ReadSet, ReadWish, ReplicationMode, SavepointId,
+    ScanOptions, ScanPage, Span, SystemClock, Timestamp, TxnId, TxnOptions, TxnStatus, Value,
+    WaitPolicy, WriteBuffer,
 };
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 #[derive(Default)]
@@ -46,6 +48,22 @@ struct State {
     /// Reads below are refused.
     threshold: Timestamp,
     catalog_changed: Timestamp,
+    fast_paths: FastPaths,
+}
+
+/// How many calls each fast path has answered.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FastPaths {
+    /// [`KvStore::try_get`].
+    pub store_try_get: u64,
+    /// [`KvStore::get`].
+    pub store_get: u64,
+    /// [`KvTransaction::try_get`].
+    pub try_get: u64,
+    /// [`KvTransaction::try_begin_writing`].
+    pub try_begin_writing: u64,
+    /// [`KvTransaction::try_lock`].
+    pub try_lock: u64,
 }
 
 struct Shared {
@@ -99,6 +117,11 @@ impl MemoryKv {
         self.shared.state.lock().never_tells_who_changed = true;
     }
 
+    /// The counts since the previous call.
+    pub fn take_fast_paths(&self) -> FastPaths {
+        std::mem::take(&mut self.shared.state.lock().fast_paths)
+    }
+
     /// Where ranges would begin if there were any, in order.
     pub fn boundaries(&self) -> Vec<Key> {
         self.shared.state.lock().boundaries.iter().cloned().collect()
@@ -117,6 +140,15 @@ impl Shared {
     fn draw(&self, state: &mut State) -> Timestamp {
         state.last = Timestamp::new(self.clock.wall_ms(), 0).max(state.last.next());
         state.last
+    }
+
+    /// Reads the newest committed version at a fresh timestamp, which satisfies every consistency level.
+    fn read_point(&self, state: &mut State, key: &Key) -> PointRead {
+        let at = self.draw(state);
+        let (seen, _, value) = state.newest(key).unwrap_or_default();
+        let (node, served) = (NodeId(1), ConsistencyLevel::Strong);
+        let (staleness, waited, redirects) = Default::default();
+        PointRead { value, at, seen, node, served, staleness, waited, redirects }
     }
 
     fn end(&self, state: &mut State, txn: TxnId, outcome: TxnStatus) {
@@ -260,9 +292,17 @@ impl KvStore for MemoryKv {
                 buffer: WriteBuffer::default(),
                 reads: ReadSet::default(),
                 fresh: Vec::new(),
+                waited: Duration::ZERO,
+                newest_met: Timestamp::ZERO,
                 ended: false,
             }),
         }))
+    }
+
+    fn try_get(&self, key: &Key, _wish: &ReadWish) -> Option<PointRead> {
+        let mut state = self.shared.state.lock();
+        state.fast_paths.store_try_get += 1;
+        Some(self.shared.read_point(&mut state, key))
     }
 
     async fn get(&self, key: &Key, wish: &ReadWish) -> KvResult<Option<PointRead>> {
@@ -270,11 +310,18 @@ impl KvStore for MemoryKv {
             return Ok(None);
         }
         let mut state = self.shared.state.lock();
-        let at = self.shared.draw(&mut state);
-        let (seen, _, value) = state.newest(key).unwrap_or_default();
-        let (node, served) = (NodeId(1), wish.level);
-        let (staleness, waited, redirects) = Default::default();
-        Ok(Some(PointRead { value, at, seen, node, served, staleness, waited, redirects }))
+        state.fast_paths.store_get += 1;
+        Ok(Some(self.shared.read_point(&mut state, key)))
+    }
+
+    /// A single node takes no provisional writes.
+    fn hand_off(&self) -> Option<Arc<dyn HandOff>> {
+        None
+    }
+
+    /// There is no remote oracle whose answers would be worth remembering.
+    fn last_drawn(&self) -> Option<(Timestamp, Duration)> {
+        None
     }
 
     fn catalog_changed(&self) -> Timestamp {
@@ -323,6 +370,10 @@ struct Own {
     reads: ReadSet,
     /// What the last call has locked.
     fresh: Vec<(Key, LockMode)>,
+    /// What the caller has reported as the current statement's wait.
+    waited: Duration,
+    /// The newest version that a lock has found.
+    newest_met: Timestamp,
     ended: bool,
 }
 
@@ -350,6 +401,26 @@ impl MemoryTransaction {
                 *own.snapshot.get_or_insert_with(|| self.shared.draw(&mut self.shared.state.lock()))
             }
         }
+    }
+
+    /// The fast paths are for running transactions that take a new snapshot for each statement.
+    fn has_fast_paths(&self) -> bool {
+        !self.keeps_snapshot() && self.alive().is_ok()
+    }
+
+    fn keeps_snapshot(&self) -> bool {
+        self.options.isolation.keeps_snapshot() || self.options.as_of.is_some()
+    }
+
+    fn start_statement(&self) -> Timestamp {
+        let mut own = self.own.lock();
+        let snapshot = match own.snapshot.filter(|_| self.keeps_snapshot()) {
+            Some(snapshot) => snapshot,
+            None => self.shared.draw(&mut self.shared.state.lock()),
+        };
+        own.snapshot = Some(snapshot);
+        own.waited = Duration::ZERO;
+        snapshot
     }
 
     fn alive(&self) -> KvResult<()> {
@@ -431,6 +502,7 @@ impl MemoryTransaction {
             }
         }
         let committed_at = newest.as_ref().map_or(Timestamp::ZERO, |(commit, ..)| *commit);
+        own.newest_met = own.newest_met.max(committed_at);
         let value = match own.buffer.get(key) {
             Some(write) => write.clone(),
             None => newest.and_then(|(_, _, value)| value),
@@ -467,14 +539,62 @@ impl KvTransaction for MemoryTransaction {
 
     async fn begin_statement(&self) -> KvResult<Timestamp> {
         self.alive()?;
+        Ok(self.start_statement())
+    }
+
+    async fn begin_writing(&self) -> KvResult<Timestamp> {
+        self.assign_id().await?;
+        self.begin_statement().await
+    }
+
+    /// Every read is strong here.
+    async fn begin_reading(&self, _wish: &ReadWish, _spans: &[Span]) -> KvResult<Timestamp> {
+        self.begin_statement().await
+    }
+
+    fn try_get(&self, key: &Key) -> Option<PointRead> {
+        if !self.has_fast_paths() {
+            return None;
+        }
+        let own = self.own.lock();
+        let mut state = self.shared.state.lock();
+        state.fast_paths.try_get += 1;
+        let mut read = self.shared.read_point(&mut state, key);
+        if let Some(write) = own.buffer.get(key) {
+            read.value.clone_from(write);
+        }
+        Some(read)
+    }
+
+    fn try_begin_writing(&self) -> Option<Timestamp> {
+        if !self.has_fast_paths() {
+            return None;
+        }
+        let mut state = self.shared.state.lock();
+        state.fast_paths.try_begin_writing += 1;
+        self.assigned(&mut state);
+        drop(state);
+        Some(self.start_statement())
+    }
+
+    fn try_lock(&self, key: &Key, mode: LockMode) -> Option<Value> {
+        let id = *self.id.get().filter(|_| self.has_fast_paths())?;
         let mut own = self.own.lock();
-        let keep = self.options.isolation.keeps_snapshot() || self.options.as_of.is_some();
-        let snapshot = match own.snapshot.filter(|_| keep) {
-            Some(snapshot) => snapshot,
-            None => self.shared.draw(&mut self.shared.state.lock()),
-        };
-        own.snapshot = Some(snapshot);
-        Ok(snapshot)
+        let mut state = self.shared.state.lock();
+        let (committed_at, _, value) = state.newest(key)?;
+        let value = value?;
+        let is_waited_for = state.waits.values().any(|(wanted, _)| wanted == key);
+        if committed_at > own.snapshot?
+            || own.buffer.get(key).is_some()
+            || state.blocker(id, key, mode).is_some()
+            || is_waited_for
+        {
+            return None;
+        }
+        own.fresh.clear();
+        self.take(&mut own, &mut state, key, mode, None).ok()?;
+        state.fast_paths.try_lock += 1;
+        Some(value)
     }
 
     async fn get(&self, key: &Key, at: ReadAt) -> KvResult<Option<Value>> {
@@ -639,6 +759,15 @@ impl KvTransaction for MemoryTransaction {
         self.own.lock().buffer.savepoint()
     }
 
+    fn savepoint_of_locks(&self) -> SavepointId {
+        self.savepoint()
+    }
+
+    /// Locks are kept until the transaction ends, which the trait allows.
+    async fn release_since(&self, _savepoint: SavepointId) -> KvResult<()> {
+        Ok(())
+    }
+
     fn rollback_to(&self, savepoint: SavepointId) -> KvResult<()> {
         self.alive()?;
         self.own.lock().buffer.rollback_to(savepoint);
@@ -654,8 +783,17 @@ impl KvTransaction for MemoryTransaction {
     }
 
     fn guarantee(&self) -> Guarantee {
-        let read_timestamp = self.own.lock().snapshot.unwrap_or_default();
-        Guarantee { read_timestamp, ..Guarantee::default() }
+        let own = self.own.lock();
+        let read_timestamp = own.snapshot.unwrap_or_default();
+        Guarantee { read_timestamp, waited: own.waited, ..Guarantee::default() }
+    }
+
+    fn note_wait(&self, waited: Duration) {
+        self.own.lock().waited += waited;
+    }
+
+    fn newest_met(&self) -> Timestamp {
+        self.own.lock().newest_met
     }
 
     async fn commit(&self) -> KvResult<CommitReceipt> {
@@ -692,6 +830,52 @@ impl KvTransaction for MemoryTransaction {
 
     async fn rollback(&self) {
         self.abandon();
+    }
+
+    // All writes stay in the buffer until the commit, so there is nothing to spill or to watch.
+
+    async fn insert(&self, rows: Vec<(Key, Value)>, wait: WaitPolicy) -> KvResult<Option<Key>> {
+        insert_by_locks(self, rows, wait).await
+    }
+
+    async fn relieve(&self) -> KvResult<()> {
+        Ok(())
+    }
+
+    fn limit_memory(&self, _bytes_max: u64) {}
+
+    fn watch_writes(&self, _key: &Key) {}
+
+    fn has_sent_ahead(&self) -> bool {
+        false
+    }
+
+    // The store is a single node: it is its own quorum, and needs neither provisional writes nor fences.
+
+    async fn is_alone(&self) -> KvResult<bool> {
+        Ok(true)
+    }
+
+    fn read_by_quorum(&self, _by_quorum: bool) {}
+
+    async fn reach_leaders(&self) -> KvResult<()> {
+        Ok(())
+    }
+
+    async fn fence(&self, _span: &Span, _decided_by: &Key) -> KvResult<()> {
+        Ok(())
+    }
+
+    fn write_provisionally(&self, _copies: usize) -> ReplicationMode {
+        ReplicationMode::Quorum
+    }
+
+    fn sees_hints(&self) -> bool {
+        false
+    }
+
+    fn left_hint(&self) -> Option<LeftHint> {
+        None
     }
 }
 

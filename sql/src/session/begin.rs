@@ -21,7 +21,9 @@ use crate::exec::table_code::TableCode;
 use crate::exec::write::provisional::resolves;
 use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::FIRST_NORMAL_OID;
-use core_domain::{ConsistencyLevel, Key, KvTransaction, ReadAt, ReadWish, Span, Timestamp, TxnId};
+use core_domain::{
+    ConsistencyLevel, Key, KvTransaction, ReadAt, ReadWish, ReplicationMode, Span, Timestamp, TxnId,
+};
 use datum::{Datum, TypeContext};
 use planner::TableLockMode;
 use std::collections::HashMap;
@@ -356,7 +358,7 @@ impl Session {
             deadline,
             limits,
             lock_timeout: self.effective.lock_timeout,
-            is_provisional: self.txn.provisional == Some(true),
+            is_provisional: self.txn.replication == Some(ReplicationMode::Provisional),
             cte_rows: HashMap::new(),
             current_row,
             named: reads_system.then(|| Arc::new(self.named())),

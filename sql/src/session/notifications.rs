@@ -16,7 +16,7 @@ use crate::notify::Notification;
 use crate::notify::events::message;
 use crate::notify::pending::Pending;
 use crate::server::Server;
-use core_domain::{DomainEvent, KvTransaction, SeenEvent, TxnOptions};
+use core_domain::{DomainEvent, KvTransaction, ReplicationMode, SeenEvent, TxnOptions};
 use planner::Plan;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -68,13 +68,13 @@ impl Session {
     }
 
     fn refuse_provisional(&self) -> SqlResult<()> {
-        match self.txn.provisional {
-            Some(true) => {
+        match self.txn.replication {
+            Some(ReplicationMode::Provisional) => {
                 let what = "NOTIFY in a transaction whose writes are provisional";
                 Err(SqlError::unsupported(what)
                     .with_hint("A transaction that begins with NOTIFY writes through Raft."))
             }
-            Some(false) | None => Ok(()),
+            Some(ReplicationMode::Quorum) | None => Ok(()),
         }
     }
 

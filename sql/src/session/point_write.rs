@@ -16,7 +16,7 @@ use crate::exec::table_code::TableCode;
 use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::rows::Lineage;
 use catalog::{RowKey, TableDescriptor};
-use core_domain::{Guarantee, LockMode};
+use core_domain::{Guarantee, LockMode, ReplicationMode};
 use datum::{ColumnType, Datum, SqlType};
 use expr::{EvalContext, Expr, Volatility};
 use futures::FutureExt;
@@ -147,7 +147,7 @@ impl Session {
             || self.txn.read_only
             || self.txn.as_of.is_some()
             || self.txn.catalog.is_some()
-            || self.txn.provisional == Some(true)
+            || self.txn.replication == Some(ReplicationMode::Provisional)
             || is_first && !self.txn.savepoints.is_empty()
             || self.open_stream.is_some()
             || !self.dots.is_empty()
@@ -231,7 +231,7 @@ impl Session {
             return None;
         }
         kv.put(key, code.encoder.encode_with(&new, lineage)).ok()?;
-        self.txn.provisional = Some(false);
+        self.txn.replication = Some(ReplicationMode::Quorum);
         self.txn.snapshot_catalog.get_or_insert_with(|| plan.catalog.clone());
         let asked = self.effective.consistency;
         let guarantee = Guarantee { asked, ..kv.guarantee() };

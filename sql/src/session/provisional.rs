@@ -11,8 +11,8 @@ use crate::session::prepared::VersionedPlan;
 use catalog::Catalog;
 use core_domain::token::Dot;
 use core_domain::{
-    ConsistencyLevel, IsolationLevel, KvError, KvTransaction, LeftHint, ReadAt, TableId, Timestamp,
-    TxnOptions,
+    ConsistencyLevel, IsolationLevel, KvError, KvTransaction, LeftHint, ReadAt, ReplicationMode,
+    TableId, Timestamp, TxnOptions,
 };
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
@@ -33,19 +33,21 @@ impl Session {
         kv: &dyn KvTransaction,
         plan: &VersionedPlan,
     ) -> SqlResult<bool> {
-        match self.txn.provisional {
-            Some(true) if !takes_hints(&plan.planned, &plan.catalog)? => {
+        match self.txn.replication {
+            Some(ReplicationMode::Provisional) if !takes_hints(&plan.planned, &plan.catalog)? => {
                 let what = "this statement in a transaction whose writes are provisional";
                 Err(SqlError::unsupported(what).with_hint(
                     "Only INSERT, UPDATE and DELETE in tables with conflict_resolution can be provisional, and only INSERT where foreign keys refer to the table.",
                 ))
             }
-            Some(true) if self.effective.consistency != ConsistencyLevel::Eventual => {
+            Some(ReplicationMode::Provisional)
+                if self.effective.consistency != ConsistencyLevel::Eventual =>
+            {
                 let level = self.effective.consistency;
                 let what = format!("a {level} write in a transaction whose writes are provisional");
                 Err(SqlError::unsupported(what))
             }
-            Some(decided) => Ok(decided),
+            Some(mode) => Ok(mode == ReplicationMode::Provisional),
             None => {
                 let wanted = self.effective.consistency == ConsistencyLevel::Eventual
                     // It promises that nothing it read has changed, which only leaders can tell.
@@ -53,9 +55,12 @@ impl Session {
                     && self.txn.catalog.is_none()
                     && !self.core.pending.lock().has_messages()
                     && takes_hints(&plan.planned, &plan.catalog)?;
-                let provisional = wanted && kv.write_provisionally(self.effective.handoff_copies);
-                self.txn.provisional = Some(provisional);
-                Ok(provisional)
+                let mode = match wanted {
+                    true => kv.write_provisionally(self.effective.handoff_copies),
+                    false => ReplicationMode::Quorum,
+                };
+                self.txn.replication = Some(mode);
+                Ok(mode == ReplicationMode::Provisional)
             }
         }
     }

@@ -16,7 +16,9 @@ use crate::exec::write::deferred;
 use crate::locks::table_locks::TableGuards;
 use crate::server::Server;
 use catalog::Catalog;
-use core_domain::{IsolationLevel, KvResult, KvTransaction, SavepointId, Timestamp, TxnOptions};
+use core_domain::{
+    IsolationLevel, KvResult, KvTransaction, ReplicationMode, SavepointId, Timestamp, TxnOptions,
+};
 use datum::TypeContext;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -42,8 +44,8 @@ pub(crate) struct Transaction {
     pub displaced: Option<Arc<Displaced>>,
     pub isolation: IsolationLevel,
     pub read_only: bool,
-    /// Whether what it writes is provisional; `None`: nothing written yet.
-    pub provisional: Option<bool>,
+    /// How its writes are replicated; `None`: nothing written yet.
+    pub replication: Option<ReplicationMode>,
     /// AS OF SYSTEM TIME: the moment that is read, and how it was asked for.
     pub as_of: Option<Timestamp>,
     pub as_of_text: Option<Arc<str>>,

@@ -2,6 +2,7 @@
 
 mod constraints;
 mod copying;
+mod fast_paths;
 mod hand_off;
 mod harness;
 mod ignored_options;

@@ -24,8 +24,8 @@ use core_domain::write_buffer::covered_span;
 use core_domain::{
     CommitReceipt, ConsistencyLevel, Guarantee, IsolationLevel, Key, KvError, KvResult,
     KvTransaction, LeftHint, LockMode, LockedValue, NodeId, PointRead, RangeId, ReadAt, ReadSet,
-    ReadWish, SavepointId, ScanOptions, ScanPage, Seen, Span, Timestamp, TxnId, TxnOptions,
-    TxnStatus, Value, WaitPolicy, WriteBuffer,
+    ReadWish, ReplicationMode, SavepointId, ScanOptions, ScanPage, Seen, Span, Timestamp, TxnId,
+    TxnOptions, TxnStatus, Value, WaitPolicy, WriteBuffer,
 };
 use hashbrown::HashMap;
 use parking_lot::Mutex;
@@ -370,12 +370,13 @@ impl KvTransaction for Transaction {
         Ok(self.id())
     }
 
-    fn write_provisionally(&self, copies: usize) -> bool {
+    fn write_provisionally(&self, copies: usize) -> ReplicationMode {
         let alone = self.shared.alone.load(Ordering::Acquire);
         if alone || self.shared.hand_off.get().is_none() || self.has_writes() {
-            return false;
+            return ReplicationMode::Quorum;
         }
-        self.provisional.set(copies).is_ok()
+        self.provisional.get_or_init(|| copies);
+        ReplicationMode::Provisional
     }
 
     fn sees_hints(&self) -> bool {

@@ -11,13 +11,16 @@
 use super::Effects;
 use crate::error::SqlResult;
 use async_trait::async_trait;
+use core_domain::kv::insert_by_locks;
 use core_domain::{
-    CommitReceipt, Guarantee, Key, KvResult, KvTransaction, LockMode, LockedValue, ReadAt,
-    SavepointId, ScanOptions, ScanPage, Span, Timestamp, TxnId, TxnOptions, Value, WaitPolicy,
+    CommitReceipt, Guarantee, Key, KvResult, KvTransaction, LeftHint, LockMode, LockedValue,
+    PointRead, ReadAt, ReadWish, ReplicationMode, SavepointId, ScanOptions, ScanPage, Span,
+    Timestamp, TxnId, TxnOptions, Value, WaitPolicy,
 };
 use parking_lot::Mutex;
 use std::collections::HashSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// A transaction as one statement with writing WITH queries sees it.
 pub(crate) struct Unseen {
@@ -121,6 +124,36 @@ impl KvTransaction for Unseen {
         self.inner.begin_statement().await
     }
 
+    async fn begin_writing(&self) -> KvResult<Timestamp> {
+        self.inner.begin_writing().await
+    }
+
+    async fn begin_reading(&self, wish: &ReadWish, spans: &[Span]) -> KvResult<Timestamp> {
+        self.inner.begin_reading(wish, spans).await
+    }
+
+    fn write_provisionally(&self, copies: usize) -> ReplicationMode {
+        self.inner.write_provisionally(copies)
+    }
+
+    fn left_hint(&self) -> Option<LeftHint> {
+        self.inner.left_hint()
+    }
+
+    // The three fast paths serve whole single-row statements, never a part of this one.
+
+    fn try_get(&self, _key: &Key) -> Option<PointRead> {
+        None
+    }
+
+    fn try_begin_writing(&self) -> Option<Timestamp> {
+        None
+    }
+
+    fn try_lock(&self, _key: &Key, _mode: LockMode) -> Option<Value> {
+        None
+    }
+
     async fn get(&self, key: &Key, at: ReadAt) -> KvResult<Option<Value>> {
         self.before(at)?;
         self.inner.get(key, at).await
@@ -163,6 +196,10 @@ impl KvTransaction for Unseen {
     fn may_have_written(&self, span: &Span) -> bool {
         self.inner.may_have_written(span)
             || self.state.lock().keys.iter().any(|key| span.contains(key))
+    }
+
+    async fn changed_by(&self, key: &Key) -> Option<TxnId> {
+        self.inner.changed_by(key).await
     }
 
     async fn scan(&self, span: &Span, options: ScanOptions) -> KvResult<ScanPage> {
@@ -212,6 +249,42 @@ impl KvTransaction for Unseen {
         self.write(key, None)
     }
 
+    /// Not forwarded: the rows must go through `put`, so that they can be hidden.
+    async fn insert(&self, rows: Vec<(Key, Value)>, wait: WaitPolicy) -> KvResult<Option<Key>> {
+        insert_by_locks(self, rows, wait).await
+    }
+
+    /// Not forwarded: writes that were spilled to the leaders could not be hidden again. The statement's
+    /// writes therefore stay in memory until it ends.
+    async fn relieve(&self) -> KvResult<()> {
+        Ok(())
+    }
+
+    fn limit_memory(&self, bytes_max: u64) {
+        self.inner.limit_memory(bytes_max);
+    }
+
+    fn read_by_quorum(&self, by_quorum: bool) {
+        self.inner.read_by_quorum(by_quorum);
+    }
+
+    async fn fence(&self, span: &Span, decided_by: &Key) -> KvResult<()> {
+        self.inner.fence(span, decided_by).await
+    }
+
+    async fn is_alone(&self) -> KvResult<bool> {
+        self.inner.is_alone().await
+    }
+
+    async fn reach_leaders(&self) -> KvResult<()> {
+        self.show()?;
+        self.inner.reach_leaders().await
+    }
+
+    fn savepoint_of_locks(&self) -> SavepointId {
+        self.inner.savepoint_of_locks()
+    }
+
     fn savepoint(&self) -> SavepointId {
         self.inner.savepoint()
     }
@@ -238,6 +311,10 @@ impl KvTransaction for Unseen {
 
     fn guarantee(&self) -> Guarantee {
         self.inner.guarantee()
+    }
+
+    fn note_wait(&self, waited: Duration) {
+        self.inner.note_wait(waited);
     }
 
     fn newest_met(&self) -> Timestamp {

@@ -148,6 +148,16 @@ impl Client {
         lines: &mut Vec<String>,
     ) -> Result<(), SqlError> {
         let prepared = self.session.plan(statement).await?;
+        if let Some(row) = self.session.try_point(&prepared, &[]) {
+            let columns = prepared.columns.as_deref().expect("a query has columns");
+            lines.extend(row.iter().map(|row| self.show(columns, row)));
+            lines.push(format!("SELECT {}", usize::from(row.is_some())));
+            return Ok(());
+        }
+        if let Some(tag) = self.session.try_write(&prepared, &[]) {
+            lines.push(tag.to_owned());
+            return Ok(());
+        }
         let outcome = self.session.execute_simple(&prepared, Vec::new()).await?;
         self.outcome(outcome, lines).await
     }
