@@ -61,6 +61,21 @@ fn assert_passes_check(server: &Server) {
 }
 
 #[test]
+fn every_format_has_a_stored_directory_and_a_row_in_the_manual() {
+    let page = fs::read_to_string(file("docs/formats.md")).unwrap();
+    let mut formats = Vec::new();
+    for archive in archives() {
+        let format = recorded_format(&unpack(&archive)).unwrap_or(1);
+        let name = archive.file_name().unwrap().to_str().unwrap();
+        let row = page.lines().find(|line| line.starts_with(&format!("| {format} | Commit ")));
+        assert!(row.is_some_and(|row| row.contains(name)), "no row for {name}");
+        formats.push(format);
+    }
+    formats.sort_unstable();
+    assert_eq!(formats, Vec::from_iter(1..=FORMAT));
+}
+
+#[test]
 fn stored_directories_open_whole_and_survive_ddl_and_restarts() {
     for_each_stored_node(|mut node| {
         // What a crash in the middle of an upgrade leaves.
