@@ -92,6 +92,8 @@ struct Waiting {
     calls: HashMap<u64, Caller>,
     last: u64,
     ended: bool,
+    /// Set if the stream ended because the peer refused it.
+    refusal: Option<TransportError>,
 }
 
 struct Caller {
@@ -136,6 +138,7 @@ impl CallStream {
             };
             let mut waiting = waiting.lock();
             waiting.ended = true;
+            waiting.refusal = matches!(end, TransportError::Refused { .. }).then(|| end.clone());
             outgoing.abandon();
             for (_, caller) in waiting.calls.drain() {
                 let _ = caller.answer.send(Err(end.clone())); // The caller may be gone.
@@ -159,6 +162,9 @@ impl CallStream {
         let (answer, answered) = oneshot::channel();
         let call = {
             let mut waiting = self.waiting.lock();
+            if let Some(refusal) = &waiting.refusal {
+                return Err(refusal.clone());
+            }
             if waiting.ended {
                 return Err(unreachable(&self.address, "the connection has ended"));
             }

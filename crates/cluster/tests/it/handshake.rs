@@ -3,11 +3,12 @@
 use async_trait::async_trait;
 use bytes::{Buf, BufMut, Bytes};
 use cluster::formation::HELLO_SERVICE;
-use cluster::{Greeter, GrpcTransport, Handler, Hello, Identity, Step, Transport};
+use cluster::{Greeter, GrpcTransport, Handler, Hello, Identity, Step, Transport, TransportError};
 use core_domain::record::{self, FORMAT};
 use core_domain::{ClusterId, NodeId};
 use futures::StreamExt;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::net::TcpListener;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::server::TcpIncoming;
@@ -75,6 +76,16 @@ async fn empty_nodes_name_a_listed_node_of_format_1_and_found_no_cluster() {
     let (_listener, silent) = listen().await;
     let step = step_with(&silent).await;
     assert!(matches!(step, Step::Found(_)), "{step:?}");
+}
+
+/// The refusal ends the stream, which races with the call that opened it.
+#[tokio::test(flavor = "multi_thread")]
+async fn every_call_to_a_node_of_format_1_is_refused() {
+    let (old, caller) = (format_1_node().await, GrpcTransport::new("caller".into()));
+    for call in 0..500 {
+        let answer = caller.call(&old, HELLO_SERVICE, Bytes::new(), Duration::from_secs(20)).await;
+        assert!(matches!(answer, Err(TransportError::Refused { .. })), "call {call}: {answer:?}");
+    }
 }
 
 #[tokio::test]
