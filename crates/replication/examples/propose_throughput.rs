@@ -2,7 +2,7 @@
 //! is: `cargo run -p replication --example propose_throughput [directory] [tasks]`.
 
 use cluster::MemoryNetwork;
-use core_domain::{Key, NodeId, RangeId, Span, Timestamp};
+use core_domain::{Key, LogSequenceNumber, NodeId, RangeId, Span, Timestamp};
 use parking_lot::Mutex;
 use replication::{Command, Deaf, EngineOp, Leadership, LogTrace, Store, Tuning};
 use std::path::{Path, PathBuf};
@@ -25,7 +25,7 @@ struct SyncTimes {
 }
 
 impl LogTrace for Syncs {
-    fn written(&self, _: RangeId, _: u64) {
+    fn written(&self, _: RangeId, _: LogSequenceNumber) {
         self.0.lock().began = Some(Instant::now());
     }
 
