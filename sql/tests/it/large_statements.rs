@@ -167,10 +167,13 @@ async fn binding_hears_a_cancel_request() {
     let mut c = db.connect().await;
     let (pid, secret) = c.session.backend_key();
     let sql = format!("select 1 in ({}1)", "1 + 1,".repeat(400_000));
+    let began = Instant::now();
     let statement = c.session.split(&sql).unwrap().remove(0);
-    // A request from before the binder starts is ignored, so it is sent from another thread, a moment later.
+    // A request from before the binder starts is ignored. At any CPU speed, the binder starts much sooner than this,
+    // and runs much longer.
+    let delay = began.elapsed() / 2;
     let cancelling = tokio::spawn(async move {
-        tokio::time::sleep(Duration::from_millis(300)).await;
+        tokio::time::sleep(delay).await;
         db.server.cancel(pid, secret).await;
     });
     let bound = c.session.plan(&statement).await.map(drop);

@@ -23,9 +23,9 @@ const LISTS: u64 = 8;
 const CASES: [(&[u64], &[Fault]); 3] =
     [(&[1], &[Fault::Kill]), (&[1, 2, 3], &[]), (&[1, 2, 3], &ALL)];
 
-fn load(seconds: u64) -> Load {
+fn load(seconds: u64, results_min: usize) -> Load {
     let duration = Duration::from_secs(seconds);
-    Load { clients: 6, duration, turns_max: usize::MAX, seed: seed() }
+    Load { clients: 6, duration, results_min, turns_max: usize::MAX, seed: seed() }
 }
 
 /// Tables in two ranges, so that commits are of one phase and of two. No two nodes' clocks agree.
@@ -39,7 +39,7 @@ async fn cluster(ids: &[u64], split: Key) -> Cluster {
 async fn lists(ids: &[u64], isolation: IsolationLevel, faults: &[Fault]) {
     let mut cluster = cluster(ids, ListAppend::key(LISTS / 2)).await;
     let nodes = cluster.clients();
-    let load = load(if faults.is_empty() { 2 } else { 6 });
+    let load = load(if faults.is_empty() { 2 } else { 6 }, 51);
     let workload = ListAppend { load, isolation, keys: LISTS, ops_max: 4 };
     let faults = disturb(&mut cluster, &nodes, faults, load);
     let (history, done) = tokio::join!(workload.run(&nodes), faults);
@@ -138,7 +138,7 @@ async fn registers_on_three_nodes_with_faults_are_linearizable() {
 async fn registers(ids: &[u64], faults: &[Fault]) {
     let mut cluster = cluster(ids, Registers::key(2)).await;
     let nodes = cluster.clients();
-    let workload = Registers { load: load(6), keys: 4 };
+    let workload = Registers { load: load(6, 101), keys: 4 };
     let faults = inject(&mut cluster, &nodes, faults, seed(), Duration::from_secs(5));
     let (operations, done) = tokio::join!(workload.run(&nodes), faults);
     println!("{} operations; faults: {done:?}", operations.len());
@@ -160,7 +160,7 @@ async fn money_on_three_nodes_with_faults_is_neither_made_nor_lost() {
 async fn money(ids: &[u64], faults: &[Fault]) {
     let mut cluster = cluster(ids, Bank::key(4)).await;
     let nodes = cluster.clients();
-    let workload = Bank { load: load(6), isolation: ReadCommitted, accounts: 8 };
+    let workload = Bank { load: load(6, 21), isolation: ReadCommitted, accounts: 8 };
     let faults = inject(&mut cluster, &nodes, faults, seed(), Duration::from_secs(5));
     let (statements, done) = tokio::join!(workload.run(&nodes), faults);
     println!("{} statements; faults: {done:?}", statements.len());
@@ -174,7 +174,7 @@ async fn two_writes_are_seen_in_one_order() {
     for (ids, faults) in CASES {
         let mut cluster = cluster(ids, LongFork::key(1)).await;
         let nodes = cluster.clients();
-        let load = Load { clients: 4, ..load(if faults.is_empty() { 3 } else { 6 }) };
+        let load = Load { clients: 4, ..load(if faults.is_empty() { 3 } else { 6 }, 51) };
         let workload = LongFork { load, isolation: RepeatableRead };
         let faults = disturb(&mut cluster, &nodes, faults, load);
         let (glances, done) = tokio::join!(workload.run(&nodes), faults);
@@ -189,7 +189,7 @@ async fn two_writes_are_seen_in_one_order() {
 async fn skews(ids: &[u64], isolation: IsolationLevel, faults: &[Fault]) -> (usize, usize) {
     let mut cluster = cluster(ids, WriteSkew::key(0, 1)).await;
     let nodes = cluster.clients();
-    let load = load(if faults.is_empty() { 2 } else { 6 });
+    let load = load(if faults.is_empty() { 2 } else { 6 }, 12);
     let workload = WriteSkew { load, isolation };
     let faults = disturb(&mut cluster, &nodes, faults, load);
     let (taken, done) = tokio::join!(workload.run(&nodes), faults);

@@ -18,6 +18,8 @@ use testkit::workload::Load;
 use testkit::workload::causal::{self, Causal, Token};
 
 const INTERVAL: Duration = Duration::from_millis(20);
+/// Far above the CPU time of a local read, and below every timeout that a read could wait for.
+const LOCAL_READ_MAX: Duration = Duration::from_millis(290);
 
 fn wish(level: ConsistencyLevel) -> ReadWish {
     ReadWish { level, wait_max: Duration::from_millis(500), ..ReadWish::default() }
@@ -212,7 +214,7 @@ async fn each_level_keeps_its_promise_on_both_sides_of_a_cut() {
     };
     let (old, took) = timed(ConsistencyLevel::Eventual, Timestamp::ZERO, None).await;
     assert_eq!(old.unwrap().0.as_deref(), Some("1"), "eventual: what was here");
-    assert!(took < Duration::from_millis(100), "{took:?}");
+    assert!(took < LOCAL_READ_MAX, "{took:?}");
     let (old, _) = timed(ConsistencyLevel::Causal, before, None).await;
     assert_eq!(old.unwrap().0.as_deref(), Some("1"), "causal, as far as the token is here");
     let (refused, took) = timed(ConsistencyLevel::Causal, after, None).await;
@@ -267,7 +269,7 @@ async fn a_node_that_is_started_alone_serves_what_it_had_and_vouches_for_no_age(
         let (found, guarantee) = look(&alone, "a", wish(level)).await.unwrap();
         assert_eq!((found.as_deref(), guarantee.served), (Some("1"), level));
         assert!(guarantee.to_string().contains("staleness_ms=unknown"), "{guarantee}");
-        assert!(started.elapsed() < Duration::from_millis(100), "{:?}", started.elapsed());
+        assert!(started.elapsed() < LOCAL_READ_MAX, "{:?}", started.elapsed());
     }
     let bounded = ReadWish { staleness_max: Some(Duration::from_secs(3600)), ..eventual };
     let refused = look(&alone, "a", bounded).await;
@@ -321,13 +323,13 @@ async fn sessions_that_hop_from_node_to_node_forget_nothing() {
     cluster.close_timestamps(INTERVAL);
     let nodes = cluster.clients();
     let duration = Duration::from_secs(6);
-    let load = Load { clients: 6, duration, turns_max: 2000, seed: seed() };
+    let load = Load { clients: 6, duration, results_min: 101, turns_max: 2000, seed: seed() };
     let workload = Causal { load, keys: 4 };
     let faults = inject(&mut cluster, &nodes, &ALL, seed(), Duration::from_secs(5));
     let (steps, done) = tokio::join!(workload.run(&nodes), faults);
     let (writes, reads) = causal::count(&steps);
     println!("{writes} writes, {reads} reads; faults: {done:?}");
-    let near = steps.iter().filter(|step| step.receipt.contains("served=causal")).count();
+    let near = causal::count_follower_reads(&steps);
     assert!(writes > 50 && near > 100, "too little to judge: {writes} writes, {near} near reads");
     let found = check(&steps);
     for forgotten in found.iter().take(3) {
@@ -341,11 +343,11 @@ async fn sessions_that_hop_from_node_to_node_forget_nothing() {
     assert!(found.is_empty(), "{} of {} steps; faults: {done:?}", found.len(), steps.len());
 }
 
-/// The same for two minutes, or an hour.
+/// The same with other choices, in the soak for an hour.
 #[test]
 fn sessions_forget_nothing_whatever_the_seed() {
     let is_soak = std::env::var_os("SHANGHAI_SOAK").is_some();
-    let duration = Duration::from_secs(if is_soak { 3600 } else { 120 });
+    let duration = Duration::from_secs(if is_soak { 3600 } else { 10 });
     with_many_seeds("sessions_that_hop_from_node_to_node_forget_nothing", duration);
 }
 

@@ -7,6 +7,7 @@ use query::TxnCoordinator;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
+use testkit::overtime;
 
 /// A counter in each of three ranges: these are equal whenever one looks.
 #[derive(Clone, Default)]
@@ -57,6 +58,11 @@ async fn three_ranges() -> Cluster {
     cluster
 }
 
+/// Whether more than `count` commits of each trio were acknowledged.
+fn all_above(trios: &[Trio], count: i64) -> bool {
+    trios.iter().all(|trio| trio.acknowledged.load(Ordering::SeqCst) > count)
+}
+
 fn trios() -> Vec<Trio> {
     (0..4).map(|number| Trio { number, ..Trio::default() }).collect()
 }
@@ -68,7 +74,7 @@ async fn other_ranges_need_no_entries_of_their_own() {
     let entries = || {
         ["c", "k", "t"].map(|name| {
             let group = cluster.nodes[&1].store.group_at(&key(name)).unwrap();
-            group.applied_index()
+            group.applied_index().0
         })
     };
     put(&kv, &[("c", "0"), ("k", "0"), ("t", "0")]).await.unwrap();
@@ -93,6 +99,7 @@ async fn after_a_crash_a_commit_is_there_in_all_ranges_or_in_none() {
         let counting: Vec<_> =
             trios.iter().map(|trio| tokio::spawn(trio.clone().count(kv.clone()))).collect();
         tokio::time::sleep(Duration::from_millis(40)).await;
+        overtime::until(|| all_above(&trios, seed as i64 + 1)).await;
         cluster.kill(1, seed).await;
         counting.iter().for_each(|task| task.abort());
         cluster.restart(1).await;
@@ -100,7 +107,7 @@ async fn after_a_crash_a_commit_is_there_in_all_ranges_or_in_none() {
             trio.check(&cluster.kv(1)).await;
         }
     }
-    assert!(trios.iter().all(|trio| trio.acknowledged.load(Ordering::SeqCst) > 12));
+    assert!(all_above(&trios, 12));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -122,6 +129,7 @@ async fn nothing_is_missing_on_nodes_that_join_under_load() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     tokio::time::sleep(Duration::from_millis(100)).await;
+    overtime::until(|| all_above(&trios, 10)).await;
     counting.iter().for_each(|task| task.abort());
     for replica in store.groups() {
         cluster.transfer(replica.range(), 2).await;

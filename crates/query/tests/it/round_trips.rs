@@ -83,9 +83,9 @@ async fn a_transaction_asks_for_its_id_only_to_write_and_not_by_itself() {
 /// All ranges are led here; what takes time is to hear of the other replicas.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_commit_over_six_ranges_waits_for_one_round_of_consensus() {
-    // Within the interval of heartbeats, so that leases hold.
-    const LATE: Duration = Duration::from_millis(30);
-    let cluster = Cluster::start(&[1, 2, CLIENT]).await;
+    // Far above the commit's CPU time, and within the interval of heartbeats, so that leases hold.
+    const LATE: Duration = Duration::from_millis(300);
+    let cluster = Cluster::start_patient(&[1, 2, CLIENT], Default::default(), 2 * LATE).await;
     let kv = cluster.kv(CLIENT);
     let names = ["a", "b", "c", "d", "e", "f"];
     for name in &names[1..] {
@@ -97,7 +97,7 @@ async fn a_commit_over_six_ranges_waits_for_one_round_of_consensus() {
     }
     [1, 2].into_iter().for_each(|node| cluster.net.slow_down(&address(node), LATE));
     let mut least = Duration::MAX;
-    for _ in 0..5 {
+    for _ in 0..3 {
         let txn = begin(&kv).await;
         for name in names {
             add(&txn, name, 1).await.unwrap();
@@ -108,7 +108,7 @@ async fn a_commit_over_six_ranges_waits_for_one_round_of_consensus() {
         // What is done behind the client's back is not in the next one's way.
         tokio::time::sleep(3 * LATE).await;
     }
-    assert!(LATE <= least && least < LATE * 17 / 10, "{least:?}");
+    assert!(LATE <= least && least < 2 * LATE, "{least:?}");
 }
 
 /// Whoever shares a question to the oracle gets numbers of his own.

@@ -21,7 +21,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
+use testkit::overtime;
 
+/// Under a load that saturates the machine, shorter ones cause elections, which lose locks.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(300);
 const ACCOUNTS: u64 = 40;
 const TELLERS: u64 = 6;
 const BALANCE: i64 = 100;
@@ -167,6 +170,7 @@ impl Load {
 
     /// Lines of history per teller.
     async fn stop(self) -> Vec<u64> {
+        overtime::until(|| self.tally.audits.load(Ordering::Relaxed) > 3).await;
         self.tally.stop.store(true, Ordering::Relaxed);
         let mut lines = Vec::new();
         for teller in self.tellers {
@@ -225,7 +229,7 @@ async fn restart(cluster: &mut Cluster) {
 
 /// Nobody notices a split.
 async fn split_under_load(ids: &[u64]) {
-    let mut cluster = Cluster::start(ids).await;
+    let mut cluster = Cluster::start_patient(ids, SendTuning::default(), HEARTBEAT_INTERVAL).await;
     open_accounts(&cluster.kv(1)).await;
     let load = Load::start(&cluster, false);
     let mut dice = Dice(5);
@@ -253,12 +257,16 @@ async fn no_transaction_fails_because_of_a_split_on_three_nodes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn totals_hold_while_ranges_split_and_leaders_move() {
-    let mut cluster = Cluster::start(&[1, 2, 3]).await;
+    let mut cluster =
+        Cluster::start_patient(&[1, 2, 3], SendTuning::default(), HEARTBEAT_INTERVAL).await;
     open_accounts(&cluster.kv(1)).await;
     let load = Load::start(&cluster, true);
     let mut dice = Dice(9);
     let mut moved = 0;
-    for round in 0..25 {
+    for round in 0..100 {
+        if round >= 25 && moved > 15 {
+            break;
+        }
         tokio::time::sleep(Duration::from_millis(100)).await;
         if round % 3 == 0 {
             let kv = cluster.kv(1 + round % 3);
@@ -274,7 +282,7 @@ async fn totals_hold_while_ranges_split_and_leaders_move() {
     }
     assert!(moved > 15, "{moved} leaders moved");
     let before = load.tally.committed.load(Ordering::Relaxed);
-    tokio::time::sleep(Duration::from_millis(300)).await;
+    overtime::until(|| load.tally.committed.load(Ordering::Relaxed) > before).await;
     assert!(load.tally.committed.load(Ordering::Relaxed) > before, "work goes on");
     let lines = load.stop().await;
     check(&cluster, &lines).await;
@@ -359,7 +367,8 @@ async fn follow_the_right_half(cluster: Cluster, holds: u64) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn nothing_that_was_read_changes_before_a_commit_while_ranges_split_and_leaders_move() {
     const PAIRS: u64 = 4;
-    let cluster = Cluster::start(&[1, 2, 3]).await;
+    let cluster =
+        Cluster::start_patient(&[1, 2, 3], SendTuning::default(), HEARTBEAT_INTERVAL).await;
     let name = |pair: u64, side: u64| format!("{}call{pair}", ["b", "y"][side as usize]);
     for pair in 0..PAIRS {
         put(&cluster.kv(1), &[(&name(pair, 0), "1"), (&name(pair, 1), "1")]).await.unwrap();
@@ -415,6 +424,10 @@ async fn nothing_that_was_read_changes_before_a_commit_while_ranges_split_and_le
             eprintln!("{range} to {node}: {error}");
         }
     }
+    overtime::until(|| {
+        tally.committed.load(Ordering::Relaxed) > 20 && tally.conflicts.load(Ordering::Relaxed) > 0
+    })
+    .await;
     tally.stop.store(true, Ordering::Relaxed);
     for doctor in doctors {
         doctor.await.unwrap();
@@ -489,7 +502,7 @@ async fn a_range_that_grows_is_split_by_itself_and_nobody_notices() {
         size_check_interval: Duration::from_millis(50),
         ..SendTuning::default()
     };
-    let mut cluster = Cluster::start_tuned(&[1, 2, 3], send).await;
+    let mut cluster = Cluster::start_patient(&[1, 2, 3], send, HEARTBEAT_INTERVAL).await;
     open_accounts(&cluster.kv(1)).await;
     let load = Load::start(&cluster, false);
     let filler = value(&"x".repeat(1000));

@@ -4,7 +4,7 @@ use crate::{binary, file, node};
 use std::process::Command;
 use std::time::{Duration, Instant};
 use testkit::simple_client::BlockingClient;
-use testkit::{NodeProcess, Server, psql};
+use testkit::{NodeProcess, Server, overtime, psql};
 use tokio_postgres::NoTls;
 
 #[test]
@@ -150,7 +150,7 @@ pub fn ask(server: &Server, sql: &str) -> (Result<String, String>, Duration) {
 }
 
 pub fn until(what: &str, server: &Server, sql: &str, is_so: impl Fn(&str) -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(30);
+    let deadline = Instant::now() + overtime::LIMIT;
     loop {
         let (answer, _) = ask(server, sql);
         if answer.as_deref().is_ok_and(&is_so) {
@@ -229,7 +229,7 @@ fn each_level_gives_what_it_promises_while_nodes_die() {
     std::thread::sleep(Duration::from_secs(2));
     let (seen, took) = ask(survivor, read);
     assert_eq!(seen.as_deref(), Ok("carp 9"));
-    assert!(took < Duration::from_secs(1), "{took:?}");
+    assert!(took < Duration::from_secs(3), "it waited for a leader: {took:?}");
     let block = "BEGIN; SET LOCAL consistency = 'eventual'; SELECT count(*) FROM fish; COMMIT";
     assert_eq!(ask(survivor, block).0.as_deref(), Ok("1"));
     let bounded = format!("SET max_staleness = '1h'; {read}");

@@ -7,7 +7,7 @@ use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use testkit::simple_client::{BlockingClient, SimpleClient};
-use testkit::{AMPLE_BYTES, Disk, NodeProcess, Server};
+use testkit::{AMPLE_BYTES, Disk, NodeProcess, Server, overtime};
 use tokio::task::JoinSet;
 
 /// The node that something happens to.
@@ -15,13 +15,14 @@ const LEADER: usize = 2;
 
 /// Beside other tests on a busy machine it may be more than is promised.
 fn limit(promised: Duration) -> Duration {
-    if soak() { promised } else { Duration::from_secs(10) }
+    if soak() { promised } else { Duration::from_secs(20) }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_dies_is_soon_succeeded() {
     let mut cluster = Cluster::start(new_nodes()).await;
-    let limit = limit(Duration::from_millis(1500));
+    let promised = Duration::from_millis(1500);
+    let limit = limit(promised);
     let mut gaps = Vec::new();
     let survivor = cluster.nodes[0].server();
     for _ in 0..if soak() { 50 } else { 1 } {
@@ -38,7 +39,7 @@ async fn a_leader_that_dies_is_soon_succeeded() {
             let waited: u32 = waited.and_then(|waited| waited.parse().ok()).expect("a time");
             assert!(waited > 100, "{receipt}");
         };
-        gaps.push(cluster.gap(limit, kill).await);
+        gaps.push(cluster.gap(promised, kill).await);
         cluster.nodes[LEADER].start();
         cluster.nodes[LEADER].wait_ready();
     }
@@ -52,14 +53,15 @@ async fn a_leader_that_dies_is_soon_succeeded() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_stands_still_is_soon_succeeded() {
     let mut cluster = Cluster::start(new_nodes()).await;
-    let limit = limit(Duration::from_secs(3));
+    let promised = Duration::from_secs(3);
+    let limit = limit(promised);
     // Each asks at another moment of the election; some by a guess at who leads.
     let mut readers = JoinSet::new();
     for reader in 0..if soak() { 8 } else { 0 } {
         readers.spawn(read_until_refused(cluster.nodes[reader % LEADER].server()));
     }
     for _ in 0..if soak() { 10 } else { 1 } {
-        let gap = cluster.gap(limit, |leader| leader.pause()).await;
+        let gap = cluster.gap(promised, |leader| leader.pause()).await;
         println!("stopped: {gap:?}");
         assert!(gap <= limit, "{gap:?}");
         cluster.nodes[LEADER].resume();
@@ -74,7 +76,7 @@ async fn a_leader_that_stands_still_is_soon_succeeded() {
 async fn a_leader_that_stands_still_again_and_again_gives_way() {
     let mut cluster = Cluster::start(new_nodes()).await;
     cluster.clients.shutdown().await;
-    cluster.gather_leaders();
+    cluster.gather_leaders().await;
     let led = "SELECT count(*) FROM shanghai.ranges WHERE leader_node";
     let led = format!("{led} = {}", cluster.leader);
     let started = Instant::now();
@@ -97,8 +99,9 @@ async fn a_leader_whose_disk_hangs_gives_way_and_is_well_again() {
     let mut cluster = Cluster::start(nodes).await;
     // Dropped before its node, which could not be killed while it waits.
     let mut disk = disk;
-    let limit = limit(Duration::from_secs(5));
-    let gap = cluster.gap(limit, |_| disk.hang()).await;
+    let promised = Duration::from_secs(5);
+    let limit = limit(promised);
+    let gap = cluster.gap(promised, |_| disk.hang()).await;
     println!("its disk hangs: {gap:?}");
     assert!(gap <= limit, "{gap:?}");
     let server = cluster.nodes[0].server();
@@ -117,7 +120,7 @@ async fn a_leader_whose_disk_hangs_gives_way_and_is_well_again() {
     // Until it is well, it gives away within a second or two what it gets.
     let recovered = Instant::now();
     loop {
-        cluster.gather_leaders();
+        cluster.gather_leaders().await;
         tokio::time::sleep(Duration::from_secs(3)).await;
         if ask(&server, &led).0.is_ok_and(|count| count != "0") {
             break;
@@ -162,32 +165,41 @@ impl Cluster {
     }
 
     /// The last node leads every range, until they are spread again.
-    fn gather_leaders(&self) {
-        let (server, leader) = (self.nodes[0].server(), &self.leader);
-        let others = format!("coalesce(leader_node, 0) <> {leader}");
-        let next = format!("SELECT min(range_id) FROM shanghai.ranges WHERE {others}");
+    async fn gather_leaders(&self) {
+        // One connection for all transfers: starting psql for each can take longer than the nodes take to undo them.
+        let mut client =
+            SimpleClient::connect(&self.nodes[0].server()).await.expect("the node lives");
+        let leader = &self.leader;
+        let others = format!(
+            "SELECT range_id FROM shanghai.ranges WHERE coalesce(leader_node, 0) <> {leader}"
+        );
         let started = Instant::now();
         loop {
-            let range = ask(&server, &next).0;
-            if let Ok(range) = &range {
-                if range.is_empty() {
-                    return;
-                }
+            let ranges = client.query(&others).await.expect("the node lives");
+            if ranges == ["SELECT 0"] {
+                return;
+            }
+            for range in ranges.iter().filter_map(|line| line.parse::<u64>().ok()) {
                 // It fails while the node lacks entries.
                 let transfer = format!("ALTER RANGE {range} TRANSFER LEADER TO {leader}");
-                let _ = ask(&server, &transfer);
+                client.query(&transfer).await.expect("the node lives");
             }
-            assert!(started.elapsed() < Duration::from_secs(60), "not moved: {range:?}");
-            std::thread::sleep(Duration::from_millis(50));
+            assert!(started.elapsed() < Duration::from_secs(60), "not moved: {ranges:?}");
+            tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
 
     /// Something happens to the leader of all: the longest that a client then waits for a write.
-    async fn gap(&mut self, limit: Duration, act: impl FnOnce(&mut NodeProcess)) -> Duration {
-        self.gather_leaders();
+    async fn gap(&mut self, promised: Duration, act: impl FnOnce(&mut NodeProcess)) -> Duration {
+        self.gather_leaders().await;
         let began = Instant::now();
         act(&mut self.nodes[LEADER]);
-        tokio::time::sleep(limit + Duration::from_secs(2)).await;
+        tokio::time::sleep(promised + Duration::from_secs(2)).await;
+        // A gap that is still open is measured to its end.
+        let watched = Instant::now();
+        let has_resumed =
+            |told: &Told| told.lock().unwrap().last().is_some_and(|(_, at)| *at > watched);
+        overtime::until(|| self.told.iter().all(has_resumed)).await;
         let ended = Instant::now();
         let longest_wait = |told: &Told| {
             let told = told.lock().unwrap();
@@ -200,6 +212,7 @@ impl Cluster {
 
     /// The clients stop. On every node, there is each row that they were told of.
     async fn has_everything(&mut self) {
+        overtime::until(|| self.told.iter().all(|told| told.lock().unwrap().len() > 100)).await;
         self.clients.shutdown().await;
         for node in &self.nodes {
             let server = node.server();

@@ -3,11 +3,11 @@
 use crate::binary;
 use crate::consistency::{ask, has_three_replicas, until};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 use testkit::check::hand_off::{Outcome, misplaced};
 use testkit::simple_client::SimpleClient;
-use testkit::{NodeProcess, Server};
+use testkit::{NodeProcess, Server, overtime};
 
 const FISH: &str = "CREATE TABLE fish (id int PRIMARY KEY, name text, n int CHECK (n < 100)); \
                     ALTER TABLE fish WITH (conflict_resolution = 'merge_columns'); \
@@ -99,7 +99,8 @@ fn a_table_takes_only_so_many_provisional_writes() {
         let insert = format!("SET consistency = 'eventual'\nINSERT INTO \"{table}\" {rows}");
         ask(&server, &insert).0
     };
-    until("both tables are here", &server, "SELECT count(*) FROM \"other\"", |count| count == "0");
+    let read = "SET consistency = 'eventual'\nSELECT count(*) FROM \"other\"\nSHOW last_guarantee";
+    until("both tables are here", &server, read, |got| got.contains("served=eventual"));
     nodes[0].kill9();
     nodes[1].kill9();
     std::thread::sleep(Duration::from_secs(2));
@@ -114,9 +115,13 @@ fn a_table_takes_only_so_many_provisional_writes() {
     nodes[1].start();
     let pending = "SELECT count(*) FROM shanghai.provisional_writes";
     // Each transaction has a deadline of its own: an unoptimised node takes seconds for one.
-    for left in (0..10).rev().map(|parts| parts * 10_000) {
-        let has_drained = |count: &str| count.parse().is_ok_and(|count: u32| count <= left + 1);
-        until("the next transaction is drained", &server, pending, has_drained);
+    // The metric is polled, because listing 100,000 rows over and over would starve the node.
+    let waiting = || nodes[2].metric("shanghai_provisional_writes_waiting");
+    let mut left = waiting();
+    while left > 0.0 {
+        overtime::blocking_until(|| waiting() < left);
+        let before = std::mem::replace(&mut left, waiting());
+        assert!(left < before, "draining stands still at {left}");
     }
     until("everything is drained", &server, pending, |count| count == "0");
     insert("full", 0, 0).expect("there is room again");
@@ -363,7 +368,13 @@ struct Left {
 }
 
 /// Writes provisional transactions until it is told to stop.
-async fn leave_hints(server: Server, first: u64, began: Instant, stop: Arc<AtomicBool>) -> Left {
+async fn leave_hints(
+    server: Server,
+    first: u64,
+    began: Instant,
+    stop: Arc<AtomicBool>,
+    committed: Arc<AtomicUsize>,
+) -> Left {
     let mut left = Left::default();
     let mut client = None;
     for event in first.. {
@@ -389,6 +400,7 @@ async fn leave_hints(server: Server, first: u64, began: Instant, stop: Arc<Atomi
             Ok(lines) if lines.iter().any(|line| line == "COMMIT") => {
                 assert!(lines.iter().any(|line| line == "UPDATE 1"), "{lines:?}");
                 left.events.push(event);
+                committed.fetch_add(1, Ordering::Relaxed);
             }
             Ok(_) => {}
             Err(_) => {
@@ -437,8 +449,15 @@ async fn every_provisional_transaction_ends_in_one_place() {
     }
 
     let (began, stop) = (Instant::now(), Arc::new(AtomicBool::new(false)));
-    let writers = (1..).zip(&servers).map(|(node, server)| {
-        tokio::spawn(leave_hints(server.clone(), node * 1_000_000, began, stop.clone()))
+    let committed: [Arc<AtomicUsize>; 3] = Default::default();
+    let writers = (1..).zip(&servers).zip(&committed).map(|((node, server), count)| {
+        tokio::spawn(leave_hints(
+            server.clone(),
+            node * 1_000_000,
+            began,
+            stop.clone(),
+            count.clone(),
+        ))
     });
     let writers: Vec<_> = writers.collect();
     for round in 0..if crate::soak() { 100 } else { 4 } {
@@ -449,6 +468,7 @@ async fn every_provisional_transaction_ends_in_one_place() {
         node.start();
         node.wait_ready();
     }
+    overtime::until(|| committed.iter().all(|count| count.load(Ordering::Relaxed) > 20)).await;
     nodes[2].kill9();
     tokio::time::sleep(Duration::from_secs(1)).await;
     stop.store(true, Ordering::Relaxed);

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use testkit::check::Outcome;
 use testkit::random::Random;
 use testkit::simple_client::BlockingClient;
-use testkit::{Link, Network, NodeProcess, Server};
+use testkit::{Link, Network, NodeProcess, Server, overtime};
 
 /// Of each workload.
 const CLIENTS: usize = 3;
@@ -52,7 +52,7 @@ fn keeps_its_isolation(count: usize) {
 
 #[test]
 fn sql_sessions_that_hop_with_their_tokens_forget_nothing() {
-    under_faults(3, Duration::from_secs(if soak() { 3600 } else { 20 }), |cluster, round| {
+    under_faults(3, Duration::from_secs(if soak() { 3600 } else { 0 }), |cluster, round| {
         vec![Box::new(Causal::new(cluster, round, true))]
     });
 }
@@ -69,6 +69,9 @@ fn anomaly_sessions_that_hop_without_their_tokens_forget() {
 trait Workload: Sync {
     /// One transaction of the client with this number.
     fn turn(&self, number: usize, client: &mut Client<'_>);
+
+    /// Whether the history is long enough to judge.
+    fn has_enough(&self) -> bool;
 
     /// After the faults.
     ///
@@ -107,6 +110,9 @@ fn under_faults(
                 }
             }
             let faults = scope.spawn(|| disturb(&mut nodes, &network, &mut random)).join();
+            if faults.is_ok() {
+                overtime::blocking_until(|| workloads.iter().all(|workload| workload.has_enough()));
+            }
             is_over.store(true, Ordering::Relaxed);
             faults.expect("the nodes come back");
         });

@@ -23,7 +23,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use testkit::simple_client::BlockingClient;
-use testkit::{Link, Network, NodeProcess};
+use testkit::{Link, Network, NodeProcess, overtime};
 
 /// Whatever the network does. A commit whose outcome stays unknown says so after ten seconds.
 const STATEMENT_MAX: Duration = Duration::from_secs(20);
@@ -153,10 +153,10 @@ fn lost_packets_lose_nothing() {
 #[test]
 fn only_strong_statements_wait_for_other_regions() {
     let cluster = Cluster::start();
-    let round_trip = Duration::from_millis(50);
+    let round_trip = Duration::from_millis(if soak() { 50 } else { 100 });
     cluster.network.everywhere(Link::Slow(round_trip / 2));
-    // Beside other tests on a busy machine it may be more.
-    let limit = |ms| Duration::from_millis(if soak() { ms } else { 5 * ms });
+    // Less than a round trip shows that no other region was waited for. The soak also holds the speed goals.
+    let limit = |goal_ms| if soak() { Duration::from_millis(goal_ms) } else { round_trip };
     let sync = sync_duration(&cluster.nodes[0]);
     for node in cluster.network.nodes() {
         for level in ["causal", "eventual"] {
@@ -185,7 +185,12 @@ fn only_strong_statements_wait_for_other_regions() {
     assert!(took < limit(5) + 2 * sync, "{took:?}");
     let read = "SELECT n FROM plain_sum WHERE id = 1";
     let mut far = cluster.session(0, "strong");
-    cluster.gather_leaders();
+    // A transfer can fail, and the oracle's range must be led by the same node as the row's.
+    let gathered = format!("SELECT bool_and(leader_node = {}) FROM shanghai.ranges", LAST + 1);
+    overtime::blocking_until(|| {
+        cluster.gather_leaders();
+        far.ask(&gathered)[0] == "t"
+    });
     let took = far.times(7, read)[3];
     println!("a strong read in another region than its leader's: {took:?}");
     assert!(took >= round_trip && took < 2 * round_trip, "{took:?}");
@@ -367,6 +372,9 @@ impl Cluster {
             }
             let faults = scope.spawn(faults).join();
             self.network.everywhere(Link::Open);
+            if faults.is_ok() {
+                overtime::blocking_until(|| all.iter().all(|writers| writers.acknowledged() > 10));
+            }
             is_over.store(true, Ordering::Relaxed);
             faults.expect("the cluster does as it promises");
         });
@@ -453,6 +461,10 @@ impl Writers {
     fn new(levels: &'static [&'static str], table: &'static str, pause_ms: u64) -> Self {
         let pause = Duration::from_millis(pause_ms);
         Self { levels, table, pause, told: Mutex::default(), newest: AtomicU64::new(0) }
+    }
+
+    fn acknowledged(&self) -> usize {
+        self.told.lock().unwrap().values().filter(|is_certain| **is_certain).count()
     }
 
     fn write(&self, node: usize, mut sessions: Vec<Session>, is_over: &AtomicBool) {

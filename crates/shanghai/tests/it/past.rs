@@ -45,18 +45,23 @@ fn a_queue_stays_fast_after_many_rows_have_passed_through() {
         psql(&server, "DELETE FROM job");
     }
     let mut worker = BlockingClient::connect(&server, Duration::from_secs(10)).unwrap();
-    let mut polls: Vec<Duration> = (rows..rows + 51)
-        .map(|id| {
-            worker.query(&format!("INSERT INTO job VALUES ({id}, 'work')")).unwrap();
-            let began = Instant::now();
-            let poll = "SELECT id FROM job ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED";
-            assert_eq!(worker.query(poll).unwrap()[0], id.to_string());
-            let took = began.elapsed();
-            worker.query(&format!("DELETE FROM job WHERE id = {id}")).unwrap();
-            took
-        })
-        .collect();
+    psql(&server, "CREATE TABLE fresh (id int PRIMARY KEY, what text)");
+    let mut poll = |table: &str, id: u32| {
+        worker.query(&format!("INSERT INTO {table} VALUES ({id}, 'work')")).unwrap();
+        let began = Instant::now();
+        let poll = format!("SELECT id FROM {table} ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED");
+        assert_eq!(worker.query(&poll).unwrap()[0], id.to_string());
+        let took = began.elapsed();
+        worker.query(&format!("DELETE FROM {table} WHERE id = {id}")).unwrap();
+        took
+    };
+    // In turns, so that a busy machine slows both alike.
+    let (mut polls, mut fresh): (Vec<Duration>, Vec<Duration>) =
+        (rows..rows + 51).map(|id| (poll("job", id), poll("fresh", id))).unzip();
     polls.sort();
-    println!("polls: {:?} at the median, {:?} at most", polls[25], polls[50]);
-    assert!(polls[25] < Duration::from_millis(10), "{polls:?}");
+    fresh.sort();
+    println!("polls: {:?} at the median; of a fresh table: {:?}", polls[25], fresh[25]);
+    let limit = Duration::from_millis(10);
+    let limit = if soak() { limit } else { limit.max(3 * fresh[25]) };
+    assert!(polls[25] < limit, "{polls:?}, of a fresh table: {fresh:?}");
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use testkit::conversation::{Cast, Repertoire};
 use testkit::psql;
 use tokio::sync::Semaphore;
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, block_in_place};
 
 /// Most of a conversation is waiting.
 const AT_ONCE: usize = 12;
@@ -52,7 +52,8 @@ async fn compare(name: &str, settings: &[&str], cast: Cast, count: u64, attempts
             for attempt in 0..attempts {
                 let database = format!("random_{seed}_{attempt}");
                 let [postgres, shanghai] = servers.each_ref().map(|server| {
-                    psql(server, &format!("CREATE DATABASE {database}"));
+                    // It can take seconds, and the runtime must keep serving the other conversations.
+                    block_in_place(|| psql(server, &format!("CREATE DATABASE {database}")));
                     server.with_database(&database)
                 });
                 compared = repertoire.improvise(seed, cast, &postgres, &shanghai).await;

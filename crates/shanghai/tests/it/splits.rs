@@ -4,7 +4,7 @@ use crate::consistency::has_three_replicas;
 use crate::pgbench::assert_balanced;
 use crate::{binary, node, soak};
 use std::time::Duration;
-use testkit::{NodeProcess, Server, pgbench, psql};
+use testkit::{NodeProcess, Server, overtime, pgbench, psql};
 
 const TABLES: [&str; 3] = ["pgbench_branches", "pgbench_tellers", "pgbench_history"];
 
@@ -12,21 +12,28 @@ fn seconds() -> u64 {
     if soak() { 30 } else { 6 }
 }
 
-/// TPC-B beside `moves`, which is called over and over; the report.
-fn tpcb(server: &Server, args: &[&str], mut moves: impl FnMut(u64)) -> String {
+/// Runs TPC-B, of which no transaction may fail, and meanwhile calls `moves` over and over. `moves` returns whether
+/// it has done enough; until then pgbench is started again.
+fn tpcb(server: &Server, args: &[&str], mut moves: impl FnMut(u64) -> bool) {
     let seconds = seconds().to_string();
     let load = [&["-c", "6", "-j", "2", "-M", "prepared", "-n", "-T", seconds.as_str()][..], args]
         .concat();
-    std::thread::scope(|scope| {
-        let running = scope.spawn(|| pgbench(server, &load));
-        let mut round = 0;
-        while !running.is_finished() {
-            moves(round);
-            round += 1;
-            std::thread::sleep(Duration::from_millis(250));
-        }
-        running.join().unwrap()
-    })
+    let (mut round, mut is_enough) = (0, false);
+    overtime::blocking_until(|| {
+        let report = std::thread::scope(|scope| {
+            let running = scope.spawn(|| pgbench(server, &load));
+            while !running.is_finished() {
+                is_enough = moves(round);
+                round += 1;
+                std::thread::sleep(Duration::from_millis(250));
+            }
+            running.join().unwrap()
+        });
+        println!("after {round} rounds:\n{report}");
+        let failed = report.lines().find(|line| line.contains("number of failed transactions"));
+        assert!(failed.is_some_and(|line| line.contains(": 0 ")), "{report}");
+        is_enough
+    });
 }
 
 /// As the issue has it: accounts in four ranges, the other tables each in their own.
@@ -46,17 +53,18 @@ fn no_transaction_fails_while_its_tables_are_split() {
     let server = node.server();
     pgbench(&server, &["-i", "-s", "1", "-q"]);
     let mut ranges = 3;
-    let report = tpcb(&server, &[], |round| match round {
-        0 => split(&server, 1),
-        1..20 => {
-            let at = 1 + round * 4_999;
-            psql(&server, &format!("ALTER TABLE pgbench_accounts SPLIT AT VALUES ({at})"));
-            ranges += 1;
+    tpcb(&server, &[], |round| {
+        match round {
+            0 => split(&server, 1),
+            1..20 => {
+                let at = 1 + round * 4_999;
+                psql(&server, &format!("ALTER TABLE pgbench_accounts SPLIT AT VALUES ({at})"));
+                ranges += 1;
+            }
+            _ => {}
         }
-        _ => {}
+        ranges > 7
     });
-    let failed = report.lines().find(|line| line.contains("number of failed transactions"));
-    assert!(failed.is_some_and(|line| line.contains(": 0 ")), "{report}");
     assert!(ranges > 7, "{ranges} ranges");
     let count = "SELECT count(*) FROM shanghai.ranges WHERE table_name = 'pgbench_accounts'";
     assert_eq!(psql(&server, count).trim(), ranges.to_string());
@@ -73,7 +81,7 @@ fn balances_hold_while_leaders_of_split_tables_move() {
     has_three_replicas(&server);
     pgbench(&server, &["-i", "-s", "1", "-q"]);
     let mut moved = 0;
-    let report = tpcb(&server, &["--max-tries", "100"], |round| {
+    tpcb(&server, &["--max-tries", "100"], |round| {
         if round == 0 {
             split(&server, 1);
         }
@@ -85,11 +93,9 @@ fn balances_hold_while_leaders_of_split_tables_move() {
         // A node that is behind may not take over in time.
         let output = server.command("psql").args(["-X", "-c", &sql]).output().unwrap();
         moved += u64::from(output.status.success());
+        moved > 3
     });
-    eprintln!("{moved} leaders moved\n{report}");
     assert!(moved > 3, "{moved} leaders moved");
-    let failed = report.lines().find(|line| line.contains("number of failed transactions"));
-    assert!(failed.is_some_and(|line| line.contains(": 0 ")), "{report}");
     for node in &nodes {
         assert_balanced(&node.server());
     }

@@ -12,6 +12,7 @@ const OPENING_BALANCE: i64 = 100;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Bank {
+    /// Its results are the statements of all accounts.
     pub load: Load,
     pub isolation: IsolationLevel,
     pub accounts: u64,
@@ -32,8 +33,10 @@ impl Bank {
         insist(nodes, |store| self.open(store)).await;
         let statements = Arc::new(Mutex::new(Vec::new()));
         let (this, filing) = (*self, statements.clone());
+        let counted = statements.clone();
+        let results = move || counted.lock().len();
         self.load
-            .run(nodes, move |turn| {
+            .run(nodes, results, move |turn| {
                 let statements = filing.clone();
                 async move { this.step(turn, &statements).await }
             })

@@ -16,6 +16,7 @@ const WAIT_MAX: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy, Debug)]
 pub struct Causal {
+    /// Its results are the reads that were served as causal, at most two for each write.
     pub load: Load,
     pub keys: u64,
 }
@@ -38,8 +39,14 @@ impl Causal {
         let sessions = Sessions::default();
         let tokens = Arc::new(Mutex::new(vec![Token::default(); self.load.clients]));
         let (keys, recording) = (self.keys, sessions.clone());
+        let counted = sessions.clone();
+        let results = move || {
+            let steps = counted.steps();
+            let (writes, _) = count(&steps);
+            count_follower_reads(&steps).min(2 * writes)
+        };
         self.load
-            .run(nodes, move |turn| {
+            .run(nodes, results, move |turn| {
                 let (sessions, tokens) = (recording.clone(), tokens.clone());
                 async move { step(keys, turn, &sessions, &tokens).await }
             })
@@ -151,4 +158,9 @@ fn seen(stored: Option<&core_domain::Value>) -> Seen {
 pub fn count(steps: &[Step]) -> (usize, usize) {
     let writes = steps.iter().filter(|step| !step.wrote.is_empty()).count();
     (writes, steps.len() - writes)
+}
+
+/// How many steps were served as causal, and not by a leader.
+pub fn count_follower_reads(steps: &[Step]) -> usize {
+    steps.iter().filter(|step| step.receipt.contains("served=causal")).count()
 }

@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 #[derive(Clone, Copy, Debug)]
 pub struct ListAppend {
+    /// Its results are the committed transactions.
     pub load: Load,
     pub isolation: IsolationLevel,
     pub keys: u64,
@@ -38,8 +39,10 @@ impl ListAppend {
 
     async fn disturb(&self, nodes: &Nodes, recorder: &Recorder) {
         let (this, recorder) = (*self, recorder.clone());
+        let counted = recorder.clone();
+        let results = move || counted.history().count(Outcome::Committed);
         self.load
-            .run(nodes, move |turn| {
+            .run(nodes, results, move |turn| {
                 let recorder = recorder.clone();
                 async move { this.step(turn, &recorder).await }
             })

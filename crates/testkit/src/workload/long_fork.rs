@@ -15,6 +15,7 @@ const DELAY_MAX: u64 = 2_000;
 /// `load.clients`: readers of each round.
 #[derive(Clone, Copy, Debug)]
 pub struct LongFork {
+    /// Its results are the glances.
     pub load: Load,
     pub isolation: IsolationLevel,
 }
@@ -26,11 +27,11 @@ impl LongFork {
     }
 
     pub async fn run(&self, nodes: &Nodes) -> Vec<Glance> {
-        let deadline = Instant::now() + self.load.duration;
+        let started = Instant::now();
         let mut random = Random::new(self.load.seed);
         let mut glances = Vec::new();
         let mut round = 0;
-        while Instant::now() < deadline {
+        while !self.load.is_over(started, || glances.len()) {
             nodes.await_one().await;
             let pair = [2 * round, 2 * round + 1];
             glances.extend(self.round(nodes, pair, &mut random).await);

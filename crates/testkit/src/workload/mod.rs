@@ -29,6 +29,7 @@ pub mod registers;
 pub mod write_skew;
 
 use crate::check::Outcome;
+use crate::overtime;
 use crate::random::Random;
 use core_domain::key::TABLE_PREFIX;
 use core_domain::{
@@ -87,28 +88,37 @@ impl Nodes {
 #[derive(Clone, Copy, Debug)]
 pub struct Load {
     pub clients: usize,
+    /// It runs at least this long, and then until the history has enough results.
     pub duration: Duration,
+    /// How many results a checker needs. Each workload says what it counts.
+    pub results_min: usize,
     /// Most transactions of each client: what a checker can look at.
     pub turns_max: usize,
     pub seed: u64,
 }
 
 impl Load {
-    /// Runs `step` in `clients` tasks until the time is over. `step` is one transaction of a client.
-    async fn run<F, Fut>(&self, nodes: &Nodes, step: F)
+    fn is_over(&self, started: Instant, results: impl FnOnce() -> usize) -> bool {
+        let Some(late) = started.elapsed().checked_sub(self.duration) else { return false };
+        late >= overtime::LIMIT || results() >= self.results_min
+    }
+
+    /// Runs `step` in `clients` tasks until the load is over. `step` is one transaction of a client.
+    async fn run<R, F, Fut>(&self, nodes: &Nodes, results: R, step: F)
     where
+        R: Fn() -> usize + Clone + Send + Sync + 'static,
         F: Fn(Turn) -> Fut + Clone + Send + 'static,
         Fut: Future<Output = Random> + Send + 'static,
     {
-        let deadline = Instant::now() + self.duration;
+        let (load, started) = (*self, Instant::now());
         let (root, turns_max) = (Random::new(self.seed), self.turns_max);
         let mut clients = tokio::task::JoinSet::new();
         for client in 0..self.clients {
             let mut random = root.fork(client as u64 + 1);
-            let (nodes, step) = (nodes.clone(), step.clone());
+            let (nodes, results, step) = (nodes.clone(), results.clone(), step.clone());
             clients.spawn(async move {
                 for _ in 0..turns_max {
-                    if Instant::now() >= deadline {
+                    if load.is_over(started, &results) {
                         break;
                     }
                     let Some(store) = nodes.choose(client, &mut random) else {

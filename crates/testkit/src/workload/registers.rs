@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Registers {
+    /// Its results are the recorded operations.
     pub load: Load,
     pub keys: u64,
 }
@@ -22,8 +23,10 @@ impl Registers {
     pub async fn run(&self, nodes: &Nodes) -> Vec<Operation> {
         let recorder = RegisterRecorder::default();
         let (keys, recording) = (self.keys, recorder.clone());
+        let counted = recorder.clone();
+        let results = move || counted.operations().len();
         self.load
-            .run(nodes, move |turn| {
+            .run(nodes, results, move |turn| {
                 let recorder = recording.clone();
                 async move { step(keys, turn, &recorder).await }
             })

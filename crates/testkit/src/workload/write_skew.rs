@@ -19,6 +19,7 @@ const PARTNER_TIMEOUT: Duration = Duration::from_millis(300);
 /// `load.clients` is not used: each round has two.
 #[derive(Clone, Copy, Debug)]
 pub struct WriteSkew {
+    /// Its results are the committed takes, of which a pair has at most two.
     pub load: Load,
     pub isolation: IsolationLevel,
 }
@@ -37,11 +38,12 @@ impl WriteSkew {
     }
 
     pub async fn run(&self, nodes: &Nodes) -> Taken {
-        let deadline = Instant::now() + self.load.duration;
+        let started = Instant::now();
         let mut random = Random::new(self.load.seed);
         let mut taken = Taken::default();
         let mut pairs = 0;
-        while Instant::now() < deadline {
+        let committed = |taken: &Taken| taken.takes.iter().filter(|take| take.committed).count();
+        while !self.load.is_over(started, || committed(&taken)) {
             nodes.await_one().await;
             taken.takes.extend(self.round(nodes, pairs, &mut random).await);
             pairs += 1;

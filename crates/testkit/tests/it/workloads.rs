@@ -17,8 +17,13 @@ fn nodes() -> Nodes {
 }
 
 /// In memory a client does tens of thousands in that time.
-const LOAD: Load =
-    Load { clients: 8, duration: Duration::from_millis(400), turns_max: 2000, seed: 1 };
+const LOAD: Load = Load {
+    clients: 8,
+    duration: Duration::from_millis(400),
+    results_min: 101,
+    turns_max: 2000,
+    seed: 1,
+};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lists_keep_what_their_level_promises_and_no_more() {
@@ -51,6 +56,15 @@ async fn registers_accounts_and_forks_are_clean() {
     let glances = LongFork { load: LOAD, isolation }.run(&nodes()).await;
     assert!(glances.len() > 20, "{} glances", glances.len());
     assert_eq!(check::long_fork::check(&glances), []);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_load_runs_past_its_duration_until_it_has_enough_results() {
+    let load = Load { duration: Duration::ZERO, ..LOAD };
+    let isolation = IsolationLevel::RepeatableRead;
+    let history = ListAppend { load, isolation, keys: 6, ops_max: 5 }.run(&nodes()).await;
+    assert!(history.count(Outcome::Committed) >= load.results_min);
+    assert!(LongFork { load, isolation }.run(&nodes()).await.len() >= load.results_min);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -127,6 +127,20 @@ impl Cluster {
         Self::new(sending, timeout_min, timeout_max).found(system, tables).await
     }
 
+    /// For tests without faults: leases survive messages that are delayed by less than `heartbeat_interval`, and
+    /// requests wait for a node that is short of CPU.
+    pub async fn start_patient(
+        ids: &[u64],
+        sending: SendTuning,
+        heartbeat_interval: Duration,
+    ) -> Self {
+        let (min, max) = (4 * heartbeat_interval, 8 * heartbeat_interval);
+        let sending = SendTuning { unavailable_timeout: Duration::from_secs(30), ..sending };
+        let mut cluster = Self::new(sending, min, max);
+        cluster.tuning.heartbeat_interval = heartbeat_interval;
+        cluster.found(ids, ids).await
+    }
+
     /// Nodes that do not agree on the time of day.
     pub async fn start_with_clocks_apart(ids: &[u64], sending: SendTuning, by: Duration) -> Self {
         let (min, max) = (Duration::from_millis(300), Duration::from_millis(600));

@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use testkit::check::causal::{self, Seen, Sessions};
 use testkit::random::Random;
 use testkit::simple_client::BlockingClient;
-use testkit::workload::causal::count;
+use testkit::workload::causal::{count, count_follower_reads};
 
 const TABLE: &str = "counted";
 const ROWS: u64 = 6;
@@ -116,12 +116,17 @@ impl Workload for Causal {
         });
     }
 
+    fn has_enough(&self) -> bool {
+        let steps = self.sessions.steps();
+        count(&steps).0 > 20 && count_follower_reads(&steps) > 20
+    }
+
     fn judge(&self, _: &Cluster<'_>) {
         let steps = self.sessions.steps();
         let (writes, _) = count(&steps);
-        let near = steps.iter().filter(|step| step.receipt.contains("served=causal")).count();
+        let near = count_follower_reads(&steps);
         println!("{writes} writes, {near} reads of near replicas");
-        assert!(writes > 20 && near > 20, "too little to judge");
+        assert!(self.has_enough(), "too little to judge");
         let found = causal::check(&steps);
         match self.carries_tokens {
             true => assert!(found.is_empty(), "{}", found[0]),

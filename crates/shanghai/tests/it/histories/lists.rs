@@ -35,6 +35,10 @@ impl Workload for Lists {
         });
     }
 
+    fn has_enough(&self) -> bool {
+        self.recorder.history().count(Outcome::Committed) > 50
+    }
+
     fn judge(&self, cluster: &Cluster<'_>) {
         let began = Instant::now();
         while !self.read_all(cluster) {
@@ -47,7 +51,7 @@ impl Workload for Lists {
             [Outcome::Committed, Outcome::Aborted, Outcome::Unknown].map(count);
         let level = self.isolation.as_str();
         println!("{level}: {committed} committed, {aborted} aborted, {unknown} unknown");
-        assert!(committed > 50, "too little to judge");
+        assert!(self.has_enough(), "too little to judge");
         let found = self.violations(&history);
         assert!(found.is_empty(), "{level}: {}", found.join("\n"));
     }

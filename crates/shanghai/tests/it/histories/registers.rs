@@ -42,10 +42,14 @@ impl Workload for Registers {
         });
     }
 
+    fn has_enough(&self) -> bool {
+        self.recorder.operations().len() > 50
+    }
+
     fn judge(&self, _: &Cluster<'_>) {
         let operations = self.recorder.operations();
         println!("registers: {} operations", operations.len());
-        assert!(operations.len() > 50, "too little to judge");
+        assert!(self.has_enough(), "too little to judge");
         let found = register::check(&operations);
         assert!(found.is_empty(), "{}", found[0]);
     }
