@@ -111,3 +111,84 @@ fn nothing_unfinished_is_left_behind() {
         }
     }
 }
+
+/// The top-level names of its crate that `source` refers to, given how many modules deep its file is.
+fn top_level_names(source: &str, file_depth: usize) -> BTreeSet<String> {
+    let code: Vec<&str> =
+        source.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
+    let mut code = code.join("\n").replace("::", " :: ");
+    for mark in ["{", "}", ",", ";", "(", ")", "<", ">", "&", "[", "!", "$", "|", "*"] {
+        code = code.replace(mark, &format!(" {mark} "));
+    }
+    let tokens: Vec<&str> = code.split_whitespace().collect();
+    let mut names = BTreeSet::new();
+    // For each open brace, whether it began an inline module.
+    let mut braces = Vec::new();
+    for (at, token) in tokens.iter().enumerate() {
+        let rest = &tokens[at..];
+        match *token {
+            "{" => braces.push(at >= 2 && tokens[at - 2] == "mod"),
+            "}" => drop(braces.pop()),
+            "crate" if rest.get(1) == Some(&"::") => names.extend(first_segments(&rest[2..])),
+            "super" => {
+                let depth = file_depth + braces.iter().filter(|is_module| **is_module).count();
+                if let Some(path) = rest.strip_prefix(&*["super", "::"].repeat(depth)) {
+                    names.extend(first_segments(path));
+                }
+            }
+            _ => {}
+        }
+    }
+    names
+}
+
+/// `a` of the path `a::b`; `a` and `c` of the group `{a::{b}, c}`.
+fn first_segments(path: &[&str]) -> Vec<String> {
+    let (mut segments, mut depth) = (Vec::new(), 0);
+    for pair in path.windows(2) {
+        match pair[0] {
+            "{" => depth += 1,
+            "}" => depth -= 1,
+            name if depth == 0 => return vec![name.to_owned()],
+            _ => {}
+        }
+        if depth == 0 {
+            break;
+        }
+        if depth == 1 && ["{", ","].contains(&pair[0]) && pair[1] != "}" {
+            segments.push(pair[1].to_owned());
+        }
+    }
+    segments
+}
+
+#[test]
+fn every_way_to_name_a_top_level_module_is_recognized() {
+    for (source, expected) in [
+        ("use crate::session::Session;", "session"),
+        ("use crate::{\n error::{A, B},\n server::Server,\n};", "error server"),
+        ("fn f(s: &crate::Session) {}", "Session"),
+        ("use crate::*;", "*"),
+        ("use super::super::locks::Guard;", "locks"),
+        ("mod tests { use super::super::sibling; use super::super::super::notify; }", "notify"),
+        ("// crate::session\npub(crate) use super::sibling;", ""),
+    ] {
+        let found = Vec::from_iter(top_level_names(source, 2));
+        assert_eq!(found.join(" "), expected, "{source}");
+    }
+}
+
+#[test]
+fn exec_imports_only_the_modules_below_it() {
+    let allowed = ["exec", "error", "cpu", "settings"];
+    let sources = root().join("sql/src");
+    let mut files = Vec::new();
+    rust_files(&sources.join("exec"), &mut files);
+    for file in files {
+        let path = file.strip_prefix(&sources).unwrap();
+        let depth = path.components().count() - usize::from(path.ends_with("mod.rs"));
+        let mut names = top_level_names(&fs::read_to_string(&file).unwrap(), depth);
+        names.retain(|name| !allowed.contains(&name.as_str()));
+        assert!(names.is_empty(), "{} imports {names:?}; exec may use {allowed:?}", path.display());
+    }
+}
