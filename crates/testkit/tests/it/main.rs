@@ -1,6 +1,7 @@
 //! The test tools themselves, and the rules of the repository.
 
 mod docs;
+mod lint;
 mod memory_kv;
 mod tidy;
 mod workloads;
