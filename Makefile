@@ -17,6 +17,8 @@ ARGS ?=
 CRATES := $(shell sed -n 's/^\([a-z_]*\) = { opt-level.*/\1/p' Cargo.toml)
 OPTIMISED := $(foreach crate,$(CRATES),--config profile.dev.package.$(crate).opt-level=3 \
 	--config profile.dev.package.$(crate).debug-assertions=false)
+# Planted bugs exist only where core_domain has debug assertions. The soak's tests need them.
+WITH_PLANTED_BUGS := --config profile.dev.package.core_domain.debug-assertions=true
 
 .PHONY: build release run demo demo-partition check test fuzz soak bench lint fmt bless setup env
 
@@ -32,6 +34,7 @@ setup:
 ## build: the optimised binary; prints its path last
 build: setup
 	@cargo build --workspace $(OPTIMISED)
+	@scripts/refuse-planted-bugs $(CARGO_TARGET_DIR)/debug/shanghai
 	@install -C -D $(CARGO_TARGET_DIR)/debug/shanghai $(BINARY)
 	@echo $(BINARY)
 
@@ -54,6 +57,7 @@ check: setup
 ## test: everything CI checks
 test: setup
 	cargo fmt --all --check
+	scripts/lint
 	cargo nextest run --workspace --tests --no-fail-fast
 
 ## fuzz: the four targets of crates/properties under cargo-fuzz, FUZZ_SECONDS (600) each, two at a time
@@ -62,7 +66,7 @@ fuzz:
 
 ## soak: the long versions of the process-level tests, optimised
 soak: setup
-	@SHANGHAI_SOAK=1 cargo nextest run $(OPTIMISED) --workspace --tests --profile soak --run-ignored all --no-fail-fast
+	@SHANGHAI_SOAK=1 cargo nextest run $(OPTIMISED) $(WITH_PLANTED_BUGS) --workspace --tests --profile soak --run-ignored all --no-fail-fast
 
 ## release: the binary to ship, its hot code laid out side by side; prints its path last
 # Optimised across more of the code; and as CI has compiled it.
@@ -74,8 +78,9 @@ release: build
 bench: release
 	scripts/bench $(RELEASE)
 
-lint:
-	cargo clippy --workspace --all-targets -- --deny warnings
+## lint: clippy, ruff, mypy and shellcheck on every file that scripts/lint-exempt.txt does not list
+lint: setup
+	scripts/lint
 
 fmt:
 	cargo fmt --all

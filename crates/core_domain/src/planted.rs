@@ -1,9 +1,8 @@
 //! Bugs that a test puts in, one at a time, to see that a checker catches them.
 //!
-//! A switch for the whole process: each test runs in one of its own. The binary never sets it, and
-//! has no setting that could.
-
-use std::sync::atomic::{AtomicU8, Ordering};
+//! A switch for the whole process: each test runs in one of its own. The switch exists only when
+//! this crate has debug assertions, as in tests. `make build` turns them off and checks that the binary
+//! has no switch. A cargo feature would make `cargo build` and `cargo test` compile every crate twice.
 
 /// What is left out, each a rule of protocol.md.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,14 +48,32 @@ pub enum PlantedBug {
     FencesAreOpen,
 }
 
-static PLANTED: AtomicU8 = AtomicU8::new(0);
+pub use switch::*;
 
-/// Puts `bug` in, for the rest of the process. Only for tests.
-pub fn plant(bug: PlantedBug) {
-    PLANTED.store(bug as u8, Ordering::Relaxed);
+#[cfg(debug_assertions)]
+mod switch {
+    use super::PlantedBug;
+    use std::sync::atomic::{AtomicU8, Ordering};
+
+    /// `scripts/refuse-planted-bugs` looks for this name among a binary's symbols.
+    static PLANTED_BUG: AtomicU8 = AtomicU8::new(0);
+
+    /// Turns `bug` on for the rest of the process.
+    pub fn plant(bug: PlantedBug) {
+        PLANTED_BUG.store(bug as u8, Ordering::Relaxed);
+    }
+
+    /// Whether a test has turned `bug` on.
+    pub fn is_planted(bug: PlantedBug) -> bool {
+        PLANTED_BUG.load(Ordering::Relaxed) == bug as u8
+    }
 }
 
-/// Whether `bug` is in.
-pub fn is_planted(bug: PlantedBug) -> bool {
-    PLANTED.load(Ordering::Relaxed) == bug as u8
+#[cfg(not(debug_assertions))]
+mod switch {
+    /// Constant, so that the compiler removes the faulty branch of every caller.
+    #[inline(always)]
+    pub const fn is_planted(_bug: super::PlantedBug) -> bool {
+        false
+    }
 }

@@ -23,6 +23,7 @@ mod operations;
 mod partitions;
 mod past;
 mod pgbench;
+mod planted_bugs;
 mod psql;
 mod random_conversations;
 mod resources;
