@@ -26,7 +26,7 @@ impl Session {
         };
         let is_new =
             matches!(&plan.direction, CopyDirection::From(from) if self.is_new(&from.table));
-        let copy = copy::begin_in(plan, versioned.clone(), ctx, alone, is_new)?;
+        let copy = copy::begin_in(plan, ctx, alone, is_new)?;
         Ok(Outcome::CopyIn(Box::new(copy)))
     }
 

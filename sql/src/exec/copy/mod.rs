@@ -22,11 +22,10 @@ use crate::exec::relational::row_bytes;
 use crate::exec::table_code::TableCode;
 use crate::exec::write::lines::{self, KeyLines};
 use crate::exec::write::{Effects, Rules, Writer};
-use crate::session::prepared::VersionedPlan;
 use catalog::rows::Lineage;
 use copy_format::{Records, excerpt};
 use datum::{ColumnType, Datum};
-use planner::{CopyDirection, CopyFrom, CopyPlan, CopyTarget, Plan};
+use planner::{CopyDirection, CopyFrom, CopyPlan, CopyTarget};
 use std::sync::Arc;
 
 /// Rows written with one round of locks, or bytes of them.
@@ -35,8 +34,8 @@ const BATCH_BYTES: usize = 16 << 20;
 
 pub(crate) struct CopyInState {
     ctx: Arc<ExecContext>,
-    /// Keeps the plan, which says what to do with each row.
-    plan: Arc<VersionedPlan>,
+    /// Says what to do with each row.
+    plan: Arc<CopyFrom>,
     code: Arc<TableCode>,
     records: Records,
     types: Vec<ColumnType>,
@@ -58,7 +57,6 @@ pub(crate) struct CopyInState {
 
 pub(crate) fn begin_in(
     plan: &CopyPlan,
-    versioned: Arc<VersionedPlan>,
     ctx: Arc<ExecContext>,
     alone: bool,
     is_new_table: bool,
@@ -81,7 +79,7 @@ pub(crate) fn begin_in(
             records: Records::new(plan.options.clone(), names),
             types,
             code,
-            plan: versioned,
+            plan: Arc::new(CopyFrom::clone(from)),
             batch: Vec::new(),
             batch_lines: Vec::new(),
             batch_bytes: 0,
@@ -128,7 +126,7 @@ impl CopyInState {
 
     async fn drain(&mut self) -> SqlResult<()> {
         let plan = self.plan.clone();
-        let from = copy_from(&plan)?;
+        let from = &*plan;
         loop {
             match self.read_row(from) {
                 Ok(true) => {}
@@ -207,7 +205,7 @@ impl CopyInState {
         let lines = std::mem::take(&mut self.batch_lines);
         let (Some(first), Some(last)) = (lines.first(), lines.last()) else { return Ok(()) };
         let plan = self.plan.clone();
-        let rules = rules(copy_from(&plan)?);
+        let rules = rules(&plan);
         let batch = std::mem::take(&mut self.batch);
         self.batch_bytes = 0;
         let writer = Writer { ctx: &self.ctx, code: self.code.clone(), lines: &lines };
@@ -230,16 +228,6 @@ impl CopyInState {
 
 fn rules(from: &CopyFrom) -> Rules<'_> {
     Rules { checks: &from.checks, generated: &from.generated }
-}
-
-fn copy_from(plan: &VersionedPlan) -> SqlResult<&CopyFrom> {
-    match &plan.planned.plan {
-        Plan::Copy(copy) => match &copy.direction {
-            CopyDirection::From(from) => Ok(from),
-            CopyDirection::To { .. } => Err(SqlError::internal("COPY TO does not read")),
-        },
-        _ => Err(SqlError::internal("a COPY without its plan")),
-    }
 }
 
 pub(crate) async fn begin_out(plan: &CopyPlan, ctx: &Arc<ExecContext>) -> SqlResult<Outcome> {
