@@ -1,0 +1,14 @@
+"""Sizes and durations, from the environment. docs/performance.md describes them."""
+
+import os
+
+SECONDS_EACH = int(os.environ.get("SECONDS_EACH", "8"))
+ROUNDS = int(os.environ.get("ROUNDS", "3"))
+SYSBENCH_ROWS = int(os.environ.get("SYSBENCH_ROWS", "100000"))
+WAREHOUSES = int(os.environ.get("WAREHOUSES", "4"))
+TPCH_SCALE = float(os.environ.get("TPCH_SCALE", "0.1"))
+SHOP_ROWS = int(os.environ.get("SHOP_ROWS", "500000"))
+QUERIES = os.environ.get("QUERIES", "")
+QUERY_SECONDS = float(os.environ.get("QUERY_SECONDS", "0.1"))
+QUERY_TIMEOUT = float(os.environ.get("QUERY_TIMEOUT", "60"))
+KEEP_DATA = os.environ.get("KEEP_DATA") == "1"
