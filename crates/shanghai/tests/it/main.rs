@@ -8,6 +8,7 @@ mod consistency;
 mod conversations;
 mod crash;
 mod decommission;
+mod differential;
 mod formats;
 mod gaps;
 mod handoff;
