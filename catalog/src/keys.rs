@@ -234,6 +234,15 @@ impl IndexKeys {
         Span::prefix(self.prefix.clone())
     }
 
+    /// The type of the index's column number `at`.
+    pub fn column_type(&self, at: usize) -> &SqlType {
+        &self.columns[at].ty.ty
+    }
+
+    pub fn is_descending(&self, at: usize) -> bool {
+        self.columns[at].descending
+    }
+
     /// Ordinals of the indexed columns, in index order.
     pub fn ordinals(&self) -> impl Iterator<Item = usize> {
         self.columns.iter().map(|c| c.ordinal)

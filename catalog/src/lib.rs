@@ -36,6 +36,7 @@ pub mod persistence;
 pub mod relation;
 pub mod rows;
 pub mod snapshot;
+pub mod statistics;
 pub mod table;
 pub mod virtual_tables;
 

@@ -14,7 +14,7 @@ pub struct EvalContext<'a> {
     pub params: &'a [Datum],
     /// Rows of enclosing queries, innermost first: `OuterColumn { depth: 0, .. }` reads `outer[0]`.
     pub outer: &'a [&'a [Datum]],
-    /// Values of uncorrelated scalar subqueries, by `Expr::Subquery`'s index, computed before.
+    /// The running subquery's correlation variables, by `Expr::Subquery`'s index.
     pub subqueries: &'a [Datum],
     /// Microseconds since 1970 UTC.
     pub statement_timestamp: i64,

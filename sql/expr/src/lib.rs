@@ -19,7 +19,7 @@
 //! regex/          regular expressions              ctype.rs       letters and their cases
 //! aggregates/     accumulators                     window.rs      window functions over one partition
 //! work.rs         cancellation of long loops       same.rs        when two expressions are the same
-//! value_set.rs    long IN lists as hash sets
+//! value_set.rs    long IN lists as hash sets       print.rs       Expr as SQL text
 //! ```
 //!
 //! Absences: expr knows no tables, no rows on disk, no sessions (it asks `SessionFacts`), no async, no parser.
@@ -37,6 +37,7 @@ mod json_build;
 mod json_text;
 mod like;
 mod operators;
+pub mod print;
 mod regex;
 pub mod registry;
 pub mod resolve;

@@ -125,7 +125,7 @@ pub enum Expr {
         subscripts: Vec<Subscript>,
         ty: ColumnType,
     },
-    /// An uncorrelated scalar subquery: `EvalContext::subqueries[index]`.
+    /// A correlation variable of a subquery in a physical plan: `EvalContext::subqueries[index]`.
     Subquery {
         index: usize,
         ty: ColumnType,

@@ -3,6 +3,9 @@
 //! ```text
 //! text ── parse ──▶ Statement ── bind(catalog, search path, parameter types) ──▶ Planned ── executors
 //!         parse/                 bind/                                           plan/
+//!
+//! a query's Rel ── optimize(statistics, parameter values) ──▶ physical::Node
+//!                  optimize/, access/                         plan/physical.rs
 //! ```
 //!
 //! Worked example: `parse("select a from t where id = $1")` gives one `Statement`; binding it
@@ -18,6 +21,7 @@ mod ast;
 mod bind;
 pub mod error;
 mod limits;
+pub mod optimize;
 mod parse;
 pub mod plan;
 mod position;

@@ -5,13 +5,12 @@ use crate::exec::displaced::{self, Displaced};
 use crate::exec::host::Host;
 use crate::exec::limits::{Deadline, Limits};
 use crate::exec::outcome::Row;
+use crate::exec::rows::profile::Profile;
 use crate::exec::table_code::TableCode;
 use crate::exec::write::Unseen;
 use catalog::virtual_tables::{CursorInfo, PreparedInfo};
 use catalog::{Catalog, TableDescriptor};
-use core_domain::{
-    Key, KvResult, KvTransaction, ReadAt, ScanOptions, ScanPage, Span, Timestamp, WaitPolicy,
-};
+use core_domain::{Key, KvResult, KvTransaction, ReadAt, Span, Timestamp, WaitPolicy};
 use datum::{Datum, TypeContext};
 use expr::{EvalContext, OwnedContext};
 use planner::{CteId, RowLockWait};
@@ -62,6 +61,8 @@ pub(crate) struct ExecContext {
     pub(crate) unseen: Option<Arc<Unseen>>,
     /// If `txn` keeps its snapshot.
     pub(crate) displaced: Option<Arc<Displaced>>,
+    /// Under EXPLAIN ANALYZE.
+    pub(crate) profile: Option<Arc<Profile>>,
 }
 
 impl ExecContext {
@@ -97,6 +98,11 @@ impl ExecContext {
         for text in &planned.ignored {
             self.host.warn_once(text);
         }
+    }
+
+    /// A copy whose executors count what they do.
+    pub fn profiled(&self, profile: Arc<Profile>) -> Self {
+        Self { profile: Some(profile), ..self.shallow_clone() }
     }
 
     /// A copy that also knows the rows of a writing CTE.
@@ -187,6 +193,7 @@ impl ExecContext {
             named: self.named.clone(),
             unseen: self.unseen.clone(),
             displaced: self.displaced.clone(),
+            profile: self.profile.clone(),
         }
     }
 
@@ -222,19 +229,6 @@ impl ExecContext {
     ) -> KvResult<()> {
         let found = keys.into_iter().find(|key| self.is_displaced(key));
         found.map_or(Ok(()), |key| Err(displaced::changed(key)))
-    }
-
-    /// One page of a table's rows, displaced ones among them.
-    ///
-    /// # Errors
-    /// As [`Displaced::scan`].
-    pub(crate) async fn scan_rows(&self, span: &Span, options: ScanOptions) -> SqlResult<ScanPage> {
-        let Some(displaced) = self.displaced_in(span, options.read_at) else {
-            return Ok(self.txn.scan(span, options).await?);
-        };
-        let (shown, rest) = displaced.scan(&*self.txn, span, options).await?;
-        let rows = shown.into_iter().map(|(key, shown)| (key, shown.into_value())).collect();
-        Ok(ScanPage { rows, rest })
     }
 
     pub fn notice(&self, notice: Notice) {

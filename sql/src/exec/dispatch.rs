@@ -7,7 +7,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::ColumnDesc;
 use crate::exec::outcome::{Outcome, RowStream};
-use crate::exec::{copy, explain, oltp, relational, write};
+use crate::exec::{copy, explain, oltp, rows, write};
 use datum::Datum;
 use planner::{CteId, Plan, Planned, Tag, UtilityPlan, WritePlan};
 use std::sync::Arc;
@@ -63,9 +63,7 @@ pub(crate) async fn run_rows(plan: &Plan, tag: Tag, ctx: &Arc<ExecContext>) -> S
     // theirs small by boxing the others.
     match plan {
         Plan::Oltp(oltp) => oltp::execute(oltp, ctx).await.map(Produced::Stream),
-        Plan::Query(query) => {
-            Box::pin(relational::execute(&query.rel, ctx)).await.map(Produced::Stream)
-        }
+        Plan::Query(query) => Box::pin(rows::execute(query, ctx)).await.map(Produced::Stream),
         Plan::Write(write) => Box::pin(write::execute(write, ctx)).await.map(Produced::Written),
         Plan::WithWrites { writes, body } => {
             Box::pin(run_with_writes(writes, body, tag, ctx)).await

@@ -114,15 +114,6 @@ impl Displaced {
     }
 }
 
-impl Shown {
-    /// Of a scan of rows.
-    pub fn into_value(self) -> Value {
-        match self {
-            Shown::Stored(value) | Shown::Displaced(OldRow { value, .. }) => value,
-        }
-    }
-}
-
 /// 40001 for the displaced row under `key`.
 pub(crate) fn changed(key: &Key) -> KvError {
     KvError::Conflict { key: key.clone(), other: TxnId(0) }

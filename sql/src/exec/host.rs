@@ -3,6 +3,7 @@
 use super::context::ExecContext;
 use super::limits::{Deadline, Limits};
 use super::number_blocks::NumberBlocks;
+use super::statistics::Statistics;
 use super::table_code::TableCodes;
 use super::write::deferred::Deferred;
 use crate::error::{Notice, SqlResult};
@@ -20,11 +21,17 @@ pub(crate) struct Shared {
     pub kv: Arc<dyn KvStore>,
     pub codes: TableCodes,
     pub numbers: NumberBlocks,
+    pub statistics: Statistics,
 }
 
 impl Shared {
     pub fn new(kv: Arc<dyn KvStore>) -> Self {
-        Self { codes: TableCodes::default(), numbers: NumberBlocks::new(kv.clone()), kv }
+        Self {
+            codes: TableCodes::default(),
+            numbers: NumberBlocks::new(kv.clone()),
+            statistics: Statistics::default(),
+            kv,
+        }
     }
 }
 

@@ -5,12 +5,15 @@
 //! host.rs           what it may ask of its session and server
 //! limits.rs         its time limits
 //! dispatch.rs       hands a plan to the executor for its kind
-//! oltp/             point and short-range reads
-//! relational/       all other queries, on DataFusion
+//! rows/             the row executor, for the optimizer's plans
+//! relational/       their large parts, on DataFusion
+//! oltp/             reads of one table that need no optimizer
+//! access.rs         the rows of a table, by keys and spans of an index
+//! statistics/       what the optimizer knows of tables
 //! write/            the Write operator: constraints, indexes, foreign keys, RETURNING
 //! copy/             COPY in both directions
 //! ddl/              schema changes and their backfills
-//! explain.rs        EXPLAIN
+//! explain/          EXPLAIN
 //! outcome.rs        what a statement answers: a row stream, a tag, or a COPY
 //! parts.rs          queries that lock their rows as the client fetches them
 //! row_locks.rs      errors and clean-up of row locks
@@ -24,6 +27,7 @@
 //! This folder and those in it may import `error`, `cpu` and `settings`, and no other part of this
 //! crate. A test checks that.
 
+pub(crate) mod access;
 pub(crate) mod context;
 pub(crate) mod copy;
 pub(crate) mod ddl;
@@ -38,7 +42,9 @@ pub(crate) mod outcome;
 pub(crate) mod parts;
 pub(crate) mod relational;
 pub(crate) mod row_locks;
+pub(crate) mod rows;
 pub(crate) mod sequence;
+pub(crate) mod statistics;
 pub(crate) mod stored_row;
 pub(crate) mod table_code;
 pub(crate) mod write;

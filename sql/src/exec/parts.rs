@@ -9,7 +9,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::oltp::ToFetch;
 use crate::exec::outcome::{Row, RowSource, RowStream};
-use crate::exec::relational::ToLock;
+use crate::exec::rows::ToLock;
 use async_trait::async_trait;
 use catalog::{Catalog, TableDescriptor};
 use planner::{OltpPlan, Plan, RelationUse, Tag};
@@ -76,10 +76,10 @@ pub(crate) async fn run(
     };
     let rest = match plan {
         Plan::Oltp(oltp) => {
-            ToFetch::open(oltp, &ctx, first.rows).await?.map(|rest| Rest::ByKey(Box::new(rest)))
+            ToFetch::open(oltp, &ctx, first.rows)?.map(|rest| Rest::ByKey(Box::new(rest)))
         }
         Plan::Query(query) => {
-            ToLock::find(&query.rel, &ctx).await?.map(|rest| Rest::Found(Box::new(rest)))
+            ToLock::find(query, &ctx).await?.map(|rest| Rest::Found(Box::new(rest)))
         }
         _ => None,
     };
@@ -98,7 +98,7 @@ pub(crate) async fn unfetched(
     plan: &OltpPlan,
     ctx: &Arc<ExecContext>,
 ) -> SqlResult<Option<RowStream>> {
-    let Some(mut rest) = ToFetch::open(plan, ctx, 0).await? else { return Ok(None) };
+    let Some(mut rest) = ToFetch::open(plan, ctx, 0)? else { return Ok(None) };
     rest.find_rest().await?;
     let (locked, rest) = (Vec::new().into_iter(), Rest::ByKey(Box::new(rest)));
     Ok(Some(RowStream::pull(Box::new(Parts { locked, rest, left: usize::MAX }))))

@@ -363,6 +363,7 @@ impl Session {
             current_row,
             named: reads_system.then(|| Arc::new(self.named())),
             unseen: None,
+            profile: None,
             displaced: self.txn.displaced.clone(),
         }))
     }

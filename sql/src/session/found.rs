@@ -16,7 +16,8 @@ use crate::exec::dispatch::{Produced, run_rows, with_values};
 use crate::exec::limits::{Deadline, Limits};
 use crate::exec::outcome::{Row, RowStream};
 use crate::exec::parts;
-use crate::exec::relational::{Kept, ToLock};
+use crate::exec::relational::Kept;
+use crate::exec::rows::ToLock;
 use crate::server::Server;
 use core_domain::{ConsistencyLevel, Guarantee, IsolationLevel, Timestamp, TxnOptions};
 use parking_lot::Mutex;
@@ -79,7 +80,7 @@ impl Found {
             parts::locks_rows(plan) && cursor.scroll != Some(true) && !cursor.hold;
         if let Plan::Query(query) = plan
             && locks_as_fetched
-            && let Some(found) = ToLock::find(&query.rel, &ctx).await?
+            && let Some(found) = ToLock::find(query, &ctx).await?
         {
             found.watch_rest()?;
             let found = Found::Next(Some(Box::new(Next::ToLock(found))));

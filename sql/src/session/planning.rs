@@ -85,7 +85,23 @@ impl Session {
     fn learn_template(&mut self, sql: &str, planned: &Prepared) {
         let Some(lifted) = literals::lift(sql) else { return };
         let plan = planned.plan();
-        if !matches!(plan.planned.plan, Plan::Oltp(_) | Plan::Write(_)) || !plan.planned.cacheable {
+        if !matches!(plan.planned.plan, Plan::Oltp(_) | Plan::Query(_) | Plan::Write(_))
+            || !plan.planned.cacheable
+        {
+            return;
+        }
+        // Only a constant can imply the predicate of a partial index.
+        let tables = plan.planned.uses.iter().filter_map(|used| plan.catalog.table(used.relation));
+        let mut indexes = tables.flat_map(|table| table.secondary_indexes());
+        let is_by_key = matches!(&plan.planned.plan, Plan::Oltp(_)) || plan.point_write.is_some();
+        if !is_by_key
+            && indexes.any(|index| {
+                index
+                    .predicate
+                    .as_ref()
+                    .is_some_and(|text| text.contains(|c: char| c.is_ascii_digit()))
+            })
+        {
             return;
         }
         let text: Arc<str> = lifted.text.into();
@@ -396,13 +412,13 @@ impl Session {
     }
 }
 
-/// Whether both go the same way: a constant may have allowed a partial index.
+/// Whether both go the same way.
 fn same_kind(template: &Plan, plan: &Plan) -> bool {
     match (template, plan) {
         (Plan::Oltp(template), Plan::Oltp(plan)) => {
             std::mem::discriminant(&template.access) == std::mem::discriminant(&plan.access)
         }
-        (Plan::Write(_), Plan::Write(_)) => true,
+        (Plan::Query(_), Plan::Query(_)) | (Plan::Write(_), Plan::Write(_)) => true,
         _ => false,
     }
 }

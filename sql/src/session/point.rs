@@ -62,9 +62,6 @@ impl PointPlan {
             access: Access::PkGet { key },
             columns: _,
             filter: None,
-            aggregates,
-            having: None,
-            order: _,
             ties: _,
             limit: None,
             offset: None,
@@ -75,9 +72,6 @@ impl PointPlan {
         else {
             return None;
         };
-        if !aggregates.is_empty() {
-            return None;
-        }
         Some(Self { key: Source::all(key)?, columns: Source::all(project)?, code: OnceLock::new() })
     }
 }

@@ -22,6 +22,7 @@ use crate::error::{SqlError, SqlResult};
 use core_domain::{ConsistencyLevel, IsolationLevel};
 use datum::keywords::quote_identifier;
 use datum::{ByteaOutput, IntervalStyle, TypeContext};
+use planner::optimize::{Executor, Options};
 use registry::{Domain, SPECS, Scope, at, position};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,6 +35,8 @@ pub struct Effective {
     pub consistency: ConsistencyLevel,
     /// `strong_reads`: a majority confirms what leaders answer.
     pub reads_by_quorum: bool,
+    /// `executor` and `enable_indexscan`.
+    pub planner: Options,
     pub max_staleness: Option<Duration>,
     pub causal_timeout: Duration,
     pub handoff_copies: usize,
@@ -102,6 +105,7 @@ impl Settings {
                 types: TypeContext::default(),
                 consistency: ConsistencyLevel::Strong,
                 reads_by_quorum: false,
+                planner: Options::default(),
                 max_staleness: None,
                 causal_timeout: Duration::ZERO,
                 handoff_copies: 1,
@@ -445,6 +449,14 @@ impl Settings {
             types,
             consistency: text(at::CONSISTENCY).parse().unwrap_or_default(),
             reads_by_quorum: position("strong_reads").is_some_and(|at| text(at) == "quorum"),
+            planner: Options {
+                executor: match position("executor").map(text) {
+                    Some("row") => Executor::Row,
+                    Some("vectorized") => Executor::Vectorized,
+                    _ => Executor::Auto,
+                },
+                avoids_indexes: position("enable_indexscan").is_some_and(|at| text(at) == "off"),
+            },
             max_staleness: position("max_staleness").and_then(timeout),
             causal_timeout: position("causal_timeout").and_then(timeout).unwrap_or_default(),
             handoff_copies: position("handoff_copies")

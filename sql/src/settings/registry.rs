@@ -409,7 +409,7 @@ pub static SPECS: &[Spec] = &[
     user("max_parallel_workers", "8", COUNT, "Has no effect here."),
     user("max_parallel_maintenance_workers", "2", COUNT, "Has no effect here."),
     user("enable_seqscan", "on", Domain::Bool, "Has no effect here."),
-    user("enable_indexscan", "on", Domain::Bool, "Has no effect here."),
+    user("enable_indexscan", "on", Domain::Bool, "Lets the optimizer use indexes."),
     user("enable_indexonlyscan", "on", Domain::Bool, "Has no effect here."),
     user("enable_bitmapscan", "on", Domain::Bool, "Has no effect here."),
     user("enable_hashjoin", "on", Domain::Bool, "Has no effect here."),
@@ -469,6 +469,12 @@ pub static SPECS: &[Spec] = &[
     user("default_toast_compression", "lz4", Domain::Enum(&["pglz", "lz4"]), "Has no effect here."),
     user("gin_fuzzy_search_limit", "0", COUNT, "Has no effect here."),
     user("vacuum_cost_delay", "0", COUNT, "Has no effect here."),
+    user(
+        "executor",
+        "auto",
+        Domain::Enum(&["auto", "row", "vectorized"]),
+        "Sets which executor runs queries: by estimated size, always row by row, or on DataFusion where it can.",
+    ),
     user(
         "strong_reads",
         "lease",

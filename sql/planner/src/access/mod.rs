@@ -1,18 +1,23 @@
-//! How a bound statement reaches its rows.
+//! How conditions become keys.
 //!
 //! ```text
-//! path.rs       conjuncts over one table's row -> the best Access and what is left to test
-//! oltp.rs       a relational tree over one table -> an OltpPlan, where that is enough
-//! effects.rs    functions that act, in columns that nobody uses
-//! simplify.rs   EXISTS and IN in WHERE -> semi and anti joins; conditions -> the side they speak of
+//! terms.rs        what the conditions say about one column
+//! path.rs         every way to a table's rows that these terms open
+//! implication.rs  whether the conditions imply a partial index's predicate
+//! spans.rs        a path's spans of keys, once its values are known
+//! oltp.rs         statements over one table that need no optimizer
+//! simplify.rs     EXISTS and IN become semi and anti joins
 //! ```
+//!
+//! `optimize` estimates the paths and picks one.
 
-mod effects;
+mod implication;
 mod oltp;
-mod path;
+pub(crate) mod path;
 mod simplify;
+pub mod spans;
+pub(crate) mod terms;
 
 pub use oltp::oltp_plan;
-pub use path::{AccessPath, choose};
-pub(crate) use simplify::equal_pair;
 pub use simplify::simplify;
+pub(crate) use simplify::{equal_pair, widened};

@@ -1,14 +1,12 @@
 //! Relational trees that one table's keys answer.
 //!
 //! The shape recognised, each part but the first and last optional, from the top:
-//! `Project (strip)`, `Limit`, `LockRows`, `Sort`, `Project`, `Aggregate`, `Filter`, `Scan | Values`.
+//! `Project (strip)`, `Limit`, `LockRows`, `Sort`, `Project`, `Filter`, `Scan | Values`.
 
-use super::path::choose;
-use crate::plan::{Access, AggregateCall, KeyRange, OltpPlan, Rel, RelNode, RowLock, SortKey};
+use crate::optimize::access_without_statistics;
+use crate::plan::{Access, OltpPlan, Rel, RelNode, RowLock, SortKey};
 use catalog::TableDescriptor;
-use datum::memcmp;
 use expr::Expr;
-use std::ops::Bound;
 use std::sync::Arc;
 
 /// The parts of the shape.
@@ -20,12 +18,10 @@ struct Parts<'r> {
     lock: Option<RowLock>,
     order: Option<&'r [SortKey]>,
     project: Option<&'r [Expr]>,
-    having: Option<&'r Expr>,
-    aggregates: Option<&'r [AggregateCall]>,
     filter: Option<&'r Expr>,
 }
 
-/// The plan, if the tree has the shape and reading by key is no worse than the relational engine.
+/// The plan, if the tree has the shape and statistics could not lead to a better one.
 pub fn oltp_plan(rel: &Rel) -> Option<OltpPlan> {
     let (parts, bottom) = take_apart(rel)?;
     match &bottom.node {
@@ -69,19 +65,6 @@ fn take_apart(rel: &Rel) -> Option<(Parts<'_>, &Rel)> {
     }
     if let RelNode::Project { input, exprs } = &node.node {
         parts.project = Some(exprs);
-        node = input;
-    }
-    if let RelNode::Filter { input, predicate } = &node.node
-        && matches!(input.node, RelNode::Aggregate { .. })
-    {
-        parts.having = Some(predicate);
-        node = input;
-    }
-    if let RelNode::Aggregate { input, groups, sets: None, calls, groupings } = &node.node
-        && groups.is_empty()
-        && groupings.is_empty()
-    {
-        parts.aggregates = Some(calls);
         node = input;
     }
     if let RelNode::Filter { input, predicate } = &node.node {
@@ -144,19 +127,15 @@ fn has_outer(expr: &Expr) -> bool {
 
 /// `SELECT 1`, `VALUES (1), (2)`.
 fn values_plan(rel: &Rel, parts: &Parts<'_>, rows: &[Vec<Expr>]) -> Option<OltpPlan> {
-    if parts.aggregates.is_some() || parts.lock.is_some() || parts.having.is_some() {
+    if parts.lock.is_some() || parts.order.is_some() {
         return None;
     }
     let project = outputs(parts, rows.first().map_or(0, Vec::len), rel)?;
-    let order = order_keys(parts);
     let plan = OltpPlan {
         table: None,
         access: Access::Values(rows.to_vec()),
         columns: Vec::new(),
         filter: parts.filter.cloned(),
-        aggregates: Vec::new(),
-        having: None,
-        order,
         ties: Vec::new(),
         limit: parts.limit.cloned(),
         offset: parts.offset.cloned(),
@@ -186,123 +165,38 @@ fn order_keys(parts: &Parts<'_>) -> Vec<SortKey> {
 
 fn table_plan(rel: &Rel, parts: &Parts<'_>, table: &Arc<TableDescriptor>) -> Option<OltpPlan> {
     let width = table.columns.len();
-    let aggregates = parts.aggregates.map(<[_]>::to_vec).unwrap_or_default();
-    let mut order = order_keys(parts);
-    if parts.aggregates.is_some() {
-        // One row: nothing to order.
-        order.clear();
-        if aggregates.iter().any(|c| c.distinct || !c.order.is_empty() || c.direct > 0)
-            || aggregates.is_empty()
-        {
-            return None;
-        }
-    }
-    let conjuncts = parts.filter.cloned().map(Expr::into_conjuncts).unwrap_or_default();
-    let path = choose(table, &conjuncts, &order);
-    let mut ties = if path.ordered { std::mem::take(&mut order) } else { Vec::new() };
-    if ties.iter().all(|key| is_key_column(table, &path.access, &key.expr)) {
-        ties.clear();
-    }
-    let pinned = is_short(&path.access);
-    let worthwhile = if parts.lock.is_some() {
-        // Only what is returned is locked, which is known once it is sorted.
-        order.is_empty()
-    } else if parts.aggregates.is_some() || !order.is_empty() {
-        pinned
-    } else {
-        true
-    };
-    if !worthwhile {
+    let order = order_keys(parts);
+    let project = outputs(parts, width, rel)?;
+    let own = project.iter().chain(order.iter().map(|key| &key.expr));
+    if own.clone().chain(parts.filter).any(has_outer) {
         return None;
     }
-    let project = outputs(parts, width, rel)?;
-    let mut access = path.access;
-    let filter = (!path.residual.is_empty()).then(|| Expr::conjunction(path.residual));
-    let columns = columns_read(table, &project, &filter, &aggregates, order.iter().chain(&ties));
-    if let Access::IndexRange { index, covering, .. } = &mut access {
-        *covering = parts.lock.is_none() && covers(table, *index, &columns);
+    let mut columns: Vec<usize> = own.flat_map(Expr::columns).collect();
+    if columns.iter().any(|column| *column >= width) {
+        return None;
     }
-    let plan = OltpPlan {
+    let conjuncts = parts.filter.cloned().map(Expr::into_conjuncts).unwrap_or_default();
+    let choice = access_without_statistics(table, conjuncts, &order);
+    let is_sorted = choice.sorted == order.len();
+    let has_partial_index = table.secondary_indexes().any(|index| index.predicate.is_some());
+    // Rows are locked in the order in which they are found, so a locking statement keeps one access.
+    let is_settled = !choice.is_contested || (parts.lock.is_some() && !has_partial_index);
+    if !is_settled || !(is_sorted || choice.is_total_order) {
+        return None;
+    }
+    columns.extend(choice.filter.iter().flat_map(Expr::columns));
+    columns.sort_unstable();
+    columns.dedup();
+    Some(OltpPlan {
         table: Some(table.clone()),
-        access,
+        access: choice.access,
         columns,
-        filter,
-        aggregates,
-        having: parts.having.cloned(),
-        order,
-        ties,
+        filter: choice.filter,
+        ties: if is_sorted { Vec::new() } else { order },
         limit: parts.limit.cloned(),
         offset: parts.offset.cloned(),
         lock: parts.lock,
         project,
         fields: rel.fields.clone(),
-    };
-    let keys = plan.order.iter().chain(&plan.ties).map(|key| &key.expr);
-    let exprs = plan.project.iter().chain(&plan.filter).chain(keys);
-    let args = plan.aggregates.iter().flat_map(|c| c.args.iter().chain(&c.filter));
-    let reads_row_id =
-        |e: &Expr| parts.aggregates.is_none() && e.columns().iter().any(|c| *c >= width);
-    if exprs.clone().any(|e| has_outer(e) || reads_row_id(e)) || args.into_iter().any(has_outer) {
-        return None;
-    }
-    Some(plan)
-}
-
-/// Whether `expr` is one of the columns that `access` goes by.
-fn is_key_column(table: &TableDescriptor, access: &Access, expr: &Expr) -> bool {
-    let ordinals = match access {
-        Access::IndexGet { index, .. } | Access::IndexRange { index, .. } => {
-            table.index_by_id(*index).map(|index| table.index_ordinals(index)).unwrap_or_default()
-        }
-        Access::Values(_)
-        | Access::PkGet { .. }
-        | Access::PkMultiGet { .. }
-        | Access::PkRange(_) => table.row_key_ordinals(),
-    };
-    matches!(expr, Expr::Column { index, .. } if ordinals.contains(index))
-}
-
-/// A point, a list of points, or a range with a pinned prefix or both ends.
-fn is_short(access: &Access) -> bool {
-    let short = |range: &KeyRange| {
-        !range.prefix.is_empty()
-            || !matches!(
-                (&range.lower, &range.upper),
-                (Bound::Unbounded, _) | (_, Bound::Unbounded)
-            )
-    };
-    match access {
-        Access::Values(_)
-        | Access::PkGet { .. }
-        | Access::PkMultiGet { .. }
-        | Access::IndexGet { .. } => true,
-        Access::PkRange(range) | Access::IndexRange { range, .. } => short(range),
-    }
-}
-
-fn columns_read<'k>(
-    table: &TableDescriptor,
-    project: &[Expr],
-    filter: &Option<Expr>,
-    aggregates: &[AggregateCall],
-    order: impl Iterator<Item = &'k SortKey>,
-) -> Vec<usize> {
-    let mut columns = std::collections::BTreeSet::new();
-    if aggregates.is_empty() {
-        columns.extend(project.iter().flat_map(Expr::columns));
-    }
-    columns.extend(filter.iter().flat_map(Expr::columns));
-    columns.extend(order.flat_map(|k| k.expr.columns()));
-    for call in aggregates {
-        columns.extend(call.args.iter().chain(&call.filter).flat_map(Expr::columns));
-    }
-    columns.into_iter().filter(|c| *c < table.columns.len()).collect()
-}
-
-fn covers(table: &TableDescriptor, index: catalog::IndexId, columns: &[usize]) -> bool {
-    let Some(index) = table.index_by_id(index) else { return false };
-    let mut held = table.index_ordinals(index);
-    held.extend(table.row_key_ordinals());
-    // Keys of some types compare alike and look different: 1.0 and 1.00.
-    columns.iter().all(|c| held.contains(c) && memcmp::is_lossless(&table.columns[*c].ty))
+    })
 }

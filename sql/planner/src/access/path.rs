@@ -1,420 +1,223 @@
-//! Which key or index finds the rows.
+//! The ways to a table's rows that its conditions and the wanted order open. Nothing here knows costs.
 //!
-//! `choose(table, [#0 = $1, #2 > 5])` on a table with primary key (#0) gives `PkGet { key: [$1] }` and
-//! the filter `#2 > 5`. Key expressions get the key column's own type; a comparison across types
-//! that cannot be brought to it without loss (int4 key, numeric value) stays a filter.
+//! `[#0 = $1, #2 > 5]` on a table with the primary key (#0) has the path `PkGet { key: [$1] }`, which guarantees the
+//! first conjunct. Columns are numbered as in `terms`.
 
-use crate::plan::{Access, KeyList, KeyPart, KeyRange, SortKey};
+use super::implication::implies;
+use super::terms::{FOREIGN, Term, encode_alike, terms};
+use crate::plan::{Access, KeyBound, KeyPart, KeyRange, SortKey};
 use catalog::table::ROWS_INDEX;
 use catalog::{IndexDescriptor, IndexState, RowKey, TableDescriptor};
-use datum::{ColumnType, Datum, SqlType};
-use expr::{CoercionContext, Comparison, EvalContext, Expr, NoSession, ParamTypes, Resolver};
-use std::ops::Bound;
+use datum::memcmp;
+use expr::Expr;
 
-/// A way to the rows, and what remains to be tested on each.
-#[derive(Clone, Debug)]
-pub struct AccessPath {
+/// Lists on several columns multiply; further columns are left to the filter beyond this many combinations.
+const COMBINATIONS_MAX: usize = 10_000;
+
+pub(crate) struct Path {
     pub access: Access,
-    pub residual: Vec<Expr>,
-    /// The rows come in the order that was asked for.
-    pub ordered: bool,
+    /// The conjuncts that narrow it.
+    pub used: Vec<usize>,
+    /// Those that need no test on its rows.
+    pub guaranteed: Vec<usize>,
+    /// So many of the wanted sort keys are in order.
+    pub sorted: usize,
+    /// No two rows agree in those keys, unless the transaction has reused a unique value.
+    pub is_total_order: bool,
+    /// The predicate, if the index is partial.
+    pub predicate: Option<Expr>,
 }
 
-/// The best access for `conjuncts` (all must hold) over the table's full row, given the order wanted.
-pub fn choose(table: &TableDescriptor, conjuncts: &[Expr], order: &[SortKey]) -> AccessPath {
-    let mut best = Candidate {
-        score: 0,
-        access: Access::full_scan(),
-        used: Vec::new(),
-        ordered: order.is_empty(),
-    };
-    let row_key_columns = match table.row_key() {
-        RowKey::PrimaryKey(index) => Some(index),
-        RowKey::Hidden => None,
-    };
-    if let Some(index) = row_key_columns {
-        best.consider(rows_candidate(table, index, conjuncts, order));
+pub(crate) struct Request<'a> {
+    pub table: &'a TableDescriptor,
+    /// All must hold.
+    pub conjuncts: &'a [Expr],
+    pub order: &'a [SortKey],
+    /// The ordinals that are read besides those of the conjuncts. `None`: the rows themselves are needed.
+    pub columns: Option<&'a [usize]>,
+    /// The predicate of a partial index; `None` if it is not known, and the index cannot be used.
+    pub predicate_of: &'a dyn Fn(&IndexDescriptor) -> Option<Expr>,
+}
+
+impl Path {
+    pub fn full_scan() -> Self {
+        Self::new(Access::full_scan())
     }
-    for index in table.secondary_indexes() {
-        if index.state == IndexState::Public && index.predicate.is_none() {
-            best.consider(index_candidate(table, index, conjuncts, order));
-        }
+
+    pub fn new(access: Access) -> Self {
+        let (used, guaranteed) = (Vec::new(), Vec::new());
+        Self { access, used, guaranteed, sorted: 0, is_total_order: false, predicate: None }
     }
-    let residual = conjuncts
-        .iter()
-        .enumerate()
-        .filter(|(i, _)| !best.used.contains(i))
-        .map(|(_, e)| e.clone())
-        .collect();
-    AccessPath { access: best.access, residual, ordered: best.ordered }
-}
 
-struct Candidate {
-    /// Zero: no better than reading everything.
-    score: u32,
-    access: Access,
-    /// Positions of the conjuncts that the access guarantees.
-    used: Vec<usize>,
-    ordered: bool,
-}
-
-impl Candidate {
-    fn consider(&mut self, other: Candidate) {
-        // An order for free is worth something, a pinned key more.
-        let worth = |c: &Candidate| c.score * 2 + u32::from(c.ordered);
-        if worth(&other) > worth(self) {
-            *self = other;
-        }
-    }
-}
-
-/// What the conjuncts say about one column.
-#[derive(Default)]
-struct Facts {
-    equal: Option<(Expr, usize)>,
-    is_null: Option<usize>,
-    lower: Option<(Bound<Expr>, usize)>,
-    upper: Option<(Bound<Expr>, usize)>,
-    one_of: Option<(Vec<Expr>, usize)>,
-    any_of: Option<(Expr, usize)>,
-}
-
-fn facts(table: &TableDescriptor, ordinal: usize, conjuncts: &[Expr]) -> Facts {
-    let mut facts = Facts::default();
-    let ty = &table.columns[ordinal].ty;
-    for (at, conjunct) in conjuncts.iter().enumerate() {
-        match conjunct {
-            Expr::IsNull { arg, negated: false } if is_column(arg, ordinal) => {
-                facts.is_null.get_or_insert(at);
+    /// As one branch of a union.
+    pub fn into_range(self) -> Option<KeyRange> {
+        match self.access {
+            Access::PkGet { key } => {
+                let prefix = key.into_iter().map(KeyPart::Equal).collect();
+                Some(KeyRange { prefix, is_unique: true, ..KeyRange::all(ROWS_INDEX) })
             }
-            Expr::InList { equal, arg, list, negated: false, .. }
-                if is_column(arg, ordinal) && equal.def.name == "=" =>
-            {
-                let keys: Option<Vec<Expr>> = list.iter().map(|e| equal_key(e, ty)).collect();
-                if let Some(keys) = keys
-                    && facts.one_of.is_none()
+            Access::Index { range, .. } => Some(KeyRange { reverse: false, ..range }),
+            Access::Values(_) | Access::Union(_) => None,
+        }
+    }
+}
+
+impl Request<'_> {
+    /// One path by the rows' own key, which may be a full scan, then one for each secondary index that helps.
+    pub fn paths(&self) -> Vec<Path> {
+        let mut paths = vec![match self.table.row_key() {
+            RowKey::PrimaryKey(index) => self.through(index, None),
+            RowKey::Hidden => Path::full_scan(),
+        }];
+        for index in self.table.secondary_indexes().filter(|i| i.state == IndexState::Public) {
+            let predicate = match index.predicate {
+                None => None,
+                Some(_) => match (self.predicate_of)(index) {
+                    Some(predicate) if implies(self.conjuncts, &predicate) => Some(predicate),
+                    Some(_) | None => continue,
+                },
+            };
+            let path = self.through(index, predicate);
+            if !path.used.is_empty() || path.sorted > 0 || path.predicate.is_some() {
+                paths.push(path);
+            }
+        }
+        paths
+    }
+
+    fn through(&self, index: &IndexDescriptor, predicate: Option<Expr>) -> Path {
+        let mut path = Path::full_scan();
+        let mut range = self.range(index, &mut path);
+        if let Some(predicate) = &predicate {
+            let own = predicate.clone().into_conjuncts();
+            let same = (0..self.conjuncts.len()).filter(|at| own.contains(&self.conjuncts[*at]));
+            path.guaranteed.extend(same);
+        }
+        path.predicate = predicate;
+        self.follow_order(index, &mut range, &mut path);
+        path.access = match self.whole_row_key(index, &range) {
+            Some(key) => Access::PkGet { key },
+            None => Access::Index { covering: self.covers(index, &path.guaranteed), range },
+        };
+        path
+    }
+
+    fn range(&self, index: &IndexDescriptor, path: &mut Path) -> KeyRange {
+        let ordinals = self.table.index_ordinals(index);
+        let mut range = KeyRange::all(index.id);
+        let mut note = |conjunct: usize, is_exact: bool| {
+            path.used.push(conjunct);
+            path.guaranteed.extend(is_exact.then_some(conjunct));
+        };
+        let mut combinations = 1_usize;
+        for (at, ordinal) in ordinals.iter().enumerate() {
+            let descending = index.columns[at].descending;
+            let alike = index.columns[at + 1..].iter().take_while(|c| c.descending == descending);
+            let following = &ordinals[at + 1..][..alike.count()];
+            let found = terms(self.table, *ordinal, following, self.conjuncts);
+            if let Some(Term { value, conjunct, is_exact }) = found.part {
+                let more = combinations.saturating_mul(value.count());
+                if combinations == 1 || value.count() == 1 || more <= COMBINATIONS_MAX {
+                    combinations = more;
+                    note(conjunct, is_exact);
+                    range.prefix.push(value);
+                    continue;
+                }
+            }
+            for Term { value, conjunct, is_exact } in found.bounds {
+                if matches!(value, KeyBound::NotNull) && self.table.columns[*ordinal].not_null {
+                    continue;
+                }
+                note(conjunct, is_exact);
+                range.bounds.push(value);
+            }
+            break;
+        }
+        path.used.sort_unstable();
+        path.used.dedup();
+        let has_null = range.prefix.iter().any(|part| matches!(part, KeyPart::IsNull));
+        range.is_unique = index.unique && range.prefix.len() == ordinals.len() && !has_null;
+        range
+    }
+
+    fn whole_row_key(&self, index: &IndexDescriptor, range: &KeyRange) -> Option<Vec<Expr>> {
+        if index.id != ROWS_INDEX || !range.is_unique {
+            return None;
+        }
+        let value = |(part, ordinal): (&KeyPart, usize)| match part {
+            KeyPart::Equal(value) => {
+                let ty = &self.table.columns[ordinal].ty.ty;
+                encode_alike(value.sql_type(), ty).then(|| value.clone())
+            }
+            KeyPart::OneOf(_) | KeyPart::AnyOf(_) | KeyPart::IsNull => None,
+        };
+        range.prefix.iter().zip(self.table.index_ordinals(index)).map(value).collect()
+    }
+
+    /// Notes how much of the wanted order the index gives, and in which direction.
+    fn follow_order(&self, index: &IndexDescriptor, range: &mut KeyRange, path: &mut Path) {
+        if self.order.is_empty() {
+            return;
+        }
+        let table = self.table;
+        // The entries of a non-unique index end with the row key.
+        let suffix = table.index_by_id(ROWS_INDEX).filter(|_| !index.unique);
+        let is_fixed = |ordinal: usize| {
+            let part = terms(table, ordinal, &[], self.conjuncts).part;
+            part.is_some_and(|part| part.value.count() == 1)
+        };
+        let constrained = range.prefix.len() + usize::from(!range.bounds.is_empty());
+        let columns = [Some(index), suffix].into_iter().flatten();
+        let columns = columns.flat_map(|own| own.columns.iter().zip(table.index_ordinals(own)));
+        let mut columns = columns.enumerate().filter(|(_, (_, ordinal))| !is_fixed(*ordinal));
+        let (mut reverse, mut has_nulls) = (None, false);
+        let mut next = columns.next();
+        for key in self.order {
+            let Expr::Column { index: wanted, .. } = key.expr else { break };
+            if wanted >= table.columns.len() {
+                break;
+            }
+            if !is_fixed(wanted) {
+                let Some((at, (column, ordinal))) = next else { break };
+                let is_reversed = key.descending != column.descending;
+                let is_nullable = !table.columns[ordinal].not_null && at >= constrained;
+                let nulls_agree = (key.nulls_first != column.nulls_first) == is_reversed;
+                if ordinal != wanted
+                    || (is_nullable && !nulls_agree)
+                    || *reverse.get_or_insert(is_reversed) != is_reversed
                 {
-                    facts.one_of = Some((keys, at));
+                    break;
                 }
+                has_nulls |= is_nullable;
+                next = columns.next();
             }
-            Expr::AnyAll { op, left, array, all: false }
-                if is_column(left, ordinal) && op.def.name == "=" && is_free(array) =>
-            {
-                let same =
-                    array.sql_type().element_type().is_some_and(|e| same_key_type(&e, &ty.ty));
-                if same && facts.any_of.is_none() {
-                    facts.any_of = Some(((**array).clone(), at));
-                }
-            }
-            other => comparison(other, ordinal, ty, at, &mut facts),
+            path.sorted += 1;
         }
+        range.reverse = reverse == Some(true);
+        let nulls_repeat = has_nulls || range.prefix.iter().any(|p| matches!(p, KeyPart::IsNull));
+        path.is_total_order = next.is_none()
+            && match index.unique {
+                true => !nulls_repeat && (range.is_unique || self.has_no_nulls(index)),
+                false => suffix.is_some(),
+            };
     }
-    facts
-}
 
-fn comparison(conjunct: &Expr, ordinal: usize, ty: &ColumnType, at: usize, facts: &mut Facts) {
-    let Some((op, left, right)) = conjunct.as_comparison() else { return };
-    let (op, value) = if is_column(left, ordinal) {
-        (op, right)
-    } else if is_column(right, ordinal) {
-        (op.swapped(), left)
-    } else {
-        return;
-    };
-    let value = match op {
-        Comparison::Eq => equal_key(value, ty),
-        _ => key_expr(value, ty),
-    };
-    let Some(value) = value else { return };
-    match op {
-        Comparison::Eq => {
-            facts.equal.get_or_insert((value, at));
-        }
-        Comparison::Lt => {
-            facts.upper.get_or_insert((Bound::Excluded(value), at));
-        }
-        Comparison::Le => {
-            facts.upper.get_or_insert((Bound::Included(value), at));
-        }
-        Comparison::Gt => {
-            facts.lower.get_or_insert((Bound::Excluded(value), at));
-        }
-        Comparison::Ge => {
-            facts.lower.get_or_insert((Bound::Included(value), at));
-        }
-        Comparison::Ne => {}
+    fn has_no_nulls(&self, index: &IndexDescriptor) -> bool {
+        let ordinals = self.table.index_ordinals(index);
+        ordinals.iter().all(|ordinal| self.table.columns[*ordinal].not_null)
     }
-}
 
-fn is_column(expr: &Expr, ordinal: usize) -> bool {
-    matches!(expr, Expr::Column { index, .. } if *index == ordinal)
-}
-
-/// The same for every row of one execution.
-fn is_free(expr: &Expr) -> bool {
-    !expr.is_volatile()
-        && !expr.any(&mut |e| {
-            matches!(e, Expr::Column { .. } | Expr::OuterColumn { .. } | Expr::Subquery { .. })
+    /// Whether the entries of a secondary index hold all that is read.
+    fn covers(&self, index: &IndexDescriptor, guaranteed: &[usize]) -> bool {
+        let Some(columns) = self.columns.filter(|_| index.id != ROWS_INDEX) else { return false };
+        let mut held = self.table.index_ordinals(index);
+        held.extend(self.table.row_key_ordinals());
+        let tested = self.conjuncts.iter().enumerate().filter(|(at, _)| !guaranteed.contains(at));
+        let tested = tested.flat_map(|(_, conjunct)| conjunct.columns());
+        tested.chain(columns.iter().copied()).filter(|column| *column < FOREIGN).all(|ordinal| {
+            // The hidden row id is in every entry. Some types lose detail in keys: 1.0 and 1.00.
+            let Some(column) = self.table.columns.get(ordinal) else { return true };
+            held.contains(&ordinal) && memcmp::is_lossless(&column.ty)
         })
-}
-
-/// Types whose values have the same key bytes.
-fn same_key_type(a: &SqlType, b: &SqlType) -> bool {
-    let text = |t: &SqlType| matches!(t, SqlType::Text | SqlType::Varchar | SqlType::Name);
-    a == b || (text(a) && text(b)) || (a.is_oid_like() && b.is_oid_like())
-}
-
-/// A value to look for, as one of the key column's type; `None` if that could change it.
-fn key_expr(value: &Expr, ty: &ColumnType) -> Option<Expr> {
-    if !is_free(value) {
-        return None;
     }
-    let from = value.sql_type();
-    if same_key_type(from, &ty.ty) {
-        return Some(value.clone());
-    }
-    // A constant that fits is as good as one of the type itself.
-    if let Some(number) = value.as_const().and_then(Datum::as_i64) {
-        let narrowed = match ty.ty {
-            SqlType::Int2 => i16::try_from(number).ok().map(Datum::Int2),
-            SqlType::Int4 => i32::try_from(number).ok().map(Datum::Int4),
-            SqlType::Int8 => Some(Datum::Int8(number)),
-            _ => None,
-        };
-        if let Some(value) = narrowed {
-            return Some(Expr::Const(value, ColumnType::plain(ty.ty.clone())));
-        }
-    }
-    let widens = matches!(
-        (from, &ty.ty),
-        (SqlType::Int2, SqlType::Int4 | SqlType::Int8 | SqlType::Numeric)
-            | (SqlType::Int4, SqlType::Int8 | SqlType::Numeric)
-            | (SqlType::Int8, SqlType::Numeric)
-    );
-    if !widens {
-        return None;
-    }
-    convert(value, ty, CoercionContext::Implicit)
-}
-
-/// The same for a value that the column must equal. A wider integer, as drivers declare their parameters, is NULL
-/// where it does not fit: no key equals that.
-fn equal_key(value: &Expr, ty: &ColumnType) -> Option<Expr> {
-    if let Some(key) = key_expr(value, ty) {
-        return Some(key);
-    }
-    let limits = match (value.sql_type(), &ty.ty) {
-        (SqlType::Int4 | SqlType::Int8, SqlType::Int2) => [i16::MIN.into(), i16::MAX.into()],
-        (SqlType::Int8, SqlType::Int4) => [i32::MIN.into(), i32::MAX.into()],
-        _ => return None,
-    };
-    if !is_free(value) {
-        return None;
-    }
-    let wide = convert(value, &ColumnType::plain(SqlType::Int8), CoercionContext::Implicit)?;
-    let [low, high] = limits.map(|limit: i64| Expr::constant(Datum::Int8(limit), SqlType::Int8));
-    let fits = with_resolver(|resolver| {
-        let low = resolver.compare(Comparison::Ge, wide.clone(), low, None).ok()?;
-        Some(Expr::And(vec![low, resolver.compare(Comparison::Le, wide, high, None).ok()?]))
-    })?;
-    let narrow = convert(value, ty, CoercionContext::Explicit)?;
-    let ty = ColumnType::plain(ty.ty.clone());
-    Some(Expr::Case { branches: vec![(fits, narrow)], otherwise: None, ty })
-}
-
-fn convert(value: &Expr, ty: &ColumnType, context: CoercionContext) -> Option<Expr> {
-    let to = ColumnType::plain(ty.ty.clone());
-    with_resolver(|resolver| resolver.coerce(value.clone(), &to, context).ok())
-}
-
-fn with_resolver<T>(work: impl FnOnce(&Resolver<'_>) -> T) -> T {
-    let types = datum::TypeContext::default();
-    let context = EvalContext::new(&types, &NoSession);
-    let params = ParamTypes::default();
-    work(&Resolver::new(&context, &params))
-}
-
-/// The prefix of an index's columns that the conjuncts pin, and the range on the next.
-struct Span {
-    range: KeyRange,
-    used: Vec<usize>,
-    equal: usize,
-    bounded: u32,
-}
-
-fn span(table: &TableDescriptor, ordinals: &[usize], conjuncts: &[Expr], nulls: bool) -> Span {
-    let mut span = Span { range: KeyRange::default(), used: Vec::new(), equal: 0, bounded: 0 };
-    for ordinal in ordinals {
-        let facts = facts(table, *ordinal, conjuncts);
-        if let Some((value, at)) = facts.equal {
-            span.range.prefix.push(KeyPart::Equal(value));
-            span.used.push(at);
-            span.equal += 1;
-            continue;
-        }
-        if let (true, Some(at)) = (nulls, facts.is_null) {
-            span.range.prefix.push(KeyPart::IsNull);
-            span.used.push(at);
-            continue;
-        }
-        if let Some((bound, at)) = facts.lower {
-            span.range.lower = bound;
-            span.used.push(at);
-            span.bounded += 1;
-        }
-        if let Some((bound, at)) = facts.upper {
-            span.range.upper = bound;
-            span.used.push(at);
-            span.bounded += 1;
-        }
-        break;
-    }
-    span
-}
-
-impl Span {
-    fn score(&self) -> u32 {
-        self.range.prefix.len() as u32 * 8 + self.bounded * 3
-    }
-}
-
-fn rows_candidate(
-    table: &TableDescriptor,
-    index: &IndexDescriptor,
-    conjuncts: &[Expr],
-    order: &[SortKey],
-) -> Candidate {
-    let ordinals = table.index_ordinals(index);
-    let mut span = span(table, &ordinals, conjuncts, false);
-    if span.equal == ordinals.len() {
-        let key = span.range.prefix.into_iter().filter_map(equal_part).collect();
-        return Candidate {
-            score: 1000,
-            access: Access::PkGet { key },
-            used: span.used,
-            ordered: true,
-        };
-    }
-    if let Some(candidate) = multi_get(table, &ordinals, conjuncts, order) {
-        return candidate;
-    }
-    let order = walk_order(table, index, &ordinals, span.range.prefix.len(), order);
-    span.range.reverse = order == Some(true);
-    Candidate {
-        score: span.score() + u32::from(span.score() > 0),
-        access: Access::PkRange(span.range),
-        used: span.used,
-        ordered: order.is_some(),
-    }
-}
-
-fn equal_part(part: KeyPart) -> Option<Expr> {
-    match part {
-        KeyPart::Equal(expr) => Some(expr),
-        KeyPart::IsNull => None,
-    }
-}
-
-/// All key columns equal, one of them to any of a list.
-fn multi_get(
-    table: &TableDescriptor,
-    ordinals: &[usize],
-    conjuncts: &[Expr],
-    order: &[SortKey],
-) -> Option<Candidate> {
-    let all: Vec<Facts> = ordinals.iter().map(|o| facts(table, *o, conjuncts)).collect();
-    let listed = all.iter().position(|f| f.equal.is_none())?;
-    let mut used = Vec::new();
-    let mut prefix: Vec<Option<Expr>> = Vec::new();
-    for (i, facts) in all.iter().enumerate() {
-        match &facts.equal {
-            Some((value, at)) => {
-                used.push(*at);
-                prefix.push(Some(value.clone()));
-            }
-            None if i == listed => prefix.push(None),
-            None => return None,
-        }
-    }
-    let ordered = order.is_empty();
-    if let Some((values, at)) = &all[listed].one_of {
-        used.push(*at);
-        let key = |value: &Expr| {
-            prefix.iter().map(|part| part.clone().unwrap_or_else(|| value.clone())).collect()
-        };
-        let keys = KeyList::Keys(values.iter().map(key).collect());
-        return Some(Candidate { score: 900, access: Access::PkMultiGet { keys }, used, ordered });
-    }
-    let (array, at) = all[listed].any_of.as_ref()?;
-    if ordinals.len() != 1 {
-        return None;
-    }
-    used.push(*at);
-    let keys = KeyList::Array(array.clone());
-    Some(Candidate { score: 900, access: Access::PkMultiGet { keys }, used, ordered })
-}
-
-fn index_candidate(
-    table: &TableDescriptor,
-    index: &IndexDescriptor,
-    conjuncts: &[Expr],
-    order: &[SortKey],
-) -> Candidate {
-    let ordinals = table.index_ordinals(index);
-    let mut span = span(table, &ordinals, conjuncts, true);
-    if index.unique && span.equal == ordinals.len() {
-        let key = span.range.prefix.into_iter().filter_map(equal_part).collect();
-        let access = Access::IndexGet { index: index.id, key };
-        return Candidate { score: 800, access, used: span.used, ordered: true };
-    }
-    let order = walk_order(table, index, &ordinals, span.range.prefix.len(), order);
-    span.range.reverse = order == Some(true);
-    let score = span.score();
-    Candidate {
-        score,
-        access: Access::IndexRange { index: index.id, range: span.range, covering: false },
-        used: span.used,
-        ordered: order.is_some(),
-    }
-}
-
-/// Whether the index, its first `pinned` columns equal, gives the order asked for: `Some(true)` when
-/// walked backward.
-fn walk_order(
-    table: &TableDescriptor,
-    index: &IndexDescriptor,
-    ordinals: &[usize],
-    pinned: usize,
-    order: &[SortKey],
-) -> Option<bool> {
-    let mut direction: Option<bool> = None;
-    let mut next = pinned;
-    for key in order {
-        let Expr::Column { index: column, .. } = &key.expr else { return None };
-        // Ordering by what is pinned orders nothing.
-        if ordinals[..pinned].contains(column) {
-            continue;
-        }
-        if next == ordinals.len() {
-            // All columns of a unique key: nothing is left to order.
-            let total = index.unique && ordinals.iter().all(|o| table.columns[*o].not_null);
-            return total.then_some(direction.unwrap_or(false));
-        }
-        if ordinals[next] != *column {
-            return None;
-        }
-        let own = &index.columns[next];
-        let reverse = key.descending != own.descending;
-        let nulls_agree = (key.nulls_first != own.nulls_first) == reverse;
-        let never_null = table.columns[*column].not_null || index.id == ROWS_INDEX;
-        if !(nulls_agree || never_null) {
-            return None;
-        }
-        if direction.is_some_and(|d| d != reverse) {
-            return None;
-        }
-        direction = Some(reverse);
-        next += 1;
-    }
-    Some(direction.unwrap_or(false))
 }

@@ -11,9 +11,10 @@
 //!
 //! NOT IN stays an Apply: a NULL on either side must be seen.
 //!
-//! What is left of a filter over a join goes to the side that it speaks of.
+//! This happens before the optimizer sees the query, because READ COMMITTED re-evaluates a join differently from a
+//! subquery (`plan/again.rs`).
 
-use crate::plan::{ApplyKind, Field, JoinKind, Rel, RelNode, SetOperator};
+use crate::plan::{ApplyKind, JoinKind, Rel, RelNode};
 use datum::{ColumnType, Datum, SqlType};
 use expr::{BoundCast, CoercionContext, Comparison, Expr, Position};
 use std::sync::Arc;
@@ -21,7 +22,6 @@ use std::sync::Arc;
 /// Rewrites the whole tree.
 pub fn simplify(mut rel: Rel) -> Rel {
     simplify_node(&mut rel);
-    super::effects::keep(&mut rel);
     rel
 }
 
@@ -32,9 +32,7 @@ fn simplify_node(rel: &mut Rel) {
         }
         match &rel.node {
             RelNode::Filter { .. } => simplify_filter(rel),
-            RelNode::Join { filter: Some(_), .. } => simplify_join(rel),
             RelNode::Sort { .. } => sort_first(rel),
-            RelNode::Aggregate { .. } => group_once(rel),
             _ => {}
         }
     });
@@ -87,53 +85,6 @@ fn sort_first(rel: &mut Rel) {
     *rel = Rel::new(RelNode::Project { input: Box::new(sorted), exprs: shown }, fields);
 }
 
-/// What is volatile and grouped by is computed below, once for each row, since groups may be looked at more than once.
-fn group_once(rel: &mut Rel) {
-    let RelNode::Aggregate { input, groups, .. } = &mut rel.node else { return };
-    if !groups.iter().any(Expr::is_volatile) {
-        return;
-    }
-    let mut fields = input.fields.clone();
-    let columns = fields.iter().enumerate();
-    let mut exprs: Vec<Expr> = columns.map(|(at, f)| Expr::column(at, f.ty.clone())).collect();
-    for group in groups.iter_mut().filter(|group| group.is_volatile()) {
-        let computed = Expr::column(exprs.len(), group.ty().clone());
-        fields.push(Field::new("group", group.ty().clone()));
-        exprs.push(std::mem::replace(group, computed));
-    }
-    let below = std::mem::replace(&mut **input, crate::bind::one_row());
-    **input = Rel::new(RelNode::Project { input: Box::new(below), exprs }, fields);
-}
-
-/// Moves what ON says of one side alone to that side, where it only says which rows can have a partner.
-fn simplify_join(rel: &mut Rel) {
-    let RelNode::Join { kind, left, right, filter, .. } = &mut rel.node else { return };
-    let width = left.fields.len();
-    let (to_left, to_right) = match kind {
-        JoinKind::Inner | JoinKind::Semi { .. } => (true, true),
-        JoinKind::Left | JoinKind::Anti => (false, true),
-        JoinKind::Right => (true, false),
-        JoinKind::Full => (false, false),
-    };
-    let (mut lefts, mut rights, mut kept) = (Vec::new(), Vec::new(), Vec::new());
-    for mut conjunct in filter.take().map(Expr::into_conjuncts).unwrap_or_default() {
-        let columns = conjunct.columns();
-        if columns.is_empty() || !is_movable(&conjunct) {
-            kept.push(conjunct);
-        } else if to_left && columns.iter().all(|column| *column < width) {
-            lefts.push(conjunct);
-        } else if to_right && columns.iter().all(|column| *column >= width) {
-            conjunct.map_columns(&|i| i - width);
-            rights.push(conjunct);
-        } else {
-            kept.push(conjunct);
-        }
-    }
-    *filter = (!kept.is_empty()).then(|| Expr::conjunction(kept));
-    filter_by(left, lefts);
-    filter_by(right, rights);
-}
-
 /// Whether it may be asked elsewhere than where it stands.
 fn is_movable(condition: &Expr) -> bool {
     let is_bound = |e: &Expr| matches!(e, Expr::OuterColumn { .. } | Expr::Subquery { .. });
@@ -172,141 +123,16 @@ fn answer_topmost_apply(input: &mut Rel, conjuncts: &mut Vec<Expr>) {
     simplify_filter(inner);
 }
 
-/// Moves conditions on one side of a join to that side, where keys may answer them; answers those
-/// that stay. Correlated ones stay for [`decorrelate`].
+/// Moves conditions below an Apply that they do not read, where they may meet the Apply that they test. Answers those
+/// that stay.
 fn push_down(input: &mut Rel, conjuncts: Vec<Expr>) -> Vec<Expr> {
+    let RelNode::Apply { left, .. } = &mut input.node else { return conjuncts };
     // Where rows may stand in for it, all must be asked above it, too.
     let all = input.source.map(|_| conjuncts.clone());
-    let kept = push_into(input, conjuncts);
+    let reads_left = |c: &Expr| c.columns().last().is_some_and(|last| *last < left.width());
+    let (moved, kept) = conjuncts.into_iter().partition(|c| reads_left(c) && is_movable(c));
+    filter_by(left, moved);
     all.unwrap_or(kept)
-}
-
-fn push_into(input: &mut Rel, conjuncts: Vec<Expr>) -> Vec<Expr> {
-    let mut kept = Vec::new();
-    match &mut input.node {
-        RelNode::Join { kind, left, right, on, .. } => {
-            let width = left.fields.len();
-            let (to_left, to_right) = match kind {
-                JoinKind::Inner => (true, true),
-                JoinKind::Left | JoinKind::Semi { .. } | JoinKind::Anti => (true, false),
-                JoinKind::Right => (false, true),
-                JoinKind::Full => (false, false),
-            };
-            let (mut lefts, mut rights) = (Vec::new(), Vec::new());
-            for mut conjunct in conjuncts {
-                let columns = conjunct.columns();
-                let (Some(first), Some(last)) = (columns.first(), columns.last()) else {
-                    kept.push(conjunct);
-                    continue;
-                };
-                if to_left && *last < width && is_movable(&conjunct) {
-                    lefts.push(conjunct);
-                } else if to_right && *first >= width && is_movable(&conjunct) {
-                    conjunct.map_columns(&|i| i - width);
-                    rights.push(conjunct);
-                } else if *kind == JoinKind::Inner
-                    && is_movable(&conjunct)
-                    && let Some(pair) = equal_pair(&conjunct, width)
-                {
-                    // `FROM a, b WHERE a.id = b.id`
-                    on.push(pair);
-                } else {
-                    kept.push(conjunct);
-                }
-            }
-            // What is asked of a column holds for the column that it must equal.
-            let (mut there, mut back) = (Vec::new(), Vec::new());
-            for (l, r) in on.iter() {
-                there.extend(lefts.iter().filter_map(|c| twin(c, l, r)));
-                back.extend(rights.iter().filter_map(|c| twin(c, r, l)));
-            }
-            rights.extend(there);
-            lefts.extend(back);
-            filter_by(left, lefts);
-            filter_by(right, rights);
-        }
-        RelNode::Apply { left, .. } => {
-            let width = left.fields.len();
-            let mut lefts = Vec::new();
-            for conjunct in conjuncts {
-                match conjunct.columns().last() {
-                    Some(last) if *last < width && is_movable(&conjunct) => lefts.push(conjunct),
-                    _ => kept.push(conjunct),
-                }
-            }
-            filter_by(left, lefts);
-        }
-        // A view or subquery: what it passes on unchanged.
-        RelNode::Project { input: below, exprs } => {
-            let plain = |i: &usize| matches!(exprs.get(*i), Some(Expr::Column { .. }));
-            let mut moved = Vec::new();
-            for mut conjunct in conjuncts {
-                let columns = conjunct.columns();
-                if columns.is_empty() || !columns.iter().all(plain) || !is_movable(&conjunct) {
-                    kept.push(conjunct);
-                    continue;
-                }
-                conjunct.transform(&mut |part| {
-                    if let Expr::Column { index, .. } = part
-                        && let Some(inner) = exprs.get(*index)
-                    {
-                        *part = inner.clone();
-                    }
-                });
-                moved.push(conjunct);
-            }
-            filter_by(below, moved);
-        }
-        // What the query around a subquery does not want is not locked (PostgreSQL's manual, SELECT, the locking clause).
-        RelNode::LockRows { input: below, .. } | RelNode::Sort { input: below, .. } => {
-            let (moved, stay): (Vec<Expr>, Vec<Expr>) = conjuncts.into_iter().partition(is_movable);
-            filter_by(below, moved);
-            kept = stay;
-        }
-        RelNode::SetOp { op: SetOperator::Union, left, right, .. } => {
-            let nodes: usize = conjuncts.iter().map(Expr::size).sum();
-            if nodes * (arms(left) + arms(right)) > COPIED_NODES_MAX {
-                return conjuncts;
-            }
-            let (moved, stay): (Vec<Expr>, Vec<Expr>) = conjuncts.into_iter().partition(is_movable);
-            filter_by(left, moved.clone());
-            filter_by(right, moved);
-            kept = stay;
-        }
-        _ => return conjuncts,
-    }
-    kept
-}
-
-/// A condition is not copied into the arms of a union if that makes more nodes than this.
-const COPIED_NODES_MAX: usize = 200_000;
-
-/// The leaves of the tree: at least as many as the places that a condition can be copied to.
-fn arms(rel: &mut Rel) -> usize {
-    let mut leaves = 0;
-    rel.walk_mut(0, &mut |rel, _| leaves += usize::from(rel.inputs_mut().is_empty()));
-    leaves
-}
-
-/// `from = 5` as `to = 5`, where both are columns of one type.
-fn twin(conjunct: &Expr, from: &Expr, to: &Expr) -> Option<Expr> {
-    let (Expr::Column { index: from, ty: from_ty }, Expr::Column { ty: to_ty, .. }) = (from, to)
-    else {
-        return None;
-    };
-    let (_, a, b) = conjunct.as_comparison()?;
-    let is_from = |e: &Expr| matches!(e, Expr::Column { index, .. } if index == from);
-    let one = (is_from(a) && b.columns().is_empty()) || (is_from(b) && a.columns().is_empty());
-    if !one || from_ty.ty != to_ty.ty {
-        return None;
-    }
-    let mut twin = conjunct.clone();
-    twin.transform(&mut |part| {
-        if is_from(&*part) {
-            *part = to.clone();
-        }
-    });
-    Some(twin)
 }
 
 fn filter_by(rel: &mut Rel, conjuncts: Vec<Expr>) {
@@ -546,7 +372,7 @@ pub(crate) fn equal_pair(term: &Expr, width: usize) -> Option<(Expr, Expr)> {
 }
 
 /// An integer as a bigint, so that both sides of a pair hash alike.
-fn widened(expr: Expr) -> Option<Expr> {
+pub(crate) fn widened(expr: Expr) -> Option<Expr> {
     if *expr.sql_type() == SqlType::Int8 {
         return Some(expr);
     }

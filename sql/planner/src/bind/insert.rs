@@ -7,6 +7,7 @@ use crate::ast::{
     SetExpr,
 };
 use crate::error::{PlanError, Result};
+use crate::optimize::Plans;
 use crate::plan::{
     ConflictAction, InsertOp, InsertSource, OnConflict, Plan, Planned, Tag, WriteOp, WritePlan,
 };
@@ -34,9 +35,9 @@ impl Binder<'_> {
         let mut source = self.insert_source(insert, &table, &columns)?;
         if let Some(open) = open {
             source = match source {
-                InsertSource::Query { rel, project } => {
+                InsertSource::Query { rel, plans, project } => {
                     let rel = Box::new(self.close_with(open, *rel)?);
-                    InsertSource::Query { rel, project }
+                    InsertSource::Query { rel, plans, project }
                 }
                 values @ InsertSource::Values(_) => {
                     self.close_with(open, super::from::one_row())?;
@@ -131,7 +132,7 @@ impl Binder<'_> {
             .collect();
         let project = self.whole_row_of(table, &given, values?)?;
         let rel = Box::new(crate::access::simplify(rel));
-        Ok(InsertSource::Query { rel, project })
+        Ok(InsertSource::Query { rel, plans: Plans::default(), project })
     }
 
     fn insert_rows(
@@ -289,7 +290,7 @@ impl Binder<'_> {
             arms.push(super::select::project(input, row, &[]));
         }
         let rel = Box::new(crate::plan::Rel::union_all(arms).unwrap_or_else(super::from::one_row));
-        Ok(InsertSource::Query { rel, project })
+        Ok(InsertSource::Query { rel, plans: Plans::default(), project })
     }
 
     // ---- ON CONFLICT ----

@@ -48,6 +48,7 @@ mod window;
 
 use crate::ast::{Locking, ObjectName, Pos, Stmt};
 use crate::error::{PlanError, Result};
+use crate::optimize::Plans;
 use crate::plan::{OutColumn, Plan, Planned, QueryPlan, Rel, RelationUse, Tag};
 use crate::position::Positions;
 use crate::{BindContext, Statement};
@@ -425,7 +426,7 @@ fn query_plan(rel: Rel) -> Plan {
 fn relational_plan(rel: Rel) -> Plan {
     let rel = crate::access::simplify(rel);
     let locks_rows = rel.locks_rows();
-    Plan::Query(Box::new(QueryPlan { rel, locks_rows }))
+    Plan::Query(Box::new(QueryPlan { rel, plans: Plans::default(), locks_rows }))
 }
 
 /// A plan that returns no rows and takes no parameters, not to be cached.

@@ -8,6 +8,7 @@ use crate::ast::{
     Assignment, Delete, Expr as Ast, ExprKind, FromItem, Ident, ObjectName, TableAlias, Update,
 };
 use crate::error::{PlanError, Result};
+use crate::optimize::{Choice, Plans, access_without_statistics};
 use crate::plan::{
     DeleteOp, Field, Planned, Rel, RelNode, SourceId, Tag, TargetSource, UpdateOp, WriteOp,
     WritePlan,
@@ -168,10 +169,10 @@ impl Binder<'_> {
                 return Ok((TargetSource::CurrentOf(cursor.name.clone()), set));
             }
             let conjuncts = predicate.clone().map(Expr::into_conjuncts).unwrap_or_default();
-            let path = crate::access::choose(table, &conjuncts, &[]);
-            let filter = (!path.residual.is_empty()).then(|| Expr::conjunction(path.residual));
+            let Choice { access, filter, is_contested, .. } =
+                access_without_statistics(table, conjuncts, &[]);
             return Ok((
-                TargetSource::Keys { access: path.access, filter, recheck: predicate },
+                TargetSource::Keys { access, filter, recheck: predicate, is_contested },
                 set,
             ));
         }
@@ -208,7 +209,7 @@ impl Binder<'_> {
         for (_, value) in &mut set {
             value.map_columns(&place);
         }
-        Ok((TargetSource::Rel { rel, key_width, joined, target }, set))
+        Ok((TargetSource::Rel { rel, plans: Plans::default(), key_width, joined, target }, set))
     }
 
     /// SET, bound at the current level.

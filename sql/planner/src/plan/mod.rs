@@ -1,8 +1,8 @@
 //! What a statement means: the planner's answer, and all that the executors read.
 //!
 //! ```text
-//! Planned ── Plan ─┬─ Oltp(OltpPlan)    one table by key or index: straight key-value work    oltp.rs
-//!                  ├─ Query(QueryPlan)  a tree of `Rel`: DataFusion runs it                   rel.rs, walk.rs, again.rs
+//! Planned ── Plan ─┬─ Oltp(OltpPlan)    one table by key or index: straight key-value work    oltp.rs, access.rs
+//!                  ├─ Query(QueryPlan)  a tree of `Rel`, optimized into physical.rs             rel.rs, walk.rs, again.rs
 //!                  ├─ Write(WritePlan)  INSERT, UPDATE, DELETE, whatever finds the rows       write.rs
 //!                  ├─ Ddl(DdlPlan)      names resolved as far as the catalog does not do it   ddl.rs
 //!                  ├─ Copy(CopyPlan)                                                          copy.rs
@@ -18,8 +18,7 @@
 //! Row layouts, which every `Expr::Column` index refers to:
 //!
 //! ```text
-//! OltpPlan filter, order, project      [table columns by ordinal]
-//! OltpPlan with aggregates             project, having: [results of `aggregates`]
+//! OltpPlan filter, ties, project       [table columns by ordinal]
 //! Rel node                             [fields of its input]; of a join [left fields, right fields]
 //! UPDATE set                           [old row by ordinal][extra columns of a Rel source]
 //! UPDATE and DELETE recheck            [old row by ordinal]
@@ -30,15 +29,18 @@
 //! checks, generated                    [new row by ordinal]
 //! ```
 
+mod access;
 mod again;
 mod copy;
 mod ddl;
 mod oltp;
+pub mod physical;
 mod rel;
 mod session;
 mod walk;
 mod write;
 
+pub use access::*;
 pub use again::*;
 pub use copy::*;
 pub use ddl::*;
@@ -47,6 +49,7 @@ pub use rel::*;
 pub use session::*;
 pub use write::*;
 
+use crate::optimize::Plans;
 use catalog::Oid;
 use datum::{ColumnType, SqlType};
 use expr::Expr;
@@ -193,10 +196,11 @@ impl Plan {
     }
 }
 
-/// A query for the relational engine.
+/// A query that `optimize` plans when it runs.
 #[derive(Clone, Debug)]
 pub struct QueryPlan {
     pub rel: Rel,
+    pub plans: Plans,
     pub locks_rows: bool,
 }
 

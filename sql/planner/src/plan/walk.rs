@@ -2,7 +2,7 @@
 
 use super::{
     AggregateCall, ApplyKind, FrameBound, ProjectItem, Rel, RelNode, SetCall, SetOperator, SortKey,
-    TableFunctionSource, WindowFunction,
+    TableFunctionCall, TableFunctionSource, WindowCall, WindowFunction,
 };
 use crate::limits::NODES_PER_OPERATOR;
 use catalog::Oid;
@@ -70,41 +70,19 @@ impl Rel {
                     ProjectItem::Set(call) => set_call(call),
                 })
                 .collect(),
-            RelNode::TableFunction { functions, .. } => functions
-                .iter_mut()
-                .flat_map(|function| match &mut function.source {
-                    TableFunctionSource::Set(call) => set_call(call),
-                    TableFunctionSource::Scalar(expr) => vec![expr],
-                })
-                .collect(),
+            RelNode::TableFunction { functions, .. } => {
+                functions.iter_mut().flat_map(TableFunctionCall::exprs_mut).collect()
+            }
             RelNode::Join { on, filter, .. } => {
                 on.iter_mut().flat_map(|(left, right)| [left, right]).chain(filter).collect()
             }
-            RelNode::Aggregate { groups, calls, .. } => {
-                groups.iter_mut().chain(calls.iter_mut().flat_map(aggregate)).collect()
-            }
-            RelNode::Window { calls, .. } => calls
+            RelNode::Aggregate { groups, calls, .. } => groups
                 .iter_mut()
-                .flat_map(|call| {
-                    let mut all = match &mut call.function {
-                        WindowFunction::Window { args, .. } => args.iter_mut().collect(),
-                        WindowFunction::Aggregate(call) => aggregate(call),
-                    };
-                    all.extend(&mut call.partition);
-                    all.extend(call.order.iter_mut().map(|key| &mut key.expr));
-                    for bound in [&mut call.frame.start, &mut call.frame.end] {
-                        match bound {
-                            FrameBound::Preceding(expr) | FrameBound::Following(expr) => {
-                                all.push(expr);
-                            }
-                            FrameBound::UnboundedPreceding
-                            | FrameBound::CurrentRow
-                            | FrameBound::UnboundedFollowing => {}
-                        }
-                    }
-                    all
-                })
+                .chain(calls.iter_mut().flat_map(AggregateCall::exprs_mut))
                 .collect(),
+            RelNode::Window { calls, .. } => {
+                calls.iter_mut().flat_map(WindowCall::exprs_mut).collect()
+            }
             RelNode::Sort { keys, .. } => sort_keys(keys),
             RelNode::Limit { limit, offset, ties, .. } => limit
                 .iter_mut()
@@ -113,16 +91,7 @@ impl Rel {
                 .collect(),
             RelNode::DistinctOn { keys, .. } => keys.iter_mut().collect(),
             RelNode::Apply { kind, guard, .. } => {
-                let own = match kind {
-                    ApplyKind::Any { test } | ApplyKind::All { test } => Some(test),
-                    ApplyKind::LateralLeft { on } => on.as_mut(),
-                    ApplyKind::Scalar
-                    | ApplyKind::ScalarRow
-                    | ApplyKind::Exists
-                    | ApplyKind::Array
-                    | ApplyKind::Lateral => None,
-                };
-                own.into_iter().chain(guard).collect()
+                kind.test_mut().into_iter().chain(guard).collect()
             }
         }
     }
@@ -233,7 +202,60 @@ fn sort_keys(keys: &mut [SortKey]) -> Vec<&mut Expr> {
     keys.iter_mut().map(|key| &mut key.expr).collect()
 }
 
-fn aggregate(call: &mut AggregateCall) -> Vec<&mut Expr> {
-    let order = call.order.iter_mut().map(|key| &mut key.expr);
-    call.args.iter_mut().chain(order).chain(&mut call.filter).collect()
+impl AggregateCall {
+    pub(crate) fn exprs_mut(&mut self) -> Vec<&mut Expr> {
+        let order = self.order.iter_mut().map(|key| &mut key.expr);
+        self.args.iter_mut().chain(order).chain(&mut self.filter).collect()
+    }
+}
+
+impl WindowCall {
+    pub(crate) fn exprs_mut(&mut self) -> Vec<&mut Expr> {
+        let mut all = match &mut self.function {
+            WindowFunction::Window { args, .. } => args.iter_mut().collect(),
+            WindowFunction::Aggregate(call) => call.exprs_mut(),
+        };
+        all.extend(&mut self.partition);
+        all.extend(self.order.iter_mut().map(|key| &mut key.expr));
+        for bound in [&mut self.frame.start, &mut self.frame.end] {
+            match bound {
+                FrameBound::Preceding(expr) | FrameBound::Following(expr) => {
+                    all.push(expr);
+                }
+                FrameBound::UnboundedPreceding
+                | FrameBound::CurrentRow
+                | FrameBound::UnboundedFollowing => {}
+            }
+        }
+        all
+    }
+}
+
+impl TableFunctionCall {
+    pub(crate) fn exprs_mut(&mut self) -> Vec<&mut Expr> {
+        match &mut self.source {
+            TableFunctionSource::Set(call) => set_call(call),
+            TableFunctionSource::Scalar(expr) => vec![expr],
+        }
+    }
+}
+
+impl ApplyKind {
+    /// Its condition over [left][right].
+    pub(crate) fn test_mut(&mut self) -> Option<&mut Expr> {
+        match self {
+            ApplyKind::Any { test } | ApplyKind::All { test } => Some(test),
+            ApplyKind::LateralLeft { on } => on.as_mut(),
+            ApplyKind::Scalar
+            | ApplyKind::ScalarRow
+            | ApplyKind::Exists
+            | ApplyKind::Array
+            | ApplyKind::Lateral => None,
+        }
+    }
+
+    /// Whether it may give any number of rows for one left row.
+    pub fn is_lateral(&self) -> bool {
+        matches!(self, ApplyKind::Lateral | ApplyKind::LateralLeft { .. })
+    }
 }

@@ -9,6 +9,7 @@
 //! columns: those of u]; each target is locked and read again, and `set` sees [newest old row of t][extra columns].
 
 use super::{Access, Field, Rel, SourceId};
+use crate::optimize::Plans;
 use catalog::{IndexId, TableDescriptor};
 use core_domain::LockMode;
 use expr::Expr;
@@ -87,7 +88,7 @@ pub enum InsertSource {
     /// (NULL for generated columns). No columns are read.
     Values(Vec<Vec<Expr>>),
     /// `project` turns each row of `rel` into a whole row: one expression per table column.
-    Query { rel: Box<Rel>, project: Vec<Expr> },
+    Query { rel: Box<Rel>, plans: Plans, project: Vec<Expr> },
 }
 
 #[derive(Clone, Debug)]
@@ -140,13 +141,21 @@ pub enum TargetSource {
         /// The whole WHERE clause over the row, key conditions included, for the second look at a
         /// row whose key columns may have changed (after an index access).
         recheck: Option<Expr>,
+        /// Another index might be better: `optimize::choose_access` decides when the statement runs.
+        is_contested: bool,
     },
     /// Rows of [row key columns in key order, or the hidden row id as int8][extra columns]. A target
     /// that appears more than once is changed once. `joined` is what gives the table's own rows, each beside those of
     /// FROM or USING, which the extra columns begin with: rows that have changed since the snapshot take its place, and
     /// the query is asked again. `target`: the table alone, within `joined`, where a target may be found beside
     /// several rows, and the query answers the same twice.
-    Rel { rel: Box<Rel>, key_width: usize, joined: SourceId, target: Option<SourceId> },
+    Rel {
+        rel: Box<Rel>,
+        plans: Plans,
+        key_width: usize,
+        joined: SourceId,
+        target: Option<SourceId>,
+    },
     /// `WHERE CURRENT OF cursor`.
     CurrentOf(String),
 }

@@ -4,8 +4,8 @@
 
 use super::code_of;
 use crate::error::{SqlError, SqlResult};
+use crate::exec::access::Cursor;
 use crate::exec::context::ExecContext;
-use crate::exec::oltp::access::Cursor;
 use crate::exec::outcome::Row;
 use crate::exec::table_code::TableCode;
 use crate::exec::write::{check_old_rows, violation};

@@ -1,41 +1,38 @@
 //! Point and short-range reads, straight on the key-value transaction.
 //!
 //! ```text
-//! access (rows by key) ─▶ filter ─┬▶ aggregate, order ──┬▶ offset, limit ─▶ project
-//!                                 └▶ lock, look again ──┘
+//! access (rows by key) ─▶ filter ─▶ lock, look again ─▶ offset, limit ─▶ project
 //! ```
 //!
-//! A statement that needs neither aggregation nor a sort streams: pages come from the store as the
-//! client takes rows. Everything else is collected first, which the planner allows for small
-//! results only.
+//! Pages come from the store as the client takes rows. Statements that need more run on `rows`.
 //!
 //! `FOR UPDATE`: rows found at the statement's snapshot are locked, their newest versions read, and
 //! the filter asked again (READ COMMITTED's second look; protocol.md, rule 6).
 
-pub(crate) mod access;
-mod aggregate;
 mod to_fetch;
 
 pub(crate) use to_fetch::ToFetch;
 
 use crate::error::{SqlError, SqlResult};
+use crate::exec::access::{Cursor, Found, Hit};
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::{Row, RowSource, RowStream};
 use crate::exec::relational::{Computed, Kept, row_bytes};
 use crate::exec::row_locks;
+use crate::exec::rows::compare_keys;
 use crate::exec::stored_row::{Picked, StoredRow};
 use crate::exec::table_code::TableCode;
-use access::{Cursor, Found};
 use async_trait::async_trait;
 use core_domain::{LockMode, LockedValue};
-use datum::{Datum, compare_as};
+use datum::Datum;
 use expr::{EvalContext, Expr};
 use planner::{Access, OltpPlan, SortKey};
-use std::cmp::Ordering;
 use std::sync::Arc;
 
 /// Bytes that one row's computed values may take; they are in memory at once.
 const ROW_BYTES_MAX: usize = 1 << 30;
+
+const FIRST_PAGE_ROWS_MAX: usize = 1000;
 
 /// Runs the plan. Short results come ready; long ones as a stream.
 pub(crate) async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResult<RowStream> {
@@ -49,17 +46,10 @@ pub(crate) async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResul
         return Ok(RowStream::ready(Vec::new()));
     }
     let code = ctx.code(table)?;
-    let mut cursor = Cursor::open(&plan.access, &code, ctx, ctx.read_at).await?;
-    if !plan.aggregates.is_empty() {
-        let row = aggregate::run(plan, &code, &mut cursor, ctx).await?;
-        let rows: Vec<Row> = row.into_iter().collect();
-        let rows = window.cut(rows);
-        return Ok(RowStream::ready(project_all(&plan.project, &rows, &eval)?));
-    }
+    let mut cursor = Cursor::open(&plan.access, &code, ctx, ctx.read_at)?;
     // A unique value may stand for two rows then. Locking the old one is refused, wherever it comes.
     let has_twins = plan.lock.is_none() && cursor.may_meet_displaced(ctx);
-    let order = if has_twins && plan.order.is_empty() { &plan.ties } else { &plan.order };
-    if !order.is_empty() {
+    if has_twins && !plan.ties.is_empty() {
         let mut rows: Vec<Row> = Vec::new();
         let kept = Kept::new();
         while let Some(page) = cursor.next(ctx, &plan.columns, usize::MAX).await? {
@@ -69,7 +59,7 @@ pub(crate) async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResul
             rows.extend(page.into_iter().map(|found| found.row));
             kept.rows_once(&rows[before..])?;
         }
-        let rows = sort(rows, order, &eval)?;
+        let rows = sort(rows, &plan.ties, &eval)?;
         let rows = window.cut(rows);
         return Ok(RowStream::ready(project_all(&plan.project, &rows, &eval)?));
     }
@@ -77,11 +67,15 @@ pub(crate) async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResul
     let first = match picked(plan) {
         None => page(plan, &code, &mut cursor, &mut window, ctx).await?,
         Some(ordinals) => {
-            let rows = cursor.stored(ctx, window.wanted()).await?.unwrap_or_default();
+            let rows = cursor
+                .hits(ctx, window.wanted().min(FIRST_PAGE_ROWS_MAX))
+                .await?
+                .unwrap_or_default();
             ctx.check_cancel()?;
             let picked = Arc::new(Picked { code: code.clone(), ordinals });
-            let stored = |(_, value)| StoredRow { value, picked: picked.clone() };
-            let rows: Vec<StoredRow> = window.cut(rows).into_iter().map(stored).collect();
+            let stored = |value| StoredRow { value, picked: picked.clone() };
+            let rows: Vec<StoredRow> =
+                window.cut(rows).into_iter().filter_map(Hit::into_value).map(stored).collect();
             if window.is_over() || cursor.is_at_end() {
                 return Ok(RowStream::stored(rows));
             }
@@ -105,7 +99,7 @@ pub(crate) async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResul
 
 /// The columns by ordinal, if the plan only picks some of each row of a span.
 fn picked(plan: &OltpPlan) -> Option<Vec<usize>> {
-    if !matches!(plan.access, Access::PkRange(_)) || plan.filter.is_some() || plan.lock.is_some() {
+    if !plan.access.is_by_row_key() || plan.filter.is_some() || plan.lock.is_some() {
         return None;
     }
     let ordinal = |expr: &Expr| match expr {
@@ -180,7 +174,6 @@ async fn page(
     ctx: &Arc<ExecContext>,
 ) -> SqlResult<Page> {
     let eval = ctx.eval();
-    let single = matches!(plan.access, Access::PkGet { .. } | Access::IndexGet { .. });
     loop {
         let hint = if plan.filter.is_some() { usize::MAX } else { window.wanted() };
         let Some(found) = cursor.next(ctx, &plan.columns, hint).await? else {
@@ -208,7 +201,7 @@ async fn page(
         };
         let found = window.cut(found);
         let rows = project_all(&plan.project, found.iter().map(|found| &found.row), &eval)?;
-        let more = !single && !window.is_over();
+        let more = !cursor.is_at_end() && !window.is_over();
         if !rows.is_empty() || !more {
             return Ok(Page { rows, more });
         }
@@ -254,10 +247,6 @@ fn computed_rows(plan: &OltpPlan, window: &mut Window, ctx: &ExecContext) -> Sql
             rows.push(row);
         }
     }
-    if !plan.aggregates.is_empty() {
-        rows = aggregate::of_rows(plan, rows, ctx)?.into_iter().collect();
-    }
-    let rows = sort(rows, &plan.order, &eval)?;
     let rows = window.cut(rows);
     project_all(&plan.project, &rows, &eval)
 }
@@ -367,11 +356,7 @@ async fn lock(
 }
 
 /// Sorts rows, stable.
-pub(crate) fn sort(
-    rows: Vec<Row>,
-    keys: &[SortKey],
-    eval: &EvalContext<'_>,
-) -> SqlResult<Vec<Row>> {
+fn sort(rows: Vec<Row>, keys: &[SortKey], eval: &EvalContext<'_>) -> SqlResult<Vec<Row>> {
     if keys.is_empty() || rows.len() < 2 {
         return Ok(rows);
     }
@@ -385,24 +370,4 @@ pub(crate) fn sort(
     }
     eval.sort(&mut keyed, |(a, _), (b, _)| compare_keys(keys, a, b))?;
     Ok(keyed.into_iter().map(|(_, row)| row).collect())
-}
-
-pub(crate) fn compare_keys(keys: &[SortKey], a: &[Datum], b: &[Datum]) -> Ordering {
-    for (key, (a, b)) in keys.iter().zip(a.iter().zip(b)) {
-        let ordering = match (a.is_null(), b.is_null()) {
-            (true, true) => Ordering::Equal,
-            (true, false) if key.nulls_first => Ordering::Less,
-            (true, false) => Ordering::Greater,
-            (false, true) if key.nulls_first => Ordering::Greater,
-            (false, true) => Ordering::Less,
-            (false, false) => {
-                let ordering = compare_as(key.expr.sql_type(), a, b);
-                if key.descending { ordering.reverse() } else { ordering }
-            }
-        };
-        if ordering != Ordering::Equal {
-            return ordering;
-        }
-    }
-    Ordering::Equal
 }

@@ -9,14 +9,14 @@
 //!
 //! No more are found than a LIMIT takes. If some of them drop out, the scan goes on at its snapshot.
 
-use super::access::{Cursor, Found};
 use super::{Window, lock, passes, project};
 use crate::error::SqlResult;
+use crate::exec::access::{Cursor, Found};
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::Row;
 use crate::exec::relational::{Kept, row_bytes};
 use crate::exec::table_code::TableCode;
-use planner::{Access, OltpPlan};
+use planner::OltpPlan;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ impl ToFetch {
     ///
     /// # Errors
     /// What its keys and its LIMIT meet.
-    pub async fn open(
+    pub fn open(
         plan: &OltpPlan,
         ctx: &Arc<ExecContext>,
         first_part: usize,
@@ -45,13 +45,13 @@ impl ToFetch {
             return Ok(None);
         };
         let window = Window::of(plan, &ctx.eval())?;
-        let is_single = matches!(plan.access, Access::PkGet { .. } | Access::IndexGet { .. });
+        let is_single = plan.access.is_point();
         if is_single && first_part > 0 || window.left.is_some_and(|left| left <= first_part as u64)
         {
             return Ok(None);
         }
         let code = ctx.code(table)?;
-        let cursor = Cursor::open(&plan.access, &code, ctx, ctx.read_at).await?;
+        let cursor = Cursor::open(&plan.access, &code, ctx, ctx.read_at)?;
         let (plan, ctx, found, kept) = (plan.clone(), ctx.clone(), VecDeque::new(), Kept::new());
         Ok(Some(Self { plan, code, cursor, window, ctx, found, kept }))
     }

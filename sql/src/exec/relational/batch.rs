@@ -257,6 +257,14 @@ pub fn sort_key(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) -> SqlResult<()>
             out.push(u8::from(!empty));
             jsonb_key(value, out)
         }
+        (_, Datum::Record(record)) => {
+            out.push(1);
+            record
+                .fields
+                .iter()
+                .zip(&*record.types)
+                .try_for_each(|(field, ty)| sort_key(field, ty, out))
+        }
         _ => memcmp::encode(datum, ty, false, false, out).map_err(|_| no_order(ty)),
     }
 }

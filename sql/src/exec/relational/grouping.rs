@@ -1,4 +1,4 @@
-//! GROUP BY, grouping sets and DISTINCT as DataFusion's aggregates.
+//! GROUP BY and DISTINCT as DataFusion's aggregates.
 
 use super::aggregate::AggregateFunction;
 use super::batch::compares_natively;
@@ -6,83 +6,22 @@ use super::group_state::CallShape;
 use super::kernel::{self, Slot, column, comparable};
 use super::lower::{Lowered, Lowering, build, project};
 use crate::error::SqlResult;
-use crate::exec::outcome::Row;
 use datafusion::logical_expr::expr::AggregateFunction as AggregateExpr;
 use datafusion::logical_expr::{AggregateUDF, Expr as DfExpr, LogicalPlanBuilder, lit};
 use datum::SqlType;
 use expr::Expr;
-use planner::plan::{AggregateCall, Field, Rel};
+use planner::plan::{AggregateCall, Field};
 use std::sync::Arc;
 
 impl Lowering {
-    /// Rows without repetition, by PostgreSQL's equality.
-    pub(super) fn distinct(&mut self, input: Lowered) -> SqlResult<Lowered> {
-        if input.slots.iter().all(|(_, ty)| compares_natively(ty)) {
-            let plan = build(LogicalPlanBuilder::from(input.plan).distinct())?;
-            return Ok(Lowered { plan, slots: input.slots });
-        }
-        let groups: Vec<Expr> = input
-            .slots
-            .iter()
-            .enumerate()
-            .map(|(index, (_, ty))| Expr::column(index, ty.clone()))
-            .collect();
-        self.group(input, &groups, &[])
-    }
-
-    /// One node per grouping set, put together by UNION ALL.
-    pub(super) async fn aggregate(
-        &mut self,
-        rel: &Rel,
-        input: &Rel,
-        groups: &[Expr],
-        sets: &[Vec<usize>],
-        calls: &[AggregateCall],
-        groupings: &[Vec<usize>],
-    ) -> SqlResult<Lowered> {
-        let plain = sets.len() == 1 && sets[0].len() == groups.len() && groupings.is_empty();
-        if plain {
-            let input = self.lower(input).await?;
-            return self.group(input, groups, calls);
-        }
-        let mut parts = Vec::with_capacity(sets.len());
-        for set in sets {
-            let source = self.lower(input).await?;
-            let chosen: Vec<Expr> = set.iter().map(|&group| groups[group].clone()).collect();
-            let grouped = self.group(source, &chosen, calls)?;
-            let mut layout: Vec<Expr> = Vec::new();
-            for (index, group) in groups.iter().enumerate() {
-                layout.push(match set.iter().position(|&member| member == index) {
-                    Some(at) => Expr::column(at, group.ty().clone()),
-                    None => Expr::null(group.ty().clone()),
-                });
-            }
-            for (index, call) in calls.iter().enumerate() {
-                layout.push(Expr::column(set.len() + index, call.ty.clone()));
-            }
-            for grouping in groupings {
-                let bits = grouping
-                    .iter()
-                    .fold(0, |bits, group| (bits << 1) | i32::from(!set.contains(group)));
-                layout.push(Expr::int4(bits));
-            }
-            let part = self.project(grouped, &layout, &rel.fields)?;
-            parts.push(self.anonymous(part)?);
-        }
-        self.append(parts, &rel.fields).await
-    }
-
     /// GROUP BY all of `groups`; columns: groups, then calls. A group whose type does not compare
     /// natively is keyed by its sort key and shown by one of its values.
-    fn group(
+    pub(super) fn group(
         &mut self,
         input: Lowered,
         groups: &[Expr],
         calls: &[AggregateCall],
     ) -> SqlResult<Lowered> {
-        if groups.is_empty() && calls.is_empty() {
-            return self.table(&[], &[Row::new()]);
-        }
         let (input, calls) = self.guard_arguments(input, calls)?;
         let eval = self.context.eval.clone();
         let mut keys = Vec::new();

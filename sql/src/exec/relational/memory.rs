@@ -1,5 +1,5 @@
 //! The memory that all statements of a node may take together for rows they keep: sorts, hash tables,
-//! what `operators/` collects, cursors, the input of writes and what they return. Beyond it a statement
+//! windows, WITH queries, cursors, the input of writes and what they return. Beyond it a statement
 //! ends with 53200; sorts and aggregates spill to temporary files before that.
 
 use super::fault::into_sql;
@@ -93,22 +93,12 @@ impl Kept {
 
     /// # Errors
     /// 53200 if the statements of this node keep too much already.
-    ///
-    /// Counts them twice, because they become the batches of the next node while they are still there.
-    pub fn rows(&self, rows: &[Row]) -> SqlResult<()> {
-        self.bytes(2 * rows.iter().map(|row| row_bytes(row)).sum::<usize>())
-    }
-
-    /// Rows that become nothing else.
-    ///
-    /// # Errors
-    /// As [`Kept::rows`].
     pub fn rows_once(&self, rows: &[Row]) -> SqlResult<()> {
         self.bytes(rows.iter().map(|row| row_bytes(row)).sum())
     }
 
     /// # Errors
-    /// As [`Kept::rows`].
+    /// As [`Kept::rows_once`].
     pub fn bytes(&self, bytes: usize) -> SqlResult<()> {
         let before = self.bytes.fetch_add(bytes, Ordering::Relaxed);
         if before + bytes <= UNCOUNTED_BYTES {

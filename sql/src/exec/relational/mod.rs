@@ -1,31 +1,25 @@
-//! Everything that is not a point or short-range statement.
+//! Large parts of a plan on DataFusion: sorts and aggregates, which can spill, with the filters and hash joins below them.
 //!
 //! ```text
-//! Rel ──lower──▶ DataFusion logical plan ──optimise, run──▶ record batches ──batch──▶ rows
-//!      │
-//!      └─ nodes that DataFusion has not, or has otherwise (windows, correlated subqueries,
-//!         set-returning functions, recursion, row locks): their inputs run first, `operators/`
-//!         computes their rows, and these are a table to the plan above
+//! physical::Node ──lower──▶ DataFusion's logical plan ──optimise, run──▶ record batches ──▶ rows
+//!                │
+//!                └─ any other operator runs on the row executor, and is a stream of batches to the plan above
 //! ```
 //!
 //! ```text
-//! batch.rs      datums in Arrow arrays            lower.rs      Rel to logical plan
-//! kernel.rs     expressions as functions          scan.rs       tables as providers
-//! aggregate.rs  accumulators as functions         operators/    nodes of our own
-//! series.rs     generate_series as a stream       memory.rs     how much queries may keep
-//! append.rs     UNION ALL                         fault.rs      errors across the border
-//! by_key.rs     parts that keys answer            pausing.rs    joins that hear time-outs
-//! rules.rs      DataFusion's rules that run   group_state.rs  one aggregate over one group
-//! checkpoint.rs checks for cancellation       grouping.rs   GROUP BY and DISTINCT
+//! lower.rs       operators to the logical plan      source.rs       tables and the row executor as inputs
+//! batch.rs       datums in Arrow arrays             kernel.rs       expressions as functions
+//! grouping.rs    GROUP BY and DISTINCT              aggregate.rs    accumulators as functions
+//! group_state.rs one aggregate over one group       memory.rs       how much queries may keep
+//! rules.rs       DataFusion's rules that run        fault.rs        errors across the border
+//! checkpoint.rs  checks for cancellation            pausing.rs      joins that hear time-outs
 //! ```
 //!
 //! Invariants, as absences: no semantics of DataFusion's that differ from PostgreSQL's is reachable;
-//! nothing here writes; nothing here knows how a key is made beyond `catalog`'s spans.
+//! nothing here writes; nothing here knows how a key is made.
 
 mod aggregate;
-mod append;
 mod batch;
-mod by_key;
 mod checkpoint;
 mod fault;
 mod group_state;
@@ -33,99 +27,69 @@ mod grouping;
 mod kernel;
 mod lower;
 pub(crate) mod memory;
-mod operators;
 mod pausing;
 mod rules;
-mod scan;
-mod series;
+mod source;
 
+pub(crate) use batch::sort_key;
+pub(crate) use group_state::{CallShape, GroupState};
+pub(crate) use grouping::shape_of;
 pub use memory::SpillSpace;
 pub(crate) use memory::{Computed, Kept, row_bytes};
-pub(crate) use operators::ToLock;
 
-use crate::error::SqlResult;
-use crate::exec::context::ExecContext;
-use crate::exec::outcome::{Row, RowSource, RowStream};
+use crate::exec::rows::{Batch, Input, Operator, QueryContext};
 use async_trait::async_trait;
 use datafusion::execution::SendableRecordBatchStream;
-use datum::SqlType;
-use expr::OwnedContext;
 use futures::StreamExt;
-use futures::future::BoxFuture;
 use lower::Lowering;
-use planner::plan::Rel;
+use parking_lot::Mutex;
+use planner::physical::Node;
+use std::future::poll_fn;
 use std::sync::Arc;
 
-/// What a query runs with: the statement's context, and the part of it that functions keep.
-#[derive(Clone)]
-struct QueryContext {
-    exec: Arc<ExecContext>,
-    eval: OwnedContext,
+/// Stack that DataFusion starts with: it plans and runs a whole subtree.
+const STACK_BYTES_MIN: usize = 1 << 20;
+
+/// A subplan on DataFusion, as an operator of the row executor.
+pub(crate) struct Vectorized {
+    node: Arc<Node>,
+    /// The rest of the input of `node`, if that has begun to run.
+    resumed: Option<Input>,
+    /// The lock only makes it `Sync`.
+    stream: Option<Mutex<SendableRecordBatchStream>>,
 }
 
-impl QueryContext {
-    fn new(exec: Arc<ExecContext>) -> Self {
-        let eval = exec.owned_eval();
-        Self { exec, eval }
+impl Vectorized {
+    pub fn new(node: &Arc<Node>) -> Self {
+        Self { node: node.clone(), resumed: None, stream: None }
+    }
+
+    /// The sort or aggregate `node` over the rows that `input` has left.
+    pub fn resuming(node: &Arc<Node>, input: Input) -> Self {
+        Self { resumed: Some(input), ..Self::new(node) }
+    }
+
+    async fn next_batch(&mut self, context: &QueryContext) -> Batch {
+        let stream = match &mut self.stream {
+            Some(stream) => stream,
+            None => {
+                let lowered =
+                    Lowering::new(context.clone(), self.resumed.take()).lower(&self.node)?;
+                self.stream.insert(Mutex::new(lower::run(lowered.plan, &context.eval.facts).await?))
+            }
+        };
+        let Some(batch) = stream.get_mut().next().await else { return Ok(None) };
+        batch::rows(&batch.map_err(fault::into_sql)?, &lower::types_of(&self.node.fields)).map(Some)
     }
 }
 
-/// Runs a query; rows come as they are asked for. Boxed here, so that no crate above looks into
-/// DataFusion's types to know what the future is.
-///
-/// # Errors
-/// What the statement's expressions, reads and locks meet; 53200 beyond the memory budget.
-pub fn execute<'a>(
-    rel: &'a Rel,
-    context: &'a Arc<ExecContext>,
-) -> BoxFuture<'a, SqlResult<RowStream>> {
-    Box::pin(async move {
-        let (stream, kept) = start(rel, context).await?;
-        let types = rel.fields.iter().map(|field| field.ty.ty.clone()).collect();
-        let ready = Vec::new().into_iter();
-        Ok(RowStream::pull(Box::new(BatchRows { stream, types, ready, _kept: kept })))
-    })
-}
-
-/// Runs a query to its end.
-///
-/// # Errors
-/// As [`execute`].
-pub async fn collect(rel: &Rel, context: &Arc<ExecContext>) -> SqlResult<Vec<Row>> {
-    execute(rel, context).await?.collect().await
-}
-
-async fn start(
-    rel: &Rel,
-    context: &Arc<ExecContext>,
-) -> SqlResult<(SendableRecordBatchStream, memory::Kept)> {
-    let mut lowering = Lowering::new(QueryContext::new(context.clone()));
-    let lowered = lowering.lower(rel).await?;
-    let stream = lower::run(lowered.plan, &lowering.context.eval.facts).await?;
-    Ok((stream, lowering.kept))
-}
-
-/// Record batches as rows.
-struct BatchRows {
-    stream: SendableRecordBatchStream,
-    types: Vec<SqlType>,
-    ready: std::vec::IntoIter<Row>,
-    /// Rows under the plan are counted as long as it runs.
-    _kept: memory::Kept,
-}
-
 #[async_trait]
-impl RowSource for BatchRows {
-    async fn next(&mut self, rows_max: usize) -> SqlResult<Option<Vec<Row>>> {
-        while self.ready.len() == 0 {
-            match self.stream.next().await {
-                None => return Ok(None),
-                Some(batch) => {
-                    let batch = batch.map_err(fault::into_sql)?;
-                    self.ready = batch::rows(&batch, &self.types)?.into_iter();
-                }
-            }
-        }
-        Ok(Some(self.ready.by_ref().take(rows_max).collect()))
+impl Operator for Vectorized {
+    async fn next(&mut self, context: &QueryContext, _: usize) -> Batch {
+        let mut next = Box::pin(self.next_batch(context));
+        poll_fn(|task| {
+            stacker::maybe_grow(STACK_BYTES_MIN, 4 * STACK_BYTES_MIN, || next.as_mut().poll(task))
+        })
+        .await
     }
 }

@@ -26,7 +26,7 @@ mod parents;
 mod postponed;
 pub(crate) mod provisional;
 mod referential;
-mod targets;
+pub(crate) mod targets;
 mod unique;
 mod unseen;
 pub(crate) mod violation;

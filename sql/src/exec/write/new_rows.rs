@@ -8,7 +8,8 @@ use crate::error::SqlResult;
 use crate::exec::context::ExecContext;
 use crate::exec::oltp::project;
 use crate::exec::outcome::{Row, RowStream};
-use crate::exec::relational::{self, Kept, row_bytes};
+use crate::exec::relational::{Kept, row_bytes};
+use crate::exec::rows;
 use catalog::TableDescriptor;
 use expr::Expr;
 use planner::InsertSource;
@@ -47,11 +48,15 @@ impl<'p> NewRows<'p> {
                 }
                 None
             }
-            InsertSource::Query { rel, project } => {
+            InsertSource::Query { rel, plans, project } => {
                 // In WITH, reads and writes take turns (unseen.rs).
                 let is_read_first = ctx.unseen.is_some() || rel.reads(table.oid);
                 let rows_max = if is_read_first { usize::MAX } else { CHUNK_ROWS };
-                Some(Query { answers: relational::execute(rel, ctx).await?, project, rows_max })
+                Some(Query {
+                    answers: rows::stream(&rows::plan(rel, plans, ctx)?, ctx).await?,
+                    project,
+                    rows_max,
+                })
             }
         };
         Ok(Self { ready: rows.into_iter(), query, kept })

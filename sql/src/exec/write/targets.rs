@@ -16,19 +16,23 @@
 use super::key_changes::KeyChanges;
 use super::{CHUNK_ROWS, lock_refused};
 use crate::error::{SqlError, SqlResult};
+use crate::exec::access::{Cursor, pinned_key};
 use crate::exec::context::ExecContext;
-use crate::exec::oltp::access::{Cursor, pinned_key};
 use crate::exec::oltp::passes;
 use crate::exec::outcome::Row;
-use crate::exec::relational::{self, Kept, row_bytes};
+use crate::exec::relational::{Kept, row_bytes};
 use crate::exec::row_locks::{let_go, refused};
+use crate::exec::rows::{self, QueryContext};
 use crate::exec::table_code::TableCode;
+use catalog::TableDescriptor;
 use catalog::rows::Lineage;
 use core_domain::{Key, KvError, KvResult, LockMode, LockedValue, ReadAt};
 use datum::Datum;
 use expr::Expr;
+use planner::optimize::Plans;
 use planner::plan::{Rel, SourceId, SourceRows};
 use planner::{Access, TargetSource, WriteOp, WritePlan};
+use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -115,32 +119,34 @@ pub(super) async fn find<'p>(
         targets.key_changes = KeyChanges::of(set, code);
     }
     match source {
-        TargetSource::Keys { access, filter, recheck } => {
+        TargetSource::Keys { recheck, .. } => {
+            let Some((access, filter)) = access_of(&plan.table, source, ctx)? else {
+                return Ok(targets);
+            };
             // In WITH, reads and locks take turns (unseen.rs).
             let is_plain = ctx.unseen.is_none() && targets.key_changes.is_none();
             if is_plain
                 && filter.is_none()
-                && let Some(key) = pinned_key(access, code, &ctx.eval())?
+                && let Some(key) = pinned_key(&access, code, &ctx.eval())?
             {
                 return Ok(targets.only(key));
             }
-            targets.question = Question::Condition(recheck.as_ref().or(filter.as_ref()));
+            targets.question = Question::Condition(recheck.as_ref());
             let key_changes = targets.key_changes.as_ref();
-            let mut scan = Scan::open(access, filter.as_ref(), key_changes, code, ctx).await?;
+            let mut scan = Scan::open(&access, filter, key_changes, code, ctx)?;
             // An UPDATE may put index entries anywhere.
-            let stays_behind =
-                set.is_empty() || matches!(access, Access::PkRange(_)) && !targets.may_move;
+            let stays_behind = set.is_empty() || access.is_by_row_key() && !targets.may_move;
             if is_plain && stays_behind {
                 targets.scan = Some(Box::new(scan));
                 return Ok(targets);
             }
             targets.scan_on(&mut scan, usize::MAX).await?;
         }
-        TargetSource::Rel { rel, key_width, joined, target } => {
+        TargetSource::Rel { rel, plans, key_width, joined, target } => {
             let (key_width, joined, target) = (*key_width, *joined, *target);
             targets.question = Question::Query { rel, key_width, joined, target };
             let looks_again = !ctx.txn.options().isolation.keeps_snapshot();
-            targets.query(rel, key_width, looks_again && target.is_none()).await?;
+            targets.query(rel, plans, key_width, looks_again && target.is_none()).await?;
         }
         TargetSource::CurrentOf(_) => {
             let key = ctx.current_row.clone();
@@ -153,6 +159,22 @@ pub(super) async fn find<'p>(
     Ok(targets)
 }
 
+/// The access and the filter of a `Keys` source: the binder's, unless statistics may know better.
+pub(crate) fn access_of<'p>(
+    table: &Arc<TableDescriptor>,
+    source: &'p TargetSource,
+    ctx: &ExecContext,
+) -> SqlResult<Option<(Cow<'p, Access>, Option<Cow<'p, Expr>>)>> {
+    let TargetSource::Keys { access, filter, recheck, is_contested } = source else {
+        return Ok(None);
+    };
+    if !is_contested {
+        return Ok(Some((Cow::Borrowed(access), filter.as_ref().map(Cow::Borrowed))));
+    }
+    let choice = rows::choose_access(table, recheck.as_ref(), ctx);
+    Ok(Some((Cow::Owned(choice.access), choice.filter.map(Cow::Owned))))
+}
+
 /// Whether a column of the primary key gets a value.
 fn moves_rows(plan: &WritePlan) -> bool {
     let WriteOp::Update(update) = &plan.op else { return false };
@@ -163,24 +185,24 @@ fn moves_rows(plan: &WritePlan) -> bool {
 /// The rows of the snapshot that an access finds and a condition lets pass.
 struct Scan<'p> {
     cursor: Cursor,
-    filter: Option<&'p Expr>,
+    filter: Option<Cow<'p, Expr>>,
     /// The columns that are looked at.
     wanted: Vec<usize>,
 }
 
 impl<'p> Scan<'p> {
-    async fn open(
+    fn open(
         access: &Access,
-        filter: Option<&'p Expr>,
+        filter: Option<Cow<'p, Expr>>,
         key_changes: Option<&KeyChanges<'_>>,
         code: &Arc<TableCode>,
         ctx: &ExecContext,
     ) -> SqlResult<Self> {
-        let mut wanted = filter.map(Expr::columns).unwrap_or_default();
+        let mut wanted = filter.as_deref().map(Expr::columns).unwrap_or_default();
         wanted.extend(key_changes.into_iter().flat_map(KeyChanges::columns));
         wanted.sort_unstable();
         wanted.dedup();
-        let cursor = Cursor::open(access, code, ctx, ReadAt::Snapshot).await?;
+        let cursor = Cursor::open(access, code, ctx, ReadAt::Snapshot)?;
         Ok(Self { cursor, filter, wanted })
     }
 
@@ -197,7 +219,7 @@ impl<'p> Scan<'p> {
         ctx.check_cancel()?;
         let (eval, mut keys) = (ctx.eval(), Vec::new());
         for row in page {
-            if !passes(self.filter, &row.row, &eval)? {
+            if !passes(self.filter.as_deref(), &row.row, &eval)? {
                 continue;
             }
             if let Some(key_changes) = key_changes {
@@ -249,12 +271,22 @@ impl Targets<'_> {
     }
 
     /// Finds what `rel` answers. `keeps_partners`: also what it answers for a row after the first time.
-    async fn query(&mut self, rel: &Rel, key_width: usize, keeps_partners: bool) -> SqlResult<()> {
+    async fn query(
+        &mut self,
+        rel: &Rel,
+        plans: &Plans,
+        key_width: usize,
+        keeps_partners: bool,
+    ) -> SqlResult<()> {
         // The whole row is asked for, too, where a key may stand for two, and to try SET on it.
         let displaced = self.ctx.displaced_in(&self.code.row_keys.span(), ReadAt::Snapshot);
         let is_wider = displaced.is_some() || self.key_changes.is_some();
         let wider = is_wider.then(|| rel.with_target_row(self.code.width()));
-        let mut stream = relational::execute(wider.as_ref().unwrap_or(rel), &self.ctx).await?;
+        let node = match &wider {
+            Some(wider) => rows::plan_once(wider, &self.ctx)?,
+            None => rows::plan(rel, plans, &self.ctx)?,
+        };
+        let mut stream = rows::stream(&node, &self.ctx).await?;
         let (mut found, mut seen, mut old) = (Vec::new(), HashSet::new(), HashSet::new());
         while let Some(rows) = stream.next(CHUNK_ROWS).await? {
             for mut row in rows {
@@ -492,7 +524,7 @@ impl Targets<'_> {
     /// What a query like the one that found the rows answers, by their keys.
     async fn ask(&self, rel: &Rel) -> SqlResult<Vec<(Key, Row)>> {
         let Question::Query { key_width, .. } = self.question else { return Ok(Vec::new()) };
-        let found = relational::collect(rel, &self.ctx).await?;
+        let found = rows::collect(rel, &QueryContext::new(self.ctx.clone())).await?;
         found.into_iter().map(|row| Ok((row_key(&self.code, &row[..key_width])?, row))).collect()
     }
 }

@@ -123,27 +123,30 @@ fn source(source: &planner::TargetSource) -> String {
 }
 
 fn access(access: &planner::Access) -> String {
-    use planner::Access;
-    let range = |r: &planner::KeyRange| {
-        let bound = |b: &std::ops::Bound<expr::Expr>| match b {
-            std::ops::Bound::Unbounded => "",
-            std::ops::Bound::Included(_) => "=",
-            std::ops::Bound::Excluded(_) => "<",
-        };
-        let back = if r.reverse { " backward" } else { "" };
-        format!("{}:{}..{}{back}", r.prefix.len(), bound(&r.lower), bound(&r.upper))
+    use planner::{Access, KeyBound, KeyPart};
+    let range = |range: &planner::KeyRange| {
+        let index = if range.index == catalog::table::ROWS_INDEX { "rows" } else { "index" };
+        let prefix = range.prefix.iter().map(|part| match part {
+            KeyPart::Equal(_) => "=".to_owned(),
+            KeyPart::OneOf(values) => format!("in{}", values.len()),
+            KeyPart::AnyOf(_) => "any".to_owned(),
+            KeyPart::IsNull => "null".to_owned(),
+        });
+        let bounds = range.bounds.iter().map(|bound| match bound {
+            KeyBound::Compare(op, _) => op.symbol().to_owned(),
+            KeyBound::Row(op, values) => format!("row{}{}", values.len(), op.symbol()),
+            KeyBound::Prefix(..) => "prefix".to_owned(),
+            KeyBound::NotNull => "notnull".to_owned(),
+        });
+        let back = range.reverse.then(|| "backward".to_owned());
+        let words: Vec<String> =
+            [index.to_owned()].into_iter().chain(prefix).chain(bounds).chain(back).collect();
+        words.join(" ")
     };
     match access {
         Access::Values(rows) => format!("values {}", rows.len()),
         Access::PkGet { key } => format!("get {}", key.len()),
-        Access::PkMultiGet { keys: planner::KeyList::Keys(keys) } => {
-            format!("get each {}", keys.len())
-        }
-        Access::PkMultiGet { keys: planner::KeyList::Array(_) } => "get each of array".to_string(),
-        Access::PkRange(r) => format!("rows {}", range(r)),
-        Access::IndexGet { key, .. } => format!("index get {}", key.len()),
-        Access::IndexRange { range: r, covering, .. } => {
-            format!("index {}{}", range(r), if *covering { " covering" } else { "" })
-        }
+        Access::Index { range: own, .. } => range(own),
+        Access::Union(ranges) => ranges.iter().map(range).collect::<Vec<_>>().join(" or "),
     }
 }

@@ -7,13 +7,13 @@
 //! Rows come out in the order of the last call's window, as PostgreSQL tends to give them; without
 //! ORDER BY in the query no order is promised.
 
-use super::{compare_keys, identity_key, values};
+use super::context::QueryContext;
+use super::keys::{compare_keys, values};
+use super::operator::{Batch, Input, Operator};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Row;
-use crate::exec::relational::QueryContext;
-use crate::exec::relational::group_state::GroupState;
-use crate::exec::relational::grouping::shape_of;
-use crate::exec::relational::memory::{Computed, Kept};
+use crate::exec::relational::{Computed, GroupState, Kept, shape_of, sort_key};
+use async_trait::async_trait;
 use datum::{Datum, SqlType};
 use expr::work::STEP;
 use expr::{EvalContext, Frame as Rows, WindowInput};
@@ -21,8 +21,41 @@ use planner::plan::{
     AggregateCall, Frame, FrameBound, FrameExclude, FrameMode, WindowCall, WindowFunction,
 };
 use std::cmp::Ordering;
+use std::sync::Arc;
 
-pub fn window(
+pub(super) struct Window {
+    input: Input,
+    calls: Arc<[WindowCall]>,
+    kept: Kept,
+}
+
+impl Window {
+    pub fn new(input: Input, calls: &Arc<[WindowCall]>) -> Self {
+        Self { input, calls: calls.clone(), kept: Kept::new() }
+    }
+}
+
+#[async_trait]
+impl Operator for Window {
+    async fn next(&mut self, context: &QueryContext, _: usize) -> Batch {
+        let rows = self.input.collect(context, &self.kept).await?;
+        if rows.is_empty() {
+            return Ok(None);
+        }
+        // Once more for the keys that they are sorted by.
+        self.kept.rows_once(&rows)?;
+        window(rows, &self.calls, context, &self.kept).map(Some)
+    }
+}
+
+/// Bytes in the order of the values.
+fn identity_key(values: &[Datum], types: &[SqlType]) -> SqlResult<Vec<u8>> {
+    let mut key = Vec::new();
+    values.iter().zip(types).try_for_each(|(value, ty)| sort_key(value, ty, &mut key))?;
+    Ok(key)
+}
+
+fn window(
     mut rows: Vec<Row>,
     calls: &[WindowCall],
     context: &QueryContext,

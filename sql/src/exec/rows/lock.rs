@@ -12,22 +12,93 @@
 //!
 //! Under REPEATABLE READ a changed row is a conflict, raised by the lock itself.
 //!
-//! No more rows are locked than are wanted (`unlocked.rs`).
+//! No more rows are locked than are wanted (`Demand`).
 
+use super::context::QueryContext;
+use super::operator::{ALL, Batch, Demand, Input, Operator};
+use super::to_lock::Pending;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::displaced;
 use crate::exec::outcome::Row;
-use crate::exec::relational::lower::Lowering;
+use crate::exec::relational::Kept;
 use crate::exec::row_locks;
 use crate::exec::table_code::TableCode;
+use async_trait::async_trait;
 use catalog::TableDescriptor;
 use core_domain::{Key, LockMode, LockedValue};
 use datum::Datum;
-use planner::RowLock;
+use expr::Expr;
+use parking_lot::Mutex;
 use planner::plan::{Rel, RelNode, RowSource, SourceId, SourceRows};
+use planner::{RowLock, physical};
 use std::collections::HashMap;
 use std::sync::Arc;
+
+pub(super) struct Lock {
+    input: Input,
+    plan: Arc<physical::Lock>,
+    demand: Demand,
+    /// In a cursor, and in a statement whose WITH queries write: all rows are found before the first is locked.
+    pending: Option<Arc<Mutex<Pending>>>,
+    kept: Kept,
+}
+
+impl Lock {
+    pub fn new(plan: &Arc<physical::Lock>, demand: Demand) -> Self {
+        let input = Input::open(&plan.input, Demand::All);
+        Self { input, plan: plan.clone(), demand, pending: None, kept: Kept::new() }
+    }
+}
+
+#[async_trait]
+impl Operator for Lock {
+    async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
+        let wanted = if self.demand == Demand::All { ALL } else { wanted };
+        if context.cursor.is_some() || context.exec.unseen.is_some() {
+            self.find(context).await?;
+        }
+        let found = match &self.pending {
+            Some(pending) => pending.lock().take(wanted),
+            None => self.input.first(context, wanted, &self.kept).await?,
+        };
+        if found.is_empty() {
+            return Ok(None);
+        }
+        let locked = lock(&self.plan, found, context).await?;
+        if let (Some(pending), Some(last)) = (&self.pending, locked.last()) {
+            pending.lock().last = Some(last.clone());
+        }
+        Ok(Some(locked))
+    }
+
+    async fn find(&mut self, context: &QueryContext) -> SqlResult<()> {
+        if self.pending.is_none() {
+            let found = self.input.collect(context, &self.kept).await?;
+            watch(&context.exec, &self.plan.sources, &found)?;
+            let pending = Arc::new(Mutex::new(Pending::new(&self.plan, found)));
+            context.cursor.iter().for_each(|cursor| cursor.add(&pending));
+            self.pending = Some(pending);
+        }
+        Ok(())
+    }
+}
+
+/// Puts the values of the outer rows into the query, so that it can run by itself.
+fn bind_outer(query: &mut Rel, plan: &physical::Lock, context: &QueryContext) -> SqlResult<()> {
+    let values = super::keys::values(plan.outer.iter().map(|(_, value)| value), &[], context)?;
+    query.walk_exprs_mut(0, &mut |expr, inside| {
+        expr.transform(&mut |part| {
+            if let Expr::OuterColumn { depth, index, ty } = part
+                && let Some(depth) = depth.checked_sub(inside)
+                && let Some(at) = plan.outer.iter().position(|(place, _)| *place == (depth, *index))
+            {
+                *part = Expr::Const(values[at].clone(), ty.clone());
+            }
+        });
+    });
+    Ok(())
+}
 
 /// What has become of a row that was found.
 #[derive(Clone, Default)]
@@ -38,19 +109,18 @@ struct Fate {
     changed: HashMap<SourceId, Row>,
 }
 
-/// Locks rows that `input` has `found`; answers what is left of them, in the newest versions.
-pub(super) async fn lock(
-    lowering: &mut Lowering,
-    input: &Rel,
-    sources: &[RowSource],
+/// Locks rows that the plan's input has `found`; answers what is left of them, in the newest versions.
+async fn lock(
+    plan: &physical::Lock,
     found: Vec<Row>,
+    context: &QueryContext,
 ) -> SqlResult<Vec<Row>> {
-    let exec = lowering.context.exec.clone();
+    let (exec, input, sources) = (&context.exec, &plan.query, &plan.sources);
     let mut fates = vec![Fate::default(); found.len()];
     for source in sources {
         if let (Some(table), Some(lock)) = (&source.table, source.lock) {
             let source = Locked { source, table, lock, in_order: is_sorted(input) };
-            lock_source(&exec, &source, &found, &mut fates).await?;
+            lock_source(exec, &source, &found, &mut fates).await?;
         }
     }
     let mut kept = Vec::with_capacity(found.len());
@@ -61,7 +131,9 @@ pub(super) async fn lock(
         }
         let old = rows_of(sources, &row, &HashMap::new());
         let new = rows_of(sources, &row, &fate.changed);
-        kept.extend(lowering.rows(&input.over_changed_rows(&old, &new, &[])).await?);
+        let mut again = input.over_changed_rows(&old, &new, &[]);
+        bind_outer(&mut again, plan, context)?;
+        kept.extend(super::collect(&again, context).await?);
     }
     Ok(kept)
 }

@@ -1,0 +1,302 @@
+//! What conditions say about one column of a table, in the words of a [`KeyRange`](crate::plan::KeyRange).
+//!
+//! Columns below [`FOREIGN`] are the table's, by ordinal. Higher ones are values from elsewhere: the left row of a
+//! lookup join, or an outer query.
+
+use crate::plan::{KeyBound, KeyPart, PatternKind};
+use catalog::TableDescriptor;
+use datum::SqlType;
+use expr::{Comparison, Expr};
+
+pub(crate) const FOREIGN: usize = 1 << 24;
+
+/// Part of a key range, and the conjunct that it comes from.
+pub(super) struct Term<T> {
+    pub value: T,
+    pub conjunct: usize,
+    /// The range holds the conjunct's rows and no others, so the conjunct need not be tested.
+    pub is_exact: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Terms {
+    pub part: Option<Term<KeyPart>>,
+    pub bounds: Vec<Term<KeyBound>>,
+}
+
+/// How a value of one type bounds a key column of another.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Match {
+    Exact,
+    /// Local time against an instant: around a change of the zone's offset the range is wider than the condition.
+    Approximate,
+}
+
+/// The terms for the column `ordinal`. `following`: the index's next columns that have its direction.
+pub(super) fn terms(
+    table: &TableDescriptor,
+    ordinal: usize,
+    following: &[usize],
+    conjuncts: &[Expr],
+) -> Terms {
+    let mut finder = Finder { table, ordinal, following, terms: Terms::default() };
+    for (at, conjunct) in conjuncts.iter().enumerate() {
+        finder.add(conjunct, at, true);
+    }
+    finder.terms
+}
+
+struct Finder<'a> {
+    table: &'a TableDescriptor,
+    ordinal: usize,
+    following: &'a [usize],
+    terms: Terms,
+}
+
+impl Finder<'_> {
+    fn add(&mut self, condition: &Expr, at: usize, is_exact: bool) {
+        match condition {
+            Expr::And(all) => all.iter().for_each(|term| self.add(term, at, false)),
+            Expr::Or(branches) => self.add_or(branches, at, is_exact),
+            Expr::Column { .. } if self.is_column(condition) => {
+                self.part(KeyPart::Equal(Expr::bool(true)), at, is_exact);
+            }
+            Expr::Not(arg) if self.is_column(arg) => {
+                self.part(KeyPart::Equal(Expr::bool(false)), at, is_exact);
+            }
+            Expr::IsNull { arg, negated } if self.is_column(arg) => match negated {
+                false => self.part(KeyPart::IsNull, at, is_exact),
+                true => self.bound(KeyBound::NotNull, at, is_exact),
+            },
+            Expr::InList { equal, arg, list, negated: false, .. }
+                if equal.def.name == "="
+                    && self.is_column(arg)
+                    && list.iter().all(|item| self.matches(item) == Some(Match::Exact)) =>
+            {
+                self.part(KeyPart::OneOf(list.clone()), at, is_exact);
+            }
+            Expr::AnyAll { op, left, array, all: false }
+                if op.def.name == "=" && self.is_column(left) && is_free(array) =>
+            {
+                let element = array.sql_type().element_type();
+                if element.and_then(|ty| match_of(&ty, self.ty())) == Some(Match::Exact) {
+                    self.part(KeyPart::AnyOf((**array).clone()), at, is_exact);
+                }
+            }
+            Expr::RowCompare { op: Comparison::Eq, pairs } => {
+                for pair in pairs {
+                    self.add_comparison(Comparison::Eq, &pair.left, &pair.right, at, false);
+                }
+            }
+            Expr::RowCompare { op, pairs } if *op != Comparison::Ne => {
+                let sides = pairs.iter().map(|pair| (&pair.left, &pair.right));
+                self.add_row(*op, sides.clone(), at);
+                self.add_row(op.swapped(), sides.map(|(left, right)| (right, left)), at);
+            }
+            _ => {
+                if let Some((op, left, right)) = condition.as_comparison() {
+                    self.add_comparison(op, left, right, at, is_exact);
+                } else if let Some((kind, text, pattern)) = as_pattern(condition)
+                    && self.is_column(text)
+                    && is_plain_text(self.ty())
+                    && is_free(pattern)
+                {
+                    self.bound(KeyBound::Prefix(kind, pattern.clone()), at, false);
+                }
+            }
+        }
+    }
+
+    fn add_comparison(&mut self, op: Comparison, a: &Expr, b: &Expr, at: usize, is_exact: bool) {
+        let (op, value) = match (self.is_column(a), self.is_column(b)) {
+            (true, false) => (op, b),
+            (false, true) => (op.swapped(), a),
+            _ => return,
+        };
+        let Some(matched) = self.matches(value) else { return };
+        match (op, matched) {
+            (Comparison::Ne, _) => {}
+            (Comparison::Eq, Match::Exact) => {
+                self.part(KeyPart::Equal(value.clone()), at, is_exact)
+            }
+            (_, _) => {
+                let is_exact = is_exact && matched == Match::Exact;
+                self.bound(KeyBound::Compare(op, value.clone()), at, is_exact);
+            }
+        }
+    }
+
+    fn add_row<'e>(
+        &mut self,
+        op: Comparison,
+        sides: impl Iterator<Item = (&'e Expr, &'e Expr)>,
+        at: usize,
+    ) {
+        let ordinals = std::iter::once(&self.ordinal).chain(self.following);
+        let values = sides.zip(ordinals).map_while(|((column, value), ordinal)| {
+            let ty = &self.table.columns[*ordinal].ty.ty;
+            let fits = key_column(column) == Some(*ordinal)
+                && is_free(value)
+                && match_of(value.sql_type(), ty).is_some();
+            fits.then(|| value.clone())
+        });
+        let values: Vec<Expr> = values.collect();
+        if !values.is_empty() {
+            self.bound(KeyBound::Row(op, values), at, false);
+        }
+    }
+
+    /// What every branch says: `a = 1 OR a = 2`, or `a > $1 OR (a = $1 AND b > $2)`.
+    fn add_or(&mut self, branches: &[Expr], at: usize, is_exact: bool) {
+        let mut each = Vec::new();
+        for branch in branches {
+            let mut finder = Finder { terms: Terms::default(), ..*self };
+            finder.add(branch, at, true);
+            if finder.terms.part.is_none() && finder.terms.bounds.is_empty() {
+                return;
+            }
+            each.push(finder.terms);
+        }
+        if let Some(values) = each.iter().map(Terms::values).collect::<Option<Vec<_>>>() {
+            let all_exact = each.iter().flat_map(|terms| &terms.part).all(|part| part.is_exact);
+            return self.part(KeyPart::OneOf(values.concat()), at, is_exact && all_exact);
+        }
+        let Some(first) = each.first() else { return };
+        for (_, value) in first.comparisons() {
+            for (op, strict) in [(Comparison::Ge, Comparison::Gt), (Comparison::Le, Comparison::Lt)]
+            {
+                let says_it = |terms: &Terms| {
+                    let mut own = terms.comparisons();
+                    own.any(|(own, other)| {
+                        [op, strict, Comparison::Eq].contains(&own) && other == value
+                    })
+                };
+                if each.iter().all(says_it) {
+                    self.bound(KeyBound::Compare(op, value.clone()), at, false);
+                }
+            }
+        }
+    }
+
+    /// Of several, the one with the fewest values counts.
+    fn part(&mut self, value: KeyPart, conjunct: usize, is_exact: bool) {
+        if self.terms.part.as_ref().is_none_or(|known| value.count() < known.value.count()) {
+            self.terms.part = Some(Term { value, conjunct, is_exact });
+        }
+    }
+
+    fn bound(&mut self, value: KeyBound, conjunct: usize, is_exact: bool) {
+        self.terms.bounds.push(Term { value, conjunct, is_exact });
+    }
+
+    fn is_column(&self, expr: &Expr) -> bool {
+        key_column(expr) == Some(self.ordinal)
+    }
+
+    fn ty(&self) -> &SqlType {
+        &self.table.columns[self.ordinal].ty.ty
+    }
+
+    fn matches(&self, value: &Expr) -> Option<Match> {
+        match_of(value.sql_type(), self.ty()).filter(|_| is_free(value))
+    }
+}
+
+impl Terms {
+    /// All the values that the column can have, if they are listed.
+    fn values(&self) -> Option<&[Expr]> {
+        match &self.part.as_ref()?.value {
+            KeyPart::Equal(value) => Some(std::slice::from_ref(value)),
+            KeyPart::OneOf(values) => Some(values),
+            KeyPart::AnyOf(_) | KeyPart::IsNull => None,
+        }
+    }
+
+    fn comparisons(&self) -> impl Iterator<Item = (Comparison, &Expr)> {
+        let equal = self.part.iter().filter_map(|part| match &part.value {
+            KeyPart::Equal(value) => Some((Comparison::Eq, value)),
+            KeyPart::OneOf(_) | KeyPart::AnyOf(_) | KeyPart::IsNull => None,
+        });
+        equal.chain(self.bounds.iter().filter_map(|bound| match &bound.value {
+            KeyBound::Compare(op, value) => Some((*op, value)),
+            KeyBound::Row(..) | KeyBound::Prefix(..) | KeyBound::NotNull => None,
+        }))
+    }
+}
+
+impl KeyPart {
+    /// How many values it has; an array may have any number.
+    pub(super) fn count(&self) -> usize {
+        match self {
+            KeyPart::Equal(_) | KeyPart::IsNull => 1,
+            KeyPart::OneOf(values) => values.len(),
+            KeyPart::AnyOf(_) => usize::MAX,
+        }
+    }
+}
+
+/// The column that `expr` is, also under a cast that keeps every value and their order.
+pub(crate) fn key_column(expr: &Expr) -> Option<usize> {
+    match expr {
+        Expr::Column { index, .. } => Some(*index),
+        Expr::Cast { cast, arg, .. } if cast.to.typmod < 0 => {
+            let keeps_values = matches!(
+                (arg.sql_type(), &cast.to.ty),
+                (SqlType::Int2, SqlType::Int4)
+                    | (SqlType::Int2 | SqlType::Int4, SqlType::Int8)
+                    | (SqlType::Int2 | SqlType::Int4 | SqlType::Int8, SqlType::Numeric)
+                    | (
+                        SqlType::Varchar | SqlType::Name | SqlType::Text,
+                        SqlType::Text | SqlType::Varchar
+                    )
+            );
+            keeps_values.then(|| key_column(arg)).flatten()
+        }
+        _ => None,
+    }
+}
+
+/// `text LIKE pattern` and its kin.
+pub(crate) fn as_pattern(condition: &Expr) -> Option<(PatternKind, &Expr, &Expr)> {
+    let Expr::Call { func, args, .. } = condition else { return None };
+    let kind = match func.def.name {
+        "~~" => PatternKind::Like,
+        "~" => PatternKind::Regex,
+        "^@" | "starts_with" => PatternKind::Literal,
+        _ => return None,
+    };
+    match args.as_slice() {
+        [text, pattern] if is_plain_text(pattern.sql_type()) => Some((kind, text, pattern)),
+        _ => None,
+    }
+}
+
+/// The same for every row of one scan.
+fn is_free(expr: &Expr) -> bool {
+    !expr.is_volatile()
+        && !expr.any(&mut |part| matches!(part, Expr::Column { index, .. } if *index < FOREIGN))
+}
+
+fn is_plain_text(ty: &SqlType) -> bool {
+    matches!(ty, SqlType::Text | SqlType::Varchar | SqlType::Name)
+}
+
+/// Whether equal values of the two types have the same key bytes, or are integers.
+pub(crate) fn encode_alike(a: &SqlType, b: &SqlType) -> bool {
+    a == b
+        || (is_plain_text(a) && is_plain_text(b))
+        || (a.is_oid_like() && b.is_oid_like())
+        || (a.is_integer() && b.is_integer())
+}
+
+/// `spans::fit` converts these pairs.
+fn match_of(value: &SqlType, column: &SqlType) -> Option<Match> {
+    use SqlType::{Date, Numeric, Timestamp, Timestamptz};
+    match (value, column) {
+        _ if encode_alike(value, column) => Some(Match::Exact),
+        (Numeric, _) if column.is_integer() => Some(Match::Exact),
+        (Date | Timestamp, Date | Timestamp | Timestamptz) => Some(Match::Exact),
+        (Timestamptz, Date | Timestamp) => Some(Match::Approximate),
+        _ => None,
+    }
+}

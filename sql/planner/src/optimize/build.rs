@@ -1,0 +1,471 @@
+//! The physical operator for each logical node. Every node is planned once; what its reader wants goes down as a hint.
+
+use super::builder::{Builder, Built};
+use super::conditions::{hash_keys, split_sides};
+use super::cost::{self, Wanted, bounded};
+use super::logical::{self, Col, Logical, Output, Scan, Tree, reads};
+use super::{deeper, read};
+use crate::Result;
+use crate::plan::physical::{
+    Aggregate, Apply, Estimate, JoinMethod, JoinType, Limit, Lock, Node, Op, Recursion, Sort,
+    WithQuery,
+};
+use crate::plan::{AggregateCall, ApplyKind, Field, ProjectItem, SortKey, TableFunctionCall};
+use expr::work::STEP;
+use expr::{Comparison, Expr};
+use std::sync::Arc;
+
+/// Guesses where nothing is known.
+const SYSTEM_RELATION_ROWS: f64 = 200.0;
+const FUNCTION_ROWS: f64 = 100.0;
+const WORKING_TABLE_ROWS: f64 = 10.0;
+const RECURSION_ROUNDS: f64 = 10.0;
+const ROWS_PER_GROUP: f64 = 10.0;
+
+impl Builder<'_> {
+    pub fn tree(&mut self, tree: &Tree, wanted: Wanted<'_>) -> Result<Built> {
+        self.estimator.env.eval.charge(8 * STEP)?;
+        deeper(|| self.logical(&tree.node, wanted))
+    }
+
+    fn logical(&mut self, node: &Logical, wanted: Wanted<'_>) -> Result<Built> {
+        let unordered =
+            Wanted { order: &[], rows: wanted.rows.filter(|_| wanted.order.is_empty()) };
+        Ok(match node {
+            Logical::Scan(scan) => self.scan(scan, wanted),
+            Logical::Sample { input, sample } => {
+                let (input, mut sample) = (self.tree(input, Wanted::default())?, sample.clone());
+                self.place(std::iter::once(&mut sample.percent).chain(&mut sample.seed), &[]);
+                self.volatile += usize::from(sample.seed.is_none());
+                let estimate = input.estimate();
+                input.under(estimate, |input| Op::Sample { input, sample: Arc::new(sample) })
+            }
+            Logical::Virtual { table, ordinals, cols } => {
+                let op = Op::Virtual { table: *table, columns: ordinals.as_slice().into() };
+                self.leaf(op, cols, SYSTEM_RELATION_ROWS)
+            }
+            Logical::Values { rows, cols } => {
+                let mut rows = rows.clone();
+                self.place(rows.iter_mut().flatten(), &[]);
+                let count = rows.len() as f64;
+                self.leaf(Op::Values(rows.into()), cols, count)
+            }
+            Logical::Functions { functions, ordinality, cols } => {
+                let mut functions = functions.clone();
+                let rows =
+                    functions.iter().map(|call| self.function_rows(call)).fold(1.0, f64::max);
+                self.place(functions.iter_mut().flat_map(TableFunctionCall::exprs_mut), &[]);
+                self.leaf(
+                    Op::Functions { functions: functions.into(), ordinality: *ordinality },
+                    cols,
+                    rows,
+                )
+            }
+            Logical::WithRef { id, name, cols } => {
+                self.stateful += 1;
+                let rows = self.with_rows.get(id).copied().unwrap_or(WORKING_TABLE_ROWS);
+                self.leaf(Op::WithRef { id: *id, name: name.clone() }, cols, rows)
+            }
+            Logical::Filter { input, conjuncts } => {
+                let share = self.estimator.selectivity(conjuncts, &|col| input.own.contains(&col));
+                let input = self.once(|own| own.tree(input, wanted.filtered(share)))?;
+                self.filter(input, conjuncts.clone(), share)
+            }
+            Logical::Map { input, computed } => {
+                let input = self.tree(input, wanted)?;
+                self.map(input, computed)
+            }
+            Logical::Sets { input, calls } => {
+                let input = self.tree(input, unordered)?;
+                let mut sets: Vec<_> = calls.iter().map(|(_, call)| call.clone()).collect();
+                self.place(sets.iter_mut().flat_map(|call| &mut call.args), &input.layout);
+                let passed = positions(&input.node.fields).map(ProjectItem::Scalar);
+                let items = passed.chain(sets.into_iter().map(ProjectItem::Set)).collect();
+                let rows = input.estimate().rows * ROWS_PER_GROUP;
+                let estimate = input.estimate().streamed(rows, rows * cost::ROW);
+                let layout = input.layout.into_iter().chain(calls.iter().map(|(col, _)| *col));
+                self.node(Op::ProjectSet { input: input.node, items }, layout.collect(), estimate)
+            }
+            Logical::Joins(joins) => self.joins(joins, wanted)?,
+            Logical::FullJoin { left, right, on } => {
+                let (left, right) =
+                    (self.tree(left, Wanted::default())?, self.tree(right, Wanted::default())?);
+                let (a, b) = (left.estimate(), right.estimate());
+                let own = b.blocked(a.rows + b.rows, b.rows * cost::HASHED_ROW);
+                let estimate = own.streamed(own.rows, a.total + a.rows * cost::PROBE);
+                let on: Vec<&Expr> = on.iter().collect();
+                self.join(JoinType::Full, JoinMethod::HashRight, [left, right], &on, estimate)
+            }
+            Logical::Apply(apply) => self.apply(apply, wanted)?,
+            Logical::Aggregate { input, groups, calls } => {
+                self.aggregate(input, groups, calls, wanted)?
+            }
+            Logical::Window { input, calls } => {
+                let input = self.tree(input, Wanted::default())?;
+                let (cols, mut calls): (Vec<Col>, Vec<_>) = calls.iter().cloned().unzip();
+                self.place(calls.iter_mut().flat_map(|call| call.exprs_mut()), &input.layout);
+                let rows = input.estimate().rows;
+                let estimate =
+                    input.estimate().blocked(rows, cost::sort(rows, None) * calls.len() as f64);
+                let op = Op::Window { input: input.node, calls: calls.into() };
+                self.node(op, [input.layout, cols].concat(), estimate)
+            }
+            Logical::Sort { input, keys } => self.sort(input, keys, unordered.rows, None)?,
+            Logical::Limit { input, limit, offset, ties } => {
+                self.limit(input, limit.as_ref(), offset.as_ref(), ties.as_deref())?
+            }
+            Logical::DistinctOn { input, keys } => {
+                let input = self.tree(input, unordered.filtered(1.0 / ROWS_PER_GROUP))?;
+                let rows = input.estimate().rows;
+                let estimate = input
+                    .estimate()
+                    .streamed(self.estimator.groups(keys.iter(), rows), rows * cost::ROW);
+                let mut keys = keys.clone();
+                self.place(&mut keys, &input.layout);
+                input.under(estimate, |input| Op::DistinctOn { input, keys: keys.into() })
+            }
+            Logical::Append { arms, cols } => {
+                let arms = arms.iter().map(|arm| self.output(arm, self.fields(cols), unordered));
+                let arms = arms.collect::<Result<Vec<_>>>()?;
+                self.append(arms, cols.clone())
+            }
+            Logical::SetOp { intersect, all, sides, cols } => {
+                let [left, right] = self.both(sides, cols, 0)?;
+                let (a, b) = (left.estimate, right.estimate);
+                let estimate =
+                    b.blocked(a.rows, b.rows * cost::HASHED_ROW).streamed(a.rows, a.total);
+                self.node(
+                    Op::SetOp { intersect: *intersect, all: *all, left, right },
+                    cols.clone(),
+                    estimate,
+                )
+            }
+            Logical::With { queries, body } => self.with(queries, body, wanted)?,
+            Logical::Recursion { id, name, all, terms, cols } => {
+                let [base, step] = self.both(terms, cols, 1)?;
+                let (first, round) = (base.estimate, step.estimate);
+                let rows = first.rows + RECURSION_ROUNDS * round.rows;
+                let estimate = first.streamed(rows, RECURSION_ROUNDS * round.total);
+                let recursion = Recursion { id: *id, name: name.clone(), all: *all, base, step };
+                self.node(Op::Recursion(Arc::new(recursion)), cols.clone(), estimate)
+            }
+            Logical::Lock(lock) => {
+                self.stateful += 1;
+                let input = self.output(&lock.input, self.fields(&lock.cols), unordered)?;
+                let (sources, query, mut outer) =
+                    (lock.sources.clone(), lock.query.clone(), lock.outer.clone());
+                self.place(outer.iter_mut().map(|(_, value)| value), &[]);
+                let rows = input.estimate.rows;
+                let estimate = input.estimate.streamed(rows, rows * cost::GET);
+                self.node(
+                    Op::Lock(Arc::new(Lock { input, sources, query, outer })),
+                    lock.cols.clone(),
+                    estimate,
+                )
+            }
+        })
+    }
+
+    fn leaf(&self, op: Op, cols: &[Col], rows: f64) -> Built {
+        self.node(op, cols.to_vec(), Estimate::default().streamed(rows, rows * cost::ROW))
+    }
+
+    fn function_rows(&self, call: &TableFunctionCall) -> f64 {
+        let crate::plan::TableFunctionSource::Set(call) = &call.source else { return 1.0 };
+        let count = |expr: &Expr| self.estimator.count(expr);
+        match (call.function.def.name, call.args.as_slice()) {
+            ("unnest", [array]) => self.estimator.length(array),
+            ("generate_series", [from, to]) => {
+                count(to).zip(count(from)).map_or(FUNCTION_ROWS, |(to, from)| to - from + 1.0)
+            }
+            _ => FUNCTION_ROWS,
+        }
+    }
+
+    /// Conditions that read no column of the table are tested once, before it is read.
+    fn scan(&mut self, scan: &Scan, wanted: Wanted<'_>) -> Built {
+        let is_constant = |c: &Expr| !c.is_volatile() && !reads(c, |col| scan.cols.contains(&col));
+        if !scan.conjuncts.iter().any(is_constant) {
+            let best = read::best(&self.estimator, &read::Request::new(scan, wanted));
+            return self.read(scan, best, &[]);
+        }
+        let (constant, conjuncts) = scan.conjuncts.iter().cloned().partition(is_constant);
+        let input = self.scan(&Scan { conjuncts, ..scan.clone() }, wanted);
+        self.filter(input, constant, 1.0)
+    }
+
+    fn map(&mut self, input: Built, computed: &[(Col, Expr)]) -> Built {
+        let (cols, mut exprs): (Vec<Col>, Vec<Expr>) = computed.iter().cloned().unzip();
+        self.place(&mut exprs, &input.layout);
+        let exprs = positions(&input.node.fields).chain(exprs).collect();
+        let rows = input.estimate().rows;
+        let estimate = input.estimate().streamed(rows, rows * cost::ROW);
+        let built = self.node(
+            Op::Project { input: input.node, exprs },
+            [input.layout, cols].concat(),
+            estimate,
+        );
+        Built { sorted: input.sorted, ..built }
+    }
+
+    fn append(&self, arms: Vec<Arc<Node>>, layout: Vec<Col>) -> Built {
+        let sum =
+            |part: fn(&Estimate) -> f64| arms.iter().map(|arm| part(&arm.estimate)).sum::<f64>();
+        let startup = arms.first().map_or(0.0, |arm| arm.estimate.startup);
+        let estimate =
+            Estimate { rows: bounded(sum(|own| own.rows)), startup, total: sum(|own| own.total) };
+        self.node(Op::Append(arms.into()), layout, estimate)
+    }
+
+    /// `loops`: 1 if the second runs many times.
+    fn both(
+        &mut self,
+        [first, second]: &[Output; 2],
+        cols: &[Col],
+        loops: usize,
+    ) -> Result<[Arc<Node>; 2]> {
+        let first = self.output(first, self.fields(cols), Wanted::default())?;
+        self.loops += loops;
+        let second = self.output(second, self.fields(cols), Wanted::default());
+        self.loops -= loops;
+        Ok([first, second?])
+    }
+
+    fn with(
+        &mut self,
+        queries: &[logical::WithQuery],
+        body: &Tree,
+        wanted: Wanted<'_>,
+    ) -> Result<Built> {
+        let (mut built, mut cost) = (Vec::new(), 0.0);
+        for logical::WithQuery { id, name, output, is_read_in_part } in queries {
+            let fields = output.exprs.iter().map(|expr| Field::new("?column?", expr.ty().clone()));
+            let node = self.output(output, fields.collect(), Wanted::default())?;
+            self.with_rows.insert(*id, node.estimate.rows);
+            cost += node.estimate.total;
+            built.push(WithQuery {
+                id: *id,
+                name: name.clone(),
+                node,
+                is_read_in_part: *is_read_in_part,
+            });
+        }
+        let body = self.tree(body, wanted)?;
+        let estimate = body.estimate().streamed(body.estimate().rows, cost);
+        Ok(body.under(estimate, |body| Op::With { queries: built, body }))
+    }
+
+    fn apply(&mut self, apply: &logical::Apply, wanted: Wanted<'_>) -> Result<Built> {
+        let left = self.tree(&apply.left, wanted)?;
+        let (volatile, stateful) = (self.volatile, self.stateful);
+        let rows = matches!(apply.kind, ApplyKind::Exists).then_some(1.0);
+        let fields = self.fields(&apply.right_cols);
+        let (mut right, outer) =
+            self.subquery(&apply.right, fields, Wanted { order: &[], rows })?;
+        let is_repeatable = outer.is_empty() || self.volatile == volatile;
+        if self.loops > 0
+            && outer.is_empty()
+            && (self.volatile, self.stateful) == (volatile, stateful)
+        {
+            right = self.hoist(right);
+        }
+        let (a, b) = (left.estimate(), right.estimate);
+        let runs = if outer.is_empty() { 1.0 } else { a.rows };
+        let each = cost::SUBQUERY + b.until(rows.unwrap_or(b.rows));
+        let rows = if apply.kind.is_lateral() { a.rows * b.rows } else { a.rows };
+        let estimate = a.streamed(rows, runs * each + rows * cost::ROW);
+
+        let is_right = |col: Col| apply.right_cols.contains(&col);
+        let sides = match &apply.kind {
+            ApplyKind::Any { test } => {
+                split_sides(test, Comparison::Eq, |col| !is_right(col), is_right)
+            }
+            ApplyKind::All { test } => {
+                split_sides(test, Comparison::Ne, |col| !is_right(col), is_right)
+            }
+            _ => None,
+        };
+        let hashed = sides.map(|(a, b)| hash_keys(a, b));
+        let hashed = hashed
+            .map(|(a, b)| (self.placed(&a, &left.layout), self.placed(&b, &apply.right_cols)));
+        let (mut kind, mut guard) = (apply.kind.clone(), apply.guard.clone());
+        let mut bindings = self.estimator.columns.exprs(&outer);
+        self.place(bindings.iter_mut().chain(&mut guard), &left.layout);
+        self.place(kind.test_mut(), &[&left.layout[..], &apply.right_cols].concat());
+        let op = Apply { kind, left: left.node, right, bindings, guard, is_repeatable, hashed };
+        let layout = [&left.layout[..], &apply.added].concat();
+        Ok(Built { sorted: left.sorted, ..self.node(Op::Apply(Arc::new(op)), layout, estimate) })
+    }
+
+    fn aggregate(
+        &mut self,
+        input: &Tree,
+        groups: &[(Col, Expr)],
+        calls: &[(Col, AggregateCall)],
+        wanted: Wanted<'_>,
+    ) -> Result<Built> {
+        // Under a LIMIT, an input in the wanted order lets the first groups come early.
+        let group_of = |key: &SortKey| {
+            groups.iter().position(
+                |(col, _)| matches!(key.expr, Expr::Column { index, .. } if index == *col),
+            )
+        };
+        let order = if wanted.rows.is_some() { wanted.order } else { &[] };
+        let mut presorted: Vec<usize> = order.iter().map_while(group_of).collect();
+        let keys = order.iter().zip(&presorted);
+        let keys: Vec<SortKey> =
+            keys.map(|(key, at)| SortKey { expr: groups[*at].1.clone(), ..key.clone() }).collect();
+        let rows = wanted.rows.filter(|_| !keys.is_empty()).map(|rows| rows * ROWS_PER_GROUP);
+        let input = match self.extremes(input, groups, calls) {
+            Some(ends) => ends,
+            None => self.tree(input, Wanted { order: &keys, rows })?,
+        };
+        presorted.truncate(input.sorted);
+        let layout = groups.iter().map(|(col, _)| *col).chain(calls.iter().map(|(col, _)| *col));
+        let exprs = groups.iter().map(|(_, expr)| expr.clone()).collect();
+        let calls = calls.iter().map(|(_, call)| call.clone()).collect();
+        let (op, estimate, is_large) = self.grouping(input, exprs, calls, presorted);
+        let sorted = op.presorted.len();
+        let built = self.node(Op::Aggregate(Arc::new(op)), layout.collect(), estimate);
+        Ok(Built { node: self.vectorized_if(is_large, built.node), sorted, ..built })
+    }
+
+    /// With its estimate, and whether it is large enough for DataFusion.
+    pub fn grouping(
+        &mut self,
+        input: Built,
+        mut groups: Vec<Expr>,
+        mut calls: Vec<AggregateCall>,
+        presorted: Vec<usize>,
+    ) -> (Aggregate, Estimate, bool) {
+        let below = input.estimate();
+        let rows = self.estimator.groups(groups.iter(), below.rows);
+        let cost =
+            below.rows * (cost::PROBE + cost::ROW * calls.len() as f64) + rows * cost::HASHED_ROW;
+        let estimate = if presorted.is_empty() {
+            below.blocked(rows, cost)
+        } else {
+            below.streamed(rows, cost)
+        };
+        let is_large = presorted.is_empty() && below.rows >= cost::VECTORIZED_ROWS_MIN;
+        let exprs = groups.iter_mut().chain(calls.iter_mut().flat_map(AggregateCall::exprs_mut));
+        self.place(exprs, &input.layout);
+        (Aggregate { input: input.node, groups, calls, presorted }, estimate, is_large)
+    }
+
+    /// For `min` and `max` alone: only the rows at the ends of indexes, if reading those is cheaper.
+    fn extremes(
+        &mut self,
+        input: &Tree,
+        groups: &[(Col, Expr)],
+        calls: &[(Col, AggregateCall)],
+    ) -> Option<Built> {
+        let Logical::Scan(scan) = &*input.node else { return None };
+        if !groups.is_empty() || calls.is_empty() || scan.conjuncts.iter().any(Expr::is_volatile) {
+            return None;
+        }
+        let mut ends = Vec::new();
+        for (_, call) in calls {
+            let (name @ ("min" | "max"), [column @ Expr::Column { .. }], None) =
+                (call.function.def.name, call.args.as_slice(), &call.filter)
+            else {
+                return None;
+            };
+            let mut own = scan.clone();
+            own.conjuncts.push(Expr::IsNull { arg: Box::new(column.clone()), negated: true });
+            let order =
+                [SortKey { expr: column.clone(), descending: name == "max", nulls_first: false }];
+            let best = read::best(
+                &self.estimator,
+                &read::Request::new(&own, Wanted { order: &order, rows: Some(1.0) }),
+            );
+            if best.path.sorted == 0 {
+                return None;
+            }
+            ends.push((own, best));
+        }
+        let whole = read::best(&self.estimator, &read::Request::new(scan, Wanted::default()));
+        if ends.iter().map(|(_, best)| best.estimate.until(1.0)).sum::<f64>() > whole.estimate.total
+        {
+            return None;
+        }
+        let mut arms = Vec::new();
+        for (scan, best) in ends {
+            let read = self.read(&scan, best, &[]);
+            let estimate =
+                Estimate { rows: 1.0, total: read.estimate().until(1.0), ..read.estimate() };
+            let limit = Some(Expr::constant(datum::Datum::Int8(1), datum::SqlType::Int8));
+            let first =
+                |input| Op::Limit(Arc::new(Limit { input, limit, offset: None, ties: None }));
+            arms.push(Built { sorted: 0, ..read.under(estimate, first) });
+        }
+        if arms.len() == 1 {
+            return arms.pop();
+        }
+        let layout = arms.first()?.layout.clone();
+        Some(self.append(arms.into_iter().map(|arm| arm.node).collect(), layout))
+    }
+
+    /// `bound`: the LIMIT and OFFSET directly above, placed.
+    fn sort(
+        &mut self,
+        input: &Tree,
+        keys: &[SortKey],
+        rows: Option<f64>,
+        bound: Option<(Expr, Option<Expr>)>,
+    ) -> Result<Built> {
+        let input = self.tree(input, Wanted { order: keys, rows })?;
+        let (presorted, below) = (input.sorted, input.estimate());
+        let input = Built { sorted: 0, ..input };
+        if presorted == keys.len() {
+            return Ok(input);
+        }
+        let kept = rows.filter(|_| bound.is_some());
+        let estimate = match presorted {
+            0 => below.blocked(below.rows, cost::sort(below.rows, kept)),
+            _ => below.streamed(below.rows, cost::sort(below.rows, Some(ROWS_PER_GROUP))),
+        };
+        let mut keys = keys.to_vec();
+        self.place(keys.iter_mut().map(|key| &mut key.expr), &input.layout);
+        let is_large = presorted == 0
+            && kept.unwrap_or(below.rows).min(below.rows) >= cost::VECTORIZED_ROWS_MIN;
+        let built = input
+            .under(estimate, |input| Op::Sort(Arc::new(Sort { input, keys, presorted, bound })));
+        Ok(Built { node: self.vectorized_if(is_large, built.node), ..built })
+    }
+
+    fn limit(
+        &mut self,
+        input: &Tree,
+        limit: Option<&Expr>,
+        offset: Option<&Expr>,
+        ties: Option<&[SortKey]>,
+    ) -> Result<Built> {
+        let skipped = offset.and_then(|offset| self.estimator.count(offset)).unwrap_or(0.0);
+        let count = limit.and_then(|limit| self.estimator.count(limit));
+        let rows = count.map(|count| count + skipped);
+        let [limit, offset] =
+            [limit, offset].map(|count| count.map(|count| self.placed(count, &[])));
+        let is_steady = ties.is_none() && !limit.iter().chain(&offset).any(Expr::is_volatile);
+        let input = match (&*input.node, &limit) {
+            (Logical::Sort { input, keys }, Some(limit)) if is_steady => {
+                self.sort(input, keys, rows, Some((limit.clone(), offset.clone())))?
+            }
+            _ => self.tree(input, Wanted { order: &[], rows })?,
+        };
+        let mut ties = ties.map(<[SortKey]>::to_vec);
+        self.place(ties.iter_mut().flatten().map(|key| &mut key.expr), &input.layout);
+        let below = input.estimate();
+        let estimate = Estimate {
+            rows: bounded(count.unwrap_or(below.rows).min(below.rows - skipped)),
+            startup: below.until(skipped),
+            total: below.until(rows.unwrap_or(below.rows)),
+        };
+        Ok(input.under(estimate, |input| Op::Limit(Arc::new(Limit { input, limit, offset, ties }))))
+    }
+}
+
+/// Each field as a column.
+fn positions(fields: &[Field]) -> impl Iterator<Item = Expr> {
+    fields.iter().enumerate().map(|(at, field)| Expr::column(at, field.ty.clone()))
+}

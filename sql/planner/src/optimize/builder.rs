@@ -1,0 +1,265 @@
+//! What building a physical plan keeps track of: where each column is, and which ones come from an outer query.
+
+use super::cost::{self, Wanted};
+use super::estimate::Estimator;
+use super::logical::{Col, Output, Query, Scan};
+use super::read::Best;
+use super::{Environment, Executor};
+use crate::access::terms::FOREIGN;
+use crate::plan::physical::{Estimate, Node, Op, Read, WithQuery};
+use crate::plan::{CteId, Field};
+use crate::{PlanError, Result};
+use expr::Expr;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+/// The rows of a subplan are kept between the executions of a subquery only if they are estimated at no more than this.
+const KEPT_ROWS_MAX: f64 = 100_000.0;
+
+/// A finished subplan.
+#[derive(Clone)]
+pub(super) struct Built {
+    pub node: Arc<Node>,
+    /// Its columns, by position.
+    pub layout: Vec<Col>,
+    /// So many of the wanted sort keys are in order.
+    pub sorted: usize,
+}
+
+pub(super) struct Builder<'a> {
+    pub estimator: Estimator<'a>,
+    /// The estimated rows of WITH queries.
+    pub with_rows: HashMap<CteId, f64>,
+    /// How many subqueries and recursive terms lie around what is being built: it may run many times.
+    pub loops: usize,
+    /// Counts the volatile expressions so far.
+    pub volatile: usize,
+    /// Counts the locks and the references to WITH queries so far.
+    pub stateful: usize,
+    /// One for each subquery around, the nearest last.
+    frames: Vec<Frame>,
+    /// Subplans within loops that run only once.
+    hoisted: Vec<WithQuery>,
+    /// By column: its position in the last layout that had it.
+    positions: Vec<usize>,
+    /// A column that was read where it does not exist.
+    lost: Option<Col>,
+}
+
+#[derive(Default)]
+struct Frame {
+    /// The outer columns that the subquery reads.
+    bindings: Vec<Col>,
+    references: usize,
+}
+
+pub(super) fn build(query: &Query, env: Environment<'_>) -> Result<Arc<Node>> {
+    let mut builder = Builder {
+        estimator: Estimator::new(&query.columns, env),
+        with_rows: HashMap::new(),
+        loops: 0,
+        volatile: 0,
+        stateful: 0,
+        frames: Vec::new(),
+        hoisted: Vec::new(),
+        positions: vec![0; query.columns.len()],
+        lost: None,
+    };
+    let mut root = builder.output(&query.root, query.fields.clone(), Wanted::default())?;
+    if !builder.hoisted.is_empty() {
+        let (fields, estimate) = (root.fields.clone(), root.estimate);
+        root = Arc::new(Node {
+            op: Op::With { queries: builder.hoisted, body: root },
+            fields,
+            estimate,
+        });
+    }
+    match builder.lost {
+        Some(col) => Err(PlanError::new("XX000", format!("the planner has lost column {col}"))),
+        None => Ok(root),
+    }
+}
+
+impl Built {
+    pub fn estimate(&self) -> Estimate {
+        self.node.estimate
+    }
+
+    /// The same columns and order, through one more operator.
+    pub fn under(self, estimate: Estimate, op: impl FnOnce(Arc<Node>) -> Op) -> Self {
+        let fields = self.node.fields.clone();
+        Self { node: Arc::new(Node { op: op(self.node), fields, estimate }), ..self }
+    }
+}
+
+impl Builder<'_> {
+    pub fn fields(&self, cols: &[Col]) -> Vec<Field> {
+        cols.iter().map(|col| self.estimator.columns.fields[*col].clone()).collect()
+    }
+
+    pub fn node(&self, op: Op, layout: Vec<Col>, estimate: Estimate) -> Built {
+        Built {
+            node: Arc::new(Node { op, fields: self.fields(&layout), estimate }),
+            layout,
+            sorted: 0,
+        }
+    }
+
+    /// Turns the columns of `exprs` into positions of `layout`, and all others into correlation variables.
+    pub fn place<'e>(&mut self, exprs: impl IntoIterator<Item = &'e mut Expr>, layout: &[Col]) {
+        for (position, col) in layout.iter().enumerate() {
+            self.positions[*col] = position;
+        }
+        for expr in exprs {
+            self.volatile += usize::from(expr.is_volatile());
+            expr.transform(&mut |part| {
+                let Expr::Column { index, ty } = part else { return };
+                match self.positions[*index] {
+                    position if layout.get(position) == Some(index) => *index = position,
+                    _ => *part = Expr::Subquery { index: self.bind(*index), ty: ty.clone() },
+                }
+            });
+        }
+    }
+
+    pub fn placed(&mut self, expr: &Expr, layout: &[Col]) -> Expr {
+        let mut copy = expr.clone();
+        self.place([&mut copy], layout);
+        copy
+    }
+
+    /// The number of the correlation variable for an outer column.
+    fn bind(&mut self, col: Col) -> usize {
+        let Some(frame) = self.frames.last_mut() else {
+            self.lost = Some(col);
+            return 0;
+        };
+        frame.references += 1;
+        frame.bindings.iter().position(|known| *known == col).unwrap_or_else(|| {
+            frame.bindings.push(col);
+            frame.bindings.len() - 1
+        })
+    }
+
+    /// Builds a subquery, and answers the outer columns that it reads.
+    pub fn subquery(
+        &mut self,
+        output: &Output,
+        fields: Vec<Field>,
+        wanted: Wanted<'_>,
+    ) -> Result<(Arc<Node>, Vec<Col>)> {
+        self.frames.push(Frame::default());
+        self.loops += 1;
+        let node = self.output(output, fields, wanted);
+        self.loops -= 1;
+        Ok((node?, self.frames.pop().unwrap_or_default().bindings))
+    }
+
+    /// Within a loop, a subplan that gives the same rows each time runs once, as a WITH query of the whole plan.
+    pub fn once(&mut self, build: impl FnOnce(&mut Self) -> Result<Built>) -> Result<Built> {
+        let marks = |own: &Self| {
+            (own.volatile, own.stateful, own.frames.last().map(|frame| frame.references))
+        };
+        let before = marks(self);
+        let built = build(self)?;
+        if self.loops == 0 || marks(self) != before {
+            return Ok(built);
+        }
+        Ok(Built { node: self.hoist(built.node), ..built })
+    }
+
+    /// A reference to the rows of `node`, which must not depend on where it runs.
+    pub fn hoist(&mut self, node: Arc<Node>) -> Arc<Node> {
+        let Estimate { rows, .. } = node.estimate;
+        if rows > KEPT_ROWS_MAX || matches!(node.op, Op::Values(_) | Op::WithRef { .. }) {
+            return node;
+        }
+        // The binder numbers WITH queries from below.
+        let id = CteId(u32::MAX - self.hoisted.len() as u32);
+        let (name, fields) = (format!("once_{}", self.hoisted.len() + 1), node.fields.clone());
+        self.hoisted.push(WithQuery { id, name: name.clone(), node, is_read_in_part: true });
+        let estimate = Estimate { rows, startup: 0.0, total: rows * cost::ROW };
+        Arc::new(Node { op: Op::WithRef { id, name }, fields, estimate })
+    }
+
+    /// A tree with its select list as the columns.
+    pub fn output(
+        &mut self,
+        output: &Output,
+        fields: Vec<Field>,
+        wanted: Wanted<'_>,
+    ) -> Result<Arc<Node>> {
+        let built = self.tree(&output.tree, wanted)?;
+        let mut exprs = output.exprs.clone();
+        self.place(&mut exprs, &built.layout);
+        let is_own =
+            |(at, expr): (usize, &Expr)| matches!(expr, Expr::Column { index, .. } if *index == at);
+        if exprs.len() == built.layout.len() && exprs.iter().enumerate().all(is_own) {
+            return Ok(built.node);
+        }
+        let rows = built.estimate().rows;
+        let estimate = built.estimate().streamed(rows, rows * cost::ROW);
+        let op = Op::Project { input: built.node, exprs: exprs.into() };
+        Ok(self.vectorized_if(false, Arc::new(Node { op, fields, estimate })))
+    }
+
+    /// Has DataFusion run `node` if it `is_large`, unless the session has chosen an executor.
+    pub fn vectorized_if(&self, is_large: bool, node: Arc<Node>) -> Arc<Node> {
+        let is_vectorized = match self.estimator.env.options.executor {
+            Executor::Auto => is_large,
+            Executor::Row => false,
+            // A lock below must see how many rows are wanted.
+            Executor::Vectorized => self.stateful == 0,
+        };
+        if !is_vectorized {
+            return node;
+        }
+        let (fields, estimate) = (node.fields.clone(), node.estimate);
+        Arc::new(Node { op: Op::Vectorized(node), fields, estimate })
+    }
+
+    /// `left`: the layout of a lookup join's left rows.
+    pub fn read(&mut self, scan: &Scan, best: Best, left: &[Col]) -> Built {
+        let mut filter = best.filter(scan);
+        let mut access = best.path.access;
+        let mut keys = access.exprs_mut();
+        keys.iter_mut().for_each(|key| key.map_columns(&|col| col - FOREIGN));
+        self.place(keys, left);
+        if let Some(filter) = &mut filter {
+            let start = scan.cols.start;
+            filter.map_columns(&|col| col.checked_sub(FOREIGN).unwrap_or(start + col));
+            self.place([filter], &scan.cols.clone().collect::<Vec<Col>>());
+        }
+        let table = self.estimator.table(scan).clone();
+        let alias = self.estimator.columns.fields[scan.cols.start].qualifier.clone();
+        let layout = scan.output.iter().map(|ordinal| scan.cols.start + ordinal).collect();
+        let read = Read { table, alias, access, filter, columns: scan.output.clone() };
+        Built {
+            sorted: best.path.sorted,
+            ..self.node(Op::Read(Arc::new(read)), layout, best.estimate)
+        }
+    }
+
+    /// Tests `conjuncts` on the rows of `input`, of which the share `selectivity` passes.
+    pub fn filter(&mut self, input: Built, conjuncts: Vec<Expr>, selectivity: f64) -> Built {
+        let is_constant = |conjunct: &Expr| {
+            !conjunct.is_volatile()
+                && !super::logical::reads(conjunct, |col| input.layout.contains(&col))
+        };
+        let (constant, others): (Vec<Expr>, Vec<Expr>) =
+            conjuncts.into_iter().partition(is_constant);
+        let mut built = input;
+        if !others.is_empty() {
+            let predicate = Arc::new(self.placed(&Expr::conjunction(others), &built.layout));
+            let rows = built.estimate().rows;
+            let estimate = built.estimate().streamed(rows * selectivity, rows * cost::ROW);
+            built = built.under(estimate, |input| Op::Filter { input, predicate });
+        }
+        if !constant.is_empty() {
+            let condition = Arc::new(self.placed(&Expr::conjunction(constant), &[]));
+            let estimate = built.estimate();
+            built = built.under(estimate, |input| Op::Gate { input, condition });
+        }
+        built
+    }
+}

@@ -1,0 +1,134 @@
+//! Facts about conditions, and conditions made from others.
+
+use crate::Result;
+use crate::access::terms::encode_alike;
+use crate::access::widened;
+use datum::{SqlType, TypeContext, memcmp};
+use expr::{BoolTest, Comparison, EvalContext, Expr, NoSession, ParamTypes, Resolver};
+
+/// Of an OR's first branch, so many terms are looked for in the others.
+const COMMON_TERMS_MAX: usize = 32;
+
+/// Whether `expr` is NULL whenever the columns for which `is_null` holds are.
+pub(super) fn is_null_with(expr: &Expr, is_null: &dyn Fn(usize) -> bool) -> bool {
+    match expr {
+        Expr::Column { index, .. } => is_null(*index),
+        Expr::Call { func, args, .. } => {
+            func.def.strict && args.iter().any(|arg| is_null_with(arg, is_null))
+        }
+        Expr::Cast { arg, .. } | Expr::Not(arg) => is_null_with(arg, is_null),
+        Expr::InList { arg, list, .. } => !list.is_empty() && is_null_with(arg, is_null),
+        _ => false,
+    }
+}
+
+/// Whether `condition` cannot be true when those columns are NULL.
+pub(crate) fn rejects_nulls(condition: &Expr, is_null: &dyn Fn(usize) -> bool) -> bool {
+    match condition {
+        Expr::And(all) => all.iter().any(|term| rejects_nulls(term, is_null)),
+        Expr::Or(all) => all.iter().all(|term| rejects_nulls(term, is_null)),
+        Expr::IsNull { arg, negated: true }
+        | Expr::IsBool { arg, test: BoolTest::True | BoolTest::False, negated: false }
+        | Expr::AnyAll { left: arg, all: false, .. } => is_null_with(arg, is_null),
+        _ => is_null_with(condition, is_null),
+    }
+}
+
+/// `left <op> right`.
+pub(super) fn comparison(op: Comparison, left: Expr, right: Expr) -> Result<Expr> {
+    let (types, params) = (TypeContext::default(), ParamTypes::default());
+    let eval = EvalContext::new(&types, &NoSession);
+    Ok(Resolver::new(&eval, &params).compare(op, left, right, None)?)
+}
+
+/// `left = right`, without the casts that only made two integers equally wide.
+pub(super) fn equality(left: Expr, right: Expr) -> Result<Expr> {
+    let narrow = |expr: Expr| match expr {
+        Expr::Cast { cast, arg, .. }
+            if cast.to.ty == SqlType::Int8 && arg.sql_type().is_integer() =>
+        {
+            *arg
+        }
+        other => other,
+    };
+    comparison(Comparison::Eq, narrow(left), narrow(right))
+}
+
+/// Whether two values are equal exactly if their keys in a hash table are.
+pub(super) fn is_hashable(a: &Expr, b: &Expr) -> bool {
+    let ty = a.sql_type();
+    encode_alike(ty, b.sql_type())
+        && (memcmp::is_indexable(ty) || *ty == SqlType::Jsonb)
+        && !a.is_volatile()
+        && !b.is_volatile()
+}
+
+/// The sides of `a <op> b`, hashable, if one reads only left columns and the other only right ones. Both may read
+/// columns that are neither.
+pub(super) fn split_sides<'e>(
+    condition: &'e Expr,
+    op: Comparison,
+    is_left: impl Fn(usize) -> bool,
+    is_right: impl Fn(usize) -> bool,
+) -> Option<(&'e Expr, &'e Expr)> {
+    use super::logical::reads;
+    let (own, a, b) = condition.as_comparison()?;
+    let fits = |left: &Expr, right: &Expr| {
+        reads(right, &is_right) && !reads(right, &is_left) && !reads(left, &is_right)
+    };
+    if own != op || !is_hashable(a, b) {
+        return None;
+    }
+    [(a, b), (b, a)].into_iter().find(|(left, right)| fits(left, right))
+}
+
+/// Copies of two hashable expressions that hash alike.
+pub(super) fn hash_keys(a: &Expr, b: &Expr) -> (Expr, Expr) {
+    let is_mixed = a.sql_type().is_integer() && a.sql_type() != b.sql_type();
+    let key = |expr: &Expr| match is_mixed {
+        true => widened(expr.clone()).unwrap_or_else(|| expr.clone()),
+        false => expr.clone(),
+    };
+    (key(a), key(b))
+}
+
+/// The conjuncts of `condition`, with the terms that all branches of an OR have taken out of it.
+pub(super) fn factored(condition: Expr) -> Vec<Expr> {
+    let mut conjuncts = Vec::new();
+    for conjunct in condition.into_conjuncts() {
+        match conjunct {
+            Expr::Const(datum::Datum::Bool(true), _) => {}
+            Expr::Or(branches) => factor_or(branches, &mut conjuncts),
+            other => conjuncts.push(other),
+        }
+    }
+    conjuncts
+}
+
+fn factor_or(branches: Vec<Expr>, out: &mut Vec<Expr>) {
+    let is_common = |term: &&Expr| {
+        !term.is_volatile() && branches.iter().all(|branch| terms_of(branch).contains(term))
+    };
+    let first = branches.first().map_or(&[][..], terms_of);
+    let common: Vec<Expr> =
+        first.iter().take(COMMON_TERMS_MAX).filter(is_common).cloned().collect();
+    if common.is_empty() {
+        return out.push(Expr::Or(branches));
+    }
+    let rest = |branch: &Expr| {
+        let own = terms_of(branch).iter().filter(|term| !common.contains(term));
+        let own: Vec<Expr> = own.cloned().collect();
+        (!own.is_empty()).then(|| Expr::conjunction(own))
+    };
+    // A branch that has only common terms makes the others needless.
+    let rest: Option<Vec<Expr>> = branches.iter().map(rest).collect();
+    out.extend(common);
+    out.extend(rest.map(Expr::Or));
+}
+
+pub(super) fn terms_of(branch: &Expr) -> &[Expr] {
+    match branch {
+        Expr::And(terms) => terms,
+        other => std::slice::from_ref(other),
+    }
+}

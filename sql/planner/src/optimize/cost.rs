@@ -1,0 +1,96 @@
+//! The cost model. A unit is roughly a microsecond on a node that leads the data.
+
+use crate::plan::SortKey;
+use crate::plan::physical::Estimate;
+
+/// Starting to read a span.
+pub(super) const SEEK: f64 = 6.0;
+/// One row of a span.
+pub(super) const SCANNED_ROW: f64 = 0.6;
+/// One entry of a secondary index.
+pub(super) const SCANNED_ENTRY: f64 = 0.45;
+/// One key among many that are read together.
+pub(super) const GET: f64 = 2.0;
+/// A table that is small by its statistics may have grown since, so a scan of all of it counts as so many more rows.
+pub(super) const FULL_SCAN_RISK_ROWS: f64 = 100.0;
+/// One row passing through an operator, or tested by a condition.
+pub(super) const ROW: f64 = 0.05;
+/// One row put into a hash table.
+pub(super) const HASHED_ROW: f64 = 0.3;
+/// One search in a hash table.
+pub(super) const PROBE: f64 = 0.1;
+/// One comparison of a sort.
+const COMPARISON: f64 = 0.03;
+/// Starting a subquery.
+pub(super) const SUBQUERY: f64 = 2.0;
+
+/// Matching rows are seldom spread evenly, so a plan that stops early is expected to read so many times its share.
+const EARLY_STOP_RISK: f64 = 2.0;
+
+/// Sorts and aggregates of at least this many rows run on DataFusion.
+pub(super) const VECTORIZED_ROWS_MIN: f64 = 50_000.0;
+
+/// What the reader of a plan would like. A plan is right without heeding it.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Wanted<'a> {
+    /// The reader sorts by these keys, as far as the plan has not.
+    pub order: &'a [SortKey],
+    /// The reader stops after about so many rows.
+    pub rows: Option<f64>,
+}
+
+impl Wanted<'_> {
+    /// For a reader that keeps the share `selectivity` of the rows.
+    pub fn filtered(self, selectivity: f64) -> Self {
+        Self { rows: self.rows.map(|rows| rows / selectivity.max(f64::MIN_POSITIVE)), ..self }
+    }
+
+    /// What the reader pays for a plan that gives `sorted` of the keys, in runs of `run_rows` rows with equal values.
+    pub fn price(self, plan: Estimate, sorted: usize, run_rows: f64) -> f64 {
+        let is_sorted = sorted == self.order.len();
+        if !is_sorted && sorted == 0 {
+            return plan.total + sort(plan.rows, self.rows);
+        }
+        let finishing = if is_sorted { 0.0 } else { run_rows };
+        let read =
+            self.rows.map_or(plan.rows, |rows| (EARLY_STOP_RISK * rows + finishing).min(plan.rows));
+        let sorting = if is_sorted { 0.0 } else { sort(read, Some(run_rows)) };
+        plan.until(read) + sorting
+    }
+}
+
+/// Sorting `rows` rows, of which the first `kept` are needed.
+pub(super) fn sort(rows: f64, kept: Option<f64>) -> f64 {
+    let compared = kept.map_or(rows, |kept| kept.min(rows)).max(2.0);
+    rows * (ROW + COMPARISON * compared.log2())
+}
+
+impl Estimate {
+    /// The cost until so many rows have come.
+    pub(super) fn until(self, rows: f64) -> f64 {
+        self.startup + (self.total - self.startup) * (rows / self.rows.max(1.0)).min(1.0)
+    }
+
+    /// Of an operator that gives `rows` rows as its input comes, for `cost` in all.
+    pub(super) fn streamed(self, rows: f64, cost: f64) -> Self {
+        Self {
+            rows: bounded(rows),
+            startup: self.startup,
+            total: (self.total + cost).min(COST_MAX),
+        }
+    }
+
+    /// Of an operator that reads all of its input first.
+    pub(super) fn blocked(self, rows: f64, cost: f64) -> Self {
+        let startup = (self.total + cost).min(COST_MAX);
+        Self { rows: bounded(rows), startup, total: startup + bounded(rows) * ROW }
+    }
+}
+
+/// Products of many estimates stay finite.
+const COST_MAX: f64 = 1e100;
+
+/// An estimate of no rows would make everything above it free.
+pub(super) fn bounded(rows: f64) -> f64 {
+    rows.clamp(1.0, 1e30)
+}

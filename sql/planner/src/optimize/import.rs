@@ -1,0 +1,462 @@
+//! From a `Rel` to the logical tree.
+//!
+//! A projection leaves no node: its expressions take the place of its columns wherever those are read. That flattens
+//! views and subqueries, and the select list is computed last, after any sort and LIMIT. An expression becomes a
+//! column of a `Map` only if it matters where it is computed: it is volatile, too large to copy, or must turn NULL in
+//! an outer join.
+
+use super::conditions::{equality, is_null_with};
+use super::deeper;
+use super::logical::{
+    Apply, Col, Columns, Joins, Lock, Logical, Member, Output, Query, Tree, WithQuery,
+};
+use crate::plan::physical::JoinType;
+use crate::plan::{
+    AggregateCall, ApplyKind, Field, JoinKind, ProjectItem, Rel, RelNode, RowSource, SetOperator,
+    SortKey,
+};
+use crate::{PlanError, Result};
+use datum::SqlType;
+use expr::work::STEP;
+use expr::{EvalContext, Expr, Volatility};
+use std::sync::Arc;
+
+/// Larger expressions are computed once instead of being copied to each reader.
+const COPIED_NODES_MAX: usize = 48;
+
+/// Larger constants are not kept in a plan.
+const FOLDED_BYTES_MAX: usize = 4096;
+
+/// Each grouping set repeats its input, so nested ones multiply the columns.
+const COLUMNS_MAX: usize = 4_000_000;
+
+pub(super) fn import(rel: &Rel, eval: &EvalContext<'_>) -> Result<Query> {
+    let mut importer = Importer { columns: Columns::default(), outer: Vec::new(), eval };
+    let root = importer.rel(rel)?;
+    let (fields, columns) = (rel.fields.clone(), importer.columns);
+    Ok(Query { root, fields, columns, variable_scans: Vec::new(), variable_counts: Vec::new() })
+}
+
+struct Importer<'a> {
+    columns: Columns,
+    /// The left rows of the Applies around, the nearest last.
+    outer: Vec<Vec<Expr>>,
+    eval: &'a EvalContext<'a>,
+}
+
+impl Importer<'_> {
+    fn rel(&mut self, rel: &Rel) -> Result<Output> {
+        self.eval.charge(STEP * (1 + rel.width()))?;
+        if self.columns.len() > COLUMNS_MAX {
+            return Err(PlanError::new("54001", "the query's plan is too large"));
+        }
+        deeper(|| self.node(rel))
+    }
+
+    fn node(&mut self, rel: &Rel) -> Result<Output> {
+        let start = self.columns.len();
+        let (node, exprs) = match &rel.node {
+            RelNode::Scan { table, columns, row_id, sample } => {
+                let scan = self.columns.add_table(table, &rel.fields);
+                let ordinals = columns.iter().copied().chain(row_id.then_some(table.columns.len()));
+                let exprs = ordinals.map(|ordinal| self.columns.expr(start + ordinal)).collect();
+                let mut node = Logical::Scan(scan);
+                if let Some(sample) = sample {
+                    node =
+                        Logical::Sample { input: self.tree(node, start), sample: sample.clone() };
+                    self.translate_all(node.exprs_mut(), &[]);
+                }
+                (node, exprs)
+            }
+            RelNode::VirtualScan { table, columns } => {
+                let ordinals = columns.clone();
+                self.leaf(rel, |cols| Logical::Virtual { table: *table, ordinals, cols })
+            }
+            RelNode::Values { rows } => {
+                self.leaf(rel, |cols| Logical::Values { rows: rows.clone(), cols })
+            }
+            RelNode::TableFunction { functions, ordinality } => {
+                let (functions, ordinality) = (functions.clone(), *ordinality);
+                self.leaf(rel, |cols| Logical::Functions { functions, ordinality, cols })
+            }
+            RelNode::CteRef { id, name } => {
+                self.leaf(rel, |cols| Logical::WithRef { id: *id, name: name.clone(), cols })
+            }
+            RelNode::Filter { input, predicate } => {
+                let Output { tree, exprs } = self.rel(input)?;
+                let conjuncts = self.translated(predicate, &exprs).into_conjuncts();
+                (Logical::Filter { input: tree, conjuncts }, exprs)
+            }
+            RelNode::Project { input, exprs } => {
+                let input = self.rel(input)?;
+                return Ok(self.project(input, exprs));
+            }
+            RelNode::ProjectSet { input, items } => self.project_set(input, items)?,
+            RelNode::Join { kind, left, right, on, filter } => {
+                self.join(*kind, left, right, on, filter.as_ref())?
+            }
+            RelNode::Aggregate { input, groups, sets: None, calls, groupings }
+                if groupings.is_empty() =>
+            {
+                let input = self.rel(input)?;
+                return Ok(self.aggregate(input, groups, calls));
+            }
+            RelNode::Aggregate { input, groups, sets, calls, groupings } => {
+                let all = [(0..groups.len()).collect()];
+                let mut arms = Vec::new();
+                for set in sets.as_deref().unwrap_or(&all) {
+                    arms.push(self.grouping_set(input, groups, set, calls, groupings)?);
+                }
+                self.combined(rel, |cols| Logical::Append { arms, cols })
+            }
+            RelNode::Window { input, calls } => {
+                let Output { tree, mut exprs } = self.rel(input)?;
+                let mut calls = calls.clone();
+                self.translate_all(calls.iter_mut().flat_map(|call| call.exprs_mut()), &exprs);
+                let cols = self.fresh(&rel.fields[exprs.len()..]);
+                exprs.extend(self.columns.exprs(&cols));
+                (
+                    Logical::Window { input: tree, calls: cols.into_iter().zip(calls).collect() },
+                    exprs,
+                )
+            }
+            RelNode::Sort { input, keys } => {
+                let Output { tree, exprs } = self.rel(input)?;
+                (Logical::Sort { input: tree, keys: self.sort_keys(keys, &exprs) }, exprs)
+            }
+            RelNode::Limit { input, limit, offset, ties } => {
+                let Output { tree, exprs } = self.rel(input)?;
+                let [limit, offset] =
+                    [limit, offset].map(|count| count.as_ref().map(|e| self.translated(e, &[])));
+                let ties = ties.as_ref().map(|keys| self.sort_keys(keys, &exprs));
+                (Logical::Limit { input: tree, limit, offset, ties }, exprs)
+            }
+            RelNode::Distinct { input } => {
+                let input = self.rel(input)?;
+                return Ok(self.distinct(input));
+            }
+            RelNode::DistinctOn { input, keys } => {
+                let Output { tree, exprs } = self.rel(input)?;
+                let keys = keys.iter().map(|key| self.translated(key, &exprs)).collect();
+                (Logical::DistinctOn { input: tree, keys }, exprs)
+            }
+            RelNode::SetOp { op: SetOperator::Union, all, .. } => {
+                let arms = union_arms(rel, *all).into_iter().map(|arm| self.rel(arm));
+                let arms = arms.collect::<Result<_>>()?;
+                let (node, exprs) = self.combined(rel, |cols| Logical::Append { arms, cols });
+                let union = Output { tree: self.tree(node, start), exprs };
+                return Ok(if *all { union } else { self.distinct(union) });
+            }
+            RelNode::SetOp { op, all, left, right } => {
+                let (intersect, all) = (*op == SetOperator::Intersect, *all);
+                let sides = [self.rel(left)?, self.rel(right)?];
+                self.combined(rel, |cols| Logical::SetOp { intersect, all, sides, cols })
+            }
+            RelNode::With { ctes, body } => {
+                let mut queries = Vec::new();
+                for cte in ctes {
+                    let (id, name, is_read_in_part) =
+                        (cte.id, cte.name.clone(), cte.is_read_in_part);
+                    queries.push(WithQuery {
+                        id,
+                        name,
+                        output: self.rel(&cte.rel)?,
+                        is_read_in_part,
+                    });
+                }
+                let Output { tree, exprs } = self.rel(body)?;
+                (Logical::With { queries, body: tree }, exprs)
+            }
+            RelNode::RecursiveUnion { id, name, all, base, step } => {
+                let (id, name, all) = (*id, name.clone(), *all);
+                let terms = [self.rel(base)?, self.rel(step)?];
+                self.combined(rel, |cols| Logical::Recursion { id, name, all, terms, cols })
+            }
+            RelNode::Apply { kind, left, right, guard } => {
+                self.apply(rel, kind, left, right, guard.as_ref())?
+            }
+            RelNode::LockRows { input, sources } => self.lock(rel, input, sources)?,
+        };
+        Ok(Output { tree: self.tree(node, start), exprs })
+    }
+
+    fn tree(&self, node: Logical, start: Col) -> Tree {
+        Tree::new(node, start..self.columns.len())
+    }
+
+    fn fresh(&mut self, fields: &[Field]) -> Vec<Col> {
+        fields.iter().map(|field| self.columns.add(field.clone())).collect()
+    }
+
+    /// A node with new columns for the fields of `rel`.
+    fn combined(
+        &mut self,
+        rel: &Rel,
+        node: impl FnOnce(Vec<Col>) -> Logical,
+    ) -> (Logical, Vec<Expr>) {
+        let cols = self.fresh(&rel.fields);
+        let exprs = self.columns.exprs(&cols);
+        (node(cols), exprs)
+    }
+
+    /// The same for a node without an input, whose expressions are still those of `rel`.
+    fn leaf(&mut self, rel: &Rel, node: impl FnOnce(Vec<Col>) -> Logical) -> (Logical, Vec<Expr>) {
+        let (mut node, exprs) = self.combined(rel, node);
+        self.translate_all(node.exprs_mut(), &[]);
+        (node, exprs)
+    }
+
+    fn project(&mut self, input: Output, exprs: &[Expr]) -> Output {
+        let exprs: Vec<Expr> = exprs.iter().map(|e| self.translated(e, &input.exprs)).collect();
+        // A stable function may read what a volatile one beside it has set.
+        let is_volatile = exprs.iter().any(Expr::is_volatile);
+        self.computing(Output { tree: input.tree, exprs }, |expr| {
+            let is_leaf = expr.children().is_empty() && !matches!(expr, Expr::Call { .. });
+            !is_leaf && (is_volatile || expr.size() > COPIED_NODES_MAX)
+        })
+    }
+
+    /// Makes columns of the expressions for which `is_due` holds.
+    fn computing(&mut self, output: Output, is_due: impl Fn(&Expr) -> bool) -> Output {
+        let Output { mut tree, mut exprs } = output;
+        let mut computed = Vec::new();
+        for expr in exprs.iter_mut().filter(|expr| is_due(expr)) {
+            let col = self.columns.add_for(expr);
+            computed.push((col, std::mem::replace(expr, self.columns.expr(col))));
+        }
+        if !computed.is_empty() {
+            let start = tree.own.start;
+            tree = self.tree(Logical::Map { input: tree, computed }, start);
+        }
+        Output { tree, exprs }
+    }
+
+    fn project_set(&mut self, input: &Rel, items: &[ProjectItem]) -> Result<(Logical, Vec<Expr>)> {
+        let input = self.rel(input)?;
+        let (mut calls, mut exprs) = (Vec::new(), Vec::new());
+        for item in items {
+            exprs.push(match item {
+                ProjectItem::Scalar(expr) => self.translated(expr, &input.exprs),
+                ProjectItem::Set(call) => {
+                    let mut call = call.clone();
+                    self.translate_all(&mut call.args, &input.exprs);
+                    let col = self.columns.add(Field::new(call.function.def.name, call.ty.clone()));
+                    calls.push((col, call));
+                    self.columns.expr(col)
+                }
+            });
+        }
+        Ok((Logical::Sets { input: input.tree, calls }, exprs))
+    }
+
+    /// One side of a join. What an outer join may fill with NULLs must be NULL when its columns are.
+    fn side(&mut self, rel: &Rel, is_nullable: bool) -> Result<Output> {
+        let output = self.rel(rel)?;
+        let own = output.tree.own.clone();
+        Ok(self.computing(output, |expr| {
+            is_nullable && !is_null_with(expr, &|col| own.contains(&col))
+        }))
+    }
+
+    fn join(
+        &mut self,
+        kind: JoinKind,
+        left: &Rel,
+        right: &Rel,
+        pairs: &[(Expr, Expr)],
+        filter: Option<&Expr>,
+    ) -> Result<(Logical, Vec<Expr>)> {
+        let left = self.side(left, matches!(kind, JoinKind::Right | JoinKind::Full))?;
+        let right = self.side(right, matches!(kind, JoinKind::Left | JoinKind::Full))?;
+        let mut on = Vec::new();
+        for (a, b) in pairs {
+            on.push(equality(self.translated(a, &left.exprs), self.translated(b, &right.exprs))?);
+        }
+        let (width, mut exprs) = (left.exprs.len(), left.exprs);
+        exprs.extend(right.exprs);
+        on.extend(filter.into_iter().flat_map(|e| self.translated(e, &exprs).into_conjuncts()));
+        let (left, right) = (left.tree, right.tree);
+        let own = left.own.start..right.own.end;
+        let (first, second, kind) = match kind {
+            JoinKind::Full => return Ok((Logical::FullJoin { left, right, on }, exprs)),
+            JoinKind::Inner => (left, right, JoinType::Inner),
+            JoinKind::Left => (left, right, JoinType::Left),
+            JoinKind::Right => (right, left, JoinType::Left),
+            JoinKind::Semi { .. } => (left, right, JoinType::Semi),
+            JoinKind::Anti => (left, right, JoinType::Anti),
+        };
+        if matches!(kind, JoinType::Semi | JoinType::Anti) {
+            exprs.truncate(width);
+        }
+        let conjuncts = if kind == JoinType::Inner { std::mem::take(&mut on) } else { Vec::new() };
+        let first = Member { tree: first, kind: JoinType::Inner, on: Vec::new() };
+        let members = vec![first, Member { tree: second, kind, on }];
+        let joins = Logical::Joins(Joins { members, conjuncts: Vec::new(), implied: Vec::new() });
+        Ok((Logical::Filter { input: Tree::new(joins, own), conjuncts }, exprs))
+    }
+
+    /// Its select list: [groups][calls].
+    fn aggregate(&mut self, input: Output, groups: &[Expr], calls: &[AggregateCall]) -> Output {
+        let mut calls = calls.to_vec();
+        self.translate_all(calls.iter_mut().flat_map(AggregateCall::exprs_mut), &input.exprs);
+        let exprs = groups.iter().map(|group| self.translated(group, &input.exprs)).collect();
+        let Output { tree, exprs } =
+            self.computing(Output { tree: input.tree, exprs }, Expr::is_volatile);
+        self.grouped(tree, exprs, calls)
+    }
+
+    fn distinct(&mut self, input: Output) -> Output {
+        let mut groups = input.exprs;
+        if groups.is_empty() {
+            // Without any group, an aggregate has a row even if its input has none.
+            groups.push(Expr::bool(true));
+            return Output { exprs: Vec::new(), ..self.grouped(input.tree, groups, Vec::new()) };
+        }
+        self.grouped(input.tree, groups, Vec::new())
+    }
+
+    fn grouped(&mut self, input: Tree, groups: Vec<Expr>, calls: Vec<AggregateCall>) -> Output {
+        let (start, first) = (input.own.start, self.columns.len());
+        let groups =
+            groups.into_iter().map(|group| (self.columns.add_for(&group), group)).collect();
+        let field = |call: &AggregateCall| Field::new(call.function.def.name, call.ty.clone());
+        let calls = calls.into_iter().map(|call| (self.columns.add(field(&call)), call)).collect();
+        let exprs = (first..self.columns.len()).map(|col| self.columns.expr(col)).collect();
+        Output { tree: self.tree(Logical::Aggregate { input, groups, calls }, start), exprs }
+    }
+
+    /// One set's rows: [groups][calls][groupings].
+    fn grouping_set(
+        &mut self,
+        input: &Rel,
+        groups: &[Expr],
+        set: &[usize],
+        calls: &[AggregateCall],
+        groupings: &[Vec<usize>],
+    ) -> Result<Output> {
+        let input = self.rel(input)?;
+        let chosen: Vec<Expr> = set.iter().map(|group| groups[*group].clone()).collect();
+        let Output { tree, exprs: found } = self.aggregate(input, &chosen, calls);
+        let shown = |(at, group): (usize, &Expr)| match set.iter().position(|own| *own == at) {
+            Some(position) => found[position].clone(),
+            None => Expr::null(group.ty().clone()),
+        };
+        let mut exprs: Vec<Expr> = groups.iter().enumerate().map(shown).collect();
+        exprs.extend_from_slice(&found[set.len()..]);
+        for grouping in groupings {
+            let bit = |bits: i32, group: &usize| (bits << 1) | i32::from(!set.contains(group));
+            exprs.push(Expr::int4(grouping.iter().fold(0, bit)));
+        }
+        Ok(Output { tree, exprs })
+    }
+
+    fn apply(
+        &mut self,
+        rel: &Rel,
+        kind: &ApplyKind,
+        left: &Rel,
+        right: &Rel,
+        guard: Option<&Expr>,
+    ) -> Result<(Logical, Vec<Expr>)> {
+        let Output { tree: left, exprs } = self.rel(left)?;
+        self.outer.push(exprs);
+        let output = self.rel(right);
+        let mut exprs = self.outer.pop().unwrap_or_default();
+        let (right, width) = (output?, exprs.len());
+        let right_cols: Vec<Col> = right.exprs.iter().map(|e| self.columns.add_for(e)).collect();
+        let guard = guard.map(|guard| self.translated(guard, &exprs));
+        let mut kind = kind.clone();
+        exprs.extend(self.columns.exprs(&right_cols));
+        self.translate_all(kind.test_mut(), &exprs);
+        let mut added = right_cols.clone();
+        if !kind.is_lateral() && !matches!(kind, ApplyKind::Scalar | ApplyKind::ScalarRow) {
+            added = self.fresh(&rel.fields[width..]);
+            exprs.truncate(width);
+            exprs.extend(self.columns.exprs(&added));
+        }
+        Ok((Logical::Apply(Apply { kind, left, right, right_cols, added, guard }), exprs))
+    }
+
+    fn lock(
+        &mut self,
+        rel: &Rel,
+        input: &Rel,
+        sources: &[RowSource],
+    ) -> Result<(Logical, Vec<Expr>)> {
+        let mut query = input.clone();
+        let mut outer: Vec<((usize, usize), Expr)> = Vec::new();
+        query.walk_outer_mut(&mut |depth, index| {
+            if !outer.iter().any(|(known, _)| *known == (*depth, *index)) {
+                let row = &self.outer[self.outer.len() - 1 - *depth];
+                outer.push(((*depth, *index), row[*index].clone()));
+            }
+        });
+        let (input, sources, query) = (self.rel(input)?, sources.to_vec(), Arc::new(query));
+        Ok(self.combined(rel, |cols| Logical::Lock(Lock { input, cols, sources, query, outer })))
+    }
+
+    fn sort_keys(&self, keys: &[SortKey], row: &[Expr]) -> Vec<SortKey> {
+        let mut keys = keys.to_vec();
+        self.translate_all(keys.iter_mut().map(|key| &mut key.expr), row);
+        keys
+    }
+
+    fn translated(&self, expr: &Expr, row: &[Expr]) -> Expr {
+        let mut copy = expr.clone();
+        self.translate_all([&mut copy], row);
+        copy
+    }
+
+    /// Puts the expressions of `row` and of the outer rows in the place of their columns, and folds constants.
+    fn translate_all<'e>(&self, exprs: impl IntoIterator<Item = &'e mut Expr>, row: &[Expr]) {
+        for expr in exprs {
+            expr.transform(&mut |part| match part {
+                Expr::Column { index, .. } => *part = row[*index].clone(),
+                Expr::OuterColumn { depth, index, .. } => {
+                    *part = self.outer[self.outer.len() - 1 - *depth][*index].clone();
+                }
+                _ => self.fold(part),
+            });
+        }
+    }
+
+    /// An expression that fails is left: no row may ever reach it.
+    fn fold(&self, expr: &mut Expr) {
+        // Sessions share plans, and settings such as `extra_float_digits` change how values become text.
+        let is_text = |expr: &Expr| match expr.sql_type() {
+            SqlType::Json | SqlType::Jsonb | SqlType::Record | SqlType::Array(_) => true,
+            other => other.is_text_like(),
+        };
+        let is_foldable = match &*expr {
+            Expr::Call { func, args, .. } => {
+                !func.def.reads_session && args.iter().all(|arg| arg.as_const().is_some())
+            }
+            Expr::Cast { arg, .. } => arg.as_const().is_some() && !is_text(arg),
+            _ => false,
+        };
+        if is_foldable
+            && !is_text(expr)
+            && expr.volatility() == Volatility::Immutable
+            && let Ok(value) = expr.eval(&[], self.eval)
+            && value.size_bytes() <= FOLDED_BYTES_MAX
+        {
+            *expr = Expr::Const(value, expr.ty().clone());
+        }
+    }
+}
+
+/// What a chain of unions combines, in order. Under UNION, an inner UNION ALL may as well keep its duplicates.
+fn union_arms(rel: &Rel, all: bool) -> Vec<&Rel> {
+    let (mut arms, mut open) = (Vec::new(), vec![rel]);
+    while let Some(rel) = open.pop() {
+        match &rel.node {
+            RelNode::SetOp { op: SetOperator::Union, all: inner, left, right }
+                if *inner || !all =>
+            {
+                open.extend([&**right, &**left]);
+            }
+            _ => arms.push(rel),
+        }
+    }
+    arms
+}

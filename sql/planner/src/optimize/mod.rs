@@ -1,0 +1,238 @@
+//! The optimizer: from a bound query to the cheapest physical plan.
+//!
+//! ```text
+//! Rel ──import──▶ logical tree ──rewrite──▶ ──prune──▶ normal form ──build──▶ physical::Node
+//!                 └───────── once per statement ─────────┘           └ per statistics and parameters ┘
+//!
+//! logical.rs     the tree; every column has one number in the whole query
+//! import.rs      flattens views and subqueries, and defers the select list
+//! rewrite.rs     moves conditions down        join_graph.rs  the same through joins
+//! conditions.rs  facts about conditions       prune.rs       removes what nothing reads
+//! estimate.rs    selectivities                cost.rs        the cost model
+//! read.rs        the index for one table      join_order.rs  the order and methods of joins
+//! build.rs       all other operators          builder.rs     column positions and correlation
+//! ```
+//!
+//! Statistics and parameter values steer only the estimates: every plan is right for all of them. [`Plans`] keeps a
+//! plan for each order of magnitude of the row counts that a statement's parameters select.
+
+mod build;
+mod builder;
+pub(crate) mod conditions;
+mod cost;
+mod estimate;
+mod import;
+mod join_graph;
+mod join_order;
+mod logical;
+mod prune;
+mod read;
+mod rewrite;
+
+use crate::Result;
+use crate::plan::physical::{Estimate, Node};
+use crate::plan::{Access, Rel, SortKey};
+use catalog::statistics::TableStatistics;
+use catalog::{IndexId, TableDescriptor};
+use cost::Wanted;
+use datum::TypeContext;
+use estimate::Estimator;
+use expr::{EvalContext, Expr, NoSession};
+use logical::{Columns, Query, Scan};
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// Plans that one statement keeps for different parameter values; the oldest makes room.
+const PLANS_MAX: usize = 8;
+
+/// What the optimizer knows of tables beyond their descriptors.
+pub trait Tables {
+    fn statistics(&self, table: &TableDescriptor) -> Option<Arc<TableStatistics>>;
+
+    /// Changes whenever `statistics` does.
+    fn statistics_version(&self) -> u64;
+
+    /// The predicate of a partial index, over the table's row.
+    fn index_predicate(&self, table: &Arc<TableDescriptor>, index: IndexId) -> Option<Expr>;
+}
+
+#[derive(Clone, Copy)]
+pub struct Environment<'a> {
+    pub tables: &'a dyn Tables,
+    /// With the statement's parameters. Planning stops when its statement is cancelled.
+    pub eval: &'a EvalContext<'a>,
+    pub options: Options,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Options {
+    pub executor: Executor,
+    /// `enable_indexscan = off`: every table is read whole.
+    pub avoids_indexes: bool,
+}
+
+/// The setting `executor`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Executor {
+    /// DataFusion for large sorts and aggregates, else the row executor.
+    #[default]
+    Auto,
+    Row,
+    /// DataFusion for every operator that it has.
+    Vectorized,
+}
+
+/// Plans a query once.
+///
+/// # Errors
+/// 57014 if the statement is cancelled; 54001 if the query grows too large.
+pub fn optimize(rel: &Rel, env: Environment<'_>) -> Result<Arc<Node>> {
+    builder::build(&normalize(rel, env)?, env)
+}
+
+fn normalize(rel: &Rel, env: Environment<'_>) -> Result<Query> {
+    let mut query = import::import(rel, env.eval)?;
+    rewrite::rewrite(&mut query, env.eval)?;
+    prune::prune(&mut query);
+    Ok(query)
+}
+
+/// The plans that have been made for one query. A copy starts empty.
+#[derive(Default)]
+pub struct Plans(Mutex<Option<Arc<Known>>>);
+
+struct Known {
+    query: Arc<Query>,
+    statistics_version: u64,
+    options: Options,
+    /// By the magnitudes of what depends on parameters.
+    plans: Vec<(Vec<u8>, Arc<Node>)>,
+}
+
+impl Plans {
+    /// The plan of `rel`, which is the same query at every call.
+    ///
+    /// # Errors
+    /// As [`optimize`].
+    pub fn get(&self, rel: &Rel, env: Environment<'_>) -> Result<Arc<Node>> {
+        let slot = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = slot().clone();
+        let query = match &known {
+            Some(known) => known.query.clone(),
+            None => Arc::new(normalize(rel, env)?),
+        };
+        let (statistics_version, options) = (env.tables.statistics_version(), env.options);
+        let current = known.filter(|known| {
+            known.statistics_version == statistics_version && known.options == options
+        });
+        let plans = current.as_ref().map_or(&[][..], |known| &known.plans);
+        let magnitudes = estimate::magnitudes(&query, env);
+        if let Some((_, plan)) = plans.iter().find(|(own, _)| *own == magnitudes) {
+            return Ok(plan.clone());
+        }
+        let plan = builder::build(&query, env)?;
+        let mut plans = plans[plans.len().saturating_sub(PLANS_MAX - 1)..].to_vec();
+        plans.push((magnitudes, plan.clone()));
+        *slot() = Some(Arc::new(Known { query, statistics_version, options, plans }));
+        Ok(plan)
+    }
+}
+
+impl Clone for Plans {
+    fn clone(&self) -> Self {
+        Self::default()
+    }
+}
+
+impl std::fmt::Debug for Plans {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Plans")
+    }
+}
+
+/// How the whole rows of one table are found.
+pub struct Choice {
+    pub access: Access,
+    /// What the access does not guarantee.
+    pub filter: Option<Expr>,
+    pub estimate: Estimate,
+    /// So many of the wanted sort keys are in order.
+    pub sorted: usize,
+    /// No two rows agree in those keys, unless the transaction has reused a unique value.
+    pub is_total_order: bool,
+    /// Other statistics might lead to another access.
+    pub is_contested: bool,
+}
+
+/// The cheapest access for `conjuncts`, which are over the table's row, as `order` is.
+pub fn choose_access(
+    table: &Arc<TableDescriptor>,
+    conjuncts: Vec<Expr>,
+    order: &[SortKey],
+    env: Environment<'_>,
+) -> Choice {
+    let mut columns = Columns::default();
+    let scan = Scan { conjuncts, ..columns.add_table(table, &[]) };
+    let estimator = Estimator::new(&columns, env);
+    // Without a row count, an order that saves the sort is taken to be wanted for its first rows.
+    let wanted = Wanted { order, rows: (!order.is_empty()).then_some(1.0) };
+    let request = read::Request { needs_rows: true, ..read::Request::new(&scan, wanted) };
+    let best = read::best(&estimator, &request);
+    let may_be_partial = table.secondary_indexes().any(|index| index.predicate.is_some());
+    let has_rivals = best.rivals > 0 || (may_be_partial && !scan.conjuncts.is_empty());
+    Choice {
+        filter: best.filter(&scan),
+        estimate: best.estimate,
+        sorted: best.path.sorted,
+        is_total_order: best.path.is_total_order,
+        is_contested: has_rivals && !best.path.access.is_point(),
+        access: best.path.access,
+    }
+}
+
+/// The estimate of an access that is already chosen, and of its filter.
+pub fn estimate_access(
+    table: &Arc<TableDescriptor>,
+    access: &Access,
+    filter: Option<&Expr>,
+    env: Environment<'_>,
+) -> Estimate {
+    let mut columns = Columns::default();
+    let scan = columns.add_table(table, &[]);
+    let estimator = Estimator::new(&columns, env);
+    let read = read::estimate_access(&estimator, &scan, access);
+    read.streamed(read.rows * estimator.of_scan(&scan, filter), 0.0)
+}
+
+/// [`choose_access`] while a statement is bound.
+pub(crate) fn access_without_statistics(
+    table: &Arc<TableDescriptor>,
+    conjuncts: Vec<Expr>,
+    order: &[SortKey],
+) -> Choice {
+    let types = TypeContext::default();
+    let eval = EvalContext::new(&types, &NoSession);
+    let env = Environment { tables: &Unknown, eval: &eval, options: Options::default() };
+    choose_access(table, conjuncts, order, env)
+}
+
+/// Tables of which only the descriptors are known.
+pub struct Unknown;
+
+impl Tables for Unknown {
+    fn statistics(&self, _: &TableDescriptor) -> Option<Arc<TableStatistics>> {
+        None
+    }
+
+    fn statistics_version(&self) -> u64 {
+        0
+    }
+
+    fn index_predicate(&self, _: &Arc<TableDescriptor>, _: IndexId) -> Option<Expr> {
+        None
+    }
+}
+
+/// Runs a step of a recursion over a plan, which may be thousands of levels deep.
+fn deeper<T>(step: impl FnOnce() -> T) -> T {
+    stacker::maybe_grow(256 << 10, 4 << 20, step)
+}

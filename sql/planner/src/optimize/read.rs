@@ -1,0 +1,256 @@
+//! The cheapest way to the rows of one table.
+
+use super::conditions::{comparison, terms_of};
+use super::cost::{self, Wanted, bounded};
+use super::estimate::Estimator;
+use super::logical::{Col, Scan};
+use crate::access::path::{self, Path};
+use crate::access::terms::FOREIGN;
+use crate::plan::physical::Estimate;
+use crate::plan::{Access, KeyBound, KeyPart, KeyRange, SortKey};
+use catalog::IndexDescriptor;
+use catalog::table::ROWS_INDEX;
+use expr::{Comparison, Expr};
+
+/// An OR with more branches is not answered by a union of ranges.
+const UNION_RANGES_MAX: usize = 1000;
+
+pub(super) struct Request<'a> {
+    pub scan: &'a Scan,
+    /// Conditions of a lookup join. They may narrow the path, but the join tests them.
+    pub joined: &'a [&'a Expr],
+    pub wanted: Wanted<'a>,
+    /// Index entries do not suffice.
+    pub needs_rows: bool,
+}
+
+pub(super) struct Best {
+    /// Its conjuncts are the scan's, then the join's.
+    pub path: Path,
+    /// Its rows are those that pass all of them.
+    pub estimate: Estimate,
+    /// The rows with equal values in the sorted keys.
+    pub run_rows: f64,
+    /// How many other paths there were.
+    pub rivals: usize,
+}
+
+impl<'a> Request<'a> {
+    pub fn new(scan: &'a Scan, wanted: Wanted<'a>) -> Self {
+        Self { scan, joined: &[], wanted, needs_rows: false }
+    }
+
+    fn conjunct(&self, at: usize) -> &'a Expr {
+        let own = &self.scan.conjuncts;
+        own.get(at).unwrap_or_else(|| self.joined[at - own.len()])
+    }
+
+    fn conjuncts(&self) -> impl Iterator<Item = &'a Expr> {
+        self.scan.conjuncts.iter().chain(self.joined.iter().copied())
+    }
+}
+
+impl Best {
+    /// The scan's conjuncts that the path does not guarantee, numbered as its expressions are.
+    pub fn filter(&self, scan: &Scan) -> Option<Expr> {
+        let open =
+            scan.conjuncts.iter().enumerate().filter(|(at, _)| !self.path.guaranteed.contains(at));
+        let open: Vec<Expr> = open.map(|(_, conjunct)| by_ordinal(conjunct, scan)).collect();
+        (!open.is_empty()).then(|| Expr::conjunction(open))
+    }
+}
+
+pub(super) fn best(estimator: &Estimator<'_>, request: &Request<'_>) -> Best {
+    let mut all = candidates(estimator, request);
+    let price = |own: &Best| request.wanted.price(own.estimate, own.path.sorted, own.run_rows);
+    // At most one row is never a bad bet, whatever the statistics say.
+    let rank = |own: &Best| (!own.path.access.is_point(), price(own));
+    let at = (1..all.len())
+        .fold(0, |best, at| if rank(&all[at]) < rank(&all[best]) { at } else { best });
+    all.swap_remove(at)
+}
+
+/// Every path with its estimate; there is at least one.
+pub(super) fn candidates(estimator: &Estimator<'_>, request: &Request<'_>) -> Vec<Best> {
+    let scan = request.scan;
+    let table_rows = estimator.table_rows(scan.table);
+    let rows = bounded(table_rows * estimator.of_scan(scan, request.conjuncts()));
+    let mut priced = Vec::new();
+    if estimator.env.options.avoids_indexes {
+        priced.push((
+            Path::full_scan(),
+            range_cost(estimator, scan, &KeyRange::all(ROWS_INDEX), false, table_rows),
+        ));
+    } else {
+        priced = paths(estimator, request);
+        let is_settled = priced.iter().any(|(path, _)| path.access.is_point());
+        for (at, conjunct) in request.conjuncts().enumerate().filter(|_| !is_settled) {
+            if let Expr::Or(branches) = conjunct
+                && !priced.iter().any(|(path, _)| path.guaranteed.contains(&at))
+            {
+                priced.extend(union(estimator, scan, branches, at));
+            }
+        }
+    }
+    let rivals = priced.len() - 1;
+    let finish = |(path, cost): (Path, Estimate)| {
+        let rows = rows.min(cost.rows);
+        let keys = request.wanted.order[..path.sorted].iter().map(|key| &key.expr);
+        let run_rows = if path.is_total_order { 1.0 } else { rows / estimator.groups(keys, rows) };
+        Best { path, estimate: Estimate { rows, ..cost }, run_rows, rivals }
+    };
+    priced.into_iter().map(finish).collect()
+}
+
+/// The paths through single indexes. The rows of each estimate are those that it reads.
+fn paths(estimator: &Estimator<'_>, request: &Request<'_>) -> Vec<(Path, Estimate)> {
+    let (scan, table) = (request.scan, estimator.table(request.scan));
+    let conjuncts: Vec<Expr> = request.conjuncts().map(|c| by_ordinal(c, scan)).collect();
+    let key = |key: &SortKey| SortKey { expr: by_ordinal(&key.expr, scan), ..key.clone() };
+    let order: Vec<SortKey> = request.wanted.order.iter().map(key).collect();
+    let predicate_of =
+        |index: &IndexDescriptor| estimator.env.tables.index_predicate(table, index.id);
+    let columns = (!request.needs_rows).then_some(&scan.output[..]);
+    let found = path::Request {
+        table,
+        conjuncts: &conjuncts,
+        order: &order,
+        columns,
+        predicate_of: &predicate_of,
+    };
+    let priced = found.paths().into_iter().map(|path| {
+        let used = path.used.iter().map(|at| request.conjunct(*at));
+        let used = used.filter(|conjunct| !estimator.lacks_prefix(conjunct));
+        let predicate = path.predicate.clone().map(|mut predicate| {
+            predicate.map_columns(&|ordinal| scan.cols.start + ordinal);
+            predicate
+        });
+        let read =
+            estimator.table_rows(scan.table) * estimator.of_scan(scan, used.chain(&predicate));
+        let cost = match &path.access {
+            Access::Index { range, covering } => {
+                range_cost(estimator, scan, range, *covering, read)
+            }
+            _ => Estimate { rows: 1.0, startup: cost::GET, total: cost::GET },
+        };
+        (path, cost)
+    });
+    priced.collect()
+}
+
+/// Of an access whose conditions are no longer at hand: they are made again from its keys.
+pub(super) fn estimate_access(estimator: &Estimator<'_>, scan: &Scan, access: &Access) -> Estimate {
+    let table = estimator.table(scan);
+    let of_range = |range: &KeyRange, covering: bool| {
+        let ordinals = table.index_by_id(range.index).map(|index| table.index_ordinals(index));
+        let mut columns =
+            ordinals.into_iter().flatten().map(|ordinal| estimator.columns.expr(ordinal));
+        let (mut conjuncts, mut values) = (Vec::new(), 1.0);
+        for (part, column) in range.prefix.iter().zip(columns.by_ref()) {
+            match part {
+                KeyPart::Equal(value) => {
+                    conjuncts.extend(comparison(Comparison::Eq, column, value.clone()))
+                }
+                KeyPart::IsNull => {
+                    conjuncts.push(Expr::IsNull { arg: Box::new(column), negated: false })
+                }
+                KeyPart::OneOf(list) => values *= list.len() as f64 / estimator.distinct(&column),
+                KeyPart::AnyOf(array) => {
+                    values *= estimator.length(array) / estimator.distinct(&column)
+                }
+            }
+        }
+        for (bound, column) in range.bounds.iter().zip(columns.next().iter().cycle()) {
+            let (op, value) = match bound {
+                KeyBound::Compare(op, value) => (*op, value),
+                KeyBound::Row(op, values) => (*op, &values[0]),
+                KeyBound::Prefix(_, pattern) => (Comparison::Eq, pattern),
+                KeyBound::NotNull => continue,
+            };
+            conjuncts.extend(comparison(op, column.clone(), value.clone()));
+        }
+        let rows = estimator.table_rows(scan.table)
+            * values.min(1.0)
+            * estimator.of_scan(scan, &conjuncts);
+        range_cost(estimator, scan, range, covering, rows)
+    };
+    match access {
+        Access::Values(_) | Access::PkGet { .. } => {
+            Estimate { rows: 1.0, startup: cost::GET, total: cost::GET }
+        }
+        Access::Index { range, covering } => of_range(range, *covering),
+        Access::Union(ranges) => ranges
+            .iter()
+            .map(|range| of_range(range, false))
+            .fold(Estimate::default(), |sum, own| sum.blocked(sum.rows + own.rows, own.total)),
+    }
+}
+
+/// Of reading `rows` entries of a range, and their rows.
+fn range_cost(
+    estimator: &Estimator<'_>,
+    scan: &Scan,
+    range: &KeyRange,
+    covering: bool,
+    rows: f64,
+) -> Estimate {
+    let values = range.prefix.iter().map(|part| match part {
+        KeyPart::Equal(_) | KeyPart::IsNull => 1.0,
+        KeyPart::OneOf(values) => values.len() as f64,
+        KeyPart::AnyOf(array) => estimator.length(array),
+    });
+    let spans = bounded(values.product());
+    let rows = bounded(if range.is_unique { rows.min(spans) } else { rows });
+    let is_secondary = range.index != ROWS_INDEX;
+    let (startup, mut total) = match (range.is_unique, is_secondary) {
+        (true, _) => (cost::GET, spans * cost::GET),
+        (false, true) => (cost::SEEK, spans * cost::SEEK + rows * cost::SCANNED_ENTRY),
+        (false, false) => (cost::SEEK, spans * cost::SEEK + rows * cost::SCANNED_ROW),
+    };
+    if is_secondary && !covering {
+        total += rows * cost::GET;
+    }
+    if range.is_everything() && rows >= estimator.table_rows(scan.table) {
+        total += cost::FULL_SCAN_RISK_ROWS * cost::SCANNED_ROW;
+    }
+    Estimate { rows, startup, total }
+}
+
+/// The cheapest range for each branch of an OR, which is conjunct number `at`. `None` if a branch has none.
+fn union(
+    estimator: &Estimator<'_>,
+    scan: &Scan,
+    branches: &[Expr],
+    at: usize,
+) -> Option<(Path, Estimate)> {
+    if branches.len() > UNION_RANGES_MAX {
+        return None;
+    }
+    let (mut ranges, mut cost) = (Vec::new(), Estimate::default());
+    for branch in branches {
+        let own = Scan {
+            table: scan.table,
+            cols: scan.cols.clone(),
+            conjuncts: terms_of(branch).to_vec(),
+            output: Vec::new(),
+        };
+        let request = Request { needs_rows: true, ..Request::new(&own, Wanted::default()) };
+        let narrow =
+            paths(estimator, &request).into_iter().filter(|(path, _)| !path.used.is_empty());
+        let (path, estimate) = narrow.min_by(|a, b| a.1.total.total_cmp(&b.1.total))?;
+        ranges.push(path.into_range()?);
+        cost.rows += estimate.rows;
+        cost.total += estimate.total + estimate.rows * cost::HASHED_ROW;
+    }
+    cost.startup = cost.total;
+    Some((Path { used: vec![at], ..Path::new(Access::Union(ranges)) }, cost))
+}
+
+/// `expr` with the scan's columns by ordinal and all others from `FOREIGN` on.
+fn by_ordinal(expr: &Expr, scan: &Scan) -> Expr {
+    let mut copy = expr.clone();
+    copy.map_columns(&|col: Col| {
+        if scan.cols.contains(&col) { col - scan.cols.start } else { FOREIGN + col }
+    });
+    copy
+}

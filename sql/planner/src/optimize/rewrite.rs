@@ -1,0 +1,157 @@
+//! Moves each condition as far down as it keeps its meaning, and subqueries of the select list above sorts and LIMITs.
+//!
+//! A condition that moves is tested after those that were there before it, so it never sees a row that they remove.
+//! Volatile conditions stay where they are.
+
+use super::conditions::factored;
+use super::logical::{Col, Logical, Output, Query, Tree, reads, substituted};
+use super::{deeper, join_graph};
+use crate::Result;
+use crate::plan::WindowCall;
+use expr::work::STEP;
+use expr::{EvalContext, Expr};
+
+/// Conditions are not copied into the arms of a union if that makes more nodes than this.
+const COPIED_NODES_MAX: usize = 200_000;
+
+pub(super) fn rewrite(query: &mut Query, eval: &EvalContext<'_>) -> Result<()> {
+    push(&mut query.root.tree, Vec::new(), eval)
+}
+
+/// Rewrites `tree` so that it gives only the rows for which all `conjuncts` hold.
+pub(super) fn push(tree: &mut Tree, conjuncts: Vec<Expr>, eval: &EvalContext<'_>) -> Result<()> {
+    eval.charge(STEP * (1 + conjuncts.len()))?;
+    deeper(|| {
+        let mut conjuncts = conjuncts;
+        while let Logical::Filter { input, conjuncts: own } = &mut *tree.node {
+            let mut all: Vec<Expr> = std::mem::take(own).into_iter().flat_map(factored).collect();
+            all.append(&mut conjuncts);
+            (*tree, conjuncts) = (input.take(), all);
+        }
+        if let Logical::Scan(scan) = &mut *tree.node {
+            scan.conjuncts.append(&mut conjuncts);
+            return Ok(());
+        }
+        let (volatile, movable) = conjuncts.into_iter().partition(Expr::is_volatile);
+        let mut kept = push_into(&mut tree.node, movable, eval)?;
+        lift_subqueries(tree);
+        kept.extend::<Vec<Expr>>(volatile);
+        if !kept.is_empty() {
+            let input = tree.take();
+            *tree.node = Logical::Filter { input, conjuncts: kept };
+        }
+        Ok(())
+    })
+}
+
+/// Rewrites the node's inputs, and answers the conjuncts that must be tested above it.
+fn push_into(
+    node: &mut Logical,
+    conjuncts: Vec<Expr>,
+    eval: &EvalContext<'_>,
+) -> Result<Vec<Expr>> {
+    // The conjuncts that read only what `input` gives go there.
+    let through = |input: &mut Tree, conjuncts: Vec<Expr>, added: &dyn Fn(Col) -> bool| {
+        let (kept, moved) = conjuncts.into_iter().partition(|conjunct| reads(conjunct, added));
+        push(input, moved, eval).map(|()| kept)
+    };
+    match node {
+        Logical::Joins(joins) => join_graph::push(joins, conjuncts, eval).map(|()| Vec::new()),
+        Logical::Sort { input, .. } => through(input, conjuncts, &|_| false),
+        Logical::Map { input, computed } => {
+            through(input, conjuncts, &|col| computed.iter().any(|(own, _)| *own == col))
+        }
+        Logical::Sets { input, calls } => {
+            through(input, conjuncts, &|col| calls.iter().any(|(own, _)| *own == col))
+        }
+        Logical::Apply(apply) => {
+            push(&mut apply.right.tree, Vec::new(), eval)?;
+            through(&mut apply.left, conjuncts, &|col| apply.added.contains(&col))
+        }
+        Logical::With { queries, body } => {
+            queries
+                .iter_mut()
+                .try_for_each(|query| push(&mut query.output.tree, Vec::new(), eval))?;
+            through(body, conjuncts, &|_| false)
+        }
+        Logical::Window { input, calls } => {
+            let start = input.own.start;
+            let partitions =
+                |call: &WindowCall, col: Col| call.partition.iter().any(|e| is_column(e, col));
+            let splits =
+                |col: Col| col >= start && !calls.iter().all(|(_, call)| partitions(call, col));
+            through(input, conjuncts, &splits)
+        }
+        Logical::DistinctOn { input, keys } => {
+            let start = input.own.start;
+            through(input, conjuncts, &|col| {
+                col >= start && !keys.iter().any(|e| is_column(e, col))
+            })
+        }
+        Logical::Aggregate { input, groups, calls } if !groups.is_empty() => {
+            let is_call = |col: Col| calls.iter().any(|(own, _)| *own == col);
+            let (kept, moved): (Vec<Expr>, _) =
+                conjuncts.into_iter().partition(|c| reads(c, is_call));
+            let (cols, exprs): (Vec<Col>, Vec<Expr>) = match moved.is_empty() {
+                true => Default::default(),
+                false => groups.iter().cloned().unzip(),
+            };
+            push(input, moved.iter().map(|c| substituted(c, &cols, &exprs)).collect(), eval)?;
+            Ok(kept)
+        }
+        Logical::Append { arms, cols } if size(&conjuncts) * arms.len() <= COPIED_NODES_MAX => {
+            arms.iter_mut().try_for_each(|arm| push_copies(arm, cols, &conjuncts, eval))?;
+            Ok(Vec::new())
+        }
+        // Rows that the query around does not want are not locked. A row that has changed is tested again above.
+        Logical::Lock(lock) => {
+            push_copies(&mut lock.input, &lock.cols, &conjuncts, eval).map(|()| conjuncts)
+        }
+        other => {
+            other.inputs_mut().into_iter().try_for_each(|input| push(input, Vec::new(), eval))?;
+            Ok(conjuncts)
+        }
+    }
+}
+
+fn push_copies(
+    output: &mut Output,
+    cols: &[Col],
+    conjuncts: &[Expr],
+    eval: &EvalContext<'_>,
+) -> Result<()> {
+    let copies = conjuncts.iter().map(|conjunct| substituted(conjunct, cols, &output.exprs));
+    push(&mut output.tree, copies.collect(), eval)
+}
+
+fn size(conjuncts: &[Expr]) -> usize {
+    conjuncts.iter().map(Expr::size).sum()
+}
+
+/// Only for types whose equal values cannot be told apart: a condition on `1.0` and `1.00` may split their group.
+fn is_column(expr: &Expr, col: Col) -> bool {
+    matches!(expr, Expr::Column { index, ty } if *index == col && datum::memcmp::is_lossless(ty))
+}
+
+/// Turns a sort or LIMIT of an Apply into an Apply of it, so that the subquery runs only for the rows that are left.
+fn lift_subqueries(mut tree: &mut Tree) {
+    loop {
+        let (input, keys) = match &mut *tree.node {
+            Logical::Sort { input, keys } => (input, &keys[..]),
+            Logical::Limit { input, ties, .. } => (input, ties.as_deref().unwrap_or_default()),
+            _ => return,
+        };
+        let Logical::Apply(apply) = &mut *input.node else { return };
+        let is_key = keys.iter().any(|key| reads(&key.expr, |col| apply.added.contains(&col)));
+        if is_key || apply.kind.is_lateral() || !apply.right.tree.is_pure() {
+            return;
+        }
+        let left = apply.left.take();
+        let own = left.own.clone();
+        let lifted = std::mem::replace(input, left);
+        let lowered = Tree { own, ..std::mem::replace(tree, lifted) };
+        let Logical::Apply(apply) = &mut *tree.node else { return };
+        apply.left = lowered;
+        tree = &mut apply.left;
+    }
+}

@@ -1,0 +1,127 @@
+//! How a table's rows are found: by which index, and in which parts of it.
+//!
+//! `a IN (1, 2) AND b > $1` on an index `(a, b, c)` is
+//! `KeyRange { prefix: [OneOf([1, 2])], bounds: [Compare(Gt, $1)] }`, which is two spans of keys once `$1` is known.
+//!
+//! Key expressions read no column of the table. They are constants, parameters and stable functions of these; in a
+//! lookup join they also read the left row. Their type may differ from the key column's: see `access::spans`.
+
+use catalog::IndexId;
+use catalog::table::ROWS_INDEX;
+use expr::{Comparison, Expr};
+
+#[derive(Clone, Debug)]
+pub enum Access {
+    /// Rows computed from nothing: `SELECT 1`, `VALUES`. Only in an `OltpPlan`.
+    Values(Vec<Vec<Expr>>),
+    /// The row with this primary key, all columns given.
+    PkGet { key: Vec<Expr> },
+    /// Parts of one index, in its order. `covering`: the entries of this secondary index hold every column that is
+    /// read, so the rows are not fetched.
+    Index { range: KeyRange, covering: bool },
+    /// The rows that any of the ranges finds, each once, in the order of their row keys.
+    Union(Vec<KeyRange>),
+}
+
+impl Access {
+    pub fn full_scan() -> Self {
+        Access::Index { range: KeyRange::all(ROWS_INDEX), covering: false }
+    }
+
+    /// Whether it reads the rows themselves, in the order of their keys or against it.
+    pub fn is_by_row_key(&self) -> bool {
+        matches!(self, Access::Index { range, .. } if range.index == ROWS_INDEX)
+    }
+
+    /// Whether it names at most one key.
+    pub fn is_point(&self) -> bool {
+        let is_single = |part: &KeyPart| matches!(part, KeyPart::Equal(_));
+        match self {
+            Access::PkGet { .. } => true,
+            Access::Index { range, .. } => range.is_unique && range.prefix.iter().all(is_single),
+            Access::Values(_) | Access::Union(_) => false,
+        }
+    }
+
+    pub fn exprs_mut(&mut self) -> Vec<&mut Expr> {
+        match self {
+            Access::Values(rows) => rows.iter_mut().flatten().collect(),
+            Access::PkGet { key } => key.iter_mut().collect(),
+            Access::Index { range, .. } => range.exprs_mut(),
+            Access::Union(ranges) => ranges.iter_mut().flat_map(KeyRange::exprs_mut).collect(),
+        }
+    }
+}
+
+/// The entries whose leading columns match `prefix` and whose next column is within all `bounds`.
+#[derive(Clone, Debug)]
+pub struct KeyRange {
+    /// `ROWS_INDEX` for the rows themselves, also in a table without a primary key.
+    pub index: IndexId,
+    pub prefix: Vec<KeyPart>,
+    /// Any bound excludes the NULLs of its column.
+    pub bounds: Vec<KeyBound>,
+    /// `prefix` gives a value for every column of a unique index: each combination is one key.
+    pub is_unique: bool,
+    /// The index is read from its end to its start.
+    pub reverse: bool,
+}
+
+impl KeyRange {
+    pub fn all(index: IndexId) -> Self {
+        Self { index, prefix: Vec::new(), bounds: Vec::new(), is_unique: false, reverse: false }
+    }
+
+    pub fn is_everything(&self) -> bool {
+        self.prefix.is_empty() && self.bounds.is_empty()
+    }
+
+    fn exprs_mut(&mut self) -> Vec<&mut Expr> {
+        let mut all = Vec::new();
+        for part in &mut self.prefix {
+            match part {
+                KeyPart::Equal(expr) | KeyPart::AnyOf(expr) => all.push(expr),
+                KeyPart::OneOf(exprs) => all.extend(exprs),
+                KeyPart::IsNull => {}
+            }
+        }
+        for bound in &mut self.bounds {
+            match bound {
+                KeyBound::Compare(_, expr) | KeyBound::Prefix(_, expr) => all.push(expr),
+                KeyBound::Row(_, exprs) => all.extend(exprs),
+                KeyBound::NotNull => {}
+            }
+        }
+        all
+    }
+}
+
+/// The values of one leading column. A NULL value matches nothing.
+#[derive(Clone, Debug)]
+pub enum KeyPart {
+    Equal(Expr),
+    /// `IN (1, $1)`.
+    OneOf(Vec<Expr>),
+    /// `= ANY(array)`.
+    AnyOf(Expr),
+    IsNull,
+}
+
+#[derive(Clone, Debug)]
+pub enum KeyBound {
+    /// `column <op> value`.
+    Compare(Comparison, Expr),
+    /// `(column, the next ones) <op> (values)`, where the columns have one direction in the index.
+    Row(Comparison, Vec<Expr>),
+    /// The column starts with the fixed prefix of a pattern.
+    Prefix(PatternKind, Expr),
+    NotNull,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PatternKind {
+    Like,
+    Regex,
+    /// `starts_with` and `^@`: the whole text is the prefix.
+    Literal,
+}

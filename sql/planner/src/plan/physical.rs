@@ -1,0 +1,271 @@
+//! The physical plan: what the executors run and EXPLAIN prints. `optimize` makes it from a `Rel`.
+//!
+//! `select o.total from users u join orders o on o.user_id = u.id where u.email = $1`:
+//!
+//! ```text
+//! Project [#2]
+//!   Join Inner, Lookup, on #0 = #0            [u.id][o.user_id, o.total]
+//!     Read users, index users_email = $1      [u.id]
+//!     Read orders, index orders_user = #0     [o.user_id, o.total]; #0 is of the left row
+//! ```
+//!
+//! `Expr::Column` is a position in the operator's input. `Expr::Subquery` is a correlation variable: one of the
+//! `bindings` of the nearest [`Apply`] above. `Expr::OuterColumn` does not occur.
+//!
+//! A plan is right for any parameter values and any statistics; those only decide how fast it is. Operators share
+//! their parts through `Arc`, so running a cached plan copies no expression.
+
+use super::{
+    Access, AggregateCall, ApplyKind, CteId, Field, ProjectItem, Rel, RowSource, Sample, SortKey,
+    TableFunctionCall, VirtualTableRef, WindowCall,
+};
+use catalog::TableDescriptor;
+use expr::Expr;
+use std::sync::Arc;
+
+#[derive(Debug)]
+pub struct Node {
+    pub op: Op,
+    pub fields: Vec<Field>,
+    pub estimate: Estimate,
+}
+
+/// Of one execution. A cost is roughly microseconds on one node.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Estimate {
+    pub rows: f64,
+    /// Until the first row.
+    pub startup: f64,
+    /// Until the last row.
+    pub total: f64,
+}
+
+#[derive(Debug)]
+pub enum Op {
+    Read(Arc<Read>),
+    /// Keeps each row with the sample's probability.
+    Sample {
+        input: Arc<Node>,
+        sample: Arc<Sample>,
+    },
+    /// A system relation's `columns`, by ordinal.
+    Virtual {
+        table: VirtualTableRef,
+        columns: Arc<[usize]>,
+    },
+    Values(Arc<[Vec<Expr>]>),
+    Functions {
+        functions: Arc<[TableFunctionCall]>,
+        ordinality: bool,
+    },
+    Filter {
+        input: Arc<Node>,
+        predicate: Arc<Expr>,
+    },
+    /// Runs `input` only if `condition`, which reads no column, holds.
+    Gate {
+        input: Arc<Node>,
+        condition: Arc<Expr>,
+    },
+    Project {
+        input: Arc<Node>,
+        exprs: Arc<[Expr]>,
+    },
+    ProjectSet {
+        input: Arc<Node>,
+        items: Arc<[ProjectItem]>,
+    },
+    Join(Arc<Join>),
+    Apply(Arc<Apply>),
+    Aggregate(Arc<Aggregate>),
+    /// Fields: [input][one per call].
+    Window {
+        input: Arc<Node>,
+        calls: Arc<[WindowCall]>,
+    },
+    Sort(Arc<Sort>),
+    Limit(Arc<Limit>),
+    /// The first row of each run of equal `keys`.
+    DistinctOn {
+        input: Arc<Node>,
+        keys: Arc<[Expr]>,
+    },
+    /// The rows of each input in turn.
+    Append(Arc<[Arc<Node>]>),
+    /// INTERSECT, or else EXCEPT.
+    SetOp {
+        intersect: bool,
+        all: bool,
+        left: Arc<Node>,
+        right: Arc<Node>,
+    },
+    /// Each query runs at most once, and only as far as it is read. It may read the ones before it.
+    With {
+        queries: Vec<WithQuery>,
+        body: Arc<Node>,
+    },
+    /// The rows of a WITH query, of a writing one, or of the working table of a [`Recursion`].
+    WithRef {
+        id: CteId,
+        name: String,
+    },
+    Recursion(Arc<Recursion>),
+    Lock(Arc<Lock>),
+    /// DataFusion runs the input, down to the operators that only the row executor has.
+    Vectorized(Arc<Node>),
+}
+
+#[derive(Debug)]
+pub struct Read {
+    pub table: Arc<TableDescriptor>,
+    pub alias: Option<String>,
+    pub access: Access,
+    /// What the access does not guarantee, over the table's columns by ordinal.
+    pub filter: Option<Expr>,
+    /// The ordinals of the output. The number of the table's columns stands for the hidden row id.
+    pub columns: Vec<usize>,
+}
+
+/// Fields: [left][right], and [left] alone for Semi and Anti.
+#[derive(Debug)]
+pub struct Join {
+    pub kind: JoinType,
+    pub method: JoinMethod,
+    pub left: Arc<Node>,
+    pub right: Arc<Node>,
+    /// Equal pairs of one type: the first over the left row, the second over the right row.
+    pub on: Vec<(Expr, Expr)>,
+    /// The rest of the condition, over [left][right].
+    pub filter: Option<Expr>,
+    /// An operator above relies on the order of the left rows.
+    pub keeps_order: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JoinType {
+    Inner,
+    Left,
+    Full,
+    Semi,
+    Anti,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JoinMethod {
+    /// The right rows are hashed by `on`; without `on`, each is tried. Keeps the left order.
+    HashRight,
+    /// The left rows are hashed.
+    HashLeft,
+    /// `right` is a [`Read`] whose keys are computed from the left row, many rows at a time. Keeps the left order.
+    Lookup,
+}
+
+/// Runs `right` for each left row. Fields: [left][what `kind` adds].
+#[derive(Debug)]
+pub struct Apply {
+    /// Its tests are over [left][right].
+    pub kind: ApplyKind,
+    pub left: Arc<Node>,
+    pub right: Arc<Node>,
+    /// The correlation variables of `right`, over the left row.
+    pub bindings: Vec<Expr>,
+    /// As in `RelNode::Apply`.
+    pub guard: Option<Expr>,
+    /// Equal bindings give the same right rows, so these may be kept.
+    pub is_repeatable: bool,
+    /// The test is `a = b` of ANY or `a <> b` of ALL: `a` over the left row, `b` of its type over the right row.
+    pub hashed: Option<(Expr, Expr)>,
+}
+
+/// Fields: [groups][calls]. Without groups there is exactly one row. DISTINCT is an aggregate without calls.
+#[derive(Debug)]
+pub struct Aggregate {
+    pub input: Arc<Node>,
+    pub groups: Vec<Expr>,
+    pub calls: Vec<AggregateCall>,
+    /// The input is sorted by these of `groups`, so a group is complete when one of them changes.
+    pub presorted: Vec<usize>,
+}
+
+#[derive(Debug)]
+pub struct Sort {
+    pub input: Arc<Node>,
+    pub keys: Vec<SortKey>,
+    /// The input is already sorted by so many of the keys.
+    pub presorted: usize,
+    /// Only the first rows are read: the LIMIT and OFFSET above.
+    pub bound: Option<(Expr, Option<Expr>)>,
+}
+
+#[derive(Debug)]
+pub struct Limit {
+    pub input: Arc<Node>,
+    /// int8 over no columns; NULL is no limit.
+    pub limit: Option<Expr>,
+    pub offset: Option<Expr>,
+    /// WITH TIES.
+    pub ties: Option<Vec<SortKey>>,
+}
+
+#[derive(Clone, Debug)]
+pub struct WithQuery {
+    pub id: CteId,
+    pub name: String,
+    pub node: Arc<Node>,
+    /// As in `Cte`.
+    pub is_read_in_part: bool,
+}
+
+/// As `RelNode::RecursiveUnion`.
+#[derive(Debug)]
+pub struct Recursion {
+    pub id: CteId,
+    pub name: String,
+    pub all: bool,
+    pub base: Arc<Node>,
+    pub step: Arc<Node>,
+}
+
+/// FOR UPDATE and its kin, as `RelNode::LockRows`.
+#[derive(Debug)]
+pub struct Lock {
+    pub input: Arc<Node>,
+    pub sources: Vec<RowSource>,
+    /// What `input` was planned from: READ COMMITTED evaluates it again over rows that have changed.
+    pub query: Arc<Rel>,
+    /// The values of the outer columns of `query`, by depth and index.
+    pub outer: Vec<((usize, usize), Expr)>,
+}
+
+impl Node {
+    /// The nodes directly below.
+    pub fn inputs(&self) -> Vec<&Arc<Node>> {
+        match &self.op {
+            Op::Read(_)
+            | Op::Virtual { .. }
+            | Op::Values(_)
+            | Op::Functions { .. }
+            | Op::WithRef { .. } => Vec::new(),
+            Op::Sample { input, .. }
+            | Op::Filter { input, .. }
+            | Op::Gate { input, .. }
+            | Op::Project { input, .. }
+            | Op::ProjectSet { input, .. }
+            | Op::Window { input, .. }
+            | Op::DistinctOn { input, .. }
+            | Op::Vectorized(input) => vec![input],
+            Op::Join(join) => vec![&join.left, &join.right],
+            Op::Apply(apply) => vec![&apply.left, &apply.right],
+            Op::Aggregate(aggregate) => vec![&aggregate.input],
+            Op::Sort(sort) => vec![&sort.input],
+            Op::Limit(limit) => vec![&limit.input],
+            Op::Append(inputs) => inputs.iter().collect(),
+            Op::SetOp { left, right, .. } => vec![left, right],
+            Op::With { queries, body } => {
+                queries.iter().map(|query| &query.node).chain([body]).collect()
+            }
+            Op::Recursion(recursion) => vec![&recursion.base, &recursion.step],
+            Op::Lock(lock) => vec![&lock.input],
+        }
+    }
+}

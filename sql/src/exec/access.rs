@@ -1,0 +1,539 @@
+//! Where rows come from: keys and spans of an index, page by page.
+//!
+//! A cursor is opened by evaluating the plan's key expressions once. It then answers pages of rows in the access's
+//! order. What it does not do: filters, locks, order by anything else.
+
+use crate::error::{SqlError, SqlResult};
+use crate::exec::context::ExecContext;
+use crate::exec::displaced::{self, Shown};
+use crate::exec::oltp::passes;
+use crate::exec::outcome::Row;
+use crate::exec::relational::Kept;
+use crate::exec::table_code::{IndexCode, TableCode};
+use catalog::keys::RowKeys;
+use catalog::table::ROWS_INDEX;
+use core_domain::{Key, KvResult, ReadAt, ScanOptions, Span, Value};
+use datum::{Datum, SqlType, memcmp};
+use expr::EvalContext;
+use planner::access::spans::{self, KeyValues};
+use planner::{Access, KeyRange};
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// Rows of a page that is decoded at once, and keys that are fetched at once.
+const PAGE_ROWS: usize = 1000;
+/// A page ends after this many bytes, or spans.
+const PAGE_BYTES: usize = 1 << 20;
+const PAGE_SPANS: usize = 1024;
+
+/// A row and its key.
+#[derive(Clone, Debug)]
+pub(crate) struct Found {
+    pub key: Key,
+    pub row: Row,
+    /// The key is another row's by now, or one of its unique values is.
+    is_displaced: bool,
+}
+
+impl Found {
+    pub fn new(key: Key, row: Row) -> Self {
+        Self { key, row, is_displaced: false }
+    }
+
+    /// # Errors
+    /// 40001 for a displaced row: the lock would be another row's.
+    pub fn key_to_lock(&self) -> KvResult<Key> {
+        match self.is_displaced {
+            true => Err(displaced::changed(&self.key)),
+            false => Ok(self.key.clone()),
+        }
+    }
+}
+
+/// A row that is found and not yet decoded.
+pub(crate) struct Hit {
+    key: Key,
+    body: Body,
+    is_displaced: bool,
+}
+
+enum Body {
+    Row(Value),
+    /// The entry of a covering index.
+    Entry(Key),
+}
+
+impl Hit {
+    fn stored(key: Key, value: Value) -> Self {
+        Self { key, body: Body::Row(value), is_displaced: false }
+    }
+
+    /// The stored row, unless only an index entry was read.
+    pub fn into_value(self) -> Option<Value> {
+        match self.body {
+            Body::Row(value) => Some(value),
+            Body::Entry(_) => None,
+        }
+    }
+}
+
+pub(crate) struct Cursor {
+    code: Arc<TableCode>,
+    read_at: ReadAt,
+    /// The secondary index that is read, by its position in `code.indexes`.
+    index: Option<usize>,
+    source: Source,
+    reverse: bool,
+    covering: bool,
+    /// What was asked of a secondary index, ascending.
+    asked: Vec<Span>,
+    /// Calls to the store so far, and the entries and rows that they returned.
+    pub requests: u64,
+    pub keys_read: u64,
+}
+
+/// In the order of reading.
+enum Source {
+    /// Whole keys of the index.
+    Points(VecDeque<Key>),
+    Spans(VecDeque<Span>),
+    /// The branches of a union, until they have been read.
+    Branches(Vec<Cursor>),
+    /// The keys that those have found, and the displaced rows among theirs.
+    Merged {
+        keys: VecDeque<Key>,
+        displaced: Vec<Hit>,
+        _kept: Kept,
+    },
+}
+
+impl Cursor {
+    /// `access` must not be `Values`.
+    pub fn open(
+        access: &Access,
+        code: &Arc<TableCode>,
+        ctx: &ExecContext,
+        read_at: ReadAt,
+    ) -> SqlResult<Self> {
+        let mut cursor = Self::for_rows(access, code, [&[][..]].into_iter(), &ctx.eval(), read_at)?;
+        if cursor.index.is_some() {
+            cursor.asked = match &cursor.source {
+                Source::Points(keys) => keys.iter().cloned().map(Span::point).collect(),
+                Source::Spans(spans) => spans.iter().cloned().collect(),
+                Source::Branches(_) | Source::Merged { .. } => Vec::new(),
+            };
+            spans::merge(&mut cursor.asked);
+        }
+        Ok(cursor)
+    }
+
+    /// The rows that `access` finds for any of the left rows of a lookup join, each once.
+    pub fn for_rows<'r>(
+        access: &Access,
+        code: &Arc<TableCode>,
+        rows: impl Iterator<Item = &'r [Datum]> + Clone,
+        eval: &EvalContext<'_>,
+        read_at: ReadAt,
+    ) -> SqlResult<Self> {
+        let source = match access {
+            Access::Values(_) => {
+                return Err(SqlError::internal("rows of VALUES are not read from a table"));
+            }
+            Access::PkGet { key } => {
+                let keys = code.row_keys.keys();
+                let found =
+                    rows.filter_map(|row| KeyValues { keys, row, eval }.key(key).transpose());
+                Source::Points(in_order(found.collect::<Result<_, _>>()?, false))
+            }
+            Access::Index { range, covering } => {
+                let cursor = Self::of_range(range, code, rows, eval, read_at)?;
+                return Ok(Self { covering: *covering, ..cursor });
+            }
+            Access::Union(ranges) => {
+                let branch = |range| Self::of_range(range, code, rows.clone(), eval, read_at);
+                Source::Branches(ranges.iter().map(branch).collect::<SqlResult<_>>()?)
+            }
+        };
+        Ok(Self::new(code, None, source, read_at))
+    }
+
+    fn of_range<'r>(
+        range: &KeyRange,
+        code: &Arc<TableCode>,
+        mut rows: impl Iterator<Item = &'r [Datum]>,
+        eval: &EvalContext<'_>,
+        read_at: ReadAt,
+    ) -> SqlResult<Self> {
+        let index = (range.index != ROWS_INDEX).then(|| position(code, range.index)).transpose()?;
+        let keys = index.map_or(code.row_keys.keys(), |at| &code.indexes[at].keys);
+        let source = if range.is_unique {
+            let mut points = Vec::new();
+            rows.try_for_each(|row| KeyValues { keys, row, eval }.points(range, &mut points))?;
+            Source::Points(in_order(points, range.reverse))
+        } else {
+            let mut found = Vec::new();
+            rows.try_for_each(|row| KeyValues { keys, row, eval }.spans(range, &mut found))?;
+            spans::merge(&mut found);
+            if range.reverse {
+                found.reverse();
+            }
+            Source::Spans(found.into())
+        };
+        Ok(Self { reverse: range.reverse, ..Self::new(code, index, source, read_at) })
+    }
+
+    fn new(code: &Arc<TableCode>, index: Option<usize>, source: Source, read_at: ReadAt) -> Self {
+        let (code, asked) = (code.clone(), Vec::new());
+        Self {
+            code,
+            read_at,
+            index,
+            source,
+            reverse: false,
+            covering: false,
+            asked,
+            requests: 0,
+            keys_read: 0,
+        }
+    }
+
+    /// Entries of `index` whose leading columns equal `values`, none of them NULL.
+    pub fn by_index_prefix(
+        code: &Arc<TableCode>,
+        index: usize,
+        values: &[Datum],
+        read_at: ReadAt,
+    ) -> SqlResult<Self> {
+        let span = code.indexes[index].keys.span(values, None)?;
+        Ok(Self::new(code, Some(index), Source::Spans([span].into()), read_at))
+    }
+
+    /// Rows whose leading key columns equal `values`; all rows if there are none.
+    pub fn by_key_prefix(
+        code: &Arc<TableCode>,
+        values: &[Datum],
+        read_at: ReadAt,
+    ) -> SqlResult<Self> {
+        let span = code.row_keys.keys().span(values, None)?;
+        Ok(Self::new(code, None, Source::Spans([span].into()), read_at))
+    }
+
+    /// What is left is read so.
+    pub fn go_on_at(&mut self, read_at: ReadAt) {
+        self.read_at = read_at;
+        // An entry does not tell whether its row has been written since.
+        self.covering = false;
+        if let Source::Branches(branches) = &mut self.source {
+            branches.iter_mut().for_each(|branch| branch.go_on_at(read_at));
+        }
+    }
+
+    /// Whether the access would find this row (all columns) under this key: asked of the newest
+    /// version of a row that an index has found.
+    pub fn admits(&self, key: &Key, row: &[Datum]) -> SqlResult<bool> {
+        let Some(index) = self.index else { return Ok(true) };
+        let entry = self.code.indexes[index].keys.entry(row, key)?.key;
+        let after = self.asked.partition_point(|span| span.start <= entry);
+        Ok(self.asked[..after].last().is_some_and(|span| span.contains(&entry)))
+    }
+
+    /// Whether a unique value may stand for two of its rows.
+    pub fn may_meet_displaced(&self, ctx: &ExecContext) -> bool {
+        match &self.source {
+            Source::Points(keys) => keys.iter().any(|key| self.is_displaced(ctx, key)),
+            Source::Spans(spans) => {
+                spans.iter().any(|span| ctx.displaced_in(span, self.read_at).is_some())
+            }
+            Source::Branches(branches) => {
+                branches.iter().any(|branch| branch.may_meet_displaced(ctx))
+            }
+            Source::Merged { displaced, .. } => !displaced.is_empty(),
+        }
+    }
+
+    fn is_displaced(&self, ctx: &ExecContext, key: &Key) -> bool {
+        self.read_at == ReadAt::Snapshot && ctx.is_displaced(key)
+    }
+
+    pub fn is_at_end(&self) -> bool {
+        match &self.source {
+            Source::Points(keys) => keys.is_empty(),
+            Source::Spans(spans) => spans.is_empty(),
+            Source::Branches(_) => false,
+            Source::Merged { keys, displaced, .. } => keys.is_empty() && displaced.is_empty(),
+        }
+    }
+
+    /// The next page with the `wanted` ordinals decoded; `None` at the end. `rows_hint` is how many are needed at
+    /// least, if that is known; pages may be empty.
+    pub async fn next(
+        &mut self,
+        ctx: &ExecContext,
+        wanted: &[usize],
+        rows_hint: usize,
+    ) -> SqlResult<Option<Vec<Found>>> {
+        let Some(hits) = self.hits(ctx, rows_hint.min(PAGE_ROWS)).await? else { return Ok(None) };
+        let found = |hit: Hit| {
+            let mut row = vec![Datum::Null; self.code.width()];
+            self.decode(&hit, wanted, &mut row)?;
+            Ok(Found { key: hit.key, row, is_displaced: hit.is_displaced })
+        };
+        hits.into_iter().map(found).collect::<SqlResult<_>>().map(Some)
+    }
+
+    /// Puts the columns `ordinals` of a hit into their places in `row`. The table's width stands for the hidden row id.
+    pub fn decode(&self, hit: &Hit, ordinals: &[usize], row: &mut [Datum]) -> SqlResult<()> {
+        let code = &self.code;
+        let ordinals = match ordinals {
+            [] => return Ok(()),
+            [columns @ .., last] if *last == code.width() => {
+                row[*last] = memcmp::decode(
+                    &SqlType::Int8.into(),
+                    false,
+                    false,
+                    &mut RowKeys::suffix(&hit.key),
+                )?;
+                columns
+            }
+            columns => columns,
+        };
+        match (&hit.body, self.index) {
+            (Body::Row(value), _) => {
+                let view = code.view(value)?;
+                for ordinal in ordinals {
+                    row[*ordinal] = code.column(&view, *ordinal)?;
+                }
+            }
+            (Body::Entry(entry), index) => {
+                let index = index.map(|at| (&code.indexes[at].keys, entry));
+                for (keys, key) in index.into_iter().chain([(code.row_keys.keys(), &hit.key)]) {
+                    if keys.ordinals().any(|ordinal| ordinals.contains(&ordinal)) {
+                        keys.ordinals()
+                            .zip(keys.decode(key)?)
+                            .for_each(|(at, value)| row[at] = value);
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The next page of about `rows_max` rows at most, undecoded; `None` at the end. Pages may be empty.
+    pub async fn hits(
+        &mut self,
+        ctx: &ExecContext,
+        rows_max: usize,
+    ) -> SqlResult<Option<Vec<Hit>>> {
+        if let Source::Branches(branches) = &mut self.source {
+            let branches = std::mem::take(branches);
+            Box::pin(self.merge(ctx, branches)).await?;
+        }
+        if self.is_at_end() {
+            return Ok(None);
+        }
+        if matches!(self.source, Source::Points(_)) && self.may_meet_displaced(ctx) {
+            // A key may stand for two rows, which only a scan shows.
+            let Source::Points(keys) = &mut self.source else { return Ok(None) };
+            self.source = Source::Spans(keys.drain(..).map(Span::point).collect());
+        }
+        let page = |keys: &mut VecDeque<Key>| keys.drain(..keys.len().min(PAGE_ROWS)).collect();
+        let hits = match &mut self.source {
+            Source::Points(keys) => {
+                let keys = page(keys);
+                let entries = self.get(ctx, keys).await?;
+                self.resolve(ctx, entries).await?
+            }
+            Source::Merged { keys, displaced, .. } => {
+                let (keys, mut hits) = (page(keys), std::mem::take(displaced));
+                let rows = self.get(ctx, keys).await?;
+                hits.extend(rows.into_iter().map(|(key, value)| Hit::stored(key, value)));
+                hits
+            }
+            Source::Spans(_) | Source::Branches(_) => self.scan(ctx, rows_max).await?,
+        };
+        Ok(Some(hits))
+    }
+
+    /// Reads the branches of a union, and keeps the keys of their rows.
+    async fn merge(&mut self, ctx: &ExecContext, branches: Vec<Cursor>) -> SqlResult<()> {
+        let (mut keys, mut displaced, kept) = (Vec::new(), Vec::<Hit>::new(), Kept::new());
+        for mut branch in branches {
+            branch.covering = true;
+            if let (None, Source::Points(points)) = (branch.index, &branch.source)
+                && !branch.may_meet_displaced(ctx)
+            {
+                keys.extend(points.iter().cloned());
+                continue;
+            }
+            while let Some(hits) = branch.hits(ctx, PAGE_ROWS).await? {
+                ctx.check_cancel()?;
+                kept.bytes(hits.iter().map(|hit| size_of::<Key>() + hit.key.len()).sum())?;
+                for hit in hits {
+                    if !hit.is_displaced {
+                        keys.push(Key::from(hit.key.as_slice().to_vec()));
+                    } else if !displaced.iter().any(|known| known.key == hit.key) {
+                        displaced.push(hit);
+                    }
+                }
+            }
+            self.requests += branch.requests;
+            self.keys_read += branch.keys_read;
+        }
+        self.source = Source::Merged { keys: in_order(keys, false), displaced, _kept: kept };
+        Ok(())
+    }
+
+    async fn scan(&mut self, ctx: &ExecContext, rows_max: usize) -> SqlResult<Vec<Hit>> {
+        let fetches = self.index.is_some() && !self.covering;
+        let rows_max = if fetches { rows_max.clamp(1, PAGE_ROWS) } else { rows_max.max(1) };
+        let (mut entries, mut bytes) = (Vec::new(), 0);
+        for _ in 0..PAGE_SPANS {
+            let Source::Spans(spans) = &mut self.source else { break };
+            let is_full = entries.len() >= rows_max || bytes >= PAGE_BYTES;
+            let Some(span) = spans.front().filter(|_| !is_full) else { break };
+            let (read_at, reverse) = (self.read_at, self.reverse);
+            let options = ScanOptions {
+                read_at,
+                reverse,
+                rows_max: rows_max - entries.len(),
+                bytes_max: PAGE_BYTES,
+            };
+            self.requests += 1;
+            if let Some(displaced) = ctx.displaced_in(span, read_at) {
+                if !entries.is_empty() {
+                    break;
+                }
+                let (shown, rest) = Box::pin(displaced.scan(&*ctx.txn, span, options)).await?;
+                advance(spans, rest);
+                return Box::pin(self.resolve_shown(ctx, shown)).await;
+            }
+            let mut page = ctx.txn.scan(span, options).await?;
+            let is_cut = page.rest.is_some();
+            advance(spans, page.rest);
+            self.keys_read += page.rows.len() as u64;
+            if entries.is_empty() && (is_cut || spans.is_empty()) {
+                return self.resolve(ctx, page.rows).await;
+            }
+            bytes += page.rows.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
+            entries.append(&mut page.rows);
+        }
+        self.resolve(ctx, entries).await
+    }
+
+    /// Those of `keys` that exist, with their values.
+    async fn get(&mut self, ctx: &ExecContext, keys: Vec<Key>) -> SqlResult<Vec<(Key, Value)>> {
+        let values = match keys.as_slice() {
+            [] => return Ok(Vec::new()),
+            [key] => vec![ctx.txn.get(key, self.read_at).await?],
+            _ => ctx.txn.multi_get(&keys, self.read_at).await?,
+        };
+        let found = keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?)));
+        let found: Vec<(Key, Value)> = found.collect();
+        self.requests += 1;
+        self.keys_read += found.len() as u64;
+        Ok(found)
+    }
+
+    /// The rows that entries of the index stand for.
+    async fn resolve(
+        &mut self,
+        ctx: &ExecContext,
+        entries: Vec<(Key, Value)>,
+    ) -> SqlResult<Vec<Hit>> {
+        let stored = |(key, value)| Hit::stored(key, value);
+        let Some(index) = self.index else { return Ok(entries.into_iter().map(stored).collect()) };
+        if ctx.txn.sees_hints() {
+            return Box::pin(self.fetch_current(ctx, index, entries)).await;
+        }
+        let keys = &self.code.indexes[index].keys;
+        if self.covering {
+            let covered = |(entry, value): (Key, Value)| {
+                Ok(Hit {
+                    key: keys.row_key(&entry, &value)?,
+                    body: Body::Entry(entry),
+                    is_displaced: false,
+                })
+            };
+            return entries.into_iter().map(covered).collect();
+        }
+        let row_keys = entries.iter().map(|(entry, value)| keys.row_key(entry, value));
+        let row_keys = row_keys.collect::<Result<Vec<Key>, _>>()?;
+        Ok(self.get(ctx, row_keys).await?.into_iter().map(stored).collect())
+    }
+
+    /// The same, where some are displaced rows.
+    async fn resolve_shown(
+        &mut self,
+        ctx: &ExecContext,
+        page: Vec<(Key, Shown)>,
+    ) -> SqlResult<Vec<Hit>> {
+        let (mut hits, mut entries) = (Vec::with_capacity(page.len()), Vec::new());
+        for (key, shown) in page {
+            match shown {
+                Shown::Stored(value) => entries.push((key, value)),
+                Shown::Displaced(old) => {
+                    hits.extend(self.resolve(ctx, std::mem::take(&mut entries)).await?);
+                    hits.push(Hit { is_displaced: true, ..Hit::stored(old.key, old.value) });
+                }
+            }
+        }
+        hits.extend(self.resolve(ctx, entries).await?);
+        Ok(hits)
+    }
+
+    /// Only rows whose own entry led to them: under provisional writes there are entries of older rows.
+    async fn fetch_current(
+        &self,
+        ctx: &ExecContext,
+        index: usize,
+        entries: Vec<(Key, Value)>,
+    ) -> SqlResult<Vec<Hit>> {
+        let IndexCode { keys: index, predicate, .. } = &self.code.indexes[index];
+        let mut hits = Vec::new();
+        for (entry, value) in entries {
+            let key = index.row_key(&entry, &value)?;
+            let Some(stored) = ctx.txn.get(&key, self.read_at).await? else { continue };
+            let row = self.code.decode_all(&stored)?;
+            let is_in = passes(predicate.as_ref(), &row, &ctx.eval())?;
+            if is_in && index.entry(&row, &key)?.key == entry {
+                hits.push(Hit::stored(key, stored));
+            }
+        }
+        Ok(hits)
+    }
+}
+
+/// Each key once and in the index's order, in which they may also be locked.
+fn in_order(mut keys: Vec<Key>, reverse: bool) -> VecDeque<Key> {
+    keys.sort_unstable();
+    keys.dedup();
+    if reverse {
+        keys.reverse();
+    }
+    keys.into()
+}
+
+/// Replaces the first span by what is left of it.
+fn advance(spans: &mut VecDeque<Span>, rest: Option<Span>) {
+    spans.pop_front();
+    if let Some(rest) = rest {
+        spans.push_front(rest);
+    }
+}
+
+fn position(code: &TableCode, id: catalog::IndexId) -> SqlResult<usize> {
+    code.indexes
+        .iter()
+        .position(|index| index.index.id == id)
+        .ok_or_else(|| SqlError::internal(format!("no index {id}")))
+}
+
+/// The row key that a plan pins, if it pins one: what an UPDATE locks without reading first.
+pub(crate) fn pinned_key(
+    access: &Access,
+    code: &TableCode,
+    eval: &EvalContext<'_>,
+) -> SqlResult<Option<Key>> {
+    let Access::PkGet { key } = access else { return Ok(None) };
+    Ok(KeyValues { keys: code.row_keys.keys(), row: &[], eval }.key(key)?)
+}

@@ -1,0 +1,159 @@
+//! EXPLAIN: a statement's plan in PostgreSQL's shape, and with ANALYZE what each node did.
+//!
+//! ```text
+//! statement.rs  finds the physical plans of a statement, and describes what is outside them
+//! operators.rs  describes a physical plan as a tree of `Entry`
+//! scans.rs      reads of tables, with their index conditions
+//! joins.rs      joins and subqueries
+//! calls.rs      the text of aggregate calls, window calls and sort keys
+//! entry.rs      `Entry`: one node of the output, in no particular format
+//! output.rs     the TEXT and JSON formats
+//! ```
+//!
+//! Operators that PostgreSQL does not have as nodes (Filter, Project, Apply, With) are folded into
+//! the node below them. `docs/explain.md` describes the output.
+
+mod calls;
+mod entry;
+mod joins;
+mod operators;
+mod output;
+mod scans;
+mod statement;
+
+use crate::error::{SqlError, SqlResult};
+use crate::exec::context::ExecContext;
+use crate::exec::dispatch::{Produced, run_rows, with_values};
+use crate::exec::rows::profile::{Actual, Profile};
+use crate::exec::write::provisional::takes_hints;
+use core_domain::{ConsistencyLevel, Guarantee, Key, NodeId, Span};
+use operators::Describer;
+use output::Report;
+use planner::{ExplainFormat, ExplainOptions, ExplainPlan, Plan, Planned, RelationUse, Tag};
+use statement::Part;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// Returns the lines of the TEXT format, or the one document of the JSON format.
+///
+/// `uses`: the relations that the explained statement names.
+pub(crate) async fn execute(
+    plan: &ExplainPlan,
+    uses: &[RelationUse],
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<Vec<String>> {
+    let options = plan.options;
+    if matches!(options.format, ExplainFormat::Yaml | ExplainFormat::Xml) {
+        return Err(SqlError::unsupported("EXPLAIN in a format other than TEXT or JSON"));
+    }
+    let planned = match &plan.plan.plan {
+        Plan::DeclareCursor(cursor) => &cursor.query,
+        _ => &plan.plan,
+    };
+    let asked = ctx.host.effective().consistency;
+    let report = if options.analyze {
+        analyze(planned, options, asked, ctx).await?
+    } else {
+        let guarantee = planned_guarantee(planned, uses, asked, ctx).await?;
+        let start = Instant::now();
+        let part = Part::of(&planned.plan, ctx)?;
+        let planning = start.elapsed();
+        let root = Describer::new(ctx, None, options.verbose).part(&part)?;
+        Report { root, guarantee, planning, execution: None }
+    };
+    Ok(match options.format {
+        ExplainFormat::Json => vec![output::json(&report, options)],
+        _ => output::text(&report, options),
+    })
+}
+
+/// Runs the statement with a profile, and discards its rows.
+async fn analyze(
+    planned: &Planned,
+    options: ExplainOptions,
+    asked: ConsistencyLevel,
+    ctx: &ExecContext,
+) -> SqlResult<Report> {
+    let profile = Arc::new(Profile::default());
+    let mut ctx = Arc::new(ctx.profiled(profile.clone()));
+    let start = Instant::now();
+    let mut planning = Duration::ZERO;
+
+    // The body is planned for the values of the subqueries that come first, so these run before.
+    let mut body = &planned.plan;
+    let mut values = None;
+    if let Plan::WithValues { first, queries, body: rest } = body {
+        values = Some((*first, Part::all(queries, &ctx)?));
+        planning += start.elapsed();
+        ctx = with_values(*first, queries, &ctx).await?;
+        body = &**rest;
+    }
+    let planning_start = Instant::now();
+    let mut part = Part::of(body, &ctx)?;
+    planning += planning_start.elapsed();
+    if let Some((first, queries)) = values {
+        part = Part::WithValues { first, queries, body: Box::new(part) };
+    }
+
+    let whole = run(body, planned.tag, &ctx).await?;
+    let execution = Some(start.elapsed().saturating_sub(planning));
+    let mut root = Describer::new(&ctx, Some(&*profile), options.verbose).part(&part)?;
+    root.measure_as_statement(whole);
+    Ok(Report { root, guarantee: Guarantee { asked, ..ctx.txn.guarantee() }, planning, execution })
+}
+
+/// Counts the rows that `plan` returns or changes.
+async fn run(plan: &Plan, tag: Tag, ctx: &Arc<ExecContext>) -> SqlResult<Actual> {
+    let start = Instant::now();
+    let mut startup = None;
+    let rows = match run_rows(plan, tag, ctx).await? {
+        Produced::Stream(mut rows) => {
+            let mut count = 0;
+            while let Some(batch) = rows.next(10_000).await? {
+                startup.get_or_insert_with(|| start.elapsed());
+                count += batch.len() as u64;
+            }
+            count
+        }
+        Produced::Written(written) => written.count,
+    };
+    let total = start.elapsed();
+    Ok(Actual { loops: 1, rows, startup: startup.unwrap_or(total), total, ..Actual::default() })
+}
+
+/// The receipt as it will be, with the nodes that hold the rows.
+async fn planned_guarantee(
+    planned: &Planned,
+    uses: &[RelationUse],
+    asked: ConsistencyLevel,
+    ctx: &ExecContext,
+) -> SqlResult<Guarantee> {
+    let mut guarantee = Guarantee { asked, ..ctx.txn.guarantee() };
+    let is_provisional = asked == ConsistencyLevel::Eventual && takes_hints(planned, &ctx.catalog)?;
+    if planned.plan.writes() && !is_provisional {
+        guarantee.served = ConsistencyLevel::Strong;
+        guarantee.staleness = Duration::ZERO;
+        guarantee.replicas.clear();
+    }
+    let tables = uses.iter().filter_map(|used| ctx.catalog.table(used.relation));
+    let spans: Vec<Span> = tables.map(|table| Span::prefix(Key::table_prefix(table.id))).collect();
+    let here = ctx.host.node();
+    let ranges = match guarantee.served {
+        ConsistencyLevel::Strong => ctx.host.all_ranges().await,
+        ConsistencyLevel::Causal | ConsistencyLevel::Eventual => ctx.host.local_ranges(),
+    };
+    for range in ranges {
+        let node = match guarantee.served {
+            ConsistencyLevel::Strong => range.leader.map(NodeId),
+            // It has a replica here.
+            ConsistencyLevel::Causal | ConsistencyLevel::Eventual => Some(here),
+        };
+        if let Some(node) = node
+            && spans.iter().any(|span| span.overlaps(&range.span))
+            && !guarantee.replicas.contains(&node)
+        {
+            guarantee.replicas.push(node);
+        }
+    }
+    Ok(guarantee)
+}

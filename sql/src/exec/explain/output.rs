@@ -1,0 +1,290 @@
+//! The TEXT and JSON formats, laid out as PostgreSQL's.
+
+use super::entry::{Child, Entry, Run, Value, conjunction, with_stack};
+use core_domain::Guarantee;
+use planner::ExplainOptions;
+use std::time::Duration;
+
+/// Lines are indented no further, or the output would grow with the square of the plan's depth.
+const INDENT_MAX: usize = 600;
+
+pub(super) struct Report {
+    pub root: Entry,
+    pub guarantee: Guarantee,
+    pub planning: Duration,
+    /// `None` without ANALYZE.
+    pub execution: Option<Duration>,
+}
+
+pub(super) fn text(report: &Report, options: ExplainOptions) -> Vec<String> {
+    let mut lines = Vec::new();
+    text_entry(&report.root, None, options, &mut lines);
+    lines.push(format!("Guarantee: {}", report.guarantee));
+    for (name, time) in summary(report, options) {
+        lines.push(format!("{name}: {time} ms"));
+    }
+    lines
+}
+
+pub(super) fn json(report: &Report, options: ExplainOptions) -> String {
+    let mut json = Json::default();
+    json.open(None, '[');
+    json.open(None, '{');
+    json.open(Some("Plan"), '{');
+    json_entry(&report.root, None, options, &mut json);
+    json.close('}');
+    json.string("Guarantee", &report.guarantee.to_string());
+    for (name, time) in summary(report, options) {
+        json.raw(name, &time);
+    }
+    json.close('}');
+    json.close(']');
+    json.out
+}
+
+/// `arrow`: the column of the `->` before the title; `None` for the root.
+fn text_entry(
+    entry: &Entry,
+    arrow: Option<usize>,
+    options: ExplainOptions,
+    lines: &mut Vec<String>,
+) {
+    let heading = heading(entry, options);
+    lines.push(match arrow {
+        Some(column) => format!("{}->  {heading}", blanks(column)),
+        None => heading,
+    });
+    let column = arrow.map_or(2, |column| column + 6);
+    let mut line = |name: &str, text: &str| lines.push(format!("{}{name}: {text}", blanks(column)));
+    if !entry.output.is_empty() {
+        line("Output", &entry.output.join(", "));
+    }
+    for (name, value) in &entry.details {
+        match value {
+            Value::Text(text) => line(name, text),
+            Value::List(items) => line(name, &items.join(", ")),
+        }
+    }
+    if let Some(filter) = conjunction(&entry.filters) {
+        line("Filter", &filter);
+    }
+    if let Some(removed) = removed_per_loop(entry).filter(|_| entry.removed > 0) {
+        line("Rows Removed by Filter", &removed);
+    }
+    if let Some(reads) = entry.reads {
+        line("Store", &format!("keys={} requests={}", reads.keys, reads.requests));
+    }
+    for child in children(entry) {
+        let mut column = column;
+        if let Some(name) = &child.name {
+            lines.push(format!("{}{name}", blanks(column)));
+            column += 2;
+        }
+        with_stack(|| text_entry(&child.entry, Some(column), options, lines));
+    }
+}
+
+fn heading(entry: &Entry, options: ExplainOptions) -> String {
+    let mut text = entry.title.clone();
+    if let Some(estimate) = entry.estimate.filter(|_| options.costs != Some(false)) {
+        text.push_str(&format!(
+            "  (cost={}..{} rows={} width={})",
+            cost(estimate.startup),
+            cost(estimate.total),
+            estimated_rows(estimate.rows),
+            entry.width
+        ));
+    }
+    match entry.run {
+        Run::Unmeasured => {}
+        Run::Never => text.push_str(" (never executed)"),
+        Run::Measured(actual) => {
+            let loops = actual.loops;
+            text.push_str(" (actual ");
+            if options.timing != Some(false) {
+                let (startup, total) = (millis(actual.startup, loops), millis(actual.total, loops));
+                text.push_str(&format!("time={startup}..{total} "));
+            }
+            text.push_str(&format!("rows={} loops={loops})", per_loop(actual.rows, loops)));
+        }
+    }
+    text
+}
+
+/// Writes the members of the object for `entry`. `place`: how its parent holds it.
+fn json_entry(entry: &Entry, place: Option<&Child>, options: ExplainOptions, json: &mut Json) {
+    json.string("Node Type", entry.node_type);
+    if let Some(place) = place {
+        json.string("Parent Relationship", &format!("{:?}", place.relationship));
+        if let Some(name) = &place.name {
+            json.string("Subplan Name", name);
+        }
+    }
+    for (name, value) in &entry.identity {
+        json.string(name, value);
+    }
+    json_figures(entry, options, json);
+    if !entry.output.is_empty() {
+        json.strings("Output", &entry.output);
+    }
+    for (name, value) in &entry.details {
+        match value {
+            Value::Text(text) => json.string(name, text),
+            Value::List(items) => json.strings(name, items),
+        }
+    }
+    if let Some(filter) = conjunction(&entry.filters) {
+        json.string("Filter", &filter);
+    }
+    if let Some(removed) = removed_per_loop(entry) {
+        json.raw("Rows Removed by Filter", &removed);
+    }
+    if let Some(reads) = entry.reads {
+        json.raw("Store Keys", &reads.keys.to_string());
+        json.raw("Store Requests", &reads.requests.to_string());
+    }
+    if !entry.children.is_empty() {
+        json.open(Some("Plans"), '[');
+        for child in children(entry) {
+            json.open(None, '{');
+            with_stack(|| json_entry(&child.entry, Some(child), options, json));
+            json.close('}');
+        }
+        json.close(']');
+    }
+}
+
+fn json_figures(entry: &Entry, options: ExplainOptions, json: &mut Json) {
+    if let Some(estimate) = entry.estimate.filter(|_| options.costs != Some(false)) {
+        json.raw("Startup Cost", &cost(estimate.startup));
+        json.raw("Total Cost", &cost(estimate.total));
+        json.raw("Plan Rows", &estimated_rows(estimate.rows));
+        json.raw("Plan Width", &entry.width.to_string());
+    }
+    let actual = match entry.run {
+        Run::Unmeasured => return,
+        Run::Never => Default::default(),
+        Run::Measured(actual) => actual,
+    };
+    if options.timing != Some(false) {
+        json.raw("Actual Startup Time", &millis(actual.startup, actual.loops));
+        json.raw("Actual Total Time", &millis(actual.total, actual.loops));
+    }
+    json.raw("Actual Rows", &per_loop(actual.rows, actual.loops));
+    json.raw("Actual Loops", &actual.loops.to_string());
+}
+
+/// Writes a document whose members keep their order, one on a line.
+#[derive(Default)]
+struct Json {
+    out: String,
+    depth: usize,
+    /// Whether the innermost open object or array has a member.
+    has_member: bool,
+}
+
+impl Json {
+    fn open(&mut self, name: Option<&str>, bracket: char) {
+        self.member(name);
+        self.out.push(bracket);
+        self.depth += 1;
+        self.has_member = false;
+    }
+
+    fn close(&mut self, bracket: char) {
+        self.depth -= 1;
+        self.new_line();
+        self.out.push(bracket);
+        self.has_member = true;
+    }
+
+    fn raw(&mut self, name: &str, value: &str) {
+        self.member(Some(name));
+        self.out.push_str(value);
+    }
+
+    fn string(&mut self, name: &str, value: &str) {
+        self.member(Some(name));
+        datum::json::escape(value, &mut self.out);
+    }
+
+    fn strings<S: AsRef<str>>(&mut self, name: &str, values: &[S]) {
+        self.raw(name, "[");
+        for (at, value) in values.iter().enumerate() {
+            if at > 0 {
+                self.out.push_str(", ");
+            }
+            datum::json::escape(value.as_ref(), &mut self.out);
+        }
+        self.out.push(']');
+    }
+
+    fn member(&mut self, name: Option<&str>) {
+        if self.has_member {
+            self.out.push(',');
+        }
+        if self.depth > 0 {
+            self.new_line();
+        }
+        if let Some(name) = name {
+            datum::json::escape(name, &mut self.out);
+            self.out.push_str(": ");
+        }
+        self.has_member = true;
+    }
+
+    fn new_line(&mut self) {
+        self.out.push('\n');
+        self.out.push_str(&blanks(2 * self.depth));
+    }
+}
+
+fn summary(report: &Report, options: ExplainOptions) -> Vec<(&'static str, String)> {
+    let mut times = Vec::new();
+    if options.summary.unwrap_or(options.analyze) {
+        times.push(("Planning Time", millis(report.planning, 1)));
+        times.extend(report.execution.map(|time| ("Execution Time", millis(time, 1))));
+    }
+    times
+}
+
+fn children(entry: &Entry) -> Vec<&Child> {
+    let mut children: Vec<&Child> = entry.children.iter().collect();
+    children.sort_by_key(|child| child.relationship);
+    children
+}
+
+fn removed_per_loop(entry: &Entry) -> Option<String> {
+    match entry.run {
+        Run::Measured(actual) if !entry.filters.is_empty() => {
+            Some(per_loop(entry.removed, actual.loops))
+        }
+        _ => None,
+    }
+}
+
+fn per_loop(count: u64, loops: u64) -> String {
+    ((count + loops / 2) / loops.max(1)).to_string()
+}
+
+fn millis(time: Duration, loops: u64) -> String {
+    format!("{:.3}", time.as_secs_f64() * 1000.0 / loops.max(1) as f64)
+}
+
+fn cost(value: f64) -> String {
+    format!("{:.2}", finite(value))
+}
+
+/// As in PostgreSQL, only a node that is known to be empty shows no rows.
+fn estimated_rows(rows: f64) -> String {
+    format!("{:.0}", if rows > 0.0 { finite(rows).max(1.0) } else { 0.0 })
+}
+
+/// The estimate of a product of many tables can overflow, and JSON has no infinity.
+fn finite(value: f64) -> f64 {
+    if value < 1e100 { value } else { 1e100 }
+}
+
+fn blanks(count: usize) -> String {
+    " ".repeat(count.min(INDENT_MAX))
+}

@@ -1,0 +1,36 @@
+//! What an operator runs with. It is passed to every call, since a cursor outlives the statement that began it.
+
+use super::to_lock::Unfetched;
+use super::with::Frame;
+use crate::exec::context::ExecContext;
+use datum::Datum;
+use expr::OwnedContext;
+use std::sync::Arc;
+
+#[derive(Clone)]
+pub(crate) struct QueryContext {
+    pub exec: Arc<ExecContext>,
+    /// Its `subqueries` are the correlation variables of the nearest Apply.
+    pub eval: OwnedContext,
+    /// The innermost of the WITH queries that can be read.
+    pub(super) with: Option<Arc<Frame>>,
+    /// In a cursor FOR UPDATE.
+    pub(super) cursor: Option<Arc<Unfetched>>,
+}
+
+impl QueryContext {
+    pub fn new(exec: Arc<ExecContext>) -> Self {
+        Self { eval: exec.owned_eval(), exec, with: None, cursor: None }
+    }
+
+    /// For a subquery with these correlation variables.
+    pub(super) fn bound(&self, values: Arc<[Datum]>) -> Self {
+        let mut own = self.clone();
+        own.eval.subqueries = values;
+        own
+    }
+
+    pub(super) fn within(&self, with: Option<Arc<Frame>>) -> Self {
+        Self { with, ..self.clone() }
+    }
+}

@@ -1,0 +1,253 @@
+//! Rows that come from no table: VALUES, system relations, and set-returning functions in the select list and in FROM.
+
+use super::context::QueryContext;
+use super::keys::values;
+use super::operator::{BATCH_ROWS, Batch, Input, Operator};
+use crate::error::SqlResult;
+use crate::exec::oltp::project;
+use crate::exec::outcome::Row;
+use crate::exec::relational::{Kept, row_bytes};
+use async_trait::async_trait;
+use datum::{Datum, SqlType};
+use expr::{Expr, Integers};
+use planner::plan::{
+    ProjectItem, SetCall, TableFunctionCall, TableFunctionSource, VirtualTableRef,
+};
+use std::sync::Arc;
+
+/// A batch of computed rows ends after this many bytes.
+const BATCH_BYTES_MAX: usize = 4 << 20;
+
+pub(super) struct Values {
+    rows: Arc<[Vec<Expr>]>,
+    given: usize,
+}
+
+impl Values {
+    pub fn new(rows: &Arc<[Vec<Expr>]>) -> Self {
+        Self { rows: rows.clone(), given: 0 }
+    }
+}
+
+#[async_trait]
+impl Operator for Values {
+    async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        while rows.len() < wanted.min(BATCH_ROWS)
+            && bytes < BATCH_BYTES_MAX
+            && let Some(exprs) = self.rows.get(self.given)
+        {
+            let row = project(exprs, &[], &context.eval.borrow())?;
+            bytes += row_bytes(&row);
+            rows.push(row);
+            self.given += 1;
+        }
+        Ok((!rows.is_empty()).then_some(rows))
+    }
+}
+
+pub(super) struct Virtual {
+    /// `None` once it is read.
+    table: Option<VirtualTableRef>,
+    columns: Arc<[usize]>,
+}
+
+impl Virtual {
+    pub fn new(table: VirtualTableRef, columns: &Arc<[usize]>) -> Self {
+        Self { table: Some(table), columns: columns.clone() }
+    }
+}
+
+#[async_trait]
+impl Operator for Virtual {
+    async fn next(&mut self, context: &QueryContext, _: usize) -> Batch {
+        let (Some(VirtualTableRef(table)), exec) = (self.table.take(), &context.exec) else {
+            return Ok(None);
+        };
+        let rows = table.rows(&exec.catalog, &exec.host.virtual_context(exec, table).await?);
+        let picked = |row: Row| self.columns.iter().map(|ordinal| row[*ordinal].clone()).collect();
+        Ok(Some(rows.into_iter().map(picked).collect()))
+    }
+}
+
+pub(super) struct Functions {
+    /// `None` once they are called.
+    functions: Option<Arc<[TableFunctionCall]>>,
+    ordinality: bool,
+    /// A lone integer `generate_series`, which need not be in memory.
+    series: Option<Integers>,
+    kept: Kept,
+}
+
+impl Functions {
+    pub fn new(functions: &Arc<[TableFunctionCall]>, ordinality: bool) -> Self {
+        Self { functions: Some(functions.clone()), ordinality, series: None, kept: Kept::new() }
+    }
+}
+
+#[async_trait]
+impl Operator for Functions {
+    async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
+        match self.functions.take().as_deref() {
+            Some([TableFunctionCall { source: TableFunctionSource::Set(call), .. }])
+                if !self.ordinality
+                    && call.function.def.name == "generate_series"
+                    && matches!(call.ty.ty, SqlType::Int4 | SqlType::Int8) =>
+            {
+                let arguments = values(&call.args, &[], context)?;
+                if !arguments.iter().any(Datum::is_null) {
+                    self.series = Some(Integers::new(&arguments, &call.ty.ty)?);
+                }
+            }
+            Some(functions) => {
+                let rows = table_function(functions, self.ordinality, context)?;
+                self.kept.rows_once(&rows)?;
+                return Ok(Some(rows));
+            }
+            None => {}
+        }
+        let numbers = self.series.iter_mut().flatten().take(wanted.min(BATCH_ROWS));
+        let rows = numbers.map(|number| Ok(vec![number?])).collect::<SqlResult<Vec<Row>>>()?;
+        Ok((!rows.is_empty()).then_some(rows))
+    }
+}
+
+pub(super) struct ProjectSet {
+    input: Input,
+    items: Arc<[ProjectItem]>,
+    pending: std::vec::IntoIter<Row>,
+    /// Counts the last batch.
+    kept: Kept,
+}
+
+impl ProjectSet {
+    pub fn new(input: Input, items: &Arc<[ProjectItem]>) -> Self {
+        Self { input, items: items.clone(), pending: Vec::new().into_iter(), kept: Kept::new() }
+    }
+}
+
+#[async_trait]
+impl Operator for ProjectSet {
+    async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
+        if self.pending.len() == 0 {
+            let Some(rows) = self.input.next(context, wanted).await? else { return Ok(None) };
+            self.pending = rows.into_iter();
+        }
+        self.kept.give_back();
+        let mut out = Vec::new();
+        while out.len() < wanted.min(BATCH_ROWS)
+            && let Some(row) = self.pending.next()
+        {
+            out.append(&mut project_set(vec![row], &self.items, context, &self.kept)?);
+        }
+        Ok(Some(out))
+    }
+}
+
+fn call(call: &SetCall, row: &[Datum], context: &QueryContext) -> SqlResult<Vec<Row>> {
+    let arguments = values(&call.args, row, context)?;
+    Ok(call.function.call_set(&arguments, &context.eval.borrow())?)
+}
+
+/// Each input row with its sets unrolled side by side; shorter sets are padded with NULL. What comes
+/// out is counted as kept.
+fn project_set(
+    rows: Vec<Row>,
+    items: &[ProjectItem],
+    context: &QueryContext,
+    kept: &Kept,
+) -> SqlResult<Vec<Row>> {
+    enum Filled {
+        Scalar(Datum),
+        Set(Vec<Row>),
+    }
+    let mut out = Vec::new();
+    for row in rows {
+        context.exec.check_cancel()?;
+        let sets = Kept::new();
+        let mut filled = Vec::with_capacity(items.len());
+        let mut longest = 0;
+        for item in items {
+            filled.push(match item {
+                ProjectItem::Scalar(expr) => {
+                    Filled::Scalar(expr.eval(&row, &context.eval.borrow())?)
+                }
+                ProjectItem::Set(set) => {
+                    let set = one_column(set, call(set, &row, context)?);
+                    sets.rows_once(&set)?;
+                    longest = longest.max(set.len());
+                    Filled::Set(set)
+                }
+            });
+        }
+        let before = out.len();
+        for index in 0..longest {
+            out.push(
+                filled
+                    .iter()
+                    .map(|item| match item {
+                        Filled::Scalar(value) => value.clone(),
+                        Filled::Set(rows) => one_value(rows.get(index)),
+                    })
+                    .collect(),
+            );
+        }
+        kept.rows_once(&out[before..])?;
+    }
+    Ok(out)
+}
+
+/// A function of several columns gives records where one value has its place.
+fn one_column(set: &SetCall, rows: Vec<Row>) -> Vec<Row> {
+    let columns = &set.function.columns;
+    if columns.len() < 2 {
+        return rows;
+    }
+    let types: Arc<[SqlType]> = columns.iter().map(|(_, ty)| ty.ty.clone()).collect();
+    let names: Arc<[Arc<str>]> = columns.iter().map(|(name, _)| name.clone()).collect();
+    let record = |row| Datum::named_record(Some(names.clone()), types.clone(), row);
+    rows.into_iter().map(|row| vec![record(row)]).collect()
+}
+
+/// A row of a set function in a place for one value.
+fn one_value(row: Option<&Row>) -> Datum {
+    row.and_then(|row| row.first()).cloned().unwrap_or_default()
+}
+
+/// Functions in FROM, side by side, padded with NULLs; with ordinality, a counter from one.
+fn table_function(
+    functions: &[TableFunctionCall],
+    ordinality: bool,
+    context: &QueryContext,
+) -> SqlResult<Vec<Row>> {
+    let sets = Kept::new();
+    let mut sources: Vec<(Vec<Row>, usize)> = Vec::new();
+    for function in functions {
+        let rows = match &function.source {
+            TableFunctionSource::Set(set) => call(set, &[], context)?,
+            TableFunctionSource::Scalar(expr) => match expr.eval(&[], &context.eval.borrow())? {
+                Datum::Record(record) if function.width != 1 => vec![record.fields.clone()],
+                Datum::Null if function.width != 1 => vec![vec![Datum::Null; function.width]],
+                value => vec![vec![value]],
+            },
+        };
+        sets.rows_once(&rows)?;
+        sources.push((rows, function.width));
+    }
+    let longest = sources.iter().map(|(rows, _)| rows.len()).max().unwrap_or(0);
+    let mut out = Vec::with_capacity(longest);
+    for index in 0..longest {
+        let mut row = Vec::new();
+        for (rows, width) in &sources {
+            match rows.get(index) {
+                Some(values) => row.extend(values.iter().cloned()),
+                None => row.extend(std::iter::repeat_n(Datum::Null, *width)),
+            }
+        }
+        if ordinality {
+            row.push(Datum::Int8(index as i64 + 1));
+        }
+        out.push(row);
+    }
+    Ok(out)
+}

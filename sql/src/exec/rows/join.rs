@@ -1,0 +1,275 @@
+//! Hash joins: one side is kept in a table, and the rows of the other look for their partners there.
+//!
+//! Without equalities all rows share one key, which makes it a nested loop.
+
+use super::context::QueryContext;
+use super::keys::{self, ENTRY_BYTES, KeyMap};
+use super::operator::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator};
+use crate::error::SqlResult;
+use crate::exec::outcome::Row;
+use crate::exec::relational::{Kept, row_bytes};
+use async_trait::async_trait;
+use datum::Datum;
+use expr::work::STEP;
+use expr::{EvalContext, Expr};
+use planner::physical::{Join, JoinMethod, JoinType};
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// The kept side of a join.
+pub(super) struct Table {
+    plan: Arc<Join>,
+    is_left: bool,
+    entries: Vec<Entry>,
+    /// The first and the last entry with each key.
+    chains: KeyMap<(usize, usize)>,
+    key: Vec<u8>,
+    /// The pair that the filter is tested on.
+    pair: Row,
+    kept: Kept,
+}
+
+struct Entry {
+    row: Row,
+    next: Option<usize>,
+    has_partner: bool,
+}
+
+/// A row of the other side, on its way along its chain.
+pub(super) struct Probe {
+    pub row: Row,
+    at: Option<usize>,
+    pub has_partner: bool,
+}
+
+impl Table {
+    pub fn new(plan: &Arc<Join>) -> Self {
+        let (plan, is_left) = (plan.clone(), plan.method == JoinMethod::HashLeft);
+        let (entries, chains, kept) = (Vec::new(), KeyMap::default(), Kept::new());
+        Self { plan, is_left, entries, chains, key: Vec::new(), pair: Row::new(), kept }
+    }
+
+    pub fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    pub fn clear(&mut self) {
+        self.entries.clear();
+        self.chains.clear();
+        self.kept.give_back();
+    }
+
+    /// Whether its rows without a partner are part of the result.
+    fn keeps_unmatched(&self) -> bool {
+        self.plan.kind == JoinType::Full
+            || (self.is_left && matches!(self.plan.kind, JoinType::Left | JoinType::Anti))
+    }
+
+    /// Computes the key of a left or right row. False if it is NULL.
+    fn compute_key(
+        &mut self,
+        row: &[Datum],
+        is_left: bool,
+        eval: &EvalContext<'_>,
+    ) -> SqlResult<bool> {
+        let exprs = self.plan.on.iter().map(|(left, right)| if is_left { left } else { right });
+        keys::of_exprs(exprs, row, eval, &mut self.key)
+    }
+
+    pub fn extend(&mut self, rows: Vec<Row>, eval: &EvalContext<'_>) -> SqlResult<()> {
+        let mut bytes = 0;
+        for row in rows {
+            let at = self.entries.len();
+            if self.compute_key(&row, self.is_left, eval)? {
+                match self.chains.get_mut(&self.key) {
+                    Some((_, last)) => self.entries[std::mem::replace(last, at)].next = Some(at),
+                    None => {
+                        self.chains.insert(self.key.clone(), (at, at));
+                        bytes += ENTRY_BYTES + self.key.len();
+                    }
+                }
+            } else if !self.keeps_unmatched() {
+                continue;
+            }
+            bytes += size_of::<Entry>() + row_bytes(&row);
+            self.entries.push(Entry { row, next: None, has_partner: false });
+        }
+        self.kept.bytes(bytes)
+    }
+
+    pub fn probe(&mut self, row: Row, eval: &EvalContext<'_>) -> SqlResult<Probe> {
+        let is_whole = !self.entries.is_empty() && self.compute_key(&row, !self.is_left, eval)?;
+        let at = is_whole.then(|| self.chains.get(&self.key)).flatten().map(|(first, _)| *first);
+        Ok(Probe { row, at, has_partner: false })
+    }
+
+    /// Adds the probe's pairs to `out` until that has `rows_max` rows. True when it has no more.
+    pub fn pairs(
+        &mut self,
+        probe: &mut Probe,
+        out: &mut Vec<Row>,
+        rows_max: usize,
+        eval: &EvalContext<'_>,
+    ) -> SqlResult<bool> {
+        let Join { kind, filter, .. } = &*self.plan;
+        let needs_one = matches!(kind, JoinType::Semi | JoinType::Anti);
+        while let Some(at) = probe.at {
+            if out.len() >= rows_max {
+                return Ok(false);
+            }
+            eval.charge(STEP)?;
+            let entry = &mut self.entries[at];
+            probe.at = entry.next;
+            if needs_one && self.is_left && entry.has_partner {
+                // Without a filter, the same probe has found all the rest of the chain.
+                probe.at = entry.next.filter(|_| filter.is_some());
+                continue;
+            }
+            let (left, right) =
+                if self.is_left { (&entry.row, &probe.row) } else { (&probe.row, &entry.row) };
+            if !passes(filter.as_ref(), left, right, &mut self.pair, eval)? {
+                continue;
+            }
+            match (kind, self.is_left) {
+                (JoinType::Semi, true) => out.push(left.clone()),
+                (JoinType::Anti, true) => {}
+                (JoinType::Semi | JoinType::Anti, false) => probe.at = None,
+                _ if filter.is_some() => out.push(std::mem::take(&mut self.pair)),
+                _ => out.push([&left[..], right].concat()),
+            }
+            (entry.has_partner, probe.has_partner) = (true, true);
+        }
+        Ok(true)
+    }
+
+    /// What a row adds to the result after all its pairs.
+    pub fn conclude(&self, probe: Probe) -> Option<Row> {
+        let Probe { mut row, has_partner, .. } = probe;
+        match (self.plan.kind, has_partner) {
+            _ if self.is_left => None,
+            (JoinType::Semi, true) | (JoinType::Anti, false) => Some(row),
+            (JoinType::Left | JoinType::Full, false) => {
+                row.resize(row.len() + self.plan.right.fields.len(), Datum::Null);
+                Some(row)
+            }
+            _ => None,
+        }
+    }
+
+    /// Of the entries in `range`, those without a partner as rows of the result.
+    fn unmatched(&mut self, range: std::ops::Range<usize>) -> Vec<Row> {
+        let (is_left, plan) = (self.is_left, &self.plan);
+        let alone = self.entries[range].iter_mut().filter(|entry| !entry.has_partner);
+        let padded = alone.map(|entry| {
+            let row = std::mem::take(&mut entry.row);
+            let nulls = |side: &planner::physical::Node| vec![Datum::Null; side.fields.len()];
+            match (plan.kind, is_left) {
+                (JoinType::Anti, _) => row,
+                (_, true) => [row, nulls(&plan.right)].concat(),
+                (_, false) => [nulls(&plan.left), row].concat(),
+            }
+        });
+        padded.collect()
+    }
+}
+
+/// Tests `filter` on [left][right], which it leaves in `pair`.
+fn passes(
+    filter: Option<&Expr>,
+    left: &[Datum],
+    right: &[Datum],
+    pair: &mut Row,
+    eval: &EvalContext<'_>,
+) -> SqlResult<bool> {
+    let Some(filter) = filter else { return Ok(true) };
+    pair.clear();
+    pair.reserve(left.len() + right.len());
+    pair.extend_from_slice(left);
+    pair.extend_from_slice(right);
+    Ok(filter.holds(pair, eval)?)
+}
+
+/// Rows that wait for their turn to probe a table.
+#[derive(Default)]
+pub(super) struct Probes {
+    pub waiting: VecDeque<Row>,
+    current: Option<Probe>,
+}
+
+impl Probes {
+    pub fn is_empty(&self) -> bool {
+        self.current.is_none() && self.waiting.is_empty()
+    }
+
+    /// The next rows of the result, about `wanted` at most.
+    pub fn run(
+        &mut self,
+        table: &mut Table,
+        wanted: usize,
+        eval: &EvalContext<'_>,
+    ) -> SqlResult<Vec<Row>> {
+        let (mut out, rows_max) = (Vec::new(), wanted.min(BATCH_ROWS));
+        while out.len() < rows_max {
+            let mut probe = match self.current.take() {
+                Some(probe) => probe,
+                None => match self.waiting.pop_front() {
+                    Some(row) => table.probe(row, eval)?,
+                    None => break,
+                },
+            };
+            match table.pairs(&mut probe, &mut out, rows_max, eval)? {
+                true => out.extend(table.conclude(probe)),
+                false => self.current = Some(probe),
+            }
+        }
+        Ok(out)
+    }
+}
+
+pub(super) struct HashJoin {
+    table: Table,
+    /// `None` once it is in the table.
+    build: Option<Input>,
+    probe: Input,
+    probes: Probes,
+    /// So many entries have been looked at for rows without a partner.
+    swept: usize,
+}
+
+impl HashJoin {
+    pub fn new(plan: &Arc<Join>) -> Self {
+        let table = Table::new(plan);
+        let [left, right] = [&plan.left, &plan.right].map(|side| Input::open(side, Demand::All));
+        let (build, probe) = if table.is_left { (left, right) } else { (right, left) };
+        Self { table, build: Some(build), probe, probes: Probes::default(), swept: 0 }
+    }
+}
+
+#[async_trait]
+impl Operator for HashJoin {
+    async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
+        let table = &mut self.table;
+        if let Some(mut build) = self.build.take() {
+            while let Some(rows) = build.next(context, ALL).await? {
+                table.extend(rows, &context.eval.borrow())?;
+            }
+            if table.len() == 0
+                && (table.is_left || matches!(table.plan.kind, JoinType::Inner | JoinType::Semi))
+            {
+                return Ok(None);
+            }
+        }
+        if self.probes.is_empty() {
+            match self.probe.next(context, wanted).await? {
+                Some(rows) => self.probes.waiting = rows.into(),
+                None if table.keeps_unmatched() && self.swept < table.len() => {
+                    let range = self.swept..table.len().min(self.swept + BATCH_ROWS);
+                    self.swept = range.end;
+                    return Ok(Some(table.unmatched(range)));
+                }
+                None => return Ok(None),
+            }
+        }
+        self.probes.run(table, wanted, &context.eval.borrow()).map(Some)
+    }
+}

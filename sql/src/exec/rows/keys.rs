@@ -1,0 +1,91 @@
+//! Values as keys of hash tables, and their order.
+
+use crate::error::SqlResult;
+use crate::exec::relational::sort_key;
+use datum::{Datum, SqlType};
+use expr::{EvalContext, Expr};
+use planner::SortKey;
+use std::cmp::Ordering;
+
+pub(super) type KeyMap<V> = hashbrown::HashMap<Vec<u8>, V>;
+pub(super) type KeySet = hashbrown::HashSet<Vec<u8>>;
+
+/// What an entry of a hash table takes beside its key's bytes.
+pub(super) const ENTRY_BYTES: usize = 64;
+
+/// Appends bytes that are equal exactly for values that are not distinct: NULL equals NULL.
+pub(super) fn append(value: &Datum, ty: &SqlType, key: &mut Vec<u8>) -> SqlResult<()> {
+    key.push(u8::from(!value.is_null()));
+    match value {
+        Datum::Null => {}
+        Datum::Int2(number) => key.extend(i64::from(*number).to_le_bytes()),
+        Datum::Int4(number) => key.extend(i64::from(*number).to_le_bytes()),
+        Datum::Int8(number) => key.extend(number.to_le_bytes()),
+        Datum::Text(text) => {
+            let text = if *ty == SqlType::Bpchar { text.trim_end_matches(' ') } else { text };
+            key.extend(text.len().to_le_bytes());
+            key.extend(text.as_bytes());
+        }
+        other => sort_key(other, ty, key)?,
+    }
+    Ok(())
+}
+
+/// Replaces `key` by that of the values of `exprs`. False if one of them is NULL.
+pub(super) fn of_exprs<'e>(
+    exprs: impl IntoIterator<Item = &'e Expr>,
+    row: &[Datum],
+    eval: &EvalContext<'_>,
+    key: &mut Vec<u8>,
+) -> SqlResult<bool> {
+    key.clear();
+    let mut is_whole = true;
+    for expr in exprs {
+        let computed;
+        let value = match expr {
+            Expr::Column { index, .. } => &row[*index],
+            other => {
+                computed = other.eval(row, eval)?;
+                &computed
+            }
+        };
+        is_whole &= !value.is_null();
+        append(value, expr.sql_type(), key)?;
+    }
+    eval.charge(expr::work::STEP + key.len())?;
+    Ok(is_whole)
+}
+
+/// The key of a whole row.
+pub(super) fn of_row(row: &[Datum], fields: &[planner::Field]) -> SqlResult<Vec<u8>> {
+    let mut key = Vec::new();
+    row.iter().zip(fields).try_for_each(|(value, field)| append(value, &field.ty.ty, &mut key))?;
+    Ok(key)
+}
+
+/// PostgreSQL's order of two values of a sort key.
+pub(super) fn compare(key: &SortKey, a: &Datum, b: &Datum) -> Ordering {
+    match (a.is_null(), b.is_null()) {
+        (false, false) if key.descending => datum::compare_as(key.expr.sql_type(), b, a),
+        (false, false) => datum::compare_as(key.expr.sql_type(), a, b),
+        (a, b) if key.nulls_first => b.cmp(&a),
+        (a, b) => a.cmp(&b),
+    }
+}
+
+/// The same of two rows of sort-key values.
+pub(crate) fn compare_keys(keys: &[SortKey], a: &[Datum], b: &[Datum]) -> Ordering {
+    let mut orders = keys.iter().zip(a.iter().zip(b)).map(|(key, (a, b))| compare(key, a, b));
+    orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
+}
+
+/// The values of expressions over a row.
+pub(super) fn values<'e>(
+    exprs: impl IntoIterator<Item = &'e Expr>,
+    row: &[Datum],
+    context: &super::QueryContext,
+) -> SqlResult<Vec<Datum>> {
+    let eval = context.eval.borrow();
+    eval.charge(expr::work::STEP)?;
+    exprs.into_iter().map(|expr| Ok(expr.eval(row, &eval)?)).collect()
+}

@@ -1,0 +1,140 @@
+//! Joins through an index of the right table.
+//!
+//! The keys of a batch of left rows are read together, and the rows found are joined to that batch by hashing. If a batch
+//! turns out to have very many partners, the join goes on one left row at a time, and streams each one's partners.
+
+use super::context::QueryContext;
+use super::join::{Probes, Table};
+use super::operator::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator};
+use super::read::Reader;
+use crate::error::{SqlError, SqlResult};
+use crate::exec::outcome::Row;
+use crate::exec::relational::row_bytes;
+use async_trait::async_trait;
+use planner::physical::{Join, JoinType, Op};
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// A batch may have so many partners for each of its rows, or for each row that is wanted, and so many bytes of them.
+const PARTNERS_PER_ROW_MAX: usize = 32;
+const PARTNER_BYTES_MAX: usize = 8 << 20;
+
+pub(super) struct LookupJoin {
+    plan: Arc<Join>,
+    left: Input,
+    right: Option<Reader>,
+    table: Table,
+    /// Left rows whose partners are in `table`.
+    probes: Probes,
+    /// Left rows that are looked up one by one.
+    singles: VecDeque<Row>,
+    /// The one whose partners are being read, and whether it has had any.
+    single: Option<(Row, bool)>,
+    is_batching: bool,
+    /// The size of the last batch.
+    batch_rows: usize,
+}
+
+impl LookupJoin {
+    pub fn new(plan: &Arc<Join>) -> Self {
+        let right = match &plan.right.op {
+            Op::Read(read) => Some(Reader::new(&plan.right, read)),
+            _ => None,
+        };
+        // One partner decides a semi or anti join, and a batch would read them all.
+        let needs_few =
+            matches!(plan.kind, JoinType::Semi | JoinType::Anti) && plan.right.estimate.rows > 8.0;
+        Self {
+            plan: plan.clone(),
+            left: Input::open(&plan.left, Demand::All),
+            right,
+            table: Table::new(plan),
+            probes: Probes::default(),
+            singles: VecDeque::new(),
+            single: None,
+            is_batching: !plan.on.is_empty() && !needs_few,
+            batch_rows: 0,
+        }
+    }
+
+    fn reader(right: &mut Option<Reader>) -> SqlResult<&mut Reader> {
+        right.as_mut().ok_or_else(|| SqlError::internal("a lookup join's right side is no table"))
+    }
+
+    /// Reads the partners of `rows` into the table. False if they are too many.
+    async fn load(
+        &mut self,
+        context: &QueryContext,
+        rows: &[Row],
+        wanted: usize,
+    ) -> SqlResult<bool> {
+        let reader = Self::reader(&mut self.right)?;
+        reader.seek(context, rows.iter().map(Vec::as_slice))?;
+        self.table.clear();
+        let rows_max = PARTNERS_PER_ROW_MAX * rows.len().max(wanted.min(BATCH_ROWS));
+        let mut bytes = 0;
+        while let Some(partners) = reader.next(context, rows_max).await? {
+            bytes += partners.iter().map(|row| row_bytes(row)).sum::<usize>();
+            self.table.extend(partners, &context.eval.borrow())?;
+            if self.table.len() > rows_max || bytes > PARTNER_BYTES_MAX {
+                return Ok(false);
+            }
+        }
+        reader.count(context, rows.len(), self.table.len());
+        Ok(true)
+    }
+
+    /// The result for some more partners of a single left row.
+    async fn step(&mut self, context: &QueryContext, wanted: usize) -> SqlResult<Vec<Row>> {
+        let reader = Self::reader(&mut self.right)?;
+        let (row, had_partner) = match self.single.take() {
+            Some(single) => single,
+            None => {
+                let row = self.singles.pop_front().unwrap_or_default();
+                reader.seek(context, [&row[..]].into_iter())?;
+                reader.count(context, 1, 0);
+                (row, false)
+            }
+        };
+        let needs_one = matches!(self.plan.kind, JoinType::Semi | JoinType::Anti);
+        let partners = reader.next(context, if needs_one { 1 } else { wanted }).await?;
+        reader.count(context, 0, partners.as_ref().map_or(0, Vec::len));
+        let (eval, is_last, mut out) = (context.eval.borrow(), partners.is_none(), Vec::new());
+        self.table.clear();
+        self.table.extend(partners.unwrap_or_default(), &eval)?;
+        let mut probe = self.table.probe(row, &eval)?;
+        self.table.pairs(&mut probe, &mut out, ALL, &eval)?;
+        probe.has_partner |= had_partner;
+        match is_last || (needs_one && probe.has_partner) {
+            true => out.extend(self.table.conclude(probe)),
+            false => self.single = Some((probe.row, probe.has_partner)),
+        }
+        Ok(out)
+    }
+}
+
+#[async_trait]
+impl Operator for LookupJoin {
+    async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
+        if self.probes.is_empty() && self.single.is_none() && self.singles.is_empty() {
+            // Batches grow, in case few left rows have partners.
+            self.batch_rows = wanted.max(2 * self.batch_rows).min(BATCH_ROWS);
+            let Some(rows) = self.left.next(context, self.batch_rows).await? else {
+                return Ok(None);
+            };
+            self.is_batching = self.is_batching && self.load(context, &rows, wanted).await?;
+            *if self.is_batching { &mut self.probes.waiting } else { &mut self.singles } =
+                rows.into();
+        }
+        if self.is_batching {
+            return self.probes.run(&mut self.table, wanted, &context.eval.borrow()).map(Some);
+        }
+        let mut out = Vec::new();
+        while out.len() < wanted.min(BATCH_ROWS)
+            && (self.single.is_some() || !self.singles.is_empty())
+        {
+            out.append(&mut self.step(context, wanted - out.len()).await?);
+        }
+        Ok(Some(out))
+    }
+}

@@ -1,0 +1,112 @@
+//! The row executor: runs a physical plan by pulling batches of rows from its root.
+//!
+//! ```text
+//! operator.rs   the operators' interface, and the operator for each node
+//! context.rs    QueryContext: correlation variables and WITH queries     planning.rs  the optimizer's environment
+//! read.rs       tables                          functions.rs  VALUES, functions, system relations
+//! streaming.rs  filter, project, limit, append  keys.rs       rows as keys of hash tables
+//! join.rs       hash joins                      lookup.rs     joins through an index
+//! apply.rs      subqueries and LATERAL          with.rs       WITH and recursion
+//! aggregate.rs  GROUP BY and DISTINCT           sort.rs       sorts
+//! window.rs     window functions                sets.rs       INTERSECT, EXCEPT, DISTINCT ON
+//! lock.rs       FOR UPDATE                      to_lock.rs    the same for cursors
+//! profile.rs    counters for EXPLAIN ANALYZE
+//! ```
+//!
+//! A reader says how many rows it wants, so LIMIT and EXISTS stop the work below them. Large sorts and aggregates run on
+//! DataFusion (`relational`), which spills: either the plan says so, or the operator hands its input over when that turns
+//! out larger than estimated. Each executor can read from the other.
+
+mod aggregate;
+mod apply;
+mod context;
+mod functions;
+mod join;
+mod keys;
+mod lock;
+mod lookup;
+mod operator;
+mod planning;
+pub(crate) mod profile;
+mod read;
+mod sets;
+mod sort;
+mod streaming;
+mod to_lock;
+mod window;
+mod with;
+
+pub(crate) use context::QueryContext;
+pub(crate) use keys::compare_keys;
+pub(crate) use operator::{Batch, Demand, Input, Operator};
+pub(crate) use planning::{choose_access, plan, plan_once, table_plan};
+pub(crate) use read::Reader;
+pub(crate) use to_lock::ToLock;
+
+use crate::error::SqlResult;
+use crate::exec::context::ExecContext;
+use crate::exec::outcome::{Row, RowSource, RowStream};
+use crate::exec::relational::{Kept, row_bytes};
+use async_trait::async_trait;
+use operator::ALL;
+use planner::physical::Node;
+use planner::{QueryPlan, Rel};
+use std::sync::Arc;
+
+/// A result that ends within so many rows and bytes is answered whole.
+const READY_ROWS_MAX: usize = 1000;
+const READY_BYTES_MAX: usize = 1 << 20;
+
+/// Runs a query. One that locks rows has locked them all when this returns.
+///
+/// # Errors
+/// What the statement's expressions, reads and locks meet; 53200 beyond the memory budget.
+pub(crate) async fn execute(query: &QueryPlan, ctx: &Arc<ExecContext>) -> SqlResult<RowStream> {
+    let node = plan(&query.rel, &query.plans, ctx)?;
+    if !query.locks_rows {
+        return stream(&node, ctx).await;
+    }
+    let kept = Kept::new();
+    let rows =
+        Input::open(&node, Demand::All).collect(&QueryContext::new(ctx.clone()), &kept).await?;
+    Ok(RowStream::ready(rows).keeping(kept))
+}
+
+/// Runs a plan; beyond the first, rows come as they are asked for.
+///
+/// # Errors
+/// As [`execute`].
+pub(crate) async fn stream(node: &Arc<Node>, ctx: &Arc<ExecContext>) -> SqlResult<RowStream> {
+    let (mut input, context) = (Input::open(node, Demand::All), QueryContext::new(ctx.clone()));
+    let (mut first, mut bytes) = (Vec::new(), 0);
+    while first.len() < READY_ROWS_MAX && bytes < READY_BYTES_MAX {
+        let Some(mut rows) = input.next(&context, ALL).await? else {
+            return Ok(RowStream::ready(first));
+        };
+        bytes += rows.iter().map(|row| row_bytes(row)).sum::<usize>();
+        first.append(&mut rows);
+    }
+    input.unread(&context, first);
+    Ok(RowStream::pull(Box::new(Root { input, context })))
+}
+
+/// Plans a query that is made while its statement runs, and runs it to its end.
+///
+/// # Errors
+/// As [`execute`].
+pub(crate) async fn collect(rel: &Rel, context: &QueryContext) -> SqlResult<Vec<Row>> {
+    let node = plan_once(rel, &context.exec)?;
+    Input::open(&node, Demand::All).collect(context, &Kept::new()).await
+}
+
+struct Root {
+    input: Input,
+    context: QueryContext,
+}
+
+#[async_trait]
+impl RowSource for Root {
+    async fn next(&mut self, rows_max: usize) -> SqlResult<Option<Vec<Row>>> {
+        self.input.next(&self.context, rows_max).await
+    }
+}

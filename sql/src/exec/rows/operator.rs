@@ -1,0 +1,245 @@
+//! The interface of an operator, and the handle through which its reader pulls from it.
+
+use super::context::QueryContext;
+use super::{
+    aggregate, apply, functions, join, lock, lookup, read, sets, sort, streaming, window, with,
+};
+use crate::error::SqlResult;
+use crate::exec::outcome::Row;
+use crate::exec::relational::{self, Kept, memory, row_bytes};
+use async_trait::async_trait;
+use expr::work::STEP;
+use planner::physical::{JoinMethod, Node, Op};
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::time::Instant;
+
+/// The reader will read to the end.
+pub(crate) const ALL: usize = usize::MAX;
+
+/// Rows that an operator makes in one call, if it could make any number.
+pub(super) const BATCH_ROWS: usize = 1024;
+
+/// A sort or aggregate hands an input beyond this size over to DataFusion.
+const IN_MEMORY_ROWS_MAX: usize = 100_000;
+const IN_MEMORY_BYTES_MAX: usize = 32 << 20;
+/// Or beyond this share of the node's memory for queries.
+const IN_MEMORY_SHARE: usize = 16;
+
+/// Plans may be thousands of operators deep: each call gets at least this much stack.
+const STACK_BYTES_MIN: usize = 256 << 10;
+
+/// Some rows, or `None` at the end.
+pub(crate) type Batch = SqlResult<Option<Vec<Row>>>;
+
+#[async_trait]
+pub(crate) trait Operator: Send + Sync {
+    /// The next rows; none means that it is to be called again. It is not called after the end.
+    ///
+    /// An operator that calls functions or locks rows does so for no more rows than it takes to give `wanted`. Others
+    /// may give more.
+    async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch;
+
+    /// For a cursor FOR UPDATE: finds the rows that it will lock, before other statements run.
+    async fn find(&mut self, _context: &QueryContext) -> SqlResult<()> {
+        Ok(())
+    }
+}
+
+/// How many of the rows that an operator finds may be locked.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Demand {
+    /// All at once, in one order.
+    All,
+    /// Only those that are asked for: a LIMIT, EXISTS or a cursor reads them one by one.
+    Part,
+}
+
+/// A running operator.
+pub(crate) struct Input {
+    pub node: Arc<Node>,
+    /// `None` after the end, which frees what it has kept.
+    operator: Option<Box<dyn Operator>>,
+    /// Rows beyond those that were wanted.
+    ahead: VecDeque<Row>,
+    has_begun: bool,
+}
+
+impl Input {
+    /// Does no work yet.
+    pub fn open(node: &Arc<Node>, demand: Demand) -> Self {
+        let operator =
+            stacker::maybe_grow(STACK_BYTES_MIN, 16 * STACK_BYTES_MIN, || operator(node, demand));
+        Self {
+            node: node.clone(),
+            operator: Some(operator),
+            ahead: VecDeque::new(),
+            has_begun: false,
+        }
+    }
+
+    /// Leaves an input without rows in its place.
+    pub fn take(&mut self) -> Self {
+        let (operator, ahead) = (self.operator.take(), std::mem::take(&mut self.ahead));
+        Self { node: self.node.clone(), operator, ahead, has_begun: self.has_begun }
+    }
+
+    /// From one to `wanted` rows.
+    pub async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
+        let wanted = wanted.max(1);
+        while self.ahead.is_empty() {
+            let Some(operator) = &mut self.operator else { return Ok(None) };
+            let started = context.exec.profile.as_ref().map(|_| Instant::now());
+            let mut call = operator.next(context, wanted);
+            let batch = poll_fn(|task| {
+                stacker::maybe_grow(STACK_BYTES_MIN, 16 * STACK_BYTES_MIN, || {
+                    call.as_mut().poll(task)
+                })
+            });
+            let batch = batch.await?;
+            drop(call);
+            let count = batch.as_ref().map_or(0, Vec::len);
+            context.eval.borrow().charge(STEP * (1 + count))?;
+            self.record(context, started, count.min(wanted));
+            match batch {
+                None => self.operator = None,
+                Some(rows) if (1..=wanted).contains(&count) => return Ok(Some(rows)),
+                Some(rows) if count == 0 => drop(rows),
+                Some(mut rows) => {
+                    self.ahead = rows.split_off(wanted).into();
+                    return Ok(Some(rows));
+                }
+            }
+        }
+        let rows: Vec<Row> =
+            self.ahead.drain(..wanted.min(self.ahead.len()).min(BATCH_ROWS)).collect();
+        self.record(context, None, rows.len());
+        Ok(Some(rows))
+    }
+
+    fn record(&mut self, context: &QueryContext, started: Option<Instant>, rows: usize) {
+        let Some(profile) = &context.exec.profile else { return };
+        let is_first = !std::mem::replace(&mut self.has_begun, true);
+        let elapsed = started.map(|started| started.elapsed()).unwrap_or_default();
+        profile.record(&self.node, |actual| {
+            actual.loops += u64::from(is_first);
+            actual.rows += rows as u64;
+            actual.total += elapsed;
+            if is_first {
+                actual.startup += elapsed;
+            }
+        });
+    }
+
+    /// Makes `rows`, which it has given, the next ones again.
+    pub fn unread(&mut self, context: &QueryContext, rows: Vec<Row>) {
+        if let Some(profile) = &context.exec.profile {
+            profile.record(&self.node, |actual| actual.rows -= rows.len() as u64);
+        }
+        let later = std::mem::replace(&mut self.ahead, rows.into());
+        self.ahead.extend(later);
+    }
+
+    /// As [`Operator::find`].
+    pub async fn find(&mut self, context: &QueryContext) -> SqlResult<()> {
+        let Some(operator) = &mut self.operator else { return Ok(()) };
+        let mut call = operator.find(context);
+        poll_fn(|task| {
+            stacker::maybe_grow(STACK_BYTES_MIN, 16 * STACK_BYTES_MIN, || call.as_mut().poll(task))
+        })
+        .await
+    }
+
+    /// All rows that are left, counted in `kept`.
+    pub async fn collect(&mut self, context: &QueryContext, kept: &Kept) -> SqlResult<Vec<Row>> {
+        self.first(context, ALL, kept).await
+    }
+
+    /// The next `wanted` rows, counted in `kept`; fewer at the end.
+    pub async fn first(
+        &mut self,
+        context: &QueryContext,
+        wanted: usize,
+        kept: &Kept,
+    ) -> SqlResult<Vec<Row>> {
+        let mut all = Vec::new();
+        while all.len() < wanted
+            && let Some(mut rows) = self.next(context, wanted - all.len()).await?
+        {
+            kept.rows_once(&rows)?;
+            all.append(&mut rows);
+        }
+        Ok(all)
+    }
+}
+
+/// The rows that a sort or aggregate holds before it knows whether they are few.
+#[derive(Default)]
+pub(super) struct Held {
+    pub rows: Vec<Row>,
+    bytes: usize,
+    kept: Kept,
+}
+
+impl Held {
+    pub fn push(&mut self, row: Row) -> SqlResult<()> {
+        let bytes = row_bytes(&row);
+        self.bytes += bytes;
+        self.rows.push(row);
+        self.kept.bytes(bytes)
+    }
+
+    /// After rows have been removed.
+    pub fn recount(&mut self) -> SqlResult<()> {
+        self.kept.give_back();
+        self.bytes = self.rows.iter().map(|row| row_bytes(row)).sum();
+        self.kept.bytes(self.bytes)
+    }
+
+    pub fn is_large(&self) -> bool {
+        let bytes_max = IN_MEMORY_BYTES_MAX.min(memory::budget() / IN_MEMORY_SHARE);
+        self.rows.len() > IN_MEMORY_ROWS_MAX || self.bytes > bytes_max
+    }
+}
+
+fn operator(node: &Arc<Node>, demand: Demand) -> Box<dyn Operator> {
+    let whole = |input| Input::open(input, Demand::All);
+    let passed = |input| Input::open(input, demand);
+    match &node.op {
+        Op::Read(plan) => Box::new(read::Reader::new(node, plan)),
+        Op::Sample { input, sample } => Box::new(streaming::Sample::new(whole(input), sample)),
+        Op::Virtual { table, columns } => Box::new(functions::Virtual::new(*table, columns)),
+        Op::Values(rows) => Box::new(functions::Values::new(rows)),
+        Op::Functions { functions, ordinality } => {
+            Box::new(functions::Functions::new(functions, *ordinality))
+        }
+        Op::Filter { input, predicate } => {
+            Box::new(streaming::Filter::new(passed(input), predicate))
+        }
+        Op::Gate { input, condition } => Box::new(streaming::Gate::new(passed(input), condition)),
+        Op::Project { input, exprs } => Box::new(streaming::Project::new(passed(input), exprs)),
+        Op::ProjectSet { input, items } => {
+            Box::new(functions::ProjectSet::new(whole(input), items))
+        }
+        Op::Join(plan) if plan.method == JoinMethod::Lookup => {
+            Box::new(lookup::LookupJoin::new(plan))
+        }
+        Op::Join(plan) => Box::new(join::HashJoin::new(plan)),
+        Op::Apply(plan) => Box::new(apply::Apply::new(plan)),
+        Op::Aggregate(plan) => Box::new(aggregate::Aggregate::new(node, plan)),
+        Op::Window { input, calls } => Box::new(window::Window::new(whole(input), calls)),
+        Op::Sort(plan) => Box::new(sort::Sort::new(node, plan)),
+        Op::Limit(plan) => Box::new(streaming::Limit::new(plan, demand)),
+        Op::DistinctOn { input, keys } => Box::new(sets::DistinctOn::new(whole(input), keys)),
+        Op::Append(arms) => Box::new(streaming::Append::new(arms, demand)),
+        Op::SetOp { intersect, all, left, right } => {
+            Box::new(sets::SetOp::new(*intersect, *all, whole(left), whole(right)))
+        }
+        Op::With { queries, body } => Box::new(with::With::new(queries, passed(body))),
+        Op::WithRef { id, .. } => Box::new(with::WithRef::new(*id)),
+        Op::Recursion(plan) => Box::new(with::Recursion::new(plan)),
+        Op::Lock(plan) => Box::new(lock::Lock::new(plan, demand)),
+        Op::Vectorized(input) => Box::new(relational::Vectorized::new(input)),
+    }
+}

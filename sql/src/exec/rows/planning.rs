@@ -1,0 +1,69 @@
+//! The optimizer's view of a running statement: statistics, parameter values and settings.
+
+use crate::error::SqlResult;
+use crate::exec::context::ExecContext;
+use catalog::statistics::TableStatistics;
+use catalog::{IndexId, TableDescriptor};
+use expr::Expr;
+use planner::optimize::{self, Choice, Environment, Plans, Tables};
+use planner::physical::{Node, Op, Read};
+use planner::{Access, Field, Rel};
+use std::sync::Arc;
+
+impl Tables for ExecContext {
+    fn statistics(&self, table: &TableDescriptor) -> Option<Arc<TableStatistics>> {
+        self.host.shared().statistics.of(table)
+    }
+
+    fn statistics_version(&self) -> u64 {
+        self.host.shared().statistics.version()
+    }
+
+    fn index_predicate(&self, table: &Arc<TableDescriptor>, index: IndexId) -> Option<Expr> {
+        self.code(table).ok()?.index(index).ok()?.predicate.clone()
+    }
+}
+
+fn in_environment<T>(ctx: &ExecContext, work: impl FnOnce(Environment<'_>) -> T) -> T {
+    work(Environment { tables: ctx, eval: &ctx.eval(), options: ctx.host.effective().planner })
+}
+
+/// The plan of a statement's query for this execution, from `plans` if it has one.
+pub(crate) fn plan(rel: &Rel, plans: &Plans, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
+    Ok(in_environment(ctx, |env| plans.get(rel, env))?)
+}
+
+pub(crate) fn plan_once(rel: &Rel, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
+    Ok(in_environment(ctx, |env| optimize::optimize(rel, env))?)
+}
+
+/// The cheapest way to the rows for which `condition` holds.
+pub(crate) fn choose_access(
+    table: &Arc<TableDescriptor>,
+    condition: Option<&Expr>,
+    ctx: &ExecContext,
+) -> Choice {
+    let conjuncts = condition.cloned().map(Expr::into_conjuncts).unwrap_or_default();
+    in_environment(ctx, |env| optimize::choose_access(table, conjuncts, &[], env))
+}
+
+/// An access that is already chosen as a node, for EXPLAIN.
+pub(crate) fn table_plan(
+    table: &Arc<TableDescriptor>,
+    access: &Access,
+    filter: Option<&Expr>,
+    ctx: &ExecContext,
+) -> Arc<Node> {
+    let estimate = in_environment(ctx, |env| optimize::estimate_access(table, access, filter, env));
+    let fields =
+        table.columns.iter().map(|column| Field::new(&column.name, column.ty.clone())).collect();
+    let columns = (0..table.columns.len()).collect();
+    let read = Read {
+        table: table.clone(),
+        alias: None,
+        access: access.clone(),
+        filter: filter.cloned(),
+        columns,
+    };
+    Arc::new(Node { op: Op::Read(Arc::new(read)), fields, estimate })
+}

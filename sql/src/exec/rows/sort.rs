@@ -1,0 +1,159 @@
+//! Sorts in memory, stable.
+//!
+//! Under a LIMIT only the first rows are kept. If the input is sorted by the leading keys, each run of equal values is
+//! sorted and given out as soon as it ends. Rows that turn out too many are handed over to DataFusion, which spills.
+
+use super::context::QueryContext;
+use super::keys::compare;
+use super::operator::{ALL, BATCH_ROWS, Batch, Demand, Held, Input, Operator};
+use super::streaming::counts;
+use crate::error::SqlResult;
+use crate::exec::outcome::Row;
+use crate::exec::relational::Vectorized;
+use async_trait::async_trait;
+use expr::Expr;
+use planner::SortKey;
+use planner::optimize::Executor;
+use planner::physical::{self, Node};
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+pub(super) struct Sort {
+    node: Arc<Node>,
+    plan: Arc<physical::Sort>,
+    input: Input,
+    /// Where each key is in a held row: computed keys are appended to it.
+    positions: Vec<usize>,
+    held: Held,
+    /// How many rows can be read at all, once that is evaluated.
+    bound: Option<usize>,
+    /// The first `bound` held rows are sorted, so no row after the last of them matters.
+    is_full: bool,
+    handed_over: Option<Vectorized>,
+    is_done: bool,
+    /// The size of the last batch of a presorted input.
+    batch_rows: usize,
+}
+
+impl Sort {
+    pub fn new(node: &Arc<Node>, plan: &Arc<physical::Sort>) -> Self {
+        let mut appended = node.fields.len()..;
+        let position = |key: &SortKey| match key.expr {
+            Expr::Column { index, .. } => Some(index),
+            _ => appended.next(),
+        };
+        Self {
+            node: node.clone(),
+            plan: plan.clone(),
+            input: Input::open(&plan.input, Demand::All),
+            positions: plan.keys.iter().filter_map(position).collect(),
+            held: Held::default(),
+            bound: None,
+            is_full: false,
+            handed_over: None,
+            is_done: false,
+            batch_rows: 0,
+        }
+    }
+
+    fn bound(&mut self, context: &QueryContext) -> SqlResult<usize> {
+        let bound = match (self.bound, &self.plan.bound) {
+            (Some(bound), _) => bound,
+            (None, None) => ALL,
+            (None, Some((limit, offset))) => {
+                let (skip, count) = counts(Some(limit), offset.as_ref(), context)?;
+                skip.saturating_add(count).max(1)
+            }
+        };
+        Ok(*self.bound.insert(bound))
+    }
+
+    /// Holds a row; answers the rows of the run that it ends.
+    fn add(&mut self, mut row: Row, bound: usize, context: &QueryContext) -> SqlResult<Vec<Row>> {
+        let physical::Sort { keys, presorted, .. } = &*self.plan;
+        for key in keys.iter().filter(|key| !matches!(key.expr, Expr::Column { .. })) {
+            row.push(key.expr.eval(&row, &context.eval.borrow())?);
+        }
+        let mut ended = Vec::new();
+        if self
+            .held
+            .rows
+            .last()
+            .is_some_and(|last| order(&keys[..*presorted], &self.positions, last, &row).is_ne())
+        {
+            ended = self.finish(context)?;
+        } else if self.is_full
+            && order(keys, &self.positions, &row, &self.held.rows[bound - 1]).is_ge()
+        {
+            return Ok(ended);
+        }
+        self.held.push(row)?;
+        if self.held.rows.len() >= bound.saturating_add(bound.max(BATCH_ROWS / 8)) {
+            self.sort(context)?;
+            self.held.rows.truncate(bound);
+            self.held.recount()?;
+            self.is_full = true;
+        }
+        Ok(ended)
+    }
+
+    fn sort(&mut self, context: &QueryContext) -> SqlResult<()> {
+        let (keys, positions) = (&self.plan.keys, &self.positions);
+        Ok(context.eval.borrow().sort(&mut self.held.rows, |a, b| order(keys, positions, a, b))?)
+    }
+
+    /// The held rows, sorted.
+    fn finish(&mut self, context: &QueryContext) -> SqlResult<Vec<Row>> {
+        self.sort(context)?;
+        let rows = self.release();
+        // The last rows stay counted until the operator is dropped.
+        if !self.is_done {
+            self.held.recount()?;
+        }
+        Ok(rows)
+    }
+
+    fn release(&mut self) -> Vec<Row> {
+        self.is_full = false;
+        let mut rows = std::mem::take(&mut self.held.rows);
+        rows.iter_mut().for_each(|row| row.truncate(self.node.fields.len()));
+        rows
+    }
+}
+
+#[async_trait]
+impl Operator for Sort {
+    async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
+        if let Some(vectorized) = &mut self.handed_over {
+            return vectorized.next(context, wanted).await;
+        }
+        if self.is_done {
+            return Ok(None);
+        }
+        let bound = self.bound(context)?;
+        self.batch_rows = match self.plan.presorted {
+            0 => ALL,
+            _ => wanted.saturating_add(1).max(self.batch_rows.saturating_mul(2)),
+        };
+        let Some(rows) = self.input.next(context, self.batch_rows).await? else {
+            self.is_done = true;
+            return self.finish(context).map(Some);
+        };
+        let mut out = Vec::new();
+        for row in rows {
+            out.append(&mut self.add(row, bound, context)?);
+        }
+        if self.held.is_large() && context.exec.host.effective().planner.executor != Executor::Row {
+            let rows = self.release();
+            self.held = Held::default();
+            self.input.unread(context, rows);
+            self.handed_over = Some(Vectorized::resuming(&self.node, self.input.take()));
+        }
+        Ok(Some(out))
+    }
+}
+
+fn order(keys: &[SortKey], positions: &[usize], a: &Row, b: &Row) -> Ordering {
+    let mut orders = keys.iter().zip(positions).map(|(key, at)| compare(key, &a[*at], &b[*at]));
+    orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
+}

@@ -1,0 +1,193 @@
+//! A cursor or a portal FOR UPDATE: finds its rows at its beginning, and locks those that are fetched.
+//!
+//! ```text
+//! WITH x AS MATERIALIZED (SELECT * FROM t ORDER BY id FOR UPDATE) SELECT * FROM x WHERE n > 15
+//!
+//! found 1|10 2|20 3|30 ─▶ FETCH 1 ─▶ locked 1|10 2|20 ─▶ n > 15 ─▶ 2|20
+//! ```
+//!
+//! That goes through whatever passes rows on one by one, WITH queries among them. A join is given all.
+
+use super::context::QueryContext;
+use super::lock::{key_of, watch};
+use super::operator::{Demand, Input};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::context::ExecContext;
+use crate::exec::limits::Limits;
+use crate::exec::outcome::Row;
+use crate::exec::relational::Kept;
+use catalog::TableDescriptor;
+use core_domain::Key;
+use parking_lot::Mutex;
+use planner::QueryPlan;
+use planner::physical::{Lock, Node, Op, WithQuery};
+use std::sync::{Arc, Weak};
+
+/// The rows that one operator has found and not locked yet.
+pub(super) struct Pending {
+    plan: Arc<Lock>,
+    rest: std::vec::IntoIter<Row>,
+    /// The last one that it has locked.
+    pub last: Option<Row>,
+}
+
+impl Pending {
+    pub fn new(plan: &Arc<Lock>, found: Vec<Row>) -> Self {
+        Self { plan: plan.clone(), rest: found.into_iter(), last: None }
+    }
+
+    pub fn take(&mut self, wanted: usize) -> Vec<Row> {
+        self.rest.by_ref().take(wanted).collect()
+    }
+}
+
+/// Those of all running operators of one cursor.
+#[derive(Default)]
+pub(super) struct Unfetched(Mutex<Vec<Weak<Mutex<Pending>>>>);
+
+impl Unfetched {
+    pub fn add(&self, pending: &Arc<Mutex<Pending>>) {
+        let mut all = self.0.lock();
+        all.retain(|known| known.strong_count() > 0);
+        all.push(Arc::downgrade(pending));
+    }
+
+    fn all(&self) -> Vec<Arc<Mutex<Pending>>> {
+        self.0.lock().iter().filter_map(Weak::upgrade).collect()
+    }
+}
+
+/// The operator that locks the rows of `node`, if they come from it one by one; and whether they pass a WITH query.
+fn lock_of(mut node: &Node) -> Option<(&Arc<Lock>, bool)> {
+    let (mut queries, mut is_indirect): (Vec<&WithQuery>, bool) = (Vec::new(), false);
+    loop {
+        node = match &node.op {
+            Op::Lock(lock) => return Some((lock, is_indirect)),
+            Op::Project { input, .. } | Op::Filter { input, .. } | Op::Gate { input, .. } => input,
+            Op::Limit(limit) if limit.ties.is_none() => &limit.input,
+            Op::With { queries: own, body } => {
+                queries.extend(own);
+                body
+            }
+            Op::WithRef { id, .. } => {
+                is_indirect = true;
+                &queries.iter().find(|query| query.id == *id && query.is_read_in_part)?.node
+            }
+            _ => return None,
+        };
+    }
+}
+
+pub struct ToLock {
+    input: Input,
+    context: QueryContext,
+    unfetched: Arc<Unfetched>,
+    /// The operator whose rows WHERE CURRENT OF can mean.
+    current: Option<Arc<Lock>>,
+    /// The last fetch has run out of rows.
+    is_past_end: bool,
+    fetched: usize,
+}
+
+impl ToLock {
+    /// Finds the rows of `query`. `None`, and nothing done: its locks are not the last that it does.
+    ///
+    /// # Errors
+    /// What the query meets.
+    pub(crate) async fn find(
+        query: &QueryPlan,
+        exec: &Arc<ExecContext>,
+    ) -> SqlResult<Option<Self>> {
+        let node = super::plan(&query.rel, &query.plans, exec)?;
+        let Some((lock, is_indirect)) = lock_of(&node) else { return Ok(None) };
+        let (current, unfetched) =
+            ((!is_indirect).then(|| lock.clone()), Arc::<Unfetched>::default());
+        let context =
+            QueryContext { cursor: Some(unfetched.clone()), ..QueryContext::new(exec.clone()) };
+        let mut input = Input::open(&node, Demand::Part);
+        input.find(&context).await?;
+        let mut found = Self { input, context, unfetched, current, is_past_end: false, fetched: 0 };
+        found.go_on_with(exec.for_later());
+        Ok(Some(found))
+    }
+
+    fn go_on_with(&mut self, exec: ExecContext) {
+        let cursor = Some(self.unfetched.clone());
+        self.context = QueryContext { cursor, ..QueryContext::new(Arc::new(exec)) };
+    }
+
+    /// Before other statements of the transaction: what they write of its rows is not forgotten.
+    ///
+    /// # Errors
+    /// A row has no key.
+    pub fn watch_rest(&self) -> SqlResult<()> {
+        self.unfetched.all().iter().try_for_each(|pending| {
+            let pending = pending.lock();
+            watch(&self.context.exec, &pending.plan.sources, pending.rest.as_slice())
+        })
+    }
+
+    /// Another statement goes on with it.
+    pub(crate) fn limit_by(&mut self, limits: Limits) {
+        self.go_on_with(self.context.exec.with_limits(limits));
+    }
+
+    /// It may have been set since the last part.
+    pub fn renew_lock_timeout(&mut self) {
+        self.go_on_with(self.context.exec.with_current_lock_timeout());
+    }
+
+    /// How many rows have been answered.
+    pub fn fetched(&self) -> usize {
+        self.fetched
+    }
+
+    /// The next `wanted` rows, locked; fewer at the end.
+    ///
+    /// # Errors
+    /// What the locks meet, and the query where it is asked again.
+    pub async fn next(&mut self, wanted: usize) -> SqlResult<Vec<Row>> {
+        let rows = self.input.first(&self.context, wanted, &Kept::new()).await?;
+        self.fetched += rows.len();
+        self.is_past_end |= rows.len() < wanted;
+        Ok(rows)
+    }
+
+    /// WHERE CURRENT OF `cursor`, this one: the key of the row of `table` that it is on.
+    ///
+    /// # Errors
+    /// 24000: it is on none, or does not say on which.
+    pub fn current_key(&self, cursor: &str, table: &TableDescriptor) -> SqlResult<Key> {
+        let refused = |what: String| SqlError::new("24000", format!("cursor \"{cursor}\" {what}"));
+        let locked = self
+            .current
+            .iter()
+            .flat_map(|lock| &lock.sources)
+            .filter(|source| source.lock.is_some());
+        let mut meant = locked.filter_map(|source| {
+            let table = source.table.as_ref().filter(|own| own.oid == table.oid)?;
+            Some((table, source.columns.clone()))
+        });
+        let (table, columns) = match (meant.next(), meant.next()) {
+            (Some(only), None) => only,
+            (first, _) => {
+                let (has, references) = match first {
+                    None => ("does not have a", "reference"),
+                    Some(_) => ("has multiple", "references"),
+                };
+                let to = format!("FOR UPDATE/SHARE {references} to table \"{}\"", table.name);
+                return Err(refused(format!("{has} {to}")));
+            }
+        };
+        let code = self.context.exec.code(table)?;
+        let last = self.unfetched.all().iter().find_map(|pending| {
+            let pending = pending.lock();
+            pending.last.clone().filter(|_| {
+                !self.is_past_end
+                    && self.current.as_ref().is_some_and(|own| Arc::ptr_eq(own, &pending.plan))
+            })
+        });
+        let key = last.map(|row| key_of(&code, &row[columns])).transpose()?.flatten();
+        key.ok_or_else(|| refused("is not positioned on a row".to_owned()))
+    }
+}

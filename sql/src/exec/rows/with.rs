@@ -1,0 +1,220 @@
+//! WITH queries and recursion. A WITH query runs only as far as one of its references reads, and keeps its rows for the
+//! others.
+
+use super::context::QueryContext;
+use super::keys::{self, ENTRY_BYTES, KeySet};
+use super::operator::{BATCH_ROWS, Batch, Demand, Input, Operator};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::outcome::Row;
+use crate::exec::relational::Kept;
+use async_trait::async_trait;
+use datum::Datum;
+use planner::CteId;
+use planner::physical::{self, WithQuery};
+use std::sync::Arc;
+use tokio::sync::Mutex;
+
+/// One WITH query, and through `outer` those that were defined before it.
+pub(super) struct Frame {
+    id: CteId,
+    outer: Option<Arc<Frame>>,
+    /// The correlation variables where it is defined.
+    bound: Arc<[Datum]>,
+    state: Mutex<State>,
+}
+
+struct State {
+    rows: Vec<Row>,
+    /// `None` for the working table of a recursion.
+    rest: Option<Input>,
+    kept: Kept,
+}
+
+impl Frame {
+    fn new(
+        id: CteId,
+        outer: Option<Arc<Frame>>,
+        context: &QueryContext,
+        state: State,
+    ) -> Option<Arc<Self>> {
+        Some(Arc::new(Self {
+            id,
+            outer,
+            bound: context.eval.subqueries.clone(),
+            state: Mutex::new(state),
+        }))
+    }
+
+    fn find(context: &QueryContext, id: CteId) -> Option<&Frame> {
+        let mut frames =
+            std::iter::successors(context.with.as_deref(), |frame| frame.outer.as_deref());
+        frames.find(|frame| frame.id == id)
+    }
+
+    /// What its query runs with, whichever reference asks.
+    fn own_context(&self, context: &QueryContext) -> QueryContext {
+        let mut own = context.bound(self.bound.clone());
+        own.with.clone_from(&self.outer);
+        own
+    }
+}
+
+pub(super) struct With {
+    /// Until they are defined.
+    queries: Vec<WithQuery>,
+    frame: Option<Arc<Frame>>,
+    body: Input,
+}
+
+impl With {
+    pub fn new(queries: &[WithQuery], body: Input) -> Self {
+        Self { queries: queries.to_vec(), frame: None, body }
+    }
+
+    fn enter(&mut self, context: &QueryContext) -> QueryContext {
+        if self.frame.is_none() {
+            self.frame.clone_from(&context.with);
+            for query in self.queries.drain(..) {
+                let demand = if query.is_read_in_part { Demand::Part } else { Demand::All };
+                let state = State {
+                    rows: Vec::new(),
+                    rest: Some(Input::open(&query.node, demand)),
+                    kept: Kept::new(),
+                };
+                self.frame = Frame::new(query.id, self.frame.take(), context, state);
+            }
+        }
+        context.within(self.frame.clone())
+    }
+}
+
+#[async_trait]
+impl Operator for With {
+    async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
+        let inner = self.enter(context);
+        self.body.next(&inner, wanted).await
+    }
+
+    async fn find(&mut self, context: &QueryContext) -> SqlResult<()> {
+        let inner = self.enter(context);
+        self.body.find(&inner).await
+    }
+}
+
+pub(super) struct WithRef {
+    id: CteId,
+    /// So many rows have been given.
+    read: usize,
+}
+
+impl WithRef {
+    pub fn new(id: CteId) -> Self {
+        Self { id, read: 0 }
+    }
+
+    fn take(&mut self, rows: &[Row], wanted: usize) -> Option<Vec<Row>> {
+        let rest = rows.get(self.read..).filter(|rest| !rest.is_empty())?;
+        let taken = rest[..rest.len().min(wanted).min(BATCH_ROWS)].to_vec();
+        self.read += taken.len();
+        Some(taken)
+    }
+}
+
+#[async_trait]
+impl Operator for WithRef {
+    async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
+        let Some(frame) = Frame::find(context, self.id) else {
+            let written = context.exec.cte_rows.get(&self.id);
+            let written = written
+                .ok_or_else(|| SqlError::internal("a WITH query is read before it is defined"))?;
+            return Ok(self.take(written, wanted));
+        };
+        let State { rows, rest, kept } = &mut *frame.state.lock().await;
+        if self.read == rows.len()
+            && let Some(input) = rest
+            && let Some(mut more) = input.next(&frame.own_context(context), wanted).await?
+        {
+            kept.rows_once(&more)?;
+            rows.append(&mut more);
+        }
+        Ok(self.take(rows, wanted))
+    }
+
+    async fn find(&mut self, context: &QueryContext) -> SqlResult<()> {
+        let Some(frame) = Frame::find(context, self.id) else { return Ok(()) };
+        match &mut frame.state.lock().await.rest {
+            Some(input) => input.find(&frame.own_context(context)).await,
+            None => Ok(()),
+        }
+    }
+}
+
+/// Rounds over a working table until one adds nothing. Without ALL, a row that was seen before is dropped, and so does
+/// not feed the next round.
+pub(super) struct Recursion {
+    plan: Arc<physical::Recursion>,
+    current: Input,
+    /// The working table of the running round; `None` in the first.
+    frame: Option<Arc<Frame>>,
+    /// What the running round has given.
+    produced: Vec<Row>,
+    produced_kept: Kept,
+    seen: KeySet,
+    seen_kept: Kept,
+}
+
+impl Recursion {
+    pub fn new(plan: &Arc<physical::Recursion>) -> Self {
+        Self {
+            plan: plan.clone(),
+            current: Input::open(&plan.base, Demand::All),
+            frame: None,
+            produced: Vec::new(),
+            produced_kept: Kept::new(),
+            seen: KeySet::default(),
+            seen_kept: Kept::new(),
+        }
+    }
+
+    fn is_new(&mut self, row: &Row) -> SqlResult<bool> {
+        if self.plan.all {
+            return Ok(true);
+        }
+        let key = keys::of_row(row, &self.plan.base.fields)?;
+        let bytes = ENTRY_BYTES + key.len();
+        let is_new = self.seen.insert(key);
+        self.seen_kept.bytes(if is_new { bytes } else { 0 })?;
+        Ok(is_new)
+    }
+}
+
+#[async_trait]
+impl Operator for Recursion {
+    async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
+        let inner = context.within(self.frame.clone().or_else(|| context.with.clone()));
+        let Some(rows) = self.current.next(&inner, wanted).await? else {
+            if self.produced.is_empty() {
+                return Ok(None);
+            }
+            let (rows, kept) =
+                (std::mem::take(&mut self.produced), std::mem::take(&mut self.produced_kept));
+            self.frame = Frame::new(
+                self.plan.id,
+                context.with.clone(),
+                context,
+                State { rows, rest: None, kept },
+            );
+            self.current = Input::open(&self.plan.step, Demand::All);
+            return Ok(Some(Vec::new()));
+        };
+        let mut fresh = Vec::new();
+        for row in rows {
+            if self.is_new(&row)? {
+                fresh.push(row);
+            }
+        }
+        self.produced_kept.rows_once(&fresh)?;
+        self.produced.extend_from_slice(&fresh);
+        Ok(Some(fresh))
+    }
+}
