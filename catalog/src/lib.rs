@@ -11,6 +11,7 @@
 //! conflict/       what tables do with changes that did not know of each other
 //! options.rs      WITH (...)
 //! keys.rs         row keys and index entries        rows.rs   row values
+//! statistics.rs   what ANALYZE finds out about a table, and its stored form
 //! deparse.rs      pg_get_indexdef, pg_get_constraintdef, ... as functions of a catalog
 //! virtual_tables/ pg_catalog, information_schema, shanghai
 //! ```
@@ -50,7 +51,7 @@ pub use database::{
     CommentKey, DatabaseDescriptor, RoleDescriptor, RoleMembership, SchemaDescriptor,
 };
 pub use error::CatalogError;
-pub use options::has_effect;
+pub use options::{check_option_value, has_effect};
 pub use relation::{Dependency, Relation, SequenceDescriptor, ViewColumn, ViewDescriptor};
 pub use snapshot::Catalog;
 pub use table::{

@@ -4,6 +4,10 @@ use crate::Result;
 use crate::conflict::{MERGE, RESOLUTION, Resolution};
 use crate::error::CatalogError;
 use crate::table::TableDescriptor;
+use datum::{SqlType, TypeContext, text};
+
+/// False turns off the table's automatic analysis.
+const AUTOVACUUM: &str = "autovacuum_enabled";
 
 /// PostgreSQL's storage parameters, `toast.` ones besides. They mean nothing here, and do no harm.
 /// <https://www.postgresql.org/docs/15/sql-createtable.html#SQL-CREATETABLE-STORAGE-PARAMETERS>
@@ -35,7 +39,32 @@ const POSTGRESQLS: [&str; 23] = [
 
 /// Whether a table's option of this name changes what happens.
 pub fn has_effect(name: &str) -> bool {
-    name == RESOLUTION || name.starts_with(MERGE)
+    name == RESOLUTION || name == AUTOVACUUM || name.starts_with(MERGE)
+}
+
+/// Checks the value of an option as a statement gives it. Stored options may predate this check.
+///
+/// # Errors
+/// 22023 for a boolean option with another value.
+pub fn check_option_value(name: &str, value: &str) -> Result<()> {
+    if name == AUTOVACUUM && boolean(value).is_none() {
+        let message = format!("invalid value for boolean option \"{name}\": {value}");
+        return Err(CatalogError::new("22023", message));
+    }
+    Ok(())
+}
+
+impl TableDescriptor {
+    pub fn is_auto_analyzed(&self) -> bool {
+        !self
+            .options
+            .iter()
+            .any(|(name, value)| name == AUTOVACUUM && boolean(value) == Some(false))
+    }
+}
+
+fn boolean(value: &str) -> Option<bool> {
+    text::parse(&SqlType::Bool.into(), value, &TypeContext::default()).ok()?.as_bool()
 }
 
 /// # Errors

@@ -1,7 +1,11 @@
 //! What sampling has found out about a table's rows. The planner estimates with it; no result depends on it.
 
-use crate::table::ColumnId;
-use datum::Datum;
+pub mod stored;
+
+use crate::table::{ColumnId, TableDescriptor};
+use core_domain::{TableId, Timestamp};
+use datum::{ColumnType, Datum};
+use std::sync::Arc;
 
 #[derive(Clone, Debug, Default)]
 pub struct TableStatistics {
@@ -28,5 +32,37 @@ pub struct ColumnStatistics {
 impl TableStatistics {
     pub fn column(&self, id: ColumnId) -> Option<&ColumnStatistics> {
         self.columns.iter().find(|column| column.column == id)
+    }
+}
+
+/// A table's statistics with their origin: what is stored, and what nodes cache.
+#[derive(Clone, Debug)]
+pub struct Analysis {
+    /// TRUNCATE and rewrites give a table a new id, and so leave its statistics behind.
+    pub table: TableId,
+    /// The sample reflects every commit up to here. Of two analyses, the later one is kept.
+    pub sampled_at: Timestamp,
+    pub is_automatic: bool,
+    /// False after ANALYZE with a column list.
+    pub is_complete: bool,
+    pub last_manual: Option<Timestamp>,
+    pub last_automatic: Option<Timestamp>,
+    /// The type that each of `statistics.columns` had when it was sampled.
+    pub types: Vec<ColumnType>,
+    pub statistics: Arc<TableStatistics>,
+}
+
+impl Analysis {
+    /// The statistics without the columns that `table` has dropped, or given another type, since.
+    pub fn valid_for(&self, table: &TableDescriptor) -> Arc<TableStatistics> {
+        let columns = self.statistics.columns.iter().zip(&self.types);
+        let is_valid = |(column, ty): &(&ColumnStatistics, &ColumnType)| {
+            table.column(column.column).is_some_and(|now| now.ty == **ty)
+        };
+        if columns.clone().all(|column| is_valid(&column)) {
+            return self.statistics.clone();
+        }
+        let columns = columns.filter(is_valid).map(|(column, _)| column.clone()).collect();
+        Arc::new(TableStatistics { rows: self.statistics.rows, columns })
     }
 }

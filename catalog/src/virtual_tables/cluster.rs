@@ -9,7 +9,7 @@ use crate::database::RoleDescriptor;
 use crate::keys;
 use crate::snapshot::Catalog;
 use crate::{Oid, Relation};
-use core_domain::Key;
+use core_domain::{Key, Timestamp};
 use datum::{Datum, SqlType};
 
 const PG_DEFAULT: Oid = 1663;
@@ -346,8 +346,12 @@ fn table_statistics(
             .put("relid", t.oid)
             .put("schemaname", catalog.schema_name(t.schema))
             .put("relname", &t.name);
-        match table.column_index("n_live_tup") {
-            Some(_) => row.put("n_live_tup", context.row_counts.get(&t.oid).map(|n| *n as i64)),
+        let wall = |at: Option<Timestamp>| time(at.map(|at| at.physical_ms() as i64 * 1000));
+        match table.column_index("n_live_tup").and(context.analyses.get(&t.oid)) {
+            Some(analysis) => row
+                .put("n_live_tup", analysis.statistics.rows as i64)
+                .put("last_analyze", wall(analysis.last_manual))
+                .put("last_autoanalyze", wall(analysis.last_automatic)),
             None => row,
         }
         .done()

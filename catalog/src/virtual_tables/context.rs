@@ -3,6 +3,8 @@
 use crate::Oid;
 use crate::deparse::Names;
 use crate::keys::SequenceState;
+use crate::statistics::Analysis;
+use datum::TypeContext;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -30,8 +32,10 @@ pub struct VirtualContext {
     pub events: Vec<EventInfo>,
     /// Values of sequences, as far as they were read; only pg_sequences shows them.
     pub sequences: HashMap<Oid, SequenceState>,
-    /// Estimated row counts by table OID: pg_class.reltuples.
-    pub row_counts: HashMap<Oid, f64>,
+    /// Statistics by table OID.
+    pub analyses: HashMap<Oid, Arc<Analysis>>,
+    /// How the session prints values.
+    pub types: Arc<TypeContext>,
 }
 
 impl VirtualContext {

@@ -13,6 +13,7 @@
 //! cluster.rs              pg_database, pg_roles, ..., pg_settings, pg_stat_activity, shanghai.*
 //! programs.rs             pg_proc, pg_am, pg_opclass, pg_collation, pg_language
 //! listings.rs             pg_tables, pg_views, pg_indexes, pg_sequences, pg_timezone_*
+//! statistics.rs           pg_stats
 //! information_schema.rs
 //! ```
 
@@ -23,6 +24,7 @@ mod listings;
 mod programs;
 mod relations;
 mod row;
+mod statistics;
 pub mod types;
 
 pub use context::{
@@ -226,6 +228,7 @@ fn rows_of(schema: SystemSchema, name: &str) -> Rows {
             .or_else(|| cluster::rows_of(name))
             .or_else(|| programs::rows_of(name))
             .or_else(|| listings::rows_of(name))
+            .or_else(|| (name == "pg_stats").then_some(statistics::pg_stats as Rows))
             .or_else(|| (name == "pg_type").then_some(types::rows as Rows)),
         SystemSchema::InformationSchema => information_schema::rows_of(name),
         SystemSchema::Shanghai => cluster::shanghai_rows_of(name),

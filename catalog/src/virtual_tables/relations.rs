@@ -91,9 +91,11 @@ fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
             Relation::Virtual(v) if !v.is_view => (2, 0),
             Relation::View(_) | Relation::Virtual(_) => (0, 0),
         };
-        let tuples = match kind {
-            b'S' => 1.0,
-            _ => context.row_counts.get(&oid).map_or(-1.0, |n| *n as f32),
+        let rows_of = |oid| context.analyses.get(&oid).map_or(-1.0, |a| a.statistics.rows as f32);
+        let tuples = match &relation {
+            Relation::Sequence(_) => 1.0,
+            Relation::Index(t, index) if index.predicate.is_none() => rows_of(t.oid),
+            _ => rows_of(oid),
         };
         let foreign = stored.is_some_and(|t| {
             t.foreign_keys().next().is_some() || catalog.referenced_by(t.oid).next().is_some()

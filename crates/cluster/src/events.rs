@@ -63,8 +63,9 @@ impl Outbox {
     /// The oldest goes when there is no room.
     fn push(&mut self, seen: SeenEvent) {
         // Who looks once sees all that is new.
-        let again = |waiting: &SeenEvent| waiting.event == DomainEvent::Notified;
-        if seen.event == DomainEvent::Notified && self.0.iter().any(again) {
+        let again = |waiting: &SeenEvent| waiting.event == seen.event;
+        let is_hint = matches!(seen.event, DomainEvent::Notified | DomainEvent::Analyzed);
+        if is_hint && self.0.iter().any(again) {
             return;
         }
         if self.0.len() == WAITING_MAX {

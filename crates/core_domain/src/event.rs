@@ -39,6 +39,8 @@ pub enum DomainEvent {
     },
     /// There are notifications that nobody has heard of yet.
     Notified,
+    /// Newer table statistics have been stored.
+    Analyzed,
 }
 
 /// An event, and who says so.

@@ -288,6 +288,10 @@ pub trait KvTransaction: Send + Sync {
     /// One page; call again with `rest`.
     async fn scan(&self, span: &Span, options: ScanOptions) -> KvResult<ScanPage>;
 
+    /// As [`scan`](Self::scan), but a SERIALIZABLE commit does not validate the read. It shows the transaction's own
+    /// writes, and no provisional writes of others.
+    async fn peek_page(&self, span: &Span, options: ScanOptions) -> KvResult<ScanPage>;
+
     /// Locks `keys` in their order and answers in it. Under REPEATABLE READ and SERIALIZABLE a key
     /// whose newest version is younger than the snapshot is a `Conflict`; asked for `KeyShare`, one
     /// that was deleted since. What the transaction has written itself never is.

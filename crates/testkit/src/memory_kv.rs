@@ -667,6 +667,15 @@ impl KvTransaction for MemoryTransaction {
         Ok(page)
     }
 
+    async fn peek_page(&self, span: &Span, options: ScanOptions) -> KvResult<ScanPage> {
+        self.alive()?;
+        let at = self.timestamp(options.read_at);
+        let own = self.own.lock();
+        let state = self.shared.state.lock();
+        state.refuse_old(at)?;
+        Ok(own.buffer.merge(span, &options, state.scan(span, &options, at)))
+    }
+
     async fn lock(
         &self,
         keys: &[Key],

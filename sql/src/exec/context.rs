@@ -6,6 +6,7 @@ use crate::exec::host::Host;
 use crate::exec::limits::{Deadline, Limits};
 use crate::exec::outcome::Row;
 use crate::exec::rows::profile::Profile;
+use crate::exec::statistics::activity::Changes;
 use crate::exec::table_code::TableCode;
 use crate::exec::write::Unseen;
 use catalog::virtual_tables::{CursorInfo, PreparedInfo};
@@ -229,6 +230,11 @@ impl ExecContext {
     ) -> KvResult<()> {
         let found = keys.into_iter().find(|key| self.is_displaced(key));
         found.map_or(Ok(()), |key| Err(displaced::changed(key)))
+    }
+
+    /// Counts changed rows toward the table's next automatic analysis.
+    pub fn count_changes(&self, table: &TableDescriptor, changes: Changes) {
+        self.host.uncommitted().lock().count(table.id, changes);
     }
 
     pub fn notice(&self, notice: Notice) {

@@ -7,6 +7,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::ColumnDesc;
 use crate::exec::outcome::{Outcome, RowStream};
+use crate::exec::statistics::command::analyze;
 use crate::exec::{copy, explain, oltp, rows, write};
 use datum::Datum;
 use planner::{CteId, Plan, Planned, Tag, UtilityPlan, WritePlan};
@@ -31,7 +32,7 @@ pub(crate) async fn run_plan(
             Ok(with_rows(RowStream::ready_tagged(rows, "EXPLAIN")))
         }
         Plan::Copy(statement) => Box::pin(copy::begin_out(statement, ctx)).await,
-        Plan::Utility(utility) => run_utility(utility, planned.tag, ctx),
+        Plan::Utility(utility) => Box::pin(run_utility(utility, planned.tag, ctx)).await,
         other => {
             let produced = match first {
                 Some(first) => Box::pin(parts::run(other, planned.tag, ctx, first)).await?,
@@ -125,16 +126,19 @@ async fn run_with_writes(
 }
 
 /// What is honest to do for PostgreSQL's maintenance commands.
-fn run_utility(plan: &UtilityPlan, tag: Tag, ctx: &ExecContext) -> SqlResult<Outcome> {
+async fn run_utility(plan: &UtilityPlan, tag: Tag, ctx: &ExecContext) -> SqlResult<Outcome> {
     let done = Ok(Outcome::Complete { tag: tag.0.to_owned() });
     match plan {
         UtilityPlan::Vacuum { .. } if ctx.host.in_block() => {
             Err(SqlError::new("25001", "VACUUM cannot run inside a transaction block"))
         }
-        // Old versions go by themselves; there are no statistics yet; the log is synced at every
-        // commit; indexes have no bloat. Nothing is left to be done.
+        UtilityPlan::Vacuum { tables, analyze: true, verbose, .. }
+        | UtilityPlan::Analyze { tables, verbose } => {
+            analyze(tables, *verbose, ctx).await.and(done)
+        }
+        // Old versions go by themselves; the log is synced at every commit; indexes have no bloat.
+        // Nothing is left to be done.
         UtilityPlan::Vacuum { .. }
-        | UtilityPlan::Analyze { .. }
         | UtilityPlan::Checkpoint
         | UtilityPlan::Reindex
         | UtilityPlan::Cluster => done,

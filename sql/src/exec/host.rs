@@ -4,6 +4,7 @@ use super::context::ExecContext;
 use super::limits::{Deadline, Limits};
 use super::number_blocks::NumberBlocks;
 use super::statistics::Statistics;
+use super::statistics::uncommitted::Uncommitted;
 use super::table_code::TableCodes;
 use super::write::deferred::Deferred;
 use crate::error::{Notice, SqlResult};
@@ -21,7 +22,7 @@ pub(crate) struct Shared {
     pub kv: Arc<dyn KvStore>,
     pub codes: TableCodes,
     pub numbers: NumberBlocks,
-    pub statistics: Statistics,
+    pub statistics: Arc<Statistics>,
 }
 
 impl Shared {
@@ -29,7 +30,7 @@ impl Shared {
         Self {
             codes: TableCodes::default(),
             numbers: NumberBlocks::new(kv.clone()),
-            statistics: Statistics::default(),
+            statistics: Arc::default(),
             kv,
         }
     }
@@ -51,6 +52,9 @@ pub(crate) trait Host: SessionFacts {
 
     /// The constraint checks that wait for the transaction's end.
     fn deferred(&self) -> &Mutex<Deferred>;
+
+    /// What the transaction contributes to statistics when it commits.
+    fn uncommitted(&self) -> &Mutex<Uncommitted>;
 
     fn notice(&self, notice: Notice);
 

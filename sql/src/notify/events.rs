@@ -45,7 +45,7 @@ pub(crate) fn message(seen: &SeenEvent) -> Option<Message> {
             datum::json::escape(table, &mut quoted);
             (CONFLICTS, format!("\"table\": {quoted}, \"rows\": {rows}"))
         }
-        DomainEvent::Notified => return None,
+        DomainEvent::Notified | DomainEvent::Analyzed => return None,
     };
     let payload = format!("{{{fields}, \"seen_by\": {}}}", seen.seen_by.0);
     Some(Message { channel: channel.to_owned(), payload })
@@ -95,6 +95,7 @@ fn info(seen: &SeenEvent, catalog: &Catalog) -> EventInfo {
             ("conflict", format!("rows that met other changes: {rows}, see shanghai.conflicts"))
         }
         DomainEvent::Notified => ("notification", String::new()),
+        DomainEvent::Analyzed => ("statistics", String::new()),
     };
     info
 }

@@ -8,6 +8,7 @@
 //! peers.rs          what servers ask each other about their sessions
 //! guarantees.rs     statement counts by guarantee
 //! sizes.rs          the sizes of tables and indexes
+//! statistics/       stores, loads and refreshes table statistics
 //! ```
 //!
 //! May import every other part of this crate.
@@ -18,6 +19,7 @@ mod login;
 pub(crate) mod peers;
 pub(crate) mod plan_cache;
 pub mod sizes;
+mod statistics;
 
 use crate::error::{SqlError, SqlResult};
 use crate::exec::host::Shared;
@@ -31,6 +33,7 @@ use crate::server::guarantees::{Guarantees, StatementCount, WaitCount};
 use crate::server::login::Logins;
 use crate::server::peers::Signal;
 use crate::server::plan_cache::PlanCache;
+use crate::server::statistics::StatisticsService;
 use crate::session::prepared::Prepared;
 use crate::session::{Session, SessionCore};
 use crate::settings::Settings;
@@ -48,6 +51,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use tokio::task::JoinSet;
 
 /// What a server is told at its start.
 pub struct ServerConfig {
@@ -146,6 +150,8 @@ pub struct Server {
     /// By texts whose literals are lifted; `None`: such a text does not mean the same.
     pub(crate) templates: PlanCache<Option<Arc<Prepared>>>,
     pub(crate) shared: Shared,
+    pub(crate) statistics: Arc<StatisticsService>,
+    statistics_tasks: Mutex<JoinSet<()>>,
     pub(crate) sequences: Sequences,
     pub(crate) table_locks: TableLocks,
     pub(crate) guarantees: Guarantees,
@@ -177,11 +183,16 @@ pub(crate) fn may_be_on(pid: i32, node: u64) -> bool {
 impl Server {
     pub fn new(kv: Arc<dyn KvStore>, config: ServerConfig) -> Arc<Self> {
         memory::limit(config.query_bytes_max, config.spill.as_ref());
+        let (catalog, shared) = (Arc::new(CatalogCache::new(kv.clone())), Shared::new(kv.clone()));
+        let (events, cache) = (config.events.clone(), shared.statistics.clone());
+        let statistics = StatisticsService::new(kv.clone(), catalog.clone(), events, cache);
         let server = Arc::new(Self {
-            catalog: Arc::new(CatalogCache::new(kv.clone())),
+            catalog,
             plans: PlanCache::new(config.plan_cache_entries_max),
             templates: PlanCache::new(config.plan_cache_entries_max),
-            shared: Shared::new(kv.clone()),
+            shared,
+            statistics_tasks: Mutex::new(statistics.start()),
+            statistics,
             sequences: Sequences::new(kv.clone()),
             table_locks: TableLocks::default(),
             guarantees: Guarantees::default(),
@@ -374,6 +385,7 @@ impl Server {
     /// Refuses new sessions and ends the others with 57P01 at their next statement.
     pub fn shut_down(&self) {
         self.shutting_down.store(true, Ordering::Release);
+        self.statistics_tasks.lock().abort_all();
         for core in self.sessions.lock().values() {
             core.wake();
         }

@@ -7,6 +7,7 @@ use super::{Session, now_micros};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::ddl::AtCommit;
 use crate::exec::outcome::Outcome;
+use crate::exec::statistics::uncommitted::Uncommitted;
 use crate::exec::write::deferred::Deferred;
 use crate::locks::table_locks::TableGuards;
 use crate::settings::isolation_level;
@@ -272,6 +273,7 @@ impl Session {
             pending_mark: self.core.pending.lock().mark(),
             cursors_mark: self.txn.cursors,
             portals_mark: self.portals_bound,
+            analyses_mark: self.core.uncommitted.lock().analyses.len(),
             read_only: self.txn.read_only,
             constraints: self.core.deferred.lock().mark(),
             catalog: self.txn.catalog.clone(),
@@ -304,6 +306,7 @@ impl Session {
         self.txn.catalog.clone_from(&savepoint.catalog);
         self.txn.at_commit.clone_from(&savepoint.at_commit);
         self.core.deferred.lock().rollback_to(&savepoint.constraints);
+        self.core.uncommitted.lock().analyses.truncate(savepoint.analyses_mark);
         self.txn.read_only = savepoint.read_only;
         self.core.settings.lock().rollback_to(savepoint.settings_mark);
         self.txn.failed = false;
@@ -405,6 +408,11 @@ impl Session {
         self.hold_cursors();
         if let Some(catalog) = txn.catalog {
             self.server.catalog.install(catalog, committed_at);
+            self.server.statistics.schema_changed();
+        }
+        let Uncommitted { changes, analyses } = std::mem::take(&mut *self.core.uncommitted.lock());
+        if !changes.is_empty() {
+            self.server.shared.statistics.activity.committed(changes, committed_at);
         }
         // Whoever waits for the tables must not go on with old numbers. Of new sequences nobody has any.
         let is_old = |sequence: &&u32| {
@@ -423,6 +431,9 @@ impl Session {
         self.end_block();
         if let Some(announced) = announced {
             Box::pin(self.announced(announced)).await;
+        }
+        if !analyses.is_empty() {
+            Box::pin(self.save_analyses(analyses)).await;
         }
         Ok(())
     }
@@ -447,6 +458,7 @@ impl Session {
 
     fn after_rollback(&mut self) {
         self.forget_announcement();
+        *self.core.uncommitted.lock() = Uncommitted::default();
         self.core.settings.lock().rollback_to(0);
         self.cursors.retain(|_, cursor| cursor.is_held());
         self.end_block();

@@ -2,6 +2,7 @@
 //! pg_stat_activity.
 
 use crate::error::{Notice, SqlError, SqlResult};
+use crate::exec::statistics::uncommitted::Uncommitted;
 use crate::exec::write::deferred::Deferred;
 use crate::locks::advisory::Advisory;
 use crate::notify::mailbox::Mailbox;
@@ -44,6 +45,8 @@ pub struct SessionCore {
     pub(crate) pending: Mutex<Pending>,
     /// Constraints that the running transaction has put off.
     pub(crate) deferred: Mutex<Deferred>,
+    /// What the running transaction contributes to statistics.
+    pub(crate) uncommitted: Mutex<Uncommitted>,
     pub(crate) mailbox: Mailbox,
     /// What the running transaction goes by at the moment, zero if there is none.
     pub(crate) txn_id: AtomicU64,
@@ -121,6 +124,7 @@ impl SessionCore {
             advisory: Advisory::default(),
             pending: Mutex::default(),
             deferred: Mutex::default(),
+            uncommitted: Mutex::default(),
             mailbox: Mailbox::default(),
             txn_id: AtomicU64::new(0),
             seen_beside: AtomicU64::new(0),

@@ -5,6 +5,7 @@ use crate::error::{Notice, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::host::{Host, Shared};
 use crate::exec::limits::{Deadline, Limits};
+use crate::exec::statistics::uncommitted::Uncommitted;
 use crate::exec::write::deferred::Deferred;
 use crate::settings::Settings;
 use async_trait::async_trait;
@@ -30,6 +31,10 @@ impl Host for Facts {
 
     fn deferred(&self) -> &Mutex<Deferred> {
         &self.core.deferred
+    }
+
+    fn uncommitted(&self) -> &Mutex<Uncommitted> {
+        &self.core.uncommitted
     }
 
     fn notice(&self, notice: Notice) {

@@ -15,6 +15,7 @@
 //! control.rs      BEGIN, COMMIT, SAVEPOINT, ...
 //! command.rs      SET, SHOW, PREPARE, DISCARD, ...
 //! constraints.rs  SET CONSTRAINTS, and what waits for COMMIT
+//! statistics.rs   stores the results of ANALYZE at COMMIT
 //! lock_table.rs   LOCK TABLE
 //! cursor.rs       DECLARE, FETCH, CLOSE
 //! found.rs        the rows of a cursor
@@ -62,6 +63,7 @@ mod ranges;
 mod schema;
 mod set_config;
 pub(crate) mod statement;
+mod statistics;
 mod tables;
 pub(crate) mod transaction;
 mod unavailable;

@@ -217,7 +217,8 @@ impl Server {
                 self.events.keep(seen.clone());
                 self.listeners.tell(message);
             }
-            None => self.listeners.look(),
+            None if seen.event == DomainEvent::Notified => self.listeners.look(),
+            None => {}
         }
     }
 }

@@ -12,6 +12,7 @@ use super::Session;
 use super::interrupt::ShortWorkOnly;
 use super::point::Source;
 use super::transaction::Block;
+use crate::exec::statistics::activity::Changes;
 use crate::exec::table_code::TableCode;
 use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::rows::Lineage;
@@ -231,6 +232,11 @@ impl Session {
             return None;
         }
         kv.put(key, code.encoder.encode_with(&new, lineage)).ok()?;
+        let changes = match write.row {
+            Target::Old(_) => Changes::updated(1),
+            Target::New => Changes::inserted(1),
+        };
+        self.core.uncommitted.lock().count(table.id, changes);
         self.txn.replication = Some(ReplicationMode::Quorum);
         self.txn.snapshot_catalog.get_or_insert_with(|| plan.catalog.clone());
         let asked = self.effective.consistency;

@@ -80,6 +80,7 @@ pub(crate) struct Savepoint {
     pub pending_mark: usize,
     pub cursors_mark: usize,
     pub portals_mark: u64,
+    pub analyses_mark: usize,
     pub read_only: bool,
     pub constraints: deferred::Mark,
     pub catalog: Option<Arc<Catalog>>,

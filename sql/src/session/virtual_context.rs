@@ -9,6 +9,7 @@ use crate::locks::lock_view::Locks;
 use crate::settings::registry::{Domain, SPECS, Scope, Unit};
 use catalog::VirtualContext;
 use catalog::keys::SequenceState;
+use catalog::statistics::Analysis;
 use catalog::virtual_tables::{
     FunctionInfo, ProvisionalInfo, SessionInfo, SettingInfo, VirtualTable,
 };
@@ -52,6 +53,12 @@ impl Facts {
             "pg_sequences" => self.sequence_states(ctx).await?,
             _ => HashMap::new(),
         };
+        let analyses = match table.name {
+            "pg_class" | "pg_stats" | "pg_stat_all_tables" | "pg_stat_user_tables" => {
+                self.analyses()
+            }
+            _ => HashMap::new(),
+        };
         if table.is_unfilled() {
             self.core.warn_once(&format!("{} is not filled in: it shows no rows", table.name));
         }
@@ -73,8 +80,17 @@ impl Facts {
             locks: locks.map(|locks| locks.infos(&self.catalog)).unwrap_or_default(),
             nodes: self.server.config.cluster_view.nodes(),
             ranges,
-            ..VirtualContext::default()
+            analyses,
+            types: ctx.types.clone(),
         })
+    }
+
+    /// By table OID.
+    fn analyses(&self) -> HashMap<u32, Arc<Analysis>> {
+        let (own, cache) = (self.core.uncommitted.lock(), &self.server.shared.statistics);
+        cache.note_use();
+        let tables = self.catalog.tables_of(self.database);
+        tables.filter_map(|table| Some((table.oid, own.visible(cache, table.id)?))).collect()
     }
 
     /// Of the sequences that have given out a number.

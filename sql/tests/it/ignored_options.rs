@@ -31,8 +31,6 @@ async fn an_option_without_effect_is_named_in_one_warning() {
         ("alter table t alter s set statistics 500", "SET STATISTICS"),
         ("alter table t alter s set storage external", "STORAGE"),
         ("alter table t alter s set (n_distinct = 5)", "column option \"n_distinct\""),
-        ("analyze t", "ANALYZE"),
-        ("vacuum analyze t", "ANALYZE"),
         ("vacuum full t", "VACUUM FULL"),
         ("reindex table t", "REINDEX"),
         ("cluster t using t_pkey", "CLUSTER"),

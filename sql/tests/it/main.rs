@@ -20,4 +20,5 @@ mod set_config;
 mod settings;
 mod spilling;
 mod statements;
+mod statistics;
 mod transactions;

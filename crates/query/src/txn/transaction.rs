@@ -523,6 +523,16 @@ impl KvTransaction for Transaction {
         Ok(page)
     }
 
+    async fn peek_page(&self, span: &Span, options: ScanOptions) -> KvResult<ScanPage> {
+        self.running()?;
+        if span.is_empty() {
+            return Ok(ScanPage::default());
+        }
+        let at = self.timestamp(options.read_at).await?;
+        let page = self.read_page(span, &options, at).await?;
+        Ok(self.state.lock().buffer.merge(span, &options, page))
+    }
+
     async fn lock(
         &self,
         keys: &[Key],

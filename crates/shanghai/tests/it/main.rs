@@ -37,6 +37,7 @@ mod sessions;
 mod sizes;
 mod slow_links;
 mod splits;
+mod statistics;
 
 use std::path::{Path, PathBuf};
 use testkit::NodeProcess;

@@ -72,13 +72,14 @@ pub enum Stmt {
     },
     Copy(Box<CopyStmt>),
     Vacuum {
-        tables: Vec<ObjectName>,
+        /// Each with its column list, which may be empty.
+        tables: Vec<(ObjectName, Vec<Ident>)>,
         analyze: bool,
         full: bool,
         verbose: bool,
     },
     Analyze {
-        tables: Vec<ObjectName>,
+        tables: Vec<(ObjectName, Vec<Ident>)>,
         verbose: bool,
     },
     Checkpoint,

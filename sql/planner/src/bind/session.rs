@@ -9,7 +9,8 @@ use crate::error::{PlanError, Result};
 use crate::parse::option_is_on;
 use crate::plan::{
     CursorPlan, DiscardTarget, ExecutePlan, ExplainFormat, ExplainOptions, ExplainPlan, FetchPlan,
-    ObjectKind, OutColumn, Plan, Planned, PreparePlan, SessionPlan, Tag, TxnPlan, UtilityPlan,
+    MaintainedTable, ObjectKind, OutColumn, Plan, Planned, PreparePlan, SessionPlan, Tag, TxnPlan,
+    UtilityPlan,
 };
 use catalog::{Oid, Relation};
 use datum::{ColumnType, SqlType};
@@ -106,12 +107,12 @@ impl Binder<'_> {
     fn maintenance(&mut self, stmt: &Stmt) -> Result<Option<Planned>> {
         let (plan, tag) = match stmt {
             Stmt::Vacuum { tables, analyze, full, verbose } => {
-                let tables = self.tables(tables)?;
+                let tables = self.maintained_tables(tables)?;
                 let (analyze, full, verbose) = (*analyze, *full, *verbose);
                 (UtilityPlan::Vacuum { tables, analyze, full, verbose }, "VACUUM")
             }
             Stmt::Analyze { tables, verbose } => {
-                let tables = self.tables(tables)?;
+                let tables = self.maintained_tables(tables)?;
                 (UtilityPlan::Analyze { tables, verbose: *verbose }, "ANALYZE")
             }
             Stmt::Checkpoint => (UtilityPlan::Checkpoint, "CHECKPOINT"),
@@ -146,6 +147,36 @@ impl Binder<'_> {
                 }
             })
             .collect()
+    }
+
+    fn maintained_tables(
+        &mut self,
+        named: &[(ObjectName, Vec<Ident>)],
+    ) -> Result<Vec<MaintainedTable>> {
+        let mut tables = Vec::with_capacity(named.len());
+        for (name, column_names) in named {
+            let oid = self.tables(std::slice::from_ref(name))?[0];
+            let Some(table) = self.context.catalog.table(oid) else {
+                tables.push(MaintainedTable { oid, columns: Vec::new() });
+                continue;
+            };
+            let mut columns = Vec::new();
+            for Ident { name, .. } in column_names {
+                let refuse = |sqlstate: &'static str, why: &str| {
+                    let message = format!("column \"{name}\" of relation \"{}\" {why}", table.name);
+                    Err(PlanError::new(sqlstate, message))
+                };
+                match table.column_named(name) {
+                    None => return refuse("42703", "does not exist"),
+                    Some((_, column)) if columns.contains(&column.id) => {
+                        return refuse("42701", "appears more than once");
+                    }
+                    Some((_, column)) => columns.push(column.id),
+                }
+            }
+            tables.push(MaintainedTable { oid, columns });
+        }
+        Ok(tables)
     }
 
     fn check_reindex(&self, kind: Option<ObjectKind>, name: Option<&ObjectName>) -> Result<()> {

@@ -2,7 +2,7 @@
 
 use super::cursor::Parser;
 use super::lexer::Tok;
-use super::options::{KEY_ORDER, NO_STATISTICS};
+use super::options::{KEY_ORDER, SAME_STATISTICS};
 use crate::ast::{
     AlterDatabaseAction, AlterObjectAction, AlterTableAction, AlterTableStmt, Ident, ObjectName,
     OptionValue, SplitPoints, Stmt,
@@ -262,7 +262,7 @@ impl Parser<'_> {
         }
         if self.accept_words(&["set", "statistics"]) {
             self.integer()?;
-            self.ignore("SET STATISTICS", NO_STATISTICS);
+            self.ignore("SET STATISTICS", SAME_STATISTICS);
             return column_options(column, Vec::new());
         }
         if self.at_words(&["set", "storage"]) || self.at_words(&["set", "compression"]) {
@@ -274,7 +274,7 @@ impl Parser<'_> {
             for (name, _) in
                 options.iter().filter(|(name, value)| name != "merge" && value.is_some())
             {
-                self.ignore(format_args!("column option \"{name}\""), NO_STATISTICS);
+                self.ignore(format_args!("column option \"{name}\""), SAME_STATISTICS);
             }
             return column_options(column, options);
         }

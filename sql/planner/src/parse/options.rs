@@ -19,7 +19,7 @@ const INDEX_PARAMETERS: [&str; 7] = [
 const VIEW_PARAMETERS: [&str; 3] = ["check_option", "security_barrier", "security_invoker"];
 
 const ONE_LAYOUT: &str = "all tables and indexes are stored in the same way";
-pub(super) const NO_STATISTICS: &str = "the planner keeps no statistics";
+pub(super) const SAME_STATISTICS: &str = "ANALYZE treats all columns in the same way";
 pub(super) const KEY_ORDER: &str = "rows are stored in the order of the primary key";
 
 impl Parser<'_> {
@@ -67,6 +67,7 @@ impl Parser<'_> {
     /// A table's `(name = value, ...)`.
     pub(super) fn table_options(&mut self) -> Result<Vec<(String, String)>> {
         let options = self.storage_options()?;
+        options.iter().try_for_each(|(name, value)| catalog::check_option_value(name, value))?;
         for (name, value) in options.iter().filter(|(name, _)| !catalog::has_effect(name)) {
             self.ignore_storage_parameter(name, value);
         }

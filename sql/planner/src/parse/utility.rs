@@ -2,7 +2,7 @@
 
 use super::cursor::Parser;
 use super::lexer::Tok;
-use super::options::{KEY_ORDER, NO_STATISTICS};
+use super::options::KEY_ORDER;
 use crate::ast::{CopySource, CopyStmt, ExplainWords, Ident, ObjectName, OptionValue, Stmt};
 use crate::error::Result;
 use crate::plan::{CopyTarget, ObjectKind, TableLockMode};
@@ -203,9 +203,6 @@ impl Parser<'_> {
         if full {
             self.ignore("VACUUM FULL", "compactions free space by themselves");
         }
-        if analyze {
-            self.ignore("ANALYZE", NO_STATISTICS);
-        }
         Ok(Stmt::Vacuum { tables, analyze, full, verbose })
     }
 
@@ -223,7 +220,6 @@ impl Parser<'_> {
             verbose |= self.accept_word("verbose");
         }
         let tables = self.maintained_tables()?;
-        self.ignore("ANALYZE", NO_STATISTICS);
         Ok(Stmt::Analyze { tables, verbose })
     }
 
@@ -236,15 +232,11 @@ impl Parser<'_> {
     }
 
     /// Tables with optional column lists, or nothing.
-    fn maintained_tables(&mut self) -> Result<Vec<ObjectName>> {
+    fn maintained_tables(&mut self) -> Result<Vec<(ObjectName, Vec<Ident>)>> {
         if matches!(self.peek(), Tok::End | Tok::Semicolon) {
             return Ok(Vec::new());
         }
-        self.list(|p| {
-            let name = p.relation_name()?;
-            p.optional_name_list()?;
-            Ok(name)
-        })
+        self.list(|p| Ok((p.relation_name()?, p.optional_name_list()?)))
     }
 
     pub(super) fn reindex(&mut self) -> Result<Stmt> {

@@ -103,18 +103,26 @@ pub enum DiscardTarget {
     Temp,
 }
 
+/// A table that VACUUM or ANALYZE names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MaintainedTable {
+    pub oid: catalog::Oid,
+    /// Empty: all.
+    pub columns: Vec<catalog::ColumnId>,
+}
+
 /// Accepted and carried out as far as there is anything to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UtilityPlan {
-    /// Tables by OID; empty: all of the database.
+    /// No tables: all of the database.
     Vacuum {
-        tables: Vec<catalog::Oid>,
+        tables: Vec<MaintainedTable>,
         analyze: bool,
         full: bool,
         verbose: bool,
     },
     Analyze {
-        tables: Vec<catalog::Oid>,
+        tables: Vec<MaintainedTable>,
         verbose: bool,
     },
     Checkpoint,

@@ -7,6 +7,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::access::Cursor;
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::Row;
+use crate::exec::statistics::activity::Changes;
 use crate::exec::table_code::TableCode;
 use crate::exec::write::{check_old_rows, violation};
 use catalog::change::Validation;
@@ -132,6 +133,7 @@ pub(super) async fn rewrite(
                 rows.push((key, row));
             }
         }
+        ctx.count_changes(&code.table, Changes::inserted(rows.len()));
         let mut new = entries(&code, None, &rows, ctx)?;
         new.extend(rows.into_iter().map(|(key, row)| (key, code.encoder.encode(&row))));
         insert(&code, new, ctx).await?;

@@ -1,18 +1,26 @@
-//! The statistics that this node knows.
+//! Table statistics: how they are computed, and what this node knows of them.
+//!
+//! ```text
+//! sample.rs       a uniform sample of a table's rows, in bounded memory
+//! summary.rs      a column's statistics from its sampled values; pure
+//! command.rs      ANALYZE
+//! uncommitted.rs  the rows that a transaction has changed and the tables that it has analyzed
+//! cache.rs        the statistics that the planner asks for
+//! activity.rs     committed changes per table, and which table is due for an automatic analysis
+//! ```
+//!
+//! ```text
+//! writer, ANALYZE ─▶ uncommitted ── COMMIT ─▶ activity ─▶ background analysis ─▶ store ─▶ every node's cache
+//!                                         └──────────────────────────────────────▲
+//! ```
+//!
+//! The background tasks, and all reads and writes of stored statistics, are in `server/statistics`.
 
-use catalog::TableDescriptor;
-use catalog::statistics::TableStatistics;
-use std::sync::Arc;
+pub(crate) mod activity;
+mod cache;
+pub(crate) mod command;
+pub(crate) mod sample;
+mod summary;
+pub(crate) mod uncommitted;
 
-#[derive(Default)]
-pub(crate) struct Statistics;
-
-impl Statistics {
-    pub fn of(&self, _: &TableDescriptor) -> Option<Arc<TableStatistics>> {
-        None
-    }
-
-    pub fn version(&self) -> u64 {
-        0
-    }
-}
+pub(crate) use cache::{Preview, Statistics};

@@ -207,6 +207,10 @@ impl KvTransaction for Unseen {
         self.inner.scan(span, options).await
     }
 
+    async fn peek_page(&self, _span: &Span, _options: ScanOptions) -> KvResult<ScanPage> {
+        Err(core_domain::KvError::Internal("ANALYZE cannot be part of a WITH query".into()))
+    }
+
     async fn lock(
         &self,
         keys: &[Key],

@@ -8,6 +8,7 @@ use super::violation;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::Row;
+use crate::exec::statistics::activity::Changes;
 use crate::exec::table_code::{IndexCode, TableCode};
 use catalog::keys::IndexEntry;
 use catalog::rows::Lineage;
@@ -123,6 +124,7 @@ impl<'a> Writer<'a> {
         {
             return Err(self.blame_line(unconfirmed.line_of(&key), self.duplicate(&placed, &key)?));
         }
+        self.ctx.count_changes(&self.code.table, Changes::inserted(placed.len()));
         if unconfirmed.is_full() {
             self.settle(unconfirmed).await?;
         }
@@ -285,6 +287,7 @@ impl<'a> Writer<'a> {
             }
         }
         self.ctx.txn.relieve().await?;
+        self.ctx.count_changes(&self.code.table, Changes::updated(changes.len()));
         effects.rows_written(self, changes.iter().map(|c| (Some(&c.old), &c.new))).await?;
         for change in &changes {
             effects.row_changed(self, &change.old, Some(&change.new))?;
@@ -323,6 +326,7 @@ impl<'a> Writer<'a> {
             self.ctx.txn.delete(key)?;
         }
         self.ctx.txn.relieve().await?;
+        self.ctx.count_changes(&self.code.table, Changes::deleted(rows.len()));
         for (_, row) in &rows {
             effects.row_changed(self, row, None)?;
         }
@@ -424,6 +428,7 @@ impl<'a> Writer<'a> {
             occupied.set(place.key.clone(), Some(value.clone()));
         }
         self.ctx.txn.put(place.key, value)?;
+        self.ctx.count_changes(&self.code.table, Changes::inserted(1));
         for entry in place.entries.into_iter().flatten() {
             if entry.exclusive {
                 occupied.set(entry.key.clone(), Some(entry.value.clone()));

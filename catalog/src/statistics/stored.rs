@@ -1,0 +1,139 @@
+//! Statistics in the keyspace. They lie outside `/system/catalog`, so writing them is no schema change.
+//!
+//! ```text
+//! /system/statistics/stamp/<table id>    the record's `sampled_at`
+//! /system/statistics/table/<table id>    Record
+//! ```
+//!
+//! The table id is twenty decimal digits. Both values are `core_domain::record`s, and are written
+//! together. A node scans the small stamps to find the records that it has to read. Column values
+//! are `datum::codec` payloads of the type that is stored beside them.
+
+use super::{Analysis, ColumnStatistics, TableStatistics};
+use crate::Result;
+use crate::error::CatalogError;
+use crate::table::{ColumnId, column_type_serde};
+use bytes::Bytes;
+use core_domain::{Key, Span, TableId, Timestamp, Value, record};
+use datum::{ColumnType, Datum, codec};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+const STAMPS: &str = "statistics/stamp/";
+
+pub fn stamps() -> Span {
+    Span::prefix(Key::system(STAMPS))
+}
+
+pub fn stamp_key(table: TableId) -> Key {
+    Key::system(&format!("{STAMPS}{:020}", table.to_u64()))
+}
+
+pub fn record_key(table: TableId) -> Key {
+    Key::system(&format!("statistics/table/{:020}", table.to_u64()))
+}
+
+/// Reads a pair from a scan of [`stamps`].
+///
+/// # Errors
+/// XX001 for a key or a value that [`encode`] did not write.
+pub fn decode_stamp(key: &Key, value: &[u8]) -> Result<(TableId, Timestamp)> {
+    let digits = key.as_slice().get(1 + STAMPS.len()..).and_then(|d| std::str::from_utf8(d).ok());
+    let Some(table) = digits.and_then(|digits| digits.parse().ok()) else {
+        return Err(CatalogError::corrupt(format_args!("unexpected key {key}")));
+    };
+    Ok((TableId::from_u64(table), record::decode(key, value).map_err(CatalogError::corrupt)?))
+}
+
+/// The stamp and the record.
+pub fn encode(analysis: &Analysis) -> [(Key, Value); 2] {
+    let columns = analysis.statistics.columns.iter().zip(&analysis.types);
+    let columns = columns.map(|(column, ty)| Column {
+        id: column.column,
+        ty: ty.clone(),
+        null_fraction: column.null_fraction,
+        distinct: column.distinct,
+        bytes: column.bytes,
+        common: column.common.iter().map(|(value, share)| (payload(value), *share)).collect(),
+        histogram: column.histogram.iter().map(payload).collect(),
+    });
+    let stored = Record {
+        sampled_at: analysis.sampled_at,
+        is_automatic: analysis.is_automatic,
+        is_complete: analysis.is_complete,
+        last_manual: analysis.last_manual,
+        last_automatic: analysis.last_automatic,
+        rows: analysis.statistics.rows,
+        columns: columns.collect(),
+    };
+    [
+        (stamp_key(analysis.table), record::encode(&analysis.sampled_at).into()),
+        (record_key(analysis.table), record::encode(&stored).into()),
+    ]
+}
+
+/// Reads the value of [`record_key`].
+///
+/// # Errors
+/// XX001 for bytes that [`encode`] did not write.
+pub fn decode(table: TableId, value: &[u8]) -> Result<Analysis> {
+    let stored: Record = record::decode(record_key(table), value).map_err(CatalogError::corrupt)?;
+    let columns = stored.columns.iter().map(Column::statistics).collect::<Result<_>>()?;
+    Ok(Analysis {
+        table,
+        sampled_at: stored.sampled_at,
+        is_automatic: stored.is_automatic,
+        is_complete: stored.is_complete,
+        last_manual: stored.last_manual,
+        last_automatic: stored.last_automatic,
+        types: stored.columns.into_iter().map(|column| column.ty).collect(),
+        statistics: Arc::new(TableStatistics { rows: stored.rows, columns }),
+    })
+}
+
+#[derive(Serialize, Deserialize)]
+struct Record {
+    sampled_at: Timestamp,
+    is_automatic: bool,
+    is_complete: bool,
+    last_manual: Option<Timestamp>,
+    last_automatic: Option<Timestamp>,
+    rows: f64,
+    columns: Vec<Column>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Column {
+    id: ColumnId,
+    #[serde(with = "column_type_serde")]
+    ty: ColumnType,
+    null_fraction: f64,
+    distinct: f64,
+    bytes: f64,
+    common: Vec<(Bytes, f64)>,
+    histogram: Vec<Bytes>,
+}
+
+impl Column {
+    fn statistics(&self) -> Result<ColumnStatistics> {
+        let read = |bytes: &Bytes| {
+            codec::read_datum(&self.ty.ty, bytes)
+                .map_err(|error| CatalogError::corrupt(format_args!("statistics: {error}")))
+        };
+        let common = self.common.iter().map(|(value, share)| Ok((read(value)?, *share)));
+        Ok(ColumnStatistics {
+            column: self.id,
+            null_fraction: self.null_fraction,
+            distinct: self.distinct,
+            bytes: self.bytes,
+            common: common.collect::<Result<_>>()?,
+            histogram: self.histogram.iter().map(read).collect::<Result<_>>()?,
+        })
+    }
+}
+
+fn payload(value: &Datum) -> Bytes {
+    let mut bytes = Vec::new();
+    codec::write_datum(value, &mut bytes);
+    bytes.into()
+}

@@ -1,0 +1,75 @@
+//! ANALYZE. It reads the newest committed rows and the transaction's own. It takes no locks, and a
+//! SERIALIZABLE transaction does not validate these reads. COMMIT stores the results.
+
+use super::sample::{Request, Sample};
+use crate::error::{Severity, SqlError, SqlResult};
+use crate::exec::context::ExecContext;
+use crate::exec::relational::memory::Kept;
+use catalog::keys::RowKeys;
+use catalog::{ColumnId, TableDescriptor};
+use core_domain::{KvTransaction, ReadAt, ScanOptions, TxnOptions};
+use planner::MaintainedTable;
+use std::sync::Arc;
+
+/// Analyzes `tables`, or all of the database if there are none. System relations are skipped.
+pub(crate) async fn analyze(
+    tables: &[MaintainedTable],
+    verbose: bool,
+    ctx: &ExecContext,
+) -> SqlResult<()> {
+    let shared = ctx.host.shared();
+    let txn = match ctx.txn.options().as_of {
+        None => ctx.txn.clone(),
+        // Statistics describe the present.
+        Some(_) => shared.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?,
+    };
+    for (table, columns) in targets(tables, ctx) {
+        let kept = Kept::new();
+        let sample = take_sample(table, &*txn, &kept, ctx).await?;
+        let previous = ctx.host.uncommitted().lock().visible(&shared.statistics, table.id);
+        let request = Request { columns, is_automatic: false, previous };
+        let analysis = sample.analyze(&request, || ctx.check_cancel())?;
+        if verbose {
+            let (name, rows) = (&table.name, analysis.statistics.rows);
+            let text =
+                format!("\"{name}\": {} rows in sample, {rows} total rows", sample.kept_rows());
+            let mut notice = SqlError::notice(text);
+            notice.severity = Severity::Info;
+            ctx.notice(notice);
+        }
+        ctx.host.uncommitted().lock().add(&shared.statistics, analysis);
+    }
+    Ok(())
+}
+
+fn targets<'a>(
+    tables: &'a [MaintainedTable],
+    ctx: &'a ExecContext,
+) -> Vec<(&'a Arc<TableDescriptor>, &'a [ColumnId])> {
+    if tables.is_empty() {
+        return ctx.catalog.tables_of(ctx.database).map(|table| (table, &[][..])).collect();
+    }
+    tables.iter().filter_map(|t| Some((ctx.catalog.table(t.oid)?, &t.columns[..]))).collect()
+}
+
+async fn take_sample(
+    table: &Arc<TableDescriptor>,
+    txn: &dyn KvTransaction,
+    kept: &Kept,
+    ctx: &ExecContext,
+) -> SqlResult<Sample> {
+    let now = ctx.host.shared().kv.now().await?;
+    let options = ScanOptions { read_at: ReadAt::At(now), ..ScanOptions::default() };
+    let mut sample = Sample::new(table.clone(), now);
+    let mut rest = Some(RowKeys::new(table).span());
+    let mut reserved = 0;
+    while let Some(span) = rest {
+        ctx.check_cancel()?;
+        let page = txn.peek_page(&span, options).await?;
+        page.rows.iter().try_for_each(|(_, value)| sample.offer(value))?;
+        kept.bytes(sample.kept_bytes().saturating_sub(reserved))?;
+        reserved = reserved.max(sample.kept_bytes());
+        rest = page.rest;
+    }
+    Ok(sample)
+}

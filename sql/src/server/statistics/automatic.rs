@@ -1,0 +1,181 @@
+//! Analyzes the tables that are due, in the background.
+//!
+//! There is one task for each priority, and each analyzes one table at a time. A task works in steps,
+//! a page of the scan or the final computation, and sleeps between them to stay within [`SHARE`] of one
+//! core. The urgent task saves up several seconds while it is idle, so that it analyzes a freshly loaded
+//! table at full speed.
+//!
+//! A large table can take hours at that rate. Each page is therefore read at a new timestamp, which holds
+//! back no garbage collection, and the scan ends at the key that was last when it began.
+
+use super::StatisticsService;
+use crate::cpu;
+use crate::error::SqlResult;
+use crate::exec::statistics::activity::{Next, Priority};
+use crate::exec::statistics::sample::{Request, Sample};
+use catalog::TableDescriptor;
+use catalog::keys::RowKeys;
+use core_domain::{ScanOptions, ScanPage, Span, TableId, TxnOptions};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, sleep_until};
+
+/// A task works for one part in so many of the time.
+const SHARE: u32 = 50;
+const URGENT_BURST: Duration = Duration::from_secs(5);
+const ROUTINE_BURST: Duration = Duration::from_millis(100);
+/// A read or write that takes longer has mostly waited, as for an election. It is charged this much.
+const REQUEST_CHARGE_MAX: Duration = Duration::from_millis(100);
+const PAGE_BYTES: usize = 256 << 10;
+/// A task that is woken waits this long, so that it wakes once for many commits.
+const WAKE_DELAY: Duration = Duration::from_millis(500);
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+
+impl StatisticsService {
+    pub(super) async fn analyze_due_tables(self: Arc<Self>, priority: Priority) {
+        let burst = match priority {
+            Priority::Urgent => URGENT_BURST,
+            Priority::Routine => ROUTINE_BURST,
+        };
+        let mut throttle = Throttle::new(burst, Instant::now());
+        let activity = &self.cache.activity;
+        drop(self.is_loaded.subscribe().wait_for(|is_loaded| *is_loaded).await);
+        loop {
+            match self.next(priority) {
+                Next::Analyze(claim) => match self.analyze(claim.table, &mut throttle).await {
+                    Ok(true) => activity.finish(&claim),
+                    Ok(false) => {}
+                    Err(error) => {
+                        tracing::debug!(table = %claim.table, %error, "automatic analysis failed");
+                        sleep(RETRY_PAUSE).await;
+                    }
+                },
+                Next::Later => sleep(WAKE_DELAY).await,
+                Next::Nothing => {
+                    activity.woken(priority).await;
+                    sleep(WAKE_DELAY).await;
+                }
+            }
+        }
+    }
+
+    fn next(&self, priority: Priority) -> Next {
+        let activity = &self.cache.activity;
+        if activity.is_empty() {
+            return Next::Nothing;
+        }
+        let Some(catalog) = self.catalog.known() else { return Next::Nothing };
+        // Read again under the lock of the counts: a new table is in the catalog before it is counted.
+        activity.retain(|id| catalog.table_by_storage(id).is_some() || self.table(id).is_some());
+        let is_enabled = |id| catalog.table_by_storage(id).is_some_and(|t| t.is_auto_analyzed());
+        let rows = |id| self.cache.committed(id).map(|analysis| analysis.statistics.rows);
+        activity.next(priority, Instant::now(), is_enabled, rows)
+    }
+
+    fn table(&self, id: TableId) -> Option<Arc<TableDescriptor>> {
+        self.catalog.known()?.table_by_storage(id).cloned()
+    }
+
+    /// False if the analysis has become pointless on the way.
+    async fn analyze(&self, id: TableId, throttle: &mut Throttle) -> SqlResult<bool> {
+        throttle.wait().await;
+        let Some(table) = self.table(id) else { return Ok(false) };
+        let began = Instant::now();
+        let mut sample = Sample::new(table.clone(), self.kv.now().await?);
+        let all = RowKeys::new(&table).span();
+        let last = ScanOptions { reverse: true, rows_max: 1, ..ScanOptions::default() };
+        let last = self.read_page(&all, last).await?.rows.pop();
+        throttle.charge_request(began);
+        if last.is_none() && self.cache.committed(id).is_none() {
+            // A new table is about to be filled: plans made for zero rows would be worse than the default.
+            return Ok(true);
+        }
+        let mut rest = last.map(|(key, _)| Span::new(all.start, key.next()));
+        while let Some(span) = rest {
+            let began = Instant::now();
+            let options = ScanOptions { bytes_max: PAGE_BYTES, ..ScanOptions::default() };
+            let page = self.read_page(&span, options).await?;
+            page.rows.iter().try_for_each(|(_, value)| sample.offer(value))?;
+            rest = page.rest;
+            throttle.charge_request(began);
+            throttle.wait().await;
+            let is_overtaken =
+                self.cache.committed(id).is_some_and(|known| known.sampled_at > sample.started_at);
+            if is_overtaken || !self.table(id).is_some_and(|table| table.is_auto_analyzed()) {
+                return Ok(false);
+            }
+        }
+        let began = Instant::now();
+        let previous = self.cache.committed(id);
+        let analysis =
+            sample.analyze(&Request { columns: &[], is_automatic: true, previous }, || {
+                cpu::checkpoint(std::time::Instant::now());
+                Ok(())
+            })?;
+        throttle.charge(began.elapsed(), Instant::now());
+        let began = Instant::now();
+        self.save(Arc::new(analysis)).await?;
+        throttle.charge_request(began);
+        Ok(true)
+    }
+
+    async fn read_page(&self, span: &Span, options: ScanOptions) -> SqlResult<ScanPage> {
+        let txn = self.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
+        txn.begin_statement().await?;
+        Ok(txn.scan(span, options).await?)
+    }
+}
+
+/// A token bucket of working time, which fills at one part in [`SHARE`].
+struct Throttle {
+    burst: Duration,
+    /// When the bucket is full again.
+    full_at: Instant,
+}
+
+impl Throttle {
+    fn new(burst: Duration, now: Instant) -> Self {
+        Self { burst, full_at: now }
+    }
+
+    fn charge(&mut self, work: Duration, now: Instant) {
+        self.full_at = self.full_at.max(now) + work * SHARE;
+    }
+
+    fn charge_request(&mut self, began: Instant) {
+        self.charge(began.elapsed().min(REQUEST_CHARGE_MAX), Instant::now());
+    }
+
+    /// When work may go on.
+    fn resumes_at(&self, now: Instant) -> Instant {
+        now + self.full_at.saturating_duration_since(now).saturating_sub(self.burst * SHARE)
+    }
+
+    async fn wait(&self) {
+        sleep_until(self.resumes_at(Instant::now())).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn endless_work_gets_the_burst_at_once_and_then_its_share() {
+        let start = Instant::now();
+        let (step, mut now) = (Duration::from_millis(10), start);
+        let mut throttle = Throttle::new(Duration::from_secs(1), start);
+        let mut work_until = |end: Duration| {
+            let mut worked = Duration::ZERO;
+            while now < start + end {
+                (now, worked) = (now + step, worked + step);
+                throttle.charge(step, now);
+                now = throttle.resumes_at(now);
+            }
+            worked.as_secs_f64()
+        };
+        assert_eq!(work_until(Duration::from_secs(1)), 1.0);
+        let later = work_until(Duration::from_secs(1001));
+        assert!((19.9..20.1).contains(&later), "{later} s of 1000");
+    }
+}

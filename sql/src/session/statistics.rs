@@ -1,0 +1,26 @@
+//! What a commit does for statistics: it stores the results of the transaction's ANALYZE statements.
+
+use super::Session;
+use crate::error::SqlError;
+use crate::exec::statistics::Preview;
+use futures::future::try_join_all;
+
+/// So many tables are stored at a time, to share Raft rounds.
+const PARALLEL_WRITES: usize = 32;
+
+impl Session {
+    /// The transaction has committed whatever happens here, so a failure is only a warning.
+    pub(super) async fn save_analyses(&self, analyses: Vec<Preview>) {
+        for batch in analyses.chunks(PARALLEL_WRITES) {
+            let mut writes = Vec::new();
+            for preview in batch {
+                writes.push(self.server.statistics.save(preview.analysis().clone()));
+            }
+            if let Err(error) = try_join_all(writes).await {
+                let message = format!("could not store statistics: {}", error.message);
+                self.core.notice(SqlError::warning("01000", message));
+                return;
+            }
+        }
+    }
+}
