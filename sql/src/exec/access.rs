@@ -90,6 +90,8 @@ pub(crate) struct Cursor {
     /// Calls to the store so far, and the entries and rows that they returned.
     pub requests: u64,
     pub keys_read: u64,
+    /// Outside the row executor: the address under which a profile gets those counts.
+    owner: Option<usize>,
 }
 
 /// In the order of reading.
@@ -194,6 +196,7 @@ impl Cursor {
             asked,
             requests: 0,
             keys_read: 0,
+            owner: None,
         }
     }
 
@@ -216,6 +219,21 @@ impl Cursor {
     ) -> SqlResult<Self> {
         let span = code.row_keys.keys().span(values, None)?;
         Ok(Self::new(code, None, Source::Spans([span].into()), read_at))
+    }
+
+    /// EXPLAIN ANALYZE will show its reads as those of `owner`, a part of the statement's plan.
+    pub fn count_for<T>(&mut self, owner: &T) {
+        self.owner = Some(std::ptr::from_ref(owner).addr());
+    }
+
+    /// Moves the counts so far to the statement's profile, if it has one.
+    pub fn report(&mut self, ctx: &ExecContext) {
+        if let (Some(profile), Some(owner)) = (&ctx.profile, self.owner) {
+            profile.record_direct(owner, |actual| {
+                actual.keys += std::mem::take(&mut self.keys_read);
+                actual.requests += std::mem::take(&mut self.requests);
+            });
+        }
     }
 
     /// What is left is read so.
@@ -272,7 +290,9 @@ impl Cursor {
         wanted: &[usize],
         rows_hint: usize,
     ) -> SqlResult<Option<Vec<Found>>> {
-        let Some(hits) = self.hits(ctx, rows_hint.min(PAGE_ROWS)).await? else { return Ok(None) };
+        let hits = self.hits(ctx, rows_hint.min(PAGE_ROWS)).await?;
+        self.report(ctx);
+        let Some(hits) = hits else { return Ok(None) };
         let found = |hit: Hit| {
             let mut row = vec![Datum::Null; self.code.width()];
             self.decode(&hit, wanted, &mut row)?;

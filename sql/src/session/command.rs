@@ -6,13 +6,16 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::limits::Deadline;
 use crate::exec::outcome::ColumnDesc;
 use crate::exec::outcome::{Outcome, RowStream};
-use crate::session::prepared::{Statement, VersionedPlan};
+use crate::session::prepared::{Prepared, Statement, VersionedPlan};
 use crate::settings::registry::{at, position};
 use crate::settings::{Settings, is_causal_token, join_values};
 use core_domain::TxnOptions;
 use datum::{Datum, SqlType};
 use expr::{BoundCast, CoercionContext};
-use planner::{DiscardTarget, ExecutePlan, PreparePlan, SessionPlan, SettingScope, SettingValue};
+use planner::{
+    DiscardTarget, ExecutePlan, ExplainPlan, Plan, PreparePlan, SessionPlan, SettingScope,
+    SettingValue,
+};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -211,6 +214,44 @@ impl Session {
 
     pub(super) async fn execute_command(&mut self, plan: &ExecutePlan) -> SqlResult<Outcome> {
         let prepared = self.prepared(&plan.name)?;
+        let params = self.arguments(plan, &prepared).await?;
+        // What PREPARE has promised holds.
+        self.tells_columns = false;
+        let current = self.current_plan(&prepared).await?;
+        self.execute_plan(&current, &prepared, params).await
+    }
+
+    /// EXPLAIN EXECUTE: explains the text of the prepared statement, with the arguments as its parameters.
+    pub(super) async fn explain_execute(&mut self, explain: &ExplainPlan) -> SqlResult<Outcome> {
+        let Plan::Execute(plan) = &explain.plan.plan else {
+            return Err(SqlError::internal("EXPLAIN EXECUTE without EXECUTE"));
+        };
+        let prepared = self.prepared(&plan.name)?;
+        let params = self.arguments(plan, &prepared).await?;
+        let options = explain.options;
+        let text = format!(
+            "EXPLAIN (ANALYZE {}, VERBOSE {}, COSTS {}, TIMING {}, SUMMARY {}, FORMAT {:?}) {}",
+            options.analyze,
+            options.verbose,
+            options.costs.unwrap_or(true),
+            options.timing.unwrap_or(options.analyze),
+            options.summary.unwrap_or(options.analyze),
+            options.format,
+            prepared.text,
+        );
+        let Some(statement) = self.split(&text)?.into_iter().next() else {
+            return Err(SqlError::internal("EXPLAIN has no statement"));
+        };
+        let explained = self.plan_cached(&statement, &prepared.param_types).await?;
+        self.run(&explained.plan(), &explained, params).await
+    }
+
+    /// The values of the arguments of EXECUTE, cast to the types of the parameters.
+    async fn arguments(
+        &mut self,
+        plan: &ExecutePlan,
+        prepared: &Prepared,
+    ) -> SqlResult<Vec<Datum>> {
         if plan.args.len() != prepared.param_types.len() {
             return Err(SqlError::new(
                 "42601",
@@ -231,11 +272,7 @@ impl Session {
         for (arg, ty) in plan.args.iter().zip(&prepared.param_types) {
             params.push(self.argument(arg, ty, facts.as_ref())?);
         }
-        drop(facts);
-        // What PREPARE has promised holds.
-        self.tells_columns = false;
-        let current = self.current_plan(&prepared).await?;
-        self.execute_plan(&current, &prepared, params).await
+        Ok(params)
     }
 
     /// For functions in the arguments of EXECUTE, which are evaluated before its statement begins.

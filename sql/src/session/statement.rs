@@ -204,6 +204,9 @@ impl Session {
             Plan::Session(command) => Box::pin(self.session_command(command, columns)).await,
             Plan::Prepare(prepare) => Box::pin(self.prepare_command(prepare, &prepared.text)).await,
             Plan::Execute(execute) => Box::pin(self.execute_command(execute)).await,
+            Plan::Explain(explain) if matches!(explain.plan.plan, Plan::Execute(_)) => {
+                Box::pin(self.explain_execute(explain)).await
+            }
             Plan::Deallocate(name) => self.deallocate(name.as_deref()),
             Plan::DeclareCursor(cursor) => {
                 Box::pin(self.declare_cursor(cursor, plan, prepared, params)).await
@@ -233,7 +236,7 @@ impl Session {
     }
 
     /// Runs a statement that reads or writes, again if it may and must.
-    async fn run(
+    pub(super) async fn run(
         &mut self,
         plan: &Arc<VersionedPlan>,
         prepared: &Arc<Prepared>,

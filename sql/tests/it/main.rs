@@ -2,7 +2,9 @@
 
 mod constraints;
 mod copying;
+mod explain;
 mod fast_paths;
+mod golden_plans;
 mod hand_off;
 mod harness;
 mod ignored_options;

@@ -231,10 +231,13 @@ async fn explain_names_the_access_and_analyze_the_guarantee() {
     let mut c = Database::new().connect().await;
     c.run("create table t (id int primary key, n int)").await;
     c.run("insert into t values (1, 1)").await;
-    let planned = c.run("explain select n from t where id = 1").await;
-    assert!(planned.starts_with("PkGet on t\nGuarantee: asked=strong served=strong"), "{planned}");
-    let analyzed = c.run("explain (analyze, timing off) update t set n = 2 where id = 1").await;
-    assert!(analyzed.starts_with("Update on t  (actual rows=1)"), "{analyzed}");
+    let planned = c.run("explain (costs off) select n from t where id = 1").await;
+    let scan = "Index Scan using t_pkey on t\n  Index Cond: (id = 1)\n";
+    let expected = format!("{scan}Guarantee: asked=strong served=strong");
+    assert!(planned.starts_with(&expected), "{planned}");
+    let update = "explain (analyze, costs off, timing off) update t set n = 2 where id = 1";
+    let analyzed = c.run(update).await;
+    assert!(analyzed.starts_with("Update on t (actual rows=1 loops=1)"), "{analyzed}");
     assert!(analyzed.contains("Guarantee: asked="), "{analyzed}");
     c.expect(&[("select n from t", "2\nSELECT 1")]).await;
 }

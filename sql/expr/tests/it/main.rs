@@ -2,4 +2,5 @@
 
 mod aggregates;
 mod expressions;
+mod printing;
 mod small_parser;

@@ -243,7 +243,7 @@ impl Binder<'_> {
             Some(text) => OptionValue::Word(text.to_string()),
         };
         let on = option_is_on(&word);
-        let unreported = ["buffers", "costs", "memory", "serialize", "settings", "wal"];
+        let unreported = ["buffers", "memory", "serialize", "settings", "wal"];
         if on && unreported.contains(&name.name.as_str()) {
             self.ignore(format_args!("EXPLAIN option \"{}\"", name.name), "plans do not show that");
         }

@@ -19,8 +19,8 @@ pub(super) struct Entry {
     pub details: Vec<(&'static str, Value)>,
     /// The conditions that a row must pass to be returned.
     pub filters: Vec<String>,
-    /// The rows that `filters` removed, in all loops.
-    pub removed: u64,
+    /// The rows that `filters` removed, in all loops, if they were counted.
+    pub removed: Option<u64>,
     /// Empty without VERBOSE.
     pub output: Columns,
     pub estimate: Option<Estimate>,
@@ -74,7 +74,7 @@ impl Entry {
             identity: Vec::new(),
             details: Vec::new(),
             filters: Vec::new(),
-            removed: 0,
+            removed: None,
             output: Vec::new(),
             estimate: None,
             width: 0,

@@ -29,7 +29,9 @@ use crate::exec::write::provisional::takes_hints;
 use core_domain::{ConsistencyLevel, Guarantee, Key, NodeId, Span};
 use operators::Describer;
 use output::Report;
-use planner::{ExplainFormat, ExplainOptions, ExplainPlan, Plan, Planned, RelationUse, Tag};
+use planner::{
+    DdlPlan, ExplainFormat, ExplainOptions, ExplainPlan, Plan, Planned, RelationUse, Tag,
+};
 use statement::Part;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -48,13 +50,17 @@ pub(crate) async fn execute(
     }
     let planned = match &plan.plan.plan {
         Plan::DeclareCursor(cursor) => &cursor.query,
+        Plan::Ddl(ddl) => match &**ddl {
+            DdlPlan::CreateTableAs { query, .. } if !options.analyze => &**query,
+            _ => &plan.plan,
+        },
         _ => &plan.plan,
     };
     let asked = ctx.host.effective().consistency;
     let report = if options.analyze {
         analyze(planned, options, asked, ctx).await?
     } else {
-        let guarantee = planned_guarantee(planned, uses, asked, ctx).await?;
+        let guarantee = planned_guarantee(&plan.plan, uses, asked, ctx).await?;
         let start = Instant::now();
         let part = Part::of(&planned.plan, ctx)?;
         let planning = start.elapsed();

@@ -23,8 +23,8 @@ const REFERENCE_BYTES_MAX: usize = 500;
 const VARIABLE_WIDTH_BYTES: usize = 32;
 
 pub(super) struct Describer<'a> {
-    ctx: &'a ExecContext,
-    profile: Option<&'a Profile>,
+    pub ctx: &'a ExecContext,
+    pub profile: Option<&'a Profile>,
     pub verbose: bool,
     /// Whether columns are written with their relation's name.
     pub qualifies: bool,
@@ -180,7 +180,7 @@ impl<'a> Describer<'a> {
         let mut entry = entry.able_to_filter();
         entry.filters.extend(self.terms(Some(predicate), &columns));
         if let (Run::Measured(before), Run::Measured(after)) = (entry.run, self.run(node)) {
-            entry.removed += before.rows.saturating_sub(after.rows);
+            *entry.removed.get_or_insert(0) += before.rows.saturating_sub(after.rows);
         }
         Ok(Described { entry, columns })
     }
@@ -286,9 +286,11 @@ impl<'a> Describer<'a> {
     }
 
     fn vectorized(&mut self, input: &Arc<Node>) -> SqlResult<Described> {
-        let was_vectorized = std::mem::replace(&mut self.is_vectorized, true);
+        if std::mem::replace(&mut self.is_vectorized, true) {
+            return self.node(input);
+        }
         let Described { entry, columns } = self.node(input)?;
-        self.is_vectorized = was_vectorized;
+        self.is_vectorized = false;
         let entry = Entry::titled("Custom Scan", "Custom Scan (DataFusion)")
             .identified("Custom Plan Provider", "DataFusion")
             .child(Relationship::Outer, entry);

@@ -1,6 +1,7 @@
 //! The TEXT and JSON formats, laid out as PostgreSQL's.
 
 use super::entry::{Child, Entry, Run, Value, conjunction, with_stack};
+use crate::exec::rows::profile::Actual;
 use core_domain::Guarantee;
 use planner::ExplainOptions;
 use std::time::Duration;
@@ -68,7 +69,7 @@ fn text_entry(
     if let Some(filter) = conjunction(&entry.filters) {
         line("Filter", &filter);
     }
-    if let Some(removed) = removed_per_loop(entry).filter(|_| entry.removed > 0) {
+    if let Some(removed) = removed_per_loop(entry).filter(|_| entry.removed != Some(0)) {
         line("Rows Removed by Filter", &removed);
     }
     if let Some(reads) = entry.reads {
@@ -101,7 +102,7 @@ fn heading(entry: &Entry, options: ExplainOptions) -> String {
         Run::Measured(actual) => {
             let loops = actual.loops;
             text.push_str(" (actual ");
-            if options.timing != Some(false) {
+            if shows_time(actual, options) {
                 let (startup, total) = (millis(actual.startup, loops), millis(actual.total, loops));
                 text.push_str(&format!("time={startup}..{total} "));
             }
@@ -166,7 +167,7 @@ fn json_figures(entry: &Entry, options: ExplainOptions, json: &mut Json) {
         Run::Never => Default::default(),
         Run::Measured(actual) => actual,
     };
-    if options.timing != Some(false) {
+    if shows_time(actual, options) {
         json.raw("Actual Startup Time", &millis(actual.startup, actual.loops));
         json.raw("Actual Total Time", &millis(actual.total, actual.loops));
     }
@@ -239,6 +240,11 @@ impl Json {
     }
 }
 
+/// Reads inside a lookup join or DataFusion count their rows, but are not timed.
+fn shows_time(actual: Actual, options: ExplainOptions) -> bool {
+    options.timing != Some(false) && (actual.loops == 0 || !actual.total.is_zero())
+}
+
 fn summary(report: &Report, options: ExplainOptions) -> Vec<(&'static str, String)> {
     let mut times = Vec::new();
     if options.summary.unwrap_or(options.analyze) {
@@ -257,7 +263,7 @@ fn children(entry: &Entry) -> Vec<&Child> {
 fn removed_per_loop(entry: &Entry) -> Option<String> {
     match entry.run {
         Run::Measured(actual) if !entry.filters.is_empty() => {
-            Some(per_loop(entry.removed, actual.loops))
+            Some(per_loop(entry.removed?, actual.loops))
         }
         _ => None,
     }

@@ -1,8 +1,8 @@
 //! A statement is more than one physical plan: it may write, have WITH queries that write, run
 //! subqueries first, or read one table without the optimizer. [`Part`] holds the plans of all these.
 
-use super::entry::{Entry, Relationship};
-use super::operators::{Described, Describer, shared, width};
+use super::entry::{Columns, Entry, Relationship};
+use super::operators::{Described, Describer, reference, shared, width};
 use super::scans::{index_name, table_columns};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
@@ -20,8 +20,8 @@ use std::sync::Arc;
 /// A `Plan` with the physical plans that it would run now.
 pub(super) enum Part<'p> {
     Query(Arc<Node>),
-    /// A read that bypasses the row executor, and so has no counters.
-    Direct(Arc<Node>),
+    /// A read that bypasses the row executor, and the address under which it counts its keys.
+    Direct(Arc<Node>, usize),
     Oltp(&'p OltpPlan, Box<Part<'p>>),
     Values(&'p [Vec<Expr>]),
     CurrentOf(&'p str),
@@ -68,7 +68,8 @@ impl<'p> Part<'p> {
         match (&plan.access, &plan.table) {
             (Access::Values(rows), _) => Ok(Part::Values(rows)),
             (access, Some(table)) => {
-                Ok(Part::Direct(rows::table_plan(table, access, plan.filter.as_ref(), ctx)))
+                let node = rows::table_plan(table, access, plan.filter.as_ref(), ctx);
+                Ok(Part::Direct(node, std::ptr::from_ref(plan).addr()))
             }
             (_, None) => Err(SqlError::internal("a read by key has no table")),
         }
@@ -97,7 +98,8 @@ impl<'p> Part<'p> {
             TargetSource::Keys { .. } => {
                 let (access, filter) = access_of(&plan.table, source, ctx)?
                     .ok_or_else(|| SqlError::internal("a write by key has no access path"))?;
-                Ok(Part::Direct(rows::table_plan(&plan.table, &access, filter.as_deref(), ctx)))
+                let node = rows::table_plan(&plan.table, &access, filter.as_deref(), ctx);
+                Ok(Part::Direct(node, std::ptr::from_ref(source).addr()))
             }
         }
     }
@@ -107,7 +109,7 @@ impl Describer<'_> {
     pub fn part(&mut self, part: &Part<'_>) -> SqlResult<Entry> {
         Ok(match part {
             Part::Query(node) => self.query(node)?.entry,
-            Part::Direct(node) => self.direct(node)?.entry,
+            Part::Direct(node, owner) => self.direct(node, *owner)?.entry,
             Part::Values(rows) => self.constant_rows(rows).entry,
             Part::CurrentOf(cursor) => Entry::new("Tid Scan")
                 .detail("TID Cond", format!("CURRENT OF {}", quote_identifier(cursor))),
@@ -138,7 +140,7 @@ impl Describer<'_> {
         })
     }
 
-    fn direct(&mut self, node: &Node) -> SqlResult<Described> {
+    fn direct(&mut self, node: &Node, owner: usize) -> SqlResult<Described> {
         let Op::Read(read) = &node.op else {
             return Err(SqlError::internal("the plan of a table is not a read"));
         };
@@ -146,6 +148,7 @@ impl Describer<'_> {
         let mut described = self.table(read, &[]);
         described.entry.estimate = Some(node.estimate);
         described.entry.width = width(&node.fields);
+        described.entry.reads = self.profile.and_then(|profile| profile.of_direct(owner));
         Ok(described)
     }
 
@@ -161,7 +164,7 @@ impl Describer<'_> {
 
     fn oltp(&mut self, plan: &OltpPlan, source: &Part<'_>) -> SqlResult<Entry> {
         let Described { mut entry, columns } = match source {
-            Part::Direct(node) => self.direct(node)?,
+            Part::Direct(node, owner) => self.direct(node, *owner)?,
             Part::Values(rows) => {
                 let mut described = self.constant_rows(rows);
                 described.entry.filters = self.terms(plan.filter.as_ref(), &described.columns);
@@ -178,17 +181,17 @@ impl Describer<'_> {
         }
         if plan.limit.is_some() || plan.offset.is_some() {
             entry = Entry::above("Limit", entry);
-            let limit = plan.limit.as_ref().and_then(Expr::as_const);
-            if let (Some(estimate), Some(datum::Datum::Int8(limit))) = (&mut entry.estimate, limit)
-                && (*limit as f64) < estimate.rows
-                && *limit >= 0
-            {
-                let share = *limit as f64 / estimate.rows;
-                estimate.total = estimate.startup + (estimate.total - estimate.startup) * share;
-                estimate.rows = *limit as f64;
-            }
+            let skipped = self.count(plan.offset.as_ref()).unwrap_or(0.0);
+            let limit = self.count(plan.limit.as_ref()).unwrap_or(f64::INFINITY);
+            entry.estimate = entry.estimate.map(|input| limited(input, skipped, limit));
         }
         Ok(entry)
+    }
+
+    /// The value of LIMIT or OFFSET, if computing it has no effect.
+    fn count(&self, expr: Option<&Expr>) -> Option<f64> {
+        let value = expr.filter(|expr| !expr.is_volatile())?.eval(&[], &self.ctx.eval()).ok()?;
+        Some(value.as_i64()?.max(0) as f64)
     }
 
     fn write(&mut self, plan: &WritePlan, source: &Part<'_>) -> SqlResult<Entry> {
@@ -210,6 +213,7 @@ impl Describer<'_> {
             if self.verbose {
                 let mut columns = table_columns(&plan.table, Some(name));
                 columns.truncate(plan.table.columns.len());
+                columns.extend(extra_columns(&plan.op, &source.output));
                 entry.output = shared(self.texts(&returning.exprs, &columns));
             }
         }
@@ -236,4 +240,27 @@ impl Describer<'_> {
             .list("Conflict Arbiter Indexes", arbiters.collect())
             .condition("Conflict Filter", &self.terms(filter, &columns))
     }
+}
+
+/// What RETURNING reads after the table's columns. `source`: the columns of what finds the rows.
+fn extra_columns(op: &WriteOp, source: &[Arc<str>]) -> Columns {
+    let targets = match op {
+        WriteOp::Insert(_) => return vec![Arc::from("xmax")],
+        WriteOp::Update(update) => &update.source,
+        WriteOp::Delete(delete) => &delete.source,
+    };
+    match targets {
+        TargetSource::Rel { key_width, .. } => {
+            source.iter().skip(*key_width).cloned().map(reference).collect()
+        }
+        TargetSource::Keys { .. } | TargetSource::CurrentOf(_) => Vec::new(),
+    }
+}
+
+fn limited(input: Estimate, skipped: f64, limit: f64) -> Estimate {
+    let cost_of = |rows: f64| {
+        input.startup + (input.total - input.startup) * (rows / input.rows.max(1.0)).min(1.0)
+    };
+    let rows = (input.rows - skipped).max(1.0).min(limit);
+    Estimate { rows, startup: cost_of(skipped), total: cost_of(skipped + rows) }
 }

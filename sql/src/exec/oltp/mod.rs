@@ -47,6 +47,7 @@ pub(crate) async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResul
     }
     let code = ctx.code(table)?;
     let mut cursor = Cursor::open(&plan.access, &code, ctx, ctx.read_at)?;
+    cursor.count_for(plan);
     // A unique value may stand for two rows then. Locking the old one is refused, wherever it comes.
     let has_twins = plan.lock.is_none() && cursor.may_meet_displaced(ctx);
     if has_twins && !plan.ties.is_empty() {
@@ -71,6 +72,7 @@ pub(crate) async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResul
                 .hits(ctx, window.wanted().min(FIRST_PAGE_ROWS_MAX))
                 .await?
                 .unwrap_or_default();
+            cursor.report(ctx);
             ctx.check_cancel()?;
             let picked = Arc::new(Picked { code: code.clone(), ordinals });
             let stored = |value| StoredRow { value, picked: picked.clone() };

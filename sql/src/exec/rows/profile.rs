@@ -35,4 +35,13 @@ impl Profile {
     pub fn record(&self, node: &Arc<Node>, change: impl FnOnce(&mut Actual)) {
         change(self.0.lock().entry(Arc::as_ptr(node).addr()).or_default());
     }
+
+    /// Of a read that bypasses the row executor, by the address of the `OltpPlan` or `TargetSource` that asks for it.
+    pub fn of_direct(&self, owner: usize) -> Option<Actual> {
+        self.0.lock().get(&owner).copied()
+    }
+
+    pub fn record_direct(&self, owner: usize, change: impl FnOnce(&mut Actual)) {
+        change(self.0.lock().entry(owner).or_default());
+    }
 }

@@ -134,6 +134,7 @@ pub(super) async fn find<'p>(
             targets.question = Question::Condition(recheck.as_ref());
             let key_changes = targets.key_changes.as_ref();
             let mut scan = Scan::open(&access, filter, key_changes, code, ctx)?;
+            scan.cursor.count_for(source);
             // An UPDATE may put index entries anywhere.
             let stays_behind = set.is_empty() || access.is_by_row_key() && !targets.may_move;
             if is_plain && stays_behind {
