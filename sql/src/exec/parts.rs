@@ -79,7 +79,7 @@ pub(crate) async fn run(
             ToFetch::open(oltp, &ctx, first.rows)?.map(|rest| Rest::ByKey(Box::new(rest)))
         }
         Plan::Query(query) => {
-            ToLock::find(query, &ctx).await?.map(|rest| Rest::Found(Box::new(rest)))
+            ToLock::find(query, first.rows, &ctx).await?.map(|rest| Rest::Found(Box::new(rest)))
         }
         _ => None,
     };

@@ -80,7 +80,7 @@ impl Found {
             parts::locks_rows(plan) && cursor.scroll != Some(true) && !cursor.hold;
         if let Plan::Query(query) = plan
             && locks_as_fetched
-            && let Some(found) = ToLock::find(query, &ctx).await?
+            && let Some(found) = ToLock::find(query, 0, &ctx).await?
         {
             found.watch_rest()?;
             let found = Found::Next(Some(Box::new(Next::ToLock(found))));

@@ -63,7 +63,10 @@ async fn what_aggregates_and_expressions_compute_counts_against_the_budget() {
         format!("select length(string_agg(repeat('x', 1000), ',')) {numbers} group by g % 100"),
         format!("select length(string_agg(repeat('x', 1000), ',')) {numbers}"),
         format!("select cardinality(array_agg(repeat('x', 1000))) {numbers} group by g % 2"),
-        format!("select repeat('x', 100000) || g {numbers}"),
+        format!("select count(repeat('x', 100000) || g) {numbers}"),
+        format!(
+            "with w as materialized (select repeat('x', 100000) || g {numbers}) select 1 from w"
+        ),
         "select string_agg(repeat('x', 100), '') over (order by g) from generate_series(1, 5000) g"
             .to_owned(),
     ] {

@@ -224,17 +224,6 @@ impl Terms {
     }
 }
 
-impl KeyPart {
-    /// How many values it has; an array may have any number.
-    pub(super) fn count(&self) -> usize {
-        match self {
-            KeyPart::Equal(_) | KeyPart::IsNull => 1,
-            KeyPart::OneOf(values) => values.len(),
-            KeyPart::AnyOf(_) => usize::MAX,
-        }
-    }
-}
-
 /// The column that `expr` is, also under a cast that keeps every value and their order.
 pub(crate) fn key_column(expr: &Expr) -> Option<usize> {
     match expr {

@@ -90,6 +90,9 @@ impl Builder<'_> {
             Logical::FullJoin { left, right, on } => {
                 let (left, right) =
                     (self.tree(left, Wanted::default())?, self.tree(right, Wanted::default())?);
+                // The smaller side is hashed.
+                let is_swapped = left.estimate().rows < right.estimate().rows;
+                let (left, right) = if is_swapped { (right, left) } else { (left, right) };
                 let (a, b) = (left.estimate(), right.estimate());
                 let own = b.blocked(a.rows + b.rows, b.rows * cost::HASHED_ROW);
                 let estimate = own.streamed(own.rows, a.total + a.rows * cost::PROBE);

@@ -12,8 +12,8 @@ use super::logical::{
 };
 use crate::plan::physical::JoinType;
 use crate::plan::{
-    AggregateCall, ApplyKind, Field, JoinKind, ProjectItem, Rel, RelNode, RowSource, SetOperator,
-    SortKey,
+    AggregateCall, ApplyKind, CteId, Field, JoinKind, ProjectItem, Rel, RelNode, RowSource,
+    SetOperator, SortKey,
 };
 use crate::{PlanError, Result};
 use datum::SqlType;
@@ -27,11 +27,15 @@ const COPIED_NODES_MAX: usize = 48;
 /// Larger constants are not kept in a plan.
 const FOLDED_BYTES_MAX: usize = 4096;
 
+/// Grouping sets copy their input only up to this size in all.
+const REPEATED_NODES_MAX: usize = 100_000;
+
 /// Each grouping set repeats its input, so nested ones multiply the columns.
 const COLUMNS_MAX: usize = 4_000_000;
 
 pub(super) fn import(rel: &Rel, eval: &EvalContext<'_>) -> Result<Query> {
-    let mut importer = Importer { columns: Columns::default(), outer: Vec::new(), eval };
+    let mut importer =
+        Importer { columns: Columns::default(), outer: Vec::new(), shared_inputs: 0, eval };
     let root = importer.rel(rel)?;
     let (fields, columns) = (rel.fields.clone(), importer.columns);
     Ok(Query { root, fields, columns, variable_scans: Vec::new(), variable_counts: Vec::new() })
@@ -41,6 +45,7 @@ struct Importer<'a> {
     columns: Columns,
     /// The left rows of the Applies around, the nearest last.
     outer: Vec<Vec<Expr>>,
+    shared_inputs: u32,
     eval: &'a EvalContext<'a>,
 }
 
@@ -103,11 +108,16 @@ impl Importer<'_> {
             }
             RelNode::Aggregate { input, groups, sets, calls, groupings } => {
                 let all = [(0..groups.len()).collect()];
-                let mut arms = Vec::new();
-                for set in sets.as_deref().unwrap_or(&all) {
-                    arms.push(self.grouping_set(input, groups, set, calls, groupings)?);
+                let sets = sets.as_deref().unwrap_or(&all);
+                let (queries, input) = self.shared_input(input, sets.len())?;
+                let arms =
+                    sets.iter().map(|set| self.grouping_set(&input, groups, set, calls, groupings));
+                let arms = arms.collect::<Result<_>>()?;
+                let (node, exprs) = self.combined(rel, |cols| Logical::Append { arms, cols });
+                match queries.is_empty() {
+                    true => (node, exprs),
+                    false => (Logical::With { queries, body: self.tree(node, start) }, exprs),
                 }
-                self.combined(rel, |cols| Logical::Append { arms, cols })
             }
             RelNode::Window { input, calls } => {
                 let Output { tree, mut exprs } = self.rel(input)?;
@@ -122,7 +132,12 @@ impl Importer<'_> {
             }
             RelNode::Sort { input, keys } => {
                 let Output { tree, exprs } = self.rel(input)?;
-                (Logical::Sort { input: tree, keys: self.sort_keys(keys, &exprs) }, exprs)
+                let mut keys = self.sort_keys(keys, &exprs);
+                keys.retain(|key| tree.is_read_by(&key.expr) || key.expr.is_volatile());
+                if keys.is_empty() {
+                    return Ok(Output { tree, exprs });
+                }
+                (Logical::Sort { input: tree, keys }, exprs)
             }
             RelNode::Limit { input, limit, offset, ties } => {
                 let Output { tree, exprs } = self.rel(input)?;
@@ -254,7 +269,7 @@ impl Importer<'_> {
         let output = self.rel(rel)?;
         let own = output.tree.own.clone();
         Ok(self.computing(output, |expr| {
-            is_nullable && !is_null_with(expr, &|col| own.contains(&col))
+            is_nullable && !(is_strict(expr) && is_null_with(expr, &|col| own.contains(&col)))
         }))
     }
 
@@ -323,6 +338,25 @@ impl Importer<'_> {
         let calls = calls.into_iter().map(|call| (self.columns.add(field(&call)), call)).collect();
         let exprs = (first..self.columns.len()).map(|col| self.columns.expr(col)).collect();
         Output { tree: self.tree(Logical::Aggregate { input, groups, calls }, start), exprs }
+    }
+
+    /// The input of several grouping sets. Each reads it anew, unless it is large or may give other rows each time:
+    /// then it becomes a WITH query.
+    fn shared_input(&mut self, input: &Rel, sets: usize) -> Result<(Vec<WithQuery>, Rel)> {
+        let (mut copy, mut is_repeatable) = (input.clone(), true);
+        copy.walk_mut(0, &mut |rel, _| {
+            is_repeatable &= !matches!(rel.node, RelNode::Scan { sample: Some(_), .. })
+                && !rel.exprs_mut().iter().any(|expr| expr.is_volatile());
+        });
+        if sets == 1 || (is_repeatable && copy.size().saturating_mul(sets) <= REPEATED_NODES_MAX) {
+            return Ok((Vec::new(), copy));
+        }
+        let output = self.rel(input)?;
+        // Above the binder's numbers, and below those of subplans that run once.
+        self.shared_inputs += 1;
+        let (id, name) = (CteId(u32::MAX / 2 + self.shared_inputs), "grouped".to_owned());
+        let reference = Rel::new(RelNode::CteRef { id, name: name.clone() }, copy.fields);
+        Ok((vec![WithQuery { id, name, output, is_read_in_part: false }], reference))
     }
 
     /// One set's rows: [groups][calls][groupings].
@@ -422,20 +456,25 @@ impl Importer<'_> {
 
     /// An expression that fails is left: no row may ever reach it.
     fn fold(&self, expr: &mut Expr) {
-        // Sessions share plans, and settings such as `extra_float_digits` change how values become text.
-        let is_text = |expr: &Expr| match expr.sql_type() {
-            SqlType::Json | SqlType::Jsonb | SqlType::Record | SqlType::Array(_) => true,
+        // Sessions share plans, and settings such as `extra_float_digits` change how values become text, as the time
+        // zone does how they become `timetz`.
+        let is_by_settings = |expr: &Expr| match expr.sql_type() {
+            SqlType::Json
+            | SqlType::Jsonb
+            | SqlType::Record
+            | SqlType::Array(_)
+            | SqlType::Timetz => true,
             other => other.is_text_like(),
         };
         let is_foldable = match &*expr {
             Expr::Call { func, args, .. } => {
                 !func.def.reads_session && args.iter().all(|arg| arg.as_const().is_some())
             }
-            Expr::Cast { arg, .. } => arg.as_const().is_some() && !is_text(arg),
+            Expr::Cast { arg, .. } => arg.as_const().is_some() && !is_by_settings(arg),
             _ => false,
         };
         if is_foldable
-            && !is_text(expr)
+            && !is_by_settings(expr)
             && expr.volatility() == Volatility::Immutable
             && let Ok(value) = expr.eval(&[], self.eval)
             && value.size_bytes() <= FOLDED_BYTES_MAX
@@ -443,6 +482,19 @@ impl Importer<'_> {
             *expr = Expr::Const(value, expr.ty().clone());
         }
     }
+}
+
+/// Whether no part of `expr` computes anything from a NULL.
+fn is_strict(expr: &Expr) -> bool {
+    !expr.any(&mut |part| match part {
+        Expr::Call { func, .. } => !func.def.strict,
+        Expr::Column { .. }
+        | Expr::Const(..)
+        | Expr::Param { .. }
+        | Expr::Cast { .. }
+        | Expr::Not(_) => false,
+        _ => true,
+    })
 }
 
 /// What a chain of unions combines, in order. Under UNION, an inner UNION ALL may as well keep its duplicates.

@@ -8,7 +8,7 @@
 //! ```
 
 use super::conditions::{comparison, equality, factored, is_hashable, rejects_nulls, terms_of};
-use super::logical::{Col, Joins, Logical, Member, reads};
+use super::logical::{Apply, Col, Joins, Logical, Member, reads};
 use super::rewrite;
 use crate::Result;
 use crate::plan::physical::JoinType;
@@ -26,17 +26,19 @@ const COPIED_NODES_MAX: usize = 2000;
 /// Conditions are derived from at most this many others.
 const CONJUNCTS_MAX: usize = 500;
 
-/// As `rewrite::push`; none of `conjuncts` is volatile.
+/// As `rewrite::push`; none of `conjuncts` is volatile. Answers the subqueries that were taken out of members, and are
+/// to run on the result: the last one first.
 pub(super) fn push(
     joins: &mut Joins,
     mut conjuncts: Vec<Expr>,
     eval: &EvalContext<'_>,
-) -> Result<()> {
+) -> Result<Vec<Apply>> {
     joins.conjuncts.append(&mut conjuncts);
     for member in &mut joins.members {
         member.on = std::mem::take(&mut member.on).into_iter().flat_map(factored).collect();
     }
-    while absorb_member(joins) || reduce_outer_join(joins) {
+    let mut lifted = Vec::new();
+    while absorb_member(joins) || reduce_outer_join(joins) || lift_subquery(joins, &mut lifted) {
         eval.charge(expr::work::STEP * joins.conjuncts.len())?;
     }
     if joins.conjuncts.len() <= CONJUNCTS_MAX {
@@ -57,7 +59,7 @@ pub(super) fn push(
         *if member.kind == JoinType::Inner { &mut *conjuncts } else { &mut member.on } = rest;
         rewrite::push(&mut member.tree, own, eval)?;
     }
-    Ok(())
+    Ok(lifted)
 }
 
 /// Takes the filter or the joins of one inner member into `joins`. False if there are none.
@@ -81,6 +83,31 @@ fn absorb_member(joins: &mut Joins) -> bool {
                 joins.members.splice(at..=at, members);
             }
             _ => continue,
+        }
+        return true;
+    }
+    false
+}
+
+/// Takes one subquery that no condition reads off an inner member, so that it runs only for rows that the joins keep.
+fn lift_subquery(joins: &mut Joins, lifted: &mut Vec<Apply>) -> bool {
+    for at in 0..joins.members.len() {
+        let Member { tree, kind: JoinType::Inner, .. } = &joins.members[at] else { continue };
+        let Logical::Apply(apply) = &*tree.node else { continue };
+        let mut conditions =
+            joins.members.iter().flat_map(|member| &member.on).chain(&joins.conjuncts);
+        if apply.kind.is_lateral() || conditions.any(|c| reads(c, |col| apply.added.contains(&col)))
+        {
+            continue;
+        }
+        let tree = &mut joins.members[at].tree;
+        let Logical::Apply(apply) = &mut *tree.node else { continue };
+        if !apply.is_pure() {
+            continue;
+        }
+        let left = apply.left.take();
+        if let Logical::Apply(apply) = *std::mem::replace(tree, left).node {
+            lifted.push(apply);
         }
         return true;
     }

@@ -419,9 +419,12 @@ impl<'j> Search<'j> {
         let hashed = a.streamed(rows, hashing + tried + output);
         let mut plans =
             vec![(JoinMethod::HashRight, Estimate { startup: a.startup + hashing, ..hashed })];
-        if is_hashed && a.rows < b.rows {
+        if a.rows < b.rows {
             let built = a.blocked(rows, a.rows * cost::HASHED_ROW);
-            let probed = built.streamed(rows, b.total + b.rows * cost::PROBE);
+            let probed = built.streamed(
+                rows,
+                b.total + if is_hashed { b.rows * cost::PROBE } else { tried } + output,
+            );
             let startup = if stops_early { probed.total } else { probed.startup };
             plans.push((JoinMethod::HashLeft, Estimate { startup, ..probed }));
         }

@@ -282,6 +282,13 @@ impl Tree {
     }
 }
 
+impl Apply {
+    /// Whether it does not matter for which rows the subquery runs.
+    pub fn is_pure(&mut self) -> bool {
+        !self.kind.test_mut().is_some_and(|test| test.is_volatile()) && self.right.tree.is_pure()
+    }
+}
+
 impl Logical {
     /// A subquery comes before the input whose columns it may read.
     pub fn inputs_mut(&mut self) -> Vec<&mut Tree> {

@@ -103,9 +103,7 @@ impl Pruner<'_> {
             ApplyKind::Exists => (apply.right.exprs, apply.right_cols) = Default::default(),
             _ => {}
         }
-        let is_needed = apply.added.iter().any(|col| self.used[*col])
-            || apply.kind.test_mut().is_some_and(|test| test.is_volatile())
-            || !apply.right.tree.is_pure();
+        let is_needed = apply.added.iter().any(|col| self.used[*col]) || !apply.is_pure();
         (!is_needed).then(|| apply.left.take())
     }
 

@@ -1,18 +1,21 @@
-//! Moves each condition as far down as it keeps its meaning, and subqueries of the select list above sorts and LIMITs.
+//! Moves each condition as far down as it keeps its meaning, and subqueries of the select list above joins, sorts and LIMITs.
 //!
 //! A condition that moves is tested after those that were there before it, so it never sees a row that they remove.
 //! Volatile conditions stay where they are.
 
-use super::conditions::factored;
-use super::logical::{Col, Logical, Output, Query, Tree, reads, substituted};
+use super::conditions::{factored, rejects_nulls};
+use super::logical::{Col, Joins, Logical, Member, Output, Query, Tree, reads, substituted};
 use super::{deeper, join_graph};
 use crate::Result;
 use crate::plan::WindowCall;
+use crate::plan::physical::JoinType;
 use expr::work::STEP;
 use expr::{EvalContext, Expr};
 
 /// Conditions are not copied into the arms of a union if that makes more nodes than this.
 const COPIED_NODES_MAX: usize = 200_000;
+
+const GROWN_NODES_MAX: usize = 1000;
 
 pub(super) fn rewrite(query: &mut Query, eval: &EvalContext<'_>) -> Result<()> {
     push(&mut query.root.tree, Vec::new(), eval)
@@ -32,16 +35,44 @@ pub(super) fn push(tree: &mut Tree, conjuncts: Vec<Expr>, eval: &EvalContext<'_>
             scan.conjuncts.append(&mut conjuncts);
             return Ok(());
         }
-        let (volatile, movable) = conjuncts.into_iter().partition(Expr::is_volatile);
-        let mut kept = push_into(&mut tree.node, movable, eval)?;
+        let (volatile, movable): (Vec<Expr>, Vec<Expr>) =
+            conjuncts.into_iter().partition(Expr::is_volatile);
+        reduce_full_join(&mut tree.node, &movable);
+        let mut kept = Vec::new();
+        if let Logical::Joins(joins) = &mut *tree.node {
+            for mut apply in join_graph::push(joins, movable, eval)?.into_iter().rev() {
+                push(&mut apply.right.tree, Vec::new(), eval)?;
+                apply.left = tree.take();
+                *tree.node = Logical::Apply(apply);
+            }
+        } else {
+            kept = push_into(&mut tree.node, movable, eval)?;
+        }
         lift_subqueries(tree);
-        kept.extend::<Vec<Expr>>(volatile);
+        kept.extend(volatile);
         if !kept.is_empty() {
             let input = tree.take();
             *tree.node = Logical::Filter { input, conjuncts: kept };
         }
         Ok(())
     })
+}
+
+/// Makes a full join a left join, if a condition removes the rows in which one side is NULL.
+fn reduce_full_join(node: &mut Logical, conjuncts: &[Expr]) {
+    let Logical::FullJoin { left, right, on } = node else { return };
+    let is_required =
+        |side: &Tree| conjuncts.iter().any(|c| rejects_nulls(c, &|col| side.own.contains(&col)));
+    let (first, second) = match (is_required(left), is_required(right)) {
+        (true, _) => (left.take(), right.take()),
+        (false, true) => (right.take(), left.take()),
+        (false, false) => return,
+    };
+    let members = vec![
+        Member { tree: first, kind: JoinType::Inner, on: Vec::new() },
+        Member { tree: second, kind: JoinType::Left, on: std::mem::take(on) },
+    ];
+    *node = Logical::Joins(Joins { members, conjuncts: Vec::new(), implied: Vec::new() });
 }
 
 /// Rewrites the node's inputs, and answers the conjuncts that must be tested above it.
@@ -56,7 +87,6 @@ fn push_into(
         push(input, moved, eval).map(|()| kept)
     };
     match node {
-        Logical::Joins(joins) => join_graph::push(joins, conjuncts, eval).map(|()| Vec::new()),
         Logical::Sort { input, .. } => through(input, conjuncts, &|_| false),
         Logical::Map { input, computed } => {
             through(input, conjuncts, &|col| computed.iter().any(|(own, _)| *own == col))
@@ -90,22 +120,26 @@ fn push_into(
         }
         Logical::Aggregate { input, groups, calls } if !groups.is_empty() => {
             let is_call = |col: Col| calls.iter().any(|(own, _)| *own == col);
-            let (kept, moved): (Vec<Expr>, _) =
-                conjuncts.into_iter().partition(|c| reads(c, is_call));
-            let (cols, exprs): (Vec<Col>, Vec<Expr>) = match moved.is_empty() {
+            let (cols, exprs): (Vec<Col>, Vec<Expr>) = match conjuncts.is_empty() {
                 true => Default::default(),
                 false => groups.iter().cloned().unzip(),
             };
+            let stays = |c: &Expr| reads(c, is_call) || !stays_small(c, &cols, &exprs);
+            let (kept, moved): (Vec<Expr>, _) = conjuncts.into_iter().partition(stays);
             push(input, moved.iter().map(|c| substituted(c, &cols, &exprs)).collect(), eval)?;
             Ok(kept)
         }
         Logical::Append { arms, cols } if size(&conjuncts) * arms.len() <= COPIED_NODES_MAX => {
-            arms.iter_mut().try_for_each(|arm| push_copies(arm, cols, &conjuncts, eval))?;
-            Ok(Vec::new())
+            let moves = |c: &Expr| arms.iter().all(|arm| stays_small(c, cols, &arm.exprs));
+            let (moved, kept): (Vec<Expr>, _) = conjuncts.into_iter().partition(moves);
+            arms.iter_mut().try_for_each(|arm| push_copies(arm, cols, &moved, eval))?;
+            Ok(kept)
         }
         // Rows that the query around does not want are not locked. A row that has changed is tested again above.
         Logical::Lock(lock) => {
-            push_copies(&mut lock.input, &lock.cols, &conjuncts, eval).map(|()| conjuncts)
+            let moves = |c: &&Expr| stays_small(c, &lock.cols, &lock.input.exprs);
+            let copied: Vec<Expr> = conjuncts.iter().filter(moves).cloned().collect();
+            push_copies(&mut lock.input, &lock.cols, &copied, eval).map(|()| conjuncts)
         }
         other => {
             other.inputs_mut().into_iter().try_for_each(|input| push(input, Vec::new(), eval))?;
@@ -122,6 +156,20 @@ fn push_copies(
 ) -> Result<()> {
     let copies = conjuncts.iter().map(|conjunct| substituted(conjunct, cols, &output.exprs));
     push(&mut output.tree, copies.collect(), eval)
+}
+
+/// Whether `conjunct` grows little when `exprs` take the place of `cols`. Nested queries could double it at each level.
+fn stays_small(conjunct: &Expr, cols: &[Col], exprs: &[Expr]) -> bool {
+    let (mut own, mut added) = (0, 0);
+    !conjunct.any(&mut |part| {
+        own += 1;
+        if let Expr::Column { index, .. } = part
+            && let Ok(at) = cols.binary_search(index)
+        {
+            added += exprs[at].size() - 1;
+        }
+        added > 0 && own + added > GROWN_NODES_MAX
+    })
 }
 
 fn size(conjuncts: &[Expr]) -> usize {
@@ -143,7 +191,7 @@ fn lift_subqueries(mut tree: &mut Tree) {
         };
         let Logical::Apply(apply) = &mut *input.node else { return };
         let is_key = keys.iter().any(|key| reads(&key.expr, |col| apply.added.contains(&col)));
-        if is_key || apply.kind.is_lateral() || !apply.right.tree.is_pure() {
+        if is_key || apply.kind.is_lateral() || !apply.is_pure() {
             return;
         }
         let left = apply.left.take();

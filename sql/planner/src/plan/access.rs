@@ -43,6 +43,18 @@ impl Access {
         }
     }
 
+    /// How many keys or spans it names at most.
+    pub fn spans_max(&self) -> usize {
+        let of_range = |range: &KeyRange| {
+            range.prefix.iter().map(KeyPart::count).fold(1, usize::saturating_mul)
+        };
+        match self {
+            Access::Values(_) | Access::PkGet { .. } => 1,
+            Access::Index { range, .. } => of_range(range),
+            Access::Union(ranges) => ranges.iter().map(of_range).fold(0, usize::saturating_add),
+        }
+    }
+
     pub fn exprs_mut(&mut self) -> Vec<&mut Expr> {
         match self {
             Access::Values(rows) => rows.iter_mut().flatten().collect(),
@@ -105,6 +117,17 @@ pub enum KeyPart {
     /// `= ANY(array)`.
     AnyOf(Expr),
     IsNull,
+}
+
+impl KeyPart {
+    /// How many values it has; an array may have any number.
+    pub(crate) fn count(&self) -> usize {
+        match self {
+            KeyPart::Equal(_) | KeyPart::IsNull => 1,
+            KeyPart::OneOf(values) => values.len(),
+            KeyPart::AnyOf(_) => usize::MAX,
+        }
+    }
 }
 
 #[derive(Clone, Debug)]

@@ -24,7 +24,7 @@ use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, 
 use datafusion::prelude::SessionConfig;
 use datum::SqlType;
 use expr::{Expr, SessionFacts};
-use planner::physical::{Aggregate, Join, JoinMethod, JoinType, Node, Op};
+use planner::physical::{self, Aggregate, Join, JoinMethod, JoinType, Node, Op};
 use planner::plan::{Field, SortKey};
 use std::sync::Arc;
 
@@ -119,7 +119,7 @@ impl Lowering {
                 let input = self.lower(&aggregate.input)?;
                 self.group(input, &aggregate.groups, &aggregate.calls)
             }
-            Op::Sort(sort) if self.depth == 1 || (sort.presorted == 0 && sort.bound.is_none()) => {
+            Op::Sort(sort) if self.resumed.is_some() || is_whole_sort(sort) => {
                 let input = self.lower(&sort.input)?;
                 let keys = self.sort_keys(&sort.keys, &input.slots);
                 let plan = build(LogicalPlanBuilder::from(input.plan).sort(keys))?;
@@ -227,6 +227,13 @@ fn is_hash_join(join: &Join) -> bool {
         && !join.keeps_order
         && (1..=JOIN_KEYS_MAX).contains(&join.on.len())
         && join.on.iter().all(reads_sides)
+}
+
+/// DataFusion cannot sort rows of which it has dropped every column.
+fn is_whole_sort(sort: &physical::Sort) -> bool {
+    sort.presorted == 0
+        && sort.bound.is_none()
+        && sort.keys.iter().any(|key| !key.expr.columns().is_empty())
 }
 
 fn is_plain(aggregate: &Aggregate) -> bool {

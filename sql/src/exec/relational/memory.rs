@@ -5,9 +5,10 @@
 use super::fault::into_sql;
 use crate::error::SqlResult;
 use crate::exec::outcome::Row;
+use datafusion::common::DataFusionError;
 use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
 use datafusion::execution::memory_pool::{
-    GreedyMemoryPool, MemoryConsumer, MemoryPool, MemoryReservation,
+    GreedyMemoryPool, MemoryConsumer, MemoryLimit, MemoryPool, MemoryReservation,
 };
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datum::Datum;
@@ -20,6 +21,9 @@ pub const QUERY_BYTES_MAX: usize = 1 << 30;
 
 /// Spill files that one sort or aggregate has open while it merges; more runs are merged in several passes.
 const SPILL_FILES_OPEN_MAX: usize = 16;
+
+/// One part in so many of the budget is left to operators that cannot spill.
+const UNSPILLABLE_SHARE: usize = 8;
 
 static BYTES_MAX: OnceLock<usize> = OnceLock::new();
 static SPILL: OnceLock<SpillSpace> = OnceLock::new();
@@ -52,7 +56,7 @@ pub fn runtime() -> Arc<RuntimeEnv> {
     static RUNTIME: LazyLock<Arc<RuntimeEnv>> = LazyLock::new(|| {
         let with_disk = |disk: DiskManagerBuilder| {
             RuntimeEnvBuilder::new()
-                .with_memory_pool(Arc::new(GreedyMemoryPool::new(budget())))
+                .with_memory_pool(Arc::new(Pool(GreedyMemoryPool::new(budget()))))
                 .with_disk_manager_builder(disk.with_max_spill_merge_fan_in(SPILL_FILES_OPEN_MAX))
                 .build_arc()
         };
@@ -69,6 +73,51 @@ pub fn runtime() -> Arc<RuntimeEnv> {
             .expect("a runtime without a disk, object stores and caches needs nothing")
     });
     RUNTIME.clone()
+}
+
+/// Has sorts and aggregates spill before the budget is used up: the operators that feed them cannot.
+#[derive(Debug)]
+struct Pool(GreedyMemoryPool);
+
+impl std::fmt::Display for Pool {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl MemoryPool for Pool {
+    fn name(&self) -> &str {
+        self.0.name()
+    }
+
+    fn grow(&self, reservation: &MemoryReservation, additional: usize) {
+        self.0.grow(reservation, additional);
+    }
+
+    fn shrink(&self, reservation: &MemoryReservation, shrink: usize) {
+        self.0.shrink(reservation, shrink);
+    }
+
+    fn try_grow(
+        &self,
+        reservation: &MemoryReservation,
+        additional: usize,
+    ) -> Result<(), DataFusionError> {
+        let spillable_max = budget() - budget() / UNSPILLABLE_SHARE;
+        if reservation.consumer().can_spill() && self.reserved() + additional > spillable_max {
+            let message = format!("Sorts and aggregates may take {spillable_max} bytes.");
+            return Err(DataFusionError::ResourcesExhausted(message));
+        }
+        self.0.try_grow(reservation, additional)
+    }
+
+    fn reserved(&self) -> usize {
+        self.0.reserved()
+    }
+
+    fn memory_limit(&self) -> MemoryLimit {
+        self.0.memory_limit()
+    }
 }
 
 /// Bytes of rows that are kept now.

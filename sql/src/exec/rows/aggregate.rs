@@ -91,18 +91,18 @@ impl Aggregate {
     /// All groups; none if DataFusion has taken over.
     async fn read_all(&mut self, context: &QueryContext) -> SqlResult<Vec<Row>> {
         let mut held = Held::default();
-        let mut may_hand_over = !self.groups.plan.groups.is_empty();
+        let is_row_only = || context.exec.host.effective().planner.executor == Executor::Row;
+        let may_hand_over = !self.groups.plan.groups.is_empty() && !is_row_only();
         while let Some(rows) = self.input.next(context, ALL).await? {
-            rows.into_iter().try_for_each(|row| {
-                if may_hand_over { held.push(row) } else { self.groups.add(&row, context) }
-            })?;
-            if may_hand_over && held.is_large() {
-                self.input.unread(context, std::mem::take(&mut held).rows);
-                if context.exec.host.effective().planner.executor != Executor::Row {
-                    self.handed_over = Some(Vectorized::resuming(&self.node, self.input.take()));
-                    return Ok(Vec::new());
-                }
-                may_hand_over = false;
+            if !may_hand_over {
+                rows.iter().try_for_each(|row| self.groups.add(row, context))?;
+                continue;
+            }
+            rows.into_iter().for_each(|row| held.push(row));
+            if held.is_too_large(context)? {
+                self.input.unread(context, held.rows);
+                self.handed_over = Some(Vectorized::resuming(&self.node, self.input.take()));
+                return Ok(Vec::new());
             }
         }
         held.rows.iter().try_for_each(|row| self.groups.add(row, context))?;

@@ -19,6 +19,9 @@ use std::sync::Arc;
 const PARTNERS_PER_ROW_MAX: usize = 32;
 const PARTNER_BYTES_MAX: usize = 8 << 20;
 
+/// Keys or spans of one batch, where IN lists give a left row several.
+const BATCH_KEYS_MAX: usize = 16 << 10;
+
 pub(super) struct LookupJoin {
     plan: Arc<Join>,
     left: Input,
@@ -33,13 +36,16 @@ pub(super) struct LookupJoin {
     is_batching: bool,
     /// The size of the last batch.
     batch_rows: usize,
+    batch_rows_max: usize,
 }
 
 impl LookupJoin {
     pub fn new(plan: &Arc<Join>) -> Self {
-        let right = match &plan.right.op {
-            Op::Read(read) => Some(Reader::new(&plan.right, read)),
-            _ => None,
+        let (right, keys_per_row) = match &plan.right.op {
+            Op::Read(read) => {
+                (Some(Reader::new(&plan.right, read)), read.access.spans_max().max(1))
+            }
+            _ => (None, 1),
         };
         // One partner decides a semi or anti join, and a batch would read them all.
         let needs_few =
@@ -54,6 +60,7 @@ impl LookupJoin {
             single: None,
             is_batching: !plan.on.is_empty() && !needs_few,
             batch_rows: 0,
+            batch_rows_max: (BATCH_KEYS_MAX / keys_per_row).clamp(1, BATCH_ROWS),
         }
     }
 
@@ -118,7 +125,7 @@ impl Operator for LookupJoin {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
         if self.probes.is_empty() && self.single.is_none() && self.singles.is_empty() {
             // Batches grow, in case few left rows have partners.
-            self.batch_rows = wanted.max(2 * self.batch_rows).min(BATCH_ROWS);
+            self.batch_rows = wanted.max(2 * self.batch_rows).min(self.batch_rows_max);
             let Some(rows) = self.left.next(context, self.batch_rows).await? else {
                 return Ok(None);
             };

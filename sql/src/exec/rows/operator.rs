@@ -9,6 +9,7 @@ use crate::exec::outcome::Row;
 use crate::exec::relational::{self, Kept, memory, row_bytes};
 use async_trait::async_trait;
 use expr::work::STEP;
+use planner::optimize::Executor;
 use planner::physical::{JoinMethod, Node, Op};
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -179,27 +180,39 @@ impl Input {
 pub(super) struct Held {
     pub rows: Vec<Row>,
     bytes: usize,
+    /// So many of those have been counted in `kept`.
+    counted: usize,
     kept: Kept,
 }
 
 impl Held {
-    pub fn push(&mut self, row: Row) -> SqlResult<()> {
-        let bytes = row_bytes(&row);
-        self.bytes += bytes;
+    pub fn push(&mut self, row: Row) {
+        self.bytes += row_bytes(&row);
         self.rows.push(row);
-        self.kept.bytes(bytes)
     }
 
     /// After rows have been removed.
-    pub fn recount(&mut self) -> SqlResult<()> {
+    pub fn recount(&mut self) {
         self.kept.give_back();
+        self.counted = 0;
         self.bytes = self.rows.iter().map(|row| row_bytes(row)).sum();
-        self.kept.bytes(self.bytes)
     }
 
-    pub fn is_large(&self) -> bool {
+    /// Counts the rows against the budget. True if DataFusion should take them over.
+    ///
+    /// # Errors
+    /// 53200 if they do not fit, and the session allows only the row executor.
+    pub fn is_too_large(&mut self, context: &QueryContext) -> SqlResult<bool> {
+        let counted =
+            self.kept.bytes(self.bytes - std::mem::replace(&mut self.counted, self.bytes));
         let bytes_max = IN_MEMORY_BYTES_MAX.min(memory::budget() / IN_MEMORY_SHARE);
-        self.rows.len() > IN_MEMORY_ROWS_MAX || self.bytes > bytes_max
+        let is_large = self.rows.len() > IN_MEMORY_ROWS_MAX || self.bytes > bytes_max;
+        if (is_large || counted.is_err())
+            && context.exec.host.effective().planner.executor != Executor::Row
+        {
+            return Ok(true);
+        }
+        counted.map(|()| false)
     }
 }
 

@@ -5,7 +5,7 @@ use crate::exec::context::ExecContext;
 use catalog::statistics::TableStatistics;
 use catalog::{IndexId, TableDescriptor};
 use expr::Expr;
-use planner::optimize::{self, Choice, Environment, Plans, Tables};
+use planner::optimize::{self, Choice, Environment, Executor, Options, Plans, Tables};
 use planner::physical::{Node, Op, Read};
 use planner::{Access, Field, Rel};
 use std::sync::Arc;
@@ -31,6 +31,14 @@ fn in_environment<T>(ctx: &ExecContext, work: impl FnOnce(Environment<'_>) -> T)
 /// The plan of a statement's query for this execution, from `plans` if it has one.
 pub(crate) fn plan(rel: &Rel, plans: &Plans, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
     Ok(in_environment(ctx, |env| plans.get(rel, env))?)
+}
+
+/// The same for a cursor FOR UPDATE. DataFusion cannot go on reading under a later statement.
+pub(super) fn plan_for_rows(rel: &Rel, plans: &Plans, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
+    Ok(in_environment(ctx, |env| {
+        let options = Options { executor: Executor::Row, ..env.options };
+        plans.get(rel, Environment { options, ..env })
+    })?)
 }
 
 pub(crate) fn plan_once(rel: &Rel, ctx: &ExecContext) -> SqlResult<Arc<Node>> {

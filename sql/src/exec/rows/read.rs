@@ -75,6 +75,10 @@ impl Reader {
         }
         let Some(cursor) = &mut self.cursor else { return Ok(false) };
         if self.hits.len() == 0 {
+            // In a cursor, other statements may have run since the last page.
+            if context.exec.is_for_later() {
+                cursor.go_on_at(context.exec.read_at);
+            }
             let grown = wanted.min(FIRST_PAGE_ROWS_MAX).max(PAGE_GROWTH * self.page_rows);
             self.page_rows = grown.min(PAGE_ROWS_MAX);
             let Some(hits) = cursor.hits(&context.exec, self.page_rows).await? else {

@@ -13,7 +13,6 @@ use crate::exec::relational::Vectorized;
 use async_trait::async_trait;
 use expr::Expr;
 use planner::SortKey;
-use planner::optimize::Executor;
 use planner::physical::{self, Node};
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -87,11 +86,11 @@ impl Sort {
         {
             return Ok(ended);
         }
-        self.held.push(row)?;
+        self.held.push(row);
         if self.held.rows.len() >= bound.saturating_add(bound.max(BATCH_ROWS / 8)) {
             self.sort(context)?;
             self.held.rows.truncate(bound);
-            self.held.recount()?;
+            self.held.recount();
             self.is_full = true;
         }
         Ok(ended)
@@ -108,7 +107,7 @@ impl Sort {
         let rows = self.release();
         // The last rows stay counted until the operator is dropped.
         if !self.is_done {
-            self.held.recount()?;
+            self.held.recount();
         }
         Ok(rows)
     }
@@ -143,7 +142,7 @@ impl Operator for Sort {
         for row in rows {
             out.append(&mut self.add(row, bound, context)?);
         }
-        if self.held.is_large() && context.exec.host.effective().planner.executor != Executor::Row {
+        if self.held.is_too_large(context)? && !self.node.fields.is_empty() {
             let rows = self.release();
             self.held = Held::default();
             self.input.unread(context, rows);

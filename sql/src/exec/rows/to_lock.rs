@@ -10,7 +10,8 @@
 
 use super::context::QueryContext;
 use super::lock::{key_of, watch};
-use super::operator::{Demand, Input};
+use super::operator::{ALL, Demand, Input};
+use super::streaming::counts;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::limits::Limits;
@@ -18,6 +19,7 @@ use crate::exec::outcome::Row;
 use crate::exec::relational::Kept;
 use catalog::TableDescriptor;
 use core_domain::Key;
+use expr::Expr;
 use parking_lot::Mutex;
 use planner::QueryPlan;
 use planner::physical::{Lock, Node, Op, WithQuery};
@@ -78,6 +80,17 @@ fn lock_of(mut node: &Node) -> Option<(&Arc<Lock>, bool)> {
     }
 }
 
+/// The LIMIT of a query's last step.
+fn rows_max(node: &Node, context: &QueryContext) -> SqlResult<usize> {
+    match &node.op {
+        Op::Project { input, .. } | Op::With { body: input, .. } => rows_max(input, context),
+        Op::Limit(limit) if !limit.limit.iter().any(Expr::is_volatile) => {
+            Ok(counts(limit.limit.as_ref(), None, context)?.1)
+        }
+        _ => Ok(ALL),
+    }
+}
+
 pub struct ToLock {
     input: Input,
     context: QueryContext,
@@ -90,20 +103,25 @@ pub struct ToLock {
 }
 
 impl ToLock {
-    /// Finds the rows of `query`. `None`, and nothing done: its locks are not the last that it does.
+    /// Finds the rows of `query`. `None`, and nothing done: its locks are not the last that it does, or its
+    /// LIMIT lets it give no more than the `first_part` of its rows.
     ///
     /// # Errors
     /// What the query meets.
     pub(crate) async fn find(
         query: &QueryPlan,
+        first_part: usize,
         exec: &Arc<ExecContext>,
     ) -> SqlResult<Option<Self>> {
-        let node = super::plan(&query.rel, &query.plans, exec)?;
+        let node = super::planning::plan_for_rows(&query.rel, &query.plans, exec)?;
         let Some((lock, is_indirect)) = lock_of(&node) else { return Ok(None) };
         let (current, unfetched) =
             ((!is_indirect).then(|| lock.clone()), Arc::<Unfetched>::default());
         let context =
             QueryContext { cursor: Some(unfetched.clone()), ..QueryContext::new(exec.clone()) };
+        if first_part > 0 && rows_max(&node, &context)? <= first_part {
+            return Ok(None);
+        }
         let mut input = Input::open(&node, Demand::Part);
         input.find(&context).await?;
         let mut found = Self { input, context, unfetched, current, is_past_end: false, fetched: 0 };
