@@ -451,7 +451,7 @@ impl Parser<'_> {
     }
 
     fn parentheses_close_together(&self, opened: usize) -> bool {
-        let mut depth = opened;
+        let (mut depth, mut lowest) = (opened, opened);
         let mut ahead = opened;
         loop {
             match self.peek_at(ahead) {
@@ -461,7 +461,8 @@ impl Parser<'_> {
                     if depth == 0 {
                         return true;
                     }
-                    if depth < opened {
+                    if depth < lowest {
+                        lowest = depth;
                         // Between the parentheses only what continues a query may come.
                         let continues = match self.peek_at(ahead + 1) {
                             Tok::RParen => true,
