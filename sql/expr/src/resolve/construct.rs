@@ -124,7 +124,13 @@ impl Resolver<'_> {
 
     pub fn nullif(&self, left: Expr, right: Expr, position: Option<u32>) -> Result<Expr> {
         let (equal, left, right) = self.operands("=", left, right, position)?;
-        let ty = left.ty().clone();
+        let ty = match (left.sql_type(), right.sql_type()) {
+            // varchar has no `=` of its own, so the first argument becomes text.
+            (SqlType::Varchar, other) if *other != SqlType::Bpchar => {
+                ColumnType::plain(SqlType::Text)
+            }
+            _ => left.ty().clone(),
+        };
         Ok(Expr::NullIf { equal, left: Box::new(left), right: Box::new(right), ty })
     }
 
