@@ -6,7 +6,7 @@
 //! lock_view.rs    holders and waiters in the cluster, for `pg_locks`
 //! ```
 //!
-//! May import `server` and `session`, to find the sessions that hold and wait.
+//! May import `server` and `session`, to find the sessions that hold and wait, and `exec` for time limits.
 
 pub(crate) mod advisory;
 pub(crate) mod lock_view;

@@ -86,3 +86,18 @@ async fn distinct_keeps_no_more_than_twice_its_distinct_values() {
     ])
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sort_that_outgrows_its_estimate_spills_and_leaves_memory_to_its_input() {
+    let directory = tempfile::tempdir().unwrap();
+    let (db, mut c) = connect(directory.path(), 1 << 30).await;
+    // The optimizer cannot tell how long the series is, and the subquery remembers its answers while the sort grows.
+    let sorted = "select length(pad) from (
+            select (select repeat('x', 2000) || (g % 1000)) || g as pad from generate_series(1, abs(40000)) g
+            order by 1 desc offset 39999) s";
+    c.expect(&[(sorted, "2005\nSELECT 1")]).await;
+    assert_eq!(db.server.query_bytes(), 0);
+    c.run("set executor = 'row'").await;
+    let refused = c.run(sorted).await;
+    assert!(refused.starts_with("ERROR 53200"), "{refused:.200}");
+}

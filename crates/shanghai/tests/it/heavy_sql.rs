@@ -68,7 +68,8 @@ fn spill_files_of_a_crashed_node_are_removed_at_its_start() {
     node.start();
     node.wait_ready();
     assert!(!left.exists());
-    psql(&node.server(), "SELECT g FROM generate_series(1, 3) g ORDER BY -g");
+    let sort = "SET executor = 'vectorized'; SELECT g FROM generate_series(1, 3) g ORDER BY -g";
+    psql(&node.server(), sort);
     let directories = std::fs::read_dir(node.data_dir().join("spill")).unwrap().count();
     assert_eq!(directories, 1, "the query engine has made its directory there");
 }

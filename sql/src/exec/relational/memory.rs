@@ -5,10 +5,9 @@
 use super::fault::into_sql;
 use crate::error::SqlResult;
 use crate::exec::outcome::Row;
-use datafusion::common::DataFusionError;
 use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
 use datafusion::execution::memory_pool::{
-    GreedyMemoryPool, MemoryConsumer, MemoryLimit, MemoryPool, MemoryReservation,
+    GreedyMemoryPool, MemoryConsumer, MemoryPool, MemoryReservation,
 };
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datum::Datum;
@@ -22,9 +21,12 @@ pub const QUERY_BYTES_MAX: usize = 1 << 30;
 /// Spill files that one sort or aggregate has open while it merges; more runs are merged in several passes.
 const SPILL_FILES_OPEN_MAX: usize = 16;
 
-/// One part in so many of the budget is left to operators that cannot spill.
-const UNSPILLABLE_SHARE: usize = 8;
+/// A sort or aggregate fills the budget before it spills, and the operators that feed it cannot spill. So these always
+/// have one part in so many of the budget, beyond it if need be.
+const GUARANTEED_SHARE: usize = 8;
 
+/// What all [`Kept`] have reserved.
+static KEPT_BYTES: AtomicUsize = AtomicUsize::new(0);
 static BYTES_MAX: OnceLock<usize> = OnceLock::new();
 static SPILL: OnceLock<SpillSpace> = OnceLock::new();
 
@@ -56,7 +58,7 @@ pub fn runtime() -> Arc<RuntimeEnv> {
     static RUNTIME: LazyLock<Arc<RuntimeEnv>> = LazyLock::new(|| {
         let with_disk = |disk: DiskManagerBuilder| {
             RuntimeEnvBuilder::new()
-                .with_memory_pool(Arc::new(Pool(GreedyMemoryPool::new(budget()))))
+                .with_memory_pool(Arc::new(GreedyMemoryPool::new(budget())))
                 .with_disk_manager_builder(disk.with_max_spill_merge_fan_in(SPILL_FILES_OPEN_MAX))
                 .build_arc()
         };
@@ -73,51 +75,6 @@ pub fn runtime() -> Arc<RuntimeEnv> {
             .expect("a runtime without a disk, object stores and caches needs nothing")
     });
     RUNTIME.clone()
-}
-
-/// Has sorts and aggregates spill before the budget is used up: the operators that feed them cannot.
-#[derive(Debug)]
-struct Pool(GreedyMemoryPool);
-
-impl std::fmt::Display for Pool {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl MemoryPool for Pool {
-    fn name(&self) -> &str {
-        self.0.name()
-    }
-
-    fn grow(&self, reservation: &MemoryReservation, additional: usize) {
-        self.0.grow(reservation, additional);
-    }
-
-    fn shrink(&self, reservation: &MemoryReservation, shrink: usize) {
-        self.0.shrink(reservation, shrink);
-    }
-
-    fn try_grow(
-        &self,
-        reservation: &MemoryReservation,
-        additional: usize,
-    ) -> Result<(), DataFusionError> {
-        let spillable_max = budget() - budget() / UNSPILLABLE_SHARE;
-        if reservation.consumer().can_spill() && self.reserved() + additional > spillable_max {
-            let message = format!("Sorts and aggregates may take {spillable_max} bytes.");
-            return Err(DataFusionError::ResourcesExhausted(message));
-        }
-        self.0.try_grow(reservation, additional)
-    }
-
-    fn reserved(&self) -> usize {
-        self.0.reserved()
-    }
-
-    fn memory_limit(&self) -> MemoryLimit {
-        self.0.memory_limit()
-    }
 }
 
 /// Bytes of rows that are kept now.
@@ -155,13 +112,27 @@ impl Kept {
         }
         let register = || MemoryConsumer::new("rows").register(&runtime().memory_pool);
         let uncounted = if before <= UNCOUNTED_BYTES { before } else { 0 };
-        self.reserved.get_or_init(register).try_grow(uncounted + bytes).map_err(into_sql)
+        let (reserved, more) = (self.reserved.get_or_init(register), uncounted + bytes);
+        match KEPT_BYTES.load(Ordering::Relaxed) + more <= budget() / GUARANTEED_SHARE {
+            true => reserved.grow(more),
+            false => reserved.try_grow(more).map_err(into_sql)?,
+        }
+        KEPT_BYTES.fetch_add(more, Ordering::Relaxed);
+        Ok(())
     }
 
     /// What was counted so far is kept no more.
     pub fn give_back(&self) {
         self.bytes.store(0, Ordering::Relaxed);
-        self.reserved.get().map(MemoryReservation::free);
+        if let Some(reserved) = self.reserved.get() {
+            KEPT_BYTES.fetch_sub(reserved.free(), Ordering::Relaxed);
+        }
+    }
+}
+
+impl Drop for Kept {
+    fn drop(&mut self) {
+        self.give_back();
     }
 }
 
