@@ -14,9 +14,10 @@ export ROCKSDB_STATIC := 1
 ARGS ?=
 
 # Cargo's arguments that optimise our crates. Dependencies keep their settings, so they are not compiled again.
+# Incremental compilation would keep rustc from inlining small functions across modules and crates.
 CRATES := $(shell sed -n 's/^\([a-z_]*\) = { opt-level.*/\1/p' Cargo.toml)
 OPTIMISED := $(foreach crate,$(CRATES),--config profile.dev.package.$(crate).opt-level=3 \
-	--config profile.dev.package.$(crate).debug-assertions=false)
+	--config profile.dev.package.$(crate).debug-assertions=false --config profile.dev.package.$(crate).incremental=false)
 # Planted bugs exist only where core_domain has debug assertions. The soak's tests need them.
 WITH_PLANTED_BUGS := --config profile.dev.package.core_domain.debug-assertions=true
 
