@@ -25,6 +25,7 @@ use crate::handoff::{HandOff, LeftHint};
 use crate::id::{NodeId, RangeId, TxnId};
 use crate::key::{Key, Span, Value};
 use crate::node::ReplicationMode;
+use crate::scan::{Pushdown, PushdownDecoder, SpansPage};
 use crate::time::Timestamp;
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -285,8 +286,23 @@ pub trait KvTransaction: Send + Sync {
     /// Who has changed `key` since the snapshot, as far as that can be found out: for errors to name.
     async fn changed_by(&self, key: &Key) -> Option<TxnId>;
 
-    /// One page; call again with `rest`.
-    async fn scan(&self, span: &Span, options: ScanOptions) -> KvResult<ScanPage>;
+    /// One page of `spans`, from one range. The spans must be in scan order, not overlap, and none may be empty.
+    async fn scan_spans(
+        &self,
+        spans: &[Span],
+        options: ScanOptions,
+        pushdown: Option<&dyn Pushdown>,
+    ) -> KvResult<SpansPage>;
+
+    /// One page of one span; call again with `rest`.
+    async fn scan(&self, span: &Span, options: ScanOptions) -> KvResult<ScanPage> {
+        let spans = if span.is_empty() { &[] } else { std::slice::from_ref(span) };
+        let page = self.scan_spans(spans, options, None).await?;
+        Ok(if spans.is_empty() { ScanPage::default() } else { page.into_page(span) })
+    }
+
+    /// How many of its reads and lock requests other nodes have answered so far.
+    fn remote_calls(&self) -> u64;
 
     /// As [`scan`](Self::scan), but a SERIALIZABLE commit does not validate the read. It shows the transaction's own
     /// writes, and no provisional writes of others.
@@ -510,6 +526,9 @@ pub trait KvStore: Send + Sync {
 
     /// From now on deadlock detection knows of these waits, too.
     fn watch_waits(&self, others: OtherWaits);
+
+    /// From now on this node's ranges apply the pushdowns that scans bring.
+    fn decode_pushdowns_with(&self, decoder: PushdownDecoder);
 
     /// Makes sure a range boundary lies at `key` (a table group's start). Idempotent.
     async fn split_at(&self, key: &Key) -> KvResult<()>;

@@ -7,6 +7,7 @@
 //! consistency.rs  ConsistencyLevel, IsolationLevel, Guarantee (the receipt)
 //! token.rs        CausalToken: authenticated, versioned
 //! kv.rs           KvTransaction, KvStore: the one interface between SQL and the ranges
+//! scan.rs         SpansPage, Pushdown: scans over several spans
 //! dropped.rs      spans that a transaction drops, until they are erased
 //! handoff.rs      Hint: provisional writes
 //! write_buffer.rs WriteBuffer: a running transaction's own writes, pure
@@ -34,6 +35,7 @@ pub mod node;
 pub mod planted;
 pub mod read_set;
 pub mod record;
+pub mod scan;
 pub mod time;
 pub mod token;
 pub mod write_buffer;
@@ -52,6 +54,7 @@ pub use kv::{
 };
 pub use node::{Locality, NodeState, ReplicationMode, next_node_key};
 pub use read_set::{ReadSet, ReadSpan};
+pub use scan::{PackedRows, PageBuilder, Pushdown, PushdownDecoder, SpansPage};
 pub use time::{Clock, SystemClock, Timestamp};
 pub use token::{CausalToken, TokenError, TokenKey};
 pub use write_buffer::WriteBuffer;

@@ -12,6 +12,7 @@
 use crate::id::TableId;
 use crate::key::{Key, Span, Value};
 use crate::kv::{SavepointId, ScanOptions, ScanPage};
+use crate::scan::SpansPage;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -229,6 +230,44 @@ impl WriteBuffer {
             false => lay_over(span, options, page, own),
             true => lay_over(span, options, page, own.rev()),
         }
+    }
+
+    /// As [`merge_until`](Self::merge_until), for a page of several spans.
+    pub fn merge_spans(
+        &self,
+        spans: &[Span],
+        options: &ScanOptions,
+        page: SpansPage,
+        mark: u64,
+    ) -> SpansPage {
+        let is_written = |span: Span| {
+            self.writes.range(&span.start..).next().is_some_and(|(key, _)| span.contains(key))
+        };
+        if self.writes.is_empty() || !page.covered(spans, options.reverse).any(is_written) {
+            return page;
+        }
+        let mut merged = SpansPage { dropped: page.dropped, ..SpansPage::default() };
+        let mut committed = page.rows.unpack().peekable();
+        for span in &spans[..page.finished + usize::from(page.rest.is_some())] {
+            let left = ScanOptions {
+                rows_max: options.rows_max.saturating_sub(merged.rows.len()),
+                bytes_max: options.bytes_max.saturating_sub(merged.rows.bytes()),
+                ..*options
+            };
+            if !merged.rows.is_empty() && (left.rows_max == 0 || left.bytes_max == 0) {
+                break;
+            }
+            let rows = std::iter::from_fn(|| committed.next_if(|(key, _)| span.contains(key)));
+            let rest = page.rest.clone().filter(|_| merged.finished == page.finished);
+            let part = self.merge_until(span, &left, ScanPage { rows: rows.collect(), rest }, mark);
+            part.rows.iter().for_each(|(key, value)| merged.rows.push(key.as_ref(), value));
+            if part.rest.is_some() {
+                merged.rest = part.rest;
+                break;
+            }
+            merged.finished += 1;
+        }
+        merged
     }
 }
 

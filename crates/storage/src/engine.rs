@@ -154,6 +154,10 @@ pub trait EngineIterator {
     fn valid(&self) -> bool;
     /// Only when valid.
     fn key(&self) -> &[u8];
+    /// The key that it stands on, if it is valid.
+    fn position(&self) -> Option<&[u8]> {
+        self.valid().then(|| self.key())
+    }
     /// Only when valid.
     fn value(&self) -> &[u8];
     fn status(&self) -> StorageResult<()>;

@@ -59,6 +59,13 @@ fn encoded_len(user_len: usize) -> usize {
 /// `Corruption` if they are not well formed.
 pub fn decode_key(engine_key: &[u8]) -> StorageResult<(Key, usize)> {
     let mut user_key = Vec::with_capacity(engine_key.len());
+    let length = decode_key_into(engine_key, &mut user_key)?;
+    Ok((Key::from(user_key), length))
+}
+
+/// As [`decode_key`], appending the user key to a buffer.
+#[inline]
+pub(crate) fn decode_key_into(engine_key: &[u8], user_key: &mut Vec<u8>) -> StorageResult<usize> {
     let mut at = 0;
     loop {
         let group = engine_key.get(at..at + GROUP + 1).ok_or_else(|| malformed(engine_key))?;
@@ -67,7 +74,7 @@ pub fn decode_key(engine_key: &[u8]) -> StorageResult<(Key, usize)> {
             MORE => user_key.extend_from_slice(&group[..GROUP]),
             count if count < MORE => {
                 user_key.extend_from_slice(&group[..count as usize]);
-                return Ok((Key::from(user_key), at));
+                return Ok(at);
             }
             _ => return Err(malformed(engine_key)),
         }

@@ -9,8 +9,9 @@
 //! gc.rs           what nobody may ask for any more, and how it goes
 //! keyspace.rs      user keys to engine keys, spans to bounds
 //! lookup.rs        exact reads of many keys by one cursor
-//! mvcc.rs          versions of a key: formats, point reads, scans at a timestamp
+//! mvcc.rs          versions of a key: formats, point reads
 //! row_cache.rs     newest versions of rows that are read one by one
+//! scan.rs          scans at a timestamp
 //! space.rs         how much room the file system has
 //! sync_mark.rs     detects a write-ahead log that has lost synced writes
 //! ```
@@ -30,6 +31,7 @@ pub mod lookup;
 pub mod mvcc;
 pub mod rocks_engine;
 pub mod row_cache;
+mod scan;
 mod space;
 mod sync_mark;
 

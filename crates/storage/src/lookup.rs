@@ -65,6 +65,12 @@ impl<'a> Ascending<'a> {
         }
         Ok(Some((self.cursor.key(), self.cursor.value())))
     }
+
+    /// The cursor, to be moved at will.
+    pub fn lend(&mut self) -> &mut (dyn EngineIterator + 'a) {
+        self.last = None;
+        &mut *self.cursor
+    }
 }
 
 /// Exact reads in one family, all by one cursor if they are many.

@@ -24,20 +24,19 @@
 
 use crate::engine::{Cf, EngineIterator, EngineReader, IterOptions};
 use crate::error::{StorageError, StorageResult};
-use crate::gc::Run;
 use crate::hidden::{Fate, Fates, decode_hidden, is_hidden};
-use crate::keyspace::{SUFFIX, decode_key, encode_key, span_bounds, version_timestamp};
+use crate::keyspace::{SUFFIX, encode_key, version_timestamp};
 use crate::lookup::{Ascending, is_many};
 use crate::row_cache::{RowCache, Ticket};
 use bytes::Bytes;
-use core_domain::{Key, Span, Timestamp, TxnId, Value};
+use core_domain::{Key, Timestamp, TxnId, Value};
+
+pub use crate::scan::Scan;
 
 const FORMAT: u8 = 1;
 const DELETION: u8 = 0;
 const VALUE: u8 = 1;
 const HEADER: usize = 10;
-/// Neighbouring versions are stepped over this often before a seek is cheaper.
-const STEPS_MAX: usize = 8;
 /// Versions stepped over for the cache of rows after a read of one.
 const NEIGHBOURS_MAX: usize = 128;
 /// Bytes of theirs that are copied: about a block.
@@ -52,6 +51,24 @@ pub struct Version {
     pub start: TxnId,
     /// `None`: a deletion.
     pub value: Option<Value>,
+}
+
+/// A [`Version`] whose value still lies in the engine.
+#[derive(Clone, Copy)]
+pub(crate) struct StoredVersion<'v> {
+    pub commit: Timestamp,
+    pub start: TxnId,
+    pub value: Option<&'v [u8]>,
+}
+
+impl StoredVersion<'_> {
+    fn copied(self) -> Version {
+        Version {
+            commit: self.commit,
+            start: self.start,
+            value: self.value.map(Bytes::copy_from_slice),
+        }
+    }
 }
 
 /// The bytes stored under a version's key.
@@ -69,13 +86,18 @@ pub fn encode_version(start: TxnId, value: Option<&[u8]>) -> Vec<u8> {
 /// # Errors
 /// `Corruption` if the bytes are not of a known format.
 pub fn decode_version(commit: Timestamp, stored: &[u8]) -> StorageResult<Version> {
+    parse_version(commit, stored).map(StoredVersion::copied)
+}
+
+#[inline]
+fn parse_version(commit: Timestamp, stored: &[u8]) -> StorageResult<StoredVersion<'_>> {
     match stored {
         [FORMAT, kind @ (DELETION | VALUE), rest @ ..] if rest.len() >= 8 => {
             let (start, value) = rest.split_at(8);
-            Ok(Version {
+            Ok(StoredVersion {
                 commit,
                 start: TxnId(u64::from_be_bytes(start.try_into().expect("eight bytes"))),
-                value: (*kind == VALUE).then(|| Bytes::copy_from_slice(value)),
+                value: (*kind == VALUE).then_some(value),
             })
         }
         _ => Err(StorageError::Corruption(format!(
@@ -86,14 +108,15 @@ pub fn decode_version(commit: Timestamp, stored: &[u8]) -> StorageResult<Version
 }
 
 /// The version under `commit` as a read at `at` sees it; `None`: it does not.
-fn seen(
+#[inline]
+pub(crate) fn seen<'v>(
     fates: Option<&dyn Fates>,
     commit: Timestamp,
-    stored: &[u8],
+    stored: &'v [u8],
     at: Timestamp,
-) -> StorageResult<Option<Version>> {
+) -> StorageResult<Option<StoredVersion<'v>>> {
     if !is_hidden(stored) {
-        return if commit <= at { decode_version(commit, stored).map(Some) } else { Ok(None) };
+        return if commit <= at { parse_version(commit, stored).map(Some) } else { Ok(None) };
     }
     let (mark, value) = decode_hidden(stored)?;
     let commit = match fates.map_or(Fate::Unseen, |fates| fates.of(&mark)) {
@@ -101,8 +124,7 @@ fn seen(
         Fate::Committed(decided) if decided <= at => decided,
         Fate::Committed(_) | Fate::Unseen => return Ok(None),
     };
-    let value = value.map(Bytes::copy_from_slice);
-    Ok(Some(Version { commit, start: mark.start, value }))
+    Ok(Some(StoredVersion { commit, start: mark.start, value }))
 }
 
 /// The version under `commit`, if it is known for ever what became of it.
@@ -135,19 +157,22 @@ pub struct PointReader<'a> {
     there_since: Option<Timestamp>,
     /// The last look at the engine passed over a version.
     passed: bool,
+    uses_cache: bool,
+    /// Taken before the cursor was made: through an older cursor an outdated version could be cached.
+    ticket: Option<Box<Ticket>>,
 }
 
 enum PointCursor<'a> {
     /// Made when the cache of rows has no answer. Looks at the filters before each block.
     One(Option<Box<dyn EngineIterator + 'a>>),
-    Many(Ascending<'a>),
+    Many(Option<Ascending<'a>>),
 }
 
 impl<'a> PointReader<'a> {
     /// `count`: how many keys will be asked for, best in ascending order.
     pub fn new(reader: &'a dyn EngineReader, count: usize) -> Self {
         let cursor = match is_many(count) {
-            true => PointCursor::Many(Ascending::new(reader, Cf::Data)),
+            true => PointCursor::Many(None),
             false => PointCursor::One(None),
         };
         Self {
@@ -158,7 +183,14 @@ impl<'a> PointReader<'a> {
             top: Timestamp::ZERO,
             there_since: None,
             passed: false,
+            uses_cache: !is_many(count),
+            ticket: None,
         }
+    }
+
+    /// Uses the cache of rows for any number of keys. For queries, which tend to read the same rows again.
+    pub fn cached(self) -> Self {
+        Self { uses_cache: true, ..self }
     }
 
     /// Asks `fates` about hidden versions; without, none is seen.
@@ -185,7 +217,8 @@ impl<'a> PointReader<'a> {
     pub fn at(&mut self, key: &Key, at: Timestamp) -> StorageResult<Option<Version>> {
         self.there_since = None;
         self.target = encode_key(key.as_ref());
-        if let (PointCursor::One(_), Some(cache)) = (&self.cursor, self.reader.row_cache())
+        if let Some(cache) = self.reader.row_cache()
+            && self.uses_cache
             && !self.has_own()
         {
             return self.at_through(cache, at);
@@ -203,19 +236,31 @@ impl<'a> PointReader<'a> {
             self.there_since = Some(there_since);
             return Ok(Some(newest));
         }
-        if !matches!(self.cursor, PointCursor::One(None)) {
-            // Through a cursor that is older than the ticket an old version could be kept.
-            return self.seek(at);
+        let is_first = matches!(self.cursor, PointCursor::One(None));
+        if is_first || matches!(self.cursor, PointCursor::Many(None)) {
+            self.ticket = Some(Box::new(cache.ticket()));
         }
-        let ticket = cache.ticket();
         let prefix = self.target.len();
         let newest = self.seek(Timestamp::MAX)?;
         self.target.truncate(prefix);
         // Above what is kept lies nothing that may show later.
-        if let Some(newest) = newest.as_ref().filter(|_| !self.passed) {
-            cache.fill(&ticket, &self.target, newest);
-            if cache.has_room(&self.target) {
-                fill_neighbours(cache, &ticket, self.reader, &self.target, self.fates)?;
+        if let (Some(newest), Some(ticket), false) = (&newest, &self.ticket, self.passed) {
+            // Many keys do not evict rows: a large join would only churn the cache.
+            let has_room = cache.has_room(&self.target);
+            if is_first || has_room {
+                cache.fill(ticket, &self.target, newest);
+            }
+            match &mut self.cursor {
+                PointCursor::Many(Some(cursor)) if has_room => {
+                    fill_neighbours(cache, ticket, cursor.lend(), &self.target, self.fates)?;
+                }
+                PointCursor::One(_) if is_first && has_room => {
+                    let mut cursor = self.reader.iter(Cf::Data, IterOptions::default());
+                    // Behind the oldest version.
+                    cursor.seek(&[&self.target[..], &[0xff; SUFFIX + 1]].concat());
+                    fill_neighbours(cache, ticket, &mut *cursor, &self.target, self.fates)?;
+                }
+                PointCursor::Many(_) | PointCursor::One(_) => {}
             }
         }
         match newest {
@@ -234,7 +279,9 @@ impl<'a> PointReader<'a> {
             self.target.truncate(prefix);
             self.target.extend_from_slice(&(!from.0).to_be_bytes());
             let found = match &mut self.cursor {
-                PointCursor::Many(cursor) => cursor.seek(&self.target)?,
+                PointCursor::Many(cursor) => cursor
+                    .get_or_insert_with(|| Ascending::new(self.reader, Cf::Data))
+                    .seek(&self.target)?,
                 PointCursor::One(cursor) => {
                     let cursor = cursor.get_or_insert_with(|| {
                         let options = IterOptions { one_key: true, ..IterOptions::default() };
@@ -254,7 +301,7 @@ impl<'a> PointReader<'a> {
             }
             let commit = version_timestamp(found);
             self.top = self.top.max(commit);
-            let version = seen(self.fates, commit, stored, at)?;
+            let version = seen(self.fates, commit, stored, at)?.map(StoredVersion::copied);
             if version.is_some() || commit == Timestamp::ZERO {
                 return Ok(version);
             }
@@ -277,22 +324,19 @@ impl<'a> PointReader<'a> {
 }
 
 /// Keeps the newest versions of the keys after the one of which `groups` are the groups: one seek for all of them, not
-/// for each.
+/// for each. The cursor stands on that key or on the next.
 fn fill_neighbours(
     cache: &RowCache,
     ticket: &Ticket,
-    reader: &dyn EngineReader,
+    cursor: &mut dyn EngineIterator,
     groups: &[u8],
     fates: Option<&dyn Fates>,
 ) -> StorageResult<()> {
-    let mut cursor = reader.iter(Cf::Data, IterOptions::default());
-    // Behind the oldest version.
-    cursor.seek(&[groups, &[0xff; SUFFIX + 1]].concat());
     let (mut present, mut bytes) = (0, 0);
-    let mut last = Vec::new();
+    let mut last = groups.to_vec();
     for _ in 0..NEIGHBOURS_MAX {
         if !cursor.valid() {
-            return cursor.status();
+            return if cursor.has_given_up() { Ok(()) } else { cursor.status() };
         }
         let found = cursor.key();
         bytes += cursor.value().len();
@@ -335,275 +379,13 @@ pub fn newest(reader: &dyn EngineReader, key: &Key) -> StorageResult<Option<Vers
     PointReader::new(reader, 1).newest(key)
 }
 
-/// A scan of `span` as of one timestamp, in either direction, over a cursor of its own. Deletions
-/// are left out.
-///
-/// A table that is used as a queue has many deleted keys side by side. The scan tells of the longest
-/// such run, and leaps over runs that it is told of.
-pub struct Scan<'a> {
-    cursor: Box<dyn EngineIterator + 'a>,
-    at: Timestamp,
-    reverse: bool,
-    fates: Option<&'a dyn Fates>,
-    /// Runs of keys that a reader at `at` sees nothing of.
-    leaps: Vec<Run>,
-    /// Versions stepped over.
-    steps: u64,
-    /// The run of deleted keys that the scan is in, and the longest before it.
-    run: Option<Run>,
-    longest: Option<Run>,
-}
-
-impl<'a> Scan<'a> {
-    /// `leaps`: keys that were all deleted at or before `at`, and not written since.
-    pub fn with_leaps(
-        reader: &'a dyn EngineReader,
-        span: &Span,
-        at: Timestamp,
-        reverse: bool,
-        leaps: Vec<Run>,
-    ) -> Self {
-        Self { leaps, ..Self::new(reader, span, at, reverse) }
-    }
-
-    pub fn new(reader: &'a dyn EngineReader, span: &Span, at: Timestamp, reverse: bool) -> Self {
-        let (lower, upper) = span_bounds(span);
-        let options = IterOptions { lower: Some(lower), upper, ..IterOptions::default() };
-        let mut cursor = reader.iter(Cf::Data, options);
-        if reverse {
-            cursor.seek_to_last();
-        } else {
-            cursor.seek_to_first();
-        }
-        let leaps = Vec::new();
-        Self { cursor, at, reverse, fates: None, leaps, steps: 0, run: None, longest: None }
-    }
-
-    /// Asks `fates` about hidden versions; without, none is seen.
-    pub fn with(mut self, fates: Option<&'a dyn Fates>) -> Self {
-        self.fates = fates;
-        self
-    }
-
-    fn has_own(&self) -> bool {
-        self.fates.is_some_and(|fates| fates.has_own())
-    }
-
-    /// The next visible row.
-    ///
-    /// # Errors
-    /// Of the disk, or `Corruption`.
-    pub fn next_row(&mut self) -> StorageResult<Option<(Key, Version)>> {
-        while self.cursor.valid() {
-            if !self.leaps.is_empty() && self.leap() {
-                continue;
-            }
-            let row = if self.reverse { self.back()? } else { self.forward()? };
-            if let Some((key, version)) = row
-                && version.value.is_some()
-            {
-                self.end_run();
-                return Ok(Some((key, version)));
-            }
-        }
-        self.cursor.status()?;
-        self.end_run();
-        Ok(None)
-    }
-
-    /// The next key of a forward scan whose newest visible version, a deletion included, is younger
-    /// than `since`.
-    ///
-    /// # Errors
-    /// Of the disk, or `Corruption`.
-    pub fn next_change(&mut self, since: Timestamp) -> StorageResult<Option<(Key, Version)>> {
-        assert!(!self.reverse, "changes are looked for forwards");
-        while self.cursor.valid() {
-            if let Some((key, version)) = self.forward()?
-                && version.commit > since
-            {
-                return Ok(Some((key, version)));
-            }
-        }
-        self.cursor.status()?;
-        Ok(None)
-    }
-
-    /// Versions stepped over so far.
-    pub fn steps(&self) -> u64 {
-        self.steps
-    }
-
-    /// The longest run of neighbouring keys that are deleted for every reader at or above its
-    /// newest tombstone: of what was read so far.
-    pub fn longest_run(&mut self) -> Option<Run> {
-        self.end_run();
-        self.longest.take()
-    }
-
-    /// Leaves the run that the cursor stands in, if it is one of those to leap over.
-    fn leap(&mut self) -> bool {
-        let at = self.cursor.key();
-        let stands_in = |run: &&Run| {
-            at >= run.start.as_slice() && (at < run.end.as_slice() || at.starts_with(&run.end))
-        };
-        let Some(run) = self.leaps.iter().filter(stands_in).max_by_key(|run| run.tombstones) else {
-            return false;
-        };
-        match self.reverse {
-            // Below every version of the first key, above every one of the last.
-            true => self.cursor.seek_for_prev(&run.start),
-            false => self.cursor.seek(&[run.end.as_slice(), &[0xff; SUFFIX + 1]].concat()),
-        }
-        self.steps += 1;
-        let run = run.clone();
-        self.extend_run(run);
-        true
-    }
-
-    fn extend_run(&mut self, by: Run) {
-        match &mut self.run {
-            Some(run) => run.join(&by),
-            None => self.run = Some(by),
-        }
-    }
-
-    /// The key that was just read was not deleted, or not for everybody.
-    fn end_run(&mut self) {
-        let Some(run) = self.run.take() else { return };
-        if self.longest.as_ref().is_none_or(|longest| longest.tombstones < run.tombstones) {
-            self.longest = Some(run);
-        }
-    }
-
-    /// What was read of one key. `newest`: no newer version was met.
-    fn note(&mut self, encoded: Vec<u8>, found: Option<&Version>, newest: bool) {
-        match found {
-            Some(Version { value: None, commit, .. }) if newest => {
-                self.extend_run(Run::new(encoded, *commit));
-            }
-            Some(_) | None => self.end_run(),
-        }
-    }
-
-    /// Stands on the newest version of a key; leaves on the newest version of the next one.
-    fn forward(&mut self) -> StorageResult<Option<(Key, Version)>> {
-        let (key, prefix) = decode_key(self.cursor.key())?;
-        let encoded = self.cursor.key()[..prefix].to_vec();
-        let mut found = None;
-        let mut newest = true;
-        let mut steps = 0;
-        let own = self.has_own();
-        while self.on(&encoded) {
-            let commit = version_timestamp(self.cursor.key());
-            newest &= found.is_some() || commit <= self.at;
-            if found.is_none() && (own || commit <= self.at) {
-                found = seen(self.fates, commit, self.cursor.value(), self.at)?;
-                // What is hidden may show to later readers.
-                newest &= found.is_some();
-                if found.is_some() {
-                    steps = 0;
-                }
-            }
-            self.cursor.next();
-            steps += 1;
-            self.steps += 1;
-            if steps >= STEPS_MAX && self.on(&encoded) {
-                // Past the versions that are too new, or past the rest of the key.
-                let to = if found.is_none() { self.at } else { Timestamp::ZERO };
-                if version_timestamp(self.cursor.key()) > to {
-                    self.cursor.seek(&with_timestamp(&encoded, to));
-                }
-                steps = 0;
-            }
-        }
-        self.note(encoded, found.as_ref(), newest);
-        Ok(found.map(|version| (key, version)))
-    }
-
-    /// Stands on the oldest version of a key; leaves on the oldest version of the one before.
-    fn back(&mut self) -> StorageResult<Option<(Key, Version)>> {
-        let (key, prefix) = decode_key(self.cursor.key())?;
-        let encoded = self.cursor.key()[..prefix].to_vec();
-        let mut found = None;
-        let mut newest = true;
-        let mut steps = 0;
-        let own = self.has_own();
-        while self.on(&encoded) {
-            let commit = version_timestamp(self.cursor.key());
-            self.steps += 1;
-            if commit > self.at && !own {
-                // Everything before it is newer still.
-                newest = false;
-                self.leave_backwards(&encoded, steps);
-                break;
-            }
-            if steps >= STEPS_MAX && !own {
-                found = self.newest_here(&encoded)?;
-                // Whether it is the newest was not looked at.
-                newest = false;
-                self.leave_backwards(&encoded, steps);
-                break;
-            }
-            let here = seen(self.fates, commit, self.cursor.value(), self.at)?;
-            newest = here.is_some();
-            found = here.or(found);
-            self.cursor.prev();
-            steps += 1;
-        }
-        self.note(encoded, found.as_ref(), newest);
-        Ok(found.map(|version| (key, version)))
-    }
-
-    /// The newest version of a key that is seen; stays on one of its versions, of which one is at
-    /// or below the scan's timestamp.
-    fn newest_here(&mut self, encoded: &[u8]) -> StorageResult<Option<Version>> {
-        let top = with_timestamp(encoded, self.at);
-        self.cursor.seek(&top);
-        assert!(self.on(encoded), "a version at or below {} was just seen", self.at);
-        while self.on(encoded) {
-            let commit = version_timestamp(self.cursor.key());
-            let found = seen(self.fates, commit, self.cursor.value(), self.at)?;
-            if found.is_some() {
-                return Ok(found);
-            }
-            self.cursor.next();
-        }
-        self.cursor.seek(&top);
-        Ok(None)
-    }
-
-    fn leave_backwards(&mut self, encoded: &[u8], steps_made: usize) {
-        for _ in steps_made..STEPS_MAX {
-            if !self.on(encoded) {
-                return;
-            }
-            self.cursor.prev();
-        }
-        if self.on(encoded) {
-            // No version key equals the bare groups, and all of this key's are above them.
-            self.cursor.seek_for_prev(encoded);
-        }
-    }
-
-    fn on(&self, encoded: &[u8]) -> bool {
-        self.cursor.valid() && self.cursor.key().starts_with(encoded)
-    }
-}
-
-fn with_timestamp(encoded: &[u8], at: Timestamp) -> Vec<u8> {
-    let mut out = Vec::with_capacity(encoded.len() + SUFFIX);
-    out.extend_from_slice(encoded);
-    out.extend_from_slice(&(!at.0).to_be_bytes());
-    out
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::engine::{Engine, WriteBatch};
     use crate::keyspace::version_key;
     use crate::{CrashEngine, RocksEngine, RocksOptions};
+    use core_domain::Span;
     use std::collections::BTreeMap;
 
     fn key(text: &str) -> Key {

@@ -454,6 +454,10 @@ impl EngineIterator for RocksIterator<'_> {
         self.0.key().expect("asked only when valid")
     }
 
+    fn position(&self) -> Option<&[u8]> {
+        self.0.key()
+    }
+
     fn value(&self) -> &[u8] {
         self.0.value().expect("asked only when valid")
     }

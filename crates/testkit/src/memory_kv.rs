@@ -16,13 +16,12 @@
 use async_trait::async_trait;
 use core_domain::dropped::{dropped_rows, dropped_span};
 use core_domain::kv::insert_by_locks;
-use core_domain::write_buffer::{covered_span, rest_after};
 use core_domain::{
     Clock, CommitReceipt, ConsistencyLevel, Guarantee, HandOff, IsolationLevel, Key, KvError,
     KvResult, KvStore, KvTransaction, LeftHint, LockMode, LockWait, LockedValue, NodeId,
-    OtherWaits, PointRead, RangeId, ReadAt, ReadSet, ReadWish, ReplicationMode, SavepointId,
-    ScanOptions, ScanPage, Span, SystemClock, Timestamp, TxnId, TxnOptions, TxnStatus, Value,
-    WaitPolicy, WriteBuffer,
+    OtherWaits, PageBuilder, PointRead, Pushdown, PushdownDecoder, RangeId, ReadAt, ReadSet,
+    ReadWish, ReplicationMode, SavepointId, ScanOptions, ScanPage, Span, SpansPage, SystemClock,
+    Timestamp, TxnId, TxnOptions, TxnStatus, Value, WaitPolicy, WriteBuffer,
 };
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -73,6 +72,7 @@ struct Shared {
     clock: SystemClock,
     others: Mutex<Option<OtherWaits>>,
     nicknames: AtomicU64,
+    pushdown_decoder: std::sync::OnceLock<PushdownDecoder>,
 }
 
 /// No id that was drawn has this bit.
@@ -98,6 +98,7 @@ impl MemoryKv {
             clock: SystemClock::default(),
             others: Mutex::default(),
             nicknames: AtomicU64::new(0),
+            pushdown_decoder: std::sync::OnceLock::new(),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -179,32 +180,36 @@ impl State {
     }
 
     fn scan(&self, span: &Span, options: &ScanOptions, at: Timestamp) -> ScanPage {
-        if span.is_empty() {
-            return ScanPage::default();
+        match span.is_empty() {
+            true => ScanPage::default(),
+            false => self.scan_spans(std::slice::from_ref(span), options, None, at).into_page(span),
         }
-        let upper = match span.end.is_empty() {
-            true => Bound::Unbounded,
-            false => Bound::Excluded(&span.end),
-        };
-        let range = self.versions.range((Bound::Included(&span.start), upper));
-        let mut page = ScanPage::default();
-        let mut bytes = 0;
-        let mut take = |key: &Key, versions| {
-            if let Some(value) = visible(versions, at) {
-                bytes += key.len() + value.len();
-                page.rows.push((key.clone(), value));
+    }
+
+    fn scan_spans(
+        &self,
+        spans: &[Span],
+        options: &ScanOptions,
+        pushdown: Option<&dyn Pushdown>,
+        at: Timestamp,
+    ) -> SpansPage {
+        let mut page = PageBuilder::new(options.rows_max, options.bytes_max, pushdown);
+        for span in spans {
+            let upper = match span.end.is_empty() {
+                true => Bound::Unbounded,
+                false => Bound::Excluded(&span.end),
+            };
+            let mut range = self.versions.range((Bound::Included(&span.start), upper));
+            while let Some((key, versions)) =
+                if options.reverse { range.next_back() } else { range.next() }
+            {
+                if visible(versions, at).is_some_and(|value| page.push(key.as_ref(), &value)) {
+                    return page.cut(span, options.reverse, key.as_ref());
+                }
             }
-            if page.rows.len() >= options.rows_max || bytes >= options.bytes_max {
-                page.rest = rest_after(span, options.reverse, Some(key));
-                return false;
-            }
-            true
-        };
-        let _all_taken = match options.reverse {
-            true => range.rev().all(|(key, versions)| take(key, versions)),
-            false => range.into_iter().all(|(key, versions)| take(key, versions)),
-        };
-        page
+            page.finish_span();
+        }
+        page.finish()
     }
 
     fn erase_dropped(&mut self) {
@@ -350,6 +355,10 @@ impl KvStore for MemoryKv {
 
     fn watch_waits(&self, others: OtherWaits) {
         *self.shared.others.lock() = Some(others);
+    }
+
+    fn decode_pushdowns_with(&self, decoder: PushdownDecoder) {
+        self.shared.pushdown_decoder.get_or_init(|| decoder);
     }
 
     async fn split_at(&self, key: &Key) -> KvResult<()> {
@@ -655,16 +664,29 @@ impl KvTransaction for MemoryTransaction {
         None
     }
 
-    async fn scan(&self, span: &Span, options: ScanOptions) -> KvResult<ScanPage> {
+    async fn scan_spans(
+        &self,
+        spans: &[Span],
+        options: ScanOptions,
+        pushdown: Option<&dyn Pushdown>,
+    ) -> KvResult<SpansPage> {
         self.alive()?;
+        assert!(spans.iter().all(|span| !span.is_empty()), "an empty span in {spans:?}");
         let at = self.timestamp(options.read_at);
+        // Through its encoding, as if the range were on another node.
+        let decoder = self.shared.pushdown_decoder.get();
+        let pushdown = pushdown.zip(decoder).and_then(|(own, decode)| decode(&own.encode()));
         let mut own = self.own.lock();
         let state = self.shared.state.lock();
         state.refuse_old(at)?;
-        let (page, mark) = (state.scan(span, &options, at), options.read_at.own_until());
-        let page = own.buffer.merge_until(span, &options, page, mark);
-        self.note(&mut own, &state, covered_span(span, options.reverse, page.rest.as_ref()), at);
+        let page = state.scan_spans(spans, &options, pushdown.as_deref(), at);
+        let page = own.buffer.merge_spans(spans, &options, page, options.read_at.own_until());
+        page.covered(spans, options.reverse).for_each(|span| self.note(&mut own, &state, span, at));
         Ok(page)
+    }
+
+    fn remote_calls(&self) -> u64 {
+        0
     }
 
     async fn peek_page(&self, span: &Span, options: ScanOptions) -> KvResult<ScanPage> {

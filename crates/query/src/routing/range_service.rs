@@ -24,7 +24,7 @@ use std::time::Duration;
 pub const RANGE_SERVICE: &str = "range";
 /// The same for what may have a long answer.
 pub const ROWS_SERVICE: &str = "rows";
-const FORMAT: u8 = 11;
+const FORMAT: u8 = 12;
 
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Envelope {

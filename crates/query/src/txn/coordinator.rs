@@ -377,6 +377,10 @@ impl KvStore for TxnCoordinator {
         *self.shared.other_waits.lock() = Some(others);
     }
 
+    fn decode_pushdowns_with(&self, decoder: core_domain::PushdownDecoder) {
+        self.shared.sender.evaluator().decode_pushdowns_with(decoder);
+    }
+
     async fn split_at(&self, key: &Key) -> KvResult<()> {
         let mut right = None;
         let started = Instant::now();

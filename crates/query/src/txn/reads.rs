@@ -2,14 +2,18 @@
 //!
 //! ```text
 //! keys a, m, z   ─▶ one request to each range that has some of them
-//! a span         ─▶ a page from the first range that has rows, and what is left of the span
+//! spans          ─▶ a page from the first range that has rows, and what is left of the spans
 //! ```
 
 use crate::routing::sender::{Served, kv_error};
 use crate::txn::transaction::{Transaction, surprise};
-use core_domain::{Key, KvError, KvResult, ScanOptions, ScanPage, Span, Timestamp, Value};
-use replication::RangeDescriptor;
-use replication::evaluate::{RangeError, RangeRequest, RangeResponse};
+use core_domain::{
+    ConsistencyLevel, Key, KvError, KvResult, Pushdown, ReadWish, ScanOptions, Span, SpansPage,
+    Timestamp, Value,
+};
+use replication::evaluate::{RangeError, RangeRequest, RangeResponse, ScanRequest};
+use replication::{Leadership, RangeDescriptor};
+use std::sync::Arc;
 
 impl Transaction {
     /// As [`ask`](Self::ask), for a read at `at`.
@@ -76,44 +80,65 @@ impl Transaction {
     /// One page of committed rows, from the first range (in scan order) that has any.
     pub(crate) async fn read_page(
         &self,
-        span: &Span,
+        spans: &[Span],
         options: &ScanOptions,
+        pushdown: Option<&dyn Pushdown>,
         at: Timestamp,
-    ) -> KvResult<ScanPage> {
-        let mut span = span.clone();
-        let own = self.bulk.get().is_some() && Box::pin(self.settle_for(&span)).await?;
-        loop {
-            let descriptor = match options.reverse {
-                true => self.shared.sender.locate_before(&span.end).await?,
-                false => self.shared.sender.locate(&span.start).await?,
+    ) -> KvResult<SpansPage> {
+        let mut own = false;
+        if self.bulk.get().is_some() {
+            for span in spans {
+                own = own || Box::pin(self.settle_for(span)).await?;
+            }
+        }
+        let reverse = options.reverse;
+        let (mut finished, mut rest) = (0, None::<Span>);
+        while let Some((whole, later)) = spans[finished..].split_first() {
+            let first = rest.as_ref().unwrap_or(whole);
+            let descriptor = match reverse {
+                true => self.shared.sender.locate_before(&first.end).await?,
+                false => self.shared.sender.locate(&first.start).await?,
             };
-            let Some(here) = span.intersect(&descriptor.span).filter(|here| !here.is_empty())
-            else {
-                return Err(KvError::Internal(format!(
-                    "{} does not have its keys",
-                    descriptor.range
-                )));
+            let clip = |span: &Span| span.intersect(&descriptor.span).filter(|own| !own.is_empty());
+            let here: Arc<[Span]> = std::iter::once(first).chain(later).map_while(clip).collect();
+            if here.is_empty() {
+                let range = descriptor.range;
+                return Err(KvError::Internal(format!("{range} does not have its keys")));
+            }
+            let scan = ScanRequest {
+                spans: here.clone(),
+                at,
+                reverse,
+                rows_max: options.rows_max,
+                bytes_max: options.bytes_max,
+                pushdown: pushdown.filter(|_| self.is_remote(&descriptor)).map(Pushdown::encode),
             };
-            let (rows_max, bytes_max) = (options.rows_max as u64, options.bytes_max as u64);
-            let (span_here, reverse) = (here.clone(), options.reverse);
             let request = match own {
-                false => RangeRequest::Scan { span: span_here, at, reverse, rows_max, bytes_max },
-                true => {
-                    let (txn, span) = (self.id(), span_here);
-                    RangeRequest::OwnScan { txn, span, at, reverse, rows_max, bytes_max }
-                }
+                false => RangeRequest::Scan(scan),
+                true => RangeRequest::OwnScan { txn: self.id(), scan },
             };
-            let mut page = match self.ask_for_rows(&descriptor, request, at).await? {
+            let page = match self.ask_for_rows(&descriptor, request, at).await? {
                 Some(RangeResponse::Page(page)) => page,
                 Some(other) => return Err(surprise("a scan", &other)),
                 None => continue,
             };
-            page.rest = join_rest(&span, &here, options.reverse, page.rest.take());
-            match page.rest {
-                Some(rest) if page.rows.is_empty() => span = rest,
-                _ => return Ok(page),
+            // The last span that the page has read from may go on in the next range.
+            let last = page.finished - usize::from(page.rest.is_none());
+            let span = last.checked_sub(1).map_or(first, |at| &later[at]);
+            rest = join_rest(span, &here[last], reverse, page.rest);
+            finished += last + usize::from(rest.is_none());
+            if !page.rows.is_empty() || page.dropped > 0 {
+                return Ok(SpansPage { rows: page.rows, finished, rest, dropped: page.dropped });
             }
         }
+        Ok(SpansPage { finished, ..SpansPage::default() })
+    }
+
+    /// Whether another node will answer a read of that range.
+    fn is_remote(&self, descriptor: &RangeDescriptor) -> bool {
+        let Some(replica) = self.shared.sender.store.group(descriptor.range) else { return true };
+        let is_weak = |wish: ReadWish| wish.level != ConsistencyLevel::Strong;
+        replica.leadership() == Leadership::Follower && !self.state.lock().near.is_some_and(is_weak)
     }
 }
 

@@ -20,12 +20,11 @@ use crate::txn::schema_change::Fenced;
 use async_trait::async_trait;
 use core_domain::kv::insert_by_locks;
 use core_domain::token::Dot;
-use core_domain::write_buffer::covered_span;
 use core_domain::{
     CommitReceipt, ConsistencyLevel, Guarantee, IsolationLevel, Key, KvError, KvResult,
-    KvTransaction, LeftHint, LockMode, LockedValue, NodeId, PointRead, RangeId, ReadAt, ReadSet,
-    ReadWish, ReplicationMode, SavepointId, ScanOptions, ScanPage, Seen, Span, Timestamp, TxnId,
-    TxnOptions, TxnStatus, Value, WaitPolicy, WriteBuffer,
+    KvTransaction, LeftHint, LockMode, LockedValue, NodeId, PointRead, Pushdown, RangeId, ReadAt,
+    ReadSet, ReadWish, ReplicationMode, SavepointId, ScanOptions, ScanPage, Seen, Span, SpansPage,
+    Timestamp, TxnId, TxnOptions, TxnStatus, Value, WaitPolicy, WriteBuffer,
 };
 use hashbrown::HashMap;
 use parking_lot::Mutex;
@@ -74,6 +73,8 @@ pub(crate) struct TxnState {
     pub lock_steps: Vec<LockStep>,
     /// How often locks were asked for.
     pub lock_calls: u64,
+    /// Requests that other nodes have answered.
+    remote_calls: u64,
     /// The newest version that they met.
     pub newest_met: Timestamp,
     /// What the buffer's writes up to here wrote is sent: no savepoint before it can be gone back to.
@@ -129,6 +130,7 @@ impl Transaction {
                 locked: HashMap::new(),
                 lock_steps: Vec::new(),
                 lock_calls: 0,
+                remote_calls: 0,
                 newest_met: Timestamp::ZERO,
                 touched: HashMap::new(),
                 sent_upto: 0,
@@ -255,6 +257,7 @@ impl Transaction {
         if !state.guarantee.replicas.contains(&served.node) {
             state.guarantee.replicas.push(served.node);
         }
+        state.remote_calls += u64::from(served.node != self.shared.sender.node());
         state.guarantee.redirects += served.redirects;
         state.guarantee.waited += served.waited;
     }
@@ -505,22 +508,31 @@ impl KvTransaction for Transaction {
         self.writer_since(key, snapshot).await
     }
 
-    async fn scan(&self, span: &Span, options: ScanOptions) -> KvResult<ScanPage> {
+    async fn scan_spans(
+        &self,
+        spans: &[Span],
+        options: ScanOptions,
+        pushdown: Option<&dyn Pushdown>,
+    ) -> KvResult<SpansPage> {
         self.running()?;
-        if span.is_empty() {
-            return Ok(ScanPage::default());
+        if spans.is_empty() {
+            return Ok(SpansPage::default());
         }
         let at = self.timestamp(options.read_at).await?;
-        let mut page = self.read_page(span, &options, at).await?;
+        let mut page = self.read_page(spans, &options, pushdown, at).await?;
         if let Some(hints) = self.hints() {
-            page = hints.merge(span, &options, page);
+            page = hints.merge_spans(spans, &options, page, u64::MAX);
         }
         let mark = options.read_at.own_until();
-        let page = self.state.lock().buffer.merge_until(span, &options, page, mark);
-        let covered = || [covered_span(span, options.reverse, page.rest.as_ref())];
+        let page = self.state.lock().buffer.merge_spans(spans, &options, page, mark);
+        let covered = || page.covered(spans, options.reverse);
         self.check_earlier(options.read_at, covered)?;
         self.note_reads(at, covered);
         Ok(page)
+    }
+
+    fn remote_calls(&self) -> u64 {
+        self.state.lock().remote_calls
     }
 
     async fn peek_page(&self, span: &Span, options: ScanOptions) -> KvResult<ScanPage> {
@@ -529,8 +541,8 @@ impl KvTransaction for Transaction {
             return Ok(ScanPage::default());
         }
         let at = self.timestamp(options.read_at).await?;
-        let page = self.read_page(span, &options, at).await?;
-        Ok(self.state.lock().buffer.merge(span, &options, page))
+        let page = self.read_page(std::slice::from_ref(span), &options, None, at).await?;
+        Ok(self.state.lock().buffer.merge(span, &options, page.into_page(span)))
     }
 
     async fn lock(

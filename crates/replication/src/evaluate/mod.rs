@@ -11,7 +11,7 @@
 //! system/        the timestamp oracle, garbage collection
 //! ```
 //!
-//! Evaluation imports `range`, and proposes only through [`Group`].
+//! Evaluation imports `range` and the key format of `raft::log`, and proposes only through [`Group`].
 //!
 //! A one-phase commit, from the request to the answer (rules are protocol.md's):
 //!
@@ -47,7 +47,7 @@ pub use lock::hand_over::{HeldLocks, Holder};
 pub use lock::lock_table::{Acquired, LockTable, Ticket, Wake};
 pub use read::closed::Closing;
 pub use request::{
-    AsyncPrewrite, ForeignIntent, LockedKey, RangeError, RangeRequest, RangeResponse,
+    AsyncPrewrite, ForeignIntent, LockedKey, RangeError, RangeRequest, RangeResponse, ScanRequest,
     ValidatedCommit, Write,
 };
 pub use state::gate::Admission;
@@ -61,7 +61,9 @@ use crate::range::descriptor::RangeDescriptor;
 use crate::range::observer::Observer;
 use crate::range::replica::Leadership;
 use async_trait::async_trait;
-use core_domain::{Clock, Key, KvError, KvResult, RangeId, Span, Timestamp, TxnId};
+use core_domain::{
+    Clock, Key, KvError, KvResult, PushdownDecoder, RangeId, Span, Timestamp, TxnId,
+};
 use lock::deadlock::WaitGraph;
 use parking_lot::{Mutex, RwLock};
 use propose::convoy::Convoys;
@@ -115,6 +117,7 @@ pub struct Evaluator {
     closings: ClosingDisk,
     oracle: Oracle,
     source: OnceLock<Arc<dyn TimestampSource>>,
+    pushdown_decoder: OnceLock<PushdownDecoder>,
     /// As of a moment ago.
     disk_nearly_full: AtomicBool,
     /// Rows are written.
@@ -137,6 +140,7 @@ impl Evaluator {
             gates: RwLock::default(),
             convoys: Convoys::new(propose::convoy::PATIENCE),
             source: OnceLock::new(),
+            pushdown_decoder: OnceLock::new(),
             disk_nearly_full: AtomicBool::new(false),
             grows: Arc::default(),
             changes: AtomicU64::new(0),
@@ -194,9 +198,7 @@ impl Evaluator {
         match request {
             RangeRequest::Get { keys, at: timestamp } => at.get(&keys, timestamp, None).await,
             RangeRequest::GetVersion { key, at: timestamp } => at.get_version(key, timestamp).await,
-            RangeRequest::Scan { span, at: timestamp, reverse, rows_max, bytes_max } => {
-                at.scan(&span, timestamp, reverse, rows_max, bytes_max, None).await
-            }
+            RangeRequest::Scan(scan) => at.scan(&scan, None).await,
             RangeRequest::Lock { txn, keys, held, mode, wait, snapshot } => {
                 at.lock(txn, &keys, &held, mode, wait, snapshot).await
             }
@@ -249,10 +251,7 @@ impl Evaluator {
             RangeRequest::OwnGet { txn, keys, at: timestamp } => {
                 Box::pin(at.get(&keys, timestamp, Some(txn))).await
             }
-            RangeRequest::OwnScan { txn, span, at: timestamp, reverse, rows_max, bytes_max } => {
-                let own = Some(txn);
-                Box::pin(at.scan(&span, timestamp, reverse, rows_max, bytes_max, own)).await
-            }
+            RangeRequest::OwnScan { txn, scan } => Box::pin(at.scan(&scan, Some(txn))).await,
             RangeRequest::Fence { txn, primary, span } => {
                 Box::pin(at.fence(txn, primary, span)).await
             }

@@ -6,10 +6,11 @@ use crate::evaluate::lock::deadlock::{Victim, WaitEdge, WaitReport};
 use crate::evaluate::state::record::Outcome;
 use crate::range::descriptor::{RangeDescriptor, ReplicaPlace};
 use core_domain::{
-    Generation, Key, KvError, LockMode, LockedValue, NodeId, RangeId, ReadSpan, ScanPage, Span,
+    Generation, Key, KvError, LockMode, LockedValue, NodeId, RangeId, ReadSpan, Span, SpansPage,
     Timestamp, TxnId, TxnStatus, Value, WaitPolicy,
 };
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 use std::time::Duration;
 use storage::Marks;
 
@@ -37,8 +38,8 @@ pub struct LockedKey {
 pub enum RangeRequest {
     /// → `Values`, in the order of `keys`.
     Get { keys: Vec<Key>, at: Timestamp },
-    /// → `Page`. `span` must lie within the range.
-    Scan { span: Span, at: Timestamp, reverse: bool, rows_max: u64, bytes_max: u64 },
+    /// → `Page`.
+    Scan(ScanRequest),
     /// → `Locked`, in the order of `keys`; `held`: those that it has locked before. `snapshot`: a newer version is a
     /// conflict.
     Lock {
@@ -101,7 +102,7 @@ pub enum RangeRequest {
     /// As `Get`, with what the transaction wrote ahead of its commit.
     OwnGet { txn: TxnId, keys: Vec<Key>, at: Timestamp },
     /// As `Scan`, with what the transaction wrote ahead of its commit.
-    OwnScan { txn: TxnId, span: Span, at: Timestamp, reverse: bool, rows_max: u64, bytes_max: u64 },
+    OwnScan { txn: TxnId, scan: ScanRequest },
     /// System range only → `Drawn`: the first of `count` consecutive timestamps. `changes`: a change of the schema will be
     /// committed at that, or above and drawn again.
     Draw { count: u32, changes: bool },
@@ -147,6 +148,18 @@ pub enum RangeRequest {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScanRequest {
+    /// Within the range, in scan order, and not overlapping.
+    pub spans: Arc<[Span]>,
+    pub at: Timestamp,
+    pub reverse: bool,
+    pub rows_max: usize,
+    pub bytes_max: usize,
+    /// An encoded [`core_domain::Pushdown`].
+    pub pushdown: Option<bytes::Bytes>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AsyncPrewrite {
     pub txn: TxnId,
     pub primary: Key,
@@ -173,7 +186,7 @@ pub struct ValidatedCommit {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RangeResponse {
     Values(Vec<Option<Value>>),
-    Page(ScanPage),
+    Page(SpansPage),
     Locked(Vec<LockedValue>),
     Committed(Timestamp),
     Prewritten {

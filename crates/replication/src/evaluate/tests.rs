@@ -238,6 +238,12 @@ fn committed(response: Result<RangeResponse, RangeError>) -> Timestamp {
 
 const RANGE: RangeId = RangeId(7);
 
+fn scan_all(at: Timestamp, reverse: bool) -> RangeRequest {
+    let spans = [Span::all()].into();
+    let scan = ScanRequest { spans, at, reverse, rows_max: 100, bytes_max: 10_000, pushdown: None };
+    RangeRequest::Scan(scan)
+}
+
 #[tokio::test]
 async fn a_commit_stays_above_every_read_that_was_served() {
     let leader = Leader::new(RANGE);
@@ -260,13 +266,7 @@ async fn a_read_waits_for_entries_in_flight_below_it_and_for_no_others() {
     assert_eq!(leader.get("a", before).await, None, "an older snapshot does not wait");
     assert_eq!(leader.get("b", Timestamp(9000)).await, None, "another key does not wait");
     let reading = leader.spawn(RangeRequest::Get { keys: vec![key("a")], at: Timestamp(9000) });
-    let scanning = leader.spawn(RangeRequest::Scan {
-        span: Span::all(),
-        at: Timestamp(9000),
-        reverse: false,
-        rows_max: 10,
-        bytes_max: 1000,
-    });
+    let scanning = leader.spawn(scan_all(Timestamp(9000), false));
     tokio::time::sleep(Duration::from_millis(20)).await;
     assert!(!reading.is_finished() && !scanning.is_finished());
     leader.group.release();

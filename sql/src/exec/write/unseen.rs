@@ -14,8 +14,8 @@ use async_trait::async_trait;
 use core_domain::kv::insert_by_locks;
 use core_domain::{
     CommitReceipt, Guarantee, Key, KvResult, KvTransaction, LeftHint, LockMode, LockedValue,
-    PointRead, ReadAt, ReadWish, ReplicationMode, SavepointId, ScanOptions, ScanPage, Span,
-    Timestamp, TxnId, TxnOptions, Value, WaitPolicy,
+    PointRead, Pushdown, ReadAt, ReadWish, ReplicationMode, SavepointId, ScanOptions, ScanPage,
+    Span, SpansPage, Timestamp, TxnId, TxnOptions, Value, WaitPolicy,
 };
 use parking_lot::Mutex;
 use std::collections::HashSet;
@@ -202,9 +202,18 @@ impl KvTransaction for Unseen {
         self.inner.changed_by(key).await
     }
 
-    async fn scan(&self, span: &Span, options: ScanOptions) -> KvResult<ScanPage> {
+    async fn scan_spans(
+        &self,
+        spans: &[Span],
+        options: ScanOptions,
+        pushdown: Option<&dyn Pushdown>,
+    ) -> KvResult<SpansPage> {
         self.before(options.read_at)?;
-        self.inner.scan(span, options).await
+        self.inner.scan_spans(spans, options, pushdown).await
+    }
+
+    fn remote_calls(&self) -> u64 {
+        self.inner.remote_calls()
     }
 
     async fn peek_page(&self, _span: &Span, _options: ScanOptions) -> KvResult<ScanPage> {

@@ -19,11 +19,10 @@
 //! A range at rest is closed along with all others of its leader's node (`replica/rest.rs`): its leader has stopped
 //! evaluating, and goes on above whatever may have been closed meanwhile.
 
-use super::leader::{Want, fill_page};
 use crate::evaluate::state::hidden::Hidden;
 use crate::evaluate::{
-    Admission, Evaluator, Group, Place, RangeError, RangeRequest, RangeResponse, check_keys,
-    check_span,
+    Admission, Evaluator, Group, Place, RangeError, RangeRequest, RangeResponse, ScanRequest,
+    check_keys, check_span,
 };
 use crate::range::replica::Leadership;
 use core_domain::planted::{PlantedBug, is_planted};
@@ -150,7 +149,8 @@ impl Place<'_> {
     }
 
     fn read_closed(&self, request: &RangeRequest) -> Result<RangeResponse, RangeError> {
-        let (RangeRequest::Get { at, .. } | RangeRequest::Scan { at, .. }) = request else {
+        let (RangeRequest::Get { at, .. } | RangeRequest::Scan(ScanRequest { at, .. })) = request
+        else {
             return Err(KvError::Internal("not a read at a timestamp".into()).into());
         };
         let at = *at;
@@ -165,24 +165,17 @@ impl Place<'_> {
         let response = match request {
             RangeRequest::Get { keys, at } => {
                 check_keys(&descriptor, keys.iter())?;
-                let mut reader = PointReader::new(self.engine(), keys.len()).with(Some(&records));
+                let mut reader =
+                    PointReader::new(self.engine(), keys.len()).cached().with(Some(&records));
                 let mut values = Vec::with_capacity(keys.len());
                 for key in keys {
                     values.push(reader.at(key, *at)?.and_then(|version| version.value));
                 }
                 RangeResponse::Values(values)
             }
-            RangeRequest::Scan { span, at, reverse, rows_max, bytes_max } => {
-                check_span(&descriptor, span)?;
-                let want = Want {
-                    span,
-                    at: *at,
-                    reverse: *reverse,
-                    rows_max: *rows_max,
-                    bytes_max: *bytes_max,
-                    leaps: &[],
-                };
-                RangeResponse::Page(fill_page(self.engine(), &want, Some(&records))?.0)
+            RangeRequest::Scan(scan) => {
+                scan.spans.iter().try_for_each(|span| check_span(&descriptor, span))?;
+                RangeResponse::Page(self.fill_page(scan, &[], Some(&records))?.0)
             }
             _ => unreachable!("refused above"),
         };

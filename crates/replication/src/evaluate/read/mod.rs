@@ -1,7 +1,8 @@
 //! Reads at a timestamp.
 //!
 //! ```text
-//! leader.rs        Get, GetVersion and Scan at the leader (rule 1)
+//! leader.rs        Get and GetVersion at the leader (rule 1)
+//! scan.rs          Scan
 //! try_read.rs      the synchronous path for one key
 //! closed.rs        reads below a closed timestamp, at any replica (rule 18)
 //! closing_disk.rs  closed timestamps, kept over restarts
@@ -14,4 +15,5 @@ pub(super) mod closed;
 pub(super) mod closing_disk;
 pub(super) mod dead_runs;
 pub(super) mod leader;
+pub(super) mod scan;
 pub(super) mod try_read;

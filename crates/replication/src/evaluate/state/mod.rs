@@ -9,8 +9,8 @@
 //! load.rs       which nodes send requests to the range
 //! ```
 //!
-//! The other folders of `evaluate` build on this one. `gate` and `hidden` import the state that `propose`,
-//! `read`, `lock` and `commit` keep per range.
+//! The other folders of `evaluate` build on this one. It imports only the state that `propose`, `read`, `lock` and
+//! `commit` keep per range.
 
 pub(super) mod concluded;
 pub(super) mod gate;

@@ -76,13 +76,7 @@ async fn reads_and_locks_below_the_threshold_are_refused() {
     let old = committed(leader.ask(commit(1, "a", "1", None)).await);
     let deleted = committed(leader.ask(delete(2, "a")).await);
     let get = |at| RangeRequest::Get { keys: vec![key("a")], at };
-    let scan = |at| RangeRequest::Scan {
-        span: Span::all(),
-        at,
-        reverse: false,
-        rows_max: 10,
-        bytes_max: 1 << 20,
-    };
+    let scan = |at| scan_all(at, false);
     let lock = |at: Timestamp| RangeRequest::Lock {
         txn: TxnId(at.0),
         keys: vec![key("a")],

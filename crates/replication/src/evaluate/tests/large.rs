@@ -112,10 +112,9 @@ impl Leader {
     }
 
     async fn names(&self, at: Timestamp, reverse: bool) -> Vec<String> {
-        let request =
-            RangeRequest::Scan { span: Span::all(), at, reverse, rows_max: 100, bytes_max: 10_000 };
+        let request = scan_all(at, reverse);
         let Ok(RangeResponse::Page(page)) = self.ask(request).await else { panic!("scanned") };
-        let name = |key: &Key| String::from_utf8(key.as_ref().to_vec()).expect("text");
+        let name = |key: &[u8]| String::from_utf8(key.to_vec()).expect("text");
         page.rows.iter().map(|(key, _)| name(key)).collect()
     }
 }
@@ -166,13 +165,7 @@ async fn readers_pass_what_is_open_and_wait_for_what_commits_below_them() {
     soon().await;
     assert_eq!(leader.get("a", served).await, None, "the commit will be above");
     let reading = leader.spawn(read("c", LATER));
-    let scanning = leader.spawn(RangeRequest::Scan {
-        span: Span::all(),
-        at: LATER,
-        reverse: true,
-        rows_max: 100,
-        bytes_max: 10_000,
-    });
+    let scanning = leader.spawn(scan_all(LATER, true));
     assert_eq!(leader.evaluator.try_get(&*leader.group, &key("b"), LATER), None, "asks later");
     soon().await;
     assert!(!reading.is_finished() && !scanning.is_finished());

@@ -1,0 +1,159 @@
+//! Pages of a scan over several spans, and the filter that a scan can take to the range.
+
+use crate::key::{Key, Span, Value};
+use crate::kv::ScanPage;
+use crate::write_buffer::{covered_span, rest_after};
+use bytes::{Bytes, BytesMut};
+use serde::{Deserialize, Serialize};
+
+/// A page also ends when its pushdown has examined this much, so that one request does bounded work.
+const EXAMINED_ROWS_MAX: u64 = 32 << 10;
+const EXAMINED_BYTES_MAX: usize = 8 << 20;
+
+/// Drops rows, and parts of rows, at the range, so that they are not sent to another node.
+///
+/// It only saves traffic. A store may ignore it, and never applies it to a transaction's own writes, so the reader must
+/// filter the rows again.
+pub trait Pushdown: Send + Sync {
+    /// What the node's [`PushdownDecoder`] reads.
+    fn encode(&self) -> Bytes;
+
+    /// Appends what is wanted of a stored value to `out`. False drops the row.
+    fn apply(&self, value: &[u8], out: &mut Vec<u8>) -> bool;
+}
+
+/// The reverse of [`Pushdown::encode`].
+pub type PushdownDecoder = fn(&[u8]) -> Option<Box<dyn Pushdown>>;
+
+/// Keys and values in one buffer.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PackedRows {
+    bytes: BytesMut,
+    /// Where each row's key ends, and where its value ends.
+    ends: Vec<(usize, usize)>,
+}
+
+impl PackedRows {
+    #[inline]
+    pub fn push(&mut self, key: &[u8], value: &[u8]) {
+        self.bytes.extend_from_slice(key);
+        let key_end = self.bytes.len();
+        self.bytes.extend_from_slice(value);
+        self.ends.push((key_end, self.bytes.len()));
+    }
+
+    /// The key and value of a row.
+    ///
+    /// # Panics
+    /// If there is no such row.
+    #[inline]
+    pub fn get(&self, row: usize) -> (&[u8], &[u8]) {
+        let start = row.checked_sub(1).map_or(0, |before| self.ends[before].1);
+        let (key_end, end) = self.ends[row];
+        (&self.bytes[start..key_end], &self.bytes[key_end..end])
+    }
+
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&[u8], &[u8])> {
+        (0..self.len()).map(|row| self.get(row))
+    }
+
+    /// Copies of the rows, which do not keep the buffer alive.
+    pub fn unpack(&self) -> impl ExactSizeIterator<Item = (Key, Value)> {
+        self.iter().map(|(key, value)| (Key::from(key), Value::copy_from_slice(value)))
+    }
+
+    #[inline]
+    pub fn len(&self) -> usize {
+        self.ends.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.ends.is_empty()
+    }
+
+    /// Bytes of keys and values.
+    #[inline]
+    pub fn bytes(&self) -> usize {
+        self.bytes.len()
+    }
+}
+
+/// One page of a scan over several spans, in scan order. It may be empty and still not the last.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SpansPage {
+    pub rows: PackedRows,
+    /// How many spans it has read to their end.
+    pub finished: usize,
+    /// What is left of the span after those, if it has read a part of it.
+    pub rest: Option<Span>,
+    /// Rows that the pushdown has dropped.
+    pub dropped: u64,
+}
+
+impl SpansPage {
+    /// The parts of `spans` that it has answered.
+    pub fn covered(&self, spans: &[Span], reverse: bool) -> impl Iterator<Item = Span> {
+        let part = |rest| covered_span(&spans[self.finished], reverse, Some(rest));
+        spans[..self.finished].iter().cloned().chain(self.rest.as_ref().map(part))
+    }
+
+    /// As the page of a scan over `span` alone.
+    pub fn into_page(self, span: &Span) -> ScanPage {
+        let rest = (self.finished == 0).then(|| self.rest.unwrap_or_else(|| span.clone()));
+        ScanPage { rows: self.rows.unpack().collect(), rest }
+    }
+}
+
+/// Fills a page up to its limits.
+pub struct PageBuilder<'a> {
+    page: SpansPage,
+    rows_max: usize,
+    bytes_max: usize,
+    pushdown: Option<&'a dyn Pushdown>,
+    examined_bytes: usize,
+    projected: Vec<u8>,
+}
+
+impl<'a> PageBuilder<'a> {
+    pub fn new(rows_max: usize, bytes_max: usize, pushdown: Option<&'a dyn Pushdown>) -> Self {
+        let page = SpansPage::default();
+        Self { page, rows_max, bytes_max, pushdown, examined_bytes: 0, projected: Vec::new() }
+    }
+
+    /// Adds the next row of the current span. True if the page is full now.
+    #[inline]
+    pub fn push(&mut self, key: &[u8], value: &[u8]) -> bool {
+        match self.pushdown {
+            None => self.page.rows.push(key, value),
+            Some(pushdown) => {
+                self.examined_bytes += key.len() + value.len();
+                self.projected.clear();
+                match pushdown.apply(value, &mut self.projected) {
+                    true => self.page.rows.push(key, &self.projected),
+                    false => self.page.dropped += 1,
+                }
+            }
+        }
+        self.page.rows.len() >= self.rows_max
+            || self.page.rows.bytes() >= self.bytes_max
+            || self.page.dropped >= EXAMINED_ROWS_MAX
+            || self.examined_bytes >= EXAMINED_BYTES_MAX
+    }
+
+    /// The current span has no more rows.
+    pub fn finish_span(&mut self) {
+        self.page.finished += 1;
+    }
+
+    /// The page, which ends after the key `last` of the current `span`.
+    pub fn cut(mut self, span: &Span, reverse: bool, last: &[u8]) -> SpansPage {
+        self.page.rest = rest_after(span, reverse, Some(&Key::from(last)));
+        self.page.finished += usize::from(self.page.rest.is_none());
+        self.page
+    }
+
+    /// The page, which ends with the last finished span.
+    pub fn finish(self) -> SpansPage {
+        self.page
+    }
+}
