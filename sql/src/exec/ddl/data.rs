@@ -1,4 +1,4 @@
-//! What a schema change does to rows: fill indexes, copy tables, check constraints.
+//! What a schema change does to rows: copy tables, check constraints.
 //!
 //! All of it reads the newest rows, the transaction's own included: nobody writes to the table, but for VALIDATE.
 
@@ -19,36 +19,26 @@ use planner::Check;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// Puts every row of the table into a new index.
-pub(super) async fn fill_index(table: u32, index: u32, ctx: &Arc<ExecContext>) -> SqlResult<()> {
-    let code = code_of(table, ctx)?;
-    let all: Vec<usize> = (0..code.width()).collect();
-    let mut cursor = Cursor::by_key_prefix(&code, &[], ReadAt::Latest)?;
-    while let Some(page) = cursor.next(ctx, &all, usize::MAX).await? {
-        ctx.check_cancel()?;
-        let rows: Vec<(Key, Row)> = page.into_iter().map(|found| (found.key, found.row)).collect();
-        insert(&code, entries(&code, Some(index), &rows, ctx)?, ctx).await?;
-    }
-    insert(&code, Vec::new(), ctx).await
-}
-
 /// Writes what must be new. A duplicate may be found late, at the latest by a call without rows.
-async fn insert(code: &TableCode, new: Vec<(Key, Value)>, ctx: &ExecContext) -> SqlResult<()> {
+pub(super) async fn insert(
+    code: &TableCode,
+    new: Vec<(Key, Value)>,
+    ctx: &ExecContext,
+) -> SqlResult<()> {
     if let Some(key) = ctx.txn.insert(new, ctx.wait()).await? {
         return Err(violation::duplicate_in_new(code, &key, &ctx.types)?);
     }
     Ok(ctx.txn.relieve().await?)
 }
 
-/// The entries of rows in one index, or in all. All are new: so are the indexes.
+/// The entries of rows in all indexes. All are new: so are the indexes.
 fn entries(
     code: &TableCode,
-    only: Option<u32>,
     rows: &[(Key, Row)],
     ctx: &ExecContext,
 ) -> SqlResult<Vec<(Key, Value)>> {
     let mut new = Vec::new();
-    for index in code.indexes.iter().filter(|i| only.is_none_or(|only| only == i.index.id)) {
+    for index in &code.indexes {
         let eval = ctx.eval();
         for (key, row) in rows {
             let included = match &index.predicate {
@@ -134,7 +124,7 @@ pub(super) async fn rewrite(
             }
         }
         ctx.count_changes(&code.table, Changes::inserted(rows.len()));
-        let mut new = entries(&code, None, &rows, ctx)?;
+        let mut new = entries(&code, &rows, ctx)?;
         new.extend(rows.into_iter().map(|(key, row)| (key, code.encoder.encode(&row))));
         insert(&code, new, ctx).await?;
     }

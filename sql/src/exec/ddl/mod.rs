@@ -5,7 +5,8 @@
 //! hold the tables alone             in this process: writers use the descriptor they planned with; those of
 //!                                   other nodes are fenced off
 //! change.rs     plan ─▶ CatalogChange ─▶ new catalog, key writes, work to do
-//! data.rs       fill indexes, copy rewritten tables, check constraints: in the same transaction
+//! index_build.rs  fills new indexes
+//! data.rs       copy rewritten tables, check constraints: in the same transaction
 //! role.rs       roles: passwords as SCRAM verifiers
 //! at commit     the new catalog becomes the process's; what was dropped is on record with it, and the store
 //!               erases that when nobody reads by the old one any more
@@ -15,6 +16,7 @@
 
 mod change;
 mod data;
+mod index_build;
 pub(crate) mod role;
 
 pub(crate) use change::tables_of;
@@ -140,7 +142,7 @@ async fn carry_out(
         data::rewrite(rewrite, &old, &more.conversions, &ctx).await?;
     }
     for (table, index) in &update.new_indexes {
-        data::fill_index(*table, *index, &ctx).await?;
+        index_build::fill_index(*table, *index, &ctx).await?;
     }
     for validation in &update.validations {
         data::validate(validation, &ctx).await?;
