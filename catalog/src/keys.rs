@@ -198,13 +198,14 @@ impl IndexKeys {
     ///
     /// # Errors
     /// XX001 for bytes that are no entry of this index.
-    pub fn row_key(&self, entry: &Key, value: &[u8]) -> Result<Key> {
+    pub fn row_key(&self, entry: impl AsRef<[u8]>, value: &[u8]) -> Result<Key> {
+        let entry = entry.as_ref();
         let suffix = if value.is_empty() {
-            let mut rest = entry.as_slice().get(TABLE_KEY_HEADER..).unwrap_or_default();
+            let mut rest = entry.get(TABLE_KEY_HEADER..).unwrap_or_default();
             for column in &self.columns {
                 let (desc, first) = (column.descending, column.nulls_first);
                 memcmp::skip(&column.ty.ty, desc, first, &mut rest)
-                    .map_err(|e| corrupt_key(entry, &e))?;
+                    .map_err(|e| corrupt_key(&entry.into(), &e))?;
             }
             rest
         } else {
@@ -227,6 +228,23 @@ impl IndexKeys {
                 .map_err(|e| corrupt_key(entry, &e))
         };
         self.columns.iter().map(decode).collect()
+    }
+
+    /// As [`decode`](Self::decode), for the columns `ordinals` alone, which go to their places in a table's `row`.
+    ///
+    /// # Errors
+    /// XX001 for bytes that are no entry of this index.
+    pub fn decode_into(&self, entry: &[u8], ordinals: &[usize], row: &mut [Datum]) -> Result<()> {
+        let mut rest = entry.get(TABLE_KEY_HEADER..).unwrap_or_default();
+        for KeyColumn { ordinal, ty, descending, nulls_first } in &self.columns {
+            let read = match ordinals.contains(ordinal) {
+                true => memcmp::decode(ty, *descending, *nulls_first, &mut rest)
+                    .map(|own| row[*ordinal] = own),
+                false => memcmp::skip(&ty.ty, *descending, *nulls_first, &mut rest),
+            };
+            read.map_err(|e| corrupt_key(&entry.into(), &e))?;
+        }
+        Ok(())
     }
 
     /// Every entry of the index.

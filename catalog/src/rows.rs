@@ -218,6 +218,7 @@ pub enum Slot<'a> {
 impl<'a> RowView<'a> {
     /// # Errors
     /// XX001 if the header does not fit the bytes.
+    #[inline]
     pub fn new(value: &'a [u8]) -> Result<Self> {
         let damaged = || CatalogError::corrupt("row header");
         let &[head, low, high, ref rest @ ..] = value else { return Err(damaged()) };
@@ -239,6 +240,7 @@ impl<'a> RowView<'a> {
     ///
     /// # Errors
     /// XX001 if offsets do not fit the payload.
+    #[inline]
     pub fn slot(&self, slot: usize) -> Result<Slot<'a>> {
         if slot >= self.slots {
             return Ok(Slot::Absent);
@@ -251,6 +253,32 @@ impl<'a> RowView<'a> {
         bytes.map(Slot::Payload).ok_or_else(|| CatalogError::corrupt("row offsets"))
     }
 
+    /// Appends the row with NULL in all but `slots`, which ascend, and without its lineage.
+    ///
+    /// # Errors
+    /// XX001 if offsets do not fit the payload.
+    pub fn project(&self, slots: &[usize], out: &mut Vec<u8>) -> Result<()> {
+        let count = slots.last().map_or(0, |last| self.slots.min(last + 1));
+        out.push((FORMAT << 4) | self.width as u8);
+        out.extend_from_slice(&(count as u16).to_le_bytes());
+        let mask = out.len();
+        let ends = mask + count.div_ceil(8);
+        let payloads = ends + count * self.width;
+        out.resize(payloads, 0);
+        for slot in 0..count {
+            match self.slot(slot)? {
+                Slot::Payload(bytes) if slots.binary_search(&slot).is_ok() => {
+                    out.extend_from_slice(bytes)
+                }
+                _ => out[mask + slot / 8] |= 1 << (slot % 8),
+            }
+            let end = ((out.len() - payloads) as u32).to_le_bytes();
+            out[ends + slot * self.width..][..self.width].copy_from_slice(&end[..self.width]);
+        }
+        Ok(())
+    }
+
+    #[inline]
     fn end(&self, slot: usize) -> usize {
         let at = slot * self.width;
         match self.width {

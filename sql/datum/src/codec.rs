@@ -111,16 +111,18 @@ fn push_numeric(n: &Numeric, out: &mut Vec<u8>) {
             out.extend_from_slice(&(scale as u16).to_le_bytes());
         }
     };
-    match (n.to_i128_parts(), n.to_parts()) {
-        (Some((mantissa, scale)), _) if i64::try_from(mantissa).is_ok() => {
-            push_scale(scale, out);
-            push_int(mantissa as i64, out);
-        }
-        (_, Some((mantissa, scale))) => {
+    if let Some((mantissa, scale)) = n.to_i128_parts()
+        && let Ok(mantissa) = i64::try_from(mantissa)
+    {
+        push_scale(scale, out);
+        return push_int(mantissa, out);
+    }
+    match n.to_parts() {
+        Some((mantissa, scale)) => {
             push_scale(scale, out);
             out.extend_from_slice(&mantissa.to_signed_bytes_le());
         }
-        (_, None) => out.push(match n.signum() {
+        None => out.push(match n.signum() {
             None => NUMERIC_NAN,
             Some(-1) => NUMERIC_NEG_INFINITY,
             Some(_) => NUMERIC_INFINITY,
@@ -249,17 +251,17 @@ pub fn read_datum(ty: &SqlType, input: &[u8]) -> Result<Datum> {
 }
 
 /// Sign-extends; `None` beyond eight bytes.
+#[inline]
 pub fn read_int(input: &[u8]) -> Option<i64> {
-    let last = match input.last() {
-        None => return Some(0),
-        Some(last) => *last,
-    };
-    let mut bytes = [if last & 0x80 != 0 { 0xff } else { 0 }; 8];
-    bytes.get_mut(..input.len())?.copy_from_slice(input);
-    Some(i64::from_le_bytes(bytes))
+    let Some((last, lower)) = input.split_last() else { return Some(0) };
+    let append = |number: i64, byte: &u8| number << 8 | i64::from(*byte);
+    (input.len() <= size_of::<i64>())
+        .then(|| lower.iter().rev().fold(i64::from(*last as i8), append))
 }
 
-fn read_numeric(input: &[u8]) -> Option<Numeric> {
+/// `None` if the payload is damaged.
+#[inline]
+pub fn read_numeric(input: &[u8]) -> Option<Numeric> {
     let (kind, rest) = input.split_first()?;
     let (scale, mantissa) = match *kind {
         NUMERIC_NAN => return Some(Numeric::NAN),

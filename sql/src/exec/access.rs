@@ -1,20 +1,22 @@
 //! Where rows come from: keys and spans of an index, page by page.
 //!
 //! A cursor is opened by evaluating the plan's key expressions once. It then answers pages of rows in the access's
-//! order. What it does not do: filters, locks, order by anything else.
+//! order. Of a filter it tests only what needs no decoding; it takes no locks.
 
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::displaced::{self, Shown};
+use crate::exec::hits::{Hit, Hits};
 use crate::exec::oltp::passes;
 use crate::exec::outcome::Row;
 use crate::exec::relational::Kept;
+use crate::exec::rows::profile::ReadCounts;
+use crate::exec::stored_filter::StoredFilter;
 use crate::exec::table_code::{IndexCode, TableCode};
-use catalog::keys::RowKeys;
 use catalog::table::ROWS_INDEX;
-use core_domain::{Key, KvResult, ReadAt, ScanOptions, Span, Value};
-use datum::{Datum, SqlType, memcmp};
-use expr::EvalContext;
+use core_domain::{Key, KvResult, PackedRows, Pushdown, ReadAt, ScanOptions, Span, Value};
+use datum::Datum;
+use expr::{EvalContext, Expr};
 use planner::access::spans::{self, KeyValues};
 use planner::{Access, KeyRange};
 use std::collections::VecDeque;
@@ -50,33 +52,6 @@ impl Found {
     }
 }
 
-/// A row that is found and not yet decoded.
-pub(crate) struct Hit {
-    key: Key,
-    body: Body,
-    is_displaced: bool,
-}
-
-enum Body {
-    Row(Value),
-    /// The entry of a covering index.
-    Entry(Key),
-}
-
-impl Hit {
-    fn stored(key: Key, value: Value) -> Self {
-        Self { key, body: Body::Row(value), is_displaced: false }
-    }
-
-    /// The stored row, unless only an index entry was read.
-    pub fn into_value(self) -> Option<Value> {
-        match self.body {
-            Body::Row(value) => Some(value),
-            Body::Entry(_) => None,
-        }
-    }
-}
-
 pub(crate) struct Cursor {
     code: Arc<TableCode>,
     read_at: ReadAt,
@@ -87,9 +62,9 @@ pub(crate) struct Cursor {
     covering: bool,
     /// What was asked of a secondary index, ascending.
     asked: Vec<Span>,
-    /// Calls to the store so far, and the entries and rows that they returned.
-    pub requests: u64,
-    pub keys_read: u64,
+    filter: Option<Arc<StoredFilter>>,
+    /// Since they were last reported.
+    pub counts: ReadCounts,
     /// Outside the row executor: the address under which a profile gets those counts.
     owner: Option<usize>,
 }
@@ -104,7 +79,7 @@ enum Source {
     /// The keys that those have found, and the displaced rows among theirs.
     Merged {
         keys: VecDeque<Key>,
-        displaced: Vec<Hit>,
+        displaced: Vec<(Key, Value)>,
         _kept: Kept,
     },
 }
@@ -176,6 +151,7 @@ impl Cursor {
             let mut found = Vec::new();
             rows.try_for_each(|row| KeyValues { keys, row, eval }.spans(range, &mut found))?;
             spans::merge(&mut found);
+            found.retain(|span| !span.is_empty());
             if range.reverse {
                 found.reverse();
             }
@@ -194,8 +170,8 @@ impl Cursor {
             reverse: false,
             covering: false,
             asked,
-            requests: 0,
-            keys_read: 0,
+            filter: None,
+            counts: ReadCounts::default(),
             owner: None,
         }
     }
@@ -229,11 +205,48 @@ impl Cursor {
     /// Moves the counts so far to the statement's profile, if it has one.
     pub fn report(&mut self, ctx: &ExecContext) {
         if let (Some(profile), Some(owner)) = (&ctx.profile, self.owner) {
-            profile.record_direct(owner, |actual| {
-                actual.keys += std::mem::take(&mut self.keys_read);
-                actual.requests += std::mem::take(&mut self.requests);
-            });
+            profile.record_direct(owner, |actual| actual.reads += std::mem::take(&mut self.counts));
         }
+    }
+
+    /// From now on rows that `filter` rejects may be left out, and [`passes`](Self::passes) tests it.
+    pub fn push_down(&mut self, filter: Arc<StoredFilter>) {
+        self.filter = Some(filter);
+    }
+
+    /// The same for as much of `filter` as can be tested on stored rows. The reader needs only `ordinals`.
+    pub fn push_down_part(&mut self, filter: Option<&Expr>, ordinals: &[usize], ctx: &ExecContext) {
+        if matches!(self.source, Source::Spans(_)) {
+            let (stored, _) = StoredFilter::split(filter, Some(ordinals), &self.code, &ctx.eval());
+            self.push_down(Arc::new(stored));
+        }
+    }
+
+    /// Tests the filter that was pushed down. An index entry always passes.
+    #[inline]
+    pub fn passes(&self, hit: &Hit<'_>) -> SqlResult<bool> {
+        let damaged = || {
+            SqlError::new("XX001", format!("a row of table {} is damaged", self.code.table.name))
+        };
+        match (&self.filter, hit.row()) {
+            (Some(filter), Some(row)) if !filter.is_empty() => {
+                filter.holds(row).ok_or_else(damaged)
+            }
+            _ => Ok(true),
+        }
+    }
+
+    /// Removes the spans that are left to read, if that is how it reads.
+    pub fn take_spans(&mut self) -> Vec<Span> {
+        match &mut self.source {
+            Source::Spans(spans) => std::mem::take(spans).into(),
+            Source::Points(_) | Source::Branches(_) | Source::Merged { .. } => Vec::new(),
+        }
+    }
+
+    /// Replaces what is left to read by `spans` of the same index.
+    pub fn read_instead(&mut self, spans: Vec<Span>) {
+        self.source = Source::Spans(spans.into());
     }
 
     /// What is left is read so.
@@ -290,60 +303,27 @@ impl Cursor {
         wanted: &[usize],
         rows_hint: usize,
     ) -> SqlResult<Option<Vec<Found>>> {
-        let hits = self.hits(ctx, rows_hint.min(PAGE_ROWS)).await?;
-        self.report(ctx);
-        let Some(hits) = hits else { return Ok(None) };
-        let found = |hit: Hit| {
-            let mut row = vec![Datum::Null; self.code.width()];
-            self.decode(&hit, wanted, &mut row)?;
-            Ok(Found { key: hit.key, row, is_displaced: hit.is_displaced })
+        let Some(mut hits) = self.hits(ctx, rows_hint.min(PAGE_ROWS)).await? else {
+            return Ok(None);
         };
-        hits.into_iter().map(found).collect::<SqlResult<_>>().map(Some)
-    }
-
-    /// Puts the columns `ordinals` of a hit into their places in `row`. The table's width stands for the hidden row id.
-    pub fn decode(&self, hit: &Hit, ordinals: &[usize], row: &mut [Datum]) -> SqlResult<()> {
-        let code = &self.code;
-        let ordinals = match ordinals {
-            [] => return Ok(()),
-            [columns @ .., last] if *last == code.width() => {
-                row[*last] = memcmp::decode(
-                    &SqlType::Int8.into(),
-                    false,
-                    false,
-                    &mut RowKeys::suffix(&hit.key),
-                )?;
-                columns
-            }
-            columns => columns,
-        };
-        match (&hit.body, self.index) {
-            (Body::Row(value), _) => {
-                let view = code.view(value)?;
-                for ordinal in ordinals {
-                    row[*ordinal] = code.column(&view, *ordinal)?;
-                }
-            }
-            (Body::Entry(entry), index) => {
-                let index = index.map(|at| (&code.indexes[at].keys, entry));
-                for (keys, key) in index.into_iter().chain([(code.row_keys.keys(), &hit.key)]) {
-                    if keys.ordinals().any(|ordinal| ordinals.contains(&ordinal)) {
-                        keys.ordinals()
-                            .zip(keys.decode(key)?)
-                            .for_each(|(at, value)| row[at] = value);
-                    }
-                }
+        let mut found = Vec::with_capacity(hits.left());
+        while let Some(hit) = hits.take(&self.code)? {
+            if self.passes(&hit)? {
+                let mut row = vec![Datum::Null; self.code.width()];
+                hit.decode(wanted, &mut row)?;
+                found.push(Found { key: hit.row_key()?, row, is_displaced: hit.is_displaced });
             }
         }
-        Ok(())
+        self.report(ctx);
+        Ok(Some(found))
     }
 
     /// The next page of about `rows_max` rows at most, undecoded; `None` at the end. Pages may be empty.
-    pub async fn hits(
-        &mut self,
-        ctx: &ExecContext,
-        rows_max: usize,
-    ) -> SqlResult<Option<Vec<Hit>>> {
+    pub async fn hits(&mut self, ctx: &ExecContext, rows_max: usize) -> SqlResult<Option<Hits>> {
+        let remote_calls =
+            || ctx.profile.as_ref().map_or(0, |own| own.claim_remote_calls(ctx.txn.remote_calls()));
+        // Those so far were made for something else.
+        remote_calls();
         if let Source::Branches(branches) = &mut self.source {
             let branches = std::mem::take(branches);
             Box::pin(self.merge(ctx, branches)).await?;
@@ -364,19 +344,20 @@ impl Cursor {
                 self.resolve(ctx, entries).await?
             }
             Source::Merged { keys, displaced, .. } => {
-                let (keys, mut hits) = (page(keys), std::mem::take(displaced));
-                let rows = self.get(ctx, keys).await?;
-                hits.extend(rows.into_iter().map(|(key, value)| Hit::stored(key, value)));
+                let (keys, mut hits) = (page(keys), Hits::default());
+                displaced.drain(..).for_each(|(key, value)| hits.push_displaced(&key, &value));
+                hits.append(&Hits::new(self.get(ctx, keys).await?, None));
                 hits
             }
             Source::Spans(_) | Source::Branches(_) => self.scan(ctx, rows_max).await?,
         };
+        self.counts.remote += remote_calls();
         Ok(Some(hits))
     }
 
     /// Reads the branches of a union, and keeps the keys of their rows.
     async fn merge(&mut self, ctx: &ExecContext, branches: Vec<Cursor>) -> SqlResult<()> {
-        let (mut keys, mut displaced, kept) = (Vec::new(), Vec::<Hit>::new(), Kept::new());
+        let (mut keys, mut displaced, kept) = (Vec::new(), Vec::<(Key, Value)>::new(), Kept::new());
         for mut branch in branches {
             branch.covering = true;
             if let (None, Source::Points(points)) = (branch.index, &branch.source)
@@ -385,100 +366,80 @@ impl Cursor {
                 keys.extend(points.iter().cloned());
                 continue;
             }
-            while let Some(hits) = branch.hits(ctx, PAGE_ROWS).await? {
+            while let Some(mut hits) = branch.hits(ctx, PAGE_ROWS).await? {
                 ctx.check_cancel()?;
-                kept.bytes(hits.iter().map(|hit| size_of::<Key>() + hit.key.len()).sum())?;
-                for hit in hits {
+                while let Some(hit) = hits.take(&self.code)? {
+                    let key = hit.row_key()?;
+                    kept.bytes(size_of::<Key>() + key.len())?;
                     if !hit.is_displaced {
-                        keys.push(Key::from(hit.key.as_slice().to_vec()));
-                    } else if !displaced.iter().any(|known| known.key == hit.key) {
-                        displaced.push(hit);
+                        keys.push(key);
+                    } else if !displaced.iter().any(|(known, _)| *known == key) {
+                        displaced.extend(hit.stored().map(|value| (key, value)));
                     }
                 }
             }
-            self.requests += branch.requests;
-            self.keys_read += branch.keys_read;
+            self.counts += branch.counts;
         }
         self.source = Source::Merged { keys: in_order(keys, false), displaced, _kept: kept };
         Ok(())
     }
 
-    async fn scan(&mut self, ctx: &ExecContext, rows_max: usize) -> SqlResult<Vec<Hit>> {
+    async fn scan(&mut self, ctx: &ExecContext, rows_max: usize) -> SqlResult<Hits> {
         let fetches = self.index.is_some() && !self.covering;
         let rows_max = if fetches { rows_max.clamp(1, PAGE_ROWS) } else { rows_max.max(1) };
-        let (mut entries, mut bytes) = (Vec::new(), 0);
-        for _ in 0..PAGE_SPANS {
-            let Source::Spans(spans) = &mut self.source else { break };
-            let is_full = entries.len() >= rows_max || bytes >= PAGE_BYTES;
-            let Some(span) = spans.front().filter(|_| !is_full) else { break };
-            let (read_at, reverse) = (self.read_at, self.reverse);
-            let options = ScanOptions {
-                read_at,
-                reverse,
-                rows_max: rows_max - entries.len(),
-                bytes_max: PAGE_BYTES,
-            };
-            self.requests += 1;
-            if let Some(displaced) = ctx.displaced_in(span, read_at) {
-                if !entries.is_empty() {
-                    break;
-                }
-                let (shown, rest) = Box::pin(displaced.scan(&*ctx.txn, span, options)).await?;
-                advance(spans, rest);
-                return Box::pin(self.resolve_shown(ctx, shown)).await;
-            }
-            let mut page = ctx.txn.scan(span, options).await?;
-            let is_cut = page.rest.is_some();
-            advance(spans, page.rest);
-            self.keys_read += page.rows.len() as u64;
-            if entries.is_empty() && (is_cut || spans.is_empty()) {
-                return self.resolve(ctx, page.rows).await;
-            }
-            bytes += page.rows.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
-            entries.append(&mut page.rows);
+        let (read_at, reverse) = (self.read_at, self.reverse);
+        let options = ScanOptions { read_at, reverse, rows_max, bytes_max: PAGE_BYTES };
+        let Source::Spans(spans) = &mut self.source else { return Ok(Hits::default()) };
+        self.counts.requests += 1;
+        if let Some(displaced) = spans.front().and_then(|span| ctx.displaced_in(span, read_at)) {
+            let (shown, rest) = Box::pin(displaced.scan(&*ctx.txn, &spans[0], options)).await?;
+            spans.pop_front();
+            rest.into_iter().for_each(|rest| spans.push_front(rest));
+            return Box::pin(self.resolve_shown(ctx, shown)).await;
         }
-        self.resolve(ctx, entries).await
+        let later = spans.iter().take(PAGE_SPANS).skip(1);
+        let count = 1 + later.take_while(|span| ctx.displaced_in(span, read_at).is_none()).count();
+        let pushdown =
+            self.filter.as_deref().filter(|_| self.index.is_none()).map(|own| own as &dyn Pushdown);
+        let page = ctx.txn.scan_spans(&spans.make_contiguous()[..count], options, pushdown).await?;
+        spans.drain(..page.finished);
+        if let Some(rest) = page.rest {
+            spans[0] = rest;
+        }
+        self.counts.keys += page.rows.len() as u64 + page.dropped;
+        self.counts.removed += page.dropped;
+        self.resolve(ctx, page.rows).await
     }
 
     /// Those of `keys` that exist, with their values.
-    async fn get(&mut self, ctx: &ExecContext, keys: Vec<Key>) -> SqlResult<Vec<(Key, Value)>> {
+    async fn get(&mut self, ctx: &ExecContext, keys: Vec<Key>) -> SqlResult<PackedRows> {
+        let mut found = PackedRows::default();
         let values = match keys.as_slice() {
-            [] => return Ok(Vec::new()),
+            [] => return Ok(found),
             [key] => vec![ctx.txn.get(key, self.read_at).await?],
             _ => ctx.txn.multi_get(&keys, self.read_at).await?,
         };
-        let found = keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?)));
-        let found: Vec<(Key, Value)> = found.collect();
-        self.requests += 1;
-        self.keys_read += found.len() as u64;
+        for (key, value) in keys.iter().zip(&values) {
+            value.iter().for_each(|value| found.push(key.as_ref(), value));
+        }
+        self.counts.requests += 1;
+        self.counts.keys += found.len() as u64;
         Ok(found)
     }
 
     /// The rows that entries of the index stand for.
-    async fn resolve(
-        &mut self,
-        ctx: &ExecContext,
-        entries: Vec<(Key, Value)>,
-    ) -> SqlResult<Vec<Hit>> {
-        let stored = |(key, value)| Hit::stored(key, value);
-        let Some(index) = self.index else { return Ok(entries.into_iter().map(stored).collect()) };
+    async fn resolve(&mut self, ctx: &ExecContext, entries: PackedRows) -> SqlResult<Hits> {
+        let Some(index) = self.index else { return Ok(Hits::new(entries, None)) };
         if ctx.txn.sees_hints() {
             return Box::pin(self.fetch_current(ctx, index, entries)).await;
         }
-        let keys = &self.code.indexes[index].keys;
         if self.covering {
-            let covered = |(entry, value): (Key, Value)| {
-                Ok(Hit {
-                    key: keys.row_key(&entry, &value)?,
-                    body: Body::Entry(entry),
-                    is_displaced: false,
-                })
-            };
-            return entries.into_iter().map(covered).collect();
+            return Ok(Hits::new(entries, Some(index)));
         }
+        let keys = &self.code.indexes[index].keys;
         let row_keys = entries.iter().map(|(entry, value)| keys.row_key(entry, value));
         let row_keys = row_keys.collect::<Result<Vec<Key>, _>>()?;
-        Ok(self.get(ctx, row_keys).await?.into_iter().map(stored).collect())
+        Ok(Hits::new(self.get(ctx, row_keys).await?, None))
     }
 
     /// The same, where some are displaced rows.
@@ -486,18 +447,18 @@ impl Cursor {
         &mut self,
         ctx: &ExecContext,
         page: Vec<(Key, Shown)>,
-    ) -> SqlResult<Vec<Hit>> {
-        let (mut hits, mut entries) = (Vec::with_capacity(page.len()), Vec::new());
+    ) -> SqlResult<Hits> {
+        let (mut hits, mut entries) = (Hits::default(), PackedRows::default());
         for (key, shown) in page {
             match shown {
-                Shown::Stored(value) => entries.push((key, value)),
+                Shown::Stored(value) => entries.push(key.as_ref(), &value),
                 Shown::Displaced(old) => {
-                    hits.extend(self.resolve(ctx, std::mem::take(&mut entries)).await?);
-                    hits.push(Hit { is_displaced: true, ..Hit::stored(old.key, old.value) });
+                    hits.append(&self.resolve(ctx, std::mem::take(&mut entries)).await?);
+                    hits.push_displaced(&old.key, &old.value);
                 }
             }
         }
-        hits.extend(self.resolve(ctx, entries).await?);
+        hits.append(&self.resolve(ctx, entries).await?);
         Ok(hits)
     }
 
@@ -506,20 +467,20 @@ impl Cursor {
         &self,
         ctx: &ExecContext,
         index: usize,
-        entries: Vec<(Key, Value)>,
-    ) -> SqlResult<Vec<Hit>> {
+        entries: PackedRows,
+    ) -> SqlResult<Hits> {
         let IndexCode { keys: index, predicate, .. } = &self.code.indexes[index];
-        let mut hits = Vec::new();
-        for (entry, value) in entries {
+        let mut rows = Vec::new();
+        for (entry, value) in entries.unpack() {
             let key = index.row_key(&entry, &value)?;
             let Some(stored) = ctx.txn.get(&key, self.read_at).await? else { continue };
             let row = self.code.decode_all(&stored)?;
             let is_in = passes(predicate.as_ref(), &row, &ctx.eval())?;
             if is_in && index.entry(&row, &key)?.key == entry {
-                hits.push(Hit::stored(key, stored));
+                rows.push((key, stored));
             }
         }
-        Ok(hits)
+        Ok(Hits::of_rows(rows))
     }
 }
 
@@ -531,14 +492,6 @@ fn in_order(mut keys: Vec<Key>, reverse: bool) -> VecDeque<Key> {
         keys.reverse();
     }
     keys.into()
-}
-
-/// Replaces the first span by what is left of it.
-fn advance(spans: &mut VecDeque<Span>, rest: Option<Span>) {
-    spans.pop_front();
-    if let Some(rest) = rest {
-        spans.push_front(rest);
-    }
 }
 
 fn position(code: &TableCode, id: catalog::IndexId) -> SqlResult<usize> {

@@ -9,6 +9,8 @@
 //! relational/       their large parts, on DataFusion
 //! oltp/             reads of one table that need no optimizer
 //! access.rs         the rows of a table, by keys and spans of an index
+//! hits.rs           those rows before they are decoded
+//! stored_filter.rs  conditions that are tested on them, here or at the range
 //! statistics/       what the optimizer knows of tables
 //! write/            the Write operator: constraints, indexes, foreign keys, RETURNING
 //! copy/             COPY in both directions
@@ -34,6 +36,7 @@ pub(crate) mod ddl;
 pub(crate) mod dispatch;
 pub(crate) mod displaced;
 pub(crate) mod explain;
+pub(crate) mod hits;
 pub(crate) mod host;
 pub(crate) mod limits;
 pub(crate) mod number_blocks;
@@ -45,6 +48,7 @@ pub(crate) mod row_locks;
 pub(crate) mod rows;
 pub(crate) mod sequence;
 pub(crate) mod statistics;
+pub(crate) mod stored_filter;
 pub(crate) mod stored_row;
 pub(crate) mod table_code;
 pub(crate) mod write;

@@ -104,9 +104,20 @@ impl TableCode {
         Ok(RowView::new(value)?)
     }
 
+    /// A column's place in a stored row.
+    #[inline]
+    pub fn slot(&self, ordinal: usize) -> usize {
+        usize::from(self.table.columns[ordinal].id.0) - 1
+    }
+
+    /// Whether rows that were written before the column was added read it as NULL.
+    pub fn is_null_if_absent(&self, ordinal: usize) -> bool {
+        self.missing[ordinal].is_null()
+    }
+
     pub fn column(&self, view: &RowView<'_>, ordinal: usize) -> SqlResult<Datum> {
         let column = &self.table.columns[ordinal];
-        Ok(match view.slot(usize::from(column.id.0) - 1)? {
+        Ok(match view.slot(self.slot(ordinal))? {
             Slot::Absent => self.missing[ordinal].clone(),
             Slot::Null => Datum::Null,
             Slot::Payload(bytes) => codec::read_datum(&column.ty.ty, bytes)?,
@@ -115,7 +126,7 @@ impl TableCode {
 
     /// The bytes that a row has for a column, if it has any.
     pub fn stored<'v>(&self, view: &RowView<'v>, ordinal: usize) -> SqlResult<Option<&'v [u8]>> {
-        Ok(match view.slot(usize::from(self.table.columns[ordinal].id.0) - 1)? {
+        Ok(match view.slot(self.slot(ordinal))? {
             Slot::Payload(bytes) => Some(bytes),
             Slot::Absent | Slot::Null => None,
         })

@@ -210,6 +210,7 @@ impl Server {
             config,
         });
         server.follow_events();
+        server.kv.decode_pushdowns_with(crate::exec::stored_filter::StoredFilter::decode);
         let told = Arc::downgrade(&server);
         server.kv.watch_waits(Arc::new(move || match told.upgrade() {
             Some(server) => server.other_waits(),

@@ -35,8 +35,10 @@ pub struct Effective {
     pub consistency: ConsistencyLevel,
     /// `strong_reads`: a majority confirms what leaders answer.
     pub reads_by_quorum: bool,
-    /// `executor` and `enable_indexscan`.
+    /// `executor`, `enable_indexscan` and `parallel_setup_cost`.
     pub planner: Options,
+    /// `max_parallel_workers_per_gather`.
+    pub parallel_workers: usize,
     pub max_staleness: Option<Duration>,
     pub causal_timeout: Duration,
     pub handoff_copies: usize,
@@ -106,6 +108,7 @@ impl Settings {
                 consistency: ConsistencyLevel::Strong,
                 reads_by_quorum: false,
                 planner: Options::default(),
+                parallel_workers: 0,
                 max_staleness: None,
                 causal_timeout: Duration::ZERO,
                 handoff_copies: 1,
@@ -445,6 +448,9 @@ impl Settings {
         };
         let timeout =
             |at: usize| text(at).parse().ok().filter(|ms| *ms > 0).map(Duration::from_millis);
+        let number = |name| position(name).and_then(|at| text(at).parse::<f64>().ok());
+        let parallel_workers =
+            number("max_parallel_workers_per_gather").map_or(0, |count| count as usize);
         self.effective = Arc::new(Effective {
             types,
             consistency: text(at::CONSISTENCY).parse().unwrap_or_default(),
@@ -456,7 +462,11 @@ impl Settings {
                     _ => Executor::Auto,
                 },
                 avoids_indexes: position("enable_indexscan").is_some_and(|at| text(at) == "off"),
+                parallel_cost: number("parallel_setup_cost")
+                    .filter(|_| parallel_workers > 0)
+                    .map(|cost| cost as u64),
             },
+            parallel_workers,
             max_staleness: position("max_staleness").and_then(timeout),
             causal_timeout: position("causal_timeout").and_then(timeout).unwrap_or_default(),
             handoff_copies: position("handoff_copies")

@@ -61,6 +61,7 @@ impl Numeric {
     pub const NEG_INFINITY: Numeric = Numeric(Repr::NegInfinity);
 
     /// `mantissa × 10^-scale`. The scale is at most [`SCALE_MAX`]; a larger one is rounded away.
+    #[inline]
     pub fn new(mantissa: i128, scale: u32) -> Self {
         match (i64::try_from(mantissa), u16::try_from(scale)) {
             (Ok(mantissa), Ok(scale)) if u32::from(scale) <= SCALE_MAX => {
@@ -133,6 +134,7 @@ impl Numeric {
     }
 
     /// (mantissa, scale) of a finite value whose mantissa fits in i128: the fast path, and the way into Decimal128.
+    #[inline]
     pub fn to_i128_parts(&self) -> Option<(i128, u32)> {
         match &self.0 {
             Repr::Small { mantissa, scale } => Some((i128::from(*mantissa), u32::from(*scale))),

@@ -21,3 +21,4 @@ pub(crate) mod terms;
 pub use oltp::oltp_plan;
 pub use simplify::simplify;
 pub(crate) use simplify::{equal_pair, widened};
+pub use terms::{compares_exactly, key_column};

@@ -13,7 +13,7 @@ use std::ops::Bound;
 const DAY_MICROS: i64 = 86_400_000_000;
 
 /// Where a value lies among those of a column's type.
-pub(crate) enum Fit {
+pub enum Fit {
     Exact(Datum),
     /// None equals it. These are the nearest ones below and above, if there are any.
     Between(Option<Datum>, Option<Datum>),
@@ -201,7 +201,7 @@ fn unencodable(error: catalog::CatalogError) -> ExprError {
 }
 
 /// `None` for NULL. The pairs of types are those of `terms::match_of`.
-pub(crate) fn fit(value: Datum, column: &SqlType, eval: &EvalContext<'_>) -> Option<Fit> {
+pub fn fit(value: Datum, column: &SqlType, eval: &EvalContext<'_>) -> Option<Fit> {
     let zone = &eval.types.timezone;
     let is_finite = |micros: i64| micros != i64::MIN && micros != i64::MAX;
     Some(match (value, column) {

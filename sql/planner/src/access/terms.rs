@@ -225,7 +225,7 @@ impl Terms {
 }
 
 /// The column that `expr` is, also under a cast that keeps every value and their order.
-pub(crate) fn key_column(expr: &Expr) -> Option<usize> {
+pub fn key_column(expr: &Expr) -> Option<usize> {
     match expr {
         Expr::Column { index, .. } => Some(*index),
         Expr::Cast { cast, arg, .. } if cast.to.typmod < 0 => {
@@ -276,6 +276,11 @@ pub(crate) fn encode_alike(a: &SqlType, b: &SqlType) -> bool {
         || (is_plain_text(a) && is_plain_text(b))
         || (a.is_oid_like() && b.is_oid_like())
         || (a.is_integer() && b.is_integer())
+}
+
+/// Whether `spans::fit` places every value of one type exactly among those of a column.
+pub fn compares_exactly(value: &SqlType, column: &SqlType) -> bool {
+    match_of(value, column) == Some(Match::Exact)
 }
 
 /// `spans::fit` converts these pairs.

@@ -11,6 +11,8 @@ use crate::plan::physical::{
     WithQuery,
 };
 use crate::plan::{AggregateCall, ApplyKind, Field, ProjectItem, SortKey, TableFunctionCall};
+use datum::SqlType;
+use expr::registry::FunctionKind;
 use expr::work::STEP;
 use expr::{Comparison, Expr};
 use std::sync::Arc;
@@ -154,6 +156,7 @@ impl Builder<'_> {
             }
             Logical::Lock(lock) => {
                 self.stateful += 1;
+                self.locks += 1;
                 let input = self.output(&lock.input, self.fields(&lock.cols), unordered)?;
                 let (sources, query, mut outer) =
                     (lock.sources.clone(), lock.query.clone(), lock.outer.clone());
@@ -353,7 +356,10 @@ impl Builder<'_> {
         let is_large = presorted.is_empty() && below.rows >= cost::VECTORIZED_ROWS_MIN;
         let exprs = groups.iter_mut().chain(calls.iter_mut().flat_map(AggregateCall::exprs_mut));
         self.place(exprs, &input.layout);
-        (Aggregate { input: input.node, groups, calls, presorted }, estimate, is_large)
+        let is_parallel =
+            presorted.is_empty() && calls.iter().all(takes_any_order) && self.is_parallel(below);
+        let aggregate = Aggregate { input: input.node, groups, calls, presorted, is_parallel };
+        (aggregate, estimate, is_large || is_parallel)
     }
 
     /// For `min` and `max` alone: only the rows at the ends of indexes, if reading those is cheaper.
@@ -397,7 +403,7 @@ impl Builder<'_> {
             let read = self.read(&scan, best, &[]);
             let estimate =
                 Estimate { rows: 1.0, total: read.estimate().until(1.0), ..read.estimate() };
-            let limit = Some(Expr::constant(datum::Datum::Int8(1), datum::SqlType::Int8));
+            let limit = Some(Expr::constant(datum::Datum::Int8(1), SqlType::Int8));
             let first =
                 |input| Op::Limit(Arc::new(Limit { input, limit, offset: None, ties: None }));
             arms.push(Built { sorted: 0, ..read.under(estimate, first) });
@@ -432,9 +438,12 @@ impl Builder<'_> {
         self.place(keys.iter_mut().map(|key| &mut key.expr), &input.layout);
         let is_large = presorted == 0
             && kept.unwrap_or(below.rows).min(below.rows) >= cost::VECTORIZED_ROWS_MIN;
-        let built = input
-            .under(estimate, |input| Op::Sort(Arc::new(Sort { input, keys, presorted, bound })));
-        Ok(Built { node: self.vectorized_if(is_large, built.node), ..built })
+        // The startup cost belongs to an aggregate or a hash table below.
+        let is_parallel = presorted == 0
+            && self.is_parallel(Estimate { total: below.total - below.startup, ..below });
+        let sort = |input| Op::Sort(Arc::new(Sort { input, keys, presorted, bound, is_parallel }));
+        let built = input.under(estimate, sort);
+        Ok(Built { node: self.vectorized_if(is_large || is_parallel, built.node), ..built })
     }
 
     fn limit(
@@ -466,6 +475,13 @@ impl Builder<'_> {
         };
         Ok(input.under(estimate, |input| Op::Limit(Arc::new(Limit { input, limit, offset, ties }))))
     }
+}
+
+/// Whether the order of its rows changes at most the rounding of its result, as in PostgreSQL's parallel plans.
+fn takes_any_order(call: &AggregateCall) -> bool {
+    let is_unordered =
+        matches!(&call.function.def.kind, FunctionKind::Aggregate(def) if def.order_insensitive);
+    is_unordered || call.distinct || matches!(call.ty.ty, SqlType::Float4 | SqlType::Float8)
 }
 
 /// Each field as a column.

@@ -4,7 +4,7 @@ use super::cost::{self, Wanted};
 use super::estimate::Estimator;
 use super::logical::{Col, Output, Query, Scan};
 use super::read::Best;
-use super::{Environment, Executor};
+use super::{Environment, Executor, Options};
 use crate::access::terms::FOREIGN;
 use crate::plan::physical::{Estimate, Node, Op, Read, WithQuery};
 use crate::plan::{CteId, Field};
@@ -36,6 +36,8 @@ pub(super) struct Builder<'a> {
     pub volatile: usize,
     /// Counts the locks and the references to WITH queries so far.
     pub stateful: usize,
+    /// Counts the locks alone.
+    pub locks: usize,
     /// One for each subquery around, the nearest last.
     frames: Vec<Frame>,
     /// Subplans within loops that run only once.
@@ -60,6 +62,7 @@ pub(super) fn build(query: &Query, env: Environment<'_>) -> Result<Arc<Node>> {
         loops: 0,
         volatile: 0,
         stateful: 0,
+        locks: 0,
         frames: Vec::new(),
         hoisted: Vec::new(),
         positions: vec![0; query.columns.len()],
@@ -218,6 +221,15 @@ impl Builder<'_> {
         Arc::new(Node { op: Op::Vectorized(node), fields, estimate })
     }
 
+    /// Whether a sort or aggregate should have several threads compute `input`.
+    pub fn is_parallel(&self, input: Estimate) -> bool {
+        let Options { executor, parallel_cost, .. } = self.estimator.env.options;
+        // Volatile functions are called, and rows are locked, in one order.
+        executor != Executor::Row
+            && (self.volatile, self.locks) == (0, 0)
+            && parallel_cost.is_some_and(|cost| input.total >= cost as f64)
+    }
+
     /// `left`: the layout of a lookup join's left rows.
     pub fn read(&mut self, scan: &Scan, best: Best, left: &[Col]) -> Built {
         let mut filter = best.filter(scan);
@@ -233,7 +245,8 @@ impl Builder<'_> {
         let table = self.estimator.table(scan).clone();
         let alias = self.estimator.columns.fields[scan.cols.start].qualifier.clone();
         let layout = scan.output.iter().map(|ordinal| scan.cols.start + ordinal).collect();
-        let read = Read { table, alias, access, filter, columns: scan.output.clone() };
+        let (columns, keeps_order) = (scan.output.clone(), best.path.sorted > 0);
+        let read = Read { table, alias, access, filter, columns, keeps_order };
         Built {
             sorted: best.path.sorted,
             ..self.node(Op::Read(Arc::new(read)), layout, best.estimate)

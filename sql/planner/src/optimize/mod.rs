@@ -68,6 +68,8 @@ pub struct Options {
     pub executor: Executor,
     /// `enable_indexscan = off`: every table is read whole.
     pub avoids_indexes: bool,
+    /// The input of a sort or aggregate runs in parallel from this estimated cost on; `None`: never.
+    pub parallel_cost: Option<u64>,
 }
 
 /// The setting `executor`.

@@ -124,6 +124,8 @@ pub struct Read {
     pub filter: Option<Expr>,
     /// The ordinals of the output. The number of the table's columns stands for the hidden row id.
     pub columns: Vec<usize>,
+    /// An operator above relies on the order of its rows.
+    pub keeps_order: bool,
 }
 
 /// Fields: [left][right], and [left] alone for Semi and Anti.
@@ -185,6 +187,8 @@ pub struct Aggregate {
     pub calls: Vec<AggregateCall>,
     /// The input is sorted by these of `groups`, so a group is complete when one of them changes.
     pub presorted: Vec<usize>,
+    /// The input may be computed by several threads, in any order.
+    pub is_parallel: bool,
 }
 
 #[derive(Debug)]
@@ -195,6 +199,8 @@ pub struct Sort {
     pub presorted: usize,
     /// Only the first rows are read: the LIMIT and OFFSET above.
     pub bound: Option<(Expr, Option<Expr>)>,
+    /// As for an [`Aggregate`].
+    pub is_parallel: bool,
 }
 
 #[derive(Debug)]

@@ -72,8 +72,10 @@ fn text_entry(
     if let Some(removed) = removed_per_loop(entry).filter(|_| entry.removed != Some(0)) {
         line("Rows Removed by Filter", &removed);
     }
-    if let Some(reads) = entry.reads {
-        line("Store", &format!("keys={} requests={}", reads.keys, reads.requests));
+    if let Some(reads) = entry.reads.map(|actual| actual.reads) {
+        let remote =
+            if reads.remote > 0 { format!(" remote={}", reads.remote) } else { String::new() };
+        line("Store", &format!("keys={} requests={}{remote}", reads.keys, reads.requests));
     }
     for child in children(entry) {
         let mut column = column;
@@ -140,9 +142,10 @@ fn json_entry(entry: &Entry, place: Option<&Child>, options: ExplainOptions, jso
     if let Some(removed) = removed_per_loop(entry) {
         json.raw("Rows Removed by Filter", &removed);
     }
-    if let Some(reads) = entry.reads {
+    if let Some(reads) = entry.reads.map(|actual| actual.reads) {
         json.raw("Store Keys", &reads.keys.to_string());
         json.raw("Store Requests", &reads.requests.to_string());
+        json.raw("Store Remote Calls", &reads.remote.to_string());
     }
     if !entry.children.is_empty() {
         json.open(Some("Plans"), '[');

@@ -24,7 +24,7 @@ impl Describer<'_> {
     pub fn read(&mut self, read: &Read, run: Run, left: &[Arc<str>]) -> Described {
         let Described { mut entry, columns } = self.table(read, left);
         if let Run::Measured(actual) = run {
-            entry.removed = Some(actual.removed);
+            entry.removed = Some(actual.reads.removed);
             entry.reads = Some(actual);
         }
         let columns = read.columns.iter().filter_map(|at| columns.get(*at).cloned()).collect();

@@ -14,7 +14,7 @@ mod to_fetch;
 pub(crate) use to_fetch::ToFetch;
 
 use crate::error::{SqlError, SqlResult};
-use crate::exec::access::{Cursor, Found, Hit};
+use crate::exec::access::{Cursor, Found};
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::{Row, RowSource, RowStream};
 use crate::exec::relational::{Computed, Kept, row_bytes};
@@ -48,6 +48,7 @@ pub(crate) async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResul
     let code = ctx.code(table)?;
     let mut cursor = Cursor::open(&plan.access, &code, ctx, ctx.read_at)?;
     cursor.count_for(plan);
+    cursor.push_down_part(plan.filter.as_ref(), &plan.columns, ctx);
     // A unique value may stand for two rows then. Locking the old one is refused, wherever it comes.
     let has_twins = plan.lock.is_none() && cursor.may_meet_displaced(ctx);
     if has_twins && !plan.ties.is_empty() {
@@ -68,7 +69,7 @@ pub(crate) async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResul
     let first = match picked(plan) {
         None => page(plan, &code, &mut cursor, &mut window, ctx).await?,
         Some(ordinals) => {
-            let rows = cursor
+            let mut hits = cursor
                 .hits(ctx, window.wanted().min(FIRST_PAGE_ROWS_MAX))
                 .await?
                 .unwrap_or_default();
@@ -76,8 +77,12 @@ pub(crate) async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResul
             ctx.check_cancel()?;
             let picked = Arc::new(Picked { code: code.clone(), ordinals });
             let stored = |value| StoredRow { value, picked: picked.clone() };
-            let rows: Vec<StoredRow> =
-                window.cut(rows).into_iter().filter_map(Hit::into_value).map(stored).collect();
+            window.skip -= hits.skip(usize::try_from(window.skip).unwrap_or(usize::MAX)) as u64;
+            let mut rows = Vec::with_capacity(hits.left());
+            while let Some(hit) = hits.take(&code)? {
+                rows.extend(hit.stored().map(stored));
+            }
+            let rows = window.cut(rows);
             if window.is_over() || cursor.is_at_end() {
                 return Ok(RowStream::stored(rows));
             }

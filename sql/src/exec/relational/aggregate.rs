@@ -1,6 +1,6 @@
 //! PostgreSQL's aggregates inside DataFusion: one [`GroupState`] for each group, fed row by row.
 //!
-//! Plans run in one partition, so states leave memory only when a GROUP BY spills. DataFusion then writes each group's
+//! States are serialized when a partition hands them on, and when a GROUP BY spills. DataFusion then writes each group's
 //! state to a sorted run, and later merges the runs in an order of its own. `string_agg` over a sorted subquery depends
 //! on the order of its rows, so every state carries the number of its run, and is merged by that.
 //!
@@ -253,7 +253,7 @@ impl GroupsAccumulator for Groups {
     }
 
     fn convert_to_state(&self, _: &[ArrayRef], _: Option<&BooleanArray>) -> Result<Vec<ArrayRef>> {
-        internal_err!("a plan of one partition has no partial aggregation to skip")
+        internal_err!("partial aggregation is never skipped")
     }
 
     fn size(&self) -> usize {

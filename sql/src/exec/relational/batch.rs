@@ -164,6 +164,31 @@ impl ColumnBuilder {
         Ok(())
     }
 
+    /// Appends a payload of a stored row without decoding it. False if it must be decoded, or is damaged.
+    ///
+    /// # Errors
+    /// 53200 beyond [`COLUMN_BYTES_MAX`].
+    #[inline]
+    pub fn append_stored(&mut self, payload: &[u8]) -> SqlResult<bool> {
+        let appended = match self {
+            Self::Int32(b) => {
+                codec::read_int(payload).and_then(|v| v.try_into().ok()).map(|v| b.append_value(v))
+            }
+            Self::Int64(b) => codec::read_int(payload).map(|v| b.append_value(v)),
+            Self::Text(b) => {
+                room(b.values_slice().len(), payload.len())?;
+                std::str::from_utf8(payload).ok().map(|text| b.append_value(text))
+            }
+            Self::Bytes(b) | Self::Opaque(b, _) => {
+                room(b.values_slice().len(), payload.len())?;
+                b.append_value(payload);
+                return Ok(true);
+            }
+            _ => None,
+        };
+        Ok(appended.is_some())
+    }
+
     pub fn finish(self) -> ArrayRef {
         match self {
             Self::Bool(mut b) => Arc::new(b.finish()),

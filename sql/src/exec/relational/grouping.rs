@@ -16,11 +16,13 @@ use std::sync::Arc;
 impl Lowering {
     /// GROUP BY all of `groups`; columns: groups, then calls. A group whose type does not compare
     /// natively is keyed by its sort key and shown by one of its values.
+    /// `is_partial`: each partition of the input aggregates its own rows first.
     pub(super) fn group(
         &mut self,
         input: Lowered,
         groups: &[Expr],
         calls: &[AggregateCall],
+        is_partial: bool,
     ) -> SqlResult<Lowered> {
         let (input, calls) = self.guard_arguments(input, calls)?;
         let eval = self.context.eval.clone();
@@ -47,6 +49,11 @@ impl Lowering {
             let name = self.fresh();
             aggregates.push(self.call(call, &input.slots)?.alias(&name));
             slots.push((name, call.ty.ty.clone()));
+        }
+        if let Some(DfExpr::Alias(first)) =
+            keys.first().or(aggregates.first()).filter(|_| is_partial)
+        {
+            self.partial_aggregates.insert(first.name.clone());
         }
         let grouped = build(LogicalPlanBuilder::from(input.plan).aggregate(keys, aggregates))?;
         let columns: Vec<DfExpr> = slots.iter().map(|(name, _)| column(name)).collect();

@@ -5,12 +5,13 @@
 
 use super::batch::arrow_type;
 use super::fault::into_sql;
+use super::gather::GatherPartitions;
 use super::kernel::{self, Slot, column, comparable};
 use super::pausing::Pausing;
-use super::source::{Feed, Source};
+use super::source::{Feed, Source, shared_scan};
 use super::{STACK_BYTES_MIN, checkpoint, memory, rules};
 use crate::error::SqlResult;
-use crate::exec::rows::{Demand, Input, QueryContext, Reader};
+use crate::exec::rows::{Input, QueryContext, SharedScan, counts};
 use datafusion::arrow::datatypes::{Field as ArrowField, Schema};
 use datafusion::catalog::streaming::StreamingTable;
 use datafusion::common::JoinType as DfJoinType;
@@ -23,9 +24,10 @@ use datafusion::logical_expr::expr::Sort;
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, Projection};
 use datafusion::prelude::SessionConfig;
 use datum::SqlType;
-use expr::{Expr, SessionFacts};
+use expr::Expr;
 use planner::physical::{self, Aggregate, Join, JoinMethod, JoinType, Node, Op};
 use planner::plan::{Field, SortKey};
+use std::collections::HashSet;
 use std::sync::Arc;
 
 /// Rows of one batch.
@@ -40,6 +42,13 @@ const JOIN_KEYS_MAX: usize = 32;
 /// Operators below so many others run on the row executor, which costs nothing to plan.
 const DEPTH_MAX: usize = 64;
 
+/// Each partition aggregates its own rows if there are at most so many groups, with at least so many rows each.
+const PARTIAL_GROUPS_MAX: f64 = 20_000.0;
+const PARTIAL_GROUP_ROWS_MIN: f64 = 16.0;
+
+/// A sort under a LIMIT keeps only the first rows, up to so many.
+const TOP_ROWS_MAX: usize = 10_000;
+
 /// A plan, and what its columns are called.
 pub struct Lowered {
     pub plan: LogicalPlan,
@@ -52,40 +61,45 @@ pub struct Lowering {
     resumed: Option<Input>,
     depth: usize,
     next_name: usize,
-}
-
-/// Optimises and starts a plan; it stops when `facts` say that the statement must.
-pub async fn run(
-    plan: LogicalPlan,
-    facts: &Arc<dyn SessionFacts>,
-) -> SqlResult<SendableRecordBatchStream> {
-    let mut config = SessionConfig::new().with_target_partitions(1).with_batch_size(BATCH_ROWS);
-    config.options_mut().optimizer.enable_dynamic_filter_pushdown = false;
-    config.options_mut().optimizer.repartition_joins = false;
-    config.options_mut().optimizer.repartition_aggregations = false;
-    // Without functions by name, which plans of ours do not look up: to register them takes longer than most queries.
-    let state = SessionStateBuilder::new()
-        .with_config(config)
-        .with_runtime_env(memory::runtime())
-        .with_optimizer_rules(checkpoint::rules(rules::logical(), facts))
-        .with_physical_optimizer_rules(rules::physical())
-        .build();
-    let session = SessionContext::new_with_state(state);
-    let physical = session.state().create_physical_plan(&plan).await.map_err(into_sql)?;
-    let physical = physical.rewrite(&mut Pausing::new(facts.clone())).map_err(into_sql)?.data;
-    let physical = checkpoint::plan(physical, facts).map_err(into_sql)?;
-    datafusion::physical_plan::execute_stream(physical, session.task_ctx()).map_err(into_sql)
+    /// The nearest sort or aggregate above takes its rows from several threads.
+    is_parallel: bool,
+    /// As in [`GatherPartitions`].
+    pub(super) partial_aggregates: HashSet<String>,
 }
 
 impl Lowering {
     pub fn new(context: QueryContext, resumed: Option<Input>) -> Self {
-        Self { context, resumed, depth: 0, next_name: 0 }
+        let partial_aggregates = HashSet::new();
+        Self { context, resumed, depth: 0, next_name: 0, is_parallel: false, partial_aggregates }
+    }
+
+    /// Optimises and starts a plan that it has lowered.
+    pub async fn run(self, plan: LogicalPlan) -> SqlResult<SendableRecordBatchStream> {
+        let facts = &self.context.eval.facts;
+        let mut config = SessionConfig::new().with_target_partitions(1).with_batch_size(BATCH_ROWS);
+        config.options_mut().optimizer.enable_dynamic_filter_pushdown = false;
+        config.options_mut().optimizer.repartition_joins = false;
+        config.options_mut().optimizer.repartition_aggregations = false;
+        config.options_mut().execution.skip_partial_aggregation_probe_rows_threshold = usize::MAX;
+        let gather = GatherPartitions { partial_aggregates: self.partial_aggregates };
+        // Without functions by name, which plans of ours do not look up: to register them takes longer than most queries.
+        let state = SessionStateBuilder::new()
+            .with_config(config)
+            .with_runtime_env(memory::runtime())
+            .with_optimizer_rules(checkpoint::rules(rules::logical(), facts))
+            .with_physical_optimizer_rules(rules::physical(gather))
+            .build();
+        let session = SessionContext::new_with_state(state);
+        let physical = session.state().create_physical_plan(&plan).await.map_err(into_sql)?;
+        let physical = physical.rewrite(&mut Pausing::new(facts.clone())).map_err(into_sql)?.data;
+        let physical = checkpoint::plan(physical, facts).map_err(into_sql)?;
+        datafusion::physical_plan::execute_stream(physical, session.task_ctx()).map_err(into_sql)
     }
 
     pub fn lower(&mut self, node: &Arc<Node>) -> SqlResult<Lowered> {
         self.context.exec.check_cancel()?;
         if let Some(input) = self.resumed.take_if(|input| Arc::ptr_eq(&input.node, node)) {
-            return self.source(Feed::Rows(input), &node.fields);
+            return self.source(vec![Feed::Rows(input)], self.context.clone(), &node.fields);
         }
         self.depth += 1;
         let lowered =
@@ -95,12 +109,9 @@ impl Lowering {
     }
 
     fn operator(&mut self, node: &Arc<Node>) -> SqlResult<Lowered> {
-        let rows = || Feed::Rows(Input::open(node, Demand::All));
         match &node.op {
             Op::Vectorized(input) => self.lower(input),
-            _ if self.depth > DEPTH_MAX => self.source(rows(), &node.fields),
-            Op::Read(read) => self
-                .source(Feed::Table(Box::new(Reader::new(node, read)), read.clone()), &node.fields),
+            _ if self.depth > DEPTH_MAX => self.rows_of(node),
             Op::Filter { input, predicate } => {
                 let input = self.lower(input)?;
                 let predicate = kernel::lower(predicate, &input.slots, &self.context.eval);
@@ -116,17 +127,53 @@ impl Lowering {
             }
             Op::Join(join) if is_hash_join(join) => self.join(join),
             Op::Aggregate(aggregate) if is_plain(aggregate) => {
-                let input = self.lower(&aggregate.input)?;
-                self.group(input, &aggregate.groups, &aggregate.calls)
+                let input = self.lower_input(&aggregate.input, aggregate.is_parallel)?;
+                let groups_max =
+                    PARTIAL_GROUPS_MAX.min(aggregate.input.estimate.rows / PARTIAL_GROUP_ROWS_MIN);
+                let keeps_rows =
+                    aggregate.calls.iter().any(|call| call.distinct || !call.order.is_empty());
+                let is_partial =
+                    node.estimate.rows <= groups_max.max(PARTIAL_GROUP_ROWS_MIN) && !keeps_rows;
+                self.group(input, &aggregate.groups, &aggregate.calls, is_partial)
             }
             Op::Sort(sort) if self.resumed.is_some() || is_whole_sort(sort) => {
-                let input = self.lower(&sort.input)?;
+                let input = self.lower_input(&sort.input, sort.is_parallel)?;
                 let keys = self.sort_keys(&sort.keys, &input.slots);
-                let plan = build(LogicalPlanBuilder::from(input.plan).sort(keys))?;
+                let bound = sort
+                    .bound
+                    .as_ref()
+                    .map(|(limit, offset)| counts(Some(limit), offset.as_ref(), &self.context));
+                let kept =
+                    bound.transpose()?.map(|(skip, count)| skip.saturating_add(count).max(1));
+                // DataFusion's heap for the first rows cannot spill.
+                let kept = kept.filter(|kept| {
+                    *kept <= TOP_ROWS_MAX && self.resumed.is_none() && sort.is_parallel
+                });
+                let plan = build(LogicalPlanBuilder::from(input.plan).sort_with_limit(keys, kept))?;
                 Ok(Lowered { plan, slots: input.slots })
             }
-            _ => self.source(rows(), &node.fields),
+            _ => self.rows_of(node),
         }
+    }
+
+    /// The input of a sort or aggregate.
+    fn lower_input(&mut self, input: &Arc<Node>, is_parallel: bool) -> SqlResult<Lowered> {
+        let outer = std::mem::replace(&mut self.is_parallel, is_parallel);
+        let lowered = self.lower(input);
+        self.is_parallel = outer;
+        lowered
+    }
+
+    /// A subplan that the row executor runs, in several copies if it is worth it.
+    fn rows_of(&mut self, node: &Arc<Node>) -> SqlResult<Lowered> {
+        let shared = self.is_parallel.then(|| shared_scan(node, &self.context)).flatten();
+        let (copies, context) = match shared {
+            Some((scan, copies)) => {
+                (copies, self.context.sharing(Arc::new(SharedScan::new(scan, copies))))
+            }
+            None => (1, self.context.clone()),
+        };
+        self.source((0..copies).map(|_| Feed::open(node)).collect(), context, &node.fields)
     }
 
     pub(super) fn fresh(&mut self) -> String {
@@ -141,12 +188,21 @@ impl Lowering {
         fields.iter().map(|field| (self.fresh(), field.ty.ty.clone())).collect()
     }
 
-    fn source(&mut self, feed: Feed, fields: &[Field]) -> SqlResult<Lowered> {
+    /// Each feed is one partition.
+    fn source(
+        &mut self,
+        feeds: Vec<Feed>,
+        context: QueryContext,
+        fields: &[Field],
+    ) -> SqlResult<Lowered> {
         let slots = self.names(fields);
         let schema = Arc::new(schema_of(&slots));
-        let source =
-            Arc::new(Source::new(feed, types_of(fields), schema.clone(), self.context.clone()));
-        let table = StreamingTable::try_new(schema, vec![source]).map_err(into_sql)?;
+        let partition = |feed| {
+            Arc::new(Source::new(feed, types_of(fields), schema.clone(), context.clone())) as _
+        };
+        let table =
+            StreamingTable::try_new(schema.clone(), feeds.into_iter().map(partition).collect());
+        let table = table.map_err(into_sql)?;
         self.leaf(Arc::new(table), slots)
     }
 
@@ -232,7 +288,7 @@ fn is_hash_join(join: &Join) -> bool {
 /// DataFusion cannot sort rows of which it has dropped every column.
 fn is_whole_sort(sort: &physical::Sort) -> bool {
     sort.presorted == 0
-        && sort.bound.is_none()
+        && (sort.bound.is_none() || sort.is_parallel)
         && sort.keys.iter().any(|key| !key.expr.columns().is_empty())
 }
 

@@ -13,6 +13,7 @@
 //! group_state.rs one aggregate over one group       memory.rs       how much queries may keep
 //! rules.rs       DataFusion's rules that run        fault.rs        errors across the border
 //! checkpoint.rs  checks for cancellation            pausing.rs      joins that hear time-outs
+//! gather.rs      parallel plans
 //! ```
 //!
 //! Invariants, as absences: no semantics of DataFusion's that differ from PostgreSQL's is reachable;
@@ -22,6 +23,7 @@ mod aggregate;
 mod batch;
 mod checkpoint;
 mod fault;
+mod gather;
 mod group_state;
 mod grouping;
 mod kernel;
@@ -73,9 +75,9 @@ impl Vectorized {
         let stream = match &mut self.stream {
             Some(stream) => stream,
             None => {
-                let lowered =
-                    Lowering::new(context.clone(), self.resumed.take()).lower(&self.node)?;
-                self.stream.insert(Mutex::new(lower::run(lowered.plan, &context.eval.facts).await?))
+                let mut lowering = Lowering::new(context.clone(), self.resumed.take());
+                let plan = lowering.lower(&self.node)?.plan;
+                self.stream.insert(Mutex::new(lowering.run(plan).await?))
             }
         };
         let Some(batch) = stream.get_mut().next().await else { return Ok(None) };

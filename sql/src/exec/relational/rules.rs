@@ -1,17 +1,18 @@
-//! Which of DataFusion's rules run. A plan is one partition, and does what SQL says in that order.
+//! Which of DataFusion's rules run. A plan does what SQL says, in that order.
 //!
 //! These do not, besides those for sources and functions that we do not have:
 //!
 //! ```text
 //! PushDownFilter       conditions are where the planner has put them. Moved, they fail for rows that would have been left out
 //! FilterPushdown       before, or pass others: without columns below an aggregate, as `1 = a` to the other side of a join
-//! EnsureRequirements   takes away sorts of subqueries whose order OFFSET, aggregates and readers see. In one partition
-//!                      nothing requires anything that a plan of ours lacks
+//! EnsureRequirements   takes away sorts of subqueries whose order OFFSET, aggregates and readers see. `gather.rs`
+//!                      merges partitions instead
 //! ```
 //!
 //! And for DataFusion 55, a column that is constant on the side of an outer join that may be missing is constant in the
 //! result, too (`EquivalenceGroup::join`). Sorts and groups would trust that: nothing is known above such a join.
 
+use super::gather::GatherPartitions;
 use datafusion::common::Result;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
@@ -40,10 +41,11 @@ pub fn logical() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
     rules
 }
 
-pub fn physical() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
+pub fn physical(gather: GatherPartitions) -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
     vec![
-        Arc::new(DoubtOuterJoins),
         Arc::new(JoinSelection::new()),
+        Arc::new(gather),
+        Arc::new(DoubtOuterJoins),
         Arc::new(CombinePartialFinalAggregate::new()),
         Arc::new(ProjectionPushdown::new()),
         Arc::new(LimitPushdown::new()),

@@ -5,7 +5,9 @@ use super::batch::ColumnBuilder;
 use super::fault::into_datafusion;
 use super::lower::BATCH_ROWS;
 use crate::error::{SqlError, SqlResult};
-use crate::exec::rows::{Input, QueryContext, Reader};
+use crate::exec::hits::Hit;
+use crate::exec::rows::{Demand, Input, QueryContext, Reader};
+use catalog::rows::Slot;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::arrow::record_batch::{RecordBatch, RecordBatchOptions};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
@@ -13,13 +15,72 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::PartitionStream;
 use datum::{Datum, SqlType};
 use parking_lot::Mutex;
-use planner::physical::Read;
+use planner::physical::{JoinMethod, JoinType, Node, Op, Read};
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
+
+/// A hash table that is cheaper than this may always be built by each copy of a subplan.
+const COPIED_COST_MIN: f64 = 1000.0;
 
 pub enum Feed {
     Table(Box<Reader>, Arc<Read>),
     Rows(Input),
+}
+
+impl Feed {
+    pub fn open(node: &Arc<Node>) -> Self {
+        match &node.op {
+            Op::Read(read) => Self::Table(Box::new(Reader::new(node, read)), read.clone()),
+            _ => Self::Rows(Input::open(node, Demand::All)),
+        }
+    }
+}
+
+/// The read that several copies of `node` can share, so that together they give its rows, and how many copies to run.
+pub fn shared_scan<'n>(
+    node: &'n Arc<Node>,
+    context: &QueryContext,
+) -> Option<(&'n Arc<Node>, usize)> {
+    static CORES: LazyLock<usize> =
+        LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
+    let settings = context.exec.host.effective();
+    let cost_min = settings.planner.parallel_cost? as f64;
+    // Every copy should have work for half of what makes a plan parallel, and there are two even on one core.
+    let worthwhile =
+        if cost_min > 0.0 { (2.0 * node.estimate.total / cost_min) as usize } else { usize::MAX };
+    let copies = CORES.max(2).min(settings.parallel_workers.saturating_add(1)).min(worthwhile);
+    // Reads in a statement with writing WITH queries change the transaction's buffer.
+    if copies < 2 || context.exec.unseen.is_some() || has_shared_state(node) {
+        return None;
+    }
+    let mut driver = node;
+    loop {
+        driver = match &driver.op {
+            Op::Read(read) => return (!read.keeps_order).then_some((driver, copies)),
+            Op::Filter { input, .. } | Op::Gate { input, .. } | Op::Project { input, .. } => input,
+            Op::ProjectSet { input, .. } => input,
+            Op::Apply(apply) if !apply.bindings.is_empty() => &apply.left,
+            Op::Join(join) if join.method == JoinMethod::Lookup => &join.left,
+            // Each copy builds its own hash table.
+            Op::Join(join)
+                if join.method == JoinMethod::HashRight && join.kind != JoinType::Full =>
+            {
+                (join.right.estimate.total < cost_min.max(COPIED_COST_MIN)).then_some(&join.left)?
+            }
+            _ => return None,
+        };
+    }
+}
+
+fn has_shared_state(node: &Arc<Node>) -> bool {
+    let mut open = vec![node];
+    while let Some(node) = open.pop() {
+        if matches!(node.op, Op::WithRef { .. } | Op::Lock(_)) {
+            return true;
+        }
+        open.extend(node.inputs());
+    }
+    false
 }
 
 /// Read once.
@@ -72,19 +133,26 @@ impl Batches {
     async fn next(&mut self) -> SqlResult<Option<RecordBatch>> {
         let mut builders: Vec<ColumnBuilder> =
             self.types.iter().map(|ty| ColumnBuilder::new(ty, 1024)).collect();
-        let mut count = 0;
+        let count;
         match &mut self.feed {
             Feed::Table(reader, plan) => {
-                let sink = |row: &mut [Datum]| {
-                    count += 1;
-                    builders
-                        .iter_mut()
-                        .zip(&plan.columns)
-                        .try_for_each(|(builder, at)| builder.append(&row[*at]))
+                let code = self.context.exec.code(&plan.table)?;
+                let has_row_id = plan.columns.last() == Some(&code.width());
+                let sink = |hit: &Hit<'_>, row: &mut [Datum]| {
+                    let mut columns = builders.iter_mut().zip(&plan.columns);
+                    let Some(stored) = hit.row().filter(|_| !has_row_id) else {
+                        hit.decode(&plan.columns, row)?;
+                        return columns.try_for_each(|(builder, at)| builder.append(&row[*at]));
+                    };
+                    columns.try_for_each(|(builder, at)| match stored.slot(code.slot(*at))? {
+                        Slot::Payload(payload) if builder.append_stored(payload)? => Ok(()),
+                        _ => builder.append(&code.column(stored, *at)?),
+                    })
                 };
-                if !reader.fill(&self.context, BATCH_ROWS, sink).await? {
+                let Some(given) = reader.fill(&self.context, BATCH_ROWS, sink).await? else {
                     return Ok(None);
-                }
+                };
+                count = given;
                 reader.count(&self.context, 0, count);
             }
             Feed::Rows(input) => {

@@ -1,5 +1,6 @@
 //! What an operator runs with. It is passed to every call, since a cursor outlives the statement that began it.
 
+use super::shared_scan::SharedScan;
 use super::to_lock::Unfetched;
 use super::with::Frame;
 use crate::exec::context::ExecContext;
@@ -16,11 +17,17 @@ pub(crate) struct QueryContext {
     pub(super) with: Option<Arc<Frame>>,
     /// In a cursor FOR UPDATE.
     pub(super) cursor: Option<Arc<Unfetched>>,
+    /// In one of several copies of a subplan: the scan that they share.
+    pub(super) shared_scan: Option<Arc<SharedScan>>,
 }
 
 impl QueryContext {
     pub fn new(exec: Arc<ExecContext>) -> Self {
-        Self { eval: exec.owned_eval(), exec, with: None, cursor: None }
+        Self { eval: exec.owned_eval(), exec, with: None, cursor: None, shared_scan: None }
+    }
+
+    pub fn sharing(&self, scan: Arc<SharedScan>) -> Self {
+        Self { shared_scan: Some(scan), ..self.clone() }
     }
 
     /// For a subquery with these correlation variables.

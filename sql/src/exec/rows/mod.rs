@@ -10,7 +10,7 @@
 //! aggregate.rs  GROUP BY and DISTINCT           sort.rs       sorts
 //! window.rs     window functions                sets.rs       INTERSECT, EXCEPT, DISTINCT ON
 //! lock.rs       FOR UPDATE                      to_lock.rs    the same for cursors
-//! profile.rs    counters for EXPLAIN ANALYZE
+//! profile.rs    counters for EXPLAIN ANALYZE    shared_scan.rs  one scan read by several threads
 //! ```
 //!
 //! A reader says how many rows it wants, so LIMIT and EXISTS stop the work below them. Large sorts and aggregates run on
@@ -30,6 +30,7 @@ mod planning;
 pub(crate) mod profile;
 mod read;
 mod sets;
+mod shared_scan;
 mod sort;
 mod streaming;
 mod to_lock;
@@ -41,6 +42,8 @@ pub(crate) use keys::compare_keys;
 pub(crate) use operator::{Batch, Demand, Input, Operator};
 pub(crate) use planning::{choose_access, plan, plan_once, table_plan};
 pub(crate) use read::Reader;
+pub(crate) use shared_scan::SharedScan;
+pub(crate) use streaming::counts;
 pub(crate) use to_lock::ToLock;
 
 use crate::error::SqlResult;

@@ -72,6 +72,7 @@ pub(crate) fn table_plan(
         access: access.clone(),
         filter: filter.cloned(),
         columns,
+        keeps_order: true,
     };
     Arc::new(Node { op: Op::Read(Arc::new(read)), fields, estimate })
 }

@@ -4,6 +4,7 @@ use parking_lot::Mutex;
 use planner::physical::Node;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Sums over all executions of one operator.
@@ -14,34 +15,59 @@ pub(crate) struct Actual {
     /// Until the first row. Both times include the inputs'.
     pub startup: Duration,
     pub total: Duration,
-    /// Of a read: the index entries and rows that the store returned.
+    pub reads: ReadCounts,
+}
+
+/// What the read of a table did.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ReadCounts {
+    /// The index entries and rows that the store read.
     pub keys: u64,
-    /// Of a read: its requests to the store.
+    /// Requests to the store, and the calls to other nodes that they made.
     pub requests: u64,
-    /// Of a read: the rows that its filter removed.
+    pub remote: u64,
+    /// The rows that the filter removed.
     pub removed: u64,
+}
+
+impl std::ops::AddAssign for ReadCounts {
+    fn add_assign(&mut self, other: Self) {
+        self.keys += other.keys;
+        self.requests += other.requests;
+        self.remote += other.remote;
+        self.removed += other.removed;
+    }
 }
 
 /// Nodes are told apart by their address, so the plan must outlive the profile's use.
 #[derive(Default)]
-pub(crate) struct Profile(Mutex<HashMap<usize, Actual>>);
+pub(crate) struct Profile {
+    nodes: Mutex<HashMap<usize, Actual>>,
+    /// The transaction's count of calls to other nodes when it was last looked at.
+    remote_calls: AtomicU64,
+}
 
 impl Profile {
+    /// How many of the transaction's `total` calls to other nodes are new. Parallel readers each get a call once.
+    pub fn claim_remote_calls(&self, total: u64) -> u64 {
+        total.saturating_sub(self.remote_calls.fetch_max(total, Ordering::Relaxed))
+    }
+
     /// `None` if the operator never ran.
     pub fn of(&self, node: &Arc<Node>) -> Option<Actual> {
-        self.0.lock().get(&Arc::as_ptr(node).addr()).copied()
+        self.nodes.lock().get(&Arc::as_ptr(node).addr()).copied()
     }
 
     pub fn record(&self, node: &Arc<Node>, change: impl FnOnce(&mut Actual)) {
-        change(self.0.lock().entry(Arc::as_ptr(node).addr()).or_default());
+        change(self.nodes.lock().entry(Arc::as_ptr(node).addr()).or_default());
     }
 
     /// Of a read that bypasses the row executor, by the address of the `OltpPlan` or `TargetSource` that asks for it.
     pub fn of_direct(&self, owner: usize) -> Option<Actual> {
-        self.0.lock().get(&owner).copied()
+        self.nodes.lock().get(&owner).copied()
     }
 
     pub fn record_direct(&self, owner: usize, change: impl FnOnce(&mut Actual)) {
-        change(self.0.lock().entry(owner).or_default());
+        change(self.nodes.lock().entry(owner).or_default());
     }
 }

@@ -1,10 +1,13 @@
-//! Reads a table: decodes the filter's columns of each row, and the others only of rows that pass.
+//! Reads a table. The filter runs on the stored bytes as far as it can; a row is decoded only as far as it passes.
 
 use super::context::QueryContext;
 use super::operator::{Batch, Operator};
 use crate::error::SqlResult;
-use crate::exec::access::{Cursor, Hit};
+use crate::exec::access::Cursor;
+use crate::exec::hits::{Hit, Hits};
 use crate::exec::outcome::Row;
+use crate::exec::stored_filter::StoredFilter;
+use crate::exec::table_code::TableCode;
 use async_trait::async_trait;
 use datum::Datum;
 use expr::Expr;
@@ -20,33 +23,39 @@ const PAGE_ROWS_MAX: usize = 8192;
 pub(crate) struct Reader {
     node: Arc<Node>,
     plan: Arc<Read>,
-    /// `None` until it is positioned.
+    /// Both `None` until it is positioned.
     cursor: Option<Cursor>,
-    hits: std::vec::IntoIter<Hit>,
+    filter: Option<Filter>,
+    hits: Hits,
     /// Of the last page.
     page_rows: usize,
-    /// The ordinals that the filter reads, and the rest of the output's.
-    tested: Vec<usize>,
-    untested: Vec<usize>,
     /// The current row by ordinal, then its hidden id.
     scratch: Row,
 }
 
+struct Filter {
+    code: Arc<TableCode>,
+    stored: Arc<StoredFilter>,
+    /// What is left to test of a stored row, and of an index entry.
+    of_row: Option<Condition>,
+    of_entry: Option<Condition>,
+}
+
+struct Condition {
+    expr: Expr,
+    ordinals: Vec<usize>,
+}
+
 impl Reader {
     pub fn new(node: &Arc<Node>, plan: &Arc<Read>) -> Self {
-        let tested = plan.filter.as_ref().map(Expr::columns).unwrap_or_default();
-        let untested = plan.columns.iter().copied().filter(|own| !tested.contains(own)).collect();
-        let (hits, scratch) =
-            (Vec::new().into_iter(), vec![Datum::Null; plan.table.columns.len() + 1]);
         Self {
             node: node.clone(),
             plan: plan.clone(),
             cursor: None,
-            hits,
+            filter: None,
+            hits: Hits::default(),
             page_rows: 0,
-            tested,
-            untested,
-            scratch,
+            scratch: vec![Datum::Null; plan.table.columns.len() + 1],
         }
     }
 
@@ -57,60 +66,93 @@ impl Reader {
         rows: impl Iterator<Item = &'r [Datum]> + Clone,
     ) -> SqlResult<()> {
         let (exec, eval) = (&context.exec, context.eval.borrow());
-        let code = exec.code(&self.plan.table)?;
-        self.cursor = Some(Cursor::for_rows(&self.plan.access, &code, rows, &eval, exec.read_at)?);
-        (self.hits, self.page_rows) = (Vec::new().into_iter(), 0);
+        let filter = match &mut self.filter {
+            Some(filter) => filter,
+            None => {
+                let (code, whole) = (exec.code(&self.plan.table)?, self.plan.filter.as_ref());
+                let (stored, rest) =
+                    StoredFilter::split(whole, Some(&self.plan.columns), &code, &eval);
+                let condition = |expr: Expr| Condition { ordinals: expr.columns(), expr };
+                let of_entry =
+                    whole.filter(|_| !self.plan.access.is_by_row_key()).cloned().map(condition);
+                self.filter.insert(Filter {
+                    code,
+                    stored: Arc::new(stored),
+                    of_row: rest.map(condition),
+                    of_entry,
+                })
+            }
+        };
+        let mut cursor =
+            Cursor::for_rows(&self.plan.access, &filter.code, rows, &eval, exec.read_at)?;
+        cursor.push_down(filter.stored.clone());
+        (self.cursor, self.hits, self.page_rows) = (Some(cursor), Hits::default(), 0);
         Ok(())
     }
 
-    /// Hands up to `wanted` rows of one page to `sink`, each by ordinal. False if there was nothing left to read.
+    /// Makes sure that `hits` has been read. False if there was nothing left to read.
+    async fn read_page(&mut self, context: &QueryContext, wanted: usize) -> SqlResult<bool> {
+        let is_first = self.cursor.is_none();
+        if is_first {
+            self.seek(context, [&[][..]].into_iter())?;
+        }
+        let Some(cursor) = self.cursor.as_mut().filter(|_| self.hits.left() == 0) else {
+            return Ok(true);
+        };
+        if let Some(shared) = context.shared_scan.as_ref().filter(|own| own.is_of(&self.node)) {
+            if is_first {
+                Box::pin(shared.join(cursor, &context.exec)).await?;
+            }
+            if cursor.is_at_end() && !Box::pin(shared.refill(cursor)).await {
+                return Ok(false);
+            }
+        }
+        // In a cursor, other statements may have run since the last page.
+        if context.exec.is_for_later() {
+            cursor.go_on_at(context.exec.read_at);
+        }
+        let grown = wanted.min(FIRST_PAGE_ROWS_MAX).max(PAGE_GROWTH * self.page_rows);
+        self.page_rows = grown.min(PAGE_ROWS_MAX);
+        let hits = cursor.hits(&context.exec, self.page_rows).await?;
+        Ok(hits.map(|hits| self.hits = hits).is_some())
+    }
+
+    /// Hands up to `wanted` rows of one page to `sink`, with room to decode them by ordinal, and returns how many. `None`
+    /// if there was nothing left to read.
     pub async fn fill(
         &mut self,
         context: &QueryContext,
         wanted: usize,
-        mut sink: impl FnMut(&mut [Datum]) -> SqlResult<()> + Send,
-    ) -> SqlResult<bool> {
-        if self.cursor.is_none() {
-            self.seek(context, [&[][..]].into_iter())?;
-        }
-        let Some(cursor) = &mut self.cursor else { return Ok(false) };
-        if self.hits.len() == 0 {
-            // In a cursor, other statements may have run since the last page.
-            if context.exec.is_for_later() {
-                cursor.go_on_at(context.exec.read_at);
-            }
-            let grown = wanted.min(FIRST_PAGE_ROWS_MAX).max(PAGE_GROWTH * self.page_rows);
-            self.page_rows = grown.min(PAGE_ROWS_MAX);
-            let Some(hits) = cursor.hits(&context.exec, self.page_rows).await? else {
-                return Ok(false);
-            };
-            self.hits = hits.into_iter();
-        }
+        mut sink: impl FnMut(&Hit<'_>, &mut [Datum]) -> SqlResult<()> + Send,
+    ) -> SqlResult<Option<usize>> {
+        let has_read = self.read_page(context, wanted).await?;
+        let (Some(cursor), Some(filter), true) = (&mut self.cursor, &self.filter, has_read) else {
+            return Ok(None);
+        };
         let eval = context.eval.borrow();
-        let (mut given, mut removed) = (0, 0);
+        eval.charge(STEP * self.hits.left().min(wanted))?;
+        let mut given = 0;
         while given < wanted
-            && let Some(hit) = self.hits.next()
+            && let Some(hit) = self.hits.take(&filter.code)?
         {
-            eval.charge(STEP)?;
-            if let Some(filter) = &self.plan.filter {
-                cursor.decode(&hit, &self.tested, &mut self.scratch)?;
-                if !filter.holds(&self.scratch, &eval)? {
-                    removed += 1;
-                    continue;
-                }
+            let rest = if hit.row().is_some() { &filter.of_row } else { &filter.of_entry };
+            let mut passes = cursor.passes(&hit)?;
+            if let Some(rest) = rest.as_ref().filter(|_| passes) {
+                hit.decode(&rest.ordinals, &mut self.scratch)?;
+                passes = rest.expr.holds(&self.scratch, &eval)?;
             }
-            cursor.decode(&hit, &self.untested, &mut self.scratch)?;
-            sink(&mut self.scratch)?;
-            given += 1;
+            match passes {
+                true => {
+                    sink(&hit, &mut self.scratch)?;
+                    given += 1;
+                }
+                false => cursor.counts.removed += 1,
+            }
         }
         if let Some(profile) = &context.exec.profile {
-            profile.record(&self.node, |actual| {
-                actual.removed += removed;
-                actual.keys += std::mem::take(&mut cursor.keys_read);
-                actual.requests += std::mem::take(&mut cursor.requests);
-            });
+            profile.record(&self.node, |actual| actual.reads += std::mem::take(&mut cursor.counts));
         }
-        Ok(true)
+        Ok(Some(given))
     }
 
     /// For EXPLAIN ANALYZE, where the reader has no [`Input`](super::Input) around it.
@@ -128,13 +170,14 @@ impl Reader {
 impl Operator for Reader {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
         let (plan, mut rows) = (self.plan.clone(), Vec::new());
-        let sink = |row: &mut [Datum]| {
+        let sink = |hit: &Hit<'_>, row: &mut [Datum]| {
+            hit.decode(&plan.columns, row)?;
             rows.push(
                 plan.columns.iter().map(|ordinal| std::mem::take(&mut row[*ordinal])).collect(),
             );
             Ok(())
         };
-        let has_read = self.fill(context, wanted.min(FIRST_PAGE_ROWS_MAX), sink).await?;
-        Ok(has_read.then_some(rows))
+        let given = self.fill(context, wanted.min(FIRST_PAGE_ROWS_MAX), sink).await?;
+        Ok(given.map(|_| rows))
     }
 }

@@ -170,7 +170,7 @@ impl Limit {
 }
 
 /// The values of OFFSET and LIMIT.
-pub(super) fn counts(
+pub(crate) fn counts(
     limit: Option<&Expr>,
     offset: Option<&Expr>,
     context: &QueryContext,

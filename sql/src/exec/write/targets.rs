@@ -203,7 +203,8 @@ impl<'p> Scan<'p> {
         wanted.extend(key_changes.into_iter().flat_map(KeyChanges::columns));
         wanted.sort_unstable();
         wanted.dedup();
-        let cursor = Cursor::open(access, code, ctx, ReadAt::Snapshot)?;
+        let mut cursor = Cursor::open(access, code, ctx, ReadAt::Snapshot)?;
+        cursor.push_down_part(filter.as_deref(), &wanted, ctx);
         Ok(Self { cursor, filter, wanted })
     }
 

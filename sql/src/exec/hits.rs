@@ -1,0 +1,144 @@
+//! Rows that a cursor has found and not yet decoded.
+
+use crate::error::SqlResult;
+use crate::exec::table_code::TableCode;
+use catalog::keys::{IndexKeys, RowKeys};
+use catalog::rows::RowView;
+use core_domain::{Key, PackedRows, Value};
+use datum::{Datum, SqlType, memcmp};
+
+/// One page.
+#[derive(Default)]
+pub(crate) struct Hits {
+    rows: PackedRows,
+    /// They are entries of this covering index, by its position in `TableCode::indexes`; except the displaced ones.
+    covering: Option<usize>,
+    /// The positions of displaced rows, ascending.
+    displaced: Vec<usize>,
+    /// So many have been taken.
+    taken: usize,
+}
+
+pub(crate) struct Hit<'h> {
+    code: &'h TableCode,
+    key: &'h [u8],
+    value: &'h [u8],
+    body: Body<'h>,
+    pub is_displaced: bool,
+}
+
+enum Body<'h> {
+    Row(RowView<'h>),
+    Entry(&'h IndexKeys),
+}
+
+impl Hits {
+    pub fn new(rows: PackedRows, covering: Option<usize>) -> Self {
+        Self { rows, covering, ..Self::default() }
+    }
+
+    pub fn of_rows(rows: impl IntoIterator<Item = (Key, Value)>) -> Self {
+        let mut hits = Self::default();
+        rows.into_iter().for_each(|(key, value)| hits.rows.push(key.as_ref(), &value));
+        hits
+    }
+
+    /// Adds a page of the same cursor, which has no displaced rows.
+    pub fn append(&mut self, other: &Self) {
+        self.covering = self.covering.or(other.covering);
+        other.rows.iter().for_each(|(key, value)| self.rows.push(key, value));
+    }
+
+    pub fn push_displaced(&mut self, key: &Key, value: &Value) {
+        self.displaced.push(self.rows.len());
+        self.rows.push(key.as_ref(), value);
+    }
+
+    /// How many have not been taken.
+    pub fn left(&self) -> usize {
+        self.rows.len() - self.taken
+    }
+
+    /// Passes over up to `count` hits, and returns how many there were.
+    pub fn skip(&mut self, count: usize) -> usize {
+        let count = count.min(self.left());
+        self.taken += count;
+        count
+    }
+
+    /// # Errors
+    /// XX001 if the row is damaged.
+    #[inline]
+    pub fn take<'h>(&'h mut self, code: &'h TableCode) -> SqlResult<Option<Hit<'h>>> {
+        if self.left() == 0 {
+            return Ok(None);
+        }
+        let (key, value) = self.rows.get(self.taken);
+        let is_displaced = self.displaced.binary_search(&self.taken).is_ok();
+        self.taken += 1;
+        let body = match self.covering.filter(|_| !is_displaced) {
+            Some(index) => Body::Entry(&code.indexes[index].keys),
+            None => Body::Row(RowView::new(value)?),
+        };
+        Ok(Some(Hit { code, key, value, body, is_displaced }))
+    }
+}
+
+impl<'h> Hit<'h> {
+    /// The stored row, unless only an index entry was read.
+    #[inline]
+    pub fn row(&self) -> Option<&RowView<'h>> {
+        match &self.body {
+            Body::Row(row) => Some(row),
+            Body::Entry(_) => None,
+        }
+    }
+
+    /// A copy of the bytes of [`row`](Self::row).
+    pub fn stored(&self) -> Option<Value> {
+        self.row().map(|_| Value::copy_from_slice(self.value))
+    }
+
+    pub fn row_key(&self) -> SqlResult<Key> {
+        match self.body {
+            Body::Row(_) => Ok(Key::from(self.key)),
+            Body::Entry(keys) => Ok(keys.row_key(self.key, self.value)?),
+        }
+    }
+
+    /// Puts the columns `ordinals` into their places in `row`. The table's width, last, stands for the hidden row id.
+    pub fn decode(&self, ordinals: &[usize], row: &mut [Datum]) -> SqlResult<()> {
+        let ordinals = match ordinals {
+            [] => return Ok(()),
+            [columns @ .., last] if *last == self.code.width() => {
+                let key = self.row_key()?;
+                row[*last] = memcmp::decode(
+                    &SqlType::Int8.into(),
+                    false,
+                    false,
+                    &mut RowKeys::suffix(&key),
+                )?;
+                columns
+            }
+            columns => columns,
+        };
+        match &self.body {
+            Body::Row(view) => {
+                for ordinal in ordinals {
+                    row[*ordinal] = self.code.column(view, *ordinal)?;
+                }
+            }
+            Body::Entry(keys) => {
+                keys.decode_into(self.key, ordinals, row)?;
+                if !ordinals.iter().all(|wanted| keys.ordinals().any(|own| own == *wanted)) {
+                    self.code.row_keys.keys().decode_into(
+                        self.row_key()?.as_ref(),
+                        ordinals,
+                        row,
+                    )?;
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,113 @@
+//! One scan that several copies of a subplan read at the same time.
+//!
+//! The scan is cut into pieces, and each copy takes the next piece when it has finished its last. Pieces in different
+//! ranges are therefore read in parallel, as are those within one range.
+
+use crate::error::SqlResult;
+use crate::exec::access::Cursor;
+use crate::exec::context::ExecContext;
+use core_domain::{Key, ScanOptions, Span};
+use planner::physical::Node;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use tokio::sync::Mutex;
+
+/// Keys are not spread evenly, so there are more pieces than readers.
+const PIECES_PER_READER: usize = 8;
+
+pub(crate) struct SharedScan {
+    node: Arc<Node>,
+    readers: usize,
+    /// `None` until the first reader comes.
+    pieces: Mutex<Option<VecDeque<Vec<Span>>>>,
+}
+
+impl SharedScan {
+    /// `node` is a read.
+    pub fn new(node: &Arc<Node>, readers: usize) -> Self {
+        Self { node: node.clone(), readers, pieces: Mutex::default() }
+    }
+
+    pub(super) fn is_of(&self, node: &Arc<Node>) -> bool {
+        Arc::ptr_eq(&self.node, node)
+    }
+
+    /// Leaves a freshly opened cursor nothing to read, except if it is the first and its access has no spans to share.
+    pub(super) async fn join(&self, cursor: &mut Cursor, ctx: &ExecContext) -> SqlResult<()> {
+        let mut pieces = self.pieces.lock().await;
+        if pieces.is_some() {
+            cursor.read_instead(Vec::new());
+            return Ok(());
+        }
+        let (spans, count) = (cursor.take_spans(), self.readers * PIECES_PER_READER);
+        let mut all = VecDeque::new();
+        if spans.len() >= self.readers {
+            all.extend(spans.chunks(spans.len().div_ceil(count)).map(<[Span]>::to_vec));
+        } else {
+            for span in &spans {
+                all.extend(
+                    cut(span, count / spans.len(), ctx).await?.into_iter().map(|piece| vec![piece]),
+                );
+            }
+        }
+        *pieces = Some(all);
+        Ok(())
+    }
+
+    /// Gives a cursor that is at its end the next piece. False if none is left.
+    pub(super) async fn refill(&self, cursor: &mut Cursor) -> bool {
+        let piece = self.pieces.lock().await.as_mut().and_then(VecDeque::pop_front);
+        piece.map(|spans| cursor.read_instead(spans)).is_some()
+    }
+}
+
+/// Up to `count` adjacent spans that make up `span`.
+async fn cut(span: &Span, count: usize, ctx: &ExecContext) -> SqlResult<Vec<Span>> {
+    let end = async |reverse| {
+        let options =
+            ScanOptions { read_at: ctx.read_at, reverse, rows_max: 1, ..ScanOptions::default() };
+        ctx.txn.scan(span, options).await.map(|mut page| page.rows.pop())
+    };
+    let cuts = match (end(false).await?, end(true).await?) {
+        (Some((first, _)), Some((last, _))) => between(first.as_ref(), last.as_ref(), count),
+        _ => Vec::new(),
+    };
+    let starts = std::iter::once(&span.start).chain(&cuts);
+    let ends = cuts.iter().chain([&span.end]);
+    Ok(starts.zip(ends).map(|(start, end)| Span::new(start.clone(), end.clone())).collect())
+}
+
+/// Keys at equal distances that cut the way from `first` to `last` into at most `count` parts.
+fn between(first: &[u8], last: &[u8], count: usize) -> Vec<Key> {
+    let common = first.iter().zip(last).take_while(|(a, b)| a == b).count();
+    let number = |key: &[u8]| {
+        u64::from_be_bytes(std::array::from_fn(|at| key.get(common + at).copied().unwrap_or(0)))
+    };
+    let (low, high) = (number(first), number(last));
+    let step = high.saturating_sub(low) / count as u64;
+    let key =
+        |part: u64| Key::from([&first[..common], &(low + part * step).to_be_bytes()].concat());
+    (1..count as u64).filter(|_| step > 0).map(key).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cuts_ascend_strictly_between_the_two_keys() {
+        let pairs: [(&[u8], &[u8]); 4] = [
+            (b"ab", b"abzz"),
+            (b"a\0\0\x01", b"a\0\xff\xff"),
+            (b"a\xff\xff\xff\xff\xff\xff\xff\xff\xff", b"c"),
+            (b"", b"\xff"),
+        ];
+        for (first, last) in pairs {
+            let cuts = between(first, last, 16);
+            assert_eq!(cuts.len(), 15);
+            let all = std::iter::once(first).chain(cuts.iter().map(Key::as_slice)).chain([last]);
+            assert!(all.is_sorted_by(|a, b| a < b), "{cuts:?}");
+        }
+        assert!(between(b"same", b"same", 16).is_empty());
+    }
+}
