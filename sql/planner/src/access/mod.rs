@@ -20,5 +20,5 @@ pub(crate) mod terms;
 
 pub use oltp::oltp_plan;
 pub use simplify::simplify;
-pub(crate) use simplify::{equal_pair, widened};
+pub(crate) use simplify::{equal_pair, literal, widened};
 pub use terms::{compares_exactly, key_column};

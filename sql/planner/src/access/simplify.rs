@@ -279,7 +279,7 @@ fn same_existence(rel: &mut Rel) -> Option<Rel> {
 }
 
 /// An integer as it was written.
-fn literal(expr: &Expr) -> Option<i64> {
+pub(crate) fn literal(expr: &Expr) -> Option<i64> {
     match expr {
         Expr::Const(value, _) => value.as_i64(),
         Expr::Cast { arg, .. } => literal(arg),

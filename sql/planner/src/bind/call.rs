@@ -2,7 +2,8 @@
 //! calls are noted at their level and leave a placeholder.
 
 use super::Binder;
-use super::scope::{Clause, Placeholder, placeholders};
+use super::scope::{Clause, Placeholder, make_outer, placeholders};
+use super::subquery::RIGHT_BASE;
 use crate::ast::{Arg, Call, Expr as Ast, ExprKind, OrderItem, Pos};
 use crate::error::{PlanError, Result};
 use crate::plan::{AggregateCall, SetCall, SortKey};
@@ -110,13 +111,7 @@ impl Binder<'_> {
         }
         let aggregate = Resolver::is_aggregate(name) && call.over.is_none();
         let was = self.level().in_aggregate;
-        if aggregate {
-            if was {
-                let message = "aggregate function calls cannot be nested";
-                return Err(self.error("42803", message, pos));
-            }
-            self.level().in_aggregate = true;
-        }
+        self.level().in_aggregate |= aggregate;
         let args = self.collated(|b| b.call_args(&call.args));
         let within: Result<Vec<Expr>> =
             call.within_group.iter().map(|item| self.typed_expr(&item.expr)).collect();
@@ -219,15 +214,60 @@ impl Binder<'_> {
     }
 
     fn grouping(&mut self, args: &[Arg], pos: Pos) -> Result<Expr> {
-        let clause = self.level().clause;
+        let mut args =
+            args.iter().map(|arg| self.expr(&arg.value)).collect::<Result<Vec<Expr>>>()?;
+        let (level, depth) = self.owning_level(args.iter_mut().collect(), pos)?;
+        let clause = self.levels[level].clause;
         if !clause.allows_aggregates() {
             return Err(self.refuse("grouping operations", "42803", clause, pos));
         }
-        let args: Result<Vec<Expr>> = args.iter().map(|arg| self.expr(&arg.value)).collect();
-        let level = self.level();
-        level.groupings.push(args?);
-        let number = level.groupings.len() - 1;
-        Ok(Placeholder::Grouping(number).expr(ColumnType::plain(SqlType::Int4)))
+        let groupings = &mut self.levels[level].groupings;
+        groupings.push(args);
+        let mut result =
+            Placeholder::Grouping(groupings.len() - 1).expr(ColumnType::plain(SqlType::Int4));
+        make_outer(&mut result, depth);
+        Ok(result)
+    }
+
+    /// An aggregate belongs to the nearest query whose columns it reads. Rewrites its `exprs` for that query, and returns
+    /// the query's level and how far out that is.
+    fn owning_level(&mut self, mut exprs: Vec<&mut Expr>, pos: Pos) -> Result<(usize, usize)> {
+        let (mut distances, mut has_subquery) = (Vec::new(), false);
+        let mut open: Vec<Expr> = exprs.iter().map(|expr| Expr::clone(expr)).collect();
+        while let Some(expr) = open.pop() {
+            expr.any(&mut |part| {
+                match part {
+                    Expr::Column { index, .. } => match Placeholder::of(*index) {
+                        Some(Placeholder::Subquery(number, _)) => {
+                            let pending = &mut self.level().subqueries[number];
+                            pending.right.walk_outer_mut(&mut |depth, _| distances.push(*depth));
+                            open.extend(pending.kind.test_mut().cloned());
+                            has_subquery = true;
+                        }
+                        None if *index >= RIGHT_BASE => {}
+                        _ => distances.push(0),
+                    },
+                    Expr::OuterColumn { depth, .. } => distances.push(depth + 1),
+                    _ => {}
+                }
+                false
+            });
+        }
+        let distance = distances.into_iter().min().unwrap_or(0);
+        if distance > 0 && has_subquery {
+            return Err(PlanError::unsupported("a subquery in an aggregate of an outer query")
+                .at(self.at(pos)));
+        }
+        for expr in &mut exprs {
+            expr.transform(&mut |part| match part {
+                Expr::OuterColumn { depth, index, ty } if *depth + 1 == distance => {
+                    *part = Expr::column(*index, ty.clone());
+                }
+                Expr::OuterColumn { depth, .. } => *depth -= distance,
+                _ => {}
+            });
+        }
+        Ok((self.levels.len() - 1 - distance, distance))
     }
 
     fn refuse_aggregate_syntax(&self, call: &Call, name: &str, pos: Pos) -> Result<()> {
@@ -291,9 +331,14 @@ impl Binder<'_> {
         Ok(())
     }
 
-    fn aggregate(&mut self, call: AggregateCall, pos: Pos) -> Result<Expr> {
-        let clause = self.level().clause;
-        if self.level().in_aggregate {
+    fn aggregate(&mut self, mut call: AggregateCall, pos: Pos) -> Result<Expr> {
+        let (level, depth) = self.owning_level(call.exprs_mut(), pos)?;
+        let clause = self.levels[level].clause;
+        let is_aggregate =
+            |p: Placeholder| matches!(p, Placeholder::Aggregate(_) | Placeholder::Grouping(_));
+        let has_aggregate =
+            depth > 0 && call.exprs_mut().iter().flat_map(|e| placeholders(e)).any(is_aggregate);
+        if self.levels[level].in_aggregate || has_aggregate {
             return Err(self.error("42803", "aggregate function calls cannot be nested", pos));
         }
         let mut inside = call.args.iter().chain(&call.filter).flat_map(placeholders);
@@ -301,24 +346,20 @@ impl Binder<'_> {
             let message = "aggregate function calls cannot contain window function calls";
             return Err(self.error("42803", message, pos));
         }
-        let outer_only =
-            call.args.iter().any(|arg| arg.any(&mut |e| matches!(e, Expr::OuterColumn { .. })))
-                && call.args.iter().all(|arg| arg.columns().is_empty());
-        if outer_only {
-            return Err(PlanError::unsupported("an aggregate of an outer query").at(self.at(pos)));
-        }
         if !clause.allows_aggregates() {
             return Err(self.refuse("aggregate functions", "42803", clause, pos));
         }
         let ty = call.ty.clone();
-        let level = self.level();
+        let level = &mut self.levels[level];
         // The same aggregate twice is computed once.
         let known = level.aggregates.iter().position(|other| same_aggregate(other, &call));
         let number = known.unwrap_or_else(|| {
             level.aggregates.push(call);
             level.aggregates.len() - 1
         });
-        Ok(Placeholder::Aggregate(number).expr(ty))
+        let mut result = Placeholder::Aggregate(number).expr(ty);
+        make_outer(&mut result, depth);
+        Ok(result)
     }
 }
 

@@ -6,7 +6,7 @@ use super::locking::mark_rows;
 use super::scope::{Clause, Presence, Scope, ScopeColumn, ScopeTable, Witnesses};
 use crate::access::equal_pair;
 use crate::ast::{Expr as Ast, FromItem, Ident, JoinCondition, JoinType, Pos, TableAlias};
-use crate::error::{PlanError, Result};
+use crate::error::Result;
 use crate::plan::{ApplyKind, JoinKind, Rel, RelNode};
 use expr::{Expr, Position};
 
@@ -147,7 +147,13 @@ impl Binder<'_> {
         Ok(Source { rel, scope })
     }
 
-    fn plain_join(&self, kind: JoinType, left: Rel, right: Rel, terms: Vec<Expr>) -> Result<Rel> {
+    pub(super) fn plain_join(
+        &self,
+        kind: JoinType,
+        left: Rel,
+        right: Rel,
+        terms: Vec<Expr>,
+    ) -> Result<Rel> {
         let left_width = left.width();
         let mut joined = join(join_kind(kind), left, right);
         let RelNode::Join { on, filter, .. } = &mut joined.node else { return Ok(joined) };
@@ -164,7 +170,7 @@ impl Binder<'_> {
         Ok(joined)
     }
 
-    /// ON with subqueries: only inner joins can test it afterwards.
+    /// ON with subqueries. An inner join tests it afterwards.
     fn join_with_subqueries(
         &mut self,
         kind: JoinType,
@@ -174,17 +180,14 @@ impl Binder<'_> {
         scope: &Scope,
         ast: &Ast,
     ) -> Result<Rel> {
-        if kind != JoinType::Inner {
-            return Err(PlanError::unsupported("a subquery in the condition of an outer join")
-                .at(self.at(ast.pos)));
-        }
-        let joined = match lateral {
-            true => lateral_apply(ApplyKind::Lateral, left, right),
-            false => join(JoinKind::Inner, left, right),
-        };
         self.push_level(scope.clone(), Clause::JoinOn);
         let result = (|| {
             let mut predicate = self.condition(ast, "argument of JOIN/ON")?;
+            let joined = match (kind, lateral) {
+                (JoinType::Inner, true) => lateral_apply(ApplyKind::Lateral, left, right),
+                (JoinType::Inner, false) => join(JoinKind::Inner, left, right),
+                _ => return self.outer_join_on(kind, [left, right], lateral, predicate),
+            };
             let rel = self.place_subqueries(joined, &mut [&mut predicate], &|e| Some(e.clone()))?;
             Ok(filter(rel, predicate))
         })();

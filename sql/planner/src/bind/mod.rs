@@ -4,7 +4,7 @@
 //! scope.rs    which columns are visible, and the queries around      types.rs   type names
 //! expr.rs     expressions          call.rs     functions, aggregates, windows
 //! subquery.rs subqueries in expressions, as Applies still to be placed
-//! from.rs     FROM                 join.rs     JOIN
+//! from.rs     FROM                 join.rs     JOIN          outer_join.rs  subqueries in its ON
 //! query.rs    set operations, ORDER BY, LIMIT
 //! select.rs   SELECT               group.rs    GROUP BY and aggregates
 //! locking.rs  FOR UPDATE           collation.rs  COLLATE
@@ -33,6 +33,7 @@ mod index;
 mod insert;
 mod join;
 mod locking;
+mod outer_join;
 mod query;
 mod role;
 mod scope;

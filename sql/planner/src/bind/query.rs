@@ -3,12 +3,13 @@
 use super::Binder;
 use super::call::{column_name, sort_key};
 use super::collation::Collation;
-use super::from::one_row;
+use super::from::{lateral_apply, one_row};
 use super::locking::{not_allowed, words};
+use super::outer_join::picked;
 use super::scope::{Clause, Scope, ScopeColumn};
 use crate::ast::{Expr as Ast, ExprKind, OrderItem, Query, SelectItem, SetExpr};
 use crate::error::{PlanError, Result};
-use crate::plan::{Field, Rel, RelNode, SetOperator, SortKey};
+use crate::plan::{ApplyKind, Field, Rel, RelNode, SetOperator, SortKey};
 use datum::{ColumnType, SqlType};
 use expr::Expr;
 
@@ -62,7 +63,11 @@ impl Binder<'_> {
                 let keys = self.output_order(&rel, &query.order, is_set_op)?;
                 let ties = query.with_ties.then(|| keys.clone());
                 let rel = if keys.is_empty() { rel } else { sorted(rel, keys) };
-                self.limited(rel, query, ties)
+                // As after a SELECT, whose level lies between LIMIT and the queries around.
+                self.push_level(Scope::default(), Clause::Limit);
+                let limited = self.limited(rel, query, ties);
+                self.pop_level();
+                limited
             }
         }
     }
@@ -318,35 +323,58 @@ impl Binder<'_> {
             let message = "WITH TIES cannot be specified without ORDER BY clause";
             return Err(PlanError::new("42601", message));
         }
-        let limit = query.limit.as_ref().map(|e| self.row_count(e, "LIMIT")).transpose()?;
-        let offset = query.offset.as_ref().map(|e| self.row_count(e, "OFFSET")).transpose()?;
+        self.push_level(Scope::default(), Clause::Limit);
+        let counts = self.row_counts(query);
+        self.pop_level();
+        let (mut subqueries, [limit, offset]) = counts?;
         let fields = rel.fields.clone();
-        Ok(Rel::new(RelNode::Limit { input: Box::new(rel), limit, offset, ties }, fields))
+        let mut limited =
+            Rel::new(RelNode::Limit { input: Box::new(rel), limit, offset, ties }, fields);
+        if subqueries.width() == 0 {
+            return Ok(limited);
+        }
+        // The subqueries run first, as the one outer row of the LIMIT.
+        limited.shift_outer(1);
+        if let RelNode::Limit { limit, offset, .. } = &mut limited.node {
+            for count in limit.iter_mut().chain(offset) {
+                count.transform(&mut |part| {
+                    if let Expr::Column { index, ty } = part {
+                        *part = Expr::OuterColumn { depth: 0, index: *index, ty: ty.clone() };
+                    }
+                });
+            }
+        }
+        subqueries.shift_outer(-1);
+        let shown = subqueries.width()..subqueries.width() + limited.width();
+        Ok(picked(lateral_apply(ApplyKind::Lateral, subqueries, limited), shown))
     }
 
-    fn row_count(&mut self, ast: &Ast, clause: &str) -> Result<Expr> {
-        self.push_level(Scope::default(), Clause::Limit);
-        let bound = self.expr(ast);
-        let level = self.pop_level();
-        if !level.subqueries.is_empty() {
-            return Err(
-                PlanError::unsupported(format!("a subquery in {clause}")).at(self.at(ast.pos))
-            );
-        }
-        let at = self.at(ast.pos);
-        let mut bound = bound?;
-        if bound.any(&mut |part| matches!(part, Expr::OuterColumn { depth: 0, .. })) {
-            let message = format!("argument of {clause} must not contain variables");
-            return Err(self.error("42P10", message, ast.pos));
-        }
-        // The level that was pushed has no row.
-        bound.transform(&mut |part| {
-            if let Expr::OuterColumn { depth, .. } = part {
-                *depth = depth.saturating_sub(1);
+    /// A row with the values of the subqueries in LIMIT and OFFSET, and these two over that row.
+    fn row_counts(&mut self, query: &Query) -> Result<(Rel, [Option<Expr>; 2])> {
+        let (mut subqueries, mut counts) = (one_row(), [None, None]);
+        let clauses = [(&query.limit, "LIMIT"), (&query.offset, "OFFSET")];
+        for ((ast, clause), count) in clauses.into_iter().zip(&mut counts) {
+            let Some(ast) = ast else { continue };
+            let mut bound = self.expr(ast)?;
+            subqueries =
+                self.place_subqueries(subqueries, &mut [&mut bound], &|e| Some(e.clone()))?;
+            if subqueries.reads_outer(0)
+                || bound.any(&mut |part| matches!(part, Expr::OuterColumn { depth: 0, .. }))
+            {
+                let message = format!("argument of {clause} must not contain variables");
+                return Err(self.error("42P10", message, ast.pos));
             }
-        });
-        let expr = self.resolver.coerce_to_bigint(bound, &format!("argument of {clause}"));
-        expr.map_err(|e| PlanError::from(e.at(at)))
+            // The query's own level has no row here.
+            bound.transform(&mut |part| {
+                if let Expr::OuterColumn { depth, .. } = part {
+                    *depth -= 1;
+                }
+            });
+            let at = self.at(ast.pos);
+            let coerced = self.resolver.coerce_to_bigint(bound, &format!("argument of {clause}"));
+            *count = Some(coerced.map_err(|e| PlanError::from(e.at(at)))?);
+        }
+        Ok((subqueries, counts))
     }
 }
 

@@ -518,7 +518,7 @@ impl Binder<'_> {
 }
 
 /// Turns columns of a level into outer columns, `depth` levels further in.
-fn make_outer(expr: &mut Expr, depth: usize) {
+pub(crate) fn make_outer(expr: &mut Expr, depth: usize) {
     if depth == 0 {
         return;
     }

@@ -161,7 +161,11 @@ impl Binder<'_> {
         let all = placeholders(predicate);
         let mut conjuncts = std::mem::replace(predicate, Expr::bool(true)).into_conjuncts();
         for conjunct in &mut conjuncts {
-            let Some((_, left, right)) = conjunct.as_comparison() else { continue };
+            let (left, right) = match (&*conjunct, conjunct.as_comparison()) {
+                (Expr::AnyAll { left, array, all: false, .. }, _) => (&**left, &**array),
+                (_, Some((_, left, right))) => (left, right),
+                (_, None) => continue,
+            };
             let is_key =
                 |e: &Expr| matches!(e, Expr::Column { index, .. } if self.leads_a_key(*index));
             let value = match (is_key(left), is_key(right)) {
@@ -203,11 +207,12 @@ impl Binder<'_> {
             || indexes.any(|i| i.predicate.is_none() && leads(table.index_ordinals(i)))
     }
 
-    /// The value of a scalar subquery as a parameter; `None` if it depends on the row or on a CTE.
+    /// The value of a scalar or ARRAY subquery as a parameter; `None` if it depends on the row or on a CTE.
     fn run_first(&mut self, number: usize) -> Option<Expr> {
         let free = self.free_param?;
         let pending = &mut self.level().subqueries[number];
-        let mut depends = !matches!(pending.kind, ApplyKind::Scalar) || pending.placed;
+        let mut depends =
+            !matches!(pending.kind, ApplyKind::Scalar | ApplyKind::Array) || pending.placed;
         pending.right.walk_outer_mut(&mut |_, _| depends = true);
         pending.right.walk_mut(0, &mut |node, _| {
             depends |= matches!(node.node, RelNode::CteRef { .. });
@@ -216,7 +221,17 @@ impl Binder<'_> {
             return None;
         }
         pending.placed = true;
-        let (right, ty) = (pending.right.clone(), pending.fields[0].ty.clone());
+        let (mut right, ty) = (pending.right.clone(), pending.fields[0].ty.clone());
+        if matches!(pending.kind, ApplyKind::Array) {
+            let (left, fields) = (Box::new(super::one_row()), pending.fields.clone());
+            let array = RelNode::Apply {
+                kind: ApplyKind::Array,
+                left,
+                right: Box::new(right),
+                guard: None,
+            };
+            right = Rel::new(array, fields);
+        }
         self.values.push(super::query_plan(right));
         self.free_param = Some(free + 1);
         Some(Expr::Param { index: free, ty, position: Position(None) })
@@ -327,7 +342,10 @@ impl Binder<'_> {
                     return;
                 }
                 match map(&Expr::Column { index: *index, ty: ty.clone() }) {
-                    Some(Expr::Column { index: to, .. }) => *index = to,
+                    // An aggregate of this level cannot be had below its Aggregate.
+                    Some(Expr::Column { index: to, .. }) if Placeholder::of(to).is_none() => {
+                        *index = to
+                    }
                     _ => missing = true,
                 }
             });

@@ -1,0 +1,197 @@
+//! Outer joins whose ON has subqueries. Unlike an inner join's, that condition cannot be tested after the join.
+//!
+//! If each subquery reads only one side and cannot fail, it becomes a column of that side, and the join can still hash. Otherwise the
+//! nullable side becomes a LATERAL subquery with the condition as its WHERE.
+
+use super::Binder;
+use super::from::{filter, lateral_apply, one_row};
+use super::scope::{Placeholder, placeholders};
+use super::subquery::{PendingSubquery, RIGHT_BASE};
+use crate::access::{key_column, literal};
+use crate::ast::JoinType;
+use crate::error::{PlanError, Result};
+use crate::plan::{ApplyKind, Field, Rel, RelNode};
+use expr::Expr;
+use std::ops::Range;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Side {
+    Left,
+    Right,
+}
+
+impl Binder<'_> {
+    /// `condition` is over both sides, and its subqueries are pending at the current level.
+    pub(super) fn outer_join_on(
+        &mut self,
+        kind: JoinType,
+        [left, right]: [Rel; 2],
+        lateral: bool,
+        condition: Expr,
+    ) -> Result<Rel> {
+        let is_full = kind == JoinType::Full;
+        let side = |pending: &mut PendingSubquery| {
+            side_of(pending, left.width()).filter(|_| is_full || cannot_fail(pending))
+        };
+        let sides: Option<Vec<Side>> = self.level().subqueries.iter_mut().map(side).collect();
+        match sides.filter(|_| is_full || !lateral) {
+            Some(sides) => self.join_extended_sides(kind, [left, right], &sides, condition),
+            None if is_full => {
+                Err(PlanError::unsupported("a subquery that reads both sides of a FULL JOIN"))
+            }
+            None => self.join_laterally(kind, [left, right], lateral, condition),
+        }
+    }
+
+    fn join_extended_sides(
+        &mut self,
+        kind: JoinType,
+        [mut left, mut right]: [Rel; 2],
+        sides: &[Side],
+        mut condition: Expr,
+    ) -> Result<Rel> {
+        let (width, fields) = (left.width(), [&left.fields[..], &right.fields].concat());
+        let mut starts = Vec::new();
+        for (number, side) in sides.iter().enumerate() {
+            let (rel, shift) =
+                if *side == Side::Left { (&mut left, 0) } else { (&mut right, width) };
+            starts.push(rel.width());
+            let own = |expr: &Expr| {
+                let mut own = expr.clone();
+                own.map_columns(&|at| if at < RIGHT_BASE { at - shift } else { at });
+                Some(own)
+            };
+            let ty = self.level().subqueries[number].fields[0].ty.clone();
+            let input = std::mem::replace(rel, one_row());
+            *rel = self.place_subqueries(
+                input,
+                &mut [&mut Placeholder::Subquery(number, 0).expr(ty)],
+                &own,
+            )?;
+        }
+        let wider = left.width();
+        let position = |at: usize| match Placeholder::of(at) {
+            Some(Placeholder::Subquery(number, part)) if sides[number] == Side::Left => {
+                starts[number] + part
+            }
+            Some(Placeholder::Subquery(number, part)) => wider + starts[number] + part,
+            _ if at < width => at,
+            _ => at - width + wider,
+        };
+        condition.map_columns(&position);
+        let joined = self.plain_join(kind, left, right, condition.into_conjuncts())?;
+        let positions: Vec<usize> = (0..fields.len()).map(position).collect();
+        Ok(picked(joined, positions))
+    }
+
+    fn join_laterally(
+        &mut self,
+        kind: JoinType,
+        [left, right]: [Rel; 2],
+        lateral: bool,
+        mut condition: Expr,
+    ) -> Result<Rel> {
+        let (width, fields) = (left.width(), [&left.fields[..], &right.fields].concat());
+        let (kept, mut nullable, own) = match kind {
+            JoinType::Right => (right, left, 0..width),
+            _ => (left, right, width..fields.len()),
+        };
+        // The condition is placed over a stand-in with the columns of both sides.
+        let pairs = Rel::new(RelNode::Values { rows: Vec::new() }, fields.clone());
+        let tested =
+            self.place_subqueries(pairs, &mut [&mut condition], &|expr| Some(expr.clone()))?;
+        let mut partners = filter(tested, condition);
+        partners.shift_outer(1);
+        nullable.shift_outer(isize::from(!lateral));
+        let exprs = pair_exprs(&fields, &own);
+        *leftmost(&mut partners) =
+            Rel::new(RelNode::Project { input: Box::new(nullable), exprs }, fields);
+        let kept_width = kept.width();
+        let joined =
+            lateral_apply(ApplyKind::LateralLeft { on: None }, kept, picked(partners, own));
+        Ok(match kind {
+            JoinType::Right => {
+                picked(joined, (kept_width..kept_width + width).chain(0..kept_width))
+            }
+            _ => joined,
+        })
+    }
+}
+
+/// The one side that a subquery reads; the left one if it reads neither.
+fn side_of(pending: &mut PendingSubquery, left_width: usize) -> Option<Side> {
+    let mut read = Vec::new();
+    pending.right.walk_outer_mut(&mut |depth, index| read.extend((*depth == 0).then_some(*index)));
+    if let Some(test) = pending.kind.test_mut() {
+        if !placeholders(test).is_empty() {
+            return None;
+        }
+        read.extend(test.columns().into_iter().filter(|column| *column < RIGHT_BASE));
+    }
+    match read.iter().filter(|column| **column < left_width).count() {
+        left if left == read.len() => Some(Side::Left),
+        0 => Some(Side::Right),
+        _ => None,
+    }
+}
+
+/// Whether it may also run for rows that the rest of the condition excludes.
+fn cannot_fail(pending: &mut PendingSubquery) -> bool {
+    let may_fail = |expr: &Expr| {
+        expr.any(&mut |part| match part {
+            Expr::Call { args, .. } => part.as_comparison().is_none() && !args.is_empty(),
+            Expr::Cast { arg, .. } => arg.as_const().is_none() && key_column(part).is_none(),
+            _ => false,
+        })
+    };
+    let mut is_safe = !pending.kind.test_mut().is_some_and(|test| may_fail(test));
+    pending.right.walk_mut(0, &mut |rel, _| {
+        is_safe &= !matches!(
+            rel.node,
+            RelNode::Apply { kind: ApplyKind::Scalar | ApplyKind::ScalarRow, .. }
+        ) && !rel.exprs_mut().into_iter().any(|expr| may_fail(expr));
+    });
+    is_safe && cannot_have_too_many_rows(pending)
+}
+
+fn cannot_have_too_many_rows(pending: &PendingSubquery) -> bool {
+    let mut rel = &pending.right;
+    while let RelNode::Project { input, .. } | RelNode::Filter { input, .. } = &rel.node {
+        rel = input;
+    }
+    let is_one = |limit: &Expr| literal(limit) == Some(1);
+    match (&pending.kind, &rel.node) {
+        (_, RelNode::Aggregate { groups, sets: None, .. }) if groups.is_empty() => true,
+        (_, RelNode::Limit { limit: Some(limit), ties: None, .. }) if is_one(limit) => true,
+        (kind, _) => !matches!(kind, ApplyKind::Scalar | ApplyKind::ScalarRow),
+    }
+}
+
+/// The columns of both sides, where `own` are those of the input and the others those of the outer row.
+fn pair_exprs(fields: &[Field], own: &Range<usize>) -> Vec<Expr> {
+    let expr = |(at, field): (usize, &Field)| match own.contains(&at) {
+        true => Expr::column(at - own.start, field.ty.clone()),
+        false => {
+            let index = if at < own.start { at } else { at - own.end };
+            Expr::OuterColumn { depth: 0, index, ty: field.ty.clone() }
+        }
+    };
+    fields.iter().enumerate().map(expr).collect()
+}
+
+fn leftmost(mut rel: &mut Rel) -> &mut Rel {
+    while matches!(rel.node, RelNode::Filter { .. } | RelNode::Apply { .. }) {
+        rel = match &mut rel.node {
+            RelNode::Filter { input, .. } | RelNode::Apply { left: input, .. } => input,
+            _ => unreachable!("the loop has just matched it"),
+        };
+    }
+    rel
+}
+
+/// Some columns of `rel`.
+pub(super) fn picked(rel: Rel, positions: impl IntoIterator<Item = usize>) -> Rel {
+    let column = |at: usize| (Expr::column(at, rel.fields[at].ty.clone()), rel.fields[at].clone());
+    let (exprs, fields) = positions.into_iter().map(column).unzip();
+    Rel::new(RelNode::Project { input: Box::new(rel), exprs }, fields)
+}
