@@ -3,7 +3,7 @@
 //! The shape recognised, each part but the first and last optional, from the top:
 //! `Project (strip)`, `Limit`, `LockRows`, `Sort`, `Project`, `Filter`, `Scan | Values`.
 
-use crate::optimize::access_without_statistics;
+use crate::optimize::{access_without_statistics, has_switch};
 use crate::plan::{Access, OltpPlan, Rel, RelNode, RowLock, SortKey};
 use catalog::TableDescriptor;
 use expr::Expr;
@@ -180,7 +180,9 @@ fn table_plan(rel: &Rel, parts: &Parts<'_>, table: &Arc<TableDescriptor>) -> Opt
     let is_sorted = choice.sorted == order.len();
     let has_partial_index = table.secondary_indexes().any(|index| index.predicate.is_some());
     // Rows are locked in the order in which they are found, so a locking statement keeps one access.
-    let is_settled = !choice.is_contested || (parts.lock.is_some() && !has_partial_index);
+    let is_contested =
+        choice.is_contested || (!choice.access.is_point() && parts.filter.is_some_and(has_switch));
+    let is_settled = !is_contested || (parts.lock.is_some() && !has_partial_index);
     if !is_settled || !(is_sorted || choice.is_total_order) {
         return None;
     }

@@ -10,7 +10,9 @@ use crate::plan::physical::{
     Aggregate, Apply, Estimate, JoinMethod, JoinType, Limit, Lock, Node, Op, Recursion, Sort,
     WithQuery,
 };
-use crate::plan::{AggregateCall, ApplyKind, Field, ProjectItem, SortKey, TableFunctionCall};
+use crate::plan::{
+    AggregateCall, ApplyKind, Field, ProjectItem, SortKey, TableFunctionCall, WindowCall,
+};
 use datum::SqlType;
 use expr::registry::FunctionKind;
 use expr::work::STEP;
@@ -105,16 +107,7 @@ impl Builder<'_> {
             Logical::Aggregate { input, groups, calls } => {
                 self.aggregate(input, groups, calls, wanted)?
             }
-            Logical::Window { input, calls } => {
-                let input = self.tree(input, Wanted::default())?;
-                let (cols, mut calls): (Vec<Col>, Vec<_>) = calls.iter().cloned().unzip();
-                self.place(calls.iter_mut().flat_map(|call| call.exprs_mut()), &input.layout);
-                let rows = input.estimate().rows;
-                let estimate =
-                    input.estimate().blocked(rows, cost::sort(rows, None) * calls.len() as f64);
-                let op = Op::Window { input: input.node, calls: calls.into() };
-                self.node(op, [input.layout, cols].concat(), estimate)
-            }
+            Logical::Window { input, calls } => self.window(input, calls, wanted)?,
             Logical::Sort { input, keys } => self.sort(input, keys, unordered.rows, None)?,
             Logical::Limit { input, limit, offset, ties } => {
                 self.limit(input, limit.as_ref(), offset.as_ref(), ties.as_deref())?
@@ -212,6 +205,34 @@ impl Builder<'_> {
             estimate,
         );
         Built { sorted: input.sorted, ..built }
+    }
+
+    fn window(
+        &mut self,
+        input: &Tree,
+        calls: &[(Col, WindowCall)],
+        wanted: Wanted<'_>,
+    ) -> Result<Built> {
+        let (cols, mut calls): (Vec<Col>, Vec<WindowCall>) = calls.iter().cloned().unzip();
+        let ascending =
+            |expr: &Expr| SortKey { expr: expr.clone(), descending: false, nulls_first: false };
+        let mut keys: Vec<SortKey> =
+            calls[0].partition.iter().map(ascending).chain(calls[0].order.clone()).collect();
+        keys.retain(|key| input.is_read_by(&key.expr));
+        let sorted =
+            keys.iter().zip(wanted.order).take_while(|(own, wanted)| own == wanted).count();
+        let input = match keys.is_empty() {
+            true => self.tree(input, Wanted::default())?,
+            false => {
+                self.sort(input, &keys, wanted.rows.filter(|_| sorted == wanted.order.len()), None)?
+            }
+        };
+        self.place(calls.iter_mut().flat_map(WindowCall::exprs_mut), &input.layout);
+        let rows = input.estimate().rows;
+        let estimate =
+            input.estimate().streamed(rows, rows * cost::HASHED_ROW * calls.len() as f64);
+        let op = Op::Window { input: input.node, calls: calls.into() };
+        Ok(Built { sorted, ..self.node(op, [input.layout, cols].concat(), estimate) })
     }
 
     fn append(&self, arms: Vec<Arc<Node>>, layout: Vec<Col>) -> Built {

@@ -4,7 +4,7 @@ use crate::Result;
 use crate::access::terms::encode_alike;
 use crate::access::widened;
 use datum::{SqlType, TypeContext, memcmp};
-use expr::{BoolTest, Comparison, EvalContext, Expr, NoSession, ParamTypes, Resolver};
+use expr::{BoolTest, Comparison, EvalContext, Expr, NoSession, ParamTypes, Position, Resolver};
 
 /// Of an OR's first branch, so many terms are looked for in the others.
 const COMMON_TERMS_MAX: usize = 32;
@@ -41,6 +41,19 @@ pub(super) fn comparison(op: Comparison, left: Expr, right: Expr) -> Result<Expr
     Ok(Resolver::new(&eval, &params).compare(op, left, right, None)?)
 }
 
+/// LIMIT plus OFFSET, without overflow. A NULL makes it larger than any table.
+pub(super) fn count_with_offset(limit: &Expr, offset: Option<&Expr>) -> Result<Expr> {
+    let Some(offset) = offset else { return Ok(limit.clone()) };
+    let capped = |count: &Expr| {
+        let cap = Expr::constant(datum::Datum::Int8(i64::MAX / 2), SqlType::Int8);
+        Expr::Extreme { greatest: false, args: vec![count.clone(), cap], ty: SqlType::Int8.into() }
+    };
+    let (types, params) = (TypeContext::default(), ParamTypes::default());
+    let eval = EvalContext::new(&types, &NoSession);
+    let resolver = Resolver::new(&eval, &params);
+    Ok(resolver.resolve_operator("+", Some(capped(limit)), capped(offset), Position::default())?)
+}
+
 /// `left = right`, without the casts that only made two integers equally wide.
 pub(super) fn equality(left: Expr, right: Expr) -> Result<Expr> {
     let narrow = |expr: Expr| match expr {
@@ -65,12 +78,12 @@ pub(super) fn is_hashable(a: &Expr, b: &Expr) -> bool {
 
 /// The sides of `a <op> b`, hashable, if one reads only left columns and the other only right ones. Both may read
 /// columns that are neither.
-pub(super) fn split_sides<'e>(
-    condition: &'e Expr,
+pub(super) fn split_sides(
+    condition: &Expr,
     op: Comparison,
     is_left: impl Fn(usize) -> bool,
     is_right: impl Fn(usize) -> bool,
-) -> Option<(&'e Expr, &'e Expr)> {
+) -> Option<(&Expr, &Expr)> {
     use super::logical::reads;
     let (own, a, b) = condition.as_comparison()?;
     let fits = |left: &Expr, right: &Expr| {

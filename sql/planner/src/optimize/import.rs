@@ -10,15 +10,17 @@ use super::deeper;
 use super::logical::{
     Apply, Col, Columns, Joins, Lock, Logical, Member, Output, Query, Tree, WithQuery,
 };
+use super::switches::{self, Switch};
 use crate::plan::physical::JoinType;
 use crate::plan::{
     AggregateCall, ApplyKind, CteId, Field, JoinKind, ProjectItem, Rel, RelNode, RowSource,
-    SetOperator, SortKey,
+    SetOperator, SortKey, WindowCall,
 };
 use crate::{PlanError, Result};
 use datum::SqlType;
 use expr::work::STEP;
 use expr::{EvalContext, Expr, Volatility};
+use std::cell::RefCell;
 use std::sync::Arc;
 
 /// Larger expressions are computed once instead of being copied to each reader.
@@ -34,11 +36,24 @@ const REPEATED_NODES_MAX: usize = 100_000;
 const COLUMNS_MAX: usize = 4_000_000;
 
 pub(super) fn import(rel: &Rel, eval: &EvalContext<'_>) -> Result<Query> {
-    let mut importer =
-        Importer { columns: Columns::default(), outer: Vec::new(), shared_inputs: 0, eval };
+    let mut importer = Importer {
+        columns: Columns::default(),
+        outer: Vec::new(),
+        shared_inputs: 0,
+        switches: RefCell::default(),
+        eval,
+    };
     let root = importer.rel(rel)?;
-    let (fields, columns) = (rel.fields.clone(), importer.columns);
-    Ok(Query { root, fields, columns, variable_scans: Vec::new(), variable_counts: Vec::new() })
+    let (fields, columns, switches) =
+        (rel.fields.clone(), importer.columns, importer.switches.into_inner());
+    Ok(Query {
+        root,
+        fields,
+        columns,
+        variable_scans: Vec::new(),
+        variable_counts: Vec::new(),
+        switches,
+    })
 }
 
 struct Importer<'a> {
@@ -46,6 +61,7 @@ struct Importer<'a> {
     /// The left rows of the Applies around, the nearest last.
     outer: Vec<Vec<Expr>>,
     shared_inputs: u32,
+    switches: RefCell<Vec<Switch>>,
     eval: &'a EvalContext<'a>,
 }
 
@@ -120,15 +136,8 @@ impl Importer<'_> {
                 }
             }
             RelNode::Window { input, calls } => {
-                let Output { tree, mut exprs } = self.rel(input)?;
-                let mut calls = calls.clone();
-                self.translate_all(calls.iter_mut().flat_map(|call| call.exprs_mut()), &exprs);
-                let cols = self.fresh(&rel.fields[exprs.len()..]);
-                exprs.extend(self.columns.exprs(&cols));
-                (
-                    Logical::Window { input: tree, calls: cols.into_iter().zip(calls).collect() },
-                    exprs,
-                )
+                let input = self.rel(input)?;
+                return Ok(self.windows(input, calls));
             }
             RelNode::Sort { input, keys } => {
                 let Output { tree, exprs } = self.rel(input)?;
@@ -262,6 +271,37 @@ impl Importer<'_> {
             });
         }
         Ok((Logical::Sets { input: input.tree, calls }, exprs))
+    }
+
+    /// One node for each different window; its select list: [input][calls].
+    fn windows(&mut self, input: Output, calls: &[WindowCall]) -> Output {
+        let Output { mut tree, mut exprs } = input;
+        let mut calls = calls.to_vec();
+        self.translate_all(calls.iter_mut().flat_map(WindowCall::exprs_mut), &exprs);
+        let (start, first) = (tree.own.start, exprs.len());
+        exprs.extend(calls.iter().map(|call| Expr::null(call.ty.clone())));
+        let mut open: Vec<(usize, WindowCall)> = calls.into_iter().enumerate().collect();
+        while let Some((_, call)) = open.first() {
+            let (partition, order) = (call.partition.clone(), call.order.clone());
+            let mut alike: Vec<(usize, WindowCall)>;
+            (alike, open) = open
+                .into_iter()
+                .partition(|(_, own)| own.partition == partition && own.order == order);
+            // The sort and the window must see the same value of a volatile key.
+            let keys = partition.into_iter().chain(order.into_iter().map(|key| key.expr)).collect();
+            let keys = self.computing(Output { tree, exprs: keys }, Expr::is_volatile);
+            let mut calls = Vec::new();
+            for (at, mut call) in alike.drain(..) {
+                let own =
+                    call.partition.iter_mut().chain(call.order.iter_mut().map(|key| &mut key.expr));
+                own.zip(&keys.exprs).for_each(|(own, key)| own.clone_from(key));
+                let col = self.columns.add(Field::new("window", call.ty.clone()));
+                exprs[first + at] = self.columns.expr(col);
+                calls.push((col, call));
+            }
+            tree = self.tree(Logical::Window { input: keys.tree, calls }, start);
+        }
+        Output { tree, exprs }
     }
 
     /// One side of a join. What an outer join may fill with NULLs must be NULL when its columns are.
@@ -449,6 +489,7 @@ impl Importer<'_> {
                 Expr::OuterColumn { depth, index, .. } => {
                     *part = self.outer[self.outer.len() - 1 - *depth][*index].clone();
                 }
+                Expr::Or(_) => switches::decide(part, self.eval, &mut self.switches.borrow_mut()),
                 _ => self.fold(part),
             });
         }

@@ -139,11 +139,8 @@ impl Builder<'_> {
                     self.once(|own| own.tree(&search.joins.members[*at].tree, Wanted::default()))?
                 }
             };
-            let next = search.extend(&self.estimator, &state, *at).into_iter();
-            state = next
-                .filter(|own| own.steps.last() == Some(&(*at, *method)))
-                .next_back()
-                .unwrap_or(state);
+            let mut next = search.extend(&self.estimator, &state, *at).into_iter();
+            state = next.rfind(|own| own.steps.last() == Some(&(*at, *method))).unwrap_or(state);
             plan = self.join(
                 search.joins.members[*at].kind,
                 *method,

@@ -6,6 +6,7 @@
 //!
 //! Columns are numbered as the tree is imported, inputs first, so the columns that a subtree defines are a range.
 
+use super::switches::Switch;
 use crate::plan::physical::JoinType;
 use crate::plan::{
     AggregateCall, ApplyKind, CteId, Field, Rel, RowSource, Sample, SetCall, SortKey,
@@ -27,6 +28,8 @@ pub(super) struct Query {
     pub variable_scans: Vec<Scan>,
     /// LIMITs and OFFSETs that do.
     pub variable_counts: Vec<Expr>,
+    /// It is the query only for parameters for which all of these hold.
+    pub switches: Vec<Switch>,
 }
 
 /// What is known of each column.
@@ -103,6 +106,7 @@ pub(super) enum Logical {
         groups: Vec<(Col, Expr)>,
         calls: Vec<(Col, AggregateCall)>,
     },
+    /// All calls have the same partition and order.
     Window {
         input: Tree,
         calls: Vec<(Col, WindowCall)>,

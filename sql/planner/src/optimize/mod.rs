@@ -11,9 +11,11 @@
 //! estimate.rs    selectivities                cost.rs        the cost model
 //! read.rs        the index for one table      join_order.rs  the order and methods of joins
 //! build.rs       all other operators          builder.rs     column positions and correlation
+//! switches.rs    conditions that parameters turn off
 //! ```
 //!
-//! Statistics and parameter values steer only the estimates: every plan is right for all of them. [`Plans`] keeps a
+//! Apart from switches, statistics and parameter values steer only the estimates: every plan is right for all of them.
+//! [`Plans`] keeps a
 //! plan for each order of magnitude of the row counts that a statement's parameters select.
 
 mod build;
@@ -28,6 +30,9 @@ mod logical;
 mod prune;
 mod read;
 mod rewrite;
+mod switches;
+
+pub(crate) use switches::has_switch;
 
 use crate::Result;
 use crate::plan::physical::{Estimate, Node};
@@ -100,8 +105,9 @@ fn normalize(rel: &Rel, env: Environment<'_>) -> Result<Query> {
 
 /// The plans that have been made for one query. A copy starts empty.
 #[derive(Default)]
-pub struct Plans(Mutex<Option<Arc<Known>>>);
+pub struct Plans(Mutex<Vec<Arc<Known>>>);
 
+/// The plans for one setting of the query's switches.
 struct Known {
     query: Arc<Query>,
     statistics_version: u64,
@@ -117,7 +123,8 @@ impl Plans {
     /// As [`optimize`].
     pub fn get(&self, rel: &Rel, env: Environment<'_>) -> Result<Arc<Node>> {
         let slot = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = slot().clone();
+        let fits = |known: &Known| known.query.switches.iter().all(|switch| switch.holds(env.eval));
+        let known = slot().iter().find(|known| fits(known)).cloned();
         let query = match &known {
             Some(known) => known.query.clone(),
             None => Arc::new(normalize(rel, env)?),
@@ -134,7 +141,12 @@ impl Plans {
         let plan = builder::build(&query, env)?;
         let mut plans = plans[plans.len().saturating_sub(PLANS_MAX - 1)..].to_vec();
         plans.push((magnitudes, plan.clone()));
-        *slot() = Some(Arc::new(Known { query, statistics_version, options, plans }));
+        let mut all = slot();
+        all.retain(|known| !fits(known));
+        if all.len() == PLANS_MAX {
+            all.remove(0);
+        }
+        all.push(Arc::new(Known { query, statistics_version, options, plans }));
         Ok(plan)
     }
 }

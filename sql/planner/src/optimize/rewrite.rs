@@ -3,12 +3,12 @@
 //! A condition that moves is tested after those that were there before it, so it never sees a row that they remove.
 //! Volatile conditions stay where they are.
 
-use super::conditions::{factored, rejects_nulls};
+use super::conditions::{count_with_offset, factored, rejects_nulls};
 use super::logical::{Col, Joins, Logical, Member, Output, Query, Tree, reads, substituted};
 use super::{deeper, join_graph};
 use crate::Result;
-use crate::plan::WindowCall;
 use crate::plan::physical::JoinType;
+use crate::plan::{SortKey, WindowCall};
 use expr::work::STEP;
 use expr::{EvalContext, Expr};
 
@@ -48,6 +48,7 @@ pub(super) fn push(tree: &mut Tree, conjuncts: Vec<Expr>, eval: &EvalContext<'_>
         } else {
             kept = push_into(&mut tree.node, movable, eval)?;
         }
+        limit_arms(tree)?;
         lift_subqueries(tree);
         kept.extend(volatile);
         if !kept.is_empty() {
@@ -179,6 +180,40 @@ fn size(conjuncts: &[Expr]) -> usize {
 /// Only for types whose equal values cannot be told apart: a condition on `1.0` and `1.00` may split their group.
 fn is_column(expr: &Expr, col: Col) -> bool {
     matches!(expr, Expr::Column { index, ty } if *index == col && datum::memcmp::is_lossless(ty))
+}
+
+/// The first rows of a sorted union are among the first rows of its arms, which their indexes may give at once.
+fn limit_arms(tree: &mut Tree) -> Result<()> {
+    let Logical::Limit { input, limit: Some(limit), offset, ties: None } = &mut *tree.node else {
+        return Ok(());
+    };
+    let Logical::Sort { input, keys } = &mut *input.node else { return Ok(()) };
+    let Logical::Append { arms, cols } = &mut *input.node else { return Ok(()) };
+    let count = count_with_offset(limit, offset.as_ref())?;
+    if count.is_volatile() || !keys.iter().all(|key| matches!(key.expr, Expr::Column { .. })) {
+        return Ok(());
+    }
+    for arm in arms {
+        if matches!(*arm.tree.node, Logical::Values { .. }) || !arm.tree.is_pure() {
+            continue;
+        }
+        let own =
+            |key: &SortKey| SortKey { expr: substituted(&key.expr, cols, &arm.exprs), ..*key };
+        let keys: Vec<SortKey> =
+            keys.iter().map(own).filter(|key| arm.tree.is_read_by(&key.expr)).collect();
+        if !keys.is_empty() {
+            *arm.tree.node = Logical::Sort { input: arm.tree.take(), keys };
+            lift_subqueries(&mut arm.tree);
+        }
+        *arm.tree.node = Logical::Limit {
+            input: arm.tree.take(),
+            limit: Some(count.clone()),
+            offset: None,
+            ties: None,
+        };
+        lift_subqueries(&mut arm.tree);
+    }
+    Ok(())
 }
 
 /// Turns a sort or LIMIT of an Apply into an Apply of it, so that the subquery runs only for the rows that are left.

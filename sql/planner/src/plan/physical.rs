@@ -12,7 +12,7 @@
 //! `Expr::Column` is a position in the operator's input. `Expr::Subquery` is a correlation variable: one of the
 //! `bindings` of the nearest [`Apply`] above. `Expr::OuterColumn` does not occur.
 //!
-//! A plan is right for any parameter values and any statistics; those only decide how fast it is. Operators share
+//! A plan is right for any statistics, and for any parameter values that set its query's switches alike; those only decide how fast it is. Operators share
 //! their parts through `Arc`, so running a cached plan copies no expression.
 
 use super::{
@@ -78,7 +78,7 @@ pub enum Op {
     Join(Arc<Join>),
     Apply(Arc<Apply>),
     Aggregate(Arc<Aggregate>),
-    /// Fields: [input][one per call].
+    /// Fields: [input][one per call]. The calls share their partition and order, by which the input is sorted.
     Window {
         input: Arc<Node>,
         calls: Arc<[WindowCall]>,

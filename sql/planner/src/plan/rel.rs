@@ -281,7 +281,7 @@ pub struct Cte {
     pub is_read_in_part: bool,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct SortKey {
     pub expr: Expr,
     pub descending: bool,

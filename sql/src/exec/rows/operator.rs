@@ -2,7 +2,8 @@
 
 use super::context::QueryContext;
 use super::{
-    aggregate, apply, functions, join, lock, lookup, read, sets, sort, streaming, window, with,
+    aggregate, apply, functions, join, lock, lookup, read, sets, sort, streaming, window_stream,
+    with,
 };
 use crate::error::SqlResult;
 use crate::exec::outcome::Row;
@@ -241,7 +242,7 @@ fn operator(node: &Arc<Node>, demand: Demand) -> Box<dyn Operator> {
         Op::Join(plan) => Box::new(join::HashJoin::new(plan)),
         Op::Apply(plan) => Box::new(apply::Apply::new(plan)),
         Op::Aggregate(plan) => Box::new(aggregate::Aggregate::new(node, plan)),
-        Op::Window { input, calls } => Box::new(window::Window::new(whole(input), calls)),
+        Op::Window { input, calls } => Box::new(window_stream::Window::new(whole(input), calls)),
         Op::Sort(plan) => Box::new(sort::Sort::new(node, plan)),
         Op::Limit(plan) => Box::new(streaming::Limit::new(plan, demand)),
         Op::DistinctOn { input, keys } => Box::new(sets::DistinctOn::new(whole(input), keys)),

@@ -1,127 +1,26 @@
-//! Window functions: partitions, peers and frames over rows in memory.
-//!
-//! ```text
-//! rows ──sort by partition, order──▶ partitions ──peers, frames──▶ one value per row and call
-//! ```
-//!
-//! Rows come out in the order of the last call's window, as PostgreSQL tends to give them; without
-//! ORDER BY in the query no order is promised.
+//! The results of one window call over a whole partition: its peers and frames.
 
 use super::context::QueryContext;
 use super::keys::{compare_keys, values};
-use super::operator::{Batch, Input, Operator};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Row;
-use crate::exec::relational::{Computed, GroupState, Kept, shape_of, sort_key};
-use async_trait::async_trait;
-use datum::{Datum, SqlType};
+use crate::exec::relational::{Computed, GroupState, shape_of};
+use datum::Datum;
 use expr::work::STEP;
 use expr::{EvalContext, Frame as Rows, WindowInput};
 use planner::plan::{
     AggregateCall, Frame, FrameBound, FrameExclude, FrameMode, WindowCall, WindowFunction,
 };
 use std::cmp::Ordering;
-use std::sync::Arc;
-
-pub(super) struct Window {
-    input: Input,
-    calls: Arc<[WindowCall]>,
-    kept: Kept,
-}
-
-impl Window {
-    pub fn new(input: Input, calls: &Arc<[WindowCall]>) -> Self {
-        Self { input, calls: calls.clone(), kept: Kept::new() }
-    }
-}
-
-#[async_trait]
-impl Operator for Window {
-    async fn next(&mut self, context: &QueryContext, _: usize) -> Batch {
-        let rows = self.input.collect(context, &self.kept).await?;
-        if rows.is_empty() {
-            return Ok(None);
-        }
-        // Once more for the keys that they are sorted by.
-        self.kept.rows_once(&rows)?;
-        window(rows, &self.calls, context, &self.kept).map(Some)
-    }
-}
-
-/// Bytes in the order of the values.
-fn identity_key(values: &[Datum], types: &[SqlType]) -> SqlResult<Vec<u8>> {
-    let mut key = Vec::new();
-    values.iter().zip(types).try_for_each(|(value, ty)| sort_key(value, ty, &mut key))?;
-    Ok(key)
-}
-
-fn window(
-    mut rows: Vec<Row>,
-    calls: &[WindowCall],
-    context: &QueryContext,
-    kept: &Kept,
-) -> SqlResult<Vec<Row>> {
-    let width = rows.first().map_or(0, Vec::len);
-    // Each call sees the input columns only; results are put in place by original position.
-    for call in calls {
-        let order = sorted(&rows, width, call, context)?;
-        let mut results = vec![Datum::Null; rows.len()];
-        for partition in &order {
-            let found = evaluate(partition, &rows, width, call, context)?;
-            kept.bytes(found.iter().map(Datum::size_bytes).sum())?;
-            for (member, value) in partition.iter().zip(found) {
-                results[member.index] = value;
-            }
-        }
-        for (row, value) in rows.iter_mut().zip(results) {
-            row.push(value);
-        }
-        if std::ptr::eq(call, &calls[calls.len() - 1]) {
-            let positions: Vec<usize> = order.iter().flatten().map(|member| member.index).collect();
-            let mut taken: Vec<Option<Row>> = rows.into_iter().map(Some).collect();
-            return Ok(positions.into_iter().filter_map(|index| taken[index].take()).collect());
-        }
-    }
-    Ok(rows)
-}
 
 /// A row of a partition: where it is in the input, and its order keys.
-struct Member {
-    index: usize,
-    keys: Vec<Datum>,
+pub(super) struct Member {
+    pub index: usize,
+    pub keys: Vec<Datum>,
 }
 
-/// The partitions, each in window order; ties keep the input's order.
-fn sorted(
-    rows: &[Row],
-    width: usize,
-    call: &WindowCall,
-    context: &QueryContext,
-) -> SqlResult<Vec<Vec<Member>>> {
-    let types: Vec<SqlType> = call.partition.iter().map(|e| e.sql_type().clone()).collect();
-    let mut members = Vec::with_capacity(rows.len());
-    for (index, row) in rows.iter().enumerate() {
-        let input = &row[..width];
-        let partition = identity_key(&values(&call.partition, input, context)?, &types)?;
-        let keys = values(call.order.iter().map(|key| &key.expr), input, context)?;
-        members.push((partition, Member { index, keys }));
-    }
-    context.eval.borrow().sort(&mut members, |(a, x), (b, y)| {
-        a.cmp(b).then_with(|| compare_keys(&call.order, &x.keys, &y.keys))
-    })?;
-    let mut partitions: Vec<Vec<Member>> = Vec::new();
-    let mut current = None;
-    for (partition, member) in members {
-        match partitions.last_mut() {
-            Some(last) if current.as_ref() == Some(&partition) => last.push(member),
-            _ => partitions.push(vec![member]),
-        }
-        current = Some(partition);
-    }
-    Ok(partitions)
-}
-
-fn evaluate(
+/// One value for each member of `partition`, which is in the window's order. The input's columns end at `width`.
+pub(super) fn evaluate(
     partition: &[Member],
     rows: &[Row],
     width: usize,
