@@ -14,9 +14,8 @@ from contextlib import ExitStack, contextmanager, suppress
 from itertools import count, product
 
 import psycopg
-from psycopg.conninfo import make_conninfo
-
 from compare import ROWS_MAX, compare
+from psycopg.conninfo import make_conninfo
 from schema import Schema
 from session import Result, ServerError, Session, script
 from shrink import Case, Shrinker
@@ -63,7 +62,9 @@ def modes(arguments: argparse.Namespace) -> list[list[str]]:
     """The settings of each of Shanghai's sessions."""
     pairs = product(arguments.executors.split(","), arguments.indexscan.split(","))
     names = ("executor", "enable_indexscan")
-    return [[f"{n} = '{v}'" for n, v in zip(names, pair) if v != "unset"] for pair in pairs]
+    sessions = [[f"{n} = '{v}'" for n, v in zip(names, pair) if v != "unset"] for pair in pairs]
+    # The tables are too small for a parallel plan unless it is free.
+    return [own + ["parallel_setup_cost = 0"] * ("executor = 'vectorized'" in own) for own in sessions]
 
 
 @contextmanager

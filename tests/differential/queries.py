@@ -210,6 +210,8 @@ class Queries(Expressions):
 
     def limit(self, with_ties: bool = False) -> Sql:
         count = self.one_of("int8", ["1", "1", "2", "3", "3", "5", "10", "10", "200", "0"])
+        if self.chance(0.05):
+            count = form("(SELECT {})", count)
         offset = optional(" OFFSET {}", self.one_of("int8", ["0", "1", "2", "5"]))
         if self.chance(0.7):
             offset = ""

@@ -5,7 +5,6 @@ from dataclasses import dataclass
 import psycopg
 from psycopg import pq
 from psycopg.pq.abc import PGresult
-
 from schema import Row, Schema
 from tree import Parameter, Statement, quote, render
 
@@ -60,6 +59,8 @@ class Session:
             self.apply_settings()
 
     def execute(self, sql: str) -> PGresult:
+        if self.connection.pgconn.status != pq.ConnStatus.OK:
+            self.connect()
         return checked(self.connection.pgconn.exec_(sql.encode()))
 
     def answer(self, statement: Statement, rows_max: int) -> list[Result]:

@@ -14,6 +14,7 @@ mod large_statements;
 mod lenient_syntax;
 mod locks;
 mod notifications;
+mod parallel;
 mod past;
 mod peers;
 mod queries;

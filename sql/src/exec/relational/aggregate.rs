@@ -88,8 +88,10 @@ impl Hash for AggregateFunction {
 }
 
 impl AggregateUDFImpl for AggregateFunction {
-    fn name(&self) -> &str {
-        self.shape.function.def.name
+    /// Not the function's own: DataFusion assumes the semantics of its `min` and `max` from the name, and asks for their
+    /// state after every batch.
+    fn name(&self) -> &'static str {
+        "aggregate"
     }
 
     fn signature(&self) -> &Signature {
