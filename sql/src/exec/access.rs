@@ -9,6 +9,7 @@ use crate::exec::displaced::{self, Shown};
 use crate::exec::hits::{Hit, Hits};
 use crate::exec::oltp::passes;
 use crate::exec::outcome::Row;
+use crate::exec::prefetch::Prefetched;
 use crate::exec::relational::Kept;
 use crate::exec::rows::profile::ReadCounts;
 use crate::exec::stored_filter::StoredFilter;
@@ -63,6 +64,9 @@ pub(crate) struct Cursor {
     /// What was asked of a secondary index, ascending.
     asked: Vec<Span>,
     filter: Option<Arc<StoredFilter>>,
+    /// It is asked before the store; or else it `records` what the store answers.
+    pub prefetched: Option<Arc<Prefetched>>,
+    records: bool,
     /// Since they were last reported.
     pub counts: ReadCounts,
     /// Outside the row executor: the address under which a profile gets those counts.
@@ -171,6 +175,8 @@ impl Cursor {
             covering: false,
             asked,
             filter: None,
+            prefetched: None,
+            records: false,
             counts: ReadCounts::default(),
             owner: None,
         }
@@ -234,6 +240,33 @@ impl Cursor {
             }
             _ => Ok(true),
         }
+    }
+
+    /// One cursor for all keys and spans of `cursors`, which are fresh and of one access. `None` for a union.
+    pub fn combined(mut cursors: impl Iterator<Item = Self>) -> Option<Self> {
+        let mut all = cursors.next()?;
+        for cursor in cursors {
+            match (&mut all.source, cursor.source) {
+                (Source::Points(keys), Source::Points(more)) => keys.extend(more),
+                (Source::Spans(spans), Source::Spans(more)) => spans.extend(more),
+                _ => return None,
+            }
+        }
+        all.source = match all.source {
+            Source::Points(keys) => Source::Points(in_order(keys.into(), false)),
+            Source::Spans(spans) => {
+                let mut spans = Vec::from(spans);
+                spans::merge(&mut spans);
+                Source::Spans(spans.into())
+            }
+            Source::Branches(_) | Source::Merged { .. } => return None,
+        };
+        Some(Self { reverse: false, ..all })
+    }
+
+    /// Adds all that it reads to `prefetched`. It must have no filter.
+    pub fn record_in(&mut self, prefetched: Arc<Prefetched>) {
+        (self.prefetched, self.records) = (Some(prefetched), true);
     }
 
     /// Removes the spans that are left to read, if that is how it reads.
@@ -390,8 +423,8 @@ impl Cursor {
         let (read_at, reverse) = (self.read_at, self.reverse);
         let options = ScanOptions { read_at, reverse, rows_max, bytes_max: PAGE_BYTES };
         let Source::Spans(spans) = &mut self.source else { return Ok(Hits::default()) };
-        self.counts.requests += 1;
         if let Some(displaced) = spans.front().and_then(|span| ctx.displaced_in(span, read_at)) {
+            self.counts.requests += 1;
             let (shown, rest) = Box::pin(displaced.scan(&*ctx.txn, &spans[0], options)).await?;
             spans.pop_front();
             rest.into_iter().for_each(|rest| spans.push_front(rest));
@@ -401,12 +434,28 @@ impl Cursor {
         let count = 1 + later.take_while(|span| ctx.displaced_in(span, read_at).is_none()).count();
         let pushdown =
             self.filter.as_deref().filter(|_| self.index.is_none()).map(|own| own as &dyn Pushdown);
-        let page = ctx.txn.scan_spans(&spans.make_contiguous()[..count], options, pushdown).await?;
+        let asked = &spans.make_contiguous()[..count];
+        let known = self
+            .prefetched
+            .as_ref()
+            .filter(|_| !self.records)
+            .and_then(|own| own.page(asked, &options));
+        let page = match known {
+            Some(page) => page,
+            None => {
+                let page = ctx.txn.scan_spans(asked, options, pushdown).await?;
+                self.counts.requests += 1;
+                self.counts.keys += page.rows.len() as u64 + page.dropped;
+                if let Some(prefetched) = self.prefetched.as_ref().filter(|_| self.records) {
+                    prefetched.add_page(asked, reverse, &page)?;
+                }
+                page
+            }
+        };
         spans.drain(..page.finished);
         if let Some(rest) = page.rest {
             spans[0] = rest;
         }
-        self.counts.keys += page.rows.len() as u64 + page.dropped;
         self.counts.removed += page.dropped;
         self.resolve(ctx, page.rows).await
     }
@@ -414,16 +463,25 @@ impl Cursor {
     /// Those of `keys` that exist, with their values.
     async fn get(&mut self, ctx: &ExecContext, keys: Vec<Key>) -> SqlResult<PackedRows> {
         let mut found = PackedRows::default();
-        let values = match keys.as_slice() {
-            [] => return Ok(found),
-            [key] => vec![ctx.txn.get(key, self.read_at).await?],
-            _ => ctx.txn.multi_get(&keys, self.read_at).await?,
+        let known =
+            self.prefetched.as_ref().filter(|_| !self.records).and_then(|own| own.values(&keys));
+        let is_known = known.is_some();
+        let values = match (known, keys.as_slice()) {
+            (_, []) => return Ok(found),
+            (Some(values), _) => values,
+            (None, [key]) => vec![ctx.txn.get(key, self.read_at).await?],
+            (None, _) => ctx.txn.multi_get(&keys, self.read_at).await?,
         };
         for (key, value) in keys.iter().zip(&values) {
             value.iter().for_each(|value| found.push(key.as_ref(), value));
         }
-        self.counts.requests += 1;
-        self.counts.keys += found.len() as u64;
+        if !is_known {
+            self.counts.requests += 1;
+            self.counts.keys += found.len() as u64;
+        }
+        if let Some(prefetched) = self.prefetched.as_ref().filter(|_| self.records) {
+            prefetched.add_values(&keys, &values)?;
+        }
         Ok(found)
     }
 

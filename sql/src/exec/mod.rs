@@ -11,6 +11,7 @@
 //! access.rs         the rows of a table, by keys and spans of an index
 //! hits.rs           those rows before they are decoded
 //! stored_filter.rs  conditions that are tested on them, here or at the range
+//! prefetch.rs       keys that were read ahead for a subquery
 //! statistics/       what the optimizer knows of tables
 //! write/            the Write operator: constraints, indexes, foreign keys, RETURNING
 //! copy/             COPY in both directions
@@ -43,6 +44,7 @@ pub(crate) mod number_blocks;
 pub(crate) mod oltp;
 pub(crate) mod outcome;
 pub(crate) mod parts;
+pub(crate) mod prefetch;
 pub(crate) mod relational;
 pub(crate) mod row_locks;
 pub(crate) mod rows;

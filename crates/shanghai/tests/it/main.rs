@@ -27,6 +27,7 @@ mod pgbench;
 mod planted_bugs;
 mod psql;
 mod random_conversations;
+mod remote_reads;
 mod resources;
 mod saved_files;
 mod schema_changes;

@@ -23,7 +23,10 @@ impl Describer<'_> {
     /// `left`: the columns that the keys of a lookup join are computed from.
     pub fn read(&mut self, read: &Read, run: Run, left: &[Arc<str>]) -> Described {
         let Described { mut entry, columns } = self.table(read, left);
-        if let Run::Measured(actual) = run {
+        if let Run::Measured(mut actual) = run {
+            let ahead =
+                self.profile.and_then(|profile| profile.of_direct(std::ptr::from_ref(read).addr()));
+            actual.reads += ahead.unwrap_or_default().reads;
             entry.removed = Some(actual.reads.removed);
             entry.reads = Some(actual);
         }

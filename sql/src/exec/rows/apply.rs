@@ -5,19 +5,22 @@
 use super::context::QueryContext;
 use super::keys::{self, ENTRY_BYTES, KeyMap, KeySet, values};
 use super::operator::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator};
+use super::read_ahead::{keyed_reads, read_ahead};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Row;
-use crate::exec::relational::{Kept, row_bytes};
+use crate::exec::prefetch::Prefetched;
+use crate::exec::relational::{Kept, memory, row_bytes};
 use async_trait::async_trait;
-use datum::{Datum, codec};
+use datum::{ColumnType, Datum, codec};
 use expr::work::STEP;
 use expr::{EvalContext, Expr};
 use planner::ApplyKind;
-use planner::physical;
+use planner::physical::{self, Read};
 use std::sync::Arc;
 
-/// Remembered results are forgotten when they take more than this.
+/// Remembered results are forgotten when they take more than this, or than this share of the node's memory for queries.
 const MEMO_BYTES_MAX: usize = 8 << 20;
+const MEMO_SHARE: usize = 32;
 
 /// ANY and ALL over fewer rows compare them one by one.
 const HASHED_ROWS_MIN: usize = 8;
@@ -30,6 +33,16 @@ pub(super) struct Apply {
     memo_bytes: usize,
     kept: Kept,
     lateral: Option<Lateral>,
+    ahead: ReadAhead,
+}
+
+/// Reading ahead begins when an execution of the subquery has called another node.
+enum ReadAhead {
+    Watching,
+    /// With what was read for the `pending` rows, once that is done.
+    On(Vec<Arc<Read>>, Option<Arc<Prefetched>>),
+    /// It does not pay. What was read last is used up.
+    Off(Option<Arc<Prefetched>>),
 }
 
 /// The rows of one run of a subquery, as far as they are needed.
@@ -59,7 +72,31 @@ impl Apply {
             memo_bytes: 0,
             kept: Kept::new(),
             lateral: None,
+            ahead: if plan.bindings.is_empty() {
+                ReadAhead::Off(None)
+            } else {
+                ReadAhead::Watching
+            },
         }
+    }
+
+    /// Reads ahead for the pending rows if that is due, and returns what the subquery may use.
+    async fn prefetched(&mut self, context: &QueryContext) -> SqlResult<Option<Arc<Prefetched>>> {
+        if let ReadAhead::On(reads, None) = &mut self.ahead
+            && self.pending.len() > 1
+        {
+            let bindings =
+                self.pending.as_slice().iter().map(|row| values(&self.plan.bindings, row, context));
+            let bindings: Vec<Vec<Datum>> = bindings.filter_map(Result::ok).collect();
+            self.ahead = match Box::pin(read_ahead(reads, &bindings, context)).await? {
+                (prefetched, true) => ReadAhead::On(std::mem::take(reads), Some(prefetched)),
+                (prefetched, false) => ReadAhead::Off(Some(prefetched)),
+            };
+        }
+        Ok(match &self.ahead {
+            ReadAhead::On(_, prefetched) | ReadAhead::Off(prefetched) => prefetched.clone(),
+            ReadAhead::Watching => None,
+        })
     }
 
     /// The left row with the subquery's value.
@@ -82,7 +119,7 @@ impl Apply {
             (ApplyKind::Exists, rows) => row.push(Datum::Bool(!rows.is_empty())),
             (ApplyKind::Array, rows) => {
                 let items = rows.iter().map(|own| own[0].clone()).collect();
-                row.push(Datum::array(plan.right.fields[0].ty.ty.clone(), items));
+                row.push(array_of(items, &plan.right.fields[0].ty, &context.eval.borrow())?);
             }
             (ApplyKind::Any { test } | ApplyKind::All { test }, _) => {
                 row.push(self.quantified(test, &row, &answer, &context.eval.borrow())?);
@@ -122,7 +159,7 @@ impl Apply {
             _ => Answer { rows, hashed: None, _kept: kept },
         });
         if let Some(key) = key {
-            if self.memo_bytes > MEMO_BYTES_MAX {
+            if self.memo_bytes > MEMO_BYTES_MAX.min(memory::budget() / MEMO_SHARE) {
                 self.memo.clear();
                 self.kept.give_back();
                 self.memo_bytes = 0;
@@ -204,7 +241,18 @@ impl Operator for Apply {
         if self.pending.len() == 0 && self.lateral.is_none() {
             let Some(rows) = self.left.next(context, wanted).await? else { return Ok(None) };
             self.pending = rows.into_iter();
+            if let ReadAhead::On(_, prefetched) | ReadAhead::Off(prefetched) = &mut self.ahead {
+                *prefetched = None;
+            }
         }
+        // In a cursor, later statements may change what was read.
+        let watches = matches!(self.ahead, ReadAhead::Watching) && !context.exec.is_for_later();
+        let remote_calls = watches.then(|| context.exec.txn.remote_calls());
+        let own = self
+            .prefetched(context)
+            .await?
+            .map(|own| QueryContext { prefetched: Some(own), ..context.clone() });
+        let context = own.as_ref().unwrap_or(context);
         let (mut out, mut bytes) = (Vec::new(), 0);
         while out.len() < wanted.min(BATCH_ROWS) && bytes < MEMO_BYTES_MAX {
             let before = out.len();
@@ -223,9 +271,29 @@ impl Operator for Apply {
                 break;
             }
             bytes += out[before..].iter().map(|row| row_bytes(row)).sum::<usize>();
+            if remote_calls.is_some_and(|calls| context.exec.txn.remote_calls() > calls) {
+                self.ahead = ReadAhead::On(keyed_reads(&self.plan.right), None);
+                break;
+            }
         }
         Ok(Some(out))
     }
+}
+
+/// ARRAY(subquery). Arrays become the slices of one with a dimension more.
+fn array_of(items: Vec<Datum>, ty: &ColumnType, eval: &EvalContext<'_>) -> SqlResult<Datum> {
+    if !ty.ty.is_array() {
+        return Ok(Datum::array(ty.ty.clone(), items));
+    }
+    let slice = |item: Datum| match &item {
+        Datum::Array(array) if array.is_empty() => {
+            Err(SqlError::new("2202E", "cannot accumulate empty arrays"))
+        }
+        Datum::Array(_) => Ok(Expr::Const(item, ty.clone())),
+        _ => Err(SqlError::new("22004", "cannot accumulate null arrays")),
+    };
+    let elements = items.into_iter().map(slice).collect::<SqlResult<_>>()?;
+    Ok(Expr::Array { elements, ty: ty.clone() }.eval(&[], eval)?)
 }
 
 fn hash_values(

@@ -4,6 +4,7 @@ use super::shared_scan::SharedScan;
 use super::to_lock::Unfetched;
 use super::with::Frame;
 use crate::exec::context::ExecContext;
+use crate::exec::prefetch::Prefetched;
 use datum::Datum;
 use expr::OwnedContext;
 use std::sync::Arc;
@@ -19,11 +20,20 @@ pub(crate) struct QueryContext {
     pub(super) cursor: Option<Arc<Unfetched>>,
     /// In one of several copies of a subplan: the scan that they share.
     pub(super) shared_scan: Option<Arc<SharedScan>>,
+    /// In a subquery: what was read ahead for it.
+    pub(super) prefetched: Option<Arc<Prefetched>>,
 }
 
 impl QueryContext {
     pub fn new(exec: Arc<ExecContext>) -> Self {
-        Self { eval: exec.owned_eval(), exec, with: None, cursor: None, shared_scan: None }
+        Self {
+            eval: exec.owned_eval(),
+            exec,
+            with: None,
+            cursor: None,
+            shared_scan: None,
+            prefetched: None,
+        }
     }
 
     pub fn sharing(&self, scan: Arc<SharedScan>) -> Self {

@@ -34,6 +34,8 @@ pub(super) struct LookupJoin {
     /// The one whose partners are being read, and whether it has had any.
     single: Option<(Row, bool)>,
     is_batching: bool,
+    /// It reads row by row only to stop at the first partner, which does not pay if each row costs a call to another node.
+    batches_if_remote: bool,
     /// The size of the last batch.
     batch_rows: usize,
     batch_rows_max: usize,
@@ -59,6 +61,7 @@ impl LookupJoin {
             singles: VecDeque::new(),
             single: None,
             is_batching: !plan.on.is_empty() && !needs_few,
+            batches_if_remote: !plan.on.is_empty() && needs_few,
             batch_rows: 0,
             batch_rows_max: (BATCH_KEYS_MAX / keys_per_row).clamp(1, BATCH_ROWS),
         }
@@ -123,6 +126,10 @@ impl LookupJoin {
 #[async_trait]
 impl Operator for LookupJoin {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
+        if self.batches_if_remote && self.single.is_none() && context.exec.txn.remote_calls() > 0 {
+            (self.batches_if_remote, self.is_batching) = (false, true);
+            self.left.unread(context, std::mem::take(&mut self.singles).into());
+        }
         if self.probes.is_empty() && self.single.is_none() && self.singles.is_empty() {
             // Batches grow, in case few left rows have partners.
             self.batch_rows = wanted.max(2 * self.batch_rows).min(self.batch_rows_max);
@@ -141,6 +148,9 @@ impl Operator for LookupJoin {
             && (self.single.is_some() || !self.singles.is_empty())
         {
             out.append(&mut self.step(context, wanted - out.len()).await?);
+            if self.batches_if_remote && context.exec.txn.remote_calls() > 0 {
+                break;
+            }
         }
         Ok(Some(out))
     }

@@ -8,7 +8,8 @@
 //! join.rs       hash joins                      lookup.rs     joins through an index
 //! apply.rs      subqueries and LATERAL          with.rs       WITH and recursion
 //! aggregate.rs  GROUP BY and DISTINCT           sort.rs       sorts
-//! window.rs     window functions                sets.rs       INTERSECT, EXCEPT, DISTINCT ON
+//! window_stream.rs  the window operator         window.rs     one call over a partition
+//! read_ahead.rs batched reads for subqueries    sets.rs       INTERSECT, EXCEPT, DISTINCT ON
 //! lock.rs       FOR UPDATE                      to_lock.rs    the same for cursors
 //! profile.rs    counters for EXPLAIN ANALYZE    shared_scan.rs  one scan read by several threads
 //! ```
@@ -29,12 +30,14 @@ mod operator;
 mod planning;
 pub(crate) mod profile;
 mod read;
+mod read_ahead;
 mod sets;
 mod shared_scan;
 mod sort;
 mod streaming;
 mod to_lock;
 mod window;
+mod window_stream;
 mod with;
 
 pub(crate) use context::QueryContext;

@@ -86,6 +86,7 @@ impl Reader {
         let mut cursor =
             Cursor::for_rows(&self.plan.access, &filter.code, rows, &eval, exec.read_at)?;
         cursor.push_down(filter.stored.clone());
+        cursor.prefetched.clone_from(&context.prefetched);
         (self.cursor, self.hits, self.page_rows) = (Some(cursor), Hits::default(), 0);
         Ok(())
     }
