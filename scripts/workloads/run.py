@@ -10,6 +10,7 @@ import argparse
 import signal
 import sys
 
+import calls
 import shop
 import sysbench
 import tpcc
@@ -22,6 +23,7 @@ WORKLOADS = {
     "tpch": tpch.run,
     "shop": shop.run,
     "growth": shop.run_growth,
+    "calls": calls.run,
 }
 
 
