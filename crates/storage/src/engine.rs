@@ -11,6 +11,8 @@
 
 use crate::error::StorageResult;
 use crate::gc::Garbage;
+use crate::key_cache::KeyCache;
+use crate::keyspace::SUFFIX;
 use crate::row_cache::RowCache;
 use bytes::Bytes;
 use std::path::Path;
@@ -66,6 +68,17 @@ pub enum BatchOp {
         start: Bytes,
         end: Bytes,
     },
+}
+
+impl BatchOp {
+    /// The groups of the user key, if this puts or deletes one version.
+    pub(crate) fn row_key(&self) -> Option<&[u8]> {
+        let (cf, key) = match self {
+            BatchOp::Put { cf, key, .. } | BatchOp::Delete { cf, key } => (cf, key),
+            BatchOp::DeleteRange { .. } => return None,
+        };
+        (*cf == Cf::Data).then(|| &key[..key.len().saturating_sub(SUFFIX)])
+    }
 }
 
 /// Writes that become visible and durable together, applied in order.
@@ -160,6 +173,10 @@ pub trait EngineIterator {
     }
     /// Only when valid.
     fn value(&self) -> &[u8];
+    /// The key and value that it stands on, if it is valid.
+    fn entry(&self) -> Option<(&[u8], &[u8])> {
+        self.valid().then(|| (self.key(), self.value()))
+    }
     fn status(&self) -> StorageResult<()>;
     /// Whether it is not valid because of [`IterOptions::deleted_max`]. `status` is an error then.
     fn has_given_up(&self) -> bool {
@@ -174,6 +191,10 @@ pub trait EngineReader: Send + Sync {
     fn iter(&self, cf: Cf, options: IterOptions) -> Box<dyn EngineIterator + '_>;
     /// The newest versions that are at hand without a cursor, of what is read now.
     fn row_cache(&self) -> Option<&RowCache> {
+        None
+    }
+    /// Which keys some spans have, of what is read now.
+    fn key_cache(&self) -> Option<&KeyCache> {
         None
     }
 }

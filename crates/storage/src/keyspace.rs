@@ -31,12 +31,14 @@ pub const SUFFIX: usize = 8;
 
 /// The groups of `user_key`; order-preserving, and no result is a prefix of another.
 pub fn encode_key(user_key: &[u8]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(encoded_len(user_key.len()) + SUFFIX);
+    let mut out = Vec::new();
     append_key(&mut out, user_key);
     out
 }
 
-fn append_key(out: &mut Vec<u8>, user_key: &[u8]) {
+/// As [`encode_key`], appending to a buffer.
+pub(crate) fn append_key(out: &mut Vec<u8>, user_key: &[u8]) {
+    out.reserve(encoded_len(user_key.len()) + SUFFIX);
     let mut rest = user_key;
     while rest.len() > GROUP {
         let (group, tail) = rest.split_at(GROUP);
@@ -49,7 +51,7 @@ fn append_key(out: &mut Vec<u8>, user_key: &[u8]) {
     out.push(rest.len() as u8);
 }
 
-fn encoded_len(user_len: usize) -> usize {
+pub(crate) fn encoded_len(user_len: usize) -> usize {
     user_len.div_ceil(GROUP).max(1) * (GROUP + 1)
 }
 
@@ -70,10 +72,12 @@ pub(crate) fn decode_key_into(engine_key: &[u8], user_key: &mut Vec<u8>) -> Stor
     loop {
         let group = engine_key.get(at..at + GROUP + 1).ok_or_else(|| malformed(engine_key))?;
         at += GROUP + 1;
+        // A copy of constant length needs no call.
+        user_key.extend_from_slice(&group[..GROUP]);
         match group[GROUP] {
-            MORE => user_key.extend_from_slice(&group[..GROUP]),
+            MORE => {}
             count if count < MORE => {
-                user_key.extend_from_slice(&group[..count as usize]);
+                user_key.truncate(user_key.len() - GROUP + usize::from(count));
                 return Ok(at);
             }
             _ => return Err(malformed(engine_key)),
@@ -144,6 +148,16 @@ pub fn decode_txn_key(engine_key: &[u8]) -> StorageResult<(Key, TxnId)> {
 pub fn span_bounds(span: &Span) -> (Vec<u8>, Option<Vec<u8>>) {
     let upper = (!span.end.is_empty()).then(|| encode_key(span.end.as_ref()));
     (encode_key(span.start.as_ref()), upper)
+}
+
+/// A bound above every version of the key with these groups, and below the next key.
+pub(crate) fn behind_versions(groups: &[u8]) -> Vec<u8> {
+    [groups, &[0xff; SUFFIX + 1]].concat()
+}
+
+/// A bound above every key that starts with the same eight bytes as the one with these groups.
+pub(crate) fn end_of_first_group(groups: &[u8]) -> [u8; GROUP + 1] {
+    std::array::from_fn(|at| if at < GROUP { groups[at] } else { MORE + 1 })
 }
 
 /// An upper bound that is above every engine key of the replicated families, for engines that

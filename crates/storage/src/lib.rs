@@ -7,12 +7,14 @@
 //! crash_engine.rs  in memory; a crash discards a suffix of what was not synced
 //! hidden.rs        versions of transactions that were not decided when they wrote them
 //! gc.rs           what nobody may ask for any more, and how it goes
+//! key_cache.rs     the keys of hot spans, and gaps without keys
 //! keyspace.rs      user keys to engine keys, spans to bounds
 //! lookup.rs        exact reads of many keys by one cursor
 //! mvcc.rs          versions of a key: formats, point reads
 //! row_cache.rs     newest versions of rows that are read one by one
 //! scan.rs          scans at a timestamp
 //! space.rs         how much room the file system has
+//! span_reader.rs   the rows of spans, from the caches or by a scan
 //! sync_mark.rs     detects a write-ahead log that has lost synced writes
 //! ```
 //!
@@ -26,6 +28,7 @@ pub mod engine;
 pub mod error;
 pub mod gc;
 pub mod hidden;
+mod key_cache;
 pub mod keyspace;
 pub mod lookup;
 pub mod mvcc;
@@ -33,14 +36,17 @@ pub mod rocks_engine;
 pub mod row_cache;
 mod scan;
 mod space;
+mod span_reader;
 mod sync_mark;
 
 pub use crash_engine::CrashEngine;
 pub use engine::{BatchOp, Cf, Engine, EngineIterator, EngineReader, IterOptions, WriteBatch};
 pub use error::{StorageError, StorageResult};
 pub use gc::{Garbage, Marks};
+pub use key_cache::KeyCache;
 pub use lookup::Lookup;
 pub use rocks_engine::{RocksEngine, RocksOptions};
 pub use row_cache::RowCache;
 pub use space::space_of;
+pub use span_reader::SpanReader;
 pub use sync_mark::{LogLoss, LossKind};

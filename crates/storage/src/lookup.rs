@@ -20,7 +20,7 @@ const MANY: usize = 16;
 /// Stored keys stepped over before a seek is cheaper.
 const STEPS_MAX: usize = 3;
 /// Deleted keys that one step may pass: to read a key by itself costs as much.
-const DELETED_MAX: u64 = 64;
+pub(crate) const DELETED_MAX: u64 = 64;
 
 /// A cursor for targets that mostly ascend.
 pub(crate) struct Ascending<'a> {
@@ -64,6 +64,11 @@ impl<'a> Ascending<'a> {
             return Ok(None);
         }
         Ok(Some((self.cursor.key(), self.cursor.value())))
+    }
+
+    /// Whether every seek so far has found the next key, also if that is of another user key.
+    pub fn sees_all_keys(&self) -> bool {
+        !self.is_by_key
     }
 
     /// The cursor, to be moved at will.

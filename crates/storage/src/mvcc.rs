@@ -25,11 +25,11 @@
 use crate::engine::{Cf, EngineIterator, EngineReader, IterOptions};
 use crate::error::{StorageError, StorageResult};
 use crate::hidden::{Fate, Fates, decode_hidden, is_hidden};
-use crate::keyspace::{SUFFIX, encode_key, version_timestamp};
-use crate::lookup::{Ascending, is_many};
-use crate::row_cache::{RowCache, Ticket};
+use crate::keyspace::{SUFFIX, append_key, behind_versions, span_bounds, version_timestamp};
+use crate::lookup::{Ascending, DELETED_MAX, is_many};
+use crate::row_cache::{ABSENT, RowCache, Ticket};
 use bytes::Bytes;
-use core_domain::{Key, Timestamp, TxnId, Value};
+use core_domain::{Key, Span, Timestamp, TxnId, Value};
 
 pub use crate::scan::Scan;
 
@@ -157,9 +157,17 @@ pub struct PointReader<'a> {
     there_since: Option<Timestamp>,
     /// The last look at the engine passed over a version.
     passed: bool,
-    uses_cache: bool,
+    cache_use: CacheUse,
     /// Taken before the cursor was made: through an older cursor an outdated version could be cached.
     ticket: Option<Box<Ticket>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum CacheUse {
+    None,
+    /// Hits are used and nothing is added. The number counts the misses.
+    Read(usize),
+    Fill,
 }
 
 enum PointCursor<'a> {
@@ -183,14 +191,19 @@ impl<'a> PointReader<'a> {
             top: Timestamp::ZERO,
             there_since: None,
             passed: false,
-            uses_cache: !is_many(count),
+            cache_use: if is_many(count) { CacheUse::None } else { CacheUse::Fill },
             ticket: None,
         }
     }
 
     /// Uses the cache of rows for any number of keys. For queries, which tend to read the same rows again.
     pub fn cached(self) -> Self {
-        Self { uses_cache: true, ..self }
+        Self { cache_use: CacheUse::Fill, ..self }
+    }
+
+    /// For any number of keys, most of which have just been read one by one and so are in the cache of rows.
+    pub fn for_reread(reader: &'a dyn EngineReader) -> Self {
+        Self { cache_use: CacheUse::Read(0), ..Self::new(reader, 1) }
     }
 
     /// Asks `fates` about hidden versions; without, none is seen.
@@ -215,10 +228,26 @@ impl<'a> PointReader<'a> {
     /// # Errors
     /// Of the disk, or `Corruption`.
     pub fn at(&mut self, key: &Key, at: Timestamp) -> StorageResult<Option<Version>> {
+        self.target.clear();
+        append_key(&mut self.target, key.as_ref());
+        self.of_target(at)
+    }
+
+    /// The same for a key that is encoded already.
+    pub(crate) fn of_groups(
+        &mut self,
+        groups: &[u8],
+        at: Timestamp,
+    ) -> StorageResult<Option<Version>> {
+        self.target.clear();
+        self.target.extend_from_slice(groups);
+        self.of_target(at)
+    }
+
+    fn of_target(&mut self, at: Timestamp) -> StorageResult<Option<Version>> {
         self.there_since = None;
-        self.target = encode_key(key.as_ref());
         if let Some(cache) = self.reader.row_cache()
-            && self.uses_cache
+            && self.cache_use != CacheUse::None
             && !self.has_own()
         {
             return self.at_through(cache, at);
@@ -233,8 +262,23 @@ impl<'a> PointReader<'a> {
             if newest.commit > at {
                 return self.seek(at);
             }
+            if newest.commit == ABSENT.commit && newest.value.is_none() {
+                return Ok(None);
+            }
             self.there_since = Some(there_since);
             return Ok(Some(newest));
+        }
+        let keys = self.reader.key_cache().filter(|_| matches!(self.cursor, PointCursor::One(_)));
+        if keys.is_some_and(|keys| keys.is_absent(&self.target)) {
+            self.top = Timestamp::ZERO;
+            return Ok(None);
+        }
+        if let CacheUse::Read(misses) = &mut self.cache_use {
+            *misses += 1;
+            if is_many(*misses) && matches!(self.cursor, PointCursor::One(_)) {
+                self.cursor = PointCursor::Many(None);
+            }
+            return self.seek(at);
         }
         let is_first = matches!(self.cursor, PointCursor::One(None));
         if is_first || matches!(self.cursor, PointCursor::Many(None)) {
@@ -256,12 +300,15 @@ impl<'a> PointReader<'a> {
                 }
                 PointCursor::One(_) if is_first && has_room => {
                     let mut cursor = self.reader.iter(Cf::Data, IterOptions::default());
-                    // Behind the oldest version.
-                    cursor.seek(&[&self.target[..], &[0xff; SUFFIX + 1]].concat());
+                    cursor.seek(&behind_versions(&self.target));
                     fill_neighbours(cache, ticket, &mut *cursor, &self.target, self.fates)?;
                 }
                 PointCursor::Many(_) | PointCursor::One(_) => {}
             }
+        }
+        if let (None, Some(ticket), false, true) = (&newest, &self.ticket, self.passed, is_first) {
+            cache.fill(ticket, &self.target, &ABSENT);
+            keys.map_or(Ok(()), |keys| keys.offer_gap(self.reader, &self.target))?;
         }
         match newest {
             Some(newest) if newest.commit > at => self.seek(at),
@@ -321,6 +368,26 @@ impl<'a> PointReader<'a> {
     pub fn newest(&mut self, key: &Key) -> StorageResult<Option<Version>> {
         self.at(key, Timestamp::MAX)
     }
+}
+
+/// Whether no key from `first` to `last` has any version, hidden ones and deletions included.
+///
+/// # Errors
+/// Of the disk.
+pub fn has_no_versions(reader: &dyn EngineReader, first: &Key, last: &Key) -> StorageResult<bool> {
+    let (lower, upper) = span_bounds(&Span::new(first.clone(), last.next()));
+    let options = IterOptions {
+        lower: Some(lower),
+        upper,
+        deleted_max: Some(DELETED_MAX),
+        ..IterOptions::default()
+    };
+    let mut cursor = reader.iter(Cf::Data, options);
+    cursor.seek_to_first();
+    if cursor.valid() || cursor.has_given_up() {
+        return Ok(false);
+    }
+    cursor.status().map(|()| true)
 }
 
 /// Keeps the newest versions of the keys after the one of which `groups` are the groups: one seek for all of them, not
@@ -385,7 +452,6 @@ mod tests {
     use crate::engine::{Engine, WriteBatch};
     use crate::keyspace::version_key;
     use crate::{CrashEngine, RocksEngine, RocksOptions};
-    use core_domain::Span;
     use std::collections::BTreeMap;
 
     fn key(text: &str) -> Key {
@@ -411,6 +477,13 @@ mod tests {
         while let Some((key, version)) = scan.next_row().unwrap() {
             out.push((key.0.to_vec(), version.value.unwrap().to_vec()));
         }
+        let mut visited = Vec::new();
+        let take = |key: &[u8], value: &[u8]| {
+            visited.push((key.to_vec(), value.to_vec()));
+            false
+        };
+        assert_eq!(Scan::new(engine, span, Timestamp(at), reverse).visit(take).unwrap(), None);
+        assert_eq!(visited, out);
         out
     }
 
@@ -491,6 +564,16 @@ mod tests {
                     assert_eq!(rows(engine, &span, at, true), expected, "{from}..{to} at {at}");
                 }
             }
+        });
+    }
+
+    #[test]
+    fn any_version_between_two_keys_is_noticed() {
+        both(|engine| {
+            put(engine, b"c", 10, None);
+            let is_unused = |first, last| has_no_versions(engine, &key(first), &key(last)).unwrap();
+            assert!(is_unused("a", "bz") && is_unused("ca", "d"));
+            assert!(!is_unused("a", "c") && !is_unused("c", "d") && !is_unused("c", "c"));
         });
     }
 

@@ -14,6 +14,7 @@ use crate::ballast::Ballast;
 use crate::engine::{BatchOp, Cf, Engine, EngineIterator, EngineReader, IterOptions, WriteBatch};
 use crate::error::{StorageError, StorageResult};
 use crate::gc::{Filter, Garbage};
+use crate::key_cache::KeyCache;
 use crate::keyspace;
 use crate::row_cache::RowCache;
 use crate::space::{Space, space_of};
@@ -81,6 +82,7 @@ pub struct RocksEngine {
     db: Arc<Db>,
     cache: Cache,
     rows: RowCache,
+    keys: KeyCache,
     dir: PathBuf,
     garbage: Arc<Garbage>,
     /// How the room on the disk is found out.
@@ -176,6 +178,7 @@ impl RocksEngine {
             db: Arc::new(db),
             cache,
             rows: RowCache::new(options.row_cache_bytes),
+            keys: KeyCache::default(),
             dir: dir.to_owned(),
             garbage,
             measure: space_of,
@@ -462,6 +465,10 @@ impl EngineIterator for RocksIterator<'_> {
         self.0.value().expect("asked only when valid")
     }
 
+    fn entry(&self) -> Option<(&[u8], &[u8])> {
+        self.0.item()
+    }
+
     fn status(&self) -> StorageResult<()> {
         self.0.status().map_err(classify)
     }
@@ -485,12 +492,17 @@ impl EngineReader for RocksEngine {
     fn row_cache(&self) -> Option<&RowCache> {
         Some(&self.rows)
     }
+
+    fn key_cache(&self) -> Option<&KeyCache> {
+        Some(&self.keys)
+    }
 }
 
 impl Engine for RocksEngine {
     fn write(&self, batch: WriteBatch, sync: bool) -> StorageResult<()> {
         let rocks = self.translate(&batch);
         self.unsynced_bytes.fetch_add(batch.bytes() as u64, Ordering::Relaxed);
+        let _adding = self.keys.begin(batch.ops().iter().filter_map(BatchOp::row_key));
         let writing = self.rows.begin(batch.ops());
         let written = match sync {
             true => self.write_synced(rocks),
@@ -561,6 +573,7 @@ impl Engine for RocksEngine {
         vec![
             ("shanghai_storage_row_cache_bytes", row_cache_bytes),
             ("shanghai_storage_row_cache_hits", row_cache_hits),
+            ("shanghai_storage_key_cache_bytes", self.keys.bytes() as u64),
             ("shanghai_storage_block_cache_bytes", self.cache.get_usage() as u64),
             ("shanghai_storage_memtable_bytes", of_all("rocksdb.cur-size-all-mem-tables")),
             ("shanghai_storage_sst_bytes", of_all("rocksdb.live-sst-files-size")),

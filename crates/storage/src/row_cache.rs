@@ -11,9 +11,11 @@
 //! A reader between `begin` and `end` asks RocksDB, and what it found is not kept. Only rows that
 //! were read are kept, and their neighbours while there is room; a write renews what is there. A
 //! shard that is full drops what was not used since it was last full.
+//!
+//! A key without any version is cached as [`ABSENT`]. An INSERT looks its key up twice, when it locks and when it commits.
 
 use crate::engine::{BatchOp, Cf};
-use crate::keyspace::{SUFFIX, version_timestamp};
+use crate::keyspace::version_timestamp;
 use crate::mvcc::{Version, decode_version};
 use bytes::Bytes;
 use core_domain::{Timestamp, TxnId};
@@ -29,6 +31,13 @@ const VALUE_BYTES_MAX: usize = 2 << 10;
 /// What an entry takes besides its key and value, about: its place in a table that is two thirds
 /// full, and what the allocator rounds up.
 const ENTRY_BYTES: usize = 84;
+
+/// Stands for a key that has no version. No commit has this timestamp.
+pub(crate) const ABSENT: Version =
+    Version { commit: Timestamp::ZERO, start: TxnId(0), value: None };
+
+/// From this many operations on, a batch closes every shard once instead of one for each row.
+const LARGE_BATCH_OPS: usize = 4 * SHARDS;
 
 /// One write more that has begun, in a shard's state; above it are those that have ended.
 const BEGUN: u64 = 1;
@@ -70,7 +79,7 @@ pub struct Ticket([u64; SHARDS]);
 /// A write under way: for each operation on `Cf::Data`, what it replaces in the cache.
 pub(crate) struct Writing {
     replaced: Vec<Option<Replaced>>,
-    /// Ranges were deleted: every shard has a write more under way.
+    /// Every shard has one write more under way, instead of one for each of its rows.
     everywhere: bool,
 }
 
@@ -131,34 +140,44 @@ impl RowCache {
 
     pub(crate) fn begin(&self, ops: &[BatchOp]) -> Writing {
         let ranges: Vec<_> = ops.iter().filter_map(erased_rows).collect();
-        if !ranges.is_empty() {
+        let everywhere = !ranges.is_empty() || ops.len() >= LARGE_BATCH_OPS;
+        if everywhere {
             for (shard, state) in self.shards.iter().zip(&self.states) {
                 let mut shard = shard.lock();
-                shard.forget(&ranges);
+                if !ranges.is_empty() {
+                    shard.forget(&ranges);
+                }
                 state.fetch_add(BEGUN, Ordering::AcqRel);
             }
         }
-        let mut replaced = Vec::new();
-        for key in ops.iter().filter_map(row_key) {
+        let mut replaced = Vec::with_capacity(ops.len());
+        for key in ops.iter().filter_map(BatchOp::row_key) {
             let hash = self.hash(key);
             let at = shard_of(hash);
             let mut shard = self.shards[at].lock();
-            self.states[at].fetch_add(BEGUN, Ordering::AcqRel);
+            if !everywhere {
+                self.states[at].fetch_add(BEGUN, Ordering::AcqRel);
+            }
             replaced.push(shard.remove(hash, key));
         }
-        Writing { replaced, everywhere: !ranges.is_empty() }
+        Writing { replaced, everywhere }
     }
 
     /// `written`: whether the engine took the batch.
     pub(crate) fn end(&self, writing: Writing, ops: &[BatchOp], written: bool) {
-        let mut replaced = writing.replaced.into_iter();
+        let Writing { replaced, everywhere } = writing;
+        // A bulk load has no entry to renew.
+        let ops = if everywhere && replaced.iter().all(Option::is_none) { &[] } else { ops };
+        let mut replaced = replaced.into_iter();
         for op in ops {
-            let Some(key) = row_key(op) else { continue };
+            let Some(key) = op.row_key() else { continue };
             let before = replaced.next().flatten();
             let hash = self.hash(key);
             let at = shard_of(hash);
             let mut shard = self.shards[at].lock();
-            self.states[at].fetch_add(ENDED - BEGUN, Ordering::AcqRel);
+            if !everywhere {
+                self.states[at].fetch_add(ENDED - BEGUN, Ordering::AcqRel);
+            }
             // The same key twice in a batch: which is newer is not worth finding out.
             shard.remove(hash, key);
             match (op, before) {
@@ -175,7 +194,7 @@ impl RowCache {
                 _ => {}
             }
         }
-        if writing.everywhere {
+        if everywhere {
             for (shard, state) in self.shards.iter().zip(&self.states) {
                 let _closed = shard.lock();
                 state.fetch_add(ENDED - BEGUN, Ordering::AcqRel);
@@ -252,15 +271,6 @@ impl Row {
     fn memory(&self) -> usize {
         ENTRY_BYTES + self.bytes.len()
     }
-}
-
-/// The groups of the user key, of an operation on a version.
-fn row_key(op: &BatchOp) -> Option<&[u8]> {
-    let (cf, key) = match op {
-        BatchOp::Put { cf, key, .. } | BatchOp::Delete { cf, key } => (cf, key),
-        BatchOp::DeleteRange { .. } => return None,
-    };
-    (*cf == Cf::Data).then(|| &key[..key.len().saturating_sub(SUFFIX)])
 }
 
 /// The bounds of the version keys that an operation deletes.
@@ -359,6 +369,43 @@ mod tests {
         batch.delete_range(Cf::Data, encode_key(b"a"), encode_key(b"b"));
         engine.write(batch, false).unwrap();
         assert_eq!(newest(&engine, &key).unwrap(), None);
+    }
+
+    #[test]
+    fn an_absent_key_is_cached_until_it_is_written() {
+        // A small batch closes its rows' shards, and a large one all shards.
+        for others in [0, LARGE_BATCH_OPS] {
+            let dir = tempfile::tempdir().unwrap();
+            let engine = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
+            let key = Key::from(&b"a"[..]);
+            let cached = || engine.row_cache().unwrap().get(&encode_key(b"a")).map(|hit| hit.0);
+            for _ in 0..2 {
+                assert_eq!(newest(&engine, &key).unwrap(), None);
+                assert_eq!(cached(), Some(ABSENT));
+            }
+            let mut batch = WriteBatch::new();
+            (0..others).for_each(|n| put(&mut batch, &format!("other {n}"), 10, Some("y")));
+            put(&mut batch, "a", 10, Some("x"));
+            engine.write(batch, false).unwrap();
+            assert_eq!(cached(), Some(version(10, "x")));
+            assert_eq!(read_at(&engine, &key, Timestamp(9)).unwrap(), None);
+        }
+    }
+
+    #[test]
+    fn nothing_read_during_a_bulk_load_is_kept() {
+        let cache = RowCache::new(1 << 20);
+        let key = encode_key(b"7");
+        let mut batch = WriteBatch::new();
+        (0..LARGE_BATCH_OPS).for_each(|n| put(&mut batch, &n.to_string(), 10, Some("x")));
+        let writing = cache.begin(batch.ops());
+        let during = cache.ticket();
+        cache.fill(&during, &key, &ABSENT);
+        cache.end(writing, batch.ops(), true);
+        cache.fill(&during, &key, &ABSENT);
+        assert_eq!(cache.get(&key), None);
+        cache.fill(&cache.ticket(), &key, &version(10, "x"));
+        assert_eq!(cache.get(&key), Some((version(10, "x"), Timestamp(10))));
     }
 
     #[test]

@@ -4,8 +4,8 @@ use crate::engine::{Cf, EngineIterator, EngineReader, IterOptions};
 use crate::error::StorageResult;
 use crate::gc::Run;
 use crate::hidden::Fates;
-use crate::keyspace::{SUFFIX, decode_key_into, span_bounds, version_timestamp};
-use crate::mvcc::{Version, seen};
+use crate::keyspace::{behind_versions, decode_key_into, span_bounds, version_timestamp};
+use crate::mvcc::{StoredVersion, Version, seen};
 use bytes::Bytes;
 use core_domain::{Key, Span, Timestamp, TxnId};
 
@@ -33,6 +33,8 @@ pub struct Scan<'a> {
     leaps: Vec<Run>,
     /// Versions stepped over.
     steps: u64,
+    /// Those of them that lie below the visible version of a row.
+    superseded: u64,
     /// The run of deleted keys that the scan is in, and the longest before it.
     run: Option<Run>,
     longest: Option<Run>,
@@ -46,19 +48,19 @@ struct Visible {
 }
 
 impl<'a> Scan<'a> {
-    /// `leaps`: keys that were all deleted at or before `at`, and not written since.
-    pub fn with_leaps(
-        reader: &'a dyn EngineReader,
-        span: &Span,
-        at: Timestamp,
-        reverse: bool,
-        leaps: Vec<Run>,
-    ) -> Self {
-        Self { leaps, ..Self::new(reader, span, at, reverse) }
-    }
-
     pub fn new(reader: &'a dyn EngineReader, span: &Span, at: Timestamp, reverse: bool) -> Self {
         let (lower, upper) = span_bounds(span);
+        Self::between(reader, lower, upper, at, reverse)
+    }
+
+    /// With bounds that are engine keys.
+    pub(crate) fn between(
+        reader: &'a dyn EngineReader,
+        lower: Vec<u8>,
+        upper: Option<Vec<u8>>,
+        at: Timestamp,
+        reverse: bool,
+    ) -> Self {
         let options = IterOptions { lower: Some(lower), upper, ..IterOptions::default() };
         let mut cursor = reader.iter(Cf::Data, options);
         if reverse {
@@ -78,9 +80,15 @@ impl<'a> Scan<'a> {
             value: Vec::new(),
             leaps: Vec::new(),
             steps: 0,
+            superseded: 0,
             run: None,
             longest: None,
         }
+    }
+
+    /// `leaps`: keys that were all deleted at or before the scan's timestamp, and not written since.
+    pub fn leaping(self, leaps: &[Run]) -> Self {
+        Self { leaps: leaps.to_vec(), ..self }
     }
 
     /// Asks `fates` about hidden versions; without, none is seen.
@@ -111,11 +119,70 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Moves to the next visible row. False at the end.
+    /// Calls `take` with the key and value of each visible row, until it returns true. Then the scan is over, and this
+    /// returns that row's key.
     ///
     /// # Errors
     /// Of the disk, or `Corruption`.
-    pub fn advance(&mut self) -> StorageResult<bool> {
+    pub fn visit(
+        &mut self,
+        mut take: impl FnMut(&[u8], &[u8]) -> bool,
+    ) -> StorageResult<Option<&[u8]>> {
+        loop {
+            if !self.reverse && self.leaps.is_empty() && self.visit_live_rows(&mut take)? {
+                return Ok(Some(&self.key));
+            }
+            if !self.advance()? {
+                return Ok(None);
+            }
+            if take(&self.key, &self.value) {
+                return Ok(Some(&self.key));
+            }
+        }
+    }
+
+    /// The common case of a forward scan, without a copy of the values. It stops at the first key whose newest version
+    /// is invisible or a deletion. True if `take` has had enough.
+    #[inline]
+    fn visit_live_rows(
+        &mut self,
+        take: &mut impl FnMut(&[u8], &[u8]) -> bool,
+    ) -> StorageResult<bool> {
+        self.visible = None;
+        while let Some((stored, value)) = self.cursor.entry() {
+            let commit = version_timestamp(stored);
+            if self.visible.is_some() && stored.starts_with(&self.prefix) {
+                self.forward(commit)?;
+                self.visible = None;
+                continue;
+            }
+            if commit > self.at || self.bound.as_deref().is_some_and(|bound| stored >= bound) {
+                break;
+            }
+            let Some(StoredVersion { commit, start, value: Some(value) }) =
+                seen(self.fates, commit, value, self.at)?
+            else {
+                break;
+            };
+            self.key.clear();
+            let length = decode_key_into(stored, &mut self.key)?;
+            if take(&self.key, value) {
+                return Ok(true);
+            }
+            self.prefix.clear();
+            self.prefix.extend_from_slice(&stored[..length]);
+            self.visible = Some(Visible { commit, start, is_deletion: false });
+            self.cursor.next();
+            self.steps += 1;
+            if self.run.is_some() {
+                self.end_run();
+            }
+        }
+        Ok(false)
+    }
+
+    /// Moves to the next visible row. False at the end.
+    fn advance(&mut self) -> StorageResult<bool> {
         while let Some(commit) = self.next_key()? {
             if !self.leaps.is_empty() && self.leap() {
                 continue;
@@ -131,17 +198,6 @@ impl<'a> Scan<'a> {
         }
         self.end_run();
         Ok(false)
-    }
-
-    /// Of the row that [`advance`](Self::advance) has moved to.
-    #[inline]
-    pub fn key(&self) -> &[u8] {
-        &self.key
-    }
-
-    #[inline]
-    pub fn value(&self) -> &[u8] {
-        &self.value
     }
 
     /// A copy of the next visible row.
@@ -173,6 +229,11 @@ impl<'a> Scan<'a> {
     /// Versions stepped over so far.
     pub fn steps(&self) -> u64 {
         self.steps
+    }
+
+    /// Old versions of rows that it has stepped over so far.
+    pub(crate) fn superseded(&self) -> u64 {
+        self.superseded
     }
 
     /// Of what was read so far, the longest run of neighbouring keys that are deleted for every reader at or above its
@@ -221,6 +282,10 @@ impl<'a> Scan<'a> {
         Ok(true)
     }
 
+    fn count_if_superseded(&mut self) {
+        self.superseded += u64::from(self.visible.is_some_and(|version| !version.is_deletion));
+    }
+
     fn has_own(&self) -> bool {
         self.fates.is_some_and(|fates| fates.has_own())
     }
@@ -229,6 +294,7 @@ impl<'a> Scan<'a> {
     fn forward(&mut self, newest: Timestamp) -> StorageResult<()> {
         let (mut here, mut is_newest, mut steps) = (Some(newest), true, 0);
         while let Some(commit) = here {
+            self.count_if_superseded();
             if self.visible.is_none() {
                 let is_visible =
                     (commit <= self.at || self.has_own()) && self.take_version(commit)?;
@@ -262,6 +328,7 @@ impl<'a> Scan<'a> {
         let has_own = self.has_own();
         while let Some(commit) = here {
             self.steps += 1;
+            self.count_if_superseded();
             if !has_own && (commit > self.at || steps >= STEPS_MAX) {
                 if commit <= self.at {
                     self.seek_visible()?;
@@ -320,7 +387,7 @@ impl<'a> Scan<'a> {
         match self.reverse {
             // Below every version of the first key, or above every version of the last.
             true => self.cursor.seek_for_prev(&run.start),
-            false => self.cursor.seek(&[run.end.as_slice(), &[0xff; SUFFIX + 1]].concat()),
+            false => self.cursor.seek(&behind_versions(&run.end)),
         }
         self.steps += 1;
         let run = run.clone();

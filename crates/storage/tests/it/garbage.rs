@@ -241,7 +241,7 @@ fn status_records_expire_by_beginning_and_commit() {
 
 /// Finds the first row, as `ORDER BY id LIMIT 1` does; the versions it stepped over.
 fn poll(engine: &dyn Engine, at: u64, leaps: Vec<Run>) -> (Option<Key>, u64, Option<Run>) {
-    let mut scan = Scan::with_leaps(engine, &Span::all(), Timestamp(at), false, leaps);
+    let mut scan = Scan::new(engine, &Span::all(), Timestamp(at), false).leaping(&leaps);
     let row = scan.next_row().unwrap().map(|(key, _)| key);
     (row, scan.steps(), scan.longest_run())
 }
@@ -303,9 +303,9 @@ fn a_leap_is_the_same_in_both_directions() {
             }
         }
         for reverse in [false, true] {
-            let read = |leaps| {
+            let read = |leaps: Vec<_>| {
                 let all = Span::all();
-                let mut scan = Scan::with_leaps(engine, &all, Timestamp(200), reverse, leaps);
+                let mut scan = Scan::new(engine, &all, Timestamp(200), reverse).leaping(&leaps);
                 let mut keys = Vec::new();
                 while let Some((key, _)) = scan.next_row().unwrap() {
                     keys.push(key);

@@ -40,13 +40,13 @@ use crate::evaluate::{
 };
 use crate::range::command::{Applied, Command, EngineOp};
 use core_domain::planted::{PlantedBug, is_planted};
-use core_domain::{Generation, Key, KvError, LockMode, Span, Timestamp, TxnId, Value, WaitPolicy};
+use core_domain::{Generation, Key, KvError, LockMode, Span, Timestamp, TxnId, WaitPolicy};
 use serde::{Deserialize, Serialize};
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::hidden::{Mark, decode_hidden, encode_hidden, is_hidden};
-use storage::mvcc::PointReader;
+use storage::hidden::{Mark, decode_hidden, hidden_versions, is_hidden};
+use storage::mvcc::{PointReader, has_no_versions};
 use storage::{Cf, Engine, IterOptions, keyspace};
 
 /// How long somebody waits for a transaction whose end nobody will announce.
@@ -228,8 +228,13 @@ impl Place<'_> {
         // Readers may have been served above it: what counts for them is the commit.
         let mut at = part.floor;
         let mut writes: Vec<&Write> = Vec::with_capacity(part.writes.len());
+        // One seek answers for all keys of a new index, or of rows that are appended to a table.
+        let is_unused = match (keys.first(), keys.last()) {
+            (Some(first), Some(last)) => has_no_versions(self.engine(), first, last)?,
+            _ => true,
+        };
         for write in &part.writes {
-            let newest = reader.newest(&write.key)?;
+            let newest = if is_unused { None } else { reader.newest(&write.key)? };
             at = at.max(reader.top().next());
             let met = reading.as_ref().and_then(|reading| reading.take_met());
             if let Some(Met { mark, .. }) = &met
@@ -286,7 +291,11 @@ impl Place<'_> {
         self.gate.state.lock().raise_to_version(at, part.floor);
         let mark = Mark { start: txn, sequence: part.sequence, mode: part.mode };
         let mut ops = Vec::with_capacity(writes.len() + 1);
-        ops.extend(writes.iter().map(|write| hidden_op(mark, &write.key, at, &write.value)));
+        let writes = writes.iter().map(|write| (write.key.as_slice(), write.value.as_deref()));
+        ops.extend(
+            hidden_versions(mark, at, writes)
+                .map(|(key, stored)| EngineOp::put(Cf::Data, key, stored)),
+        );
         ops.push(Hidden::Open.op(&admission.descriptor.span.start, txn));
         let frees = match part.absent {
             true => Frees::Nothing,
@@ -719,9 +728,4 @@ fn versions_of(
     }
     cursor.status()?;
     Ok((ops, None))
-}
-
-fn hidden_op(mark: Mark, key: &Key, at: Timestamp, value: &Option<Value>) -> EngineOp {
-    let stored = encode_hidden(mark, value.as_deref());
-    EngineOp::put(Cf::Data, keyspace::version_key(key.as_ref(), at), stored)
 }

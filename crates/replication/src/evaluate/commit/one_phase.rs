@@ -203,8 +203,7 @@ impl Place<'_> {
         intents::refuse(foreign)?;
         let view = state.view(None);
         let reading = view.reading(Timestamp::MAX);
-        let count = writes.len() + locked.len();
-        let mut reader = PointReader::new(self.engine(), count).with(fates(&reading));
+        let mut reader = PointReader::for_reread(self.engine()).with(fates(&reading));
         let mut newest_of_all = Timestamp::ZERO;
         let seen = writes.iter().map(|w| (&w.key, w.seen, LockMode::Exclusive));
         let locked = locked.iter().map(|l| (&l.key, Some(l.seen), l.mode));

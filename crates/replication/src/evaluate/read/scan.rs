@@ -7,9 +7,9 @@ use crate::evaluate::{
     Admission, Evaluator, Place, RangeError, RangeResponse, ScanRequest, check_span,
 };
 use core_domain::{PageBuilder, PushdownDecoder, Span, SpansPage, TxnId};
+use storage::SpanReader;
 use storage::gc::Run;
 use storage::hidden::Fates;
-use storage::mvcc::Scan;
 
 /// Runs of so many deleted keys are reported to garbage collection.
 const GARBAGE_KEYS_MIN: u64 = 1000;
@@ -96,31 +96,21 @@ impl Place<'_> {
         fates: Option<&dyn Fates>,
     ) -> Result<(SpansPage, Stepped), RangeError> {
         let ScanRequest { spans, at, reverse, rows_max, bytes_max, pushdown } = request;
-        let (Some(first), Some(last)) = (spans.first(), spans.last()) else {
-            return Ok(Default::default());
-        };
-        let (low, high) = if *reverse { (last, first) } else { (first, last) };
-        let hull = Span::new(low.start.clone(), high.end.clone());
-        let mut scan =
-            Scan::with_leaps(self.engine(), &hull, *at, *reverse, leaps.to_vec()).with(fates);
+        let mut reader = SpanReader::new(self.engine(), spans, *at, *reverse, leaps, fates);
         let decoder = self.evaluator.pushdown_decoder.get();
         let pushdown = pushdown.as_ref().zip(decoder).and_then(|(bytes, decode)| decode(bytes));
         let mut page = PageBuilder::new(*rows_max, *bytes_max, pushdown.as_deref());
         let page = 'full: {
             for span in spans.iter() {
-                if spans.len() > 1 {
-                    scan.enter(span);
-                }
-                while scan.advance()? {
-                    if page.push(scan.key(), scan.value()) {
-                        break 'full page.cut(span, *reverse, scan.key());
-                    }
+                if let Some(last) = reader.visit(span, |key, value| page.push(key, value))? {
+                    break 'full page.cut(span, *reverse, last.as_ref());
                 }
                 page.finish_span();
             }
             page.finish()
         };
-        Ok((page, Stepped { versions: scan.steps(), run: scan.longest_run() }))
+        let (versions, run) = reader.finish();
+        Ok((page, Stepped { versions, run }))
     }
 
     /// Whether nothing was written to the runs that were skipped.
