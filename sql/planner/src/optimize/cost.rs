@@ -11,6 +11,12 @@ pub(super) const SCANNED_ROW: f64 = 0.6;
 pub(super) const SCANNED_ENTRY: f64 = 0.45;
 /// One key among many that are read together.
 pub(super) const GET: f64 = 2.0;
+/// Reading and decompressing a block that is not cached, for a key or a seek.
+const COLD_BLOCK: f64 = 40.0;
+/// So much of a table or index is expected to be cached.
+const CACHED_BYTES: f64 = (128 << 20) as f64;
+/// What a stored row or index entry takes beside its values.
+pub(super) const ENTRY_BYTES: f64 = 50.0;
 /// A table that is small by its statistics may have grown since, so a scan of all of it counts as so many more rows.
 pub(super) const FULL_SCAN_RISK_ROWS: f64 = 100.0;
 /// One row passing through an operator, or tested by a condition.
@@ -57,6 +63,11 @@ impl Wanted<'_> {
         let sorting = if is_sorted { 0.0 } else { sort(read, Some(run_rows)) };
         plan.until(read) + sorting
     }
+}
+
+/// What a jump to any key costs in addition, in a table or index of this size.
+pub(super) fn cache_miss(bytes: f64) -> f64 {
+    COLD_BLOCK * (1.0 - CACHED_BYTES / bytes).max(0.0)
 }
 
 /// Sorting `rows` rows, of which the first `kept` are needed.

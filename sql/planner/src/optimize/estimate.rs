@@ -75,6 +75,12 @@ impl<'a> Estimator<'a> {
         self.of_table(table).map_or(DEFAULT_TABLE_ROWS, |known| bounded(known.rows))
     }
 
+    /// The bytes of the values in an average row; zero without statistics.
+    pub fn row_bytes(&self, table: usize) -> f64 {
+        let columns = self.of_table(table).into_iter().flat_map(|known| &known.columns);
+        columns.map(|column| column.bytes * (1.0 - column.null_fraction)).sum()
+    }
+
     /// The rows of the table that `expr` is a column of.
     pub fn origin_rows(&self, expr: &Expr) -> Option<f64> {
         let (table, _) = self.columns.origins[key_column(expr)?]?;

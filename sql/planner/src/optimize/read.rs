@@ -131,7 +131,7 @@ fn paths(estimator: &Estimator<'_>, request: &Request<'_>) -> Vec<(Path, Estimat
             Access::Index { range, covering } => {
                 range_cost(estimator, scan, range, *covering, read)
             }
-            _ => Estimate { rows: 1.0, startup: cost::GET, total: cost::GET },
+            _ => one_row(estimator, scan),
         };
         (path, cost)
     });
@@ -175,15 +175,24 @@ pub(super) fn estimate_access(estimator: &Estimator<'_>, scan: &Scan, access: &A
         range_cost(estimator, scan, range, covering, rows)
     };
     match access {
-        Access::Values(_) | Access::PkGet { .. } => {
-            Estimate { rows: 1.0, startup: cost::GET, total: cost::GET }
-        }
+        Access::Values(_) | Access::PkGet { .. } => one_row(estimator, scan),
         Access::Index { range, covering } => of_range(range, *covering),
         Access::Union(ranges) => ranges
             .iter()
             .map(|range| of_range(range, false))
             .fold(Estimate::default(), |sum, own| sum.blocked(sum.rows + own.rows, own.total)),
     }
+}
+
+/// The cost of a cache miss, for each jump to a row of the table.
+fn row_miss(estimator: &Estimator<'_>, scan: &Scan) -> f64 {
+    let row_bytes = cost::ENTRY_BYTES + estimator.row_bytes(scan.table);
+    cost::cache_miss(estimator.table_rows(scan.table) * row_bytes)
+}
+
+fn one_row(estimator: &Estimator<'_>, scan: &Scan) -> Estimate {
+    let total = cost::GET + row_miss(estimator, scan);
+    Estimate { rows: 1.0, startup: total, total }
 }
 
 /// Of reading `rows` entries of a range, and their rows.
@@ -202,13 +211,19 @@ fn range_cost(
     let spans = bounded(values.product());
     let rows = bounded(if range.is_unique { rows.min(spans) } else { rows });
     let is_secondary = range.index != ROWS_INDEX;
-    let (startup, mut total) = match (range.is_unique, is_secondary) {
-        (true, _) => (cost::GET, spans * cost::GET),
-        (false, true) => (cost::SEEK, spans * cost::SEEK + rows * cost::SCANNED_ENTRY),
-        (false, false) => (cost::SEEK, spans * cost::SEEK + rows * cost::SCANNED_ROW),
+    let miss = match is_secondary {
+        true => cost::cache_miss(estimator.table_rows(scan.table) * cost::ENTRY_BYTES),
+        false => row_miss(estimator, scan),
     };
+    let (jump, each) = match (range.is_unique, is_secondary) {
+        (true, _) => (cost::GET, 0.0),
+        (false, true) => (cost::SEEK, cost::SCANNED_ENTRY),
+        (false, false) => (cost::SEEK, cost::SCANNED_ROW),
+    };
+    let startup = jump + miss;
+    let mut total = spans * startup + rows * each;
     if is_secondary && !covering {
-        total += rows * cost::GET;
+        total += rows * one_row(estimator, scan).total;
     }
     if range.is_everything() && rows >= estimator.table_rows(scan.table) {
         total += cost::FULL_SCAN_RISK_ROWS * cost::SCANNED_ROW;
