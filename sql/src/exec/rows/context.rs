@@ -9,6 +9,9 @@ use datum::Datum;
 use expr::OwnedContext;
 use std::sync::Arc;
 
+/// A call to another node costs more than reading so many rows in vain.
+const REMOTE_ROWS_MIN: usize = 64;
+
 #[derive(Clone)]
 pub(crate) struct QueryContext {
     pub exec: Arc<ExecContext>,
@@ -33,6 +36,14 @@ impl QueryContext {
             cursor: None,
             shared_scan: None,
             prefetched: None,
+        }
+    }
+
+    /// How many rows to read at once, if `wanted` would do for a statement that calls no other node.
+    pub(super) fn read_size(&self, wanted: usize) -> usize {
+        match wanted < REMOTE_ROWS_MIN && self.exec.txn.remote_calls() > 0 {
+            true => REMOTE_ROWS_MIN,
+            false => wanted,
         }
     }
 

@@ -132,7 +132,8 @@ impl Operator for LookupJoin {
         }
         if self.probes.is_empty() && self.single.is_none() && self.singles.is_empty() {
             // Batches grow, in case few left rows have partners.
-            self.batch_rows = wanted.max(2 * self.batch_rows).min(self.batch_rows_max);
+            self.batch_rows =
+                context.read_size(wanted.max(2 * self.batch_rows)).min(self.batch_rows_max);
             let Some(rows) = self.left.next(context, self.batch_rows).await? else {
                 return Ok(None);
             };
