@@ -6,16 +6,16 @@
 //! only binder there is.
 
 use crate::error::{SqlError, SqlResult};
-use catalog::keys::{IndexKeys, RowKeys};
+use catalog::keys::{IndexEntry, IndexKeys, RowKeys};
 use catalog::rows::{RowEncoder, RowView, Slot, decode_missing};
 use catalog::{Catalog, ConstraintKind, IndexDescriptor, IndexState, TableDescriptor};
 use core_domain::{Key, Value};
 use datum::keywords::quote_identifier;
 use datum::{Datum, TypeContext, codec};
-use expr::Expr;
+use expr::{EvalContext, Expr};
+use hashbrown::HashMap;
 use parking_lot::RwLock;
 use planner::{Check, InsertSource, OltpPlan, Plan, WriteOp};
-use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
 pub(crate) struct TableCode {
@@ -188,6 +188,21 @@ impl TableCode {
 }
 
 impl IndexCode {
+    /// The entry of the row with this key; `None` if a partial index leaves the row out.
+    pub fn entry(
+        &self,
+        row: &[Datum],
+        key: &Key,
+        eval: &EvalContext<'_>,
+    ) -> SqlResult<Option<IndexEntry>> {
+        if let Some(predicate) = &self.predicate
+            && !predicate.holds(row, eval)?
+        {
+            return Ok(None);
+        }
+        Ok(Some(self.keys.entry(row, key)?))
+    }
+
     /// Whether readers may use it; writers maintain it in any case.
     pub fn is_public(&self) -> bool {
         self.index.state == IndexState::Public

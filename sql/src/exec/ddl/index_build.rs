@@ -1,80 +1,194 @@
 //! Fills a new index: its entries are sorted in large runs, and each run is written in key order.
 //!
-//! In key order, the check for duplicates and the memory table both move one cursor forwards instead of seeking for each
-//! entry, and a part of the transaction goes to one range.
+//! Each core reads pieces of the table and sorts their entries, and the results are merged into one run. In key order,
+//! the check for duplicates and the memory table both move one cursor forwards instead of seeking for each entry, and a
+//! part of the transaction goes to one range.
 
 use super::code_of;
 use super::data::insert;
-use crate::error::SqlResult;
+use crate::cpu::{release_worker, supervised};
+use crate::error::{SqlError, SqlResult};
 use crate::exec::access::Cursor;
 use crate::exec::context::ExecContext;
-use crate::exec::oltp::passes;
 use crate::exec::relational::{Kept, memory};
+use crate::exec::rows::{cut_span, readers_max};
 use crate::exec::table_code::TableCode;
+use catalog::IndexId;
 use core_domain::key::TABLE_KEY_HEADER;
-use core_domain::{Key, PackedRows, ReadAt, Value};
+use core_domain::{Key, PackedRows, ReadAt, Span, Value};
 use datum::Datum;
 use expr::Expr;
+use parking_lot::Mutex;
+use std::cmp::Ordering;
+use std::sync::Arc;
+use tokio::task::JoinSet;
 
 /// A run takes at most so much memory, and at most this share of the node's memory for queries.
 const RUN_BYTES_MAX: usize = 128 << 20;
 const RUN_SHARE: usize = 8;
 /// What an entry takes in a run beside its key and value: its place in the buffer and in the sort.
-const ENTRY_BYTES: usize = 48;
+const ENTRY_BYTES: usize = 80;
 
 const PAGE_ROWS: usize = 4096;
-/// Entries that are handed to the transaction at once.
-const CHUNK_ENTRIES: usize = 1024;
+/// The first chunk that is handed to the transaction is large enough to be written without a lock for each key.
+const FIRST_CHUNK_BYTES: usize = 1 << 20;
+const CHUNK_BYTES: usize = 128 << 10;
 
-/// Puts every row of the table into a new index.
-pub(super) async fn fill_index(table: u32, index: u32, ctx: &ExecContext) -> SqlResult<()> {
-    let code = code_of(table, ctx)?;
-    // The same statement may have dropped it again.
-    let Ok(index) = code.index(index) else { return Ok(()) };
-    let mut wanted: Vec<usize> =
-        index.keys.ordinals().chain(index.predicate.iter().flat_map(Expr::columns)).collect();
-    wanted.sort_unstable();
-    wanted.dedup();
-    let run_bytes_max = RUN_BYTES_MAX.min(memory::budget() / RUN_SHARE);
-    let run_bytes = |run: &PackedRows| run.bytes() + run.len() * ENTRY_BYTES;
-    let (mut run, kept) = (PackedRows::default(), Kept::new());
-    let mut row = vec![Datum::Null; code.width()];
-    let mut cursor = Cursor::by_key_prefix(&code, &[], ReadAt::Latest)?;
-    while let Some(mut hits) = cursor.hits(ctx, PAGE_ROWS).await? {
-        ctx.check_cancel()?;
-        let before = run_bytes(&run);
-        while let Some(hit) = hits.take(&code)? {
-            hit.decode(&wanted, &mut row)?;
-            if passes(index.predicate.as_ref(), &row, &ctx.eval())? {
-                let entry = index.keys.entry(&row, &hit.row_key()?)?;
-                run.push(entry.key.as_ref(), &entry.value);
-            }
-        }
-        // When other queries have taken the memory, runs get shorter.
-        if kept.bytes(run_bytes(&run) - before).is_err() || run_bytes(&run) >= run_bytes_max {
-            write_sorted(&code, &std::mem::take(&mut run), ctx).await?;
-            kept.give_back();
-        }
-    }
-    write_sorted(&code, &run, ctx).await?;
-    insert(&code, Vec::new(), ctx).await
+/// What the readers share.
+struct Build {
+    ctx: Arc<ExecContext>,
+    code: Arc<TableCode>,
+    index: IndexId,
+    /// The parts of the table that have yet to be read, the first one last.
+    unread: Mutex<Vec<Span>>,
+    /// For each reader's part of a run.
+    bytes_max: usize,
 }
 
-async fn write_sorted(code: &TableCode, run: &PackedRows, ctx: &ExecContext) -> SqlResult<()> {
-    // Most comparisons are decided by the first bytes after the index's prefix.
-    let lead = |key: &[u8]| {
-        u128::from_be_bytes(std::array::from_fn(|at| {
-            key.get(TABLE_KEY_HEADER + at).copied().unwrap_or(0)
-        }))
-    };
-    let mut order: Vec<(u128, usize)> = run.iter().map(|(key, _)| lead(key)).zip(0..).collect();
-    ctx.eval()
-        .sort(&mut order, |a, b| a.0.cmp(&b.0).then_with(|| run.get(a.1).0.cmp(run.get(b.1).0)))?;
-    for chunk in order.chunks(CHUNK_ENTRIES) {
-        ctx.check_cancel()?;
-        let entries = chunk.iter().map(|(_, at)| run.get(*at));
-        let entries = entries.map(|(key, value)| (Key::from(key), Value::copy_from_slice(value)));
-        insert(code, entries.collect(), ctx).await?;
+/// One reader's part of a run.
+#[derive(Default)]
+struct Part {
+    entries: PackedRows,
+    /// Sorted.
+    places: Vec<Place>,
+    kept: Kept,
+}
+
+/// An entry in a sort.
+#[derive(Clone, Copy)]
+struct Place {
+    /// The first bytes after the index's prefix, which decide most comparisons.
+    lead: [u64; 3],
+    part: u32,
+    entry: u32,
+}
+
+/// Puts every row of the table into a new index.
+pub(super) async fn fill_index(
+    table: u32,
+    index: IndexId,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<()> {
+    let code = code_of(table, ctx)?;
+    // The same statement may have dropped it again.
+    if code.index(index).is_err() {
+        return Ok(());
     }
-    Ok(())
+    let readers = readers_max(ctx);
+    let mut pieces = cut_span(&code.row_keys.span(), readers, ctx).await?;
+    pieces.reverse();
+    let bytes_max = RUN_BYTES_MAX.min(memory::budget() / RUN_SHARE) / readers;
+    let build =
+        Arc::new(Build { ctx: ctx.clone(), code, index, unread: Mutex::new(pieces), bytes_max });
+    while !build.unread.lock().is_empty() {
+        let mut tasks = JoinSet::new();
+        for _ in 0..readers {
+            tasks.spawn(supervised(build.clone().read_part()));
+        }
+        let mut parts = Vec::new();
+        while let Some(part) = tasks.join_next().await {
+            parts.push(part.map_err(|error| SqlError::internal(format!("index build: {error}")))??);
+        }
+        build.write(parts).await?;
+    }
+    insert(&build.code, Vec::new(), ctx).await
+}
+
+impl Build {
+    async fn read_part(self: Arc<Self>) -> SqlResult<Part> {
+        let (ctx, code, index) = (&self.ctx, &self.code, self.code.index(self.index)?);
+        let mut wanted: Vec<usize> =
+            index.keys.ordinals().chain(index.predicate.iter().flat_map(Expr::columns)).collect();
+        wanted.sort_unstable();
+        wanted.dedup();
+        let (mut part, mut row) = (Part::default(), vec![Datum::Null; code.width()]);
+        let mut cursor = Cursor::by_key_prefix(code, &[], ReadAt::Latest)?;
+        cursor.read_instead(Vec::new());
+        loop {
+            let Some(mut hits) = cursor.hits(ctx, PAGE_ROWS).await? else {
+                let Some(piece) = self.unread.lock().pop() else { break };
+                cursor.read_instead(vec![piece]);
+                continue;
+            };
+            ctx.check_cancel()?;
+            let (before, eval) = (part.bytes(), ctx.eval());
+            while let Some(hit) = hits.take(code)? {
+                hit.decode(&wanted, &mut row)?;
+                if let Some(entry) = index.entry(&row, &hit.row_key()?, &eval)? {
+                    part.entries.push(entry.key.as_ref(), &entry.value);
+                }
+            }
+            // When other queries have taken the memory, runs get shorter.
+            if part.kept.bytes(part.bytes() - before).is_err() || part.bytes() >= self.bytes_max {
+                self.unread.lock().extend(cursor.take_spans());
+                break;
+            }
+        }
+        let entries = part.entries.iter().zip(0..);
+        part.places =
+            entries.map(|((key, _), entry)| Place { lead: lead(key), part: 0, entry }).collect();
+        // A part is sorted within a fraction of a second, so this does not check for cancellation.
+        release_worker();
+        part.places.sort_unstable_by(|a, b| {
+            compare(a, b, |place| part.entries.get(place.entry as usize).0)
+        });
+        Ok(part)
+    }
+
+    async fn write(&self, mut parts: Vec<Part>) -> SqlResult<()> {
+        let mut places = Vec::with_capacity(parts.iter().map(|part| part.places.len()).sum());
+        for (own, part) in parts.iter_mut().zip(0..) {
+            places.extend(
+                std::mem::take(&mut own.places).into_iter().map(|place| Place { part, ..place }),
+            );
+        }
+        // This sort finds the sorted parts and merges them.
+        release_worker();
+        places.sort_by(|a, b| compare(a, b, |place| entry_at(&parts, place).0));
+        let (mut places, mut chunk_bytes) = (places.iter(), FIRST_CHUNK_BYTES);
+        while places.len() > 0 {
+            self.ctx.check_cancel()?;
+            let (mut bytes, mut lengths) = (Vec::with_capacity(chunk_bytes + 1024), Vec::new());
+            while bytes.len() < chunk_bytes
+                && let Some(place) = places.next()
+            {
+                let (key, value) = entry_at(&parts, place);
+                bytes.extend_from_slice(key);
+                bytes.extend_from_slice(value);
+                lengths.push((key.len(), value.len()));
+            }
+            // Slices of one buffer, which saves two allocations for each entry.
+            bytes.shrink_to_fit();
+            let mut bytes = Value::from(bytes);
+            let chunk = lengths
+                .into_iter()
+                .map(|(key, value)| (Key(bytes.split_to(key)), bytes.split_to(value)));
+            let chunk = chunk.collect();
+            insert(&self.code, chunk, &self.ctx).await?;
+            chunk_bytes = CHUNK_BYTES;
+        }
+        Ok(())
+    }
+}
+
+impl Part {
+    fn bytes(&self) -> usize {
+        self.entries.bytes() + self.entries.len() * ENTRY_BYTES
+    }
+}
+
+fn compare<'k>(a: &Place, b: &Place, key: impl Fn(&Place) -> &'k [u8]) -> Ordering {
+    a.lead.cmp(&b.lead).then_with(|| key(a).cmp(key(b)))
+}
+
+fn entry_at<'p>(parts: &'p [Part], place: &Place) -> (&'p [u8], &'p [u8]) {
+    parts[place.part as usize].entries.get(place.entry as usize)
+}
+
+fn lead(key: &[u8]) -> [u64; 3] {
+    let columns = key.get(TABLE_KEY_HEADER..).unwrap_or_default();
+    let mut padded = [[0; 8]; 3];
+    let length = columns.len().min(size_of_val(&padded));
+    padded.as_flattened_mut()[..length].copy_from_slice(&columns[..length]);
+    padded.map(u64::from_be_bytes)
 }

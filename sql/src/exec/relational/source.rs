@@ -6,7 +6,7 @@ use super::fault::into_datafusion;
 use super::lower::BATCH_ROWS;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::hits::Hit;
-use crate::exec::rows::{Demand, Input, QueryContext, Reader};
+use crate::exec::rows::{Demand, Input, QueryContext, Reader, readers_max};
 use catalog::rows::Slot;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::arrow::record_batch::{RecordBatch, RecordBatchOptions};
@@ -17,7 +17,7 @@ use datum::{Datum, SqlType};
 use parking_lot::Mutex;
 use planner::physical::{JoinMethod, JoinType, Node, Op, Read};
 use std::fmt;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 /// A hash table that is cheaper than this may always be built by each copy of a subplan.
 const COPIED_COST_MIN: f64 = 1000.0;
@@ -41,14 +41,12 @@ pub fn shared_scan<'n>(
     node: &'n Arc<Node>,
     context: &QueryContext,
 ) -> Option<(&'n Arc<Node>, usize)> {
-    static CORES: LazyLock<usize> =
-        LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
     let settings = context.exec.host.effective();
     let cost_min = settings.planner.parallel_cost? as f64;
-    // Every copy should have work for half of what makes a plan parallel, and there are two even on one core.
+    // Every copy should have work for half of what makes a plan parallel.
     let worthwhile =
         if cost_min > 0.0 { (2.0 * node.estimate.total / cost_min) as usize } else { usize::MAX };
-    let copies = CORES.max(2).min(settings.parallel_workers.saturating_add(1)).min(worthwhile);
+    let copies = readers_max(&context.exec).min(worthwhile);
     // Reads in a statement with writing WITH queries change the transaction's buffer.
     if copies < 2 || context.exec.unseen.is_some() || has_shared_state(node) {
         return None;
@@ -149,9 +147,11 @@ impl Batches {
                         _ => builder.append(&code.column(stored, *at)?),
                     })
                 };
-                let Some(given) = reader.fill(&self.context, BATCH_ROWS, sink).await? else {
-                    return Ok(None);
+                let given = match plan.columns.is_empty() {
+                    true => reader.skip(&self.context, BATCH_ROWS).await?,
+                    false => reader.fill(&self.context, BATCH_ROWS, sink).await?,
                 };
+                let Some(given) = given else { return Ok(None) };
                 count = given;
                 reader.count(&self.context, 0, count);
             }

@@ -45,7 +45,7 @@ pub(crate) use keys::compare_keys;
 pub(crate) use operator::{Batch, Demand, Input, Operator};
 pub(crate) use planning::{choose_access, plan, plan_once, table_plan};
 pub(crate) use read::Reader;
-pub(crate) use shared_scan::SharedScan;
+pub(crate) use shared_scan::{SharedScan, cut_span, readers_max};
 pub(crate) use streaming::counts;
 pub(crate) use to_lock::ToLock;
 

@@ -113,7 +113,7 @@ impl Reader {
             cursor.go_on_at(context.exec.read_at);
         }
         let grown = wanted.min(FIRST_PAGE_ROWS_MAX).max(PAGE_GROWTH * self.page_rows);
-        self.page_rows = grown.min(PAGE_ROWS_MAX);
+        self.page_rows = context.read_size(grown).min(PAGE_ROWS_MAX);
         let hits = cursor.hits(&context.exec, self.page_rows).await?;
         Ok(hits.map(|hits| self.hits = hits).is_some())
     }
@@ -150,10 +150,32 @@ impl Reader {
                 false => cursor.counts.removed += 1,
             }
         }
-        if let Some(profile) = &context.exec.profile {
+        self.report(context);
+        Ok(Some(given))
+    }
+
+    /// As [`fill`](Self::fill), for a caller that only counts the rows.
+    pub async fn skip(
+        &mut self,
+        context: &QueryContext,
+        wanted: usize,
+    ) -> SqlResult<Option<usize>> {
+        if self.plan.filter.is_some() {
+            return self.fill(context, wanted, |_, _| Ok(())).await;
+        }
+        if !self.read_page(context, wanted).await? {
+            return Ok(None);
+        }
+        let skipped = self.hits.skip(wanted);
+        context.eval.borrow().charge(STEP * skipped)?;
+        self.report(context);
+        Ok(Some(skipped))
+    }
+
+    fn report(&mut self, context: &QueryContext) {
+        if let (Some(profile), Some(cursor)) = (&context.exec.profile, &mut self.cursor) {
             profile.record(&self.node, |actual| actual.reads += std::mem::take(&mut cursor.counts));
         }
-        Ok(Some(given))
     }
 
     /// For EXPLAIN ANALYZE, where the reader has no [`Input`](super::Input) around it.

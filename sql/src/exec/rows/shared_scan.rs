@@ -9,7 +9,7 @@ use crate::exec::context::ExecContext;
 use core_domain::{Key, ScanOptions, Span};
 use planner::physical::Node;
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use tokio::sync::Mutex;
 
 /// Keys are not spread evenly, so there are more pieces than readers.
@@ -46,7 +46,10 @@ impl SharedScan {
         } else {
             for span in &spans {
                 all.extend(
-                    cut(span, count / spans.len(), ctx).await?.into_iter().map(|piece| vec![piece]),
+                    cut_span(span, self.readers / spans.len(), ctx)
+                        .await?
+                        .into_iter()
+                        .map(|piece| vec![piece]),
                 );
             }
         }
@@ -61,15 +64,28 @@ impl SharedScan {
     }
 }
 
-/// Up to `count` adjacent spans that make up `span`.
-async fn cut(span: &Span, count: usize, ctx: &ExecContext) -> SqlResult<Vec<Span>> {
+/// How many readers may share a scan: one for each core, and two even on one core, if the session allows it.
+pub(crate) fn readers_max(ctx: &ExecContext) -> usize {
+    static CORES: LazyLock<usize> =
+        LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
+    CORES.max(2).min(ctx.host.effective().parallel_workers.saturating_add(1))
+}
+
+/// Adjacent spans that make up `span`, enough of them to keep so many `readers` busy.
+pub(crate) async fn cut_span(
+    span: &Span,
+    readers: usize,
+    ctx: &ExecContext,
+) -> SqlResult<Vec<Span>> {
     let end = async |reverse| {
         let options =
             ScanOptions { read_at: ctx.read_at, reverse, rows_max: 1, ..ScanOptions::default() };
         ctx.txn.scan(span, options).await.map(|mut page| page.rows.pop())
     };
     let cuts = match (end(false).await?, end(true).await?) {
-        (Some((first, _)), Some((last, _))) => between(first.as_ref(), last.as_ref(), count),
+        (Some((first, _)), Some((last, _))) => {
+            between(first.as_ref(), last.as_ref(), readers * PIECES_PER_READER)
+        }
         _ => Vec::new(),
     };
     let starts = std::iter::once(&span.start).chain(&cuts);
