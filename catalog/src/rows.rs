@@ -108,14 +108,50 @@ impl RowEncoder {
 
     /// As [`encode`](Self::encode), of a row that takes the place of another, or of its own last version.
     pub fn encode_with(&self, row: &[Datum], lineage: Lineage) -> Value {
+        let write = |_, ordinal: usize, payload: &mut Vec<u8>| write_value(&row[ordinal], payload);
+        self.encode_slots(self.slots.len() * 16, lineage, write)
+    }
+
+    /// The row `old` with new values, by ordinal, in some columns. The others are copied without being decoded. `None` if
+    /// `old` is damaged, or was written before a column was added.
+    pub fn encode_changed(
+        &self,
+        old: &RowView<'_>,
+        changed: impl Fn(usize) -> bool,
+        row: &[Datum],
+        lineage: Lineage,
+    ) -> Option<Value> {
+        let mut is_whole = true;
+        let write = |slot, ordinal: usize, payload: &mut Vec<u8>| match old.slot(slot) {
+            _ if changed(ordinal) => write_value(&row[ordinal], payload),
+            Ok(Slot::Payload(bytes)) => {
+                payload.extend_from_slice(bytes);
+                true
+            }
+            Ok(Slot::Null) => false,
+            Ok(Slot::Absent) | Err(_) => {
+                is_whole = false;
+                false
+            }
+        };
+        let new = self.encode_slots(old.payload.len() + 32, lineage, write);
+        is_whole.then_some(new)
+    }
+
+    /// `write` gets a slot and its column's ordinal. It appends the payload, or returns false for NULL.
+    fn encode_slots(
+        &self,
+        expected_bytes: usize,
+        lineage: Lineage,
+        mut write: impl FnMut(usize, usize, &mut Vec<u8>) -> bool,
+    ) -> Value {
         let n = self.slots.len();
-        let mut payload = Vec::with_capacity(n * 8);
+        let mut payload = Vec::with_capacity(expected_bytes);
         let mut ends = Vec::with_capacity(n);
         let mut mask = vec![0u8; n.div_ceil(8)];
         for (slot, ordinal) in self.slots.iter().enumerate() {
-            match ordinal.map(|o| &row[o]).filter(|d| !d.is_null()) {
-                Some(datum) => codec::write_datum(datum, &mut payload),
-                None => mask[slot / 8] |= 1 << (slot % 8),
+            if !ordinal.is_some_and(|ordinal| write(slot, ordinal, &mut payload)) {
+                mask[slot / 8] |= 1 << (slot % 8);
             }
             ends.push(payload.len());
         }
@@ -135,6 +171,14 @@ impl RowEncoder {
         out.extend_from_slice(&payload);
         out.into()
     }
+}
+
+/// False for NULL, which has no payload.
+fn write_value(value: &Datum, payload: &mut Vec<u8>) -> bool {
+    if !value.is_null() {
+        codec::write_datum(value, payload);
+    }
+    !value.is_null()
 }
 
 /// Decodes some columns of rows of a table; made once per plan.

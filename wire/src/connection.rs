@@ -25,7 +25,8 @@ use datum::Datum;
 use frontend::{Formats, Message};
 use futures::FutureExt as _;
 use sql::{
-    ColumnDesc, Outcome, Prepared, Row, RowStream, Session, Severity, SqlError, TransactionStatus,
+    Answer, ColumnDesc, Outcome, Prepared, RowStream, Session, Severity, SqlError,
+    TransactionStatus,
 };
 use std::borrow::Cow;
 use std::io::ErrorKind;
@@ -274,12 +275,15 @@ impl Connection {
         prepared: &Arc<Prepared>,
         values: Vec<Datum>,
     ) -> Result<Ended, Failure> {
-        if let Some(row) = self.session.try_point(prepared, &values) {
-            let columns = prepared.columns.as_deref().unwrap_or_default();
-            self.channel.out.row_description(columns, Formats::TEXT);
-            return Ok(self.send_point(columns, row, Formats::TEXT)?);
-        }
-        if let Some(tag) = self.session.try_write(prepared, &values) {
+        if let Some(Answer { row, tag }) = self.session.try_execute(prepared, &values) {
+            if let Some(columns) = &prepared.columns {
+                self.channel.out.row_description(columns, Formats::TEXT);
+                if let Some(row) = &row {
+                    let sent =
+                        self.channel.out.data_row(row, columns, Formats::TEXT, &self.session);
+                    sent.inspect_err(|_| self.session.fail())?;
+                }
+            }
             return Ok(Ended::Complete(tag.into()));
         }
         self.limits.statement_begins(&self.session);
@@ -296,18 +300,6 @@ impl Connection {
             Outcome::CopyOut(copy) => self.copy_out(copy).await,
             Outcome::Empty => Ok(Ended::Empty),
         }
-    }
-
-    /// The answer of a point read: a row or none.
-    fn send_point(
-        &mut self,
-        columns: &[ColumnDesc],
-        row: Option<Row>,
-        formats: Formats<'_>,
-    ) -> Result<Ended, SqlError> {
-        let Some(row) = row else { return Ok(Ended::Complete("SELECT 0".into())) };
-        self.channel.out.data_row(&row, columns, formats, &self.session)?;
-        Ok(Ended::Complete("SELECT 1".into()))
     }
 
     /// Sends the next rows, at most `rows_max`; zero means that there are none left.

@@ -14,7 +14,7 @@ use crate::failure::Failure;
 use crate::rows;
 use frontend::{Bind, Formats, Message, Target};
 use sql::session::portal::{Portal, Run};
-use sql::{Outcome, Prepared, SqlError, TransactionStatus};
+use sql::{Answer, Outcome, Prepared, SqlError, TransactionStatus};
 use std::sync::Arc;
 
 #[derive(Default)]
@@ -75,22 +75,15 @@ impl Connection {
         }
         let portal = self.extended.unnamed_portal.as_mut()?;
         let Run::Ready(values) = &portal.run else { return None };
-        let Some(row) = self.session.try_point(&portal.prepared, values) else {
-            let tag = self.session.try_write(&portal.prepared, values)?;
-            portal.run = Run::Done;
-            self.end_statement(&Ended::Complete(tag.into()));
-            return Some(Ok(()));
-        };
+        let Answer { row, tag } = self.session.try_execute(&portal.prepared, values)?;
         portal.run = Run::Done;
-        let columns = portal.prepared.columns.as_deref().unwrap_or_default();
-        let formats = Formats::from_bytes(&portal.formats);
-        let tag = match &row {
-            Some(row) => match self.channel.out.data_row(row, columns, formats, &self.session) {
-                Ok(()) => "SELECT 1",
-                Err(error) => return Some(Err(error.into())),
-            },
-            None => "SELECT 0",
-        };
+        if let Some(row) = &row {
+            let columns = portal.prepared.columns.as_deref().unwrap_or_default();
+            let formats = Formats::from_bytes(&portal.formats);
+            if let Err(error) = self.channel.out.data_row(row, columns, formats, &self.session) {
+                return Some(Err(error.into()));
+            }
+        }
         self.end_statement(&Ended::Complete(tag.into()));
         Some(Ok(()))
     }

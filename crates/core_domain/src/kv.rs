@@ -261,9 +261,13 @@ pub trait KvTransaction: Send + Sync {
     /// As [`begin_writing`](Self::begin_writing), if nothing has to be waited for and no snapshot is kept.
     fn try_begin_writing(&self) -> Option<Timestamp>;
 
-    /// Locks a row that the snapshot shows, if nobody is in the way: its newest version. `None`: as if it had not been
-    /// asked for.
+    /// Locks a row that the snapshot shows or this transaction has written, if that takes no waiting, and returns its
+    /// newest version. `None`: as if it had not been asked for.
     fn try_lock(&self, key: &Key, mode: LockMode) -> Option<Value>;
+
+    /// The same for a key that holds nothing, which is locked for an insert. Returns the timestamp of its newest
+    /// committed version, or zero if it has none.
+    fn try_claim(&self, key: &Key) -> Option<Timestamp>;
 
     async fn get(&self, key: &Key, at: ReadAt) -> KvResult<Option<Value>>;
 

@@ -63,6 +63,8 @@ pub struct FastPaths {
     pub try_begin_writing: u64,
     /// [`KvTransaction::try_lock`].
     pub try_lock: u64,
+    /// [`KvTransaction::try_claim`].
+    pub try_claim: u64,
 }
 
 struct Shared {
@@ -417,6 +419,30 @@ impl MemoryTransaction {
         !self.keeps_snapshot() && self.alive().is_ok()
     }
 
+    /// `acceptable` is told whether the key holds something, and the timestamp of its newest committed version.
+    fn take_at_once(
+        &self,
+        key: &Key,
+        mode: LockMode,
+        acceptable: impl FnOnce(bool, Timestamp) -> bool,
+    ) -> Option<(Option<Value>, Timestamp)> {
+        let id = *self.id.get().filter(|_| self.has_fast_paths())?;
+        let mut own = self.own.lock();
+        let mut state = self.shared.state.lock();
+        let (committed_at, _, committed) = state.newest(key).unwrap_or_default();
+        let value = own.buffer.get(key).cloned().unwrap_or(committed);
+        let is_waited_for = state.waits.values().any(|(wanted, _)| wanted == key);
+        if !acceptable(value.is_some(), committed_at)
+            || state.blocker(id, key, mode).is_some()
+            || is_waited_for
+        {
+            return None;
+        }
+        own.fresh.clear();
+        self.take(&mut own, &mut state, key, mode, None).ok()?;
+        Some((value, committed_at))
+    }
+
     fn keeps_snapshot(&self) -> bool {
         self.options.isolation.keeps_snapshot() || self.options.as_of.is_some()
     }
@@ -587,23 +613,16 @@ impl KvTransaction for MemoryTransaction {
     }
 
     fn try_lock(&self, key: &Key, mode: LockMode) -> Option<Value> {
-        let id = *self.id.get().filter(|_| self.has_fast_paths())?;
-        let mut own = self.own.lock();
-        let mut state = self.shared.state.lock();
-        let (committed_at, _, value) = state.newest(key)?;
-        let value = value?;
-        let is_waited_for = state.waits.values().any(|(wanted, _)| wanted == key);
-        if committed_at > own.snapshot?
-            || own.buffer.get(key).is_some()
-            || state.blocker(id, key, mode).is_some()
-            || is_waited_for
-        {
-            return None;
-        }
-        own.fresh.clear();
-        self.take(&mut own, &mut state, key, mode, None).ok()?;
-        state.fast_paths.try_lock += 1;
-        Some(value)
+        let snapshot = self.own.lock().snapshot?;
+        let (value, _) = self.take_at_once(key, mode, |is_there, at| is_there && at <= snapshot)?;
+        self.shared.state.lock().fast_paths.try_lock += 1;
+        value
+    }
+
+    fn try_claim(&self, key: &Key) -> Option<Timestamp> {
+        let (_, at) = self.take_at_once(key, LockMode::Exclusive, |is_there, _| !is_there)?;
+        self.shared.state.lock().fast_paths.try_claim += 1;
+        Some(at)
     }
 
     async fn get(&self, key: &Key, at: ReadAt) -> KvResult<Option<Value>> {

@@ -44,6 +44,7 @@ pub(crate) mod number_blocks;
 pub(crate) mod oltp;
 pub(crate) mod outcome;
 pub(crate) mod parts;
+pub(crate) mod point;
 pub(crate) mod prefetch;
 pub(crate) mod relational;
 pub(crate) mod row_locks;

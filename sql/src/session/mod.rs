@@ -70,6 +70,7 @@ mod unavailable;
 mod virtual_context;
 
 pub use core::{Activity, SessionCore};
+pub use point::Answer;
 pub(crate) use point::PointPlan;
 pub(crate) use point_write::PointWrite;
 
@@ -80,10 +81,11 @@ use crate::settings::registry::at;
 use catalog::DatabaseDescriptor;
 use core_domain::{CausalToken, Guarantee, Timestamp};
 use datum::{SqlType, TypeContext};
+use hashbrown::HashMap;
 use parking_lot::Mutex;
 use portal::Portal;
 use std::borrow::Cow;
-use std::collections::HashMap;
+
 use std::sync::Arc;
 use std::time::Duration;
 use transaction::{Block, Transaction};

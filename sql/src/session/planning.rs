@@ -382,7 +382,7 @@ impl Session {
             read_tables: read_tables(&planned, &shared_tables, catalog),
             shared_tables,
             point: PointPlan::of(&planned),
-            point_write: PointWrite::of(&planned),
+            point_write: PointWrite::of(&planned, catalog),
             planned,
             made_for: PlanKey {
                 catalog: version,

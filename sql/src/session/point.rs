@@ -17,16 +17,19 @@
 //! The answer and the receipt are those of the ordinary way, and so are errors, since whatever else could
 //! end in one goes there. The causal token moves to what was seen, not to when: often it stays.
 
+use super::interrupt::ShortWorkOnly;
 use super::transaction::Block;
 use super::{Session, now_micros};
 use crate::error::SqlResult;
 use crate::exec::limits::Limits;
+use crate::exec::oltp::{passes, project};
 use crate::exec::outcome::{Outcome, Row, RowStream};
+use crate::exec::point::{Source, is_self_contained};
 use crate::exec::table_code::TableCode;
 use crate::session::prepared::{Prepared, VersionedPlan};
 use core_domain::{ConsistencyLevel, Guarantee, Key, PointRead, ReadWish};
-use datum::Datum;
-use expr::Expr;
+use datum::{Datum, TypeContext};
+use expr::EvalContext;
 use planner::{Access, OltpPlan, Plan, Planned, TableLockMode};
 use std::sync::{Arc, OnceLock};
 use tokio::time::Instant;
@@ -34,8 +37,16 @@ use tokio::time::Instant;
 /// A plan that is one read by key: what remains to be done when the parameters are known.
 pub(crate) struct PointPlan {
     key: Box<[Source]>,
-    columns: Box<[Source]>,
+    /// `None` if the row has to pass a filter, or values are computed from it.
+    columns: Option<Box<[Source]>>,
     code: OnceLock<Arc<TableCode>>,
+}
+
+/// The whole result of a statement that took a short path.
+#[derive(Debug, PartialEq)]
+pub struct Answer {
+    pub row: Option<Row>,
+    pub tag: &'static str,
 }
 
 /// What the store is asked for.
@@ -43,14 +54,6 @@ struct Question {
     plan: Arc<VersionedPlan>,
     key: Key,
     wish: ReadWish,
-}
-
-/// Where a value comes from.
-pub(super) enum Source {
-    Constant(Datum),
-    Parameter(usize),
-    /// Of the row; only in `columns`.
-    Column(usize),
 }
 
 impl PointPlan {
@@ -61,7 +64,7 @@ impl PointPlan {
             table: Some(_),
             access: Access::PkGet { key },
             columns: _,
-            filter: None,
+            filter,
             ties: _,
             limit: None,
             offset: None,
@@ -72,29 +75,26 @@ impl PointPlan {
         else {
             return None;
         };
-        Some(Self { key: Source::all(key)?, columns: Source::all(project)?, code: OnceLock::new() })
-    }
-}
-
-impl Source {
-    pub fn all(exprs: &[Expr]) -> Option<Box<[Self]>> {
-        exprs.iter().map(Self::of).collect()
-    }
-
-    fn of(expr: &Expr) -> Option<Self> {
-        match expr {
-            Expr::Const(value, _) => Some(Source::Constant(value.clone())),
-            Expr::Param { index, .. } => Some(Source::Parameter(*index)),
-            Expr::Column { index, .. } => Some(Source::Column(*index)),
-            _ => None,
+        if !project.iter().chain(filter).all(is_self_contained) {
+            return None;
         }
+        let columns = Source::all(project).filter(|_| filter.is_none());
+        Some(Self { key: Source::all(key)?, columns, code: OnceLock::new() })
     }
 }
 
 impl Session {
-    /// The row that `prepared` asks for, at most one, if it is such a statement and can be answered
-    /// without waiting. `None`: execute it.
-    pub fn try_point(&mut self, prepared: &Prepared, params: &[Datum]) -> Option<Option<Row>> {
+    /// Executes `prepared` if it is BEGIN or a statement on one row, and nothing has to be waited for. `None`: nothing
+    /// has happened, and [`execute`](Self::execute) is to be called.
+    pub fn try_execute(&mut self, prepared: &Prepared, params: &[Datum]) -> Option<Answer> {
+        let Some(row) = self.try_point(prepared, params) else {
+            return self.try_write(prepared, params);
+        };
+        Some(Answer { tag: if row.is_some() { "SELECT 1" } else { "SELECT 0" }, row })
+    }
+
+    /// The row that `prepared` asks for, if it is a read by key.
+    fn try_point(&mut self, prepared: &Prepared, params: &[Datum]) -> Option<Option<Row>> {
         let question = self.point_question(prepared, params)?;
         let read = match self.txn.kv.clone() {
             None => self.server.kv.try_get(&question.key, &question.wish)?,
@@ -199,9 +199,14 @@ impl Session {
             return None;
         }
         let point = plan.point.as_ref()?;
-        let row = match &read.value {
-            Some(value) => Some(point.code.get()?.pick(value, &point.columns, params)?),
-            None => None,
+        let code = point.code.get()?;
+        let row = match (&read.value, &point.columns, &plan.planned.plan) {
+            (Some(value), Some(columns), _) => Some(code.pick(value, columns, params)?),
+            (Some(value), None, Plan::Oltp(oltp)) => {
+                self.compute(oltp, &code.decode(value, &oltp.columns).ok()?, params)?
+            }
+            (Some(_), None, _) => return None,
+            (None, ..) => None,
         };
         self.server.guarantees.served(false, wish.level, read.served, read.waited);
         let receipt = self.new_receipt();
@@ -222,6 +227,20 @@ impl Session {
         Some(row)
     }
 
+    /// The plan's result for one row. `None` after an error.
+    fn compute(&mut self, plan: &OltpPlan, row: &[Datum], params: &[Datum]) -> Option<Option<Row>> {
+        let types = match self.txn.block {
+            Block::None => {
+                Arc::new(TypeContext { now: now_micros(), ..self.effective.types.clone() })
+            }
+            Block::Implicit | Block::Explicit => self.transaction_types(),
+        };
+        let facts = ShortWorkOnly::default();
+        let eval = EvalContext::new(&types, &facts).with_params(params);
+        let is_wanted = passes(plan.filter.as_ref(), row, &eval).ok()?;
+        is_wanted.then(|| project(&plan.project, row, &eval)).transpose().ok()
+    }
+
     /// For pg_stat_activity: began and ended in one moment.
     fn note_point(&self, text: &Arc<str>) {
         let now = now_micros();
@@ -235,24 +254,6 @@ impl Session {
 }
 
 impl TableCode {
-    /// `None` if a part is NULL or of the row itself.
-    pub(super) fn key_of<'v>(&self, sources: &'v [Source], params: &'v [Datum]) -> Option<Key> {
-        let value = |source: &'v Source| {
-            let value = match source {
-                Source::Constant(value) => value,
-                Source::Parameter(index) => params.get(*index)?,
-                Source::Column(_) => return None,
-            };
-            (!value.is_null()).then_some(value)
-        };
-        if let [source] = sources {
-            return self.row_keys.of_values(std::slice::from_ref(value(source)?)).ok();
-        }
-        let values: Option<Vec<Datum>> =
-            sources.iter().map(|source| value(source).cloned()).collect();
-        self.row_keys.of_values(&values?).ok()
-    }
-
     /// Only what is asked for; `None` if the bytes are not a row.
     fn pick(&self, value: &[u8], columns: &[Source], params: &[Datum]) -> Option<Row> {
         let view = self.view(value).ok()?;

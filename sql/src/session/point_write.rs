@@ -1,8 +1,8 @@
-//! Statements of a block that need nobody's answer: BEGIN, an UPDATE of one row by its primary key, an INSERT of one
-//! row into a table without keys. The short way of `point.rs`, for writers.
+//! Statements of a block that need no waiting: BEGIN, and those of `exec::write::single_row`. The short path of
+//! `point.rs`, for writers.
 //!
 //! ```text
-//! table held? plan still current? ─▶ snapshot ─▶ row locked? ─▶ SET over its newest version ─▶ buffered
+//! table held? plan still current? ─▶ snapshot ─▶ row locked? ─▶ new version and index entries ─▶ buffered
 //!        └────── no, or anything unusual, an error included: Session::execute, from the beginning ──────┘
 //! ```
 //!
@@ -10,115 +10,51 @@
 
 use super::Session;
 use super::interrupt::ShortWorkOnly;
-use super::point::Source;
+use super::point::Answer;
+use super::tables::mode_of_reading;
 use super::transaction::Block;
-use crate::exec::statistics::activity::Changes;
 use crate::exec::table_code::TableCode;
+use crate::exec::write::single_row::{Execution, SingleRow};
 use crate::session::prepared::{Prepared, VersionedPlan};
-use catalog::rows::Lineage;
-use catalog::{RowKey, TableDescriptor};
-use core_domain::{Guarantee, LockMode, ReplicationMode};
-use datum::{ColumnType, Datum, SqlType};
-use expr::{EvalContext, Expr, Volatility};
+use catalog::Catalog;
+use core_domain::{Guarantee, ReplicationMode};
+use datum::Datum;
+use expr::EvalContext;
 use futures::FutureExt;
-use planner::{
-    Access, InsertOp, InsertSource, Plan, Planned, TargetSource, TxnModes, TxnPlan, UpdateOp,
-    WriteOp, WritePlan,
-};
+use planner::{Plan, Planned, TxnModes, TxnPlan};
 use std::sync::{Arc, OnceLock};
 
 /// A transaction that holds more is looked after.
 const BUFFERED_BYTES_MAX: u64 = 1 << 20;
 
-/// A plan that writes one row and touches nothing else.
+/// A plan that locks or writes one row and touches no other table.
 pub(crate) struct PointWrite {
-    row: Target,
+    statement: SingleRow,
     code: OnceLock<Arc<TableCode>>,
 }
 
-enum Target {
-    /// Under this key.
-    Old(Box<[Source]>),
-    New,
-}
-
 impl PointWrite {
-    pub fn of(planned: &Planned) -> Option<Self> {
-        let Plan::Write(write) = &planned.plan else { return None };
-        let WritePlan { table, op, checks, generated, returning: None } = &**write else {
-            return None;
-        };
-        if !checks.is_empty() || !generated.is_empty() {
-            return None;
-        }
-        let row = match op {
-            WriteOp::Update(UpdateOp {
-                source: TargetSource::Keys { access: Access::PkGet { key }, filter: None, .. },
-                set,
-                changes_key: false,
-            }) if set.iter().all(|(ordinal, value)| {
-                is_settled(value) && !is_used_elsewhere(table, *ordinal)
-            }) =>
-            {
-                Target::Old(Source::all(key)?)
-            }
-            WriteOp::Insert(InsertOp { source: InsertSource::Values(rows), on_conflict: None })
-                if rows.len() == 1
-                    && rows[0].iter().all(is_settled)
-                    && table.row_key() == RowKey::Hidden
-                    && table.indexes.is_empty()
-                    && table.foreign_keys().next().is_none() =>
-            {
-                Target::New
-            }
-            WriteOp::Insert(_) | WriteOp::Update(_) | WriteOp::Delete(_) => return None,
-        };
-        Some(Self { row, code: OnceLock::new() })
+    pub fn of(planned: &Planned, catalog: &Catalog) -> Option<Self> {
+        let statement =
+            SingleRow::of(&planned.plan, catalog).filter(|_| planned.as_of.is_none())?;
+        Some(Self { statement, code: OnceLock::new() })
     }
 }
 
-/// Whether indexes or parents depend on a column.
-fn is_used_elsewhere(table: &TableDescriptor, ordinal: usize) -> bool {
-    let id = table.columns[ordinal].id;
-    let mut indexes = table.secondary_indexes();
-    indexes.any(|i| i.predicate.is_some() || table.index_ordinals(i).contains(&ordinal))
-        || table.foreign_keys().any(|(_, key)| key.columns.contains(&id))
-}
-
-/// Whether parameters, the old row, and the transaction's time and formats are all that a value depends on.
-fn is_settled(value: &Expr) -> bool {
-    let asks_session = |ty: &ColumnType| {
-        use SqlType::*;
-        let element = ty.ty.element_type();
-        let ty = element.as_ref().unwrap_or(&ty.ty);
-        matches!(ty, Regclass | Regtype | Regproc | Regnamespace | Regrole | Record)
-    };
-    !value.any(&mut |part| match part {
-        Expr::Subquery { .. } | Expr::OuterColumn { .. } => true,
-        Expr::Call { func, .. } => {
-            func.def.volatility != Volatility::Immutable
-                && func.def.name != "now"
-                && func.def.name != "current_timestamp"
-        }
-        Expr::AnyAll { op, .. } => op.def.volatility != Volatility::Immutable,
-        Expr::Cast { cast, .. } => asks_session(&cast.from) || asks_session(&cast.to),
-        _ => false,
-    })
-}
-
 impl Session {
-    /// Executes `prepared` if it is such a statement and nothing has to be waited for: its tag. `None`: nothing has
-    /// happened, execute it.
-    pub fn try_write(&mut self, prepared: &Prepared, params: &[Datum]) -> Option<&'static str> {
+    /// As [`try_execute`](Self::try_execute), for BEGIN and statements that lock.
+    pub(super) fn try_write(&mut self, prepared: &Prepared, params: &[Datum]) -> Option<Answer> {
         let plan = prepared.plan();
-        let tag = match &plan.planned.plan {
-            Plan::Txn(TxnPlan::Begin(modes)) => self.begin_at_once(modes)?,
+        let answer = match &plan.planned.plan {
+            Plan::Txn(TxnPlan::Begin(modes)) => {
+                Answer { row: None, tag: self.begin_at_once(modes)? }
+            }
             _ => self.write_at_once(&plan, prepared, params)?,
         };
         self.core.clear_cancel();
         let shown = self.shown_text.take();
         self.note_activity(self.idle_state(), Some(shown.as_ref().unwrap_or(&prepared.text)));
-        Some(tag)
+        Some(answer)
     }
 
     fn begin_at_once(&mut self, modes: &TxnModes) -> Option<&'static str> {
@@ -140,7 +76,7 @@ impl Session {
         plan: &Arc<VersionedPlan>,
         prepared: &Prepared,
         params: &[Datum],
-    ) -> Option<&'static str> {
+    ) -> Option<Answer> {
         let write = plan.point_write.as_ref()?;
         let is_first = self.txn.kv.is_none();
         if self.txn.block != Block::Explicit
@@ -172,17 +108,23 @@ impl Session {
         plan: &VersionedPlan,
         write: &PointWrite,
         params: &[Datum],
-    ) -> Option<&'static str> {
-        let Plan::Write(planned) = &plan.planned.plan else { return None };
-        let WritePlan { table, op, .. } = &**planned;
+    ) -> Option<Answer> {
+        let table = &write.statement.table;
         let kv = self.txn.open(&self.server).now_or_never()?.ok()?;
         kv.limit_memory(self.effective.transaction_memory);
         // The ordinary way relieves it.
-        if kv.buffered_bytes() > BUFFERED_BYTES_MAX.min(self.effective.transaction_memory / 8) {
-            return None;
-        }
+        let buffered_max = BUFFERED_BYTES_MAX.min(self.effective.transaction_memory / 8);
+        let room = buffered_max.checked_sub(kv.buffered_bytes())?;
         let guards = self.txn.guards(&self.server, kv.id().0);
-        if !plan.shared_tables.iter().all(|(table, mode)| guards.hold_now(*table, *mode)) {
+        let read =
+            plan.read_tables.iter().map(|table| (*table, mode_of_reading(&plan.planned.plan)));
+        if !plan
+            .shared_tables
+            .iter()
+            .copied()
+            .chain(read)
+            .all(|(table, mode)| guards.hold_now(table, mode))
+        {
             return None;
         }
         let snapshot = kv.try_begin_writing()?;
@@ -208,35 +150,17 @@ impl Session {
         let types = self.transaction_types();
         let facts = ShortWorkOnly::default();
         let eval = EvalContext::new(&types, &facts).with_params(params);
-        let (key, new, lineage, tag) = match (&write.row, op) {
-            (Target::Old(key), WriteOp::Update(update)) => {
-                let key = code.key_of(key, params)?;
-                let old = kv.try_lock(&key, LockMode::NoKeyExclusive)?;
-                let (old, lineage) = (code.decode_all(&old).ok()?, Lineage::of(&old).ok()?);
-                let mut new = old.clone();
-                for (ordinal, value) in &update.set {
-                    new[*ordinal] = value.eval(&old, &eval).ok()?;
-                }
-                (key, new, lineage, "UPDATE 1")
-            }
-            (Target::New, WriteOp::Insert(InsertOp { source: InsertSource::Values(rows), .. })) => {
-                let new = rows[0].iter().map(|value| value.eval(&[], &eval).ok());
-                let new = new.collect::<Option<Vec<Datum>>>()?;
-                let id = self.server.shared.numbers.take(1)?.start;
-                (code.row_keys.hidden(id), new, Lineage::default(), "INSERT 0 1")
-            }
-            _ => return None,
-        };
-        let mut columns = code.table.columns.iter().zip(&new);
-        if columns.any(|(column, value)| column.not_null && value.is_null()) {
-            return None;
+        let row = write.statement.run(&Execution {
+            txn: &*kv,
+            code,
+            eval: &eval,
+            row_id: &|| self.server.shared.numbers.take(1).map(|ids| ids.start),
+            bytes_max: usize::try_from(room).ok()?,
+        })?;
+        let (tag, changes) = write.statement.effect();
+        if let Some(changes) = changes {
+            self.core.uncommitted.lock().count(table.id, changes);
         }
-        kv.put(key, code.encoder.encode_with(&new, lineage)).ok()?;
-        let changes = match write.row {
-            Target::Old(_) => Changes::updated(1),
-            Target::New => Changes::inserted(1),
-        };
-        self.core.uncommitted.lock().count(table.id, changes);
         self.txn.replication = Some(ReplicationMode::Quorum);
         self.txn.snapshot_catalog.get_or_insert_with(|| plan.catalog.clone());
         let asked = self.effective.consistency;
@@ -244,6 +168,6 @@ impl Session {
         self.server.guarantees.served(true, asked, guarantee.served, guarantee.waited);
         *self.new_receipt() = guarantee;
         self.saw(snapshot);
-        Some(tag)
+        Some(Answer { row, tag })
     }
 }

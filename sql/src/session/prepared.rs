@@ -46,7 +46,7 @@ pub(crate) struct VersionedPlan {
     pub read_tables: Box<[u32]>,
     /// If it is one read by key.
     pub point: Option<PointPlan>,
-    /// If it writes one row and nothing else.
+    /// If it locks or writes one row and nothing else.
     pub point_write: Option<PointWrite>,
 }
 

@@ -62,3 +62,96 @@ async fn repeatable_read_takes_no_fast_path() {
     assert_eq!(client.run(READ).await, "11\nSELECT 1");
     assert_eq!(db.kv.take_fast_paths(), FastPaths::default());
 }
+
+const SCHEMA: &str = "
+    create table parent (id int primary key);
+    create table t (
+        id int primary key, u text unique, k int, n int not null check (n < 100), note text, at timestamp);
+    create index on t (k);
+    create index on t (n) where note is null;
+    create table child (id int primary key, parent int references parent, n int);
+    insert into parent values (1), (2);
+    insert into child values (1, 1, 0);
+    insert into t values (1, 'a', 10, 1, 'x'), (2, 'b', 20, 2, null);
+    alter table t add late int default 7;
+    insert into t values (3, 'c', 30, 3, null), (4, null, null, 4, 'y')";
+
+/// Each with whether it can do without ordinary execution.
+const STATEMENTS: [(&str, bool); 27] = [
+    ("select n, note from t where id = 3 for update", true),
+    ("update t set n = n + 1, note = 'z' where id = 3 returning n, upper(u), late", true),
+    ("update t set k = k + 1, note = null where id = 3", true),
+    ("update t set k = 5 where id = 4 returning *", true),
+    ("select n::text || u from t where id = 3 and k > 30", true),
+    ("select n from t where id = 3 and k > 31", true),
+    ("delete from t where id = 3 returning u, k", true),
+    ("insert into t values (3, 'c', 33, 5) returning late", true),
+    ("insert into t (id, n, at) values (5, 6, localtimestamp) returning at = localtimestamp", true),
+    ("select id from t where id = 5 for share", true),
+    ("update t set n = 7 where id = 5", true),
+    ("delete from t where id = 2", true),
+    ("update child set n = 1 where id = 1", true),
+    ("delete from child where id = 1", true),
+    // The row is older than its last column.
+    ("update t set n = 9 where id = 1 returning late", false),
+    ("update t set u = 'q' where id = 4", false),
+    ("update t set n = 100 where id = 4", false),
+    ("update t set n = null where id = 4", false),
+    ("update t set k = 6 where id = 4 returning 1 / (k - 6)", false),
+    ("update t set n = 1 where id = 2", false),
+    ("select 1 from t where id = 9 for update", false),
+    ("select 1 / (n - 4) from t where id = 4", false),
+    ("insert into t values (4, 'd', 1, 1)", false),
+    ("insert into t values (6, 'a', 1, 1)", false),
+    ("insert into t values (6, 'b', 1, 1)", true),
+    ("insert into child values (2, 3, 0)", false),
+    ("delete from parent where id = 2", false),
+];
+
+/// REPEATABLE READ takes no fast path, and with one session gives the same answers.
+#[tokio::test]
+async fn fast_paths_answer_and_write_as_ordinary_execution_does() {
+    let (mut fast, mut ordinary) =
+        (Database::new().connect().await, Database::new().connect().await);
+    for (client, isolation) in [(&mut fast, "read committed"), (&mut ordinary, "repeatable read")] {
+        for statement in SCHEMA.split(';') {
+            assert!(!client.run(statement).await.contains("ERROR"), "{statement}");
+        }
+        client.run(&format!("begin isolation level {isolation}; select count(*) from t")).await;
+    }
+    for (statement, is_fast) in STATEMENTS {
+        ordinary.run("savepoint s").await;
+        let expected = ordinary.run(statement).await;
+        fast.run("savepoint s").await;
+        let before = fast.executed;
+        assert_eq!(fast.run(statement).await, expected, "{statement}");
+        assert_eq!(fast.executed == before, is_fast, "{statement}");
+        if expected.contains("ERROR") {
+            fast.run("rollback to s").await;
+            ordinary.run("rollback to s").await;
+        }
+    }
+    for query in [
+        "commit",
+        "select id, u, k, n, note, late from t order by id",
+        "select id, u from t where u > '' order by u",
+        "select id, k from t where k > 0 order by k",
+        "select id, n from t where note is null and n > 0 order by n",
+        "select * from child",
+    ] {
+        assert_eq!(fast.run(query).await, ordinary.run(query).await, "{query}");
+    }
+}
+
+#[tokio::test]
+async fn key_claimed_on_the_fast_path_makes_the_next_insert_wait() {
+    let (db, mut holder) = with_one_row().await;
+    holder.run("begin").await;
+    holder.run("insert into t values (2, 0)").await;
+    let mut waiter = db.connect().await;
+    waiter.run("set lock_timeout = '20ms'").await;
+    waiter.run("begin").await;
+    let answer = waiter.run("insert into t values (2, 1)").await;
+    assert!(answer.starts_with("ERROR 55P03"), "{answer}");
+    assert_eq!(db.kv.take_fast_paths().try_claim, 1, "only the holder's");
+}

@@ -147,7 +147,7 @@ async fn every_kind_of_write_leads_to_an_automatic_analysis() {
     succeed(&mut c, "begin").await;
     c.execute(&insert, &[]).await;
     for _ in 0..72 {
-        assert_eq!(c.session.try_write(&insert, &[]), Some("INSERT 0 1"));
+        assert_eq!(c.session.try_execute(&insert, &[]).unwrap().tag, "INSERT 0 1");
     }
     succeed(&mut c, "commit").await;
     succeed(&mut c, "insert into updated values (101, 0); update updated set n = 1").await;

@@ -214,6 +214,24 @@ impl Transaction {
         wait: WaitPolicy,
         snapshot: Option<Timestamp>,
     ) -> KvResult<Vec<LockedValue>> {
+        if let [key] = keys
+            && let Some(locked) = self.lock_at_once(key, mode, |_| true)
+        {
+            return match locked {
+                Ok(locked) => Ok(vec![locked]),
+                Err(error) => Err(Box::pin(self.name_the_other(error)).await),
+            };
+        }
+        Box::pin(self.request_locks(keys, mode, wait, snapshot)).await
+    }
+
+    async fn request_locks(
+        &self,
+        keys: &[Key],
+        mode: LockMode,
+        wait: WaitPolicy,
+        snapshot: Option<Timestamp>,
+    ) -> KvResult<Vec<LockedValue>> {
         self.running()?;
         self.refuse_past("lock")?;
         if self.is_provisional() {

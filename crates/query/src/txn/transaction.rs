@@ -411,7 +411,11 @@ impl KvTransaction for Transaction {
     }
 
     fn try_lock(&self, key: &Key, mode: LockMode) -> Option<Value> {
-        self.lock_at_once(key, mode)
+        self.lock_row_at_once(key, mode)
+    }
+
+    fn try_claim(&self, key: &Key) -> Option<Timestamp> {
+        self.claim_at_once(key)
     }
 
     async fn get(&self, key: &Key, at: ReadAt) -> KvResult<Option<Value>> {
@@ -424,9 +428,12 @@ impl KvTransaction for Transaction {
         if let Some(hinted) = self.hints().and_then(|hints| hints.get(key).cloned()) {
             return Ok(hinted);
         }
-        let mut values = self.read(std::slice::from_ref(key), at).await?;
+        let value = match self.read_at_once(key, at) {
+            Some(value) => value,
+            None => Box::pin(self.read(std::slice::from_ref(key), at)).await?.pop().flatten(),
+        };
         self.note_reads(at, || [Span::point(key.clone())]);
-        Ok(values.pop().flatten())
+        Ok(value)
     }
 
     async fn multi_get(&self, keys: &[Key], at: ReadAt) -> KvResult<Vec<Option<Value>>> {

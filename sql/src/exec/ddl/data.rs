@@ -41,14 +41,7 @@ fn entries(
     for index in &code.indexes {
         let eval = ctx.eval();
         for (key, row) in rows {
-            let included = match &index.predicate {
-                Some(predicate) => matches!(predicate.eval(row, &eval)?, Datum::Bool(true)),
-                None => true,
-            };
-            if included {
-                let entry = index.keys.entry(row, key)?;
-                new.push((entry.key, entry.value));
-            }
+            new.extend(index.entry(row, key, &eval)?.map(|entry| (entry.key, entry.value)));
         }
     }
     Ok(new)

@@ -7,6 +7,7 @@
 //!   ON CONFLICT (conflict.rs), UNIQUE … DEFERRABLE (postponed.rs)
 //! afterwards (referential.rs) parents exist (parents.rs); children of changed parents follow
 //!                            or at COMMIT, if their constraints say so (deferred.rs)
+//! one row (single_row.rs)    the same steps without futures, if none of them has to wait
 //! in WITH (unseen.rs)        what one part writes is hidden from the reads of the others
 //! what is refused (violation.rs) in PostgreSQL's words, with COPY's line (lines.rs)
 //! ```
@@ -26,6 +27,7 @@ mod parents;
 mod postponed;
 pub(crate) mod provisional;
 mod referential;
+pub(crate) mod single_row;
 pub(crate) mod targets;
 mod unique;
 mod unseen;

@@ -140,7 +140,7 @@ impl KvTransaction for Unseen {
         self.inner.left_hint()
     }
 
-    // The three fast paths serve whole single-row statements, never a part of this one.
+    // The fast paths serve whole single-row statements, never a part of this one.
 
     fn try_get(&self, _key: &Key) -> Option<PointRead> {
         None
@@ -151,6 +151,10 @@ impl KvTransaction for Unseen {
     }
 
     fn try_lock(&self, _key: &Key, _mode: LockMode) -> Option<Value> {
+        None
+    }
+
+    fn try_claim(&self, _key: &Key) -> Option<Timestamp> {
         None
     }
 

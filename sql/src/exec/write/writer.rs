@@ -14,7 +14,7 @@ use catalog::keys::IndexEntry;
 use catalog::rows::Lineage;
 use core_domain::{Key, ReadAt};
 use datum::Datum;
-use expr::Expr;
+use expr::{EvalContext, Expr};
 use planner::Check;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -31,6 +31,28 @@ pub(crate) struct Writer<'a> {
 pub(crate) struct Rules<'a> {
     pub checks: &'a [Check],
     pub generated: &'a [(usize, Expr)],
+}
+
+impl Rules<'_> {
+    /// Checks NOT NULL in the columns `ordinals`, then CHECK.
+    pub(super) fn verify(
+        &self,
+        row: &[Datum],
+        mut ordinals: impl Iterator<Item = usize>,
+        code: &TableCode,
+        eval: &EvalContext<'_>,
+    ) -> SqlResult<()> {
+        if let Some(at) = ordinals.find(|at| code.table.columns[*at].not_null && row[*at].is_null())
+        {
+            return Err(violation::not_null(code, at, row, eval.types));
+        }
+        for check in self.checks {
+            if matches!(check.expr.eval(row, eval)?, Datum::Bool(false)) {
+                return Err(violation::check(code, &check.name, row, eval.types));
+            }
+        }
+        Ok(())
+    }
 }
 
 /// A row to be replaced. Its key is locked.
@@ -444,17 +466,7 @@ impl<'a> Writer<'a> {
         for (ordinal, expr) in rules.generated {
             row[*ordinal] = expr.eval(row, &eval)?;
         }
-        for (ordinal, column) in self.code.table.columns.iter().enumerate() {
-            if column.not_null && row[ordinal].is_null() {
-                return Err(violation::not_null(&self.code, ordinal, row, &self.ctx.types));
-            }
-        }
-        for check in rules.checks {
-            if matches!(check.expr.eval(row, &eval)?, Datum::Bool(false)) {
-                return Err(violation::check(&self.code, &check.name, row, &self.ctx.types));
-            }
-        }
-        Ok(())
+        rules.verify(row, 0..self.code.width(), &self.code, &eval)
     }
 
     /// The entry of a row in an index; `None` if the index leaves the row out.
@@ -464,12 +476,7 @@ impl<'a> Writer<'a> {
         row: &[Datum],
         key: &Key,
     ) -> SqlResult<Option<IndexEntry>> {
-        if let Some(predicate) = &index.predicate
-            && !matches!(predicate.eval(row, &self.ctx.eval())?, Datum::Bool(true))
-        {
-            return Ok(None);
-        }
-        Ok(Some(index.keys.entry(row, key)?))
+        index.entry(row, key, &self.ctx.eval())
     }
 
     /// The row's new key, if it changes.

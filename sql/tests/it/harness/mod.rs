@@ -71,7 +71,7 @@ impl Database {
             options: options.to_owned(),
             ..ConnectParams::default()
         };
-        Ok(Client { session: self.server.connect(params).await? })
+        Ok(Client { session: self.server.connect(params).await?, executed: 0 })
     }
 }
 
@@ -110,6 +110,8 @@ impl ClusterView for Neighbours {
 
 pub struct Client {
     pub session: Session,
+    /// How many statements of simple queries took no fast path.
+    pub executed: usize,
 }
 
 impl Client {
@@ -148,16 +150,13 @@ impl Client {
         lines: &mut Vec<String>,
     ) -> Result<(), SqlError> {
         let prepared = self.session.plan(statement).await?;
-        if let Some(row) = self.session.try_point(&prepared, &[]) {
-            let columns = prepared.columns.as_deref().expect("a query has columns");
+        if let Some(sql::Answer { row, tag }) = self.session.try_execute(&prepared, &[]) {
+            let columns = prepared.columns.as_deref().unwrap_or_default();
             lines.extend(row.iter().map(|row| self.show(columns, row)));
-            lines.push(format!("SELECT {}", usize::from(row.is_some())));
-            return Ok(());
-        }
-        if let Some(tag) = self.session.try_write(&prepared, &[]) {
             lines.push(tag.to_owned());
             return Ok(());
         }
+        self.executed += 1;
         let outcome = self.session.execute_simple(&prepared, Vec::new()).await?;
         self.outcome(outcome, lines).await
     }

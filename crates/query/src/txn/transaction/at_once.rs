@@ -3,7 +3,7 @@
 
 use super::Transaction;
 use crate::routing::sender::Served;
-use core_domain::{Key, LockMode, LockedValue, PointRead, Timestamp, TxnId, Value};
+use core_domain::{Key, KvResult, LockMode, LockedValue, PointRead, Timestamp, TxnId, Value};
 use replication::Leadership;
 
 impl Transaction {
@@ -43,29 +43,66 @@ impl Transaction {
         Some(self.start_at(self.shared.sender.try_draw()?, false, false))
     }
 
-    pub(super) fn lock_at_once(&self, key: &Key, mode: LockMode) -> Option<Value> {
+    pub(super) fn lock_row_at_once(&self, key: &Key, mode: LockMode) -> Option<Value> {
+        let (snapshot, own) = {
+            let state = self.state.lock();
+            (state.snapshot?, state.buffer.get(key).map(Option::is_some))
+        };
+        let is_shown = |locked: &LockedValue| match locked {
+            LockedValue::Locked { value, there_since, .. } => {
+                own.unwrap_or(value.is_some()) && *there_since <= snapshot
+            }
+            LockedValue::Skipped => false,
+        };
+        match self.lock_at_once(key, mode, is_shown)?.ok()? {
+            LockedValue::Locked { value, .. } => value,
+            LockedValue::Skipped => None,
+        }
+    }
+
+    pub(super) fn claim_at_once(&self, key: &Key) -> Option<Timestamp> {
+        let own = self.state.lock().buffer.get(key).map(Option::is_some);
+        let is_free = |locked: &LockedValue| matches!(locked, LockedValue::Locked { value, .. } if !own.unwrap_or(value.is_some()));
+        match self.lock_at_once(key, LockMode::Exclusive, is_free)?.ok()? {
+            LockedValue::Locked { committed_at, .. } => Some(committed_at),
+            LockedValue::Skipped => None,
+        }
+    }
+
+    /// As a request for the lock, if this node leads the key and its newest committed version is `acceptable`.
+    pub(crate) fn lock_at_once(
+        &self,
+        key: &Key,
+        mode: LockMode,
+        acceptable: impl FnOnce(&LockedValue) -> bool,
+    ) -> Option<KvResult<LockedValue>> {
         let id = *self.id.get()?;
         let sender = &self.shared.sender;
         let replica = sender.store.group_at(key)?;
         if !self.is_plain() || !matches!(replica.leadership(), Leadership::Serving { .. }) {
             return None;
         }
-        let snapshot = {
+        let held = {
             let mut state = self.state.lock();
-            if state.locked.contains_key(key) || state.buffer.get(key).is_some() {
-                return None;
-            }
             state.lock_calls += 1;
-            state.snapshot?
+            state.locked.get(key).map(|held| held.mode)
         };
         // Before it is held: it is freed whatever comes next.
         self.touch(&replica.descriptor(), key);
         self.note_steps(std::slice::from_ref(key), mode);
-        let locked = sender.evaluator().try_lock(&*replica, id, key, mode, snapshot)?;
+        let locked = sender.evaluator().try_lock(&*replica, id, key, (mode, held), acceptable)?;
         self.served(Served { node: sender.node(), ..Served::default() });
-        match self.note_lock(key, mode, locked) {
-            Ok(LockedValue::Locked { value, .. }) => value,
-            Ok(LockedValue::Skipped) | Err(_) => None,
+        Some(self.note_lock(key, mode, locked))
+    }
+
+    /// As a request for the committed value at `at`, if this node leads the key.
+    pub(crate) fn read_at_once(&self, key: &Key, at: Timestamp) -> Option<Option<Value>> {
+        if self.bulk.get().is_some() || self.is_by_quorum() || self.state.lock().near.is_some() {
+            return None;
         }
+        let sender = &self.shared.sender;
+        let version = sender.try_get(key, at)?;
+        self.served(Served { node: sender.node(), ..Served::default() });
+        Some(version.and_then(|(_, value)| value))
     }
 }

@@ -9,22 +9,25 @@ use crate::evaluate::state::hidden::fates;
 use crate::evaluate::{Admission, Evaluator};
 use crate::range::replica::Leadership;
 use core_domain::{Key, LockMode, LockedValue, Timestamp, TxnId};
-use storage::mvcc::{PointReader, Version};
+use storage::mvcc::PointReader;
 
 impl Evaluator {
-    /// The newest version of a row that is there since `shown_at` at the latest. `txn` does not hold it yet.
+    /// Locks `key`, which `txn` holds in the mode `held` or not at all, if its newest version is `acceptable`.
     pub fn try_lock(
         &self,
         group: &dyn Group,
         txn: TxnId,
         key: &Key,
-        mode: LockMode,
-        shown_at: Timestamp,
+        (mode, held): (LockMode, Option<LockMode>),
+        acceptable: impl FnOnce(&LockedValue) -> bool,
     ) -> Option<LockedValue> {
         let leadership = group.leadership();
         let Leadership::Serving { term } = leadership else { return None };
         let admission = Admission { term, descriptor: group.descriptor() };
-        if key.is_advisory() || !admission.descriptor.span.contains(key) {
+        if key.is_advisory()
+            || mode == LockMode::Unchanged
+            || !admission.descriptor.span.contains(key)
+        {
             return None;
         }
         let gate = self.gate(group.range());
@@ -38,7 +41,10 @@ impl Evaluator {
                 return None;
             }
             let mut locks = self.locks.lock();
-            if locks.holds(txn, key, LockMode::KeyShare)
+            // Otherwise the lock was lost, or an abandoned request has taken it.
+            let is_as_expected =
+                locks.holds(txn, key, held.unwrap_or(LockMode::KeyShare)) == held.is_some();
+            if !is_as_expected
                 || !matches!(locks.acquire(txn, key, mode, false, self.expiry()), Acquired::Granted)
             {
                 return None;
@@ -49,21 +55,25 @@ impl Evaluator {
         };
         let reading = view.reading(Timestamp::MAX);
         let mut reader = PointReader::new(&*self.engine, 1).with(fates(&reading));
-        let newest = reader.newest(key).ok().flatten();
+        let newest = reader.newest(key);
         let there_since = reader.there_since();
         let is_undecided = reading.as_ref().is_some_and(|reading| reading.take_met().is_some());
         let still = group.leadership() == leadership
             && group.descriptor().generation == admission.descriptor.generation;
-        if let Some(Version { value: Some(value), commit: committed_at, .. }) = newest
-            && let there_since = there_since.unwrap_or(committed_at)
-            && there_since <= shown_at
-            && still
-            && !is_undecided
-        {
-            return Some(LockedValue::Locked { value: Some(value), committed_at, there_since });
+        if let (Ok(newest), true, false) = (newest, still, is_undecided) {
+            let committed_at = newest.as_ref().map_or(Timestamp::ZERO, |version| version.commit);
+            let value = newest.and_then(|version| version.value);
+            let there_since = there_since.filter(|_| value.is_some()).unwrap_or(committed_at);
+            let locked = LockedValue::Locked { value, committed_at, there_since };
+            if acceptable(&locked) {
+                return Some(locked);
+            }
         }
         // If it has gone along to another leader, it goes with its transaction.
-        let _ = gate.free(&self.locks, |locks| locks.release_keys(txn, [key]));
+        let _ = gate.free(&self.locks, |locks| match held {
+            Some(held) => locks.weaken(txn, key, held),
+            None => locks.release_keys(txn, [key]),
+        });
         None
     }
 }

@@ -70,7 +70,11 @@ async fn nobody_is_answered_while_half_of_what_is_remembered_has_left() {
     let at = Timestamp(9000);
     let group = &*left.group;
     assert_eq!(left.evaluator.try_get(group, &key("z"), at), None, "nor at once");
-    assert!(left.evaluator.try_lock(group, TxnId(2), &key("z"), LockMode::Exclusive, at).is_none());
+    assert!(
+        left.evaluator
+            .try_lock(group, TxnId(2), &key("z"), (LockMode::Exclusive, None), |_| true)
+            .is_none()
+    );
     let reading = left.spawn(RangeRequest::Get { keys: vec![key("z")], at });
     let writing = left.spawn(prewrite(2, "z"));
     let group: Arc<dyn Group> = left.group.clone();

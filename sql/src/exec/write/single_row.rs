@@ -1,0 +1,278 @@
+//! Locks, updates, deletes or inserts one row by its primary key, if that takes no waiting.
+//!
+//! It has no errors: whatever would be one makes it give up before its first write, and the statement then runs in the
+//! ordinary way. The locks that it has taken by then are the first that the ordinary way takes.
+
+use super::Rules;
+use crate::exec::oltp::project;
+use crate::exec::outcome::Row;
+use crate::exec::point::{Source, is_self_contained};
+use crate::exec::statistics::activity::Changes;
+use crate::exec::table_code::TableCode;
+use catalog::keys::IndexEntry;
+use catalog::rows::Lineage;
+use catalog::{Catalog, TableDescriptor};
+use core_domain::{Key, KvTransaction, LockMode, Timestamp, Value};
+use datum::Datum;
+use expr::{EvalContext, Expr};
+use planner::{Access, InsertOp, InsertSource, OltpPlan, Plan, TargetSource, WriteOp, WritePlan};
+use std::sync::Arc;
+
+/// A statement on one row that involves no other table.
+pub(crate) struct SingleRow {
+    pub table: Arc<TableDescriptor>,
+    action: Action,
+    /// RETURNING, or the select list.
+    output: Option<Vec<Expr>>,
+    /// The ordinals that its expressions read of the stored row.
+    columns: Vec<usize>,
+}
+
+enum Action {
+    Lock { key: Box<[Source]>, mode: LockMode },
+    Update { key: Box<[Source]>, set: Vec<(usize, Expr)>, checks: Vec<planner::Check> },
+    Delete { key: Box<[Source]> },
+    Insert { values: Vec<Expr>, checks: Vec<planner::Check> },
+}
+
+/// What one execution works with.
+pub(crate) struct Execution<'a> {
+    pub txn: &'a dyn KvTransaction,
+    pub code: &'a TableCode,
+    pub eval: &'a EvalContext<'a>,
+    /// Gives an id for a row of a table without a primary key.
+    pub row_id: &'a dyn Fn() -> Option<i64>,
+    /// The transaction's buffer can take so many bytes without refusing any.
+    pub bytes_max: usize,
+}
+
+/// `None` deletes.
+type Writes = Vec<(Key, Option<Value>)>;
+
+impl SingleRow {
+    /// `None` if `plan` is not such a statement.
+    pub fn of(plan: &Plan, catalog: &Catalog) -> Option<Self> {
+        let mut own = match plan {
+            Plan::Oltp(plan) => Self::of_query(plan)?,
+            Plan::Write(plan) => Self::of_write(plan, catalog)?,
+            _ => return None,
+        };
+        let mut exprs: Vec<&Expr> = own.output.iter().flatten().collect();
+        match &own.action {
+            Action::Update { set, checks, .. } => {
+                exprs.extend(set.iter().map(|(_, value)| value));
+                exprs.extend(checks.iter().map(|check| &check.expr));
+            }
+            Action::Insert { values, checks } => {
+                exprs.extend(values.iter().chain(checks.iter().map(|check| &check.expr)));
+            }
+            Action::Lock { .. } | Action::Delete { .. } => {}
+        }
+        if !exprs.iter().copied().all(is_self_contained) {
+            return None;
+        }
+        own.columns = exprs.into_iter().flat_map(Expr::columns).collect();
+        own.columns.sort_unstable();
+        own.columns.dedup();
+        // A column beyond the row's is `xmax`.
+        own.columns.last().is_none_or(|last| *last < own.table.columns.len()).then_some(own)
+    }
+
+    fn of_query(plan: &OltpPlan) -> Option<Self> {
+        let OltpPlan {
+            access: Access::PkGet { key }, filter: None, limit: None, offset: None, ..
+        } = plan
+        else {
+            return None;
+        };
+        // FOR KEY SHARE may answer with an older version than the newest.
+        let mode = plan.lock.map(|lock| lock.mode).filter(|mode| *mode != LockMode::KeyShare)?;
+        let action = Action::Lock { key: Source::all(key)?, mode };
+        Some(Self {
+            table: plan.table.clone()?,
+            action,
+            output: Some(plan.project.clone()),
+            columns: Vec::new(),
+        })
+    }
+
+    fn of_write(plan: &WritePlan, catalog: &Catalog) -> Option<Self> {
+        let WritePlan { table, op, checks, generated, returning } = plan;
+        if !generated.is_empty() {
+            return None;
+        }
+        let key_of = |source: &TargetSource| match source {
+            TargetSource::Keys { access: Access::PkGet { key }, filter: None, .. } => {
+                Source::all(key)
+            }
+            _ => None,
+        };
+        let has_parent = |ordinal: usize| {
+            table.foreign_keys().any(|(_, key)| key.columns.contains(&table.columns[ordinal].id))
+        };
+        let action = match op {
+            WriteOp::Update(update)
+                if !update.changes_key && update.set.iter().all(|(at, _)| !has_parent(*at)) =>
+            {
+                Action::Update {
+                    key: key_of(&update.source)?,
+                    set: update.set.clone(),
+                    checks: checks.clone(),
+                }
+            }
+            WriteOp::Delete(delete) if catalog.referenced_by(table.oid).next().is_none() => {
+                Action::Delete { key: key_of(&delete.source)? }
+            }
+            WriteOp::Insert(InsertOp { source: InsertSource::Values(rows), on_conflict: None })
+                if rows.len() == 1 && table.foreign_keys().next().is_none() =>
+            {
+                Action::Insert { values: rows[0].clone(), checks: checks.clone() }
+            }
+            WriteOp::Insert(_) | WriteOp::Update(_) | WriteOp::Delete(_) => return None,
+        };
+        let output = returning.as_ref().map(|returning| returning.exprs.clone());
+        Some(Self { table: table.clone(), action, output, columns: Vec::new() })
+    }
+
+    /// The command tag of a successful [`run`](Self::run), and what that has changed.
+    pub fn effect(&self) -> (&'static str, Option<Changes>) {
+        match self.action {
+            Action::Lock { .. } => ("SELECT 1", None),
+            Action::Update { .. } => ("UPDATE 1", Some(Changes::updated(1))),
+            Action::Delete { .. } => ("DELETE 1", Some(Changes::deleted(1))),
+            Action::Insert { .. } => ("INSERT 0 1", Some(Changes::inserted(1))),
+        }
+    }
+
+    /// The statement's row, if it returns one. `None`: nothing was written.
+    pub fn run(&self, with: &Execution<'_>) -> Option<Option<Row>> {
+        let mut writes = Writes::new();
+        let row = match &self.action {
+            Action::Lock { key, mode } => {
+                with.code.decode(&with.lock(key, *mode)?.1, &self.columns).ok()?
+            }
+            Action::Update { key, set, checks } => {
+                with.update(key, set, checks, &self.columns, &mut writes)?
+            }
+            Action::Delete { key } => with.delete(key, &mut writes)?,
+            Action::Insert { values, checks } => with.insert(values, checks, &mut writes)?,
+        };
+        let output = self.output.as_ref().map(|exprs| project(exprs, &row, with.eval));
+        let output = output.transpose().ok()?;
+        let bytes =
+            writes.iter().map(|(key, value)| key.len() + value.as_ref().map_or(0, Value::len));
+        if bytes.sum::<usize>() > with.bytes_max {
+            return None;
+        }
+        // Only a transaction that has ended refuses these, and it refuses the ordinary way as well.
+        for (key, value) in writes {
+            match value {
+                Some(value) => with.txn.put(key, value).ok()?,
+                None => with.txn.delete(key).ok()?,
+            }
+        }
+        Some(output)
+    }
+}
+
+impl Execution<'_> {
+    fn lock(&self, key: &[Source], mode: LockMode) -> Option<(Key, Value)> {
+        let key = self.code.key_of(key, self.eval.params)?;
+        let stored = self.txn.try_lock(&key, mode)?;
+        Some((key, stored))
+    }
+
+    /// The new row has values only in the assigned columns and in `columns`.
+    fn update(
+        &self,
+        key: &[Source],
+        set: &[(usize, Expr)],
+        checks: &[planner::Check],
+        columns: &[usize],
+        writes: &mut Writes,
+    ) -> Option<Row> {
+        let (key, stored) = self.lock(key, LockMode::NoKeyExclusive)?;
+        let is_assigned = |ordinal: usize| set.iter().any(|(at, _)| *at == ordinal);
+        let indexes = self.code.indexes.iter().filter(|index| {
+            index.predicate.is_some() || index.ordinals.iter().copied().any(is_assigned)
+        });
+        let old = match indexes.clone().next() {
+            Some(_) => self.code.decode_all(&stored).ok()?,
+            None => self.code.decode(&stored, columns).ok()?,
+        };
+        let mut new = old.clone();
+        for (ordinal, value) in set {
+            new[*ordinal] = value.eval(&old, self.eval).ok()?;
+        }
+        let assigned = set.iter().map(|(ordinal, _)| *ordinal);
+        Rules { checks, generated: &[] }.verify(&new, assigned, self.code, self.eval).ok()?;
+        for index in indexes {
+            let before = index.entry(&old, &key, self.eval).ok()?;
+            let after = index.entry(&new, &key, self.eval).ok()?;
+            if before == after {
+                continue;
+            }
+            if before.iter().chain(&after).any(|entry| entry.exclusive) {
+                return None;
+            }
+            writes.extend(before.map(|entry| (entry.key, None)));
+            writes.extend(after.map(|entry| (entry.key, Some(entry.value))));
+        }
+        let mut lineage = Lineage::of(&stored).ok()?;
+        if self.txn.holds_for_update(&key) {
+            lineage.rekeyed = self.txn.id();
+        }
+        let view = self.code.view(&stored).ok()?;
+        writes.push((
+            key,
+            Some(self.code.encoder.encode_changed(&view, is_assigned, &new, lineage)?),
+        ));
+        Some(new)
+    }
+
+    fn delete(&self, key: &[Source], writes: &mut Writes) -> Option<Row> {
+        let (key, stored) = self.lock(key, LockMode::Exclusive)?;
+        let old = self.code.decode_all(&stored).ok()?;
+        let mut entries = self.entries(&old, &key)?;
+        entries.sort_unstable_by(|a, b| a.key.cmp(&b.key));
+        for entry in entries {
+            if entry.exclusive {
+                self.txn.try_lock(&entry.key, LockMode::Exclusive)?;
+            }
+            writes.push((entry.key, None));
+        }
+        writes.push((key, None));
+        Some(old)
+    }
+
+    fn insert(
+        &self,
+        values: &[Expr],
+        checks: &[planner::Check],
+        writes: &mut Writes,
+    ) -> Option<Row> {
+        let new = project(values, &[], self.eval).ok()?;
+        Rules { checks, generated: &[] }.verify(&new, 0..new.len(), self.code, self.eval).ok()?;
+        let row_keys = &self.code.row_keys;
+        let key = match row_keys.is_hidden() {
+            true => row_keys.hidden((self.row_id)()?),
+            false => row_keys.of_row(&new).ok()?,
+        };
+        let entries = self.entries(&new, &key)?;
+        let was_used = !row_keys.is_hidden() && self.txn.try_claim(&key)? != Timestamp::ZERO;
+        for entry in entries {
+            if entry.exclusive {
+                self.txn.try_claim(&entry.key)?;
+            }
+            writes.push((entry.key, Some(entry.value)));
+        }
+        let lineage = if was_used { Lineage::born_in(self.txn.id()) } else { Lineage::default() };
+        writes.push((key, Some(self.code.encoder.encode_with(&new, lineage))));
+        Some(new)
+    }
+
+    fn entries(&self, row: &[Datum], key: &Key) -> Option<Vec<IndexEntry>> {
+        let entries = self.code.indexes.iter().map(|index| index.entry(row, key, self.eval));
+        entries.filter_map(Result::transpose).collect::<Result<_, _>>().ok()
+    }
+}
