@@ -190,6 +190,9 @@ impl Transaction {
         let bulk = self.go_bulk();
         if rows.is_empty() {
             self.send_open(&bulk).await?;
+        }
+        // New rows must not overtake the buffered writes to their keys.
+        if deleted_before || rows.is_empty() {
             bulk.drain().await?;
         }
         bulk.check()?;
@@ -302,7 +305,7 @@ impl Transaction {
         &self,
         bulk: &Arc<Bulk>,
         writes: Vec<Write>,
-        make: impl FnOnce(Timestamp, u32, Vec<Write>) -> BulkPart,
+        make: impl FnOnce(Timestamp, u32, Arc<[Write]>) -> BulkPart,
     ) -> KvResult<()> {
         let Ok(permit) = bulk.permits.clone().acquire_owned().await else {
             return Err(KvError::Internal("a transaction's permits were closed".into()));
@@ -321,7 +324,7 @@ impl Transaction {
             state.sequence += 1;
             state.sequence
         };
-        let part = make(floor, sequence, writes);
+        let part = make(floor, sequence, writes.into());
         let (shared, told) = (self.shared.clone(), bulk.clone());
         let task = tokio::spawn(async move {
             match deliver(&shared, part).await {
@@ -482,19 +485,20 @@ async fn ranges_of(shared: &Shared, spans: &[Span]) -> KvResult<Vec<Arc<RangeDes
 }
 
 /// Brings a part to its ranges, until they have it. A key that should have held nothing, if one did.
-async fn deliver(shared: &Shared, mut part: BulkPart) -> KvResult<Option<Key>> {
+async fn deliver(shared: &Shared, part: BulkPart) -> KvResult<Option<Key>> {
     let started = Instant::now();
-    let mut left = std::mem::take(&mut part.writes);
+    let mut left = &part.writes[..];
     let mut attempt = 0;
     while !left.is_empty() {
         let descriptor = shared.sender.locate(&left[0].key).await?;
         let run = left.iter().take_while(|write| descriptor.span.contains(&write.key)).count();
-        let rest = left.split_off(run.max(1));
-        let request = RangeRequest::BulkWrite(BulkPart { writes: left, ..part.clone() });
-        let answer = shared.sender.send(&descriptor, request.clone()).await;
-        let RangeRequest::BulkWrite(BulkPart { writes: sent, .. }) = request else {
-            return Err(KvError::Internal("a request has changed".into()));
-        };
+        let (sent, rest) = left.split_at(run.max(1));
+        let writes =
+            if sent.len() == part.writes.len() { part.writes.clone() } else { sent.into() };
+        let answer = shared
+            .sender
+            .send(&descriptor, RangeRequest::BulkWrite(BulkPart { writes, ..part }))
+            .await;
         let again = match answer {
             Ok((RangeResponse::Done, _)) => false,
             Ok((RangeResponse::Present { key }, _)) => return Ok(Some(key)),
@@ -513,10 +517,9 @@ async fn deliver(shared: &Shared, mut part: BulkPart) -> KvResult<Option<Key>> {
             }
             Err(error) => return Err(kv_error(descriptor.range, error)),
         };
-        left = match again {
-            true => [sent, rest].concat(),
-            false => rest,
-        };
+        if !again {
+            left = rest;
+        }
     }
     Ok(None)
 }

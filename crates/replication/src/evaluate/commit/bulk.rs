@@ -69,7 +69,7 @@ pub struct BulkPart {
     pub mode: LockMode,
     pub wait: WaitPolicy,
     /// In ascending order of their keys.
-    pub writes: Vec<Write>,
+    pub writes: Arc<[Write]>,
 }
 
 /// What a commit decides about.
@@ -233,13 +233,20 @@ impl Place<'_> {
             (Some(first), Some(last)) => has_no_versions(self.engine(), first, last)?,
             _ => true,
         };
-        for write in &part.writes {
+        for write in part.writes.iter() {
             let newest = if is_unused { None } else { reader.newest(&write.key)? };
             at = at.max(reader.top().next());
             let met = reading.as_ref().and_then(|reading| reading.take_met());
             if let Some(Met { mark, .. }) = &met
                 && mark.start == txn
             {
+                // A later part with the same new key has overtaken this one.
+                if part.absent
+                    && mark.sequence > part.sequence
+                    && !self.has_applied(part, &write.key)?
+                {
+                    return Ok(Step::Answer(RangeResponse::Present { key: write.key.clone() }));
+                }
                 if mark.sequence >= part.sequence && !is_planted(PlantedBug::LateCopiesWin) {
                     // This is a copy: it was written, and maybe changed since.
                     continue;
@@ -304,6 +311,23 @@ impl Place<'_> {
         let flight = flight.clone();
         let evaluated = Evaluated::new(flight, Vec::new(), ops);
         Ok(Step::Propose(evaluated, frees))
+    }
+
+    /// Whether `key` has a version that was written by a copy of `part`.
+    fn has_applied(&self, part: &BulkPart, key: &Key) -> Result<bool, Obstacle> {
+        let (lower, upper) = keyspace::span_bounds(&Span::point(key.clone()));
+        let options = IterOptions { lower: Some(lower), upper, ..IterOptions::default() };
+        let mut versions = self.engine().iter(Cf::Data, options);
+        versions.seek_to_first();
+        while let Some((_, stored)) = versions.entry().filter(|(_, stored)| is_hidden(stored)) {
+            let (mark, _) = decode_hidden(stored)?;
+            if (mark.start, mark.sequence) == (part.txn, part.sequence) {
+                return Ok(true);
+            }
+            versions.next();
+        }
+        versions.status()?;
+        Ok(false)
     }
 
     /// As in [`check_writes`](Self::check_writes): as a rule none.

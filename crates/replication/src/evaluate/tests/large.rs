@@ -78,7 +78,7 @@ impl Leader {
                 None => LockMode::Exclusive,
             },
             wait: WaitPolicy::Wait(None),
-            writes: vec![Write { key: key(name), value: value.map(Into::into), seen }],
+            writes: vec![Write { key: key(name), value: value.map(Into::into), seen }].into(),
         })
     }
 
@@ -234,6 +234,14 @@ async fn a_late_copy_of_a_part_changes_nothing() {
     leader.done(first).await;
     assert_eq!(leader.get("a", at).await, Some("second".into()));
     assert_eq!(leader.get("b", at).await, Some("again".into()));
+}
+
+#[tokio::test]
+async fn a_duplicate_is_found_when_its_later_part_arrives_first() {
+    let leader = Leader::new(RANGE);
+    leader.done(leader.insert(1, 2, &[("b", "second"), ("c", "second")])).await;
+    let overtaken = leader.ask(leader.insert(1, 1, &[("a", "first"), ("b", "first")])).await;
+    assert_eq!(overtaken, Ok(RangeResponse::Present { key: key("b") }));
 }
 
 #[tokio::test]
