@@ -15,7 +15,9 @@ use catalog::{Catalog, TableDescriptor};
 use core_domain::{Key, KvTransaction, LockMode, Timestamp, Value};
 use datum::Datum;
 use expr::{EvalContext, Expr};
-use planner::{Access, InsertOp, InsertSource, OltpPlan, Plan, TargetSource, WriteOp, WritePlan};
+use planner::{
+    Access, InsertOp, InsertSource, OltpPlan, Plan, RowLockWait, TargetSource, WriteOp, WritePlan,
+};
 use std::sync::Arc;
 
 /// A statement on one row that involves no other table.
@@ -86,7 +88,9 @@ impl SingleRow {
             return None;
         };
         // FOR KEY SHARE may answer with an older version than the newest.
-        let mode = plan.lock.map(|lock| lock.mode).filter(|mode| *mode != LockMode::KeyShare)?;
+        // NOWAIT and SKIP LOCKED could meet the lock of an attempt that has given up, before it is released.
+        let lock = plan.lock.filter(|lock| lock.wait == RowLockWait::Wait);
+        let mode = lock.map(|lock| lock.mode).filter(|mode| *mode != LockMode::KeyShare)?;
         let action = Action::Lock { key: Source::all(key)?, mode };
         Some(Self {
             table: plan.table.clone()?,
