@@ -75,7 +75,8 @@ pub(super) async fn fill_index(
         return Ok(());
     }
     let readers = readers_max(ctx);
-    let mut pieces = cut_span(&code.row_keys.span(), readers, ctx).await?;
+    // This read also waits for the transaction's own rows that are on their way, which readers cannot do side by side.
+    let mut pieces = cut_span(&code.row_keys.span(), readers, ReadAt::Latest, ctx).await?;
     pieces.reverse();
     let bytes_max = RUN_BYTES_MAX.min(memory::budget() / RUN_SHARE) / readers;
     let build =
