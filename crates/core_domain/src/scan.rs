@@ -34,6 +34,12 @@ pub struct PackedRows {
 }
 
 impl PackedRows {
+    /// Makes room for so many more rows and bytes.
+    pub fn reserve(&mut self, rows: usize, bytes: usize) {
+        self.ends.reserve(rows);
+        self.bytes.reserve(bytes);
+    }
+
     #[inline]
     pub fn push(&mut self, key: &[u8], value: &[u8]) {
         self.bytes.extend_from_slice(key);
@@ -123,6 +129,9 @@ impl<'a> PageBuilder<'a> {
     /// Adds the next row of the current span. True if the page is full now.
     #[inline]
     pub fn push(&mut self, key: &[u8], value: &[u8]) -> bool {
+        if self.page.rows.ends.len() == self.page.rows.ends.capacity() {
+            self.grow(key.len() + value.len());
+        }
         match self.pushdown {
             None => self.page.rows.push(key, value),
             Some(pushdown) => {
@@ -138,6 +147,14 @@ impl<'a> PageBuilder<'a> {
             || self.page.rows.bytes() >= self.bytes_max
             || self.page.dropped >= EXAMINED_ROWS_MAX
             || self.examined_bytes >= EXAMINED_BYTES_MAX
+    }
+
+    /// In few, large steps, since each copies the page.
+    #[cold]
+    fn grow(&mut self, row_bytes: usize) {
+        let rows = &mut self.page.rows;
+        let more = (7 * rows.len()).max(16).min(self.rows_max.saturating_sub(rows.len())).max(1);
+        rows.reserve(more, (more * row_bytes).min(self.bytes_max.saturating_sub(rows.bytes())));
     }
 
     /// The current span has no more rows.

@@ -115,6 +115,11 @@ impl WriteBatch {
         self.ops.push(op);
     }
 
+    /// Makes room for so many more operations.
+    pub fn reserve(&mut self, ops: usize) {
+        self.ops.reserve(ops);
+    }
+
     /// Appends all of `other`.
     pub fn append(&mut self, mut other: WriteBatch) {
         self.bytes += other.bytes;

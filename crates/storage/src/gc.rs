@@ -37,9 +37,9 @@ use crate::keyspace::{
 use crate::mvcc;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{Span, Timestamp, TxnId};
+use hashbrown::HashMap;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use serde::{Deserialize, Serialize};
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -69,6 +69,24 @@ pub trait Fates {
     }
 }
 
+/// The start of the hidden values of a transaction that a reader has found to be visible.
+#[derive(Clone, Copy)]
+pub(crate) struct VisibleWriter([u8; 10]);
+
+impl VisibleWriter {
+    /// `None` unless the visible version `stored` is a hidden value.
+    #[inline]
+    pub fn of(stored: &[u8]) -> Option<Self> {
+        stored.first_chunk().filter(|start| start[1] == VALUE).copied().map(Self)
+    }
+
+    /// The value, if `stored` is another one of the same transaction.
+    #[inline]
+    pub fn value_of(self, stored: &[u8]) -> Option<&[u8]> {
+        stored.get(HEADER..).filter(|_| stored.first_chunk() == Some(&self.0))
+    }
+}
+
 /// Whether `stored`, a version's bytes, is of a transaction that was not decided when it was
 /// written.
 pub fn is_hidden(stored: &[u8]) -> bool {

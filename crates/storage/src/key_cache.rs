@@ -12,6 +12,7 @@ use crate::engine::{Cf, EngineReader, IterOptions};
 use crate::error::StorageResult;
 use crate::keyspace::{SUFFIX, behind_versions, end_of_first_group};
 use crate::lookup::{Ascending, DELETED_MAX};
+use core_domain::PackedRows;
 use parking_lot::RwLock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Range};
@@ -82,24 +83,27 @@ impl KeyCache {
         self.state.read().span_at(key).is_some_and(|span| !span.keys.contains(key))
     }
 
-    /// Up to `count` keys from the start of `span`, or from its end. `None` unless all of it is cached as hot.
+    /// Up to `count` keys, without values, from the start of `span` or from its end. `None` unless all of it is cached as hot.
     pub(crate) fn hot_keys(
         &self,
         span: Range<&[u8]>,
         reverse: bool,
         count: usize,
-    ) -> Option<Vec<Groups>> {
+    ) -> Option<PackedRows> {
         let state = self.state.read();
         let cached = state.span_at(span.start).filter(|own| own.is_hot && *span.end <= *own.end)?;
         if span.is_empty() {
-            return Some(Vec::new());
+            return Some(PackedRows::default());
         }
         let keys =
             cached.keys.range::<[u8], _>((Bound::Included(span.start), Bound::Excluded(span.end)));
-        Some(match reverse {
-            true => keys.rev().take(count).cloned().collect(),
-            false => keys.take(count).cloned().collect(),
-        })
+        let mut found = PackedRows::default();
+        found.reserve(count, count * span.start.len());
+        match reverse {
+            true => keys.rev().take(count).for_each(|key| found.push(key, &[])),
+            false => keys.take(count).for_each(|key| found.push(key, &[])),
+        }
+        Some(found)
     }
 
     /// Drops the span that has `key`.

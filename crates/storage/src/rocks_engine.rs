@@ -334,7 +334,9 @@ fn family_options(cf: Cf, cache: &Cache, options: &RocksOptions) -> Options {
         Cf::Data | Cf::Txn => {
             // Versions of one key share a prefix: a miss costs no block read.
             table.set_bloom_filter(10.0, false);
-            table.set_whole_key_filtering(false);
+            // Each commit asks for its own status record, beside a key that may have many others.
+            table.set_whole_key_filtering(cf == Cf::Txn);
+            family.set_memtable_whole_key_filtering(cf == Cf::Txn);
             family.set_prefix_extractor(SliceTransform::create(
                 "shanghai.user_key",
                 without_suffix,

@@ -102,11 +102,28 @@ impl RowCache {
     /// The newest version under the groups of a user key (`keyspace::encode_key`), if it is known,
     /// and since when at the latest there has always been one that is no deletion.
     pub fn get(&self, key: &[u8]) -> Option<(Version, Timestamp)> {
+        self.with_row(key, |row| (row.version(), row.there_since))
+    }
+
+    /// Lends `read` the value that a reader at `at` sees, or `None` for no row. `None` if that is not cached.
+    pub(crate) fn lend<T>(
+        &self,
+        key: &[u8],
+        at: Timestamp,
+        read: impl FnOnce(Option<&[u8]>) -> T,
+    ) -> Option<T> {
+        self.with_row(key, |row| (row.commit <= at).then(|| read(row.value()))).flatten()
+    }
+
+    fn with_row<T>(&self, key: &[u8], read: impl FnOnce(&Row) -> T) -> Option<T> {
         let hash = self.hash(key);
         let mut shard = self.shards[shard_of(hash)].lock();
         let row = shard.rows.find_mut(hash, |row| row.key() == key)?;
-        row.used = true;
-        let found = (row.version(), row.there_since);
+        // A needless store would take the cache line from the other cores.
+        if !row.used {
+            row.used = true;
+        }
+        let found = read(row);
         shard.hits += 1;
         Some(found)
     }
@@ -262,9 +279,12 @@ impl Row {
         &self.bytes[..self.key_bytes as usize]
     }
 
+    fn value(&self) -> Option<&[u8]> {
+        (!self.is_deletion).then(|| &self.bytes[self.key_bytes as usize..])
+    }
+
     fn version(&self) -> Version {
-        let value = &self.bytes[self.key_bytes as usize..];
-        let value = (!self.is_deletion).then(|| Bytes::copy_from_slice(value));
+        let value = self.value().map(Bytes::copy_from_slice);
         Version { commit: self.commit, start: self.start, value }
     }
 

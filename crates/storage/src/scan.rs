@@ -3,8 +3,8 @@
 use crate::engine::{Cf, EngineIterator, EngineReader, IterOptions};
 use crate::error::StorageResult;
 use crate::gc::Run;
-use crate::hidden::Fates;
-use crate::keyspace::{behind_versions, decode_key_into, span_bounds, version_timestamp};
+use crate::hidden::{Fates, VisibleWriter};
+use crate::keyspace::{SUFFIX, behind_versions, decode_key_into, span_bounds, version_timestamp};
 use crate::mvcc::{StoredVersion, Version, seen};
 use bytes::Bytes;
 use core_domain::{Key, Span, Timestamp, TxnId};
@@ -149,9 +149,11 @@ impl<'a> Scan<'a> {
         take: &mut impl FnMut(&[u8], &[u8]) -> bool,
     ) -> StorageResult<bool> {
         self.visible = None;
+        // Neighbouring rows tend to be of one large transaction, whose fate is asked once.
+        let mut large: Option<(VisibleWriter, Visible)> = None;
         while let Some((stored, value)) = self.cursor.entry() {
             let commit = version_timestamp(stored);
-            if self.visible.is_some() && stored.starts_with(&self.prefix) {
+            if self.visible.is_some() && is_version_of(stored, &self.prefix) {
                 self.forward(commit)?;
                 self.visible = None;
                 continue;
@@ -159,10 +161,20 @@ impl<'a> Scan<'a> {
             if commit > self.at || self.bound.as_deref().is_some_and(|bound| stored >= bound) {
                 break;
             }
-            let Some(StoredVersion { commit, start, value: Some(value) }) =
-                seen(self.fates, commit, value, self.at)?
-            else {
-                break;
+            let known =
+                large.and_then(|(writer, visible)| Some((writer.value_of(value)?, visible)));
+            let (value, visible) = match known {
+                Some(known) => known,
+                None => {
+                    let Some(StoredVersion { commit, start, value: Some(row) }) =
+                        seen(self.fates, commit, value, self.at)?
+                    else {
+                        break;
+                    };
+                    let visible = Visible { commit, start, is_deletion: false };
+                    large = VisibleWriter::of(value).map(|writer| (writer, visible)).or(large);
+                    (row, visible)
+                }
             };
             self.key.clear();
             let length = decode_key_into(stored, &mut self.key)?;
@@ -171,7 +183,7 @@ impl<'a> Scan<'a> {
             }
             self.prefix.clear();
             self.prefix.extend_from_slice(&stored[..length]);
-            self.visible = Some(Visible { commit, start, is_deletion: false });
+            self.visible = Some(visible);
             self.cursor.next();
             self.steps += 1;
             if self.run.is_some() {
@@ -422,4 +434,11 @@ impl<'a> Scan<'a> {
             self.longest = run;
         }
     }
+}
+
+/// Keys mostly differ near their ends, which are compared without a call.
+#[inline]
+fn is_version_of(stored: &[u8], prefix: &[u8]) -> bool {
+    let groups = &stored[..stored.len() - SUFFIX];
+    groups.last_chunk::<16>() == prefix.last_chunk::<16>() && groups == prefix
 }

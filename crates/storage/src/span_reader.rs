@@ -12,7 +12,7 @@ use crate::scan::Scan;
 use core_domain::{Key, Span, Timestamp};
 
 /// Keys that are taken from the key cache at once. Batches grow, since a LIMIT may need only a few.
-const FIRST_BATCH_KEYS: usize = 16;
+const FIRST_BATCH_KEYS: usize = 32;
 const BATCH_KEYS_MAX: usize = 512;
 /// A span is hot if a scan steps over this many old versions for each row, and at least so many in all.
 const HOT_STEPS_PER_ROW: u64 = 2;
@@ -111,23 +111,30 @@ impl<'a> SpanReader<'a> {
         take: &mut impl FnMut(&[u8], &[u8]) -> bool,
     ) -> StorageResult<Option<Key>> {
         let mut rows = PointReader::new(self.engine, BATCH_KEYS_MAX).cached().with(self.fates);
+        // The row cache has committed versions only.
+        let values = self.engine.row_cache().filter(|_| !self.fates.is_some_and(Fates::has_own));
         let (mut count, mut deleted_surplus, mut key) = (FIRST_BATCH_KEYS, 0, Vec::new());
         while let Some(keys) = cache.hot_keys(&lower[..]..&upper[..], self.reverse, count) {
-            for groups in &keys {
-                let Some(value) =
-                    rows.of_groups(groups, self.at)?.and_then(|version| version.value)
-                else {
-                    deleted_surplus += 1;
-                    continue;
-                };
-                deleted_surplus -= 1;
+            for (groups, _) in keys.iter() {
                 key.clear();
                 decode_key_into(groups, &mut key)?;
-                if take(&key, &value) {
-                    return Ok(Some(key.into()));
+                let mut offer = |value: Option<&[u8]>| value.map(|value| take(&key, value));
+                let has_enough =
+                    match values.and_then(|values| values.lend(groups, self.at, &mut offer)) {
+                        Some(has_enough) => has_enough,
+                        None => offer(
+                            rows.of_groups(groups, self.at)?
+                                .and_then(|version| version.value)
+                                .as_deref(),
+                        ),
+                    };
+                match has_enough {
+                    Some(true) => return Ok(Some(key.into())),
+                    Some(false) => deleted_surplus -= 1,
+                    None => deleted_surplus += 1,
                 }
             }
-            let Some(last) = keys.get(count - 1) else {
+            let Some((last, _)) = keys.iter().nth(count - 1) else {
                 upper.clone_from(lower);
                 break;
             };

@@ -308,6 +308,8 @@ impl MachineState {
         }
         match command.body {
             Body::Write { ops } => {
+                // And for the applied position.
+                staged.batch.reserve(ops.len() + 1);
                 for op in ops {
                     staged.committed.extend(committed_by(&op));
                     match op.cf {

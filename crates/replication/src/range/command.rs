@@ -132,10 +132,13 @@ impl Command {
         let body = match kind {
             1 => {
                 let count = bytes.try_get_u32_le().map_err(|_| damaged("no count"))?;
-                let ops = (0..count)
-                    .map(|_| EngineOp::decode(&mut bytes))
-                    .collect::<Option<Vec<_>>>()
-                    .ok_or_else(|| damaged("operation cut short"))?;
+                let mut ops = Vec::with_capacity(bytes.len().min(count as usize));
+                for _ in 0..count {
+                    ops.push(
+                        EngineOp::decode(&mut bytes)
+                            .ok_or_else(|| damaged("operation cut short"))?,
+                    );
+                }
                 Body::Write { ops }
             }
             2 => {

@@ -15,15 +15,15 @@
 //! that nothing was written to the run between the moment its cursor was pinned and the moment it
 //! tells of it.
 
-use core_domain::{Key, Timestamp};
+use core_domain::{Key, Span, Timestamp};
 use std::collections::VecDeque;
 use storage::gc::Run;
-use storage::keyspace::encode_key;
+use storage::keyspace::{encode_key, span_bounds};
 
 /// Fewer deleted keys are stepped over.
 pub(in crate::evaluate) const DEAD_KEYS_MIN: u64 = 64;
-/// Runs remembered of one range. One for the newest readers, some for those a little behind.
-const RUNS_MAX: usize = 8;
+/// Runs remembered of one range. A table may hold many queues, each with a run of its own.
+const RUNS_MAX: usize = 64;
 /// Written keys remembered: a scan during which more are written tells nothing.
 const WRITTEN_MAX: usize = 512;
 
@@ -37,9 +37,17 @@ pub(in crate::evaluate) struct DeadRuns {
 }
 
 impl DeadRuns {
-    /// What a reader at `at` may leap over.
-    pub fn leaps(&self, at: Timestamp) -> Vec<Run> {
-        self.runs.iter().filter(|run| run.newest <= at).cloned().collect()
+    /// What a reader at `at` may leap over between the ends of `spans`, which ascend or descend.
+    pub fn leaps(&self, at: Timestamp, spans: &[Span]) -> Vec<Run> {
+        let (false, Some(first), Some(last)) = (self.runs.is_empty(), spans.first(), spans.last())
+        else {
+            return Vec::new();
+        };
+        let (low, high) = if first.start <= last.start { (first, last) } else { (last, first) };
+        let (lower, upper) = span_bounds(&Span::new(low.start.clone(), high.end.clone()));
+        let is_within =
+            |run: &&Run| lower <= run.end && upper.as_ref().is_none_or(|upper| run.start < *upper);
+        self.runs.iter().filter(|run| run.newest <= at).filter(is_within).cloned().collect()
     }
 
     /// To be asked before the cursor is pinned; `None` while the range is not watched.
@@ -120,14 +128,14 @@ mod tests {
         dead.wrote(&key(9));
         dead.record(run(1, 6, 50), moment);
         assert!(
-            dead.leaps(Timestamp(49)).is_empty(),
+            dead.leaps(Timestamp(49), &[Span::all()]).is_empty(),
             "an older reader sees what was deleted since"
         );
-        assert_eq!(dead.leaps(Timestamp(50)), [run(1, 6, 50)]);
+        assert_eq!(dead.leaps(Timestamp(50), &[Span::all()]), [run(1, 6, 50)]);
         dead.wrote(&key(7));
-        assert_eq!(dead.leaps(Timestamp(60)).len(), 1);
+        assert_eq!(dead.leaps(Timestamp(60), &[Span::all()]).len(), 1);
         dead.wrote(&key(3));
-        assert!(dead.leaps(Timestamp(60)).is_empty());
+        assert!(dead.leaps(Timestamp(60), &[Span::all()]).is_empty());
     }
 
     #[test]
@@ -137,13 +145,16 @@ mod tests {
         let moment = dead.moment().unwrap();
         dead.wrote(&key(6));
         dead.record(run(1, 6, 50), moment);
-        assert!(dead.leaps(Timestamp::MAX).is_empty());
+        assert!(dead.leaps(Timestamp::MAX, &[Span::all()]).is_empty());
         let moment = dead.moment().unwrap();
         for _ in 0..=WRITTEN_MAX {
             dead.wrote(&key(9));
         }
         dead.record(run(1, 6, 50), moment);
-        assert!(dead.leaps(Timestamp::MAX).is_empty(), "too much was written to know");
+        assert!(
+            dead.leaps(Timestamp::MAX, &[Span::all()]).is_empty(),
+            "too much was written to know"
+        );
     }
 
     #[test]
@@ -164,6 +175,6 @@ mod tests {
         dead.record(run(1, 6, 50), moment);
         dead.wrote(&key(9));
         dead.record(run(1, 6, 50), moment);
-        assert!(dead.leaps(Timestamp::MAX).is_empty());
+        assert!(dead.leaps(Timestamp::MAX, &[Span::all()]).is_empty());
     }
 }

@@ -53,7 +53,7 @@ impl Place<'_> {
                 let intents = |span| state.intents.writes_in(span, |write| write.min_commit <= at);
                 let met: Vec<_> = spans.iter().flat_map(intents).collect();
                 let dead = &state.flights.dead;
-                let leaps = if own.is_some() { Vec::new() } else { dead.leaps(at) };
+                let leaps = if own.is_some() { Vec::new() } else { dead.leaps(at, spans) };
                 (flight, met, leaps, dead.moment(), state.view(own))
             };
             if let Some(flight) = flight {
