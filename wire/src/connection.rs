@@ -32,6 +32,7 @@ use std::borrow::Cow;
 use std::io::ErrorKind;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 /// Rows asked for at a time; between two batches the buffer is relieved and a cancel can strike.
@@ -246,8 +247,10 @@ impl Connection {
     }
 
     async fn simple_statements(&mut self, sql: &str) -> Result<(), Failure> {
+        let mut started = Instant::now();
         if let Some((prepared, values)) = self.session.plan_lifted(sql).await? {
-            let ended = self.simple_statement(&prepared, values).await?;
+            let ended = self.simple_statement(&prepared, values).await;
+            let ended = self.finish_statement(&prepared, started, ended)?;
             self.end_statement(&ended);
             return Ok(());
         }
@@ -261,7 +264,9 @@ impl Connection {
                 self.session.begin_implicit();
             }
             let prepared = self.session.plan(statement).await?;
-            let ended = self.simple_statement(&prepared, Vec::new()).await?;
+            let ended = self.simple_statement(&prepared, Vec::new()).await;
+            let ended = self.finish_statement(&prepared, started, ended)?;
+            started = Instant::now();
             if several && index + 1 == statements.len() {
                 self.session.end_implicit().await?;
             }
@@ -349,6 +354,21 @@ impl Connection {
             self.pace_rows().await?;
         }
         Ok(batch.len())
+    }
+
+    /// Tells the session how a statement has ended.
+    pub(crate) fn finish_statement<T>(
+        &mut self,
+        prepared: &Prepared,
+        started: Instant,
+        ended: Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let error = match &ended {
+            Err(Failure::Statement(error)) => Some(error),
+            Ok(_) | Err(Failure::Gone(_)) => None,
+        };
+        self.session.finish_statement(prepared, started.elapsed(), error);
+        ended
     }
 
     /// The session does not know of rows that cannot be sent.

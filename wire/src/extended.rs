@@ -16,6 +16,7 @@ use frontend::{Bind, Formats, Message, Target};
 use sql::session::portal::{Portal, Run};
 use sql::{Answer, Outcome, Prepared, SqlError, TransactionStatus};
 use std::sync::Arc;
+use std::time::Instant;
 
 #[derive(Default)]
 pub(crate) struct Extended {
@@ -75,8 +76,10 @@ impl Connection {
         }
         let portal = self.extended.unnamed_portal.as_mut()?;
         let Run::Ready(values) = &portal.run else { return None };
+        let started = Instant::now();
         let Answer { row, tag } = self.session.try_execute(&portal.prepared, values)?;
         portal.run = Run::Done;
+        self.session.finish_statement(&portal.prepared, started.elapsed(), None);
         if let Some(row) = &row {
             let columns = portal.prepared.columns.as_deref().unwrap_or_default();
             let formats = Formats::from_bytes(&portal.formats);
@@ -233,8 +236,9 @@ impl Connection {
         self.limits.statement_begins(&self.session);
         let rows_max = usize::try_from(rows_max).ok().filter(|max| *max > 0);
         let resumed = !matches!(portal.run, Run::Ready(_));
+        let started = Instant::now();
         let ended = self.run_portal(name, &mut portal, rows_max, resumed).await;
-        let ended = match ended {
+        let ended = match self.finish_statement(&portal.prepared, started, ended) {
             Ok(ended) => ended,
             Err(failure) => {
                 self.send_notices();

@@ -36,7 +36,8 @@ pub async fn serve(
     shutdown: CancellationToken,
 ) -> io::Result<()> {
     let drain_timeout = config.drain_timeout;
-    let sessions = Arc::new(Semaphore::new(config.connections_max.min(Semaphore::MAX_PERMITS)));
+    let places = config.connections_max.min(Semaphore::MAX_PERMITS);
+    let sessions = Arc::new(Semaphore::new(places));
     let refusals = Arc::new(Semaphore::new(REFUSALS_MAX));
     let door = Arc::new(Door { sql, config });
     let mut clients = JoinSet::new();
@@ -44,9 +45,10 @@ pub async fn serve(
         // Further clients wait in the kernel's backlog, which takes no descriptor of ours.
         let admitted = async {
             let (stream, peer) = accept(&listener).await;
+            let is_allowed = places - sessions.available_permits() < door.sql.max_connections();
             tokio::select! {
                 biased;
-                permit = acquire(&sessions) => (stream, peer, Ok(permit)),
+                permit = acquire(&sessions), if is_allowed => (stream, peer, Ok(permit)),
                 permit = acquire(&refusals) => (stream, peer, Err(permit)),
             }
         };

@@ -10,6 +10,7 @@
 //! somebody is suspected. Others hear of it with its heartbeats, and suspect it sooner (phi.rs). Another probe is
 //! another implementation of [`Probe`].
 
+use core_domain::Live;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,15 +19,10 @@ use std::time::{Duration, Instant};
 const TURNS_SLOW: u32 = 2;
 const TURNS_WELL: u32 = 30;
 
-/// Less of the machine's memory should never be free.
-const MEMORY_FREE_MIN: f64 = 0.02;
-
 /// How often it is looked whether the process runs.
 const TICK: Duration = Duration::from_millis(100);
 /// A longer stall is over for good, as a rule, and elections have seen to the leaders.
 const STALL_MAX: Duration = Duration::from_secs(1);
-/// A greater part of the time should not be lost.
-const STALLED_PART_MAX: f64 = 0.5;
 
 /// One thing that can make a node slow.
 pub trait Probe: Send + Sync {
@@ -68,7 +64,10 @@ impl Health {
 }
 
 /// How much memory the machine has left.
-pub struct Memory;
+pub struct Memory {
+    /// The share that should be free.
+    pub free_min: Live<f64>,
+}
 
 impl Probe for Memory {
     fn name(&self) -> &'static str {
@@ -76,18 +75,21 @@ impl Probe for Memory {
     }
 
     fn strain(&self) -> f64 {
-        memory_strain(&std::fs::read_to_string("/proc/meminfo").unwrap_or_default())
+        memory_strain(
+            &std::fs::read_to_string("/proc/meminfo").unwrap_or_default(),
+            self.free_min.get(),
+        )
     }
 }
 
 /// None where `meminfo` does not tell.
-fn memory_strain(meminfo: &str) -> f64 {
+fn memory_strain(meminfo: &str, free_min: f64) -> f64 {
     let kilobytes = |name: &str| {
         let line = meminfo.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
         line.trim().strip_suffix("kB")?.trim().parse::<f64>().ok()
     };
     match (kilobytes("MemTotal"), kilobytes("MemAvailable")) {
-        (Some(total), Some(free)) => total * MEMORY_FREE_MIN / free.max(1.0),
+        (Some(total), Some(free)) => total * free_min / free.max(1.0),
         (None, _) | (_, None) => 0.0,
     }
 }
@@ -97,6 +99,8 @@ fn memory_strain(meminfo: &str) -> f64 {
 pub struct Stalls {
     /// Since when, and what was lost.
     lost: Arc<Mutex<(Instant, Duration)>>,
+    /// No greater share of the time should be lost.
+    share_max: Live<f64>,
 }
 
 impl Stalls {
@@ -104,7 +108,7 @@ impl Stalls {
     ///
     /// # Errors
     /// There is no thread for it.
-    pub fn watch() -> std::io::Result<Self> {
+    pub fn watch(share_max: Live<f64>) -> std::io::Result<Self> {
         let lost = Arc::new(Mutex::new((Instant::now(), Duration::ZERO)));
         let watched = Arc::downgrade(&lost);
         std::thread::Builder::new().name("stalls".into()).spawn(move || {
@@ -117,7 +121,7 @@ impl Stalls {
                 }
             }
         })?;
-        Ok(Self { lost })
+        Ok(Self { lost, share_max })
     }
 }
 
@@ -129,7 +133,7 @@ impl Probe for Stalls {
     fn strain(&self) -> f64 {
         let anew = (Instant::now(), Duration::ZERO);
         let (since, lost) = std::mem::replace(&mut *self.lost.lock(), anew);
-        lost.div_duration_f64(since.elapsed().max(TICK)) / STALLED_PART_MAX
+        lost.div_duration_f64(since.elapsed().max(TICK)) / self.share_max.get()
     }
 }
 
@@ -170,8 +174,8 @@ mod tests {
     fn memory_strains_when_nearly_none_is_left() {
         let meminfo =
             |free| format!("MemTotal: 1000000 kB\nMemFree: 1 kB\nMemAvailable: {free} kB\n");
-        assert!(memory_strain(&meminfo(500_000)) < 0.1);
-        assert!(memory_strain(&meminfo(10_000)) > 1.5);
-        assert_eq!(memory_strain(""), 0.0);
+        assert!(memory_strain(&meminfo(500_000), 0.02) < 0.1);
+        assert!(memory_strain(&meminfo(10_000), 0.02) > 1.5);
+        assert_eq!(memory_strain("", 0.02), 0.0);
     }
 }

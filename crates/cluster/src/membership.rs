@@ -12,11 +12,11 @@
 //!
 //! Not here: any decision about ranges or leaders.
 
-use crate::phi::{PHI_SUSPECT, PhiEstimator};
+use crate::phi::PhiEstimator;
 use crate::transport::{Handler, Transport};
 use async_trait::async_trait;
 use bytes::{Buf, BufMut, Bytes};
-use core_domain::{Clock, Locality, NodeId, NodeState};
+use core_domain::{Clock, Live, Locality, NodeId, NodeState};
 use foca::{
     Config, Foca, Identity, NoCustomBroadcast, Notification, PostcardCodec, Runtime, Timer,
 };
@@ -129,6 +129,8 @@ pub struct Membership {
     /// Higher than at the start once others have taken this node for dead.
     incarnation: AtomicU64,
     events: mpsc::UnboundedSender<Event>,
+    /// A member whose Phi is above this is suspect.
+    phi_threshold: Live<f64>,
 }
 
 enum Event {
@@ -146,11 +148,13 @@ impl Membership {
         seeds: Vec<String>,
         transport: Arc<dyn Transport>,
         clock: Arc<dyn Clock>,
+        phi_threshold: Live<f64>,
     ) -> Arc<Self> {
         let (events, inbox) = mpsc::unbounded_channel();
         let (state, known) = (RwLock::new(me.state), RwLock::default());
         let (missed, incarnation) = (RwLock::default(), AtomicU64::new(me.incarnation));
-        let membership = Arc::new(Self { me, state, clock, known, missed, incarnation, events });
+        let membership =
+            Arc::new(Self { me, state, clock, known, missed, incarnation, events, phi_threshold });
         transport.register(GOSSIP_SERVICE, membership.clone());
         tokio::spawn(membership.clone().gossip(inbox, transport));
         tokio::spawn(membership.clone().announce(seeds));
@@ -166,7 +170,7 @@ impl Membership {
             .values()
             .map(|known| {
                 let phi = known.phi.phi(now);
-                let state = seems(known.member.state, known.up, phi);
+                let state = seems(known.member.state, known.up, phi > self.phi_threshold.get());
                 MemberView { member: known.member.clone(), state, phi }
             })
             .collect();
@@ -341,12 +345,12 @@ impl Membership {
 }
 
 /// What a node is as seen from here, of which is known what it says and how silent it is.
-fn seems(said: NodeState, up: bool, phi: f64) -> NodeState {
+fn seems(said: NodeState, up: bool, is_silent: bool) -> NodeState {
     match up {
         // It is expected to go.
         _ if said == NodeState::Decommissioned => said,
         false => NodeState::Dead,
-        true if phi > PHI_SUSPECT => NodeState::Suspect,
+        true if is_silent => NodeState::Suspect,
         true => said,
     }
 }
@@ -453,7 +457,13 @@ mod tests {
             state: NodeState::Live,
             incarnation: 1 << 16,
         };
-        let membership = Membership::start(me, seeds, transport, Arc::new(SystemClock::default()));
+        let membership = Membership::start(
+            me,
+            seeds,
+            transport,
+            Arc::new(SystemClock::default()),
+            crate::phi::PHI_SUSPECT.into(),
+        );
         (membership, address, move || {
             drop(stop);
             server.abort();
@@ -483,7 +493,13 @@ mod tests {
         };
         let transport = Arc::new(MemoryNetwork::default()).node("a:1");
         let me = Member { node: NodeId(1), ..at("a:1", 1) };
-        let view = Membership::start(me, vec![], transport, Arc::new(SystemClock::default()));
+        let view = Membership::start(
+            me,
+            vec![],
+            transport,
+            Arc::new(SystemClock::default()),
+            crate::phi::PHI_SUSPECT.into(),
+        );
         let seen = || view.peers().pop().map(|peer| (peer.address, peer.state));
         view.set(&at("old:1", 1), true);
         view.set(&at("new:1", 2), true);

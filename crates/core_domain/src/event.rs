@@ -41,6 +41,12 @@ pub enum DomainEvent {
     Notified,
     /// Newer table statistics have been stored.
     Analyzed,
+    /// By ALTER SYSTEM. `value`: `None` if it was reset.
+    SettingChanged {
+        name: String,
+        value: Option<String>,
+        role: String,
+    },
 }
 
 /// An event, and who says so.

@@ -16,6 +16,7 @@
 //! error.rs        KvError, classified by what the caller can do
 //! node.rs         NodeState, Locality, ReplicationMode
 //! event.rs        DomainEvent, EventBus: what nodes tell each other
+//! live.rs         Live: a configuration value that can change at run time
 //! planted.rs      bugs that tests put in to try their checkers
 //! ```
 //!
@@ -31,6 +32,7 @@ pub mod handoff;
 pub mod id;
 pub mod key;
 pub mod kv;
+pub mod live;
 pub mod node;
 pub mod planted;
 pub mod read_set;
@@ -52,6 +54,7 @@ pub use kv::{
     CommitReceipt, KvStore, KvTransaction, LockMode, LockWait, LockedValue, OtherWaits, PointRead,
     ReadAt, SavepointId, ScanOptions, ScanPage, TxnOptions, TxnStatus, WaitPolicy,
 };
+pub use live::Live;
 pub use node::{Locality, NodeState, ReplicationMode, next_node_key};
 pub use read_set::{ReadSet, ReadSpan};
 pub use scan::{PackedRows, PageBuilder, Pushdown, PushdownDecoder, SpansPage};

@@ -40,7 +40,9 @@ pub struct Descriptors {
     /// Connections from other nodes. As many are set aside for those to them.
     pub peers: usize,
     pub http: usize,
+    /// The default of `max_connections`, and the most that it can be.
     pub clients: usize,
+    pub clients_max: usize,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -61,7 +63,7 @@ impl Budget {
             "the limit on open files is {limit}, and a node needs {DESCRIPTORS_MIN}: raise ulimit -n"
         );
         let descriptors = Descriptors::within(limit);
-        let Descriptors { table_files, peers, http, clients } = descriptors;
+        let Descriptors { table_files, peers, http, clients, .. } = descriptors;
         tracing::info!(limit, clients, table_files, peers, http, "file descriptor budget");
 
         let limit = admin::memory_limit(Path::new("/"));
@@ -112,8 +114,8 @@ impl Descriptors {
         let http = (limit / 32).min(256);
         let spill_files = (limit / 8).min(1024);
         let others = OWN_DESCRIPTORS + SOCKETS_BEYOND_LIMIT + table_files + 2 * peers + http;
-        let clients = (limit - others - spill_files).min(CLIENTS_MAX);
-        Self { table_files, peers, http, clients }
+        let clients_max = limit - others - spill_files;
+        Self { table_files, peers, http, clients: clients_max.min(CLIENTS_MAX), clients_max }
     }
 }
 

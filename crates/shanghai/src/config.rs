@@ -4,8 +4,9 @@
 use anyhow::{Context, Result, anyhow, bail};
 use clap::Args;
 use core_domain::Locality;
-use query::{GC_RETENTION, SendTuning};
 use serde::Deserialize;
+use sql::settings::system::{Flag, NodeSettings, Source, SystemSettings};
+use std::collections::BTreeMap;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -15,9 +16,6 @@ const DATA_DIR: &str = "./shanghai-data";
 const SQL_ADDR: &str = "127.0.0.1:5433";
 pub const RPC_ADDR: &str = "127.0.0.1:5434";
 const HTTP_ADDR: &str = "127.0.0.1:5480";
-const RANGE_SIZE_MAX: &str = "512MB";
-/// While a peer is silent, openraft warns of it many times a second; membership says it once.
-const DEFAULT_LOG: &str = "info,openraft=error";
 
 /// What was said on the command line, in the environment, or in the file.
 #[derive(Args, Clone, Debug, Default, Deserialize)]
@@ -65,6 +63,13 @@ pub struct Options {
     /// Log filter, such as info or info,replication=debug [default: info,openraft=error]
     #[arg(long, env = "SHANGHAI_LOG", value_name = "FILTER")]
     pub log: Option<String>,
+    /// Any setting, for this node alone; it wins over ALTER SYSTEM. May be repeated
+    #[arg(long, short = 'c', value_name = "NAME=VALUE")]
+    #[serde(skip)]
+    pub set: Vec<String>,
+    /// The same in the file.
+    #[arg(skip)]
+    pub settings: BTreeMap<String, toml::Value>,
     /// text or json [default: text]
     #[arg(long, env = "SHANGHAI_LOG_FORMAT", value_name = "FORMAT")]
     pub log_format: Option<String>,
@@ -89,11 +94,9 @@ pub struct Config {
     pub join: Vec<String>,
     pub locality: Locality,
     pub authentication: Authentication,
-    pub gc_retention: Duration,
-    pub unavailable_timeout: Duration,
     pub tls: Option<(PathBuf, PathBuf)>,
-    pub range_bytes_max: u64,
-    pub log: String,
+    /// Those that this node was given.
+    pub settings: Vec<Flag>,
     pub log_format: String,
     pub accept_data_loss: bool,
 }
@@ -111,6 +114,7 @@ impl Config {
                     .with_context(|| format!("configuration file {}", path.display()))?
             }
         };
+        let settings = [file.settings(true)?, options.settings(false)?].concat();
         let options = options.or(file);
         let authentication = match options.auth.as_deref().unwrap_or("trust") {
             "trust" => Authentication::Trust,
@@ -133,17 +137,8 @@ impl Config {
                 text => text.parse().map_err(|error| anyhow!("--locality {text:?}: {error}"))?,
             },
             authentication,
-            gc_retention: match &options.gc_retention {
-                None => GC_RETENTION,
-                Some(text) => duration("--gc-retention", text)?,
-            },
-            unavailable_timeout: match &options.unavailable_timeout {
-                None => SendTuning::default().unavailable_timeout,
-                Some(text) => duration("--unavailable-timeout", text)?,
-            },
             tls,
-            range_bytes_max: bytes(options.range_size_max.as_deref().unwrap_or(RANGE_SIZE_MAX))?,
-            log: options.log.unwrap_or_else(|| DEFAULT_LOG.into()),
+            settings,
             log_format: options.log_format.unwrap_or_else(|| "text".into()),
             accept_data_loss: options.accept_data_loss,
         };
@@ -151,6 +146,12 @@ impl Config {
             config.refuse_unsafe_listeners()?;
         }
         Ok(config)
+    }
+
+    /// Until the node has read the cluster's settings.
+    pub fn log_filter(&self) -> String {
+        let node = NodeSettings { flags: self.settings.clone(), ..NodeSettings::default() };
+        SystemSettings::new(&node, node.saved.clone()).text("log_filter").to_owned()
     }
 
     /// Beyond loopback, whoever reaches a port must be known.
@@ -200,6 +201,54 @@ fn is_loopback(address: SocketAddr) -> bool {
 }
 
 impl Options {
+    /// The values of settings among these options. Four have flags of their own, with their own syntax.
+    fn settings(&self, is_file: bool) -> Result<Vec<Flag>> {
+        let given = if is_file { Source::File } else { Source::CommandLine };
+        let mut flags = Vec::new();
+        let mut add = |name,
+                       flag: &str,
+                       text: &Option<String>,
+                       parse: &dyn Fn(&str) -> Result<String>| {
+            let Some(text) = text else { return Ok(()) };
+            let variable =
+                std::env::var(format!("SHANGHAI_{}", flag.replace('-', "_").to_uppercase()));
+            let source =
+                if !is_file && variable.as_ref() == Ok(text) { Source::Environment } else { given };
+            parse(text).map(|value| flags.push(Flag { name, value, source }))
+        };
+        let ms = |flag: &'static str| {
+            move |text: &str| Ok(duration(flag, text)?.as_millis().to_string())
+        };
+        add("gc_retention", "gc-retention", &self.gc_retention, &ms("--gc-retention"))?;
+        add(
+            "unavailable_timeout",
+            "unavailable-timeout",
+            &self.unavailable_timeout,
+            &ms("--unavailable-timeout"),
+        )?;
+        add("range_size_max", "range-size-max", &self.range_size_max, &|text| {
+            Ok(bytes(text)?.to_string())
+        })?;
+        add("log_filter", "log", &self.log, &|text| Ok(text.to_owned()))?;
+        let parse = |name: &str, value: &str| {
+            Flag::parse(name, value, given)
+                .map_err(|error| anyhow!("setting {name}: {}", error.message))
+        };
+        for assignment in &self.set {
+            let (name, value) = assignment
+                .split_once('=')
+                .with_context(|| format!("--set {assignment:?} is not NAME=VALUE"))?;
+            flags.push(parse(name, value)?);
+        }
+        for (name, value) in &self.settings {
+            flags.push(parse(
+                name,
+                &value.as_str().map_or_else(|| value.to_string(), str::to_owned),
+            )?);
+        }
+        Ok(flags)
+    }
+
     /// This, and where it is silent, `other`.
     fn or(self, other: Self) -> Self {
         Self {
@@ -213,13 +262,8 @@ impl Options {
             tls_cert: self.tls_cert.or(other.tls_cert),
             tls_key: self.tls_key.or(other.tls_key),
             insecure: self.insecure || other.insecure,
-            range_size_max: self.range_size_max.or(other.range_size_max),
-            gc_retention: self.gc_retention.or(other.gc_retention),
-            unavailable_timeout: self.unavailable_timeout.or(other.unavailable_timeout),
-            log: self.log.or(other.log),
             log_format: self.log_format.or(other.log_format),
-            accept_data_loss: self.accept_data_loss,
-            config: self.config,
+            ..self
         }
     }
 }
@@ -276,10 +320,38 @@ mod tests {
             let gc_retention = Some(text.to_owned());
             Config::resolve(Options { gc_retention, ..Options::default() })
         };
-        assert_eq!(Config::resolve(Options::default()).unwrap().gc_retention.as_secs(), 600);
-        assert_eq!(given("90s").unwrap().gc_retention.as_secs(), 90);
-        assert_eq!(given("2 h").unwrap().gc_retention.as_secs(), 7200);
+        assert_eq!(given("90s").unwrap().settings[0].value, "90000");
+        assert_eq!(given("2 h").unwrap().settings[0].value, "7200000");
         for wrong in ["", "10", "s", "-1s", "1 fortnight", "99999999999999d"] {
+            assert!(given(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn any_setting_can_be_given_in_the_file_or_by_a_flag() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("shanghai.toml");
+        std::fs::write(
+            &path,
+            "gc_retention = '1h'\n[settings]\nmax_connections = 7\nquery_memory = '2GB'",
+        )
+        .unwrap();
+        let given = |set: &str| {
+            Config::resolve(Options {
+                config: Some(path.clone()),
+                set: vec![set.into()],
+                ..Options::default()
+            })
+        };
+        let node = NodeSettings {
+            flags: given("max_connections=9").unwrap().settings,
+            ..NodeSettings::default()
+        };
+        let settings = SystemSettings::new(&node, node.saved.clone());
+        let values =
+            ["gc_retention", "max_connections", "query_memory"].map(|name| settings.text(name));
+        assert_eq!(values, ["3600000", "9", "2097152"]);
+        for wrong in ["max_connections", "max_connections=0", "max_conections=9", "fsync=off"] {
             assert!(given(wrong).is_err(), "{wrong}");
         }
     }

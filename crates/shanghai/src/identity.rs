@@ -16,11 +16,13 @@ use cluster::Identity;
 use core_domain::record;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use sql::settings::system::ClusterSettings;
 use storage::{Cf, Engine, EngineReader, WriteBatch};
 
 const KEY: &str = "identity";
 const CLUSTER_KEY: &str = "cluster";
 const OTHERS_KEY: &str = "others";
+const SETTINGS_KEY: &str = "settings";
 /// There if the node is to leave the cluster for good.
 const DECOMMISSIONED_KEY: &[u8] = b"decommissioned";
 
@@ -48,6 +50,19 @@ pub fn load_others(engine: &dyn EngineReader) -> Result<Others> {
 /// Durable when it returns.
 pub fn save_others(engine: &dyn Engine, others: &Others) -> Result<()> {
     write(engine, OTHERS_KEY, others)
+}
+
+/// The cluster's settings, as this node last saw them.
+pub fn load_settings(engine: &dyn Engine) -> Result<ClusterSettings> {
+    let Some(bytes) = engine.get(Cf::Local, SETTINGS_KEY.as_bytes())? else {
+        return Ok(ClusterSettings::default());
+    };
+    Ok(record::decode("this node's copy of the cluster's settings", &bytes)?)
+}
+
+/// Durable when it returns.
+pub fn save_settings(engine: &dyn Engine, settings: &ClusterSettings) -> Result<()> {
+    write(engine, SETTINGS_KEY, settings)
 }
 
 pub fn load(engine: &dyn EngineReader) -> Result<Option<Saved>> {

@@ -9,6 +9,7 @@
 //! identity.rs   who this node is, on disk
 //! decommission.rs  a node leaves for good
 //! registry.rs   the cluster's register of nodes, and how empty nodes get an identity
+//! settings.rs   brings live settings to the components that obey them
 //! spill.rs      the directory for queries' temporary files
 //! version1.rs   how format 1 stored the identity and the registry
 //! view.rs       what the node tells of its cluster: virtual tables and metrics
@@ -23,6 +24,7 @@ mod format;
 mod identity;
 mod node;
 mod registry;
+mod settings;
 mod spill;
 mod version1;
 mod view;
@@ -70,7 +72,8 @@ const SOCKETS_INTERVAL: std::time::Duration = std::time::Duration::from_millis(5
 fn start(options: config::Options) -> anyhow::Result<()> {
     let config = config::Config::resolve(options)?;
     let format = config.log_format.parse().map_err(anyhow::Error::msg)?;
-    admin::logging::start(&config.log, format).map_err(anyhow::Error::msg)?;
+    let log_filter =
+        admin::logging::start(&config.log_filter(), format).map_err(anyhow::Error::msg)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         // Binding and evaluating recurse; depth is bounded, the frames are large.
@@ -79,7 +82,7 @@ fn start(options: config::Options) -> anyhow::Result<()> {
         .max_blocking_threads(4096)
         .build()?;
     watch_sockets(&runtime)?;
-    runtime.block_on(node::run(config))
+    runtime.block_on(node::run(config, log_filter))
 }
 
 /// A worker that computes for seconds may be the one that would have looked at the sockets and clocks, while the

@@ -13,8 +13,10 @@ use crate::data_dir;
 use crate::decommission::{DECOMMISSION_SERVICE, DecommissionService};
 use crate::identity::{self, Others, Saved};
 use crate::registry::{self, JOIN_SERVICE, JoinService, NodeRecord};
+use crate::settings::{self, Knobs};
 use crate::view::{self, SQL_SERVICE, SqlService, View};
 use crate::watch::watch;
+use admin::logging::LogFilter;
 use anyhow::{Context, Result};
 use cluster::formation::HELLO_SERVICE;
 use cluster::{
@@ -25,7 +27,7 @@ use core_domain::key::TABLE_PREFIX;
 use core_domain::{
     ClusterId, EventBus, Key, KvStore, LocalEvents, NodeId, NodeState, RangeId, Span, SystemClock,
 };
-use query::{Attraction, CLOSE_INTERVAL, GcTuning, SendTuning, TxnCoordinator};
+use query::{Attraction, CLOSE_INTERVAL, TxnCoordinator};
 use replication::evaluate::Evaluator;
 use replication::{ApplyBacklog, LogDelay, NoTrace, SYSTEM_RANGE, Store, Tuning};
 use std::collections::{HashMap, HashSet};
@@ -53,10 +55,10 @@ const PLAN_CACHE_ENTRIES_MAX: usize = 4096;
 ///
 /// # Errors
 /// Whatever keeps it from starting or from ending cleanly.
-pub async fn run(config: Config) -> Result<()> {
+pub async fn run(config: Config, log_filter: LogFilter) -> Result<()> {
     let budget = Budget::of_this_process()?;
     let engine = Arc::new(data_dir::open(&config, &budget.engine_options())?);
-    serve(&config, &budget, engine.clone()).await?;
+    serve(&config, &budget, engine.clone(), log_filter).await?;
     if let Err(error) = engine.close() {
         tracing::warn!(%error, "failed to flush: the next start needs the write-ahead log");
     }
@@ -64,7 +66,12 @@ pub async fn run(config: Config) -> Result<()> {
     Ok(())
 }
 
-async fn serve(config: &Config, budget: &Budget, engine: Arc<dyn Engine>) -> Result<()> {
+async fn serve(
+    config: &Config,
+    budget: &Budget,
+    engine: Arc<dyn Engine>,
+    log_filter: LogFilter,
+) -> Result<()> {
     // All ports are taken before anything is promised to anybody.
     let rpc_listener = bind("--rpc-addr", config.rpc_addr).await?;
     let sql_listener = bind("--sql-addr", config.sql_addr).await?;
@@ -97,7 +104,7 @@ async fn serve(config: &Config, budget: &Budget, engine: Arc<dyn Engine>) -> Res
     let stopped = wait_for_signal();
     tokio::pin!(stopped);
     let started = tokio::select! {
-        started = Started::new(config, budget, engine.clone(), transport.clone()) => Arc::new(started?),
+        started = Started::new(config, budget, engine.clone(), transport.clone(), log_filter) => Arc::new(started?),
         never = wire::turn_everybody_away(&sql_listener) => match never {},
         signalled = &mut stopped => {
             signalled?;
@@ -195,7 +202,10 @@ impl Started {
         budget: &Budget,
         engine: Arc<dyn Engine>,
         transport: Arc<GrpcTransport>,
+        log_filter: LogFilter,
     ) -> Result<Self> {
+        let settings = settings::at_start(config, budget, &*engine)?;
+        let knobs = Knobs::new(&settings, log_filter);
         let join = match (discovery::resolve(&config.join).await, identity::load(&*engine)?) {
             (Ok(join), _) => join,
             // Names are not resolved where nobody is reached; these are known.
@@ -230,19 +240,17 @@ impl Started {
             evaluator.clone(),
             transport.clone(),
             peers(known_members.clone(), registered.clone(), &saved.identity, &join),
-            SendTuning {
-                unavailable_timeout: config.unavailable_timeout,
-                range_bytes_max: config.range_bytes_max,
-                ..SendTuning::default()
-            },
+            knobs.sending.clone(),
         );
-        let retention = config.gc_retention;
-        coordinator.collect_garbage(GcTuning { retention, ..GcTuning::default() });
+        coordinator.collect_garbage(knobs.garbage.clone());
         let probes: Vec<Box<dyn Probe>> = vec![
-            Box::new(LogDelay(store.clone())),
-            Box::new(ApplyBacklog(store.clone())),
-            Box::new(Memory),
-            Box::new(Stalls::watch()?),
+            Box::new(LogDelay { store: store.clone(), delay_max: knobs.log_delay_max.clone() }),
+            Box::new(ApplyBacklog {
+                store: store.clone(),
+                entries_max: knobs.apply_backlog_max.clone(),
+            }),
+            Box::new(Memory { free_min: knobs.memory_free_min.clone() }),
+            Box::new(Stalls::watch(knobs.stalled_share_max.clone())?),
         ];
         coordinator.place_leaders(Attraction::default(), probes);
         coordinator.close_timestamps(CLOSE_INTERVAL);
@@ -265,7 +273,13 @@ impl Started {
         let mut seeds = [&saved.identity.founders[..], &join, &others.addresses].concat();
         seeds.sort_unstable();
         seeds.dedup();
-        let gossip = Membership::start(member, seeds, transport.clone(), clock.clone());
+        let gossip = Membership::start(
+            member,
+            seeds,
+            transport.clone(),
+            clock.clone(),
+            knobs.phi_threshold.clone(),
+        );
         tokio::spawn(follow_others(store.clone(), gossip.clone(), engine.clone(), others));
         // Set once, here.
         let _ = known_members.set(gossip.clone());
@@ -301,7 +315,7 @@ impl Started {
         }
         flush_identity(&engine).await;
         let leaving = DecommissionService {
-            engine,
+            engine: engine.clone(),
             store: store.clone(),
             kv: kv.clone(),
             membership: gossip.clone(),
@@ -331,11 +345,20 @@ impl Started {
                 cluster_view: Arc::new(view),
                 events,
                 plan_cache_entries_max: PLAN_CACHE_ENTRIES_MAX,
+                settings,
                 query_bytes_max: budget.memory.queries,
                 transaction_bytes_max: budget.memory.transaction,
                 spill: Some(crate::spill::prepare(&config.data_dir)),
             },
         );
+        let mut changes = server.system_settings();
+        // The server may have read newer ones already.
+        changes.mark_changed();
+        tokio::spawn(knobs.follow(changes, engine));
+        // A new member has no copy, and has just reached a majority.
+        if !is_known && let Err(error) = server.reload_settings().await {
+            tracing::warn!(%error, "starting without the cluster's settings");
+        }
         transport.register(SQL_SERVICE, Arc::new(SqlService(server.clone())));
         server.drain_hand_off();
         Ok(Self { identity: saved.identity, store, kv, coordinator, membership: gossip, server })
@@ -562,7 +585,7 @@ fn wire_config(config: &Config, budget: &Budget) -> Result<wire::WireConfig> {
     Ok(wire::WireConfig {
         authentication: config.authentication,
         tls: wire::tls::server_config(&source)?,
-        connections_max: budget.descriptors.clients,
+        connections_max: budget.descriptors.clients_max,
         ..wire::WireConfig::default()
     })
 }

@@ -45,7 +45,9 @@ pub(crate) fn message(seen: &SeenEvent) -> Option<Message> {
             datum::json::escape(table, &mut quoted);
             (CONFLICTS, format!("\"table\": {quoted}, \"rows\": {rows}"))
         }
-        DomainEvent::Notified | DomainEvent::Analyzed => return None,
+        DomainEvent::Notified | DomainEvent::Analyzed | DomainEvent::SettingChanged { .. } => {
+            return None;
+        }
     };
     let payload = format!("{{{fields}, \"seen_by\": {}}}", seen.seen_by.0);
     Some(Message { channel: channel.to_owned(), payload })
@@ -93,6 +95,12 @@ fn info(seen: &SeenEvent, catalog: &Catalog) -> EventInfo {
         DomainEvent::Conflicts { table, rows } => {
             info.table = Some(table.clone());
             ("conflict", format!("rows that met other changes: {rows}, see shanghai.conflicts"))
+        }
+        DomainEvent::SettingChanged { name, value: Some(value), role } => {
+            ("setting", format!("role \"{role}\" set {name} to '{value}'"))
+        }
+        DomainEvent::SettingChanged { name, value: None, role } => {
+            ("setting", format!("role \"{role}\" reset {name}"))
         }
         DomainEvent::Notified => ("notification", String::new()),
         DomainEvent::Analyzed => ("statistics", String::new()),

@@ -3,6 +3,7 @@
 //!
 //! ```text
 //! catalog_cache.rs  the newest catalog that this process knows
+//! cluster_settings.rs  what ALTER SYSTEM stores
 //! plan_cache.rs     prepared statements by their text
 //! login.rs          which clients get a session
 //! peers.rs          what servers ask each other about their sessions
@@ -14,6 +15,7 @@
 //! May import every other part of this crate.
 
 pub(crate) mod catalog_cache;
+mod cluster_settings;
 pub(crate) mod guarantees;
 mod login;
 pub(crate) mod peers;
@@ -29,6 +31,7 @@ use crate::locks::table_locks::{Blocked, TableLocks};
 use crate::notify::events::EventLog;
 use crate::notify::listeners::Listeners;
 use crate::server::catalog_cache::CatalogCache;
+use crate::server::cluster_settings::SettingsService;
 use crate::server::guarantees::{Guarantees, StatementCount, WaitCount};
 use crate::server::login::Logins;
 use crate::server::peers::Signal;
@@ -37,6 +40,7 @@ use crate::server::statistics::StatisticsService;
 use crate::session::prepared::Prepared;
 use crate::session::{Session, SessionCore};
 use crate::settings::Settings;
+use crate::settings::system::{NodeSettings, SystemSettings};
 use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::virtual_tables::{NodeInfo, RangeInfo};
@@ -51,6 +55,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 /// What a server is told at its start.
@@ -63,12 +68,12 @@ pub struct ServerConfig {
     pub cluster_view: Arc<dyn ClusterView>,
     pub events: Arc<dyn EventBus>,
     pub plan_cache_entries_max: usize,
-    /// Bytes of rows that all statements together may keep in memory. The first server of a process
-    /// decides.
+    pub settings: NodeSettings,
+    /// The default of `query_memory`, which all servers of a process share.
     pub query_bytes_max: usize,
     /// The default of `transaction_memory`.
     pub transaction_bytes_max: usize,
-    /// Where they spill beyond that; `None`: the system's temporary directory. The first server decides, too.
+    /// Where they spill beyond that; `None`: the system's temporary directory. The first server of a process decides.
     pub spill: Option<SpillSpace>,
 }
 
@@ -83,6 +88,7 @@ impl ServerConfig {
             cluster_view: Arc::new(NoCluster),
             events: Arc::new(LocalEvents::new(node, clock)),
             plan_cache_entries_max: 4096,
+            settings: NodeSettings::default(),
             query_bytes_max: memory::QUERY_BYTES_MAX,
             transaction_bytes_max: 256 << 20,
             spill: None,
@@ -151,7 +157,8 @@ pub struct Server {
     pub(crate) templates: PlanCache<Option<Arc<Prepared>>>,
     pub(crate) shared: Shared,
     pub(crate) statistics: Arc<StatisticsService>,
-    statistics_tasks: Mutex<JoinSet<()>>,
+    pub(crate) settings: Arc<SettingsService>,
+    background_tasks: Mutex<JoinSet<()>>,
     pub(crate) sequences: Sequences,
     pub(crate) table_locks: TableLocks,
     pub(crate) guarantees: Guarantees,
@@ -182,16 +189,25 @@ pub(crate) fn may_be_on(pid: i32, node: u64) -> bool {
 
 impl Server {
     pub fn new(kv: Arc<dyn KvStore>, config: ServerConfig) -> Arc<Self> {
-        memory::limit(config.query_bytes_max, config.spill.as_ref());
+        config.spill.iter().for_each(memory::spill_to);
+        let mut node = config.settings.clone();
+        node.defaults.push(("query_memory", config.query_bytes_max as u64 >> 10));
+        node.defaults.push(("transaction_memory", config.transaction_bytes_max as u64 >> 10));
+        let settings = SettingsService::new(kv.clone(), node, &*config.events);
         let (catalog, shared) = (Arc::new(CatalogCache::new(kv.clone())), Shared::new(kv.clone()));
         let (events, cache) = (config.events.clone(), shared.statistics.clone());
         let statistics = StatisticsService::new(kv.clone(), catalog.clone(), events, cache);
+        let mut tasks = statistics.start();
+        if tokio::runtime::Handle::try_current().is_ok() {
+            tasks.spawn(settings.clone().follow());
+        }
         let server = Arc::new(Self {
             catalog,
             plans: PlanCache::new(config.plan_cache_entries_max),
             templates: PlanCache::new(config.plan_cache_entries_max),
             shared,
-            statistics_tasks: Mutex::new(statistics.start()),
+            background_tasks: Mutex::new(tasks),
+            settings,
             statistics,
             sequences: Sequences::new(kv.clone()),
             table_locks: TableLocks::default(),
@@ -273,9 +289,7 @@ impl Server {
                 format!("database \"{name}\" is not currently accepting connections"),
             ));
         }
-        let mut settings = Settings::new(&params.user);
-        let kilobytes = self.config.transaction_bytes_max >> 10;
-        settings.set_reset_value("transaction_memory", &kilobytes.to_string()).map_err(fatal)?;
+        let mut settings = Settings::new(&params.user, self.settings.current());
         let role = catalog.role_named(&params.user).map_or(0, |role| role.oid);
         for (name, value) in catalog.settings_for(database.oid, role) {
             // A stored value that has become invalid must not lock everyone out.
@@ -352,6 +366,23 @@ impl Server {
         true
     }
 
+    /// The settings of this node, now and whenever they change.
+    pub fn system_settings(&self) -> watch::Receiver<Arc<SystemSettings>> {
+        self.settings.subscribe()
+    }
+
+    /// Reads the cluster's settings now. They are also followed in the background.
+    ///
+    /// # Errors
+    /// The system range is unavailable.
+    pub async fn reload_settings(&self) -> SqlResult<()> {
+        self.settings.reload().await
+    }
+
+    pub fn max_connections(&self) -> usize {
+        self.settings.current().number("max_connections")
+    }
+
     pub fn session_count(&self) -> usize {
         self.sessions.lock().len()
     }
@@ -386,7 +417,7 @@ impl Server {
     /// Refuses new sessions and ends the others with 57P01 at their next statement.
     pub fn shut_down(&self) {
         self.shutting_down.store(true, Ordering::Release);
-        self.statistics_tasks.lock().abort_all();
+        self.background_tasks.lock().abort_all();
         for core in self.sessions.lock().values() {
             core.wake();
         }

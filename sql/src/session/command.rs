@@ -57,8 +57,9 @@ impl Session {
                 self.core.check_authorization(role.as_deref())?;
                 "SET"
             }
-            SessionPlan::AlterSystem { .. } => {
-                return Err(SqlError::unsupported("ALTER SYSTEM"));
+            SessionPlan::AlterSystem { name, value } => {
+                self.alter_system(name.as_deref(), value).await?;
+                "ALTER SYSTEM"
             }
         };
         Ok(Outcome::Complete { tag: tag.to_owned() })
@@ -81,15 +82,7 @@ impl Session {
             SettingValue::Values(values) => values,
         };
         let at = position(name);
-        let text = match values.as_slice() {
-            [one] if at != Some(at::SEARCH_PATH) => one.clone(),
-            several if at == Some(at::SEARCH_PATH) || at == Some(at::DATE_STYLE) => {
-                join_values(name, several)
-            }
-            _ => {
-                return Err(SqlError::new("22023", format!("SET {name} takes only one argument")));
-            }
-        };
+        let text = setting_text(name, values)?;
         if is_causal_token(name) {
             return self.accept_token(&text).await;
         }
@@ -327,6 +320,15 @@ impl Session {
             SqlError::new("42804", format!("cannot coerce type {from} to parameter type {to}"))
         })?;
         Ok(cast.apply(value, &eval)?)
+    }
+}
+
+/// The values of a SET as one text.
+pub(super) fn setting_text(name: &str, values: &[String]) -> SqlResult<String> {
+    match (position(name), values) {
+        (Some(at::SEARCH_PATH | at::DATE_STYLE), several) => Ok(join_values(name, several)),
+        (_, [one]) => Ok(one.clone()),
+        _ => Err(SqlError::new("22023", format!("SET {name} takes only one argument"))),
     }
 }
 

@@ -34,6 +34,7 @@
 //!
 //! May import every other part of this crate.
 
+mod alter_system;
 mod begin;
 mod command;
 mod constraints;
@@ -42,6 +43,7 @@ mod copying;
 pub(crate) mod core;
 mod cursor;
 pub(crate) mod facts;
+mod finished;
 mod found;
 mod host;
 mod interrupt;
@@ -110,6 +112,8 @@ pub struct Session {
     /// A copy of what the core's settings say, renewed after each statement.
     effective: Arc<Effective>,
     pub(crate) txn: Transaction,
+    /// That of the cluster's settings which the session follows.
+    system_version: u64,
     prepared: HashMap<String, named::NamedStatement>,
     cursors: HashMap<String, cursor::Cursor>,
     portals: HashMap<Box<str>, Portal>,
@@ -141,13 +145,14 @@ impl Session {
         database: Arc<DatabaseDescriptor>,
         role: u32,
     ) -> SqlResult<Self> {
-        let effective = core.effective();
+        let (effective, system_version) = (core.effective(), core.settings.lock().system_version());
         let mut session = Self {
             server,
             core,
             database,
             role,
             effective,
+            system_version,
             txn: Transaction::default(),
             prepared: HashMap::new(),
             cursors: HashMap::new(),

@@ -218,6 +218,9 @@ impl Server {
                 self.listeners.tell(message);
             }
             None if seen.event == DomainEvent::Notified => self.listeners.look(),
+            None if matches!(seen.event, DomainEvent::SettingChanged { .. }) => {
+                self.events.keep(seen.clone())
+            }
             None => {}
         }
     }

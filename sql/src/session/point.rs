@@ -87,6 +87,7 @@ impl Session {
     /// Executes `prepared` if it is BEGIN or a statement on one row, and nothing has to be waited for. `None`: nothing
     /// has happened, and [`execute`](Self::execute) is to be called.
     pub fn try_execute(&mut self, prepared: &Prepared, params: &[Datum]) -> Option<Answer> {
+        self.follow_system_settings();
         let Some(row) = self.try_point(prepared, params) else {
             return self.try_write(prepared, params);
         };

@@ -95,6 +95,7 @@ impl Session {
         prepared: &Arc<Prepared>,
         params: Vec<Datum>,
     ) -> SqlResult<Outcome> {
+        self.follow_system_settings();
         self.core.clear_cancel();
         let had_failed = self.has_failed();
         let shown = self.shown_text.take();

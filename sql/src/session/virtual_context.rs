@@ -131,7 +131,7 @@ impl Facts {
             description: spec.description.to_owned(),
             context: match spec.scope {
                 Scope::Session => "user",
-                Scope::Backend => "backend",
+                Scope::Node => "sighup",
                 Scope::Internal => "internal",
             }
             .to_owned(),
@@ -145,7 +145,8 @@ impl Facts {
                 | Domain::DateStyle
                 | Domain::SearchPath
                 | Domain::ClientEncoding
-                | Domain::CausalToken => "string",
+                | Domain::CausalToken
+                | Domain::LogFilter => "string",
             }
             .to_owned(),
             source: settings.source(at).to_owned(),
@@ -210,6 +211,7 @@ fn unit(domain: Domain) -> Option<&'static str> {
             Unit::Milliseconds => Some("ms"),
             Unit::Seconds => Some("s"),
             Unit::Minutes => Some("min"),
+            Unit::Bytes => Some("B"),
             Unit::Kilobytes => Some("kB"),
             Unit::Blocks => Some("8kB"),
         },

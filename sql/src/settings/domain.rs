@@ -4,6 +4,7 @@ use super::registry::{Domain, Spec, Unit};
 use crate::error::{SqlError, SqlResult};
 use core_domain::IsolationLevel;
 use datum::{DateOrder, DateStyle, DateStyleFormat, TimeZone};
+use tracing_subscriber::filter::{EnvFilter, LevelFilter};
 
 /// Checks `value` and answers the form that is kept.
 pub(super) fn normalise(spec: &Spec, value: &str, style: DateStyle) -> SqlResult<String> {
@@ -53,7 +54,22 @@ pub(super) fn normalise(spec: &Spec, value: &str, style: DateStyle) -> SqlResult
         }
         // The session opens the token before it comes here.
         Domain::CausalToken => Ok(value.trim().to_owned()),
+        Domain::LogFilter => log_filter(value).ok_or_else(|| {
+            invalid(spec, value)
+                .with_hint("Give a level and levels for modules, such as info,replication=debug.")
+        }),
     }
+}
+
+/// A bare word that is no level would name a module and silence all others, so it is taken for a mistake.
+fn log_filter(value: &str) -> Option<String> {
+    let directives: Vec<&str> = value.split(',').map(str::trim).collect();
+    let has_level = |directive: &&str| {
+        let level = directive.rsplit('=').next().unwrap_or_default();
+        !level.is_empty() && level.parse::<LevelFilter>().is_ok()
+    };
+    let filter = directives.join(",");
+    (directives.iter().all(has_level) && EnvFilter::try_new(&filter).is_ok()).then_some(filter)
 }
 
 /// The value as `SHOW` prints it.
@@ -75,6 +91,7 @@ fn with_unit(number: i64, unit: Unit) -> String {
         }
         Unit::Seconds => &[(86_400, "d"), (3600, "h"), (60, "min"), (1, "s")],
         Unit::Minutes => &[(1440, "d"), (60, "h"), (1, "min")],
+        Unit::Bytes => &[(1 << 30, "GB"), (1 << 20, "MB"), (1 << 10, "kB"), (1, "B")],
         Unit::Kilobytes => &[(1 << 20, "GB"), (1 << 10, "MB"), (1, "kB")],
         Unit::Blocks => &[(1 << 17, "GB"), (1 << 7, "MB"), (1, "")],
     };
@@ -100,7 +117,7 @@ fn integer(spec: &Spec, value: &str, min: i64, max: i64, unit: Unit) -> SqlResul
             Unit::Milliseconds | Unit::Seconds | Unit::Minutes => error.with_hint(
                 "Valid units for this parameter are \"us\", \"ms\", \"s\", \"min\", \"h\", and \"d\".",
             ),
-            Unit::Kilobytes | Unit::Blocks => error.with_hint(
+            Unit::Bytes | Unit::Kilobytes | Unit::Blocks => error.with_hint(
                 "Valid units for this parameter are \"B\", \"kB\", \"MB\", \"GB\", and \"TB\".",
             ),
         }
@@ -112,6 +129,7 @@ fn integer(spec: &Spec, value: &str, min: i64, max: i64, unit: Unit) -> SqlResul
             Unit::Milliseconds => " ms",
             Unit::Seconds => " s",
             Unit::Minutes => " min",
+            Unit::Bytes => " B",
             Unit::Kilobytes => " kB",
             Unit::Blocks => " 8kB",
         };
@@ -130,7 +148,7 @@ fn factor(unit: Unit, suffix: &str) -> Option<f64> {
         Unit::Milliseconds => 1.0,
         Unit::Seconds => 1000.0,
         Unit::Minutes => 60_000.0,
-        Unit::Kilobytes | Unit::Blocks => {
+        Unit::Bytes | Unit::Kilobytes | Unit::Blocks => {
             let bytes = match suffix {
                 "B" => 1.0,
                 "kB" => 1024.0,
@@ -139,7 +157,12 @@ fn factor(unit: Unit, suffix: &str) -> Option<f64> {
                 "TB" => 1_099_511_627_776.0,
                 _ => return None,
             };
-            return Some(bytes / if unit == Unit::Blocks { 8192.0 } else { 1024.0 });
+            let unit_bytes = match unit {
+                Unit::Bytes => 1.0,
+                Unit::Blocks => 8192.0,
+                _ => 1024.0,
+            };
+            return Some(bytes / unit_bytes);
         }
     };
     let ms = match suffix {
@@ -284,7 +307,7 @@ mod tests {
 
     #[test]
     fn values_are_shown_with_their_units() {
-        let mut settings = Settings::new("ann");
+        let mut settings = Settings::new("ann", Default::default());
         settings.set("statement_timeout", "90s", false, false).unwrap();
         assert_eq!(settings.show("statement_timeout").unwrap(), "90s");
         settings.set("statement_timeout", "120000", false, false).unwrap();
@@ -299,7 +322,7 @@ mod tests {
 
     #[test]
     fn a_wrong_level_names_the_right_ones() {
-        let mut settings = Settings::new("ann");
+        let mut settings = Settings::new("ann", Default::default());
         let error = settings.set("consistency", "weak", false, false).unwrap_err();
         assert_eq!(error.sqlstate, "22023");
         assert_eq!(error.message, "invalid value for parameter \"consistency\": \"weak\"");
@@ -308,7 +331,7 @@ mod tests {
 
     #[test]
     fn a_rollback_restores_and_a_commit_drops_local_values() {
-        let mut settings = Settings::new("ann");
+        let mut settings = Settings::new("ann", Default::default());
         settings.set("application_name", "a", false, true).unwrap();
         settings.set("application_name", "b", true, true).unwrap();
         assert_eq!(settings.show("application_name").unwrap(), "b");

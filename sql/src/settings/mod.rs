@@ -1,11 +1,12 @@
 //! The settings of one session: what `SET`, `RESET` and `SHOW` work on.
 //!
-//! A setting has up to three values, the first present one counts:
+//! A setting has up to four values, the first present one counts:
 //!
 //! ```text
 //! local     SET LOCAL        gone at the end of the transaction
 //! session   SET              undone if its transaction rolls back
-//! reset     role, database, connection options, default: what RESET returns to
+//! reset     role, database, connection options: what RESET returns to
+//! system    the node's: flags, ALTER SYSTEM, the default (`system.rs`)
 //! ```
 //!
 //! Every change within a transaction leaves the state before it in `undo`; a rollback, also to a
@@ -17,16 +18,18 @@
 
 mod domain;
 pub mod registry;
+pub mod system;
 
 use crate::error::{SqlError, SqlResult};
 use core_domain::{ConsistencyLevel, IsolationLevel};
 use datum::keywords::quote_identifier;
 use datum::{ByteaOutput, IntervalStyle, TypeContext};
 use planner::optimize::{Executor, Options};
-use registry::{Domain, SPECS, Scope, at, position};
+use registry::{Domain, SPECS, Scope, Spec, at, position};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use system::SystemSettings;
 
 /// What execution reads on its way, parsed.
 #[derive(Clone)]
@@ -55,10 +58,13 @@ pub struct Effective {
     pub idle_in_transaction_timeout: Option<Duration>,
     pub default_isolation: IsolationLevel,
     pub default_read_only: bool,
+    /// `log_min_duration_statement`.
+    pub slow_statement: Option<Duration>,
 }
 
 pub struct Settings {
     user: String,
+    system: Arc<SystemSettings>,
     slots: Vec<Slot>,
     /// `SET myapp.tenant = ...`: names with a dot that nobody knows.
     custom: BTreeMap<String, Slot>,
@@ -70,14 +76,15 @@ pub struct Settings {
 
 #[derive(Clone, Debug, Default)]
 struct Slot {
-    reset: Arc<str>,
+    reset: Option<Arc<str>>,
     session: Option<Arc<str>>,
     local: Option<Arc<str>>,
 }
 
 impl Slot {
-    fn value(&self) -> &Arc<str> {
-        self.local.as_ref().or(self.session.as_ref()).unwrap_or(&self.reset)
+    /// `None`: the node's.
+    fn value(&self) -> Option<&Arc<str>> {
+        self.local.as_ref().or(self.session.as_ref()).or(self.reset.as_ref())
     }
 }
 
@@ -93,14 +100,11 @@ enum Name {
 }
 
 impl Settings {
-    pub fn new(user: &str) -> Self {
-        let slots = SPECS
-            .iter()
-            .map(|spec| Slot { reset: spec.default.into(), ..Slot::default() })
-            .collect();
+    pub fn new(user: &str, system: Arc<SystemSettings>) -> Self {
         let mut settings = Self {
             user: user.to_owned(),
-            slots,
+            system,
+            slots: vec![Slot::default(); SPECS.len()],
             custom: BTreeMap::new(),
             undo: Vec::new(),
             effective: Arc::new(Effective {
@@ -122,12 +126,29 @@ impl Settings {
                 idle_in_transaction_timeout: None,
                 default_isolation: IsolationLevel::ReadCommitted,
                 default_read_only: false,
+                slow_statement: None,
             }),
             changed: Vec::new(),
         };
-        settings.slots[at::SESSION_AUTHORIZATION].reset = user.into();
+        settings.slots[at::SESSION_AUTHORIZATION].reset = Some(user.into());
         settings.recompute();
         settings
+    }
+
+    /// Takes over new values of the node.
+    pub fn follow(&mut self, system: Arc<SystemSettings>) {
+        let before = std::mem::replace(&mut self.system, system);
+        for at in 0..SPECS.len() {
+            if self.slots[at].value().is_none() && before.value(at) != self.system.value(at) {
+                self.note_change(at);
+            }
+        }
+        self.recompute();
+    }
+
+    /// The version of the cluster's settings that these follow.
+    pub fn system_version(&self) -> u64 {
+        self.system.cluster().version
     }
 
     pub fn effective(&self) -> &Arc<Effective> {
@@ -140,22 +161,22 @@ impl Settings {
     /// 42704 if there is no such setting.
     pub fn show(&self, name: &str) -> SqlResult<String> {
         match self.resolve(name)? {
-            Name::Known(at) => Ok(domain::display(&SPECS[at], self.slots[at].value())),
+            Name::Known(at) => Ok(domain::display(&SPECS[at], self.get(at))),
             Name::Custom(name) => self
                 .custom
                 .get(&name)
-                .map(|slot| slot.value().to_string())
+                .map(|slot| slot.value().map(ToString::to_string).unwrap_or_default())
                 .ok_or_else(|| unrecognized(&name)),
         }
     }
 
     pub fn get(&self, at: usize) -> &Arc<str> {
-        self.slots[at].value()
+        self.slots[at].value().unwrap_or_else(|| self.system.value(at))
     }
 
     /// What RESET returns to.
     pub fn reset_value(&self, at: usize) -> &str {
-        &self.slots[at].reset
+        self.slots[at].reset.as_ref().unwrap_or_else(|| self.system.value(at))
     }
 
     /// `pg_settings.source`. Values of the role, the database and the connection are not told apart.
@@ -163,8 +184,8 @@ impl Settings {
         let slot = &self.slots[at];
         if slot.local.is_some() || slot.session.is_some() {
             "session"
-        } else if *slot.reset == *SPECS[at].default {
-            "default"
+        } else if slot.reset.as_ref().is_none_or(|reset| reset == self.system.value(at)) {
+            self.system.source(at).as_str()
         } else {
             "client"
         }
@@ -173,12 +194,7 @@ impl Settings {
     /// The warning for a setting whose current value asks for something that does not happen.
     pub fn ignored(&self, name: &str) -> Option<String> {
         let at = position(name)?;
-        let why = SPECS[at].ignored?;
-        let value = &**self.get(at);
-        let is_plain_locale =
-            name.starts_with("lc_") && matches!(value, "POSIX" | "C.UTF-8" | "C.utf8");
-        (value != SPECS[at].default && !is_plain_locale)
-            .then(|| planner::ignored_text(format_args!("parameter \"{}\"", SPECS[at].name), why))
+        ignored(at, self.get(at))
     }
 
     /// The name as `SHOW` heads its column.
@@ -190,8 +206,8 @@ impl Settings {
     pub fn all(&self) -> Vec<(&'static str, String, &'static str)> {
         let mut all: Vec<_> = SPECS
             .iter()
-            .zip(&self.slots)
-            .map(|(spec, slot)| (spec.name, domain::display(spec, slot.value()), spec.description))
+            .enumerate()
+            .map(|(at, spec)| (spec.name, domain::display(spec, self.get(at)), spec.description))
             .collect();
         all.sort_by_key(|(name, ..)| name.to_ascii_lowercase());
         all
@@ -212,18 +228,8 @@ impl Settings {
         let value: Arc<str> = match &name {
             Name::Known(at) => {
                 let spec = &SPECS[*at];
-                match spec.scope {
-                    Scope::Session => {}
-                    Scope::Backend => {
-                        return Err(SqlError::new(
-                            "55P02",
-                            format!(
-                                "parameter \"{}\" cannot be set after connection start",
-                                spec.name
-                            ),
-                        ));
-                    }
-                    Scope::Internal => return Err(not_changeable(spec.name)),
+                if spec.scope != Scope::Session {
+                    return Err(not_changeable(spec.name));
                 }
                 domain::normalise(spec, value, self.effective.types.date_style)?.into()
             }
@@ -251,9 +257,10 @@ impl Settings {
         {
             return Err(not_changeable(SPECS[at].name));
         }
+        let unset = self.unset_value(&name);
         self.change(name, in_transaction, |slot| {
             if local {
-                slot.local = Some(slot.reset.clone());
+                slot.local = Some(slot.reset.clone().unwrap_or(unset));
             } else {
                 slot.session = None;
                 slot.local = None;
@@ -289,7 +296,7 @@ impl Settings {
     pub fn set_reset_value(&mut self, name: &str, value: &str) -> SqlResult<()> {
         let name = self.resolve(name)?;
         let value = match &name {
-            Name::Known(at) if SPECS[*at].scope == Scope::Internal => {
+            Name::Known(at) if SPECS[*at].scope != Scope::Session => {
                 return Err(not_changeable(SPECS[*at].name));
             }
             Name::Known(at) => {
@@ -297,7 +304,7 @@ impl Settings {
             }
             Name::Custom(_) => value.to_owned(),
         };
-        self.change(name, false, |slot| slot.reset = value.into());
+        self.change(name, false, |slot| slot.reset = Some(value.into()));
         Ok(())
     }
 
@@ -307,7 +314,7 @@ impl Settings {
     /// As [`Settings::set`].
     pub fn check(&self, name: &str, value: &str) -> SqlResult<(String, String)> {
         match self.resolve(name)? {
-            Name::Known(at) if SPECS[at].scope == Scope::Internal => {
+            Name::Known(at) if SPECS[at].scope != Scope::Session => {
                 Err(not_changeable(SPECS[at].name))
             }
             Name::Known(at) => Ok((
@@ -320,11 +327,11 @@ impl Settings {
 
     /// Sets what the server itself decides: causal_token, last_guarantee, transaction_isolation.
     pub fn publish(&mut self, at: usize, value: &str) {
-        let slot = &mut self.slots[at];
-        if **slot.value() == *value {
+        if **self.get(at) == *value {
             return;
         }
-        slot.reset = value.into();
+        let slot = &mut self.slots[at];
+        slot.reset = Some(value.into());
         slot.session = None;
         slot.local = None;
         self.note_change(at);
@@ -380,9 +387,9 @@ impl Settings {
     pub fn reported(&self) -> Vec<(String, String)> {
         SPECS
             .iter()
-            .zip(&self.slots)
-            .filter(|(spec, _)| spec.report)
-            .map(|(spec, slot)| (spec.name.to_owned(), domain::display(spec, slot.value())))
+            .enumerate()
+            .filter(|(_, spec)| spec.report)
+            .map(|(at, spec)| (spec.name.to_owned(), domain::display(spec, self.get(at))))
             .collect()
     }
 
@@ -393,7 +400,7 @@ impl Settings {
         }
         std::mem::take(&mut self.changed)
             .into_iter()
-            .map(|at| (SPECS[at].name, domain::display(&SPECS[at], self.slots[at].value())))
+            .map(|at| (SPECS[at].name, domain::display(&SPECS[at], self.get(at))))
             .collect()
     }
 
@@ -407,14 +414,23 @@ impl Settings {
         }
     }
 
+    /// The value of a setting that has none of the session's own.
+    fn unset_value(&self, name: &Name) -> Arc<str> {
+        match name {
+            Name::Known(at) => self.system.value(*at).clone(),
+            Name::Custom(_) => Arc::default(),
+        }
+    }
+
     fn change(&mut self, name: Name, in_transaction: bool, change: impl FnOnce(&mut Slot)) {
+        let unset = self.unset_value(&name);
         let slot = match &name {
             Name::Known(at) => &mut self.slots[*at],
             Name::Custom(name) => self.custom.entry(name.clone()).or_default(),
         };
         let before = slot.clone();
         change(slot);
-        let moved = slot.value() != before.value();
+        let moved = slot.value().unwrap_or(&unset) != before.value().unwrap_or(&unset);
         if let (true, Name::Known(at)) = (moved, &name) {
             self.note_change(*at);
         }
@@ -433,7 +449,7 @@ impl Settings {
     }
 
     fn recompute(&mut self) {
-        let text = |at: usize| &**self.slots[at].value();
+        let text = |at: usize| &**self.get(at);
         let types = TypeContext {
             timezone: domain::time_zone(text(at::TIME_ZONE)),
             date_style: domain::date_style(text(at::DATE_STYLE)),
@@ -472,7 +488,7 @@ impl Settings {
             handoff_copies: position("handoff_copies")
                 .and_then(|at| text(at).parse().ok())
                 .unwrap_or(1),
-            search_path: self.slots[at::SEARCH_PATH].value().clone(),
+            search_path: self.get(at::SEARCH_PATH).clone(),
             schemas: domain::search_path(text(at::SEARCH_PATH), &self.user).into(),
             statement_timeout: timeout(at::STATEMENT_TIMEOUT),
             lock_timeout: timeout(at::LOCK_TIMEOUT),
@@ -485,6 +501,9 @@ impl Settings {
                 .and_then(timeout),
             default_isolation: domain::isolation(text(at::DEFAULT_ISOLATION)),
             default_read_only: text(at::DEFAULT_READ_ONLY) == "on",
+            slow_statement: number("log_min_duration_statement")
+                .filter(|ms| *ms >= 0.0)
+                .map(|ms| Duration::from_millis(ms as u64)),
         });
     }
 
@@ -493,6 +512,15 @@ impl Settings {
         self.user = user.to_owned();
         self.recompute();
     }
+}
+
+/// The warning for a value that asks for something that does not happen.
+pub(crate) fn ignored(at: usize, value: &str) -> Option<String> {
+    let Spec { name, default, ignored, .. } = SPECS[at];
+    let is_plain_locale =
+        name.starts_with("lc_") && matches!(value, "POSIX" | "C.UTF-8" | "C.utf8");
+    let why = ignored.filter(|_| value != default && !is_plain_locale)?;
+    Some(planner::ignored_text(format_args!("parameter \"{name}\""), why))
 }
 
 /// What SET gives as one text: names of schemas are quoted where they must be.
@@ -519,7 +547,11 @@ pub fn unrecognized(name: &str) -> SqlError {
 }
 
 fn not_changeable(name: &str) -> SqlError {
-    SqlError::new("55P02", format!("parameter \"{name}\" cannot be changed"))
+    let error = SqlError::new("55P02", format!("parameter \"{name}\" cannot be changed"));
+    match position(name).map(|at| SPECS[at].scope) {
+        Some(Scope::Node) => error.with_hint("It holds for whole nodes: use ALTER SYSTEM SET."),
+        _ => error,
+    }
 }
 
 /// Whether the setting is one of ours that its domain alone cannot check.

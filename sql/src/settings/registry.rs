@@ -26,6 +26,7 @@ pub enum Domain {
     SearchPath,
     ClientEncoding,
     CausalToken,
+    LogFilter,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +35,7 @@ pub enum Unit {
     Milliseconds,
     Seconds,
     Minutes,
+    Bytes,
     Kilobytes,
     /// Of 8 kB.
     Blocks,
@@ -44,8 +46,8 @@ pub enum Unit {
 pub enum Scope {
     /// Anyone, any time.
     Session,
-    /// Only at connection start.
-    Backend,
+    /// ALTER SYSTEM or a flag: it holds for a whole node.
+    Node,
     /// Shown, never set.
     Internal,
 }
@@ -84,6 +86,15 @@ const fn fixed(name: &'static str, default: &'static str, description: &'static 
     }
 }
 
+const fn node(
+    name: &'static str,
+    default: &'static str,
+    domain: Domain,
+    description: &'static str,
+) -> Spec {
+    Spec { scope: Scope::Node, ..user(name, default, domain, description) }
+}
+
 const fn reported(mut spec: Spec) -> Spec {
     spec.report = true;
     spec
@@ -95,7 +106,7 @@ const fn ignored(mut spec: Spec, why: &'static str) -> Spec {
 }
 
 const ONE_LOCALE: &str = "messages and formats are those of the C locale";
-const ONE_LOG: &str = "the node's --log flag says what is logged";
+const ONE_LOG: &str = "log_filter and log_min_duration_statement say what is logged";
 
 const MS: Domain = Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::Milliseconds };
 const COUNT: Domain = Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::None };
@@ -290,7 +301,6 @@ pub static SPECS: &[Spec] = &[
     fixed("max_identifier_length", "63", "Shows the maximum identifier length."),
     fixed("max_index_keys", "32", "Shows the maximum number of index keys."),
     fixed("max_function_args", "100", "Shows the maximum number of function arguments."),
-    fixed("max_connections", "1000", "Sets the maximum number of concurrent connections."),
     fixed("data_checksums", "on", "Shows whether data checksums are turned on."),
     fixed("wal_level", "replica", "Sets the level of information written to the log."),
     fixed("fsync", "on", "Forces synchronization of updates to disk."),
@@ -459,14 +469,11 @@ pub static SPECS: &[Spec] = &[
         ),
         ONE_LOG,
     ),
-    ignored(
-        user(
-            "log_min_duration_statement",
-            "-1",
-            Domain::Int { min: -1, max: i32::MAX as i64, unit: Unit::Milliseconds },
-            "Has no effect here.",
-        ),
-        ONE_LOG,
+    user(
+        "log_min_duration_statement",
+        "-1",
+        Domain::Int { min: -1, max: i32::MAX as i64, unit: Unit::Milliseconds },
+        "Logs statements that take at least this long, with their guarantee and waits; -1 logs none.",
     ),
     ignored(
         user(
@@ -515,6 +522,74 @@ pub static SPECS: &[Spec] = &[
         "262144",
         MEMORY,
         "Sets the memory a transaction may hold; what it writes beyond goes to disk before its commit.",
+    ),
+    node(
+        "gc_retention",
+        "600000",
+        // Within the bits that a timestamp has for milliseconds.
+        Domain::Int { min: 0, max: (1 << 45) - 1, unit: Unit::Milliseconds },
+        "Sets how long old versions of rows stay readable.",
+    ),
+    node(
+        "range_size_max",
+        "536870912",
+        Domain::Int { min: 1 << 20, max: 1 << 50, unit: Unit::Bytes },
+        "Sets the size on disk at which a range splits.",
+    ),
+    node(
+        "unavailable_timeout",
+        "2000",
+        Domain::Int { min: 100, max: i32::MAX as i64, unit: Unit::Milliseconds },
+        "Sets how long a statement waits for a range to have a leader.",
+    ),
+    node(
+        "query_memory",
+        "1048576",
+        Domain::Int { min: 1024, max: i32::MAX as i64, unit: Unit::Kilobytes },
+        "Sets the memory that all running statements of a node share.",
+    ),
+    node(
+        "max_connections",
+        "1000",
+        Domain::Int { min: 1, max: 262_143, unit: Unit::None },
+        "Sets the maximum number of concurrent connections to a node.",
+    ),
+    node(
+        "log_filter",
+        // While a peer is silent, openraft warns of it many times a second; membership says it once.
+        "info,openraft=error",
+        Domain::LogFilter,
+        "Sets the least level of log lines, overall and by module.",
+    ),
+    node(
+        "phi_threshold",
+        "8",
+        Domain::Real { min: 5.0, max: 100.0 },
+        "Sets the failure detector's Phi above which a silent node is suspect.",
+    ),
+    node(
+        "probe_log_delay_max",
+        "500",
+        Domain::Int { min: 1, max: i32::MAX as i64, unit: Unit::Milliseconds },
+        "A node whose synced log writes take longer transfers its leaderships.",
+    ),
+    node(
+        "probe_apply_backlog_max",
+        "20000",
+        Domain::Int { min: 1, max: i32::MAX as i64, unit: Unit::None },
+        "A node with more committed log entries left to apply transfers its leaderships.",
+    ),
+    node(
+        "probe_memory_free_min",
+        "0.02",
+        Domain::Real { min: 0.0, max: 1.0 },
+        "A node whose machine has a smaller share of its memory available transfers its leaderships.",
+    ),
+    node(
+        "probe_stalled_share_max",
+        "0.5",
+        Domain::Real { min: 0.01, max: 1.0 },
+        "A node whose process stands still for a greater share of the time transfers its leaderships.",
     ),
 ];
 

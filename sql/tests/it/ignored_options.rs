@@ -40,7 +40,6 @@ async fn an_option_without_effect_is_named_in_one_warning() {
             "select set_config('quote_all_identifiers', 'on', false)",
             "parameter \"quote_all_identifiers\"",
         ),
-        ("select pg_reload_conf()", "pg_reload_conf()"),
     ] {
         let answer = c.run(sql).await;
         assert!(answer.contains(&format!("WARNING: {what} is ignored: ")), "{sql}: {answer}");

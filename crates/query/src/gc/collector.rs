@@ -17,7 +17,7 @@
 
 use crate::gc::erasing;
 use crate::txn::coordinator::{Shared, TxnCoordinator};
-use core_domain::{Key, KvError, KvResult, Timestamp, TxnId};
+use core_domain::{Key, KvError, KvResult, Live, Timestamp, TxnId};
 use replication::evaluate::{Marks, RangeError, RangeRequest, RangeResponse};
 use replication::{Leadership, SYSTEM_RANGE};
 use std::sync::atomic::Ordering;
@@ -28,7 +28,7 @@ use std::time::{Duration, Instant};
 #[derive(Clone, Debug)]
 pub struct GcTuning {
     /// For how long old versions stay readable, in oracle time.
-    pub retention: Duration,
+    pub retention: Live<Duration>,
     /// How often a node says how far back it reads.
     pub report_interval: Duration,
     /// How long a node may be silent before its snapshots are not kept any more.
@@ -45,7 +45,7 @@ pub const GC_RETENTION: Duration = Duration::from_secs(10 * 60);
 impl Default for GcTuning {
     fn default() -> Self {
         Self {
-            retention: GC_RETENTION,
+            retention: GC_RETENTION.into(),
             report_interval: Duration::from_secs(2),
             silence_max: Duration::from_secs(10),
             move_interval: Duration::from_secs(10),
@@ -139,7 +139,7 @@ impl Shared {
         if self.sender.leadership(SYSTEM_RANGE) == Leadership::Follower {
             return Ok(());
         }
-        let retention = if self.lacks_room() { Duration::ZERO } else { tuning.retention };
+        let retention = if self.lacks_room() { Duration::ZERO } else { tuning.retention.get() };
         let threshold = self.oracle.draw().await?.minus(retention);
         let silence_max = tuning.silence_max;
         let wanted = Marks { threshold, records: Timestamp::ZERO };

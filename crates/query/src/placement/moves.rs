@@ -36,7 +36,7 @@ impl RangeSender {
             match outcome {
                 Ok(done) => return Ok(done),
                 // Whoever leads by now is asked again; it may be the one on `node`.
-                Err(error) if started.elapsed() >= self.tuning.unavailable_timeout => {
+                Err(error) if started.elapsed() >= self.tuning.unavailable_timeout.get() => {
                     return Err(kv_error(range, error));
                 }
                 Err(RangeError::NotLeader { leader, .. }) => {
@@ -140,12 +140,12 @@ impl RangeSender {
             };
             match outcome {
                 Err(RangeError::NotLeader { leader, .. })
-                    if started.elapsed() < self.tuning.unavailable_timeout =>
+                    if started.elapsed() < self.tuning.unavailable_timeout.get() =>
                 {
                     self.cache.learn_leader(range, leader.as_ref());
                 }
                 Err(RangeError::NoQuorum { .. })
-                    if started.elapsed() < self.tuning.unavailable_timeout => {}
+                    if started.elapsed() < self.tuning.unavailable_timeout.get() => {}
                 Err(RangeError::WrongRange { actual }) => {
                     self.correct(range, actual.as_ref()).await;
                     return Err(RangeError::WrongRange { actual });

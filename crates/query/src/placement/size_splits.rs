@@ -29,7 +29,7 @@ pub(crate) async fn watch(shared: Weak<Shared>) {
             may_split(replica) && (!replica.is_at_rest() || round.is_multiple_of(ROUNDS_AT_REST))
         };
         let replicas = coordinator.led_here().into_iter().filter(has_turn).collect();
-        let measuring = move || find_large(replicas, tuning.range_bytes_max);
+        let measuring = move || find_large(replicas, tuning.range_bytes_max.get());
         // Those that a panic kept from being measured are measured again.
         for (replica, middle) in spawn_blocking(measuring).await.unwrap_or_default() {
             if let Err(error) = coordinator.split_at(&middle).await {

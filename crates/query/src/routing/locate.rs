@@ -35,7 +35,7 @@ impl RangeSender {
             if self.ask_peers(Envelope::Locate { key: key.clone(), before }).await {
                 continue;
             }
-            if started.elapsed() >= self.tuning.unavailable_timeout {
+            if started.elapsed() >= self.tuning.unavailable_timeout.get() {
                 let reason = format!("no live node knows the range of {key}");
                 return Err(KvError::Unavailable { range: RangeId(0), reason });
             }

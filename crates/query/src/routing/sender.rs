@@ -18,7 +18,7 @@ use crate::routing::range_service::{
 use bytes::Bytes;
 use cluster::{Peer, Transport, TransportError};
 use core_domain::{
-    Key, KvError, KvResult, NodeId, RangeId, Span, TableId, Timestamp, TxnId, WaitPolicy,
+    Key, KvError, KvResult, Live, NodeId, RangeId, Span, TableId, Timestamp, TxnId, WaitPolicy,
 };
 use parking_lot::Mutex;
 use replication::evaluate::{
@@ -47,13 +47,13 @@ pub type PeerList = Arc<dyn Fn() -> Vec<Peer> + Send + Sync>;
 #[derive(Clone, Debug)]
 pub struct SendTuning {
     /// How long a range may have no leader before its requests are refused.
-    pub unavailable_timeout: Duration,
+    pub unavailable_timeout: Live<Duration>,
     /// How long one call may take.
     pub call_timeout: Duration,
     /// How long a commit whose outcome is unknown is asked for again.
     pub outcome_timeout: Duration,
     /// A range that takes more on the disk is split.
-    pub range_bytes_max: u64,
+    pub range_bytes_max: Live<u64>,
     /// How often sizes are looked at.
     pub size_check_interval: Duration,
     /// A range that nobody has used for so long rests.
@@ -64,10 +64,10 @@ impl Default for SendTuning {
     fn default() -> Self {
         Self {
             // As a rule an election is over by then.
-            unavailable_timeout: Duration::from_secs(2),
+            unavailable_timeout: Duration::from_secs(2).into(),
             call_timeout: Duration::from_secs(1),
             outcome_timeout: Duration::from_secs(10),
-            range_bytes_max: 512 << 20,
+            range_bytes_max: (512 << 20).into(),
             size_check_interval: Duration::from_secs(5),
             rest_after: Duration::from_secs(5),
         }
@@ -347,7 +347,7 @@ impl RangeSender {
                     reason
                 }
             };
-            if started.elapsed() >= self.tuning.unavailable_timeout {
+            if started.elapsed() >= self.tuning.unavailable_timeout.get() {
                 // Where it is now is asked next time, if there is anybody to ask.
                 if !self.reachable().is_empty() {
                     self.cache.forget(range);
@@ -449,7 +449,7 @@ impl RangeSender {
     }
 
     fn left(&self, started: Instant) -> Duration {
-        let left = self.tuning.unavailable_timeout.saturating_sub(started.elapsed());
+        let left = self.tuning.unavailable_timeout.get().saturating_sub(started.elapsed());
         left.max(PATIENCE_MIN)
     }
 

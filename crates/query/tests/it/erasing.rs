@@ -15,7 +15,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(50);
 
 fn keeping(retention: Duration) -> GcTuning {
-    GcTuning { retention, silence_max: SILENCE_MAX, ..GcTuning::default() }
+    GcTuning { retention: retention.into(), silence_max: SILENCE_MAX, ..GcTuning::default() }
 }
 
 /// Two versions of `k`, one of `l` in another range, and neighbours on both sides.

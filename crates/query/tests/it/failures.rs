@@ -308,7 +308,7 @@ async fn a_lock_is_waited_for_at_a_new_leader_that_is_out_of_reach() {
     holder.lock(&[key("a")], LockMode::Exclusive, WAIT).await.unwrap();
     let (waiter, keys) = (begin(&cluster.kv(1)).await, [key("a")]);
     let holding = async {
-        tokio::time::sleep(2 * query::SendTuning::default().unavailable_timeout).await;
+        tokio::time::sleep(2 * query::SendTuning::default().unavailable_timeout.get()).await;
         holder.rollback().await;
     };
     let waiting = waiter.lock(&keys, LockMode::Exclusive, WaitPolicy::Wait(None));

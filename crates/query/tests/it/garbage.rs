@@ -17,7 +17,7 @@ const SILENCE_MAX: Duration = Duration::from_millis(300);
 
 /// Everything goes that nobody holds back.
 fn at_once() -> GcTuning {
-    GcTuning { retention: Duration::ZERO, silence_max: SILENCE_MAX, ..GcTuning::default() }
+    GcTuning { retention: Duration::ZERO.into(), silence_max: SILENCE_MAX, ..GcTuning::default() }
 }
 
 fn compact(engine: &dyn Engine) {
@@ -118,7 +118,7 @@ async fn the_marks_outlive_a_crash() {
 async fn a_nearly_full_disk_keeps_no_past() {
     let cluster = Cluster::start(&[1]).await;
     let kv = cluster.kv(1);
-    let patient = GcTuning { retention: Duration::from_secs(3600), ..at_once() };
+    let patient = GcTuning { retention: Duration::from_secs(3600).into(), ..at_once() };
     tokio::time::sleep(SILENCE_MAX).await;
     let then = kv.now().await.unwrap();
     let marks = kv.collect_garbage_once(&patient).await.unwrap();

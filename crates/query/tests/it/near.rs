@@ -165,7 +165,7 @@ async fn who_has_no_replica_reads_what_the_last_one_still_serves() {
 async fn who_reaches_no_replica_is_refused_in_time() {
     // One call that nobody answers takes long, three in a row longer than is allowed.
     let tuning = SendTuning { call_timeout: Duration::from_secs(1), ..impatient() };
-    let patience = tuning.unavailable_timeout;
+    let patience = tuning.unavailable_timeout.get();
     let mut cluster = Cluster::start_tuned(&[1, 2, 3], tuning).await;
     cluster.add(4).await;
     cluster.close_timestamps(INTERVAL);

@@ -417,7 +417,7 @@ async fn resurrection(bug: Option<PlantedBug>) -> Vec<register::NotLinearizable>
     cluster.engines[&1].garbage().note(run);
     let silence_max = Duration::from_millis(300);
     tokio::time::sleep(silence_max).await;
-    let tuning = GcTuning { retention: Duration::ZERO, silence_max, ..GcTuning::default() };
+    let tuning = GcTuning { retention: Duration::ZERO.into(), silence_max, ..GcTuning::default() };
     let marks = kv.collect_garbage_once(&tuning).await.unwrap();
     assert!(marks.threshold > deleted, "{marks:?}");
     cluster.nodes[&1].evaluator.collect_garbage().await.unwrap();

@@ -498,7 +498,7 @@ async fn a_snapshot_outlives_a_split() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_range_that_grows_is_split_by_itself_and_nobody_notices() {
     let send = SendTuning {
-        range_bytes_max: 100_000,
+        range_bytes_max: 100_000.into(),
         size_check_interval: Duration::from_millis(50),
         ..SendTuning::default()
     };

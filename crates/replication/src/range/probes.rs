@@ -3,17 +3,17 @@
 use crate::raft::log::writer::Request;
 use crate::range::store::Store;
 use cluster::Probe;
+use core_domain::Live;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// A write of the log, its sync included, should take less.
-const LOG_DELAY_MAX: Duration = Duration::from_millis(500);
-/// More committed entries should not wait to be applied, all ranges together.
-const APPLY_BACKLOG_MAX: u64 = 20_000;
-
 /// How long the log's writes take, those of every range.
-pub struct LogDelay(pub Arc<Store>);
+pub struct LogDelay {
+    pub store: Arc<Store>,
+    /// A write of the log, its sync included, should take less.
+    pub delay_max: Live<Duration>,
+}
 
 impl Probe for LogDelay {
     fn name(&self) -> &'static str {
@@ -21,8 +21,8 @@ impl Probe for LogDelay {
     }
 
     fn strain(&self) -> f64 {
-        let writer = self.0.writer();
-        let strain = writer.take_delay().as_secs_f64() / LOG_DELAY_MAX.as_secs_f64();
+        let writer = self.store.writer();
+        let strain = writer.take_delay().as_secs_f64() / self.delay_max.get().as_secs_f64();
         if strain > 1.0 {
             // Perhaps nobody writes here any more: only the disk itself can tell that it is well again.
             let (done, _) = oneshot::channel();
@@ -33,7 +33,11 @@ impl Probe for LogDelay {
 }
 
 /// How far the replicas here are behind what is committed.
-pub struct ApplyBacklog(pub Arc<Store>);
+pub struct ApplyBacklog {
+    pub store: Arc<Store>,
+    /// No more committed entries should wait to be applied, in all ranges together.
+    pub entries_max: Live<u64>,
+}
 
 impl Probe for ApplyBacklog {
     fn name(&self) -> &'static str {
@@ -41,7 +45,7 @@ impl Probe for ApplyBacklog {
     }
 
     fn strain(&self) -> f64 {
-        let backlog: u64 = self.0.groups().iter().map(|replica| replica.apply_backlog()).sum();
-        backlog as f64 / APPLY_BACKLOG_MAX as f64
+        let backlog: u64 = self.store.groups().iter().map(|replica| replica.apply_backlog()).sum();
+        backlog as f64 / self.entries_max.get() as f64
     }
 }

@@ -136,12 +136,8 @@ fn register_actions(r: &mut Registry) {
     r.strict("resolve_conflict(text, text) text", |args, call| {
         Ok(call.ctx.facts.resolve_conflict(text(args, 0)?, text(args, 1)?)?.into())
     });
-    r.strict("pg_reload_conf() bool", |_, call| {
-        call.ctx
-            .facts
-            .warn("pg_reload_conf() is ignored: a node reads its configuration at its start");
-        Ok(Datum::Bool(false))
-    });
+    // ALTER SYSTEM takes effect without it.
+    r.strict("pg_reload_conf() bool", |_, _| Ok(Datum::Bool(true)));
 }
 
 fn register_advisory_locks(r: &mut Registry) {

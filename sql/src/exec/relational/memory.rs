@@ -5,12 +5,14 @@
 use super::fault::into_sql;
 use crate::error::SqlResult;
 use crate::exec::outcome::Row;
+use datafusion::common::{DataFusionError, human_readable_size};
 use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
 use datafusion::execution::memory_pool::{
-    GreedyMemoryPool, MemoryConsumer, MemoryPool, MemoryReservation,
+    MemoryConsumer, MemoryLimit, MemoryPool, MemoryReservation,
 };
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datum::Datum;
+use std::fmt;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, OnceLock};
@@ -27,7 +29,7 @@ const GUARANTEED_SHARE: usize = 8;
 
 /// What all [`Kept`] have reserved.
 static KEPT_BYTES: AtomicUsize = AtomicUsize::new(0);
-static BYTES_MAX: OnceLock<usize> = OnceLock::new();
+static BYTES_MAX: AtomicUsize = AtomicUsize::new(QUERY_BYTES_MAX);
 static SPILL: OnceLock<SpillSpace> = OnceLock::new();
 
 /// Where sorts and aggregates write what does not fit in memory.
@@ -39,18 +41,64 @@ pub struct SpillSpace {
     pub bytes_max: u64,
 }
 
-/// The budget of this process: the first server's, if no statement was before. Without `spill`, files go to the
-/// system's temporary directory.
-pub fn limit(bytes_max: usize, spill: Option<&SpillSpace>) {
-    let _ = BYTES_MAX.set(bytes_max);
-    if let Some(spill) = spill {
-        let _ = SPILL.set(spill.clone());
-    }
+/// Only the first call counts, and only before any statement. Without it, files go to the system's temporary directory.
+pub fn spill_to(spill: &SpillSpace) {
+    let _ = SPILL.set(spill.clone());
+}
+
+/// Statements that hold more than a new budget allows keep it, and get no more.
+pub fn set_budget(bytes_max: usize) {
+    BYTES_MAX.store(bytes_max, Ordering::Relaxed);
 }
 
 /// Bytes that the statements of this process may keep together.
 pub fn budget() -> usize {
-    *BYTES_MAX.get_or_init(|| QUERY_BYTES_MAX)
+    BYTES_MAX.load(Ordering::Relaxed)
+}
+
+/// As DataFusion's `GreedyMemoryPool`, whose size cannot change.
+#[derive(Debug, Default)]
+struct Pool {
+    used: AtomicUsize,
+}
+
+impl MemoryPool for Pool {
+    fn name(&self) -> &str {
+        "query_memory"
+    }
+
+    fn grow(&self, _: &MemoryReservation, additional: usize) {
+        self.used.fetch_add(additional, Ordering::Relaxed);
+    }
+
+    fn shrink(&self, _: &MemoryReservation, shrink: usize) {
+        self.used.fetch_sub(shrink, Ordering::Relaxed);
+    }
+
+    fn try_grow(&self, _: &MemoryReservation, additional: usize) -> Result<(), DataFusionError> {
+        let budget = budget();
+        let grow = |used: usize| used.checked_add(additional).filter(|sum| *sum <= budget);
+        self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grow).map(drop).map_err(|used| {
+            let [additional, used, budget] = [additional, used, budget].map(human_readable_size);
+            DataFusionError::ResourcesExhausted(format!(
+                "The statement needs {additional} more, and the statements on this node hold {used} of query_memory ({budget})."
+            ))
+        })
+    }
+
+    fn reserved(&self) -> usize {
+        self.used.load(Ordering::Relaxed)
+    }
+
+    fn memory_limit(&self) -> MemoryLimit {
+        MemoryLimit::Finite(budget())
+    }
+}
+
+impl fmt::Display for Pool {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
 }
 
 /// What every query of this process runs in.
@@ -58,7 +106,7 @@ pub fn runtime() -> Arc<RuntimeEnv> {
     static RUNTIME: LazyLock<Arc<RuntimeEnv>> = LazyLock::new(|| {
         let with_disk = |disk: DiskManagerBuilder| {
             RuntimeEnvBuilder::new()
-                .with_memory_pool(Arc::new(GreedyMemoryPool::new(budget())))
+                .with_memory_pool(Arc::new(Pool::default()))
                 .with_disk_manager_builder(disk.with_max_spill_merge_fan_in(SPILL_FILES_OPEN_MAX))
                 .build_arc()
         };
@@ -151,8 +199,7 @@ impl Computed {
     /// # Errors
     /// 53200 if the statements of this node are computing too much at once.
     pub fn bytes(&mut self, bytes: usize) -> SqlResult<()> {
-        static POOL: LazyLock<Arc<dyn MemoryPool>> =
-            LazyLock::new(|| Arc::new(GreedyMemoryPool::new(budget())));
+        static POOL: LazyLock<Arc<dyn MemoryPool>> = LazyLock::new(|| Arc::new(Pool::default()));
         self.unreserved += bytes;
         if self.unreserved < Self::STEP_BYTES {
             return Ok(());

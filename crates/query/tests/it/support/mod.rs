@@ -135,7 +135,7 @@ impl Cluster {
         heartbeat_interval: Duration,
     ) -> Self {
         let (min, max) = (4 * heartbeat_interval, 8 * heartbeat_interval);
-        let sending = SendTuning { unavailable_timeout: Duration::from_secs(30), ..sending };
+        let sending = SendTuning { unavailable_timeout: Duration::from_secs(30).into(), ..sending };
         let mut cluster = Self::new(sending, min, max);
         cluster.tuning.heartbeat_interval = heartbeat_interval;
         cluster.found(ids, ids).await

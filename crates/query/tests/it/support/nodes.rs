@@ -10,7 +10,7 @@ use testkit::workload::Nodes;
 /// Faults are short here, so giving up is quick.
 pub fn impatient() -> SendTuning {
     SendTuning {
-        unavailable_timeout: Duration::from_millis(1500),
+        unavailable_timeout: Duration::from_millis(1500).into(),
         call_timeout: Duration::from_millis(300),
         outcome_timeout: Duration::from_secs(3),
         ..SendTuning::default()

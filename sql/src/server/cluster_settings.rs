@@ -1,0 +1,148 @@
+//! ALTER SYSTEM: one record in the system range, which every node follows.
+//!
+//! The node that changes it publishes an event, and the others then read it again. Events can be lost, so each node also
+//! reads it every [`RECHECK_INTERVAL`].
+
+use crate::error::{SqlError, SqlResult};
+use crate::exec::relational::memory;
+use crate::settings::system::{ClusterSettings, NodeSettings, SystemSettings};
+use core_domain::{
+    DomainEvent, EventBus, Key, KvStore, LockMode, LockedValue, ReadAt, SeenEvent, TxnOptions,
+    WaitPolicy, record,
+};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::sync::{Notify, watch};
+
+const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(crate) struct SettingsService {
+    kv: Arc<dyn KvStore>,
+    node: NodeSettings,
+    current: watch::Sender<Arc<SystemSettings>>,
+    /// That of `current`, for the check before each statement.
+    version: AtomicU64,
+    changed: Notify,
+}
+
+fn key() -> Key {
+    Key::system("settings")
+}
+
+fn decode(stored: Option<&[u8]>) -> SqlResult<ClusterSettings> {
+    let decoded = stored.map(|stored| record::decode("the cluster's settings", stored)).transpose();
+    Ok(decoded.map_err(|error| SqlError::new("XX001", error.to_string()))?.unwrap_or_default())
+}
+
+impl SettingsService {
+    pub fn new(kv: Arc<dyn KvStore>, node: NodeSettings, events: &dyn EventBus) -> Arc<Self> {
+        let current = Arc::new(SystemSettings::new(&node, node.saved.clone()));
+        obey(&current);
+        let version = AtomicU64::new(node.saved.version);
+        let service = Arc::new(Self {
+            kv,
+            node,
+            current: watch::Sender::new(current),
+            version,
+            changed: Notify::new(),
+        });
+        let told = Arc::downgrade(&service);
+        events.subscribe(Arc::new(move |seen: &SeenEvent| {
+            // A node that changes state may be this one's peer after a partition, in which events were lost.
+            if matches!(
+                seen.event,
+                DomainEvent::SettingChanged { .. } | DomainEvent::NodeStateChanged { .. }
+            ) && let Some(service) = told.upgrade()
+            {
+                service.changed.notify_one();
+            }
+        }));
+        service
+    }
+
+    pub fn current(&self) -> Arc<SystemSettings> {
+        self.current.borrow().clone()
+    }
+
+    pub fn version(&self) -> u64 {
+        self.version.load(Ordering::Acquire)
+    }
+
+    pub fn subscribe(&self) -> watch::Receiver<Arc<SystemSettings>> {
+        self.current.subscribe()
+    }
+
+    /// Stores a change and takes it over on this node. Returns the values from before.
+    ///
+    /// # Errors
+    /// The system range is unavailable or refuses writes.
+    pub async fn change(
+        &self,
+        edit: impl FnOnce(&mut BTreeMap<String, String>),
+    ) -> SqlResult<BTreeMap<String, String>> {
+        let txn = self.kv.begin(TxnOptions::default()).await?;
+        txn.begin_writing().await?;
+        let locked =
+            txn.lock(&[key()], LockMode::Exclusive, WaitPolicy::Wait(Some(LOCK_TIMEOUT))).await?;
+        let Some(LockedValue::Locked { value, .. }) = locked.first() else {
+            return Err(SqlError::internal("the cluster's settings were not locked"));
+        };
+        let mut settings = decode(value.as_deref())?;
+        let before = settings.values.clone();
+        edit(&mut settings.values);
+        // A node may have saved a version that an accepted data loss has taken from the cluster.
+        settings.version = txn.id().0.max(settings.version + 1);
+        txn.put(key(), record::encode(&settings).into())?;
+        txn.commit().await?;
+        self.install(settings, 0);
+        Ok(before)
+    }
+
+    /// # Errors
+    /// The system range is unavailable.
+    pub async fn reload(&self) -> SqlResult<()> {
+        let known = self.version();
+        let txn = self.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
+        txn.begin_statement().await?;
+        self.install(decode(txn.get(&key(), ReadAt::Snapshot).await?.as_deref())?, known);
+        Ok(())
+    }
+
+    /// Keeps this node's settings up to date, for as long as it is polled.
+    pub async fn follow(self: Arc<Self>) {
+        loop {
+            let pause = match self.reload().await {
+                Ok(()) => RECHECK_INTERVAL,
+                Err(error) => {
+                    tracing::debug!(%error, "failed to read the cluster's settings");
+                    RETRY_PAUSE
+                }
+            };
+            // Either way it is time to look.
+            let _ = tokio::time::timeout(pause, self.changed.notified()).await;
+        }
+    }
+
+    /// An older version is taken only in place of `replaceable`, which this node had before `cluster` was read.
+    fn install(&self, cluster: ClusterSettings, replaceable: u64) {
+        self.current.send_if_modified(|current| {
+            let (old, new) = (current.cluster().version, cluster.version);
+            if new == old || (new < old && old != replaceable) {
+                return false;
+            }
+            *current = Arc::new(SystemSettings::new(&self.node, cluster));
+            obey(current);
+            self.version.store(new, Ordering::Release);
+            true
+        });
+    }
+}
+
+/// The settings that this crate obeys outside of sessions.
+fn obey(settings: &SystemSettings) {
+    memory::set_budget(settings.number::<usize>("query_memory") << 10);
+}
