@@ -4,6 +4,8 @@
 //! its messages are calls and answers with numbers, so no call pays for headers. Large calls and
 //! answers travel in parts, between which the small ones pass (`parts.rs`).
 //!
+//! A call that is part of a trace brings the other node's spans back (`traced.rs`).
+//!
 //! Each cluster numbers its nodes and ranges from one, and a node may listen where another cluster's did: calls from
 //! one cluster to another are refused. So are calls between nodes of different formats (`method.rs`).
 //!
@@ -13,6 +15,7 @@ mod calls;
 mod codec;
 mod method;
 mod parts;
+mod traced;
 
 use crate::formation::Identity;
 use crate::listener::{BoundedListener, Connection};
@@ -31,13 +34,16 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
+use std::time::{Duration, Instant};
+use telemetry::metrics::{self, HistogramVec, IntCounterVec, MetricFamily};
+use telemetry::trace;
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
 use tonic::codegen::http;
 use tonic::transport::server::Connected;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status, Streaming};
+use traced::{TRACED_SERVICE, TracedService};
 
 /// The largest message between nodes: a snapshot chunk or a log batch stays well below.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
@@ -48,7 +54,8 @@ const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// call on it; a network that was cut for a second brings more than the 20 that are the default.
 const GIVEN_UP_CALLS_MAX: usize = 10_000;
 
-type Handlers = Arc<RwLock<HashMap<&'static str, Arc<dyn Handler>>>>;
+type HandlerMap = RwLock<HashMap<&'static str, Arc<dyn Handler>>>;
+type Handlers = Arc<HandlerMap>;
 
 /// A node's end of the cluster's network.
 pub struct GrpcTransport {
@@ -56,6 +63,8 @@ pub struct GrpcTransport {
     handlers: Handlers,
     peers: RwLock<HashMap<String, Arc<PeerConnection>>>,
     kin: Arc<RwLock<Kin>>,
+    call_seconds: HistogramVec,
+    call_failures: IntCounterVec,
 }
 
 /// Dialled at first use and again by itself when it breaks.
@@ -70,12 +79,34 @@ impl GrpcTransport {
     /// `local_address` is what others dial.
     pub fn new(local_address: String) -> Arc<Self> {
         let (handlers, peers, kin) = Default::default();
-        Arc::new(Self { local_address, handlers, peers, kin })
+        let call_seconds = metrics::latency_by(
+            "shanghai_peer_call_duration_seconds",
+            "Time until another node answered a call, by service.",
+            &["service"],
+        );
+        let call_failures = metrics::counter_by(
+            "shanghai_peer_call_failures_total",
+            "Calls to other nodes that failed or timed out, by service.",
+            &["service"],
+        );
+        let transport = Self { local_address, handlers, peers, kin, call_seconds, call_failures };
+        transport.serve_traced_calls(0);
+        Arc::new(transport)
+    }
+
+    pub fn metrics(&self) -> Vec<MetricFamily> {
+        metrics::collect(&[&self.call_seconds, &self.call_failures])
+    }
+
+    fn serve_traced_calls(&self, node: u64) {
+        let handlers = Arc::downgrade(&self.handlers);
+        self.register(TRACED_SERVICE, Arc::new(TracedService { handlers, node }));
     }
 
     /// From now on calls between this node and those of other clusters are refused, as far as its own is known.
     pub fn belongs_to(&self, identity: &Identity) {
         *self.kin.write() = Kin::of(identity);
+        self.serve_traced_calls(identity.node.0);
         // Streams that are open do not say so.
         self.peers.read().values().for_each(|peer| peer.streams.write().clear());
     }
@@ -165,8 +196,20 @@ impl Transport for GrpcTransport {
         payload: Bytes,
         timeout: Duration,
     ) -> Result<Bytes, TransportError> {
-        let stream = self.peer(address)?.stream(address, service, &self.kin);
-        stream.call(payload, timeout).await
+        let (span, began) = (trace::span("call").with("rpc.service", service), Instant::now());
+        let (carrier, payload) = match span.is_recorded() {
+            true => (TRACED_SERVICE, traced::wrap_call(service, &payload)),
+            false => (service, payload),
+        };
+        let stream = self.peer(address)?.stream(address, carrier, &self.kin);
+        let answer = stream.call(payload, timeout).await;
+        let answer =
+            answer.inspect_err(|_| self.call_failures.with_label_values(&[service]).inc())?;
+        self.call_seconds.with_label_values(&[service]).observe(began.elapsed().as_secs_f64());
+        match span.is_recorded() {
+            true => traced::unwrap_answer(&span, &answer).ok_or_else(|| lost(address)),
+            false => Ok(answer),
+        }
     }
 
     fn register(&self, service: &'static str, handler: Arc<dyn Handler>) {
@@ -268,7 +311,7 @@ impl tonic::server::StreamingService<Frame> for CallsMethod {
         }
         let refusal = move || match caller_format {
             FORMAT if caller.is_foreign_to(&kin.read()) => {
-                Some("this node is of another cluster".to_owned())
+                Some("the called node belongs to another cluster".to_owned())
             }
             FORMAT => None,
             other => Some(method::mismatch(FORMAT, other)),

@@ -38,11 +38,18 @@ pub struct Health {
     is_slow: bool,
     /// Looks in a row that say otherwise.
     otherwise: u32,
+    /// The probe that was strained most, the last time any was.
+    last_strained: &'static str,
 }
 
 impl Health {
     pub fn new(probes: Vec<Box<dyn Probe>>) -> Self {
-        Self { probes, is_slow: false, otherwise: 0 }
+        Self { probes, is_slow: false, otherwise: 0, last_strained: "none" }
+    }
+
+    /// The probe that makes this node slow, if it is.
+    pub fn failing_probe(&self) -> Option<&'static str> {
+        self.is_slow.then_some(self.last_strained)
     }
 
     /// Asks every probe; whether the node is slow.
@@ -50,13 +57,20 @@ impl Health {
         let strains = self.probes.iter().map(|probe| (probe.strain(), probe.name()));
         let (strain, probe) = strains.fold((0.0, "none"), |a, b| if b.0 > a.0 { b } else { a });
         let is_strained = strain > 1.0;
+        if is_strained {
+            self.last_strained = probe;
+        }
         self.otherwise = if is_strained == self.is_slow { 0 } else { self.otherwise + 1 };
         if self.otherwise == if self.is_slow { TURNS_WELL } else { TURNS_SLOW } {
             self.is_slow = is_strained;
             self.otherwise = 0;
             match is_strained {
-                true => tracing::warn!(probe, strain, "this node is slow: others should lead"),
-                false => tracing::info!("this node is well again"),
+                true => tracing::warn!(
+                    probe,
+                    strain,
+                    "a probe fails: transferring this node's leaderships; check its disk, memory and CPU"
+                ),
+                false => tracing::info!("all probes pass again: this node may lead ranges"),
             }
         }
         self.is_slow

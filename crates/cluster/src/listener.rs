@@ -9,6 +9,7 @@ use futures::Stream;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -105,6 +106,12 @@ impl From<TcpListener> for BoundedListener {
 }
 
 impl Connection {
+    /// # Errors
+    /// The connection has ended.
+    pub fn peer_addr(&self) -> io::Result<SocketAddr> {
+        self.stream.peer_addr()
+    }
+
     fn stream(&mut self, context: &Context<'_>) -> io::Result<Pin<&mut TcpStream>> {
         self.activity.task.register(context.waker());
         match self.activity.is_displaced.load(Ordering::Acquire) {

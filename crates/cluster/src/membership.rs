@@ -81,6 +81,8 @@ pub struct MemberView {
     /// As it seems from here.
     pub state: NodeState,
     pub phi: f64,
+    /// Since its last heartbeat, if there was any.
+    pub silence: Option<Duration>,
 }
 
 /// A node as others choose among them.
@@ -171,12 +173,17 @@ impl Membership {
             .map(|known| {
                 let phi = known.phi.phi(now);
                 let state = seems(known.member.state, known.up, phi > self.phi_threshold.get());
-                MemberView { member: known.member.clone(), state, phi }
+                MemberView {
+                    member: known.member.clone(),
+                    state,
+                    phi,
+                    silence: known.phi.silence(now),
+                }
             })
             .collect();
         let state = *self.state.read();
         let member = Member { state, ..self.me.clone() };
-        views.push(MemberView { member, state, phi: 0.0 });
+        views.push(MemberView { member, state, phi: 0.0, silence: None });
         views.sort_by_key(|view| view.member.node);
         views
     }
@@ -367,7 +374,7 @@ impl Handler for Membership {
         self.heard_from(NodeId(payload.get_u64()));
         self.events
             .send(Event::Packet(payload))
-            .map_err(|_| "not gossiping any more".to_owned())?;
+            .map_err(|_| "the gossip task has stopped".to_owned())?;
         Ok(Bytes::copy_from_slice(&self.me.node.0.to_be_bytes()))
     }
 }
@@ -381,17 +388,17 @@ impl Runtime<Member> for Driver<'_> {
     fn notify(&mut self, notification: Notification<'_, Member>) {
         match notification {
             Notification::MemberUp(member) => {
-                tracing::info!(node = %member.node, address = %member.address, "member up");
+                tracing::info!(node = %member.node, address = %member.address, "a node is up");
                 self.membership.set(member, true);
             }
             Notification::MemberDown(member) => {
-                tracing::warn!(node = %member.node, address = %member.address, "member down");
+                tracing::warn!(node = %member.node, address = %member.address, "a node is down: check its process and the network");
                 self.membership.set(member, false);
             }
             Notification::Rename(former, member) => {
                 let was_up = self.membership.known.read().get(&former.node).is_none_or(|k| k.up);
                 if former.node != member.node {
-                    tracing::warn!(node = %former.node, by = %member.node, "member replaced at its address");
+                    tracing::warn!(node = %former.node, by = %member.node, "a new node has taken over another node's address");
                     self.membership.set(former, false);
                 }
                 self.membership.set(member, was_up);

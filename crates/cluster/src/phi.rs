@@ -50,6 +50,11 @@ impl PhiEstimator {
         self.last = Some(now);
     }
 
+    /// The time from the last heartbeat to monotonic time `now`; `None` before the first.
+    pub fn silence(&self, now: Duration) -> Option<Duration> {
+        self.last.map(|last| now.saturating_sub(last))
+    }
+
     /// Suspicion at monotonic time `now`; zero before the first heartbeat.
     pub fn phi(&self, now: Duration) -> f64 {
         let Some(last) = self.last else { return 0.0 };

@@ -345,12 +345,12 @@ async fn answer(service: Arc<str>, handlers: Handlers, payload: Bytes) -> (Kind,
     match AssertUnwindSafe(handler.handle(payload)).catch_unwind().await {
         Ok(Ok(answer)) if answer.len() <= PAYLOAD_BYTES_MAX => (Kind::Answer, answer),
         Ok(Ok(answer)) => {
-            tracing::error!(%service, bytes = answer.len(), "an answer is too large to be sent");
+            tracing::error!(%service, bytes = answer.len(), "dropped an RPC response that exceeds the size limit");
             (Kind::GivenUp, Bytes::new())
         }
         Ok(Err(reason)) => (Kind::Refusal, reason.into()),
         Err(_) => {
-            tracing::error!(%service, "a call has panicked");
+            tracing::error!(%service, "an RPC handler panicked");
             (Kind::GivenUp, Bytes::new())
         }
     }

@@ -103,7 +103,7 @@ impl Commit {
         let mut is_concluded = true;
         for concluded in futures::future::join_all(concluding).await {
             if let Err(error) = concluded {
-                tracing::info!(%txn, %error, "intents left to whoever meets them");
+                tracing::info!(%txn, %error, "failed to resolve a committed transaction's intents: later readers will resolve them");
                 is_concluded = false;
             }
         }

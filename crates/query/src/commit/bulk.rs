@@ -435,7 +435,10 @@ impl Transaction {
         };
         let bulk = bulk.clone();
         // A client that goes away does not leave a commit half done.
-        let task = tokio::spawn(async move { commit.bulk(&bulk, started).await });
+        let task =
+            tokio::spawn(telemetry::trace::inherit(
+                async move { commit.bulk(&bulk, started).await },
+            ));
         task.await.unwrap_or(Err(Failure::Unknown))
     }
 }
@@ -695,7 +698,7 @@ pub(crate) async fn roll_back_bulk(shared: &Shared, txn: TxnId, bulk: &Bulk) -> 
             Ok(RangeResponse::Status(TxnStatus::Committed(at))) => outcome = Outcome::Committed(at),
             Ok(_) => {}
             Err(error) => {
-                tracing::info!(%txn, %error, "rollback left to others");
+                tracing::info!(%txn, %error, "failed to roll back a transaction's intents: later readers will remove them");
                 return None;
             }
         }

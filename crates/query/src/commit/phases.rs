@@ -243,12 +243,12 @@ impl Transaction {
         }
         let commit = commit.clone();
         let touched = self.touched();
-        let task = tokio::spawn(async move {
+        let task = tokio::spawn(telemetry::trace::inherit(async move {
             match commit.goes_async(&parts) {
                 true => commit.commit_async(parts, touched).await,
                 false => commit.two_phases(parts, started).await,
             }
-        });
+        }));
         task.await.unwrap_or(Err(Failure::Unknown))
     }
 }
@@ -629,7 +629,7 @@ impl Commit {
             Err(_) if self.asynchronous.load(Ordering::Relaxed) => Err(Failure::Unknown),
             // Whoever meets the intents will roll back: nobody keeps the transaction alive.
             Err(error) => {
-                tracing::info!(%txn, %error, "rollback left to others");
+                tracing::info!(%txn, %error, "failed to roll back a transaction's intents: later readers will remove them");
                 // One part's refusal says nothing of an earlier attempt that had all in one range.
                 Err(if self.sent.load(Ordering::Relaxed) { Failure::Unknown } else { why })
             }
@@ -644,7 +644,7 @@ impl Commit {
         let mut resolved = futures::stream::iter(resolving).buffer_unordered(PARTS_AT_ONCE);
         while let Some(result) = resolved.next().await {
             if let Err(error) = result {
-                tracing::debug!(txn = %self.txn, %error, "intents left to whoever meets them");
+                tracing::debug!(txn = %self.txn, %error, "failed to resolve a committed transaction's intents: later readers will resolve them");
             }
         }
     }

@@ -90,7 +90,7 @@ impl Shared {
         match erased {
             Ok(()) => Some(key),
             Err(error) => {
-                tracing::info!(%key, %error, "dropped data are still there");
+                tracing::info!(%key, %error, "failed to erase dropped data: will retry");
                 None
             }
         }

@@ -341,7 +341,7 @@ async fn keep_up(log: Weak<HandOffLog>) {
         }
         log.compare().await;
         if let Err(error) = log.forget_settled().await {
-            tracing::error!(%error, "drained hints stay on the disk");
+            tracing::error!(%error, "failed to delete merged provisional writes from the disk");
         }
     }
 }

@@ -44,6 +44,11 @@ impl TxnCoordinator {
         tokio::spawn(watch(Arc::downgrade(&self.shared), attraction, Health::new(probes)));
     }
 
+    /// The probe that makes this node give its leaderships away, if any does.
+    pub fn failing_probe(&self) -> Option<&'static str> {
+        *self.shared.sender.failing_probe.lock()
+    }
+
     /// Before an orderly end: nobody should have to wait for an election.
     pub async fn give_leaders_away(&self) {
         self.shared.sender.give_all_away().await;
@@ -60,6 +65,7 @@ async fn watch(shared: Weak<Shared>, attraction: Attraction, mut health: Health)
         let sender = &shared.sender;
         let led = sender.led_here();
         let is_slow = health.look();
+        *sender.failing_probe.lock() = health.failing_probe();
         let gives_all = is_slow || sender.is_leaving();
         {
             let mut vitals = sender.vitals.lock();
@@ -83,7 +89,7 @@ async fn watch(shared: Weak<Shared>, attraction: Attraction, mut health: Health)
             if let Some(heir) = heir.filter(|heir| heirs.contains_key(heir))
                 && replica.has_caught_up(heir)
             {
-                sender.give(*range, heir, "it asks for most").await;
+                sender.give(*range, heir, "follow the workload").await;
             }
         }
         rounds += 1;
@@ -122,7 +128,7 @@ impl RangeSender {
         let led = self.led_here();
         let led: Vec<_> =
             led.iter().map(|replica| (replica.range(), takers(replica, &heirs))).collect();
-        self.give_each(share_out(&led, heirs), "this node gives all away").await;
+        self.give_each(share_out(&led, heirs), "this node is slow or leaving").await;
     }
 
     async fn give_each(self: &Arc<Self>, gifts: Vec<(RangeId, NodeId)>, why: &str) {
@@ -132,9 +138,11 @@ impl RangeSender {
 
     async fn give(self: &Arc<Self>, range: RangeId, heir: NodeId, why: &str) {
         match self.transfer_here(range, heir).await {
-            Ok(true) => tracing::info!(%range, %heir, why, "another node leads"),
+            Ok(true) => tracing::info!(%range, %heir, why, "transferred leadership"),
             Ok(false) => {}
-            Err(error) => tracing::info!(%range, %heir, why, %error, "the leader stays"),
+            Err(error) => {
+                tracing::info!(%range, %heir, why, %error, "failed to transfer leadership")
+            }
         }
     }
 
@@ -158,7 +166,7 @@ impl RangeSender {
         // First the others hear that there is something to give: of several, one does.
         let was_told = std::mem::replace(&mut self.vitals.lock().gives, !gifts.is_empty());
         if was_told && self.leads_most(count) {
-            self.give_each(gifts, "it leads fewer").await;
+            self.give_each(gifts, "balance leaders").await;
         }
     }
 

@@ -33,7 +33,7 @@ pub(crate) async fn watch(shared: Weak<Shared>) {
         // Those that a panic kept from being measured are measured again.
         for (replica, middle) in spawn_blocking(measuring).await.unwrap_or_default() {
             if let Err(error) = coordinator.split_at(&middle).await {
-                tracing::info!(range = %replica.range(), %error, "not split yet");
+                tracing::info!(range = %replica.range(), %error, "failed to split a large range: will retry");
             }
         }
     }

@@ -36,7 +36,7 @@ impl RangeSender {
                 continue;
             }
             if started.elapsed() >= self.tuning.unavailable_timeout.get() {
-                let reason = format!("no live node knows the range of {key}");
+                let reason = format!("no reachable node knows the range of {key}");
                 return Err(KvError::Unavailable { range: RangeId(0), reason });
             }
             tokio::time::sleep(Duration::from_millis(if asked < 20 { 5 } else { 50 })).await;

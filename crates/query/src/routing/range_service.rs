@@ -95,7 +95,7 @@ pub(crate) fn encode<T: Serialize>(message: &T) -> Bytes {
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &Bytes) -> Result<T, String> {
     match bytes.split_first() {
         Some((&FORMAT, rest)) => postcard::from_bytes(rest).map_err(|error| error.to_string()),
-        _ => Err("a message of an unknown version".into()),
+        _ => Err("a message of an unknown version: run the same release on all nodes".into()),
     }
 }
 

@@ -58,7 +58,7 @@ impl RangeSender {
                 Err(Miss::Maybe(reason))
             }
             Reply::Relayed(Err(Unanswered { reason, .. })) => Err(Miss::Not(reason)),
-            _ => Err(Miss::Maybe(format!("{between} answered another question"))),
+            _ => Err(Miss::Maybe(format!("{between} sent an unexpected response"))),
         }
     }
 
@@ -71,7 +71,7 @@ impl RangeSender {
         timeout: Duration,
     ) -> Result<Vec<u8>, Unanswered> {
         if !self.others().iter().any(|(_, known)| known == address) {
-            let reason = format!("{address} is no node that is known here");
+            let reason = format!("{address} is not a known node");
             return Err(Unanswered { reason, may_be_done: false });
         }
         let service = if has_rows { ROWS_SERVICE } else { RANGE_SERVICE };

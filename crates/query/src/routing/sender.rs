@@ -30,6 +30,7 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
+use telemetry::trace;
 
 /// A remote wait for a lock is renewed this often, so that no call stays open for ever.
 const LOCK_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -93,6 +94,8 @@ pub struct RangeSender {
     pub(crate) heard: Mutex<HashMap<NodeId, Heard>>,
     /// What they hear of this one.
     pub(crate) vitals: Mutex<Vitals>,
+    /// The probe that makes this node slow, if it is.
+    pub(crate) failing_probe: Mutex<Option<&'static str>>,
     /// Who else wants to know that a node has answered.
     pub(crate) heartbeats: OnceLock<Box<dyn Fn(NodeId, bool) + Send + Sync>>,
     /// Whether a transaction is this node's.
@@ -136,6 +139,7 @@ impl RangeSender {
             tuning,
             heard: Mutex::default(),
             vitals: Mutex::default(),
+            failing_probe: Mutex::default(),
             heartbeats: OnceLock::new(),
             runs: OnceLock::new(),
             started: Instant::now(),
@@ -158,7 +162,8 @@ impl RangeSender {
 
     pub(crate) fn try_draw(&self) -> Option<core_domain::Timestamp> {
         let system = self.store.group(SYSTEM_RANGE)?;
-        self.evaluator.try_draw(&*system)
+        // It takes less time than reading the clock.
+        self.evaluator.try_draw(&*system).inspect(|_| drop(trace::span("timestamp oracle")))
     }
 
     pub(crate) fn led_here(&self) -> Vec<Arc<Replica>> {
@@ -266,7 +271,17 @@ impl RangeSender {
 
     /// The same, for what must not be done twice: `sent` is set once it may have been carried out, whatever comes
     /// of later attempts.
-    pub(crate) async fn send_noting(
+    pub(crate) fn send_noting(
+        &self,
+        descriptor: &RangeDescriptor,
+        request: RangeRequest,
+        sent: &AtomicBool,
+    ) -> impl Future<Output = Result<(RangeResponse, Served), RangeError>> {
+        let span = trace::span(request.name()).with("shanghai.range", descriptor.range.0);
+        span.around(self.send_until_answered(descriptor, request, sent))
+    }
+
+    async fn send_until_answered(
         &self,
         descriptor: &RangeDescriptor,
         request: RangeRequest,
@@ -305,7 +320,7 @@ impl RangeSender {
                         Ok(Err(RangeError::NotLeader { leader, .. })) => {
                             self.cache.learn_leader(range, leader.as_ref());
                             hint = leader;
-                            Miss::Not("no replica that was asked leads".into())
+                            Miss::Not("none of the replicas that were asked is the leader".into())
                         }
                         Ok(Err(RangeError::NoQuorum { reason, .. })) => Miss::Not(reason),
                         Ok(Err(RangeError::OutcomeUnknown { reason, .. })) => Miss::Maybe(reason),
@@ -480,12 +495,12 @@ impl RangeSender {
             reply = self.call_service(&place.address, service, payload, timeout) => reply?,
             miss = self.another_leader(range, place.node) => return Err(miss),
             () = self.falls_silent(place.node), if is_in_queue => {
-                return Err(Miss::Maybe(format!("{} has fallen silent", place.node)));
+                return Err(Miss::Maybe(format!("{} has stopped answering", place.node)));
             }
         };
         match reply {
             Reply::Executed(result) => Ok(result),
-            _ => Err(Miss::Maybe(format!("{} answered another question", place.node))),
+            _ => Err(Miss::Maybe(format!("{} sent an unexpected response", place.node))),
         }
     }
 

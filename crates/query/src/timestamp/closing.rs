@@ -92,7 +92,7 @@ async fn save(shared: Weak<Shared>) {
         // It waits for the disk.
         let saved = tokio::task::spawn_blocking(move || shared.sender.save_closed()).await;
         if let Ok(Err(error)) = saved {
-            tracing::warn!(%error, "what is closed here is not written down");
+            tracing::warn!(%error, "failed to persist closed timestamps");
         }
     }
 }
@@ -267,7 +267,8 @@ impl Shared {
         request: &RangeRequest,
     ) -> Option<(RangeResponse, NodeId)> {
         let message = encode(&Message::Read { range, request: request.clone() });
-        match self.tell(&place.address, message).await {
+        let span = telemetry::trace::span("follower read").with("shanghai.range", range.0);
+        match span.around(self.tell(&place.address, message)).await {
             Some(Answer::Read(Ok(response))) => Some((response, place.node)),
             Some(
                 Answer::Read(Err(_)) | Answer::Served(_) | Answer::Closed(..) | Answer::Noted(..),

@@ -80,7 +80,9 @@ impl Shared {
         };
         let ceiling = wish.ceiling.unwrap_or(Timestamp::MAX);
         if after > ceiling {
-            let text = format!("the schema is known here up to {ceiling}, and not at {after}");
+            let text = format!(
+                "this node knows the schema only up to timestamp {ceiling}, and {after} is needed"
+            );
             return Err(KvError::Behind(text));
         }
         let hand_off = self.hand_off.get().filter(|_| wish.level == ConsistencyLevel::Eventual);

@@ -109,6 +109,7 @@ impl OracleClient {
 
     /// The first of `count` consecutive ones.
     async fn draw_with(&self, shared: &Arc<Mutex<Batch>>, count: u32) -> KvResult<Timestamp> {
+        let _span = telemetry::trace::span("timestamp oracle");
         let (answer, mut answered) = oneshot::channel();
         let number = {
             let mut batch = shared.lock();

@@ -197,7 +197,9 @@ impl TxnCoordinator {
             }
         };
         if tokio::time::timeout(FINISHING_MAX, finished).await.is_err() {
-            tracing::info!("intents left to whoever meets them");
+            tracing::info!(
+                "failed to resolve a committed transaction's intents: later readers will resolve them"
+            );
         }
     }
 
@@ -283,7 +285,7 @@ async fn report_waits(shared: Weak<Shared>) {
                 answered = sequence;
                 victims.iter().for_each(|victim| shared.sender.give_way(victim));
             }
-            Ok(other) => tracing::warn!("a report of waits was answered by {other:?}"),
+            Ok(other) => tracing::warn!("unexpected response to a lock-wait report: {other:?}"),
             Err(error) => tracing::debug!(%error, "waits not reported"),
         }
     }

@@ -385,7 +385,7 @@ impl Transaction {
         match answer {
             Ok(()) => state.confirmed = state.confirmed.map(|at| at.max(sent)),
             Err(KvError::Aborted { .. }) => {
-                tracing::warn!(txn = %self.id(), "an advisory lock was lost");
+                tracing::warn!(txn = %self.id(), "an advisory lock expired or was lost with its leader");
                 state.ended = true;
             }
             Err(error) => tracing::debug!(txn = %self.id(), %error, "locks not asserted"),

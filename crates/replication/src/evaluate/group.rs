@@ -6,7 +6,9 @@ use crate::range::descriptor::{RangeDescriptor, ReplicaPlace};
 use crate::range::replica::{Leadership, Replica};
 use async_trait::async_trait;
 use core_domain::{LogSequenceNumber, RangeId, Timestamp};
+use std::ops::Range;
 use std::sync::Arc;
+use std::time::Instant;
 use tokio::sync::OwnedRwLockReadGuard;
 
 /// An entry in another range's log that writes here (one_log.rs).
@@ -30,6 +32,10 @@ pub trait Group: Send + Sync + 'static {
     async fn propose(&self, command: Command) -> Result<Applied>;
     /// One is about to be proposed, as in other ranges: the log may wait for all of them.
     fn announce_entry(&self) {}
+    /// When the latest fsync of its log entries ran.
+    fn last_sync(&self) -> Option<Range<Instant>> {
+        None
+    }
     /// Nothing is closed for it at rest any more.
     fn rouse(&self) {}
     /// Up to where it is closed, if it rests.
@@ -86,6 +92,10 @@ impl Group for Replica {
 
     fn announce_entry(&self) {
         self.writer().announce(1);
+    }
+
+    fn last_sync(&self) -> Option<Range<Instant>> {
+        self.running().log.last_sync.lock().clone()
     }
 
     fn rouse(&self) {

@@ -76,6 +76,7 @@ use std::time::Duration;
 use storage::{Engine, gc};
 use system::garbage::Reports;
 use system::oracle::Oracle;
+use telemetry::metrics::{self, Histogram, IntCounter, MetricFamily};
 use tokio::sync::Notify;
 
 /// A transaction that was not heard of for so long is taken for dead: its locks are freed, and its
@@ -126,6 +127,8 @@ pub struct Evaluator {
     changes: AtomicU64,
     /// Who holds the marks back, at the system range's leader.
     reports: Mutex<Reports>,
+    lock_wait_seconds: Histogram,
+    elections: IntCounter,
 }
 
 impl Evaluator {
@@ -145,7 +148,19 @@ impl Evaluator {
             grows: Arc::default(),
             changes: AtomicU64::new(0),
             reports: Mutex::default(),
+            lock_wait_seconds: metrics::latency(
+                "shanghai_lock_wait_duration_seconds",
+                "Time that requests waited for a row or advisory lock at a leader on this node.",
+            ),
+            elections: metrics::counter(
+                "shanghai_elections_total",
+                "Raft elections that replicas on this node have won, leader transfers included.",
+            ),
         })
+    }
+
+    pub fn metrics(&self) -> Vec<MetricFamily> {
+        metrics::collect(&[&self.lock_wait_seconds, &self.elections])
     }
 
     /// Says where fresh timestamps come from, and starts to free the locks of dead transactions.
@@ -172,7 +187,10 @@ impl Evaluator {
                     locks.expire(now)
                 };
                 if !dead.is_empty() {
-                    tracing::warn!(?dead, "locks of silent transactions expired");
+                    tracing::warn!(
+                        ?dead,
+                        "released the locks of transactions whose heartbeats have stopped"
+                    );
                 }
             }
         });
@@ -384,7 +402,7 @@ impl Evaluator {
         let quiet_since = self.quiet_since();
         let mut locks = self.locks.lock();
         if locks.quiet_holders(quiet_since).contains(&txn) {
-            tracing::warn!(%txn, "nobody runs it any more: its locks are freed");
+            tracing::warn!(%txn, "released the locks of a transaction that no node runs");
             locks.release(txn);
         }
     }
@@ -435,8 +453,10 @@ async fn watch_disk(evaluator: Weak<Evaluator>) {
         let full = evaluator.engine.is_nearly_full();
         if evaluator.disk_nearly_full.swap(full, Ordering::Relaxed) != full {
             match full {
-                true => tracing::error!("the disk is nearly full: no more rows are taken"),
-                false => tracing::info!("the disk has room again"),
+                true => tracing::error!(
+                    "the disk is nearly full: refusing new rows until space is freed"
+                ),
+                false => tracing::info!("the disk has space again: accepting new rows"),
             }
         }
         let grows = evaluator.grows.clone();
@@ -451,6 +471,7 @@ async fn watch_disk(evaluator: Weak<Evaluator>) {
 
 impl Observer for Evaluator {
     fn leadership_gained(&self, _: RangeId, _: u64) {
+        self.elections.inc();
         self.changes.fetch_add(1, Ordering::AcqRel);
     }
 
@@ -465,7 +486,7 @@ impl Observer for Evaluator {
     fn split(&self, left: &RangeDescriptor, right: &RangeDescriptor, led_in: Option<u64>) {
         // First: it may have to wait for the disk, and once the memory is split, requests wait.
         if let Err(error) = self.closings.split(left.range, right.range) {
-            tracing::warn!(range = %right.range, %error, "what is closed is not written down");
+            tracing::warn!(range = %right.range, %error, "failed to persist closed timestamps");
         }
         let spans = [&left.span, &right.span];
         let gate = self.gate(right.range);

@@ -183,6 +183,46 @@ pub struct ValidatedCommit {
     pub reads: Vec<ReadSpan>,
 }
 
+impl RangeRequest {
+    /// The name of its span in a trace.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Get { .. } | Self::GetVersion { .. } | Self::OwnGet { .. } => "get",
+            Self::Scan { .. } | Self::OwnScan { .. } => "scan",
+            Self::Lock { .. } => "lock",
+            Self::Commit { .. } | Self::CommitValidated { .. } | Self::BulkCommit { .. } => {
+                "one-phase commit"
+            }
+            Self::Prewrite { .. } | Self::PrewriteAsync { .. } | Self::BulkPrepare { .. } => {
+                "prewrite"
+            }
+            Self::CommitPrimary { .. } => "commit primary",
+            Self::Resolve { .. }
+            | Self::ConcludeAsync { .. }
+            | Self::SettleSecondaries { .. }
+            | Self::BulkDecide { .. } => "resolve intents",
+            Self::Rollback { .. } => "roll back",
+            Self::QueryTxn { .. } | Self::FindTxn { .. } | Self::PushTxn { .. } => {
+                "check transaction"
+            }
+            Self::Release { .. } | Self::ReleaseKeys { .. } | Self::WeakenKeys { .. } => {
+                "release locks"
+            }
+            Self::Reassert { .. } | Self::Heartbeat { .. } => "heartbeat",
+            Self::Fence { .. } | Self::SettleFence { .. } => "schema fence",
+            Self::BulkWrite { .. } => "bulk write",
+            Self::Draw { .. } => "allocate timestamps",
+            Self::Validate { .. } => "validate reads",
+            Self::ReportWaits { .. } | Self::ListWaits => "detect deadlocks",
+            Self::Erase { .. }
+            | Self::Report { .. }
+            | Self::MoveMarks { .. }
+            | Self::FindIntents { .. } => "collect garbage",
+            Self::Confirmed(request) => request.name(),
+        }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RangeResponse {
     Values(Vec<Option<Value>>),

@@ -453,7 +453,7 @@ fn judge(sent: Result<Reply, TransportError>) -> Result<Reply, RPCError<TypeConf
 }
 
 fn unexpected() -> RPCError<TypeConfig> {
-    RPCError::Network(NetworkError::from_string("an answer to another question"))
+    RPCError::Network(NetworkError::from_string("an unexpected response"))
 }
 
 fn expect_done(reply: Reply) -> Result<(), StreamingError<TypeConfig>> {
@@ -525,7 +525,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
         if self.pulse.as_ref().is_some_and(|pulse| !pulse.beats()) {
-            let reason = "a pause: no majority answers, or the log hangs";
+            let reason = "replication is paused: no quorum answers, or the disk hangs";
             return Err(RPCError::Unreachable(Unreachable::from_string(reason)));
         }
         let timeout = option.soft_ttl().max(self.append_timeout);

@@ -203,7 +203,7 @@ async fn install(
     };
     // Installed, older than what is here, or refused.
     if let Err(error) = snapshot::forget_staged(&**store.engine(), range, id) {
-        tracing::info!(%range, %error, "a snapshot's chunks stay until the next start");
+        tracing::info!(%range, %error, "failed to delete a Raft snapshot's chunks: the next start will");
     }
     reply
 }
@@ -234,7 +234,7 @@ fn dismiss_a_removed_candidate(store: &Arc<Store>, replica: &Arc<Replica>, reque
     let removed =
         is_behind && descriptor.replica(candidate).is_none() && candidate < descriptor.next_replica;
     if removed {
-        tracing::info!(range = %replica.range(), %candidate, "a removed replica campaigns");
+        tracing::info!(range = %replica.range(), %candidate, "a removed replica asked for votes: telling it to delete itself");
         let replica = replica.clone();
         let store = store.clone();
         tokio::spawn(async move { dismiss_everywhere(&store, &replica, candidate).await });
@@ -248,7 +248,7 @@ fn dismiss_a_stranger(store: &Arc<Store>, leader: &Arc<Replica>, stranger: Repli
         && descriptor.replica(stranger).is_none()
         && stranger < descriptor.next_replica
     {
-        tracing::info!(range = %leader.range(), %stranger, "a removed replica asks for its range");
+        tracing::info!(range = %leader.range(), %stranger, "a removed replica contacted its range: telling it to delete itself");
         let (store, leader) = (store.clone(), leader.clone());
         tokio::spawn(async move { dismiss_everywhere(&store, &leader, stranger).await });
     }

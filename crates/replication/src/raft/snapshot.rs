@@ -202,7 +202,7 @@ pub fn install(
 pub fn finish_interrupted(engine: &dyn Engine, range: RangeId) -> Result<()> {
     match read_record::<Installing>(engine, range, Tag::Installing)? {
         Some(marker) => {
-            tracing::warn!(%range, "a crash interrupted the installation of a snapshot: again");
+            tracing::warn!(%range, "a crash interrupted the installation of a Raft snapshot: installing it again");
             carry_out(engine, marker)
         }
         None => Ok(()),

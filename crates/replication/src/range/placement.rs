@@ -223,9 +223,9 @@ impl Replica {
                 let what = format!("another node answers at {address} than {node}");
                 return Err(ReplicationError::Refused(what));
             }
-            _ => return Err(ReplicationError::Damaged("an answer to another question".into())),
+            _ => return Err(ReplicationError::Damaged("an unexpected response".into())),
         }
-        tracing::info!(range = %self.range(), replica = %id, %node, "a learner joins");
+        tracing::info!(range = %self.range(), replica = %id, %node, "adding a learner");
         let place = Place { node, address: address.to_owned() };
         let running = self.running();
         let added = async {
@@ -236,7 +236,7 @@ impl Replica {
             // openraft would wait, too, but takes an empty replica of a short log for a full one.
             let is_over = |m: &Metrics| m.state != ServerState::Leader || has_nearly_all(m, id);
             let wait = running.raft.wait(None);
-            let caught_up = wait.metrics(is_over, "a learner has caught up").await;
+            let caught_up = wait.metrics(is_over, "a learner has caught up with the leader").await;
             caught_up.map_err(|error| self.stopped(error))
         };
         match tokio::time::timeout(self.tuning().catch_up_timeout, added).await {
@@ -275,7 +275,7 @@ impl Replica {
     }
 
     async fn set_voters(&self, voters: BTreeSet<ReplicaId>) -> Result<()> {
-        tracing::info!(range = %self.range(), ?voters, "the voters change");
+        tracing::info!(range = %self.range(), ?voters, "changing a range's voters");
         self.change_members(ChangeMembers::ReplaceAllVoters(voters)).await
     }
 
@@ -337,7 +337,7 @@ impl Replica {
         let peers = self.peers().clone();
         async move {
             if let Err(error) = peers.send(&place.address, &envelope, ORDER_TIMEOUT).await {
-                tracing::info!(%range, replica = %gone, %error, "not told to go");
+                tracing::info!(%range, replica = %gone, %error, "failed to tell a removed replica to delete itself");
             }
         }
     }
@@ -391,7 +391,7 @@ impl Replica {
             let another = |leader: ReplicaId| leader != self.id();
             let led = wait.metrics(
                 |m| m.state == ServerState::Leader || m.current_leader.is_some_and(another),
-                "a first leader",
+                "the first leader of a new range",
             );
             if let Ok(metrics) = led.await {
                 leads = metrics.state == ServerState::Leader;

@@ -182,6 +182,7 @@ impl Replica {
     /// Asks a quorum whether this replica still leads, and waits until what was committed before is
     /// applied here. Concurrent calls share one round.
     pub async fn confirm_leadership(&self) -> Result<()> {
+        let _span = telemetry::trace::span("confirm leadership");
         self.rouse();
         let running = self.running();
         let raft = &running.raft;
@@ -226,6 +227,7 @@ impl Replica {
         }
         self.rouse();
         let timeout = self.tuning.propose_timeout + transfer_time(bytes.len());
+        let _round = self.writer.round_seconds.start_timer();
         let proposed = self.propose_encoded(Proposal(bytes));
         match tokio::time::timeout(timeout, proposed).await {
             Ok(outcome) => outcome,
@@ -604,7 +606,7 @@ impl Replica {
         self.rouse();
         let was_leading = self.mirror.lose();
         if let Err(error) = self.running().raft.shutdown().await {
-            tracing::warn!(range = %self.range, %error, "the group ended abnormally");
+            tracing::warn!(range = %self.range, %error, "a Raft group did not shut down cleanly");
         }
         self.running().machine.retire();
         if was_leading {
@@ -622,16 +624,16 @@ impl Replica {
             return None;
         }
         let reason = self.running().metrics.borrow_watched().running_state.clone();
-        tracing::error!(range = %self.range, ?reason, failures, "the group failed");
+        tracing::error!(range = %self.range, ?reason, failures, "a Raft group failed: restarting it");
         if failures <= REBUILDS_MAX {
             match self.reopen(Duration::from_millis(50 << failures)).await {
                 Ok(running) => return Some(running),
                 Err(error) => {
-                    tracing::error!(range = %self.range, %error, "the group cannot be opened again");
+                    tracing::error!(range = %self.range, %error, "failed to restart a Raft group");
                 }
             }
         }
-        tracing::error!(range = %self.range, "the group stays stopped until the node is started again");
+        tracing::error!(range = %self.range, "a Raft group stays stopped: restart this node");
         self.stopping.store(true, Ordering::Release);
         self.rouse();
         None
@@ -644,14 +646,14 @@ impl Replica {
         tokio::time::sleep(pause).await;
         self.writer.barrier().await.map_err(|error| self.stopped(error))?;
         if self.stopping.load(Ordering::Acquire) {
-            return Err(self.stopped("it was told to"));
+            return Err(self.stopped("it is shutting down"));
         }
         let running =
             run(self.range, self.id, &self.around, &self.peers, &self.writer, &self.tuning).await?;
         let running = Arc::new(running);
         *self.running.write() = running.clone();
         if let Err(error) = self.begin(false).await {
-            tracing::error!(range = %self.range, %error, "the rebuilt group stopped");
+            tracing::error!(range = %self.range, %error, "a restarted Raft group stopped");
         }
         Ok(running)
     }

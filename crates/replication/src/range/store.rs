@@ -170,6 +170,10 @@ impl Store {
         self.around.node
     }
 
+    pub fn metrics(&self) -> Vec<telemetry::metrics::MetricFamily> {
+        telemetry::metrics::collect(&[&self.writer().sync_seconds, &self.writer().round_seconds])
+    }
+
     pub fn engine(&self) -> &Arc<dyn Engine> {
         &self.around.engine
     }
@@ -255,7 +259,7 @@ impl Store {
             let initialized = replica.running().raft.initialize(members).await;
             if let Err(error) = initialized {
                 // Another founder's messages may have come first: then it is initialized.
-                tracing::info!(%range, %error, "already initialized");
+                tracing::info!(%range, %error, "a Raft group was already initialized");
             }
         }
         Ok(())
@@ -333,7 +337,7 @@ impl Store {
                         }
                     }
                     Err(error) => {
-                        tracing::info!(range = %replica.range(), %error, "not reconciled yet");
+                        tracing::info!(range = %replica.range(), %error, "failed to place a range's replicas: will retry");
                     }
                 }
             },
@@ -350,7 +354,7 @@ impl Store {
         let writer = self.writer.clone();
         let stopped = tokio::task::spawn_blocking(move || writer.stop()).await;
         if let Err(error) = stopped {
-            tracing::warn!(%error, "the log writer did not stop in order");
+            tracing::warn!(%error, "the Raft log writer did not stop cleanly");
         }
     }
 
@@ -479,7 +483,7 @@ impl Store {
             return Err(ReplicationError::Refused(format!("{range} was here before")));
         }
         self.create_replica(range, id, None, self.rebuilds.has_ever_lost()).await?;
-        tracing::info!(%range, replica = %id, "a replica was missing since a split");
+        tracing::info!(%range, replica = %id, "created a replica that this node had missed in a split");
         Ok(())
     }
 
@@ -568,7 +572,7 @@ impl Store {
     }
 
     fn set_damaged(&self, range: RangeId, error: ReplicationError) {
-        tracing::error!(%range, %error, "the replica is retired: its log is damaged");
+        tracing::error!(%range, %error, "took a replica out of service because its Raft log is damaged: check the disk");
         self.damaged.write().insert(range, error);
     }
 
@@ -598,7 +602,7 @@ impl Store {
                 if elect {
                     tokio::spawn(async move {
                         if let Err(error) = replica.lead_first_half().await {
-                            tracing::warn!(range = %right, %error, "the right half is not led yet");
+                            tracing::warn!(range = %right, %error, "the new range of a split has no leader yet");
                         }
                     });
                 }
@@ -651,7 +655,7 @@ async fn keep_house(store: Weak<Store>, mut events: mpsc::UnboundedReceiver<Host
     while let Some(event) = events.recv().await {
         let Some(store) = store.upgrade() else { return };
         if let Err(error) = store.carry_out(event).await {
-            tracing::error!(%error, "housekeeping failed");
+            tracing::error!(%error, "failed to apply a split or to remove a replica");
         }
     }
 }

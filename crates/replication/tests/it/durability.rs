@@ -136,7 +136,7 @@ impl Engine for SpyEngine {
     fn compact(&self, cf: Cf, start: &[u8], end: &[u8]) -> StorageResult<()> {
         self.inner.compact(cf, start, end)
     }
-    fn metrics(&self) -> Vec<(&'static str, u64)> {
+    fn metrics(&self) -> Vec<storage::EngineMetric> {
         self.inner.metrics()
     }
 }

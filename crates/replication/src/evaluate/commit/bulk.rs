@@ -708,7 +708,7 @@ async fn remove_versions(
             let (ops, next) = match versions_of(&*engine, txn, &rest) {
                 Ok(found) => found,
                 Err(error) => {
-                    tracing::warn!(%txn, %error, "versions of a rolled-back transaction stay");
+                    tracing::warn!(%txn, %error, "failed to remove a rolled-back transaction's versions");
                     return;
                 }
             };

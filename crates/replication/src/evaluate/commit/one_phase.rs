@@ -313,12 +313,14 @@ impl Place<'_> {
             leaves,
             flight: flight.clone(),
             ground,
+            span: telemetry::trace::Context::current(),
             done: Box::new(move |landing| aftermath.settle(landing)),
         };
         self.gate.pipeline.submit(self.group, &self.evaluator.convoys, submission);
         flight.begins_to_linger();
         answered.await.unwrap_or_else(|_| {
-            let (range, reason) = (self.group.range(), "its answer was lost".into());
+            let (range, reason) =
+                (self.group.range(), "the outcome of its Raft proposal was lost".into());
             Err(RangeError::OutcomeUnknown { range, reason })
         })
     }
@@ -452,7 +454,9 @@ impl Aftermath {
             {
                 match self.find_outcome(decided) {
                     Ok((intents, decided)) => return self.land(intents, decided),
-                    Err(error) => tracing::error!(%error, "what became of an entry cannot be read"),
+                    Err(error) => {
+                        tracing::error!(%error, "failed to read the outcome of a Raft entry")
+                    }
                 }
             }
         }

@@ -227,6 +227,8 @@ impl Place<'_> {
             }
             Acquired::Queued { ticket, wake, holder } => {
                 let waiting = Waiting { evaluator: self.evaluator, txn, key, ticket };
+                let _span = telemetry::trace::span("lock wait").with("shanghai.holder", holder.0);
+                let _timer = self.evaluator.lock_wait_seconds.start_timer();
                 let woken = tokio::select! {
                     biased;
                     woken = self.while_led(self.wait(wake, deadline)) => woken,
@@ -379,7 +381,7 @@ impl Place<'_> {
         let victims = self.evaluator.graph.lock().report(self.now(), admission.term, report);
         for victim in &victims {
             let Victim { waiter, key, holder, .. } = victim;
-            tracing::info!(%waiter, %key, %holder, "deadlock");
+            tracing::info!(%waiter, %key, %holder, "deadlock detected: aborting the waiting transaction");
         }
         Ok(RangeResponse::Victims(victims))
     }

@@ -258,7 +258,7 @@ impl Place<'_> {
         let found = tokio::task::spawn_blocking(move || writers(&*engine, &here, open)).await;
         let found = found.map_err(|error| KvError::Internal(error.to_string()))??;
         for other in &found {
-            tracing::info!(%txn, %other, "a schema change ends a large transaction");
+            tracing::info!(%txn, %other, "aborting a large transaction that blocks a schema change");
             self.end_open(*other, span.clone()).await?;
         }
         Ok(!found.is_empty())

@@ -51,7 +51,7 @@ impl Evaluator {
             Leadership::Follower => return Err(not_leader()),
         };
         if self.locks.lock().is_crowded_in(&group.descriptor().span) {
-            let reason = "its locks are too many to go along".into();
+            let reason = "too many locks to transfer with the leadership".into();
             return Err(RangeError::NoQuorum { range: group.range(), reason });
         }
         let (flights, locks_count) = self.gate(group.range()).give_way(term);
@@ -65,7 +65,7 @@ impl Evaluator {
             }
         };
         if tokio::time::timeout(LANDING_TIMEOUT, landed).await.is_err() {
-            tracing::info!(range = %group.range(), "handed over with entries in flight");
+            tracing::info!(range = %group.range(), "transferring leadership with proposals in flight");
         }
         let held = || self.locks.lock().held_in(&group.descriptor().span, self.clock.monotonic());
         Ok(HeldLocks { term, holders: if locks_count { held() } else { Vec::new() } })

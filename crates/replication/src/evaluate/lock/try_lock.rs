@@ -30,6 +30,7 @@ impl Evaluator {
         {
             return None;
         }
+        let _span = telemetry::trace::span("lock").with("shanghai.range", group.range().0);
         let gate = self.gate(group.range());
         let view = {
             let mut state = gate.state.lock();

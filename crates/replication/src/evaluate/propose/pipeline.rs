@@ -30,6 +30,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use telemetry::trace;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -68,6 +69,8 @@ pub(in crate::evaluate) struct Submission {
     pub flight: Arc<Flight>,
     /// Flights that this is evaluated on top of.
     pub ground: Vec<Arc<Flight>>,
+    /// The submitter's span, if it is traced.
+    pub span: Option<trace::Context>,
     /// Called exactly once, not from the submitter's task.
     pub done: Box<dyn FnOnce(Landing) + Send>,
 }
@@ -325,7 +328,7 @@ impl Submission {
     fn settle(self, landing: Landing) {
         let done = self.done;
         if std::panic::catch_unwind(AssertUnwindSafe(|| done(landing))).is_err() {
-            tracing::error!(txn = %self.flight.txn, "what follows an entry panicked");
+            tracing::error!(txn = %self.flight.txn, "the callback of an applied Raft entry panicked");
         }
     }
 }
@@ -341,13 +344,18 @@ async fn propose(group: &dyn Group, mut batch: Vec<Submission>) {
         many => many.iter_mut().flat_map(|one| std::mem::take(&mut one.ops)).collect(),
     };
     let command = Command::write(group.range(), generation, term, ops);
+    let began = std::time::Instant::now();
     // A panic ends what it happened to, not the range's queue, nor the others of the batch.
     let proposing = AssertUnwindSafe(group.propose(command)).catch_unwind();
     let outcome = proposing.await.unwrap_or_else(|_| {
         let reason = "its proposal panicked".into();
         Err(ReplicationError::OutcomeUnknown { range: group.range(), reason })
     });
+    let batch_size = batch.len() as u64;
     for submission in batch {
+        if let Some(span) = &submission.span {
+            record_round(span, group, began, batch_size);
+        }
         let landing = match &outcome {
             Ok(Applied::Ok) => Landing::Applied,
             Ok(Applied::StaleGeneration { .. } | Applied::StaleTerm) => Landing::Stale,
@@ -355,5 +363,21 @@ async fn propose(group: &dyn Group, mut batch: Vec<Submission>) {
             Err(error) => Landing::Unknown(error.clone()),
         };
         submission.settle(landing);
+    }
+}
+
+/// Adds the Raft round that has just ended to a submitter's trace.
+fn record_round(
+    parent: &trace::Context,
+    group: &dyn Group,
+    began: std::time::Instant,
+    batch_size: u64,
+) {
+    let Some(round) = parent.record("raft round", began, std::time::Instant::now()) else { return };
+    round.set("shanghai.range", group.range().0);
+    round.set("shanghai.batch_size", batch_size);
+    // The followers may have made a quorum before the leader's own fsync ended.
+    if let Some(sync) = group.last_sync().filter(|sync| sync.start >= began) {
+        round.record("fsync", sync.start, sync.end);
     }
 }

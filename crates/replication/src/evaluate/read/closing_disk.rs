@@ -38,7 +38,7 @@ impl ClosingDisk {
     pub fn open(engine: Arc<dyn Engine>) -> Self {
         let recalled = load(&*engine).unwrap_or_else(|error| {
             // The replicas serve as if they were new: once a leader has closed something.
-            tracing::warn!(%error, "what was closed here before this start is not known");
+            tracing::warn!(%error, "failed to read the persisted closed timestamps: follower reads wait for new ones");
             Closings::new()
         });
         let newest_recalled = recalled.values().map(|closing| closing.at).max().unwrap_or_default();

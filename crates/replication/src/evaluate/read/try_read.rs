@@ -21,6 +21,7 @@ impl Evaluator {
         if !admission.descriptor.span.contains(key) {
             return None;
         }
+        let _span = telemetry::trace::span("get").with("shanghai.range", group.range().0);
         let gate = self.gate(group.range());
         let view = {
             let mut state = gate.state.lock();

@@ -56,7 +56,7 @@ impl Reports {
         self.by_node.retain(|node, report| {
             let heard = report.at >= since;
             if !heard {
-                tracing::warn!(%node, "silent for too long: its snapshots are not kept any more");
+                tracing::warn!(%node, "a node has been silent for too long: garbage collection no longer waits for its snapshots");
             }
             heard
         });

@@ -260,7 +260,7 @@ impl Place<'_> {
         tokio::spawn(async move {
             let place = Place::new(&evaluator, &group, &gate);
             if let Err(error) = place.reserve(term).await {
-                tracing::warn!(%error, "the oracle's window was not extended");
+                tracing::warn!(%error, "failed to reserve more timestamps for the oracle");
             }
             if let Some(serving) = evaluator.oracle.serving.lock().as_mut() {
                 serving.reserving = false;

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::io;
-use std::ops::{Bound, RangeBounds};
+use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
 use std::time::Duration;
 use storage::{Cf, Engine, IterOptions};
@@ -44,6 +44,8 @@ pub struct GroupLog {
     writer: Arc<LogWriter>,
     tail: Mutex<Tail>,
     written: Notify,
+    /// When the latest fsync of its entries ran, for traces.
+    pub(crate) last_sync: Mutex<Option<Range<std::time::Instant>>>,
 }
 
 /// Rides along with appends, unsynced.
@@ -91,7 +93,8 @@ impl GroupLog {
         let mut tail = Tail { vote, position, purged, last: purged, ..Tail::default() };
         scan_entries(&*engine, range, &mut tail)?;
         tail.written = tail.last.index();
-        Ok(Arc::new(Self { range, engine, writer, tail: Mutex::new(tail), written: Notify::new() }))
+        let (tail, written, last_sync) = (Mutex::new(tail), Notify::new(), Mutex::default());
+        Ok(Arc::new(Self { range, engine, writer, tail, written, last_sync }))
     }
 
     pub fn range(&self) -> RangeId {
@@ -351,7 +354,7 @@ fn scan_entries(engine: &dyn Engine, range: RangeId, tail: &mut Tail) -> Result<
         tail.position.committed = None;
     }
     if !torn.is_empty() {
-        tracing::warn!(%range, entries = torn.len(), last = ?tail.last, "cut off a torn log tail");
+        tracing::warn!(%range, entries = torn.len(), last = ?tail.last, "truncated the torn end of a Raft log");
         let mut batch = storage::WriteBatch::new();
         torn.into_iter().for_each(|key| batch.delete(Cf::Raft, key));
         engine.write(batch, true).map_err(storage_error)?;

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use storage::{Cf, Engine, StorageError, WriteBatch};
+use telemetry::metrics::{self, Histogram};
 use tokio::sync::oneshot;
 
 /// Sees what the writer does, in order: for tests that must prove an order.
@@ -33,7 +34,7 @@ pub trait LogTrace: Send + Sync + 'static {
     /// The disk failed a log write or fsync: what is on it is unknown. The production hook ends
     /// the process; when it returns, nothing is ever acknowledged again.
     fn disk_failed(&self, error: &StorageError) {
-        tracing::error!(%error, "a log write failed: ending the process");
+        tracing::error!(%error, "failed to write the Raft log: exiting; check the disk");
         std::process::exit(74); // EX_IOERR
     }
 }
@@ -87,6 +88,9 @@ pub struct LogWriter {
     /// See [`LogWriter::unrest`].
     unrest: AtomicU64,
     thread: Mutex<Option<std::thread::JoinHandle<()>>>,
+    pub(crate) sync_seconds: Histogram,
+    /// Observed by the replicas that share this writer.
+    pub(crate) round_seconds: Histogram,
 }
 
 #[derive(Default)]
@@ -163,9 +167,19 @@ impl Queue {
 impl LogWriter {
     pub fn start(engine: Arc<dyn Engine>, trace: Arc<dyn LogTrace>) -> io::Result<Arc<Self>> {
         let queue = Arc::new(Queue::default());
-        let worker = Worker { queue: queue.clone(), engine, trace };
+        let sync_seconds = metrics::latency(
+            "shanghai_log_fsync_duration_seconds",
+            "Time of each fsync of the Raft log.",
+        );
+        let round_seconds = metrics::latency(
+            "shanghai_raft_round_duration_seconds",
+            "Time from proposing a Raft entry until the leader has applied it.",
+        );
+        let worker =
+            Worker { queue: queue.clone(), engine, trace, sync_seconds: sync_seconds.clone() };
         let thread = std::thread::Builder::new().name("raft-log".into()).spawn(|| worker.run())?;
-        Ok(Arc::new(Self { queue, unrest: AtomicU64::new(0), thread: Mutex::new(Some(thread)) }))
+        let (unrest, thread) = (AtomicU64::new(0), Mutex::new(Some(thread)));
+        Ok(Arc::new(Self { queue, unrest, thread, sync_seconds, round_seconds }))
     }
 
     pub fn submit(&self, request: Request) {
@@ -232,6 +246,7 @@ struct Worker {
     queue: Arc<Queue>,
     engine: Arc<dyn Engine>,
     trace: Arc<dyn LogTrace>,
+    sync_seconds: Histogram,
 }
 
 impl Worker {
@@ -279,7 +294,15 @@ impl Worker {
             self.mark_written(request);
         }
         if sync && !is_planted(PlantedBug::AcknowledgedUnsynced) {
+            let began = Instant::now();
             self.engine.sync_wal()?;
+            let ended = Instant::now();
+            self.sync_seconds.observe((ended - began).as_secs_f64());
+            for request in requests {
+                if let Request::Append { log, .. } = request {
+                    *log.last_sync.lock() = Some(began..ended);
+                }
+            }
             self.trace.synced();
         }
         Ok(())

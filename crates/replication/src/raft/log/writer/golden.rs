@@ -73,12 +73,16 @@ impl Node {
         let engine = Arc::new(engine);
         let events = Arc::new(Events::default());
         let queue = Arc::new(Queue::default());
+        let unused = || telemetry::metrics::latency("unused", "Unused.");
         let writer = Arc::new(LogWriter {
+            sync_seconds: unused(),
+            round_seconds: unused(),
             queue: queue.clone(),
             unrest: Default::default(),
             thread: Mutex::new(None),
         });
-        let worker = Worker { queue, engine: engine.clone(), trace: events.clone() };
+        let worker =
+            Worker { sync_seconds: unused(), queue, engine: engine.clone(), trace: events.clone() };
         Self { engine, events, worker, writer, logs: BTreeMap::new(), runtime }
     }
 
