@@ -7,6 +7,7 @@
 //! locks/     table locks, advisory locks, and the views of all locks
 //! handoff/   applies provisional writes to their tables, and resolves conflicts
 //! notify/    LISTEN and NOTIFY, events of the cluster
+//! monitor/   metrics, statement statistics and kept traces
 //! settings/  the settings that exist, and one session's values
 //! error.rs   SqlError, Notice: SQLSTATE, position, detail, hint
 //! cpu.rs     keeps long computations from starving the runtime
@@ -44,6 +45,7 @@ pub mod error;
 mod exec;
 mod handoff;
 mod locks;
+mod monitor;
 mod notify;
 pub mod server;
 pub mod session;
@@ -56,8 +58,9 @@ pub use exec::outcome::{
 };
 pub use exec::relational::SpillSpace;
 pub use exec::stored_row::{Field, StoredRow};
+pub use monitor::{Metrics, Totals, TraceSink};
 pub use notify::Notification;
 pub use server::guarantees::{StatementCount, WaitCount};
 pub use server::{ClusterView, ConnectParams, NoCluster, Server, ServerConfig};
 pub use session::prepared::{Prepared, Statement};
-pub use session::{Answer, Session, TransactionStatus};
+pub use session::{Answer, Measurement, Session, TransactionStatus};

@@ -10,8 +10,10 @@
 use crate::outgoing::Outgoing;
 use bytes::{Buf, Bytes, BytesMut};
 use frontend::{BadFrame, SMALL_BYTES_MAX};
+use sql::{Metrics, SqlError};
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
@@ -64,6 +66,8 @@ pub struct Channel {
     /// Bytes of `out` that have left.
     sent: usize,
     message_bytes_max: usize,
+    /// `None` before the node serves SQL.
+    metrics: Option<Arc<Metrics>>,
 }
 
 impl Channel {
@@ -75,7 +79,19 @@ impl Channel {
             out: Outgoing::default(),
             sent: 0,
             message_bytes_max: SMALL_BYTES_MAX,
+            metrics: None,
         }
+    }
+
+    /// Counts its bytes and errors from now on.
+    pub fn count_in(&mut self, metrics: &Arc<Metrics>) {
+        self.metrics = Some(metrics.clone());
+    }
+
+    /// Adds an ErrorResponse to what waits to be sent.
+    pub fn error(&mut self, error: &SqlError) {
+        self.metrics.iter().for_each(|metrics| metrics.count_error(error));
+        self.out.error(error);
     }
 
     /// From now on, messages that carry data may have up to `message_bytes_max`.
@@ -140,6 +156,7 @@ impl Channel {
             }
         }
         self.stream.flush().await?;
+        self.metrics.iter().for_each(|metrics| metrics.bytes_sent.inc_by(self.sent as u64));
         self.out.clear(KEEP_BYTES);
         self.sent = 0;
         Ok(())
@@ -179,9 +196,11 @@ impl Channel {
     /// Reads more, into room that is in proportion to what has arrived of the message.
     async fn fill(&mut self) -> Result<(), ReadFailure> {
         self.input.reserve(self.input.len().clamp(READ_BYTES / 2, READ_BYTES_MAX));
-        if self.stream.read_buf(&mut self.input).await? == 0 {
+        let count = self.stream.read_buf(&mut self.input).await?;
+        if count == 0 {
             return Err(ReadFailure::Gone(io::ErrorKind::UnexpectedEof.into()));
         }
+        self.metrics.iter().for_each(|metrics| metrics.bytes_received.inc_by(count as u64));
         Ok(())
     }
 }

@@ -25,7 +25,7 @@ use datum::Datum;
 use frontend::{Formats, Message};
 use futures::FutureExt as _;
 use sql::{
-    Answer, ColumnDesc, Outcome, Prepared, RowStream, Session, Severity, SqlError,
+    Answer, ColumnDesc, Measurement, Outcome, Prepared, RowStream, Session, Severity, SqlError,
     TransactionStatus,
 };
 use std::borrow::Cow;
@@ -33,6 +33,7 @@ use std::io::ErrorKind;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Instant;
+use telemetry::trace;
 use tokio_util::sync::CancellationToken;
 
 /// Rows asked for at a time; between two batches the buffer is relieved and a cancel can strike.
@@ -53,6 +54,18 @@ pub struct Connection {
 pub(crate) enum Ended {
     Complete(Cow<'static, str>),
     Empty,
+}
+
+impl Ended {
+    /// The rows that its tag counts.
+    pub(crate) fn rows(&self) -> u64 {
+        match self {
+            Ended::Complete(tag) => {
+                tag.rsplit(' ').next().and_then(|rows| rows.parse().ok()).unwrap_or(0)
+            }
+            Ended::Empty => 0,
+        }
+    }
 }
 
 /// What the loop does next.
@@ -76,13 +89,13 @@ impl Connection {
                 // The session's state is anyone's guess: it is dropped, not closed.
                 tracing::error!("a session panicked and was ended");
                 let error = SqlError::fatal("XX000", "internal error: the session panicked");
-                self.channel.out.error(&error);
+                self.channel.error(&error);
                 goodbye(self.channel).await;
                 return;
             }
         };
         if let Some(Failure::Statement(error)) = &failure {
-            self.channel.out.error(error);
+            self.channel.error(error);
         }
         let Connection { channel, session, .. } = self;
         if let Some(Failure::Gone(error)) = &failure {
@@ -137,7 +150,7 @@ impl Connection {
                 Ok(Next::Leave) => return Ok(()),
                 Err(Failure::Statement(error)) if is_fatal(&error) => return Err(error.into()),
                 Err(Failure::Statement(error)) => {
-                    self.channel.out.error(&error);
+                    self.channel.error(&error);
                     Box::pin(self.free_locks_after_error()).await;
                     // Some clients wait for it before they send Sync.
                     self.flush_idle(None).await?;
@@ -188,7 +201,7 @@ impl Connection {
             Message::CopyData | Message::CopyDone | Message::CopyFail(_) => {}
             Message::FunctionCall => {
                 self.session.fail();
-                self.channel.out.error(&SqlError::unsupported("the function call protocol"));
+                self.channel.error(&SqlError::unsupported("the function call protocol"));
                 self.ready().await?;
             }
             Message::Password => {
@@ -219,7 +232,7 @@ impl Connection {
             b'S' => Err(fatal(failure)),
             _ => {
                 if let Failure::Statement(error) = &failure {
-                    self.channel.out.error(error);
+                    self.channel.error(error);
                 }
                 self.ready().await?;
                 Ok(Next::Continue)
@@ -236,7 +249,7 @@ impl Connection {
             if is_fatal(&error) {
                 return Err(error.into());
             }
-            self.channel.out.error(&error);
+            self.channel.error(&error);
             // Rolls back what the statements before have done. Its own troubles come second.
             if let Err(second) = self.session.end_implicit().await {
                 tracing::debug!(%second, "rolling back a failed query");
@@ -247,11 +260,14 @@ impl Connection {
     }
 
     async fn simple_statements(&mut self, sql: &str) -> Result<(), Failure> {
-        let mut started = Instant::now();
+        let mut began = Instant::now();
         if let Some((prepared, values)) = self.session.plan_lifted(sql).await? {
-            let ended = self.simple_statement(&prepared, values).await;
-            let ended = self.finish_statement(&prepared, started, ended)?;
-            self.end_statement(&ended);
+            self.session.planned(&prepared, sql, began);
+            let measurement = self.session.start_statement(&prepared, Some(&values));
+            let ended =
+                trace::within(measurement.span(), self.simple_statement(&prepared, values)).await;
+            self.finish_statement(&prepared, measurement, ended.as_ref().map(Ended::rows));
+            self.end_statement(&ended?);
             return Ok(());
         }
         let statements = self.session.split(sql)?;
@@ -264,13 +280,22 @@ impl Connection {
                 self.session.begin_implicit();
             }
             let prepared = self.session.plan(statement).await?;
-            let ended = self.simple_statement(&prepared, Vec::new()).await;
-            let ended = self.finish_statement(&prepared, started, ended)?;
-            started = Instant::now();
-            if several && index + 1 == statements.len() {
-                self.session.end_implicit().await?;
+            self.session.planned(&prepared, sql, began);
+            let measurement = self.session.start_statement(&prepared, Some(&[]));
+            let span = measurement.span();
+            let ended =
+                trace::within(span.clone(), self.simple_statement(&prepared, Vec::new())).await;
+            if several && index + 1 == statements.len() && ended.is_ok() {
+                // The commit is part of the last statement's time and trace.
+                let committed = trace::within(span, self.session.end_implicit()).await;
+                let rows = committed.as_ref().map(|()| ended.as_ref().map_or(0, Ended::rows));
+                self.session.finish_statement(&prepared, measurement, rows);
+                committed?;
+            } else {
+                self.finish_statement(&prepared, measurement, ended.as_ref().map(Ended::rows));
             }
-            self.end_statement(&ended);
+            self.end_statement(&ended?);
+            began = Instant::now();
         }
         Ok(())
     }
@@ -357,18 +382,22 @@ impl Connection {
     }
 
     /// Tells the session how a statement has ended.
-    pub(crate) fn finish_statement<T>(
+    pub(crate) fn finish_statement(
         &mut self,
         prepared: &Prepared,
-        started: Instant,
-        ended: Result<T, Failure>,
-    ) -> Result<T, Failure> {
-        let error = match &ended {
-            Err(Failure::Statement(error)) => Some(error),
-            Ok(_) | Err(Failure::Gone(_)) => None,
-        };
-        self.session.finish_statement(prepared, started.elapsed(), error);
-        ended
+        measurement: Measurement,
+        rows: Result<u64, &Failure>,
+    ) {
+        match rows {
+            Ok(rows) => self.session.finish_statement(prepared, measurement, Ok(rows)),
+            Err(Failure::Statement(error)) => {
+                self.session.finish_statement(prepared, measurement, Err(error))
+            }
+            Err(Failure::Gone(_)) => {
+                let error = SqlError::fatal("08006", "connection to client lost");
+                self.session.finish_statement(prepared, measurement, Err(&error));
+            }
+        }
     }
 
     /// The session does not know of rows that cannot be sent.

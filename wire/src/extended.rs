@@ -14,9 +14,10 @@ use crate::failure::Failure;
 use crate::rows;
 use frontend::{Bind, Formats, Message, Target};
 use sql::session::portal::{Portal, Run};
-use sql::{Answer, Outcome, Prepared, SqlError, TransactionStatus};
+use sql::{Answer, Measurement, Outcome, Prepared, SqlError, TransactionStatus};
 use std::sync::Arc;
 use std::time::Instant;
+use telemetry::trace;
 
 #[derive(Default)]
 pub(crate) struct Extended {
@@ -26,6 +27,8 @@ pub(crate) struct Extended {
     pub(crate) in_pipeline: bool,
     /// After an error: everything until Sync is read and thrown away.
     pub(crate) skipping: bool,
+    /// Of the Execute that could not be answered at once.
+    measurement: Option<Measurement>,
 }
 
 impl Extended {
@@ -76,10 +79,17 @@ impl Connection {
         }
         let portal = self.extended.unnamed_portal.as_mut()?;
         let Run::Ready(values) = &portal.run else { return None };
-        let started = Instant::now();
-        let Answer { row, tag } = self.session.try_execute(&portal.prepared, values)?;
+        let measurement = self.session.start_statement(&portal.prepared, Some(values));
+        let entered = measurement.span().map(|span| span.enter());
+        let answer = self.session.try_execute(&portal.prepared, values);
+        drop(entered);
+        let Some(Answer { row, tag }) = answer else {
+            self.extended.measurement = Some(measurement);
+            return None;
+        };
         portal.run = Run::Done;
-        self.session.finish_statement(&portal.prepared, started.elapsed(), None);
+        let ended = Ended::Complete(tag.into());
+        self.session.finish_statement(&portal.prepared, measurement, Ok(ended.rows()));
         if let Some(row) = &row {
             let columns = portal.prepared.columns.as_deref().unwrap_or_default();
             let formats = Formats::from_bytes(&portal.formats);
@@ -87,7 +97,7 @@ impl Connection {
                 return Some(Err(error.into()));
             }
         }
-        self.end_statement(&Ended::Complete(tag.into()));
+        self.end_statement(&ended);
         Some(Ok(()))
     }
 
@@ -128,7 +138,7 @@ impl Connection {
             if crate::connection::is_fatal(&error) {
                 return Err(error.into());
             }
-            self.channel.out.error(&error);
+            self.channel.error(&error);
         }
         Ok(())
     }
@@ -137,7 +147,9 @@ impl Connection {
         if name.is_empty() {
             self.extended.unnamed_statement = None;
         }
+        let began = Instant::now();
         let prepared = self.session.prepare(sql, types).await?;
+        self.session.planned(&prepared, sql, began);
         if name.is_empty() {
             self.extended.unnamed_statement = Some(prepared);
         } else {
@@ -235,10 +247,18 @@ impl Connection {
         }
         self.limits.statement_begins(&self.session);
         let rows_max = usize::try_from(rows_max).ok().filter(|max| *max > 0);
-        let resumed = !matches!(portal.run, Run::Ready(_));
-        let started = Instant::now();
-        let ended = self.run_portal(name, &mut portal, rows_max, resumed).await;
-        let ended = match self.finish_statement(&portal.prepared, started, ended) {
+        let params = if let Run::Ready(values) = &portal.run { Some(&values[..]) } else { None };
+        let resumed = params.is_none();
+        let measurement = self.extended.measurement.take();
+        let measurement =
+            measurement.unwrap_or_else(|| self.session.start_statement(&portal.prepared, params));
+        let running = self.run_portal(name, &mut portal, rows_max, resumed);
+        let ended = trace::within(measurement.span(), running).await;
+        let rows = |ended: &Option<Ended>| {
+            ended.as_ref().map_or(rows_max.unwrap_or(0) as u64, Ended::rows)
+        };
+        self.finish_statement(&portal.prepared, measurement, ended.as_ref().map(rows));
+        let ended = match ended {
             Ok(ended) => ended,
             Err(failure) => {
                 self.send_notices();

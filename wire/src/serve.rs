@@ -78,7 +78,7 @@ pub async fn serve(
     if drained.await.is_err() {
         tracing::warn!(
             sessions = clients.len(),
-            "statements still running after the drain; cut off"
+            "the drain timed out: terminating the remaining sessions"
         );
         // A task that is computing ends only when its statement does.
         door.sql.terminate_all();
@@ -148,13 +148,17 @@ async fn client(
         () = drain.cancelled() => return,
     };
     match entry {
-        Ok(Entry::Ready(channel, session)) => {
+        Ok(Entry::Ready(mut channel, session)) => {
+            channel.count_in(door.sql.metrics());
             tracing::debug!(%peer, "session begins");
             sql::supervised(Box::pin(Connection::new(channel, session, drain).run())).await;
             tracing::debug!(%peer, "session ended");
         }
         Ok(Entry::Nobody) => {}
-        Ok(Entry::Refused(channel, error)) => refuse(channel, &error).await,
+        Ok(Entry::Refused(mut channel, error)) => {
+            channel.count_in(door.sql.metrics());
+            refuse(channel, &error).await;
+        }
         Err(_) => tracing::debug!(%peer, "start-up took too long"),
     }
 }
@@ -173,13 +177,16 @@ async fn refusal(
         return refuse(Channel::new(Stream::Plain(stream)), &startup::too_many_clients()).await;
     }
     match timeout(REFUSAL_TIMEOUT, door.enter(stream, peer, true)).await {
-        Ok(Entry::Refused(channel, error)) => refuse(channel, &error).await,
+        Ok(Entry::Refused(mut channel, error)) => {
+            channel.count_in(door.sql.metrics());
+            refuse(channel, &error).await;
+        }
         Ok(Entry::Ready(..) | Entry::Nobody) | Err(_) => {}
     }
 }
 
 async fn refuse(mut channel: Channel, error: &SqlError) {
-    channel.out.error(error);
+    channel.error(error);
     goodbye(channel).await;
 }
 

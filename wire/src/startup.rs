@@ -136,7 +136,7 @@ impl Door {
         let stream = match channel.into_plain() {
             Ok(stream) => stream,
             Err(failure) => {
-                tracing::warn!(%peer, ?failure, "bytes in clear after the request for TLS");
+                tracing::warn!(%peer, ?failure, "refused a client that sent unencrypted data after its TLS request");
                 return None;
             }
         };

@@ -1,15 +1,14 @@
 //! What is shared by all databases: pg_database, pg_roles and their like, pg_settings,
 //! pg_stat_activity, pg_locks, and the schema `shanghai`.
 
-use super::relations::stored;
 use super::row::{Row, time};
 use super::{RangeInfo, Rows, VirtualContext, VirtualTable};
+use crate::Oid;
 use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::database::RoleDescriptor;
 use crate::keys;
 use crate::snapshot::Catalog;
-use crate::{Oid, Relation};
-use core_domain::{Key, Timestamp};
+use core_domain::Key;
 use datum::{Datum, SqlType};
 
 const PG_DEFAULT: Oid = 1663;
@@ -30,15 +29,6 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
         "pg_locks" => pg_locks,
         "pg_prepared_statements" => pg_prepared_statements,
         "pg_cursors" => pg_cursors,
-        "pg_stat_database" => pg_stat_database,
-        "pg_stat_all_tables"
-        | "pg_stat_user_tables"
-        | "pg_statio_all_tables"
-        | "pg_statio_user_tables" => table_statistics,
-        "pg_stat_all_indexes"
-        | "pg_stat_user_indexes"
-        | "pg_statio_all_indexes"
-        | "pg_statio_user_indexes" => index_statistics,
         _ => return None,
     })
 }
@@ -50,6 +40,7 @@ pub(super) fn shanghai_rows_of(name: &str) -> Option<Rows> {
         "conflicts" => conflicts,
         "provisional_writes" => provisional_writes,
         "events" => events,
+        "last_trace" => super::activity::last_trace,
         _ => return None,
     })
 }
@@ -317,66 +308,6 @@ fn pg_cursors(
             .done()
     });
     rows.collect()
-}
-
-fn pg_stat_database(
-    table: &VirtualTable,
-    catalog: &Catalog,
-    context: &VirtualContext,
-) -> Vec<Vec<Datum>> {
-    let rows = catalog.databases().map(|d| {
-        let backends = context.sessions.iter().filter(|s| s.database == d.oid).count();
-        Row::new(table)
-            .put("datid", d.oid)
-            .put("datname", &d.name)
-            .put("numbackends", backends as i32)
-            .done()
-    });
-    rows.collect()
-}
-
-/// Counters are not kept; what is known is which tables there are, and how many rows.
-fn table_statistics(
-    table: &VirtualTable,
-    catalog: &Catalog,
-    context: &VirtualContext,
-) -> Vec<Vec<Datum>> {
-    let rows = catalog.tables_of(context.database).map(|t| {
-        let row = Row::new(table)
-            .put("relid", t.oid)
-            .put("schemaname", catalog.schema_name(t.schema))
-            .put("relname", &t.name);
-        let wall = |at: Option<Timestamp>| time(at.map(|at| at.physical_ms() as i64 * 1000));
-        match table.column_index("n_live_tup").and(context.analyses.get(&t.oid)) {
-            Some(analysis) => row
-                .put("n_live_tup", analysis.statistics.rows as i64)
-                .put("last_analyze", wall(analysis.last_manual))
-                .put("last_autoanalyze", wall(analysis.last_automatic)),
-            None => row,
-        }
-        .done()
-    });
-    rows.collect()
-}
-
-fn index_statistics(
-    table: &VirtualTable,
-    catalog: &Catalog,
-    context: &VirtualContext,
-) -> Vec<Vec<Datum>> {
-    let mut rows = Vec::new();
-    for relation in stored(catalog, context) {
-        if let Relation::Index(of, index) = relation {
-            let row = Row::new(table)
-                .put("relid", of.oid)
-                .put("indexrelid", index.oid)
-                .put("schemaname", catalog.schema_name(of.schema))
-                .put("relname", &of.name)
-                .put("indexrelname", &index.name);
-            rows.push(row.done());
-        }
-    }
-    rows
 }
 
 fn nodes(table: &VirtualTable, _catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {

@@ -1,5 +1,6 @@
 //! What system relations need to know beyond the catalog. The session fills it in.
 
+use super::{SpanInfo, StatementsInfo, UsageInfo};
 use crate::Oid;
 use crate::deparse::Names;
 use crate::keys::SequenceState;
@@ -18,6 +19,8 @@ pub struct VirtualContext {
     pub search_path: Vec<String>,
     /// The start of the transaction, in microseconds since 1970.
     pub now: i64,
+    /// The start of the node, in the same unit.
+    pub started: i64,
     /// The function registry: pg_proc.
     pub functions: Arc<[FunctionInfo]>,
     pub settings: Vec<SettingInfo>,
@@ -30,6 +33,9 @@ pub struct VirtualContext {
     pub provisional_writes: Vec<ProvisionalInfo>,
     pub conflicts: Vec<ConflictInfo>,
     pub events: Vec<EventInfo>,
+    pub usage: UsageInfo,
+    pub statements: StatementsInfo,
+    pub last_trace: Vec<SpanInfo>,
     /// Values of sequences, as far as they were read; only pg_sequences shows them.
     pub sequences: HashMap<Oid, SequenceState>,
     /// Statistics by table OID.
@@ -179,7 +185,7 @@ pub struct RangeInfo {
 }
 
 /// A provisional change of a row that waits for its table.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ProvisionalInfo {
     /// Node, incarnation, counter.
     pub id: String,
@@ -197,7 +203,7 @@ pub struct EventInfo {
     pub happened: i64,
     /// The node that says so.
     pub seen_by: u64,
-    /// `node`, `leader`, `split`, `conflict`.
+    /// `node`, `leader`, `split`, `conflict`, `setting`.
     pub kind: &'static str,
     pub node: Option<u64>,
     pub range: Option<u64>,

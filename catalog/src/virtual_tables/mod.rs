@@ -11,12 +11,14 @@
 //! types.rs                pg_type
 //! relations.rs            pg_class, pg_attribute, pg_attrdef, pg_index, pg_constraint, ...
 //! cluster.rs              pg_database, pg_roles, ..., pg_settings, pg_stat_activity, shanghai.*
+//! activity.rs             pg_stat_statements, pg_stat_database, pg_stat_*_tables, shanghai.last_trace
 //! programs.rs             pg_proc, pg_am, pg_opclass, pg_collation, pg_language
 //! listings.rs             pg_tables, pg_views, pg_indexes, pg_sequences, pg_timezone_*
 //! statistics.rs           pg_stats
 //! information_schema.rs
 //! ```
 
+mod activity;
 mod cluster;
 mod context;
 mod information_schema;
@@ -27,6 +29,9 @@ mod row;
 mod statistics;
 pub mod types;
 
+pub use activity::{
+    DatabaseUsage, RelationUsage, SpanInfo, StatementInfo, StatementsInfo, TimesInfo, UsageInfo,
+};
 pub use context::{
     ConflictInfo, CursorInfo, EventInfo, FunctionInfo, LockInfo, NodeInfo, PreparedInfo,
     ProvisionalInfo, RangeInfo, SessionInfo, SettingInfo, VirtualContext,
@@ -101,7 +106,7 @@ impl SystemSchema {
 }
 
 /// Relations that are empty although what they describe exists.
-const UNFILLED: [&str; 36] = [
+const UNFILLED: [&str; 33] = [
     "administrable_role_authorizations",
     "collation_character_set_applicability",
     "collations",
@@ -117,9 +122,6 @@ const UNFILLED: [&str; 36] = [
     "pg_operator",
     "pg_opfamily",
     "pg_shdepend",
-    "pg_stat_archiver",
-    "pg_stat_bgwriter",
-    "pg_stat_database_conflicts",
     "pg_stat_gssapi",
     "pg_stat_slru",
     "pg_stat_ssl",
@@ -226,6 +228,7 @@ fn rows_of(schema: SystemSchema, name: &str) -> Rows {
     match schema {
         SystemSchema::PgCatalog => relations::rows_of(name)
             .or_else(|| cluster::rows_of(name))
+            .or_else(|| activity::rows_of(name))
             .or_else(|| programs::rows_of(name))
             .or_else(|| listings::rows_of(name))
             .or_else(|| (name == "pg_stats").then_some(statistics::pg_stats as Rows))

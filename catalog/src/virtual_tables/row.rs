@@ -1,7 +1,7 @@
 //! Builds a system relation's row by column names, so that definitions may grow columns.
 
 use super::VirtualTable;
-use datum::Datum;
+use datum::{Datum, Numeric, SqlType};
 use std::sync::Arc;
 
 pub(super) struct Row<'a> {
@@ -33,6 +33,20 @@ impl<'a> Row<'a> {
         names.iter().fold(self, |row, name| row.put(name, value.clone()))
     }
 
+    /// Sets the counters and times that are still NULL to zero.
+    pub(super) fn zeros(mut self) -> Self {
+        for (value, column) in self.values.iter_mut().zip(&self.table.columns) {
+            match column.ty {
+                _ if !value.is_null() => {}
+                SqlType::Int8 => *value = Datum::Int8(0),
+                SqlType::Float8 => *value = Datum::Float8(0.0),
+                SqlType::Numeric => *value = Numeric::from(0).into(),
+                _ => {}
+            }
+        }
+        self
+    }
+
     pub(super) fn done(self) -> Vec<Datum> {
         self.values
     }
@@ -59,6 +73,7 @@ into_value! {
     i16 => Datum::Int2,
     i32 => Datum::Int4,
     i64 => Datum::Int8,
+    u64 => |v: u64| Datum::Int8(v.cast_signed()),
     f32 => Datum::Float4,
     f64 => Datum::Float8,
     u32 => Datum::Oid,

@@ -46,17 +46,19 @@ pub enum KvError {
     #[error("the transaction needs {bytes} bytes of memory, at most {bytes_max} are allowed")]
     OverBudget { bytes: u64, bytes_max: u64 },
     /// So many provisional writes wait that no more are taken.
-    #[error("{what} wait for their ranges: no more are taken")]
+    #[error("{what} are waiting to be merged: no more are accepted")]
     HandOffFull {
         what: String,
         /// All of them are its changes.
         table: Option<TableId>,
     },
     /// What was written since the savepoint is no longer in memory only.
-    #[error("too much was written since the savepoint to go back to it")]
+    #[error("cannot roll back to the savepoint: the writes since then exceeded transaction_memory")]
     Unsaved,
     /// A read as of an earlier statement meets what the transaction has written since, and sent ahead of its commit.
-    #[error("too much was written since the cursor was opened to read on as of then")]
+    #[error(
+        "cannot read from the cursor: the writes since it was opened exceeded transaction_memory"
+    )]
     Overwritten,
     /// A transaction that has to write ahead of its commit, for its size, finds no room on the disk.
     #[error("the transaction is larger than the disk has room for: {0}")]
@@ -74,7 +76,7 @@ pub enum KvError {
     #[error("internal error: {0}")]
     Internal(String),
     /// A lock went with the leader that kept it: somebody else may have had it since.
-    #[error("the lock on {key} was lost with the leader that kept it")]
+    #[error("the lock on {key} was lost in a leader change")]
     LockLost { key: Key },
 }
 

@@ -45,7 +45,8 @@ pub enum DomainEvent {
     SettingChanged {
         name: String,
         value: Option<String>,
-        role: String,
+        /// Who made the change: `role "alice"`.
+        by: String,
     },
 }
 

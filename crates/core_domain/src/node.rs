@@ -63,7 +63,7 @@ impl FromStr for Locality {
                 Some((name, value)) if !name.is_empty() && !value.is_empty() => {
                     tiers.push(format!("{name}={value}"));
                 }
-                Some(_) | None => return Err(format!("{tier:?} is no tier, such as region=eu")),
+                Some(_) | None => return Err(format!("{tier:?} is not a tier such as region=eu")),
             }
         }
         Ok(Self(tiers.join(",")))

@@ -267,6 +267,18 @@ pub trait SessionFacts: Send + Sync {
     fn resolve_conflict(&self, _id: &str, _choice: &str) -> Result<Option<String>> {
         Err(ExprError::unsupported("resolve_conflict()"))
     }
+    /// On all nodes.
+    fn reset_statistics(&self, _reset: StatisticsReset) -> Result<()> {
+        Err(ExprError::unsupported("resetting statistics"))
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StatisticsReset {
+    /// The counters of the current database, its tables and its indexes.
+    Database,
+    /// Entries of pg_stat_statements. Zero matches any.
+    Statements { role: u32, database: u32, id: i64 },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

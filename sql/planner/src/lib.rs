@@ -29,7 +29,7 @@ mod position;
 pub use bind::{bind, constant};
 pub use error::{PlanError, Result};
 pub use parse::lexer::{Tok, Token, tokenize};
-pub use parse::{parse, parse_interruptible, parse_one};
+pub use parse::{Fingerprint, parse, parse_interruptible, parse_one};
 pub use plan::*;
 
 use std::sync::Arc;
@@ -41,6 +41,7 @@ pub struct Statement {
     pub text: Arc<str>,
     /// Characters of the whole query string before `text`: added to positions of errors.
     pub offset: u32,
+    pub fingerprint: Fingerprint,
     pub(crate) ast: Arc<ast::Stmt>,
     /// AS OF SYSTEM TIME, if it stands in it.
     pub(crate) as_of: Option<Arc<str>>,

@@ -71,6 +71,10 @@ pub(crate) struct Cursor {
     pub counts: ReadCounts,
     /// Outside the row executor: the address under which a profile gets those counts.
     owner: Option<usize>,
+    /// It reads all rows, by no index.
+    is_sequential: bool,
+    /// Scans that it stands for and has not counted in the table's usage: one for each left row of a lookup join.
+    uncounted_scans: u64,
 }
 
 /// In the order of reading.
@@ -116,6 +120,7 @@ impl Cursor {
         eval: &EvalContext<'_>,
         read_at: ReadAt,
     ) -> SqlResult<Self> {
+        let uncounted_scans = rows.clone().count() as u64;
         let source = match access {
             Access::Values(_) => {
                 return Err(SqlError::internal("rows of VALUES are not read from a table"));
@@ -128,14 +133,14 @@ impl Cursor {
             }
             Access::Index { range, covering } => {
                 let cursor = Self::of_range(range, code, rows, eval, read_at)?;
-                return Ok(Self { covering: *covering, ..cursor });
+                return Ok(Self { covering: *covering, uncounted_scans, ..cursor });
             }
             Access::Union(ranges) => {
                 let branch = |range| Self::of_range(range, code, rows.clone(), eval, read_at);
                 Source::Branches(ranges.iter().map(branch).collect::<SqlResult<_>>()?)
             }
         };
-        Ok(Self::new(code, None, source, read_at))
+        Ok(Self { uncounted_scans, ..Self::new(code, None, source, read_at) })
     }
 
     fn of_range<'r>(
@@ -161,7 +166,12 @@ impl Cursor {
             }
             Source::Spans(found.into())
         };
-        Ok(Self { reverse: range.reverse, ..Self::new(code, index, source, read_at) })
+        let is_sequential = index.is_none() && range.is_everything();
+        Ok(Self {
+            reverse: range.reverse,
+            is_sequential,
+            ..Self::new(code, index, source, read_at)
+        })
     }
 
     fn new(code: &Arc<TableCode>, index: Option<usize>, source: Source, read_at: ReadAt) -> Self {
@@ -179,6 +189,8 @@ impl Cursor {
             records: false,
             counts: ReadCounts::default(),
             owner: None,
+            is_sequential: false,
+            uncounted_scans: 1,
         }
     }
 
@@ -200,7 +212,8 @@ impl Cursor {
         read_at: ReadAt,
     ) -> SqlResult<Self> {
         let span = code.row_keys.keys().span(values, None)?;
-        Ok(Self::new(code, None, Source::Spans([span].into()), read_at))
+        let cursor = Self::new(code, None, Source::Spans([span].into()), read_at);
+        Ok(Self { is_sequential: values.is_empty(), ..cursor })
     }
 
     /// EXPLAIN ANALYZE will show its reads as those of `owner`, a part of the statement's plan.
@@ -364,6 +377,7 @@ impl Cursor {
         if self.is_at_end() {
             return Ok(None);
         }
+        let removed_before = self.counts.removed;
         if matches!(self.source, Source::Points(_)) && self.may_meet_displaced(ctx) {
             // A key may stand for two rows, which only a scan shows.
             let Source::Points(keys) = &mut self.source else { return Ok(None) };
@@ -385,7 +399,25 @@ impl Cursor {
             Source::Spans(_) | Source::Branches(_) => self.scan(ctx, rows_max).await?,
         };
         self.counts.remote += remote_calls();
+        self.count_usage(hits.left() as u64 + self.counts.removed - removed_before);
         Ok(Some(hits))
+    }
+
+    /// A union's branches count for it, and what is read ahead counts when it is used.
+    fn count_usage(&mut self, rows: u64) {
+        if self.records || matches!(self.source, Source::Merged { .. }) {
+            return;
+        }
+        let scans = std::mem::take(&mut self.uncounted_scans);
+        match self.index {
+            Some(at) => self.code.indexes[at].usage.count_reads(
+                scans,
+                rows,
+                if self.covering { 0 } else { rows },
+            ),
+            None if self.is_sequential => self.code.usage.count_reads(scans, rows, 0),
+            None => self.code.key_usage.count_reads(scans, rows, rows),
+        }
     }
 
     /// Reads the branches of a union, and keeps the keys of their rows.

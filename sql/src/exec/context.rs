@@ -232,9 +232,10 @@ impl ExecContext {
         found.map_or(Ok(()), |key| Err(displaced::changed(key)))
     }
 
-    /// Counts changed rows toward the table's next automatic analysis.
-    pub fn count_changes(&self, table: &TableDescriptor, changes: Changes) {
-        self.host.uncommitted().lock().count(table.id, changes);
+    /// Counts changed rows, for statistics views and toward the table's next automatic analysis.
+    pub fn count_changes(&self, code: &TableCode, changes: Changes) {
+        code.usage.count_changes(changes.by_kind());
+        self.host.uncommitted().lock().count(code.table.id, changes);
     }
 
     pub fn notice(&self, notice: Notice) {

@@ -140,6 +140,7 @@ async fn run_utility(plan: &UtilityPlan, tag: Tag, ctx: &ExecContext) -> SqlResu
         // Nothing is left to be done.
         UtilityPlan::Vacuum { .. }
         | UtilityPlan::Checkpoint
+        | UtilityPlan::CreateExtension
         | UtilityPlan::Reindex
         | UtilityPlan::Cluster => done,
         UtilityPlan::LockTable { .. } => Err(SqlError::internal("sessions lock tables")),

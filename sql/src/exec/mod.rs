@@ -22,6 +22,7 @@
 //! row_locks.rs      errors and clean-up of row locks
 //! displaced.rs      snapshot rows whose unique values the transaction has reused
 //! table_code.rs     a table's codecs and compiled constraints
+//! usage.rs          counts scans and changes of each table and index
 //! stored_row.rs     rows that are sent without being decoded
 //! sequence.rs       sequence values, in cached blocks
 //! number_blocks.rs  hidden row ids, in cached blocks
@@ -54,4 +55,5 @@ pub(crate) mod statistics;
 pub(crate) mod stored_filter;
 pub(crate) mod stored_row;
 pub(crate) mod table_code;
+pub(crate) mod usage;
 pub(crate) mod write;

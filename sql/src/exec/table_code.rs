@@ -6,6 +6,7 @@
 //! only binder there is.
 
 use crate::error::{SqlError, SqlResult};
+use crate::exec::usage::{Counters, Usage};
 use catalog::keys::{IndexEntry, IndexKeys, RowKeys};
 use catalog::rows::{RowEncoder, RowView, Slot, decode_missing};
 use catalog::{Catalog, ConstraintKind, IndexDescriptor, IndexState, TableDescriptor};
@@ -27,6 +28,9 @@ pub(crate) struct TableCode {
     missing: Vec<Datum>,
     /// Secondary indexes that writers maintain.
     pub indexes: Vec<IndexCode>,
+    /// Of the table itself, and of its primary key.
+    pub usage: Arc<Counters>,
+    pub key_usage: Arc<Counters>,
     parts: OnceLock<Arc<TableParts>>,
 }
 
@@ -38,6 +42,7 @@ pub(crate) struct IndexCode {
     pub predicate: Option<Expr>,
     /// It is that of a UNIQUE … DEFERRABLE.
     pub is_deferrable: bool,
+    pub usage: Arc<Counters>,
 }
 
 /// The expressions behind a table's text, over its row.
@@ -68,6 +73,7 @@ impl TableCode {
                 ordinals: table.index_ordinals(index),
                 index: index.clone(),
                 predicate,
+                usage: Arc::default(),
             });
         }
         Ok(Self {
@@ -76,6 +82,8 @@ impl TableCode {
             encoder: RowEncoder::new(table),
             indexes,
             schema_name,
+            usage: Arc::default(),
+            key_usage: Arc::default(),
             parts: OnceLock::new(),
             table: table.clone(),
         })
@@ -253,6 +261,7 @@ fn plan_text(sql: &str, catalog: &Catalog, database: u32) -> SqlResult<planner::
 #[derive(Default)]
 pub(crate) struct TableCodes {
     codes: RwLock<HashMap<u32, Arc<TableCode>>>,
+    pub usage: Usage,
 }
 
 impl TableCodes {
@@ -270,7 +279,13 @@ impl TableCodes {
         {
             return Ok(code.clone());
         }
-        let code = Arc::new(TableCode::new(table, catalog)?);
+        let mut code = TableCode::new(table, catalog)?;
+        code.usage = self.usage.of(table.oid);
+        if let Some(primary) = table.primary_index() {
+            code.key_usage = self.usage.of(primary.oid);
+        }
+        code.indexes.iter_mut().for_each(|index| index.usage = self.usage.of(index.index.oid));
+        let code = Arc::new(code);
         self.codes.write().insert(table.oid, code.clone());
         Ok(code)
     }

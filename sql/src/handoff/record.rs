@@ -182,8 +182,8 @@ impl Sides {
 
     /// # Errors
     /// Of the store.
-    pub async fn load(kv: &dyn KvTransaction, id: ConflictId) -> SqlResult<Self> {
-        let mut sides = kv.multi_get(&id.side_keys(), ReadAt::Latest).await?.into_iter();
+    pub async fn load(kv: &dyn KvTransaction, id: ConflictId, at: ReadAt) -> SqlResult<Self> {
+        let mut sides = kv.multi_get(&id.side_keys(), at).await?.into_iter();
         let mut next = || sides.next().flatten();
         Ok(Self { before: next(), ours: next(), theirs: next() })
     }
@@ -210,6 +210,11 @@ fn cut(mut text: String) -> String {
     text
 }
 
+/// Where the records are.
+pub(crate) fn span() -> Span {
+    Span::prefix(Key::system(CONFLICTS))
+}
+
 /// All records, oldest first by node.
 ///
 /// # Errors
@@ -217,7 +222,7 @@ fn cut(mut text: String) -> String {
 pub(crate) async fn conflicts(txn: &dyn KvTransaction) -> SqlResult<Vec<ConflictInfo>> {
     let prefix = Key::system(CONFLICTS);
     let mut found = Vec::new();
-    let mut rest = Some(Span::prefix(prefix.clone()));
+    let mut rest = Some(span());
     while let Some(span) = rest {
         let page = txn.scan(&span, ScanOptions::default()).await?;
         for (key, value) in page.rows {

@@ -42,14 +42,14 @@ impl Choice {
 
 impl Server {
     /// In a transaction of its own; the row as it is then, `None` if there is none, and when that was.
-    /// `database` and `catalog` are the asker's.
+    /// `asker`: the database and the catalog of the session that asks, if one does.
     ///
     /// # Errors
     /// 22P02, 22023, 42704 for arguments that name nothing; 55000 if it was decided already, or the row
     /// is another one by now; 0A000 for another database's; what a constraint says.
     pub(crate) async fn resolve_conflict(
         self: &Arc<Self>,
-        (database, catalog): (Oid, &Catalog),
+        asker: Option<(Oid, &Catalog)>,
         id: &str,
         choice: &str,
     ) -> SqlResult<(Option<String>, Timestamp)> {
@@ -59,8 +59,10 @@ impl Server {
         let record = decode(id, txn.get(&id.key(), ReadAt::Snapshot).await?)?;
         drop(txn);
         let group = record.key.table().map(|table| table.group);
-        let owner = catalog.databases().find(|known| Some(known.group) == group);
-        if let Some(owner) = owner.filter(|owner| owner.oid != database) {
+        if let Some((database, catalog)) = asker
+            && let Some(owner) = catalog.databases().find(|known| Some(known.group) == group)
+            && owner.oid != database
+        {
             let message = format!("conflict \"{id}\" is in another database");
             let hint = format!("Connect to \"{}\".", owner.name);
             return Err(SqlError::new("0A000", message).with_hint(hint));
@@ -117,7 +119,7 @@ impl Session {
         };
         let code = self.server.shared.codes.get(&table, &ctx.catalog)?;
         let decode = |value: &Option<Value>| value.as_ref().map(|v| code.decode_all(v)).transpose();
-        let sides = Sides::load(&*kv, id).await?;
+        let sides = Sides::load(&*kv, id, ReadAt::Latest).await?;
         let (before, ours) = (decode(&sides.before)?, decode(&sides.ours)?);
         let theirs = decode(&sides.theirs)?;
         let now = decode(&lock(&*kv, &record.key).await?.0)?;

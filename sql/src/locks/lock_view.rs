@@ -44,12 +44,17 @@ pub(crate) struct Locks {
 
 impl Locks {
     async fn gather(server: &Server, asker: &SessionCore) -> SqlResult<Self> {
-        let (waits, all) = tokio::join!(server.kv.lock_waits(), server.report_of_all(asker));
+        let (waits, (all, unheard)) = tokio::join!(server.kv.lock_waits(), server.report_of_all());
+        unheard.warn(asker, "sessions", "shown");
+        Ok(Self::new(all, waits?))
+    }
+
+    pub fn new(all: Report, waits: Vec<LockWait>) -> Self {
         let mut owners = HashMap::new();
         for session in &all.sessions {
             owners.extend(session.transactions().map(|txn| (txn, session.pid)));
         }
-        Ok(Self { all, owners, waits: waits? })
+        Self { all, owners, waits }
     }
 
     pub fn sessions(&self) -> &[SessionReport] {

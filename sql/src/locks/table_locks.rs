@@ -272,6 +272,8 @@ impl TableGuards {
                 "{which} is held by {holder}, and process {waiter} waits for it."
             ))
         })?;
+        let _span = telemetry::trace::span("table lock wait");
+        let _timer = server.monitor.metrics.table_wait_seconds.start_timer();
         // Nobody waits for a transaction that holds nothing.
         let is_waited_for = !self.held.is_empty() || core.advisory.is_in_use();
         let acquired = async {

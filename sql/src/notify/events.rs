@@ -96,11 +96,11 @@ fn info(seen: &SeenEvent, catalog: &Catalog) -> EventInfo {
             info.table = Some(table.clone());
             ("conflict", format!("rows that met other changes: {rows}, see shanghai.conflicts"))
         }
-        DomainEvent::SettingChanged { name, value: Some(value), role } => {
-            ("setting", format!("role \"{role}\" set {name} to '{value}'"))
+        DomainEvent::SettingChanged { name, value: Some(value), by } => {
+            ("setting", format!("{by} set {name} to '{value}'"))
         }
-        DomainEvent::SettingChanged { name, value: None, role } => {
-            ("setting", format!("role \"{role}\" reset {name}"))
+        DomainEvent::SettingChanged { name, value: None, by } => {
+            ("setting", format!("{by} reset {name}"))
         }
         DomainEvent::Notified => ("notification", String::new()),
         DomainEvent::Analyzed => ("statistics", String::new()),

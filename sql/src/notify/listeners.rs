@@ -228,7 +228,7 @@ impl Listeners {
                 messages.into_iter().for_each(|message| index.hand_out(from, message, read_at));
             }
             Err(error) => {
-                tracing::error!(%error, sequence, "notifications are lost");
+                tracing::error!(%error, sequence, "failed to read notifications: closing the listening sessions");
                 index.lose("Some could not be read.");
             }
         }

@@ -299,7 +299,7 @@ impl CatalogCache {
         for database in bootstrap::catalog().databases() {
             let start = core_domain::Key::group_start(database.group);
             if let Err(error) = self.kv.split_at(&start).await {
-                tracing::warn!(%error, database = database.name, "no range of its own yet");
+                tracing::warn!(%error, database = database.name, "failed to split off a database's range");
             }
         }
         Ok(bootstrap::catalog())

@@ -4,6 +4,8 @@
 //! ```text
 //! catalog_cache.rs  the newest catalog that this process knows
 //! cluster_settings.rs  what ALTER SYSTEM stores
+//! alter_system.rs   changes one of those settings
+//! console/          what the dashboard shows and does
 //! plan_cache.rs     prepared statements by their text
 //! login.rs          which clients get a session
 //! peers.rs          what servers ask each other about their sessions
@@ -14,8 +16,10 @@
 //!
 //! May import every other part of this crate.
 
+mod alter_system;
 pub(crate) mod catalog_cache;
 mod cluster_settings;
+pub mod console;
 pub(crate) mod guarantees;
 mod login;
 pub(crate) mod peers;
@@ -28,6 +32,7 @@ use crate::exec::host::Shared;
 use crate::exec::relational::{SpillSpace, memory};
 use crate::exec::sequence::Sequences;
 use crate::locks::table_locks::{Blocked, TableLocks};
+use crate::monitor::{Metrics, Monitor, TraceSink};
 use crate::notify::events::EventLog;
 use crate::notify::listeners::Listeners;
 use crate::server::catalog_cache::CatalogCache;
@@ -43,7 +48,7 @@ use crate::settings::Settings;
 use crate::settings::system::{NodeSettings, SystemSettings};
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::virtual_tables::{NodeInfo, RangeInfo};
+use catalog::virtual_tables::{NodeInfo, ProvisionalInfo, RangeInfo};
 use catalog::{Catalog, DatabaseDescriptor};
 use core_domain::{
     ClusterId, EventBus, KvStore, KvTransaction, LocalEvents, NodeId, SystemClock, Timestamp,
@@ -75,6 +80,8 @@ pub struct ServerConfig {
     pub transaction_bytes_max: usize,
     /// Where they spill beyond that; `None`: the system's temporary directory. The first server of a process decides.
     pub spill: Option<SpillSpace>,
+    /// Where traces are exported to, if anywhere.
+    pub traces: Option<TraceSink>,
 }
 
 impl ServerConfig {
@@ -92,6 +99,7 @@ impl ServerConfig {
             query_bytes_max: memory::QUERY_BYTES_MAX,
             transaction_bytes_max: 256 << 20,
             spill: None,
+            traces: None,
         }
     }
 }
@@ -162,6 +170,7 @@ pub struct Server {
     pub(crate) sequences: Sequences,
     pub(crate) table_locks: TableLocks,
     pub(crate) guarantees: Guarantees,
+    pub(crate) monitor: Monitor,
     pub(crate) listeners: Arc<Listeners>,
     pub(crate) events: EventLog,
     /// Rows in `shanghai.conflicts` that this node has written, by strategy.
@@ -212,6 +221,7 @@ impl Server {
             sequences: Sequences::new(kv.clone()),
             table_locks: TableLocks::default(),
             guarantees: Guarantees::default(),
+            monitor: Monitor::new(crate::session::now_micros()),
             listeners: Listeners::new(kv.clone()),
             events: EventLog::default(),
             conflicts: Mutex::default(),
@@ -387,6 +397,10 @@ impl Server {
         self.sessions.lock().len()
     }
 
+    pub fn metrics(&self) -> &Arc<Metrics> {
+        &self.monitor.metrics
+    }
+
     /// Statements by the guarantee that they asked for and got.
     pub fn statement_counts(&self) -> Vec<StatementCount> {
         self.guarantees.counts()
@@ -402,6 +416,22 @@ impl Server {
     pub fn provisional_counts(&self) -> (usize, BTreeMap<String, u64>) {
         let waiting = self.kv.hand_off().map_or(0, |log| log.pending().len());
         (waiting, self.conflicts.lock().clone())
+    }
+
+    /// The first `limit` changed rows of those transactions.
+    pub(crate) fn provisional_writes(&self, limit: usize) -> Vec<ProvisionalInfo> {
+        let hints = self.kv.hand_off().map(|log| log.pending()).unwrap_or_default();
+        let infos = hints.iter().flat_map(|hint| {
+            let rows = hint.changes.iter().filter(|change| crate::handoff::is_row(&change.key));
+            rows.map(|change| ProvisionalInfo {
+                id: hint.dot.to_string(),
+                node: hint.dot.node.0,
+                key: change.key.clone(),
+                deletes: change.value.is_none(),
+                written: hint.written_ms as i64 * 1000,
+            })
+        });
+        infos.take(limit).collect()
     }
 
     /// Copies of provisional transactions that other nodes turned out to lack, and were given by this one.

@@ -6,6 +6,8 @@
 //! pg_terminate_backend(pid)   Signal ─▶ the pid's node    whether it has such a session
 //! a client's cancel request   the same, with its secret
 //! pg_relation_size            FileBytes ─▶ all, at once   how much of a span their replicas hold
+//! pg_stat_*                   Usage, Statements, and their resets ─▶ all, at once
+//! the dashboard               Sample, Provisional ─▶ all, at once
 //! setval, RESTART             ForgetNumbers ─▶ all, at once
 //! ```
 //!
@@ -14,10 +16,11 @@
 use crate::error::SqlError;
 use crate::locks::advisory::AdvisoryInfo;
 use crate::locks::table_locks::{Blocked, TableWait};
+use crate::monitor::statements::{self, StatementKey};
 use crate::server::{Server, may_be_on};
-use crate::session::SessionCore;
+use crate::session::{SessionCore, now_micros};
 use bytes::Bytes;
-use catalog::virtual_tables::{NodeInfo, RangeInfo};
+use catalog::virtual_tables::{NodeInfo, RangeInfo, StatementsInfo, UsageInfo};
 use core_domain::{NodeId, NodeState, Span};
 use futures::future::join_all;
 use serde::de::DeserializeOwned;
@@ -28,13 +31,13 @@ use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-const FORMAT: u8 = 1;
+const FORMAT: u8 = 2;
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 /// How much of a statement's text others see. PostgreSQL shows 1,024 bytes, unless told otherwise.
 const QUERY_BYTES_MAX: usize = 10_000;
 
 #[derive(Serialize, Deserialize)]
-enum Question {
+pub(crate) enum Question {
     /// Answered by a [`Report`].
     Report,
     /// Answered by whether there is such a session.
@@ -45,6 +48,35 @@ enum Question {
     ForgetNumbers(Vec<u32>),
     /// Answered as [`ClusterView::file_bytes`](crate::ClusterView::file_bytes) is.
     FileBytes(Span),
+    /// Answered by a [`UsageInfo`].
+    Usage,
+    /// Answered by a [`StatementsReport`](statements::StatementsReport).
+    Statements,
+    /// Of this database. Answered by true.
+    ResetUsage(u32),
+    /// Those that match. Answered by true.
+    ResetStatements(StatementKey),
+    /// Answered by the statement's [`Sample`](crate::monitor::samples::Sample), if there is one.
+    Sample(StatementKey),
+    /// Answered by at most so many [`ProvisionalInfo`](catalog::virtual_tables::ProvisionalInfo).
+    Provisional(usize),
+}
+
+/// The nodes that did not answer, and why.
+pub(crate) struct Unheard(Vec<(u64, String)>);
+
+impl Unheard {
+    pub fn nodes(&self) -> Vec<u64> {
+        self.0.iter().map(|(node, _)| *node).collect()
+    }
+
+    /// Tells `asker` that the `things` of these nodes are not `done`.
+    pub fn warn(&self, asker: &SessionCore, things: &str, done: &str) {
+        for (node, reason) in &self.0 {
+            let text = format!("the {things} of node {node} are not {done}: {reason}");
+            asker.notice(SqlError::warning("01000", text));
+        }
+    }
 }
 
 /// What somebody else does to a session.
@@ -73,6 +105,7 @@ pub(crate) struct Report {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct SessionReport {
     pub pid: i32,
+    pub node: u64,
     /// The login role.
     pub user: String,
     pub database: String,
@@ -101,12 +134,13 @@ impl Report {
 }
 
 impl SessionReport {
-    fn of(core: &SessionCore) -> Self {
+    fn of(core: &SessionCore, node: NodeId) -> Self {
         let activity = core.activity.lock().clone();
         let application = core.settings.lock().show("application_name");
         let shown = activity.query.floor_char_boundary(QUERY_BYTES_MAX);
         Self {
             pid: core.pid,
+            node: node.0,
             user: core.user.to_string(),
             database: core.database.clone(),
             application_name: application.unwrap_or_default(),
@@ -145,43 +179,98 @@ impl Server {
                 sequences.iter().for_each(|sequence| self.sequences.forget(*sequence));
                 encode(&true)
             }
+            Question::Usage => encode(&self.usage()),
+            Question::Statements => encode(&self.monitor.statements.report()),
+            Question::ResetUsage(database) => {
+                self.reset_usage(database);
+                encode(&true)
+            }
+            Question::ResetStatements(pattern) => {
+                self.monitor.statements.reset(&pattern, now_micros());
+                self.monitor.samples.reset(&pattern);
+                encode(&true)
+            }
+            Question::Sample(key) => encode(&self.monitor.samples.get(&key)),
+            Question::Provisional(limit) => encode(&self.provisional_writes(limit)),
         })
+    }
+
+    fn usage(&self) -> UsageInfo {
+        UsageInfo {
+            relations: self.shared.codes.usage.report(),
+            databases: self.monitor.databases.report(),
+        }
+    }
+
+    fn reset_usage(&self, database: u32) {
+        self.monitor.databases.reset(database, now_micros());
+        let Some(catalog) = self.catalog.known() else { return };
+        let relations = catalog
+            .tables_of(database)
+            .flat_map(|table| table.indexes.iter().map(|index| index.oid).chain([table.oid]));
+        self.shared.codes.usage.reset(relations);
     }
 
     fn report(&self) -> Report {
         Report {
-            sessions: self.sessions().iter().map(|core| SessionReport::of(core)).collect(),
+            sessions: self
+                .sessions()
+                .iter()
+                .map(|core| SessionReport::of(core, self.config.node))
+                .collect(),
             written: self.written(),
             tables: self.table_locks.held(),
             table_waits: self.table_locks.waits(),
         }
     }
 
-    /// The sessions of all nodes. Those of one that does not answer are missing; `asker` is told so.
-    pub(crate) async fn report_of_all(&self, asker: &SessionCore) -> Report {
-        let question = encode(&Question::Report);
-        let asked = self.other_nodes().into_iter().map(|node| {
-            let question = question.clone();
-            async move {
-                let answer = self.ask::<Report>(&node, question).await;
-                (node, answer)
-            }
-        });
-        let answers = join_all(asked).await;
-        let mut all = self.report();
-        for (node, answer) in answers {
+    /// The answers of the other nodes.
+    pub(crate) async fn ask_all<T: DeserializeOwned>(
+        &self,
+        question: &Question,
+    ) -> (Vec<T>, Unheard) {
+        let (question, nodes) = (encode(question), self.other_nodes());
+        let asked = join_all(nodes.iter().map(|node| self.ask::<T>(node, question.clone()))).await;
+        let (mut answers, mut unheard) = (Vec::new(), Vec::new());
+        for (node, answer) in nodes.iter().zip(asked) {
             match answer {
-                Ok(report) => all.add(report),
+                Ok(answer) => answers.push(answer),
                 // It is expected to go.
                 Err(_) if node.state == NodeState::Decommissioned.to_string() => {}
-                Err(reason) => {
-                    let text = format!("the sessions of node {} are not shown: {reason}", node.id);
-                    asker.notice(SqlError::warning("01000", text));
-                }
+                Err(reason) => unheard.push((node.id, reason)),
             }
         }
+        unheard.sort();
+        (answers, Unheard(unheard))
+    }
+
+    /// The sessions of all nodes that answer.
+    pub(crate) async fn report_of_all(&self) -> (Report, Unheard) {
+        let (reports, unheard) = self.ask_all::<Report>(&Question::Report).await;
+        let mut all = self.report();
+        reports.into_iter().for_each(|report| all.add(report));
         all.sessions.sort_by_key(|session| session.pid);
-        all
+        (all, unheard)
+    }
+
+    pub(crate) async fn usage_of_all(&self) -> (UsageInfo, Unheard) {
+        let (reports, unheard) = self.ask_all::<UsageInfo>(&Question::Usage).await;
+        let mut all = self.usage();
+        reports.into_iter().for_each(|report| all.add(report));
+        (all, unheard)
+    }
+
+    pub(crate) async fn statements_of_all(&self) -> (StatementsInfo, Unheard) {
+        let (mut reports, unheard) = self.ask_all(&Question::Statements).await;
+        reports.push(self.monitor.statements.report());
+        (statements::merge(reports), unheard)
+    }
+
+    /// Has all nodes carry out a reset, this one too.
+    pub(crate) async fn reset_on_all(&self, reset: &Question) -> Unheard {
+        // A node understands its own question.
+        let _ = self.answer(&encode(reset));
+        self.ask_all::<bool>(reset).await.1
     }
 
     /// The ranges of all nodes that are there, each as the newest that is known of it.
@@ -280,6 +369,6 @@ fn encode<T: Serialize>(message: &T) -> Bytes {
 fn decode<T: DeserializeOwned>(message: &[u8]) -> Result<T, String> {
     match message.split_first() {
         Some((&FORMAT, rest)) => postcard::from_bytes(rest).map_err(|error| error.to_string()),
-        _ => Err("a message of an unknown version".into()),
+        _ => Err("a message of an unknown version: run the same release on all nodes".into()),
     }
 }

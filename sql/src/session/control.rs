@@ -76,9 +76,13 @@ impl Session {
         }
         if self.has_failed() {
             self.abort().await;
+            self.counters.lock().rollbacks += 1;
             return Ok(());
         }
-        self.commit().await
+        let committed = self.commit().await;
+        let mut counters = self.counters.lock();
+        *if committed.is_ok() { &mut counters.commits } else { &mut counters.rollbacks } += 1;
+        committed
     }
 
     pub(super) fn start_transaction(&mut self, now: i64) {
@@ -384,7 +388,12 @@ impl Session {
         let txn = std::mem::take(&mut self.txn);
         let mut committed_at = Timestamp::ZERO;
         if let Some(kv) = &txn.kv {
-            match kv.commit().await {
+            let began = kv.has_writes().then(Instant::now);
+            let committed = telemetry::trace::span("commit").around(kv.commit()).await;
+            if let Some(began) = began {
+                self.server.monitor.metrics.commit_seconds.observe(began.elapsed().as_secs_f64());
+            }
+            match committed {
                 Ok(receipt) => {
                     committed_at = receipt.timestamp;
                     self.saw(receipt.timestamp);

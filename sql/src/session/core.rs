@@ -15,6 +15,7 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use telemetry::trace::Trace;
 use tokio::sync::Notify;
 
 pub struct SessionCore {
@@ -48,6 +49,10 @@ pub struct SessionCore {
     /// What the running transaction contributes to statistics.
     pub(crate) uncommitted: Mutex<Uncommitted>,
     pub(crate) mailbox: Mailbox,
+    /// What `shanghai.last_trace` shows.
+    pub(crate) last_trace: Mutex<Option<Arc<Trace>>>,
+    /// The running statement has read that.
+    pub(crate) has_read_trace: AtomicBool,
     /// What the running transaction goes by at the moment, zero if there is none.
     pub(crate) txn_id: AtomicU64,
     /// Up to when it was shown more than its statements' snapshots: by notifications, advisory locks, and functions
@@ -126,6 +131,8 @@ impl SessionCore {
             deferred: Mutex::default(),
             uncommitted: Mutex::default(),
             mailbox: Mailbox::default(),
+            last_trace: Mutex::default(),
+            has_read_trace: AtomicBool::new(false),
             txn_id: AtomicU64::new(0),
             seen_beside: AtomicU64::new(0),
         }

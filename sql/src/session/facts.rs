@@ -9,15 +9,16 @@ use crate::exec::limits::{Deadline, Limits};
 use crate::exec::sequence;
 use crate::locks::advisory::Wanted;
 use crate::locks::lock_view::LocksSeen;
+use crate::monitor::statements::StatementKey;
 use crate::server::Server;
-use crate::server::peers::Signal;
+use crate::server::peers::{Question, Signal};
 use crate::server::sizes::Sizes;
 use crate::settings::registry::{at, position};
 use catalog::keys::SequenceState;
 use catalog::{Catalog, CommentKey, Relation, deparse};
 use core_domain::{ConsistencyLevel, KvTransaction, TxnId, TxnStatus, WaitPolicy};
 use datum::TypeContext;
-use expr::session_facts::{AdvisoryKey, ObjectKind, ObjectName, RelationSize};
+use expr::session_facts::{AdvisoryKey, ObjectKind, ObjectName, RelationSize, StatisticsReset};
 use expr::{ExprError, SessionFacts};
 use std::sync::Arc;
 use std::time::Duration;
@@ -527,8 +528,7 @@ impl SessionFacts for Facts {
         const POLL_INTERVAL: Duration = Duration::from_millis(50);
         let started = Instant::now();
         Ok(self.wait_for(async {
-            while self.server.report_of_all(&self.core).await.sessions.iter().any(|s| s.pid == pid)
-            {
+            while self.server.report_of_all().await.0.sessions.iter().any(|s| s.pid == pid) {
                 if started.elapsed() >= timeout {
                     let ms = timeout.as_millis();
                     self.warn(&format!(
@@ -564,7 +564,7 @@ impl SessionFacts for Facts {
             let message = "resolve_conflict() cannot run inside a transaction block";
             return Err(ExprError::new("25001", message));
         }
-        let asker = (self.database, &*self.catalog);
+        let asker = Some((self.database, &*self.catalog));
         Ok(block_on(async {
             tokio::select! {
                 biased;
@@ -575,6 +575,20 @@ impl SessionFacts for Facts {
                 error = self.interrupted() => Err(error),
             }
         })?)
+    }
+
+    fn reset_statistics(&self, reset: StatisticsReset) -> expr::Result<()> {
+        if self.catalog.role_named(&self.core.current_user()).is_some_and(|role| !role.superuser) {
+            return Err(ExprError::new("42501", "must be superuser to reset statistics"));
+        }
+        let question = match reset {
+            StatisticsReset::Database => Question::ResetUsage(self.database),
+            StatisticsReset::Statements { role, database, id } => {
+                Question::ResetStatements(StatementKey { role, database, id })
+            }
+        };
+        block_on(self.server.reset_on_all(&question)).warn(&self.core, "statistics", "reset");
+        Ok(())
     }
 
     fn sleep(&self, duration: Duration) -> expr::Result<()> {

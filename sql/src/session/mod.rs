@@ -14,6 +14,8 @@
 //! past.rs         AS OF SYSTEM TIME
 //! control.rs      BEGIN, COMMIT, SAVEPOINT, ...
 //! command.rs      SET, SHOW, PREPARE, DISCARD, ...
+//! alter_system.rs ALTER SYSTEM
+//! measure.rs      metrics, statistics and traces of statements
 //! constraints.rs  SET CONSTRAINTS, and what waits for COMMIT
 //! statistics.rs   stores the results of ANALYZE at COMMIT
 //! lock_table.rs   LOCK TABLE
@@ -43,7 +45,6 @@ mod copying;
 pub(crate) mod core;
 mod cursor;
 pub(crate) mod facts;
-mod finished;
 mod found;
 mod host;
 mod interrupt;
@@ -51,6 +52,7 @@ pub(crate) mod limits;
 mod literals;
 mod lock_table;
 mod lost_race;
+mod measure;
 mod named;
 mod notifications;
 mod past;
@@ -72,11 +74,13 @@ mod unavailable;
 mod virtual_context;
 
 pub use core::{Activity, SessionCore};
+pub use measure::Measurement;
 pub use point::Answer;
 pub(crate) use point::PointPlan;
 pub(crate) use point_write::PointWrite;
 
 use crate::error::{Notice, SqlError, SqlResult};
+use crate::monitor::databases::DatabaseCounters;
 use crate::server::Server;
 use crate::settings::Effective;
 use crate::settings::registry::at;
@@ -136,6 +140,11 @@ pub struct Session {
     tells_columns: bool,
     /// The statement that runs locks rows, and so many are fetched at first.
     first_part: Option<usize>,
+    /// Of its database.
+    counters: DatabaseCounters,
+    planning: Option<measure::Planning>,
+    /// How often the running statement has been executed again.
+    retries: u64,
 }
 
 impl Session {
@@ -146,6 +155,8 @@ impl Session {
         role: u32,
     ) -> SqlResult<Self> {
         let (effective, system_version) = (core.effective(), core.settings.lock().system_version());
+        let counters = server.monitor.databases.of(database.oid);
+        counters.lock().sessions += u64::from(core.peer.is_some());
         let mut session = Self {
             server,
             core,
@@ -168,6 +179,9 @@ impl Session {
             shown_text: None,
             tells_columns: false,
             first_part: None,
+            counters,
+            planning: None,
+            retries: 0,
         };
         // A token given as a connection option is checked like one given by SET.
         let token = session.core.settings.lock().get(at::CAUSAL_TOKEN).to_string();
@@ -263,6 +277,7 @@ impl Session {
 
     /// Rolls back; the connection is gone.
     pub async fn close(mut self) {
+        self.counters.lock().rollbacks += u64::from(self.txn.block != Block::None);
         self.abort().await;
         self.core.advisory.close().await;
     }

@@ -209,6 +209,7 @@ impl Session {
             (Some(_), None, _) => return None,
             (None, ..) => None,
         };
+        code.key_usage.count_lookup(read.value.is_some());
         self.server.guarantees.served(false, wish.level, read.served, read.waited);
         let receipt = self.new_receipt();
         let mut replicas = std::mem::take(&mut receipt.replicas);

@@ -158,7 +158,11 @@ impl Session {
             bytes_max: usize::try_from(room).ok()?,
         })?;
         let (tag, changes) = write.statement.effect();
+        if write.statement.looks_up() {
+            code.key_usage.count_lookup(true);
+        }
         if let Some(changes) = changes {
+            code.usage.count_changes(changes.by_kind());
             self.core.uncommitted.lock().count(table.id, changes);
         }
         self.txn.replication = Some(ReplicationMode::Quorum);

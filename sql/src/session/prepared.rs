@@ -5,6 +5,7 @@
 //! client was told, it is 0A000, as in PostgreSQL.
 
 use crate::exec::outcome::ColumnDesc;
+use crate::monitor::StatementKind;
 use crate::session::{PointPlan, PointWrite};
 use catalog::Catalog;
 use datum::SqlType;
@@ -32,6 +33,8 @@ pub struct Prepared {
     pub(crate) parsed: Option<Arc<planner::Statement>>,
     /// Characters before it in a simple query's text.
     pub(crate) offset: u32,
+    pub(crate) kind: StatementKind,
+    pub(crate) writes: bool,
     plan: RwLock<Arc<VersionedPlan>>,
 }
 
@@ -81,6 +84,8 @@ impl Prepared {
             columns,
             parsed: Some(parsed),
             offset,
+            kind: StatementKind::of(&plan.planned),
+            writes: plan.planned.plan.writes(),
             plan: RwLock::new(Arc::new(plan)),
         }
     }
@@ -110,11 +115,26 @@ impl Prepared {
             point_write: None,
         }));
         let param_types = Vec::new();
-        Self { text: "".into(), param_types, columns: None, parsed: None, offset: 0, plan }
+        let (text, kind) = ("".into(), StatementKind::Other);
+        Self {
+            text,
+            param_types,
+            columns: None,
+            parsed: None,
+            offset: 0,
+            kind,
+            writes: false,
+            plan,
+        }
     }
 
     pub(crate) fn plan(&self) -> Arc<VersionedPlan> {
         self.plan.read().clone()
+    }
+
+    /// Whether its execution sets `last_guarantee`.
+    pub(crate) fn has_receipt(&self) -> bool {
+        self.kind.can_be_explained()
     }
 
     pub(crate) fn replace_plan(&self, plan: Arc<VersionedPlan>) {

@@ -107,7 +107,7 @@ fn refuse_in_block(session: &Session, plan: &DdlPlan) -> SqlResult<()> {
 pub(super) async fn split_off(server: Arc<Server>, groups: Vec<u32>) {
     for group in groups {
         if let Err(error) = server.kv.split_at(&Key::group_start(group)).await {
-            tracing::warn!(%error, group, "a table group has no range of its own yet");
+            tracing::warn!(%error, group, "failed to split off a new database's range");
         }
     }
 }

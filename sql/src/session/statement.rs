@@ -266,7 +266,7 @@ impl Session {
                     {
                         return Err(error);
                     }
-                    back_off(&error, attempt).await;
+                    self.back_off(&error, attempt).await;
                 }
                 Err(error)
                     if first
@@ -277,10 +277,22 @@ impl Session {
                         self.core.pending.lock().rollback_to(mark);
                     }
                     self.begin_block_again().await;
-                    back_off(&error, attempt).await;
+                    self.back_off(&error, attempt).await;
                 }
                 other => return other,
             }
+        }
+    }
+
+    /// Between one attempt and the next.
+    async fn back_off(&mut self, error: &SqlError, attempt: u32) {
+        tracing::debug!(%error, attempt, "retrying a statement");
+        let _span = telemetry::trace::span("retry");
+        self.retries += 1;
+        self.server.monitor.metrics.retries.inc();
+        self.counters.lock().deadlocks += u64::from(error.sqlstate == "40P01");
+        if attempt > 2 {
+            tokio::time::sleep(Duration::from_millis(1 << attempt.min(6))).await;
         }
     }
 
@@ -590,14 +602,6 @@ pub(super) fn failed_block() -> SqlError {
         "25P02",
         "current transaction is aborted, commands ignored until end of transaction block",
     )
-}
-
-/// Between one attempt and the next.
-async fn back_off(error: &SqlError, attempt: u32) {
-    tracing::debug!(%error, attempt, "statement executed again");
-    if attempt > 2 {
-        tokio::time::sleep(Duration::from_millis(1 << attempt.min(6))).await;
-    }
 }
 
 /// Rows that must have come in time; a client's pauses between them do not count.

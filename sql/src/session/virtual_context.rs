@@ -3,18 +3,19 @@
 use super::facts::Facts;
 use crate::error::SqlResult;
 use crate::exec::context::ExecContext;
-use crate::handoff::is_row;
 use crate::handoff::record::conflicts;
 use crate::locks::lock_view::Locks;
-use crate::settings::registry::{Domain, SPECS, Scope, Unit};
+use crate::monitor::span_infos;
+use crate::server::peers::Unheard;
 use catalog::VirtualContext;
 use catalog::keys::SequenceState;
 use catalog::statistics::Analysis;
 use catalog::virtual_tables::{
-    FunctionInfo, ProvisionalInfo, SessionInfo, SettingInfo, VirtualTable,
+    FunctionInfo, SessionInfo, SpanInfo, StatementsInfo, UsageInfo, VirtualTable,
 };
 use expr::{ArgPattern, FuncRef, FunctionKind, Volatility};
 use std::collections::HashMap;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 impl Facts {
@@ -38,7 +39,7 @@ impl Facts {
             _ => Vec::new(),
         };
         let provisional_writes = match table.name {
-            "provisional_writes" => self.provisional_infos(),
+            "provisional_writes" => self.server.provisional_writes(usize::MAX),
             _ => Vec::new(),
         };
         let ranges = match table.name {
@@ -59,6 +60,20 @@ impl Facts {
             }
             _ => HashMap::new(),
         };
+        let usage = match table.name {
+            "pg_stat_database"
+            | "pg_stat_all_tables"
+            | "pg_stat_user_tables"
+            | "pg_stat_all_indexes"
+            | "pg_stat_user_indexes" => self.heard(self.server.usage_of_all().await),
+            _ => UsageInfo::default(),
+        };
+        let statements = match table.name {
+            "pg_stat_statements" | "pg_stat_statements_info" => {
+                self.heard(self.server.statements_of_all().await)
+            }
+            _ => StatementsInfo::default(),
+        };
         if table.is_unfilled() {
             self.core.warn_once(&format!("{} is not filled in: it shows no rows", table.name));
         }
@@ -67,6 +82,10 @@ impl Facts {
             prepared: named("pg_prepared_statements").map_or_else(Vec::new, |n| n.prepared.clone()),
             cursors: named("pg_cursors").map_or_else(Vec::new, |n| n.cursors.clone()),
             events,
+            usage,
+            statements,
+            last_trace: if table.name == "last_trace" { self.last_trace() } else { Vec::new() },
+            started: self.server.started_at,
             conflicts,
             provisional_writes,
             database: self.database,
@@ -75,7 +94,7 @@ impl Facts {
             now: ctx.types.now,
             sequences,
             functions: functions(),
-            settings: self.setting_infos(),
+            settings: self.core.settings.lock().infos(),
             sessions: locks.map(|locks| self.session_infos(locks)).unwrap_or_default(),
             locks: locks.map(|locks| locks.infos(&self.catalog)).unwrap_or_default(),
             nodes: self.server.config.cluster_view.nodes(),
@@ -106,71 +125,15 @@ impl Facts {
         Ok(states)
     }
 
-    fn provisional_infos(&self) -> Vec<ProvisionalInfo> {
-        let hints = self.server.kv.hand_off().map(|log| log.pending()).unwrap_or_default();
-        let infos = hints.iter().flat_map(|hint| {
-            let rows = hint.changes.iter().filter(|change| is_row(&change.key));
-            rows.map(|change| ProvisionalInfo {
-                id: hint.dot.to_string(),
-                node: hint.dot.node.0,
-                key: change.key.clone(),
-                deletes: change.value.is_none(),
-                written: hint.written_ms as i64 * 1000,
-            })
-        });
-        infos.collect()
+    /// The counters of all nodes, after a warning about those that are missing.
+    fn heard<T>(&self, (counted, unheard): (T, Unheard)) -> T {
+        unheard.warn(&self.core, "statistics", "shown");
+        counted
     }
 
-    fn setting_infos(&self) -> Vec<SettingInfo> {
-        let settings = self.core.settings.lock();
-        let infos = SPECS.iter().enumerate().map(|(at, spec)| SettingInfo {
-            name: spec.name.to_owned(),
-            value: settings.get(at).to_string(),
-            unit: unit(spec.domain).map(str::to_owned),
-            category: "Settings".to_owned(),
-            description: spec.description.to_owned(),
-            context: match spec.scope {
-                Scope::Session => "user",
-                Scope::Node => "sighup",
-                Scope::Internal => "internal",
-            }
-            .to_owned(),
-            kind: match spec.domain {
-                Domain::Bool => "bool",
-                Domain::Int { .. } => "integer",
-                Domain::Real { .. } => "real",
-                Domain::Enum(_) => "enum",
-                Domain::Text
-                | Domain::TimeZone
-                | Domain::DateStyle
-                | Domain::SearchPath
-                | Domain::ClientEncoding
-                | Domain::CausalToken
-                | Domain::LogFilter => "string",
-            }
-            .to_owned(),
-            source: settings.source(at).to_owned(),
-            min: match spec.domain {
-                Domain::Int { min, .. } => Some(min.to_string()),
-                Domain::Real { min, .. } => Some(min.to_string()),
-                _ => None,
-            },
-            max: match spec.domain {
-                Domain::Int { max, .. } => Some(max.to_string()),
-                Domain::Real { max, .. } => Some(max.to_string()),
-                _ => None,
-            },
-            choices: match spec.domain {
-                Domain::Enum(values) => values.iter().map(|v| (*v).to_owned()).collect(),
-                _ => Vec::new(),
-            },
-            boot_value: spec.default.to_owned(),
-            reset_value: settings.reset_value(at).to_owned(),
-            pending_restart: false,
-        });
-        let mut infos: Vec<SettingInfo> = infos.collect();
-        infos.sort_by_key(|info| info.name.to_ascii_lowercase());
-        infos
+    fn last_trace(&self) -> Vec<SpanInfo> {
+        self.core.has_read_trace.store(self.core.effective().is_tracing, Ordering::Relaxed);
+        self.core.last_trace.lock().as_deref().map(span_infos).unwrap_or_default()
     }
 
     fn session_infos(&self, locks: &Locks) -> Vec<SessionInfo> {
@@ -201,21 +164,6 @@ impl Facts {
             }
         });
         infos.collect()
-    }
-}
-
-fn unit(domain: Domain) -> Option<&'static str> {
-    match domain {
-        Domain::Int { unit, .. } => match unit {
-            Unit::None => None,
-            Unit::Milliseconds => Some("ms"),
-            Unit::Seconds => Some("s"),
-            Unit::Minutes => Some("min"),
-            Unit::Bytes => Some("B"),
-            Unit::Kilobytes => Some("kB"),
-            Unit::Blocks => Some("8kB"),
-        },
-        _ => None,
     }
 }
 

@@ -19,6 +19,7 @@
 mod domain;
 pub mod registry;
 pub mod system;
+mod view;
 
 use crate::error::{SqlError, SqlResult};
 use core_domain::{ConsistencyLevel, IsolationLevel};
@@ -60,6 +61,11 @@ pub struct Effective {
     pub default_read_only: bool,
     /// `log_min_duration_statement`.
     pub slow_statement: Option<Duration>,
+    /// `tracing`.
+    pub is_tracing: bool,
+    pub trace_sample_rate: f64,
+    /// `trace_interval`.
+    pub trace_interval: Option<Duration>,
 }
 
 pub struct Settings {
@@ -127,6 +133,9 @@ impl Settings {
                 default_isolation: IsolationLevel::ReadCommitted,
                 default_read_only: false,
                 slow_statement: None,
+                is_tracing: false,
+                trace_sample_rate: 0.0,
+                trace_interval: None,
             }),
             changed: Vec::new(),
         };
@@ -504,6 +513,9 @@ impl Settings {
             slow_statement: number("log_min_duration_statement")
                 .filter(|ms| *ms >= 0.0)
                 .map(|ms| Duration::from_millis(ms as u64)),
+            is_tracing: position("tracing").is_some_and(|at| text(at) == "on"),
+            trace_sample_rate: number("trace_sample_rate").unwrap_or(0.0),
+            trace_interval: position("trace_interval").and_then(timeout),
         });
     }
 

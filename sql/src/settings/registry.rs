@@ -65,6 +65,23 @@ pub struct Spec {
     pub ignored: Option<&'static str>,
 }
 
+impl Spec {
+    /// The part of the reference that lists it: `node`, `session`, `compatibility` or `fixed`.
+    pub fn group(&self) -> &'static str {
+        let has_one_value = matches!(self.domain, Domain::Enum([_]));
+        match self.scope {
+            Scope::Node => "node",
+            Scope::Internal => "fixed",
+            Scope::Session
+                if self.ignored.is_some() || has_one_value || self.description == NO_EFFECT =>
+            {
+                "compatibility"
+            }
+            Scope::Session => "session",
+        }
+    }
+}
+
 const fn user(
     name: &'static str,
     default: &'static str,
@@ -105,6 +122,7 @@ const fn ignored(mut spec: Spec, why: &'static str) -> Spec {
     spec
 }
 
+const NO_EFFECT: &str = "Has no effect here.";
 const ONE_LOCALE: &str = "messages and formats are those of the C locale";
 const ONE_LOG: &str = "log_filter and log_min_duration_statement say what is logged";
 
@@ -396,7 +414,7 @@ pub static SPECS: &[Spec] = &[
         Domain::Enum(&["off"]),
         "Treats expr=NULL as expr IS NULL.",
     ),
-    user("synchronize_seqscans", "on", Domain::Bool, "Has no effect here."),
+    user("synchronize_seqscans", "on", Domain::Bool, NO_EFFECT),
     user("work_mem", "4096", MEMORY, "Sets the maximum memory to be used for query workspaces."),
     user(
         "maintenance_work_mem",
@@ -404,17 +422,17 @@ pub static SPECS: &[Spec] = &[
         MEMORY,
         "Sets the maximum memory to be used for maintenance operations.",
     ),
-    user("temp_buffers", "1024", COUNT, "Has no effect here."),
+    user("temp_buffers", "1024", COUNT, NO_EFFECT),
     user(
         "effective_cache_size",
         "524288",
         Domain::Int { min: 1, max: i32::MAX as i64, unit: Unit::Blocks },
-        "Has no effect here.",
+        NO_EFFECT,
     ),
-    user("random_page_cost", "4", COST, "Has no effect here."),
-    user("seq_page_cost", "1", COST, "Has no effect here."),
-    user("cpu_tuple_cost", "0.01", COST, "Has no effect here."),
-    user("default_statistics_target", "100", COUNT, "Has no effect here."),
+    user("random_page_cost", "4", COST, NO_EFFECT),
+    user("seq_page_cost", "1", COST, NO_EFFECT),
+    user("cpu_tuple_cost", "0.01", COST, NO_EFFECT),
+    user("default_statistics_target", "100", COUNT, NO_EFFECT),
     user(
         "max_parallel_workers_per_gather",
         "64",
@@ -427,46 +445,36 @@ pub static SPECS: &[Spec] = &[
         COST,
         "Sets the estimated cost from which a plan runs in parallel.",
     ),
-    user("max_parallel_workers", "8", COUNT, "Has no effect here."),
-    user("max_parallel_maintenance_workers", "2", COUNT, "Has no effect here."),
-    user("enable_seqscan", "on", Domain::Bool, "Has no effect here."),
+    user("max_parallel_workers", "8", COUNT, NO_EFFECT),
+    user("max_parallel_maintenance_workers", "2", COUNT, NO_EFFECT),
+    user("enable_seqscan", "on", Domain::Bool, NO_EFFECT),
     user("enable_indexscan", "on", Domain::Bool, "Lets the optimizer use indexes."),
-    user("enable_indexonlyscan", "on", Domain::Bool, "Has no effect here."),
-    user("enable_bitmapscan", "on", Domain::Bool, "Has no effect here."),
-    user("enable_hashjoin", "on", Domain::Bool, "Has no effect here."),
-    user("enable_mergejoin", "on", Domain::Bool, "Has no effect here."),
-    user("enable_nestloop", "on", Domain::Bool, "Has no effect here."),
-    user("enable_sort", "on", Domain::Bool, "Has no effect here."),
-    user("enable_hashagg", "on", Domain::Bool, "Has no effect here."),
-    user("enable_material", "on", Domain::Bool, "Has no effect here."),
-    user("geqo", "on", Domain::Bool, "Has no effect here."),
+    user("enable_indexonlyscan", "on", Domain::Bool, NO_EFFECT),
+    user("enable_bitmapscan", "on", Domain::Bool, NO_EFFECT),
+    user("enable_hashjoin", "on", Domain::Bool, NO_EFFECT),
+    user("enable_mergejoin", "on", Domain::Bool, NO_EFFECT),
+    user("enable_nestloop", "on", Domain::Bool, NO_EFFECT),
+    user("enable_sort", "on", Domain::Bool, NO_EFFECT),
+    user("enable_hashagg", "on", Domain::Bool, NO_EFFECT),
+    user("enable_material", "on", Domain::Bool, NO_EFFECT),
+    user("geqo", "on", Domain::Bool, NO_EFFECT),
     user("jit", "off", Domain::Enum(&["off"]), "There is no JIT compiler."),
-    user("join_collapse_limit", "8", COUNT, "Has no effect here."),
-    user("from_collapse_limit", "8", COUNT, "Has no effect here."),
+    user("join_collapse_limit", "8", COUNT, NO_EFFECT),
+    user("from_collapse_limit", "8", COUNT, NO_EFFECT),
     user(
         "plan_cache_mode",
         "auto",
         Domain::Enum(&["auto", "force_generic_plan", "force_custom_plan"]),
-        "Has no effect here.",
+        NO_EFFECT,
     ),
-    user(
-        "constraint_exclusion",
-        "partition",
-        Domain::Enum(&["partition", "on", "off"]),
-        "Has no effect here.",
-    ),
+    user("constraint_exclusion", "partition", Domain::Enum(&["partition", "on", "off"]), NO_EFFECT),
     user("deadlock_timeout", "1000", MS, "Deadlocks are found without waiting."),
     ignored(
         user("log_min_messages", "warning", LEVELS, "Sets the message levels that are logged."),
         ONE_LOG,
     ),
     ignored(
-        user(
-            "log_statement",
-            "none",
-            Domain::Enum(&["none", "ddl", "mod", "all"]),
-            "Has no effect here.",
-        ),
+        user("log_statement", "none", Domain::Enum(&["none", "ddl", "mod", "all"]), NO_EFFECT),
         ONE_LOG,
     ),
     user(
@@ -484,9 +492,9 @@ pub static SPECS: &[Spec] = &[
         ),
         "activity is always tracked",
     ),
-    user("default_toast_compression", "lz4", Domain::Enum(&["pglz", "lz4"]), "Has no effect here."),
-    user("gin_fuzzy_search_limit", "0", COUNT, "Has no effect here."),
-    user("vacuum_cost_delay", "0", COUNT, "Has no effect here."),
+    user("default_toast_compression", "lz4", Domain::Enum(&["pglz", "lz4"]), NO_EFFECT),
+    user("gin_fuzzy_search_limit", "0", COUNT, NO_EFFECT),
+    user("vacuum_cost_delay", "0", COUNT, NO_EFFECT),
     user(
         "executor",
         "auto",
@@ -522,6 +530,24 @@ pub static SPECS: &[Spec] = &[
         "262144",
         MEMORY,
         "Sets the memory a transaction may hold; what it writes beyond goes to disk before its commit.",
+    ),
+    user(
+        "tracing",
+        "off",
+        Domain::Bool,
+        "Traces every statement of the session, for shanghai.last_trace and the collector.",
+    ),
+    user(
+        "trace_sample_rate",
+        "0",
+        Domain::Real { min: 0.0, max: 1.0 },
+        "Sets the share of statements without a traceparent whose traces go to the collector.",
+    ),
+    user(
+        "trace_interval",
+        "100",
+        MS,
+        "Traces a statement for the dashboard each time its executions have taken this long in total; 0 traces none.",
     ),
     node(
         "gc_retention",
@@ -590,6 +616,18 @@ pub static SPECS: &[Spec] = &[
         "0.5",
         Domain::Real { min: 0.01, max: 1.0 },
         "A node whose process stands still for a greater share of the time transfers its leaderships.",
+    ),
+    node(
+        "health_disk_free_min",
+        "0.1",
+        Domain::Real { min: 0.0, max: 1.0 },
+        "The cluster counts as degraded while a smaller share of a node's disk is free.",
+    ),
+    node(
+        "health_lag_max",
+        "10000",
+        Domain::Int { min: 1, max: i32::MAX as i64, unit: Unit::Milliseconds },
+        "The cluster counts as degraded while a node's replicas lag further behind.",
     ),
 ];
 

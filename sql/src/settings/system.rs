@@ -191,6 +191,6 @@ pub(crate) fn normalise(setting: usize, value: &str) -> SqlResult<String> {
 }
 
 /// A normalised value as SHOW prints it.
-pub(crate) fn display(setting: usize, value: &str) -> String {
+pub fn display(setting: usize, value: &str) -> String {
     domain::display(&SPECS[setting], value)
 }

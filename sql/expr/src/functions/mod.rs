@@ -8,6 +8,7 @@ mod format;
 mod json;
 mod jsonb_edit;
 mod math;
+mod monitoring;
 mod privileges;
 mod regex;
 mod sequences;
@@ -40,6 +41,7 @@ pub(crate) fn register(r: &mut Registry) {
     session::register(r);
     sequences::register(r);
     catalog::register(r);
+    monitoring::register(r);
     privileges::register(r);
     r.reads_session = false;
 }

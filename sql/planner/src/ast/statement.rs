@@ -83,6 +83,8 @@ pub enum Stmt {
         verbose: bool,
     },
     Checkpoint,
+    /// Of the one that is built in.
+    CreateExtension,
     Reindex {
         kind: Option<ObjectKind>,
         name: Option<ObjectName>,

@@ -116,6 +116,7 @@ impl Binder<'_> {
                 (UtilityPlan::Analyze { tables, verbose: *verbose }, "ANALYZE")
             }
             Stmt::Checkpoint => (UtilityPlan::Checkpoint, "CHECKPOINT"),
+            Stmt::CreateExtension => (UtilityPlan::CreateExtension, "CREATE EXTENSION"),
             Stmt::Reindex { kind, name } => {
                 self.check_reindex(*kind, name.as_ref())?;
                 (UtilityPlan::Reindex, "REINDEX")

@@ -54,7 +54,7 @@ impl Parser<'_> {
             "event" => self.unsupported("CREATE EVENT TRIGGER"),
             "type" => self.unsupported("CREATE TYPE"),
             "domain" => self.unsupported("CREATE DOMAIN"),
-            "extension" => self.unsupported("CREATE EXTENSION"),
+            "extension" => self.create_extension(),
             "aggregate" => self.unsupported("CREATE AGGREGATE"),
             "operator" => self.unsupported("CREATE OPERATOR"),
             "cast" => self.unsupported("CREATE CAST"),
@@ -633,6 +633,33 @@ impl Parser<'_> {
             elements.push(self.nested_statement()?);
         }
         Ok(Stmt::CreateSchema { name, authorization, if_not_exists, elements })
+    }
+
+    /// The only extension is built in.
+    fn create_extension(&mut self) -> Result<Stmt> {
+        self.expect_word("extension")?;
+        self.if_not_exists();
+        if !matches!(self.peek(), Tok::Word(name) | Tok::Quoted(name) if name == "pg_stat_statements")
+        {
+            return self.unsupported("CREATE EXTENSION");
+        }
+        self.advance();
+        self.accept_word("with");
+        while let Some(option) = self.accept_one_of(&["schema", "version", "cascade"]) {
+            match option {
+                0 => {
+                    if self.name()?.name != "pg_catalog" {
+                        let why =
+                            "pg_stat_statements is in pg_catalog, which every search path has";
+                        self.ignored.push(crate::ignored_text("SCHEMA", why));
+                    }
+                }
+                1 if matches!(self.peek(), Tok::Str(_)) => self.advance(),
+                1 => drop(self.name()?),
+                _ => {}
+            }
+        }
+        Ok(Stmt::CreateExtension)
     }
 
     // ---- DROP, COMMENT ----

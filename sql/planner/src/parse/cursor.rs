@@ -22,7 +22,7 @@ pub struct Parser<'a> {
     interrupt: Interrupt<'a>,
     /// Calls of [`Parser::nested`] so far.
     steps: usize,
-    tokens: &'a [Token],
+    pub(super) tokens: &'a [Token],
     pub(super) at: usize,
     /// Where the statement begins; positions in the tree count from here.
     pub(super) base: usize,

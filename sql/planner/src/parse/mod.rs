@@ -9,7 +9,7 @@
 //! statement.rs which statement it is          session.rs    transactions, settings, cursors
 //! utility.rs   COPY, VACUUM, EXPLAIN, ...
 //! create.rs    CREATE, DROP, COMMENT          alter.rs      ALTER
-//! role.rs      roles and privileges
+//! role.rs      roles and privileges           fingerprint.rs  a statement without its literals
 //! ```
 //!
 //! Each node carries its position; the binder's errors need them, and no general SQL parser keeps
@@ -23,6 +23,7 @@ mod cursor;
 mod dml;
 mod escapes;
 mod expr;
+mod fingerprint;
 pub(crate) mod lexer;
 mod options;
 mod query;
@@ -33,6 +34,7 @@ mod statement;
 mod types;
 mod utility;
 
+pub use fingerprint::Fingerprint;
 pub(crate) use utility::option_is_on;
 
 use crate::ast::Stmt;
@@ -76,6 +78,7 @@ pub fn parse_one(sql: &str) -> Result<Statement> {
         0 => Ok(Statement {
             text: sql.into(),
             offset: 0,
+            fingerprint: Fingerprint::default(),
             ast: Arc::new(Stmt::Empty),
             as_of: None,
             ignored: Vec::new(),
@@ -117,7 +120,7 @@ impl Parser<'_> {
     /// A statement with its own text; positions inside count from its start.
     fn nested_statement(&mut self) -> Result<Statement> {
         let outer = self.base;
-        let start = self.token().start;
+        let (first, start) = (self.at, self.token().start);
         self.base = start;
         let outer_as_of = self.as_of.take();
         let ignored_before = self.ignored.len();
@@ -127,6 +130,7 @@ impl Parser<'_> {
         Ok(Statement {
             text: self.sql[start..self.previous_end()].into(),
             offset: self.positions.of(start) - 1,
+            fingerprint: Fingerprint::of(self.sql, &self.tokens[first..self.at]),
             ast: Arc::new(ast),
             as_of,
             ignored: self.ignored.split_off(ignored_before),

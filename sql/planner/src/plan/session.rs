@@ -126,6 +126,8 @@ pub enum UtilityPlan {
         verbose: bool,
     },
     Checkpoint,
+    /// Of the one that is built in.
+    CreateExtension,
     /// Indexes have no bloat to remove here; names were checked.
     Reindex,
     Cluster,

@@ -116,7 +116,7 @@ pub(super) async fn rewrite(
                 rows.push((key, row));
             }
         }
-        ctx.count_changes(&code.table, Changes::inserted(rows.len()));
+        ctx.count_changes(&code, Changes::inserted(rows.len()));
         let mut new = entries(&code, &rows, ctx)?;
         new.extend(rows.into_iter().map(|(key, row)| (key, code.encoder.encode(&row))));
         insert(&code, new, ctx).await?;

@@ -140,7 +140,7 @@ impl ExecutionPlan for Gather {
         let start = async move {
             for mut batches in partitions {
                 let sender = tasks.tx();
-                tasks.spawn(crate::cpu::supervised(async move {
+                tasks.spawn(telemetry::trace::inherit(crate::cpu::supervised(async move {
                     while let Some(batch) = poll_fn(|task| {
                         stacker::maybe_grow(STACK_BYTES_MIN, 4 * STACK_BYTES_MIN, || {
                             batches.poll_next_unpin(task)
@@ -154,7 +154,7 @@ impl ExecutionPlan for Gather {
                         }
                     }
                     Ok(())
-                }));
+                })));
             }
             tasks.build()
         };

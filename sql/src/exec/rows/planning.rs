@@ -25,6 +25,7 @@ impl Tables for ExecContext {
 }
 
 fn in_environment<T>(ctx: &ExecContext, work: impl FnOnce(Environment<'_>) -> T) -> T {
+    let _span = telemetry::trace::span("optimize");
     work(Environment { tables: ctx, eval: &ctx.eval(), options: ctx.host.effective().planner })
 }
 

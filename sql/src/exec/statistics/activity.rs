@@ -35,6 +35,13 @@ impl Changes {
         Self { rows: rows as u64, growth: -(rows as i64) }
     }
 
+    /// Inserted, updated and deleted rows, if this is made by one of the three functions above.
+    pub fn by_kind(self) -> [u64; 3] {
+        let (inserted, deleted) =
+            (self.growth.max(0).unsigned_abs(), self.growth.min(0).unsigned_abs());
+        [inserted, self.rows - inserted - deleted, deleted]
+    }
+
     pub(super) fn add(&mut self, other: Self) {
         self.rows += other.rows;
         self.growth += other.growth;

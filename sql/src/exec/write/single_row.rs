@@ -138,6 +138,11 @@ impl SingleRow {
         Some(Self { table: table.clone(), action, output, columns: Vec::new() })
     }
 
+    /// Whether it finds its row by the primary key.
+    pub fn looks_up(&self) -> bool {
+        !matches!(self.action, Action::Insert { .. })
+    }
+
     /// The command tag of a successful [`run`](Self::run), and what that has changed.
     pub fn effect(&self) -> (&'static str, Option<Changes>) {
         match self.action {

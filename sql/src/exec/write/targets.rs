@@ -394,6 +394,11 @@ impl Targets<'_> {
             Ok(locked) => locked,
             Err(error) => return Err(Box::pin(refused(ctx, &self.code.table, true, error)).await),
         };
+        if self.pinned {
+            let is_found =
+                matches!(locked.first(), Some(LockedValue::Locked { value: Some(_), .. }));
+            self.code.key_usage.count_lookup(is_found);
+        }
         let_go(ctx, &keys, &mut locked).await?;
         let (mut changed, mut passed_over) = (Vec::new(), Vec::new());
         let mut targets = Vec::with_capacity(chunk.len());

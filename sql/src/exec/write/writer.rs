@@ -146,7 +146,7 @@ impl<'a> Writer<'a> {
         {
             return Err(self.blame_line(unconfirmed.line_of(&key), self.duplicate(&placed, &key)?));
         }
-        self.ctx.count_changes(&self.code.table, Changes::inserted(placed.len()));
+        self.ctx.count_changes(&self.code, Changes::inserted(placed.len()));
         if unconfirmed.is_full() {
             self.settle(unconfirmed).await?;
         }
@@ -309,7 +309,7 @@ impl<'a> Writer<'a> {
             }
         }
         self.ctx.txn.relieve().await?;
-        self.ctx.count_changes(&self.code.table, Changes::updated(changes.len()));
+        self.ctx.count_changes(&self.code, Changes::updated(changes.len()));
         effects.rows_written(self, changes.iter().map(|c| (Some(&c.old), &c.new))).await?;
         for change in &changes {
             effects.row_changed(self, &change.old, Some(&change.new))?;
@@ -348,7 +348,7 @@ impl<'a> Writer<'a> {
             self.ctx.txn.delete(key)?;
         }
         self.ctx.txn.relieve().await?;
-        self.ctx.count_changes(&self.code.table, Changes::deleted(rows.len()));
+        self.ctx.count_changes(&self.code, Changes::deleted(rows.len()));
         for (_, row) in &rows {
             effects.row_changed(self, row, None)?;
         }
@@ -450,7 +450,7 @@ impl<'a> Writer<'a> {
             occupied.set(place.key.clone(), Some(value.clone()));
         }
         self.ctx.txn.put(place.key, value)?;
-        self.ctx.count_changes(&self.code.table, Changes::inserted(1));
+        self.ctx.count_changes(&self.code, Changes::inserted(1));
         for entry in place.entries.into_iter().flatten() {
             if entry.exclusive {
                 occupied.set(entry.key.clone(), Some(entry.value.clone()));

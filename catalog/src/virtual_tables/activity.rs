@@ -1,0 +1,338 @@
+//! What the cluster has counted: pg_stat_statements, pg_stat_database, pg_stat_*_tables, pg_stat_*_indexes; and the
+//! session's last trace.
+//!
+//! A column is zero if its event cannot happen here, such as a HOT update. It is NULL if the event is not counted.
+
+use super::relations::stored;
+use super::row::{Row, time};
+use super::{Rows, VirtualContext, VirtualTable};
+use crate::bootstrap::BOOTSTRAP_ROLE;
+use crate::snapshot::Catalog;
+use crate::{Oid, Relation};
+use core_domain::Timestamp;
+use datum::Datum;
+use serde::{Deserialize, Serialize};
+use std::collections::HashMap;
+
+/// Sums over all nodes that answered. Times are microseconds since 1970.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct UsageInfo {
+    /// By the OID of a table or an index.
+    pub relations: HashMap<Oid, RelationUsage>,
+    pub databases: HashMap<Oid, DatabaseUsage>,
+}
+
+/// Of a table, `scans` and `rows_read` count sequential scans.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct RelationUsage {
+    pub scans: u64,
+    pub rows_read: u64,
+    /// Rows of the table that scans of this index have fetched.
+    pub rows_fetched: u64,
+    pub inserted: u64,
+    pub updated: u64,
+    pub deleted: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct DatabaseUsage {
+    pub commits: u64,
+    pub rollbacks: u64,
+    pub deadlocks: u64,
+    pub sessions: u64,
+    pub active_micros: u64,
+    /// Zero if it never was.
+    pub reset_at: i64,
+}
+
+/// A row of pg_stat_statements.
+#[derive(Clone, Debug, Default)]
+pub struct StatementInfo {
+    pub role: Oid,
+    pub database: Oid,
+    pub id: i64,
+    pub text: String,
+    pub planning: TimesInfo,
+    pub execution: TimesInfo,
+    pub p99_ms: f64,
+    pub wait_ms: f64,
+    pub rows: u64,
+    pub retries: u64,
+    pub errors: u64,
+    /// Eventual, causal, strong.
+    pub served: [u64; 3],
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TimesInfo {
+    pub count: u64,
+    pub total_ms: f64,
+    pub min_ms: f64,
+    pub max_ms: f64,
+    pub mean_ms: f64,
+    pub stddev_ms: f64,
+}
+
+/// pg_stat_statements and pg_stat_statements_info.
+#[derive(Clone, Debug, Default)]
+pub struct StatementsInfo {
+    pub statements: Vec<StatementInfo>,
+    pub evictions: u64,
+    /// Microseconds since 1970.
+    pub reset_at: i64,
+}
+
+/// A row of `shanghai.last_trace`.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct SpanInfo {
+    pub trace_id: String,
+    pub span_id: String,
+    pub parent_id: Option<String>,
+    pub depth: i32,
+    pub name: String,
+    pub node: u64,
+    pub start_ms: f64,
+    pub duration_ms: f64,
+    /// `key=value key=value`
+    pub attributes: String,
+}
+
+impl UsageInfo {
+    pub fn add(&mut self, other: Self) {
+        for (oid, usage) in other.relations {
+            self.relations.entry(oid).or_default().add(usage);
+        }
+        for (oid, usage) in other.databases {
+            let sum = self.databases.entry(oid).or_default();
+            sum.commits += usage.commits;
+            sum.rollbacks += usage.rollbacks;
+            sum.deadlocks += usage.deadlocks;
+            sum.sessions += usage.sessions;
+            sum.active_micros += usage.active_micros;
+            sum.reset_at = sum.reset_at.max(usage.reset_at);
+        }
+    }
+
+    fn of(&self, relations: impl IntoIterator<Item = Oid>) -> RelationUsage {
+        let mut sum = RelationUsage::default();
+        relations
+            .into_iter()
+            .filter_map(|oid| self.relations.get(&oid))
+            .for_each(|one| sum.add(*one));
+        sum
+    }
+}
+
+impl RelationUsage {
+    fn add(&mut self, other: Self) {
+        self.scans += other.scans;
+        self.rows_read += other.rows_read;
+        self.rows_fetched += other.rows_fetched;
+        self.inserted += other.inserted;
+        self.updated += other.updated;
+        self.deleted += other.deleted;
+    }
+}
+
+pub(super) fn rows_of(name: &str) -> Option<Rows> {
+    Some(match name {
+        "pg_stat_database" => databases,
+        "pg_stat_database_conflicts" => recovery_conflicts,
+        "pg_stat_archiver" | "pg_stat_bgwriter" => absent_process,
+        "pg_stat_all_tables"
+        | "pg_stat_user_tables"
+        | "pg_statio_all_tables"
+        | "pg_statio_user_tables" => tables,
+        "pg_stat_all_indexes"
+        | "pg_stat_user_indexes"
+        | "pg_statio_all_indexes"
+        | "pg_statio_user_indexes" => indexes,
+        "pg_stat_statements" => statements,
+        "pg_stat_statements_info" => statements_info,
+        "pg_extension" | "pg_available_extensions" => extensions,
+        _ => return None,
+    })
+}
+
+fn databases(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
+    let rows = catalog.databases().map(|database| {
+        let backends = context.sessions.iter().filter(|s| s.database == database.oid).count();
+        let own = context.usage.databases.get(&database.oid).copied().unwrap_or_default();
+        let tables = || catalog.tables_of(database.oid);
+        let indexes = tables().flat_map(|table| table.indexes.iter().map(|index| index.oid));
+        let all = context.usage.of(tables().map(|table| table.oid).chain(indexes));
+        Row::new(table)
+            .put("datid", database.oid)
+            .put("datname", &database.name)
+            .put("numbackends", backends as i32)
+            .put("xact_commit", own.commits)
+            .put("xact_rollback", own.rollbacks)
+            .put("tup_returned", all.rows_read)
+            .put("tup_fetched", all.rows_fetched)
+            .put("tup_inserted", all.inserted)
+            .put("tup_updated", all.updated)
+            .put("tup_deleted", all.deleted)
+            .put("conflicts", 0u64)
+            .put("deadlocks", own.deadlocks)
+            .put("active_time", own.active_micros as f64 / 1000.0)
+            .put("sessions", own.sessions)
+            .put("stats_reset", time(Some(own.reset_at).filter(|at| *at != 0)))
+            .done()
+    });
+    rows.collect()
+}
+
+/// No statement is cancelled for a standby's sake.
+fn recovery_conflicts(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    _: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let rows = catalog.databases().map(|database| {
+        Row::new(table).put("datid", database.oid).put("datname", &database.name).zeros().done()
+    });
+    rows.collect()
+}
+
+/// The one row of a process that Shanghai does not have. Monitoring tools fail without it.
+fn absent_process(table: &VirtualTable, _: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
+    vec![Row::new(table).put("stats_reset", time(Some(context.started))).zeros().done()]
+}
+
+fn tables(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
+    let rows = catalog.tables_of(context.database).map(|of| {
+        let mut row = Row::new(table)
+            .put("relid", of.oid)
+            .put("schemaname", catalog.schema_name(of.schema))
+            .put("relname", &of.name);
+        if table.name.starts_with("pg_statio") {
+            return row.done();
+        }
+        let own = context.usage.of([of.oid]);
+        let indexed = context.usage.of(of.indexes.iter().map(|index| index.oid));
+        let indexed = Some(indexed).filter(|_| !of.indexes.is_empty());
+        row = row
+            .put("seq_scan", own.scans)
+            .put("seq_tup_read", own.rows_read)
+            .put("idx_scan", indexed.map(|usage| usage.scans))
+            .put("idx_tup_fetch", indexed.map(|usage| usage.rows_fetched))
+            .put("n_tup_ins", own.inserted)
+            .put("n_tup_upd", own.updated)
+            .put("n_tup_del", own.deleted)
+            .all(&["n_tup_hot_upd", "vacuum_count", "autovacuum_count"], 0u64);
+        if let Some(analysis) = context.analyses.get(&of.oid) {
+            let wall = |at: Option<Timestamp>| time(at.map(|at| at.physical_ms() as i64 * 1000));
+            row = row
+                .put("n_live_tup", analysis.statistics.rows as i64)
+                .put("last_analyze", wall(analysis.last_manual))
+                .put("last_autoanalyze", wall(analysis.last_automatic));
+        }
+        row.done()
+    });
+    rows.collect()
+}
+
+fn indexes(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
+    let mut rows = Vec::new();
+    for relation in stored(catalog, context) {
+        let Relation::Index(of, index) = relation else { continue };
+        let mut row = Row::new(table)
+            .put("relid", of.oid)
+            .put("indexrelid", index.oid)
+            .put("schemaname", catalog.schema_name(of.schema))
+            .put("relname", &of.name)
+            .put("indexrelname", &index.name);
+        if !table.name.starts_with("pg_statio") {
+            let usage = context.usage.of([index.oid]);
+            row = row
+                .put("idx_scan", usage.scans)
+                .put("idx_tup_read", usage.rows_read)
+                .put("idx_tup_fetch", usage.rows_fetched);
+        }
+        rows.push(row.done());
+    }
+    rows
+}
+
+/// There are no shared buffers, no WAL records and no JIT: their columns are zero, as tools calculate with them.
+fn statements(table: &VirtualTable, _: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
+    let rows = context.statements.statements.iter().map(|statement| {
+        let StatementInfo { planning, execution, served: [eventual, causal, strong], .. } =
+            statement;
+        Row::new(table)
+            .put("userid", statement.role)
+            .put("dbid", statement.database)
+            .put("toplevel", true)
+            .put("queryid", statement.id)
+            .put("query", &statement.text)
+            .put("plans", planning.count)
+            .put("total_plan_time", planning.total_ms)
+            .put("min_plan_time", planning.min_ms)
+            .put("max_plan_time", planning.max_ms)
+            .put("mean_plan_time", planning.mean_ms)
+            .put("stddev_plan_time", planning.stddev_ms)
+            .put("calls", execution.count)
+            .put("total_exec_time", execution.total_ms)
+            .put("min_exec_time", execution.min_ms)
+            .put("max_exec_time", execution.max_ms)
+            .put("mean_exec_time", execution.mean_ms)
+            .put("stddev_exec_time", execution.stddev_ms)
+            .put("rows", statement.rows)
+            .put("p99_exec_time", statement.p99_ms)
+            .put("total_wait_time", statement.wait_ms)
+            .put("retries", statement.retries)
+            .put("errors", statement.errors)
+            .put("served_strong", *strong)
+            .put("served_causal", *causal)
+            .put("served_eventual", *eventual)
+            .zeros()
+            .done()
+    });
+    rows.collect()
+}
+
+fn statements_info(table: &VirtualTable, _: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
+    let StatementsInfo { evictions, reset_at, .. } = context.statements;
+    vec![Row::new(table).put("dealloc", evictions).put("stats_reset", time(Some(reset_at))).done()]
+}
+
+/// pg_stat_statements is built in. Its OID is below those of users' objects, so pg_dump leaves it out.
+fn extensions(table: &VirtualTable, _: &Catalog, _: &VirtualContext) -> Vec<Vec<Datum>> {
+    const OID: Oid = 13_950;
+    const VERSION: &str = "1.10";
+    let row = match table.name {
+        "pg_extension" => Row::new(table)
+            .put("oid", OID)
+            .put("extname", "pg_stat_statements")
+            .put("extowner", BOOTSTRAP_ROLE)
+            .put("extnamespace", super::SystemSchema::PgCatalog.oid())
+            .put("extrelocatable", false)
+            .put("extversion", VERSION),
+        _ => Row::new(table)
+            .put("name", "pg_stat_statements")
+            .all(&["default_version", "installed_version"], VERSION)
+            .put("comment", "statistics of the statements of all nodes"),
+    };
+    vec![row.done()]
+}
+
+pub(super) fn last_trace(
+    table: &VirtualTable,
+    _: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let rows = context.last_trace.iter().map(|span| {
+        Row::new(table)
+            .put("depth", span.depth)
+            .put("name", &span.name)
+            .put("node_id", span.node)
+            .put("start_ms", span.start_ms)
+            .put("duration_ms", span.duration_ms)
+            .put("attributes", &span.attributes)
+            .put("trace_id", &span.trace_id)
+            .put("span_id", &span.span_id)
+            .put("parent_id", span.parent_id.as_deref())
+            .done()
+    });
+    rows.collect()
+}

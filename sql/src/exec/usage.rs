@@ -1,0 +1,79 @@
+//! How often this node has scanned and changed each table and index, for `pg_stat_user_tables` and its kin.
+//!
+//! As in PostgreSQL, work counts whether or not its transaction commits.
+
+use catalog::Oid;
+use catalog::virtual_tables::RelationUsage;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+/// The counters of one table or index; see [`RelationUsage`].
+#[derive(Default)]
+pub(crate) struct Counters {
+    scans: AtomicU64,
+    rows_read: AtomicU64,
+    rows_fetched: AtomicU64,
+    inserted: AtomicU64,
+    updated: AtomicU64,
+    deleted: AtomicU64,
+}
+
+#[derive(Default)]
+pub(crate) struct Usage(Mutex<HashMap<Oid, Arc<Counters>>>);
+
+fn add(counter: &AtomicU64, count: u64) {
+    if count > 0 {
+        counter.fetch_add(count, Relaxed);
+    }
+}
+
+impl Counters {
+    pub fn count_reads(&self, scans: u64, rows_read: u64, rows_fetched: u64) {
+        add(&self.scans, scans);
+        add(&self.rows_read, rows_read);
+        add(&self.rows_fetched, rows_fetched);
+    }
+
+    /// One read by primary key.
+    pub fn count_lookup(&self, is_found: bool) {
+        self.count_reads(1, is_found.into(), is_found.into());
+    }
+
+    pub fn count_changes(&self, [inserted, updated, deleted]: [u64; 3]) {
+        add(&self.inserted, inserted);
+        add(&self.updated, updated);
+        add(&self.deleted, deleted);
+    }
+
+    fn read(&self, read: impl Fn(&AtomicU64) -> u64) -> RelationUsage {
+        RelationUsage {
+            scans: read(&self.scans),
+            rows_read: read(&self.rows_read),
+            rows_fetched: read(&self.rows_fetched),
+            inserted: read(&self.inserted),
+            updated: read(&self.updated),
+            deleted: read(&self.deleted),
+        }
+    }
+}
+
+impl Usage {
+    /// The counters outlive changes of the relation's definition.
+    pub fn of(&self, relation: Oid) -> Arc<Counters> {
+        self.0.lock().entry(relation).or_default().clone()
+    }
+
+    pub fn report(&self) -> HashMap<Oid, RelationUsage> {
+        let all = self.0.lock();
+        all.iter().map(|(oid, counters)| (*oid, counters.read(|one| one.load(Relaxed)))).collect()
+    }
+
+    pub fn reset(&self, relations: impl Iterator<Item = Oid>) {
+        let all = self.0.lock();
+        for counters in relations.filter_map(|oid| all.get(&oid)) {
+            counters.read(|one| one.swap(0, Relaxed));
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! What a node counts and keeps about its statements. All of it is in memory, and starts anew with the process.
+//!
+//! ```text
+//! metrics.rs     Prometheus metrics of statements and sessions
+//! statements.rs  pg_stat_statements: one entry for each shape of statement
+//! times.rs       sums and percentiles of durations
+//! samples.rs     a recent slow trace of each heavy statement
+//! databases.rs   pg_stat_database
+//! ```
+//!
+//! `session/measure.rs` feeds it, and `server/peers.rs` sums it over the nodes.
+
+pub(crate) mod databases;
+mod metrics;
+pub(crate) mod samples;
+pub(crate) mod statements;
+mod times;
+
+pub(crate) use metrics::StatementKind;
+pub use metrics::{Metrics, Totals};
+
+use catalog::virtual_tables::SpanInfo;
+use std::sync::Arc;
+use std::time::Duration;
+use telemetry::trace::Trace;
+
+/// Takes finished traces to a collector. It must not wait.
+pub type TraceSink = Arc<dyn Fn(Arc<Trace>) + Send + Sync>;
+
+pub(crate) struct Monitor {
+    pub metrics: Arc<Metrics>,
+    pub statements: statements::Statements,
+    pub samples: samples::Samples,
+    pub databases: databases::Databases,
+}
+
+impl Monitor {
+    /// `now` is in microseconds since 1970.
+    pub fn new(now: i64) -> Self {
+        Self {
+            metrics: Arc::default(),
+            statements: statements::Statements::new(now),
+            samples: samples::Samples::default(),
+            databases: databases::Databases::default(),
+        }
+    }
+}
+
+/// To the microsecond.
+pub(crate) fn milliseconds(duration: Duration) -> f64 {
+    duration.as_micros() as f64 / 1000.0
+}
+
+/// The spans of `trace`, depth first.
+pub(crate) fn span_infos(trace: &Trace) -> Vec<SpanInfo> {
+    let info = |(position, depth): (usize, usize)| {
+        let span = &trace.spans[position];
+        let parent = span.parent.map(|parent| trace.span_id(parent)).or(trace.remote_parent);
+        let attributes: Vec<String> =
+            span.attributes.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        SpanInfo {
+            trace_id: format!("{:032x}", trace.id),
+            span_id: format!("{:016x}", trace.span_id(position)),
+            parent_id: parent.map(|id| format!("{id:016x}")),
+            depth: depth as i32,
+            name: span.name.to_string(),
+            node: span.node,
+            start_ms: milliseconds(span.start),
+            duration_ms: milliseconds(span.duration),
+            attributes: attributes.join(" "),
+        }
+    };
+    trace.tree().into_iter().map(info).collect()
+}

@@ -1,0 +1,50 @@
+//! Changes a cluster setting, for ALTER SYSTEM and the dashboard.
+
+use super::Server;
+use crate::error::SqlResult;
+use crate::settings::registry::{SPECS, position};
+use crate::settings::system::{self, Source};
+use core_domain::DomainEvent;
+
+impl Server {
+    /// Sets `name` to `value`. Without a value it is reset; without a name all are. `by` names the actor for the event.
+    /// Returns warnings for the actor.
+    ///
+    /// # Errors
+    /// 42704, 55P02 and 22023 for a wrong name or value; 58030 if the system range is unavailable.
+    pub async fn alter_system(
+        &self,
+        name: Option<&str>,
+        value: Option<&str>,
+        by: &str,
+    ) -> SqlResult<Vec<String>> {
+        let setting = name.map(system::changeable).transpose()?;
+        let value =
+            setting.zip(value).map(|(at, value)| system::normalise(at, value)).transpose()?;
+        let name = setting.map(|at| SPECS[at].name);
+        let changed = self.settings.change(|values| match (name, &value) {
+            (Some(name), Some(value)) => drop(values.insert(name.to_owned(), value.clone())),
+            (Some(name), None) => drop(values.remove(name)),
+            (None, _) => values.clear(),
+        });
+        let before = changed.await?;
+        let names = name.map_or_else(|| before.into_keys().collect(), |name| vec![name.to_owned()]);
+        let set = setting.zip(value.as_deref());
+        let shown = set.map(|(at, value)| system::display(at, value));
+        let mut warnings =
+            Vec::from_iter(set.and_then(|(at, value)| crate::settings::ignored(at, value)));
+        for name in names {
+            tracing::info!(setting = name, value = shown, by, "changed a cluster setting");
+            let source = position(&name).map(|at| self.settings.current().source(at));
+            if let Some(source @ (Source::File | Source::Environment | Source::CommandLine)) =
+                source
+            {
+                let source = source.as_str();
+                warnings.push(format!("this node keeps the value of \"{name}\" from its {source}"));
+            }
+            let (value, by) = (shown.clone(), by.to_owned());
+            self.config.events.publish(DomainEvent::SettingChanged { name, value, by });
+        }
+        Ok(warnings)
+    }
+}

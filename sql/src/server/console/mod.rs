@@ -1,0 +1,219 @@
+//! What the dashboard shows of the SQL layer, as the JSON API returns it.
+//!
+//! ```text
+//! mod.rs         sessions, settings, events, the names of ranges
+//! statements.rs  the heaviest statements, their plans and traces
+//! conflicts.rs   provisional writes and conflicts
+//! ```
+//!
+//! Nothing here needs a quorum to be read: each answer has what this node knows and what the others tell it in time, and
+//! names the nodes that are missing. Times are milliseconds since 1970.
+
+mod conflicts;
+mod statements;
+
+pub use conflicts::Conflicts;
+pub use statements::{StatementDetail, Statements};
+
+use super::Server;
+use super::peers::Signal;
+use crate::error::{SqlError, SqlResult};
+use crate::locks::lock_view::Locks;
+use crate::settings::registry::{SPECS, position};
+use crate::settings::{Settings, system};
+use catalog::{Catalog, TableDescriptor, keys};
+use core_domain::{Key, Span};
+use serde::Serialize;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long what may need another node's replica is waited for.
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
+/// So many of a range's tables are named.
+const TABLES_NAMED_MAX: usize = 5;
+
+#[derive(Serialize)]
+pub struct Sessions {
+    sessions: Vec<SessionRow>,
+    /// False if the node that collects the cluster's row lock waits did not answer.
+    waits_known: bool,
+    unheard: Vec<u64>,
+}
+
+#[derive(Serialize)]
+struct SessionRow {
+    pid: i32,
+    node: u64,
+    user: String,
+    database: String,
+    application: String,
+    client: Option<String>,
+    state: String,
+    state_ms: i64,
+    transaction_ms: Option<i64>,
+    query: String,
+    waits_for: Option<&'static str>,
+    blocked_by: Vec<i32>,
+}
+
+#[derive(Serialize)]
+pub struct SettingRow {
+    name: String,
+    /// On this node, with its unit.
+    value: String,
+    default: String,
+    /// What ALTER SYSTEM has stored.
+    cluster_value: Option<String>,
+    source: String,
+    scope: &'static str,
+    description: String,
+    kind: String,
+    min: Option<String>,
+    max: Option<String>,
+    choices: Vec<String>,
+}
+
+#[derive(Serialize)]
+pub struct EventRow {
+    at: i64,
+    seen_by: u64,
+    kind: &'static str,
+    table: Option<String>,
+    description: String,
+}
+
+/// Names the keys and tables of ranges.
+pub struct SpanNames {
+    catalog: Arc<Catalog>,
+    /// In the order of their keys.
+    tables: Vec<(Span, String)>,
+    filter: String,
+}
+
+#[derive(Serialize)]
+pub struct SpanName {
+    start_key: String,
+    end_key: String,
+    /// The first few of `table_count`.
+    tables: Vec<String>,
+    table_count: usize,
+}
+
+impl Server {
+    /// The sessions of clients on all nodes.
+    pub async fn console_sessions(&self) -> Sessions {
+        let waits = tokio::time::timeout(READ_TIMEOUT, self.kv.lock_waits());
+        let (waits, (report, unheard)) = tokio::join!(waits, self.report_of_all());
+        let waits = waits.ok().and_then(Result::ok);
+        let waits_known = waits.is_some();
+        let locks = Locks::new(report, waits.unwrap_or_default());
+        let now = crate::session::now_micros();
+        let age_ms = |since: i64| (now - since).max(0) / 1000;
+        let sessions = locks.sessions().iter().map(|session| SessionRow {
+            pid: session.pid,
+            node: session.node,
+            user: session.user.clone(),
+            database: session.database.clone(),
+            application: session.application_name.clone(),
+            client: session.peer.map(|peer| peer.to_string()),
+            state: session.state.clone(),
+            state_ms: age_ms(session.state_change),
+            transaction_ms: Some(session.transaction_start).filter(|at| *at != 0).map(age_ms),
+            query: session.query.clone(),
+            waits_for: locks.wait_event(session.pid).map(|(_, event)| event),
+            blocked_by: locks.blocking(session.pid),
+        });
+        Sessions { sessions: sessions.collect(), waits_known, unheard: unheard.nodes() }
+    }
+
+    /// Cancels the statement of a session on any node, or ends the session.
+    ///
+    /// # Errors
+    /// 42704 if there is no such session; 58030 if its node does not answer.
+    pub async fn interrupt_session(&self, pid: i32, terminate: bool) -> SqlResult<()> {
+        match self.signal(pid, if terminate { Signal::Terminate } else { Signal::Cancel }).await {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(SqlError::new("42704", format!("session {pid} does not exist"))),
+            Err(reason) => {
+                Err(SqlError::new("58030", format!("could not reach session {pid}: {reason}")))
+            }
+        }
+    }
+
+    /// The settings that ALTER SYSTEM can change.
+    pub fn console_settings(&self) -> Vec<SettingRow> {
+        let current = self.settings.current();
+        let infos = Settings::new("", current.clone()).infos();
+        let rows = infos.into_iter().filter_map(|info| {
+            let at = position(&info.name).filter(|_| system::changeable(&info.name).is_ok())?;
+            let shown = |value: &String| system::display(at, value);
+            Some(SettingRow {
+                value: shown(&info.value),
+                default: shown(&info.boot_value),
+                cluster_value: current.cluster().values.get(&info.name).map(shown),
+                source: info.source,
+                scope: SPECS[at].group(),
+                description: info.description,
+                min: info.min.as_ref().map(shown),
+                max: info.max.as_ref().map(shown),
+                kind: info.kind,
+                choices: info.choices,
+                name: info.name,
+            })
+        });
+        rows.collect()
+    }
+
+    /// The newest first.
+    ///
+    /// # Errors
+    /// The catalog cannot be read.
+    pub async fn console_events(&self) -> SqlResult<Vec<EventRow>> {
+        let events = self.events.infos(&*self.catalog.current().await?).into_iter().rev();
+        let rows = events.map(|event| EventRow {
+            at: event.happened / 1000,
+            seen_by: event.seen_by,
+            kind: event.kind,
+            table: event.table,
+            description: event.description,
+        });
+        Ok(rows.collect())
+    }
+
+    /// For ranges that hold a table with `filter` in its name.
+    ///
+    /// # Errors
+    /// The catalog cannot be read.
+    pub async fn span_names(&self, filter: &str) -> SqlResult<SpanNames> {
+        let (catalog, filter) = (self.catalog.current().await?, filter.to_lowercase());
+        let named = |table: &Arc<TableDescriptor>| {
+            (Span::prefix(Key::table_prefix(table.id)), table_name(table, &catalog))
+        };
+        let mut tables: Vec<_> = catalog.tables().map(named).collect();
+        tables.retain(|(_, name)| name.to_lowercase().contains(&filter));
+        tables.sort_by(|a, b| a.0.start.cmp(&b.0.start));
+        Ok(SpanNames { catalog, tables, filter })
+    }
+}
+
+impl SpanNames {
+    /// `None` if the filter leaves it out.
+    pub fn of(&self, span: &Span) -> Option<SpanName> {
+        let from =
+            &self.tables[self.tables.partition_point(|(table, _)| table.end <= span.start)..];
+        let inside = &from[..from.partition_point(|(table, _)| table.overlaps(span))];
+        (self.filter.is_empty() || !inside.is_empty()).then(|| SpanName {
+            start_key: keys::readable(&span.start, &self.catalog),
+            end_key: keys::readable(&span.end, &self.catalog),
+            tables: inside.iter().take(TABLES_NAMED_MAX).map(|(_, name)| name.clone()).collect(),
+            table_count: inside.len(),
+        })
+    }
+}
+
+/// `database.schema.table`
+fn table_name(table: &TableDescriptor, catalog: &Catalog) -> String {
+    let database = catalog.databases().find(|database| database.group == table.id.group);
+    let schema = catalog.schema_name(table.schema).unwrap_or_default();
+    format!("{}.{schema}.{}", database.map_or("", |database| &database.name), table.name)
+}

@@ -1,0 +1,184 @@
+//! The heaviest statements, their plans and their traces.
+
+use crate::error::{SqlError, SqlResult};
+use crate::exec::outcome::Outcome;
+use crate::monitor::samples::{Example, Sample};
+use crate::monitor::statements::StatementKey;
+use crate::monitor::{milliseconds, span_infos};
+use crate::server::peers::Question;
+use crate::server::{ConnectParams, Server};
+use catalog::virtual_tables::{SpanInfo, StatementInfo};
+use catalog::{Catalog, Oid};
+use datum::{ColumnType, Datum, TypeContext};
+use serde::Serialize;
+use std::sync::Arc;
+use std::time::UNIX_EPOCH;
+
+#[derive(Serialize)]
+pub struct Statements {
+    statements: Vec<StatementRow>,
+    /// These two count also the statements beyond the limit.
+    count: usize,
+    total_ms: f64,
+    since: i64,
+    unheard: Vec<u64>,
+}
+
+#[derive(Serialize)]
+struct StatementRow {
+    /// As text: JavaScript's numbers have 53 bits.
+    queryid: String,
+    userid: Oid,
+    dbid: Oid,
+    user: Option<String>,
+    database: Option<String>,
+    query: String,
+    calls: u64,
+    total_ms: f64,
+    mean_ms: f64,
+    p99_ms: f64,
+    max_ms: f64,
+    wait_ms: f64,
+    rows: u64,
+    retries: u64,
+    errors: u64,
+    served_strong: u64,
+    served_causal: u64,
+    served_eventual: u64,
+}
+
+#[derive(Serialize)]
+pub struct StatementDetail {
+    statement: StatementRow,
+    /// The lines of EXPLAIN, as of now, for the values of the traced execution.
+    plan: Option<Vec<String>>,
+    plan_error: Option<String>,
+    trace: Option<TraceRow>,
+    unheard: Vec<u64>,
+}
+
+#[derive(Serialize)]
+struct TraceRow {
+    at: u64,
+    duration_ms: f64,
+    spans: Vec<SpanInfo>,
+}
+
+impl StatementRow {
+    fn new(info: StatementInfo, catalog: &Catalog) -> Self {
+        let [served_eventual, served_causal, served_strong] = info.served;
+        Self {
+            queryid: info.id.to_string(),
+            userid: info.role,
+            dbid: info.database,
+            user: catalog.role(info.role).map(|role| role.name.clone()),
+            database: catalog.database(info.database).map(|database| database.name.clone()),
+            query: info.text,
+            calls: info.execution.count,
+            total_ms: info.execution.total_ms,
+            mean_ms: info.execution.mean_ms,
+            p99_ms: info.p99_ms,
+            max_ms: info.execution.max_ms,
+            wait_ms: info.wait_ms,
+            rows: info.rows,
+            retries: info.retries,
+            errors: info.errors,
+            served_strong,
+            served_causal,
+            served_eventual,
+        }
+    }
+}
+
+impl Server {
+    /// The `limit` statements that have taken the most time.
+    ///
+    /// # Errors
+    /// The catalog cannot be read.
+    pub async fn console_statements(&self, limit: usize) -> SqlResult<Statements> {
+        let catalog = self.catalog.current().await?;
+        let (all, unheard) = self.statements_of_all().await;
+        let count = all.statements.len();
+        let total_ms = all.statements.iter().map(|one| one.execution.total_ms).sum();
+        let rows =
+            all.statements.into_iter().take(limit).map(|info| StatementRow::new(info, &catalog));
+        let (since, unheard) = (all.reset_at / 1000, unheard.nodes());
+        Ok(Statements { statements: rows.collect(), count, total_ms, since, unheard })
+    }
+
+    /// # Errors
+    /// 42704 if no node that answers has the statement.
+    pub async fn console_statement(
+        self: &Arc<Self>,
+        role: Oid,
+        database: Oid,
+        id: i64,
+    ) -> SqlResult<StatementDetail> {
+        let (catalog, key) = (self.catalog.current().await?, StatementKey { role, database, id });
+        let question = Question::Sample(key);
+        let samples = self.ask_all::<Option<Sample>>(&question);
+        let ((all, unheard), (samples, _)) = tokio::join!(self.statements_of_all(), samples);
+        let is_it =
+            |info: &StatementInfo| (info.role, info.database, info.id) == (role, database, id);
+        let info = all.statements.into_iter().find(is_it);
+        let info =
+            info.ok_or_else(|| SqlError::new("42704", "no node has statistics of this statement"))?;
+        let statement = StatementRow::new(info, &catalog);
+        let samples = samples.into_iter().flatten().chain(self.monitor.samples.get(&key));
+        let slowest = samples.max_by_key(|sample| sample.trace.duration());
+        let example = slowest.as_ref().and_then(|sample| sample.example.as_ref());
+        let (plan, plan_error) = match example.zip(statement.database.as_deref()) {
+            Some((example, database)) => match self.explain(example, database).await {
+                Ok(lines) => (Some(lines), None),
+                Err(error) => (None, Some(error.message.clone())),
+            },
+            None => (None, None),
+        };
+        let trace = slowest.map(|Sample { trace, .. }| TraceRow {
+            at: trace
+                .started
+                .duration_since(UNIX_EPOCH)
+                .map_or(0, |since| since.as_millis() as u64),
+            duration_ms: milliseconds(trace.duration()),
+            spans: span_infos(&trace),
+        });
+        Ok(StatementDetail { statement, plan, plan_error, trace, unheard: unheard.nodes() })
+    }
+
+    async fn explain(
+        self: &Arc<Self>,
+        example: &Example,
+        database: &str,
+    ) -> SqlResult<Vec<String>> {
+        let settings = [
+            ("application_name", "dashboard"),
+            ("search_path", &*example.search_path),
+            ("statement_timeout", "2s"),
+        ];
+        let params = ConnectParams {
+            user: example.user.to_string(),
+            database: database.to_owned(),
+            settings: settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+            ..ConnectParams::default()
+        };
+        let mut session = self.connect(params).await?;
+        let explained = async {
+            let oids: Vec<u32> = example.params.iter().map(|(oid, _)| *oid).collect();
+            let prepared = session.prepare(&format!("EXPLAIN {}", example.text), &oids).await?;
+            let mut values = Vec::new();
+            for ((_, text), ty) in example.params.iter().zip(&prepared.param_types) {
+                let ty = ColumnType { ty: ty.clone(), typmod: -1 };
+                let parse = |text: &String| datum::text::parse(&ty, text, &TypeContext::default());
+                values.push(text.as_ref().map(parse).transpose()?.unwrap_or(Datum::Null));
+            }
+            let Outcome::Rows { mut rows, .. } = session.execute(&prepared, values).await? else {
+                return Err(SqlError::internal("EXPLAIN returned no rows"));
+            };
+            let rows = rows.collect().await?;
+            Ok(rows.iter().filter_map(|row| row.first()?.as_str().map(str::to_owned)).collect())
+        };
+        let lines = crate::supervised(Box::pin(explained)).await;
+        session.close().await;
+        lines
+    }
+}

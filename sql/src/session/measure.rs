@@ -1,0 +1,295 @@
+//! Measures the statements of clients: metrics, statistics, traces and the log of slow statements.
+//!
+//! ```text
+//! wire:  plan ─▶ planned ─▶ start_statement ─▶ execute and send rows, within the trace ─▶ finish_statement
+//! ```
+//!
+//! Whether a statement is traced is decided after planning, when its fingerprint is known. The span of the planning is
+//! added then. Statements that the server runs for itself are not measured.
+
+use super::Session;
+use super::transaction::Block;
+use crate::error::SqlError;
+use crate::monitor::samples::Example;
+use crate::monitor::statements::{Execution, StatementKey};
+use crate::monitor::{StatementKind, milliseconds};
+use crate::session::prepared::Prepared;
+use datum::{Datum, TypeContext};
+use std::ops::Range;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant, SystemTime};
+use telemetry::TraceParent;
+use telemetry::trace::{Context, Recorder, Trace, Value};
+
+/// So much of a statement's text is logged.
+const LOGGED_BYTES_MAX: usize = 10_000;
+/// Of a trace that a client or `trace_sample_rate` asks for.
+const SPANS_MAX: usize = 1000;
+/// Of a trace that is only a sample for the dashboard.
+const SAMPLE_SPANS_MAX: usize = 200;
+/// Of a sample's text, and of its parameters.
+const EXAMPLE_BYTES_MAX: usize = 16 << 10;
+/// Planning that ended longer before the execution is not part of its trace.
+const PLANNING_GAP_MAX: Duration = Duration::from_millis(100);
+
+/// The planning of the statement that was planned last, until it is executed.
+pub(super) struct Planning {
+    prepared: Weak<Prepared>,
+    time: Range<Instant>,
+    parent: Option<TraceParent>,
+}
+
+/// A statement that is being executed.
+pub struct Measurement {
+    started: Instant,
+    planning: Option<Duration>,
+    is_resumed: bool,
+    /// Its block had failed before: whatever ends it is a rollback.
+    had_failed: bool,
+    /// It runs in an implicit transaction, which `end_implicit` counts.
+    is_implicit: bool,
+    tracing: Option<Box<Tracing>>,
+}
+
+struct Tracing {
+    recorder: Recorder,
+    parent: Option<TraceParent>,
+    is_exported: bool,
+    /// `None` if it is not going to be explained.
+    params: Option<Vec<Datum>>,
+}
+
+impl Measurement {
+    /// The span that the execution must run within, if it is traced.
+    #[inline]
+    pub fn span(&self) -> Option<Context> {
+        self.tracing.as_ref().map(|tracing| tracing.recorder.root().clone())
+    }
+}
+
+impl Session {
+    /// `prepared` has been planned from `sql`, which may hold further statements, since `began`.
+    pub fn planned(&mut self, prepared: &Arc<Prepared>, sql: &str, began: Instant) {
+        let (prepared, parent) = (Arc::downgrade(prepared), TraceParent::of_sql(sql));
+        self.planning = Some(Planning { prepared, time: began..Instant::now(), parent });
+    }
+
+    /// `params`: `None` if a portal goes on where it was suspended.
+    pub fn start_statement(
+        &mut self,
+        prepared: &Arc<Prepared>,
+        params: Option<&[Datum]>,
+    ) -> Measurement {
+        self.follow_system_settings();
+        self.retries = 0;
+        let started = Instant::now();
+        let planning =
+            self.planning.take_if(|last| last.prepared.as_ptr() == Arc::as_ptr(prepared));
+        let parent = planning.as_ref().and_then(|planning| planning.parent);
+        let time = planning.map(|planning| planning.time);
+        let mut measurement = Measurement {
+            started,
+            planning: time.as_ref().map(|time| time.end - time.start),
+            is_resumed: params.is_none(),
+            had_failed: self.has_failed(),
+            is_implicit: self.is_implicit(),
+            tracing: None,
+        };
+        let settings = &self.effective;
+        let is_sampled = self.server.config.traces.is_some()
+            && match parent {
+                Some(parent) => parent.is_sampled,
+                None => {
+                    settings.trace_sample_rate > 0.0
+                        && rand::random_bool(settings.trace_sample_rate)
+                }
+            };
+        let is_exported = is_sampled || settings.is_tracing;
+        let is_due = |interval| {
+            self.server.monitor.statements.is_due_for_trace(&self.statement_key(prepared), interval)
+        };
+        if !prepared.is_empty() && (is_exported || settings.trace_interval.is_some_and(is_due)) {
+            let time = time.filter(|time| started - time.end < PLANNING_GAP_MAX);
+            let began = time.as_ref().map_or(started, |time| time.start);
+            let (name, node) = (prepared.plan().planned.tag.0, self.server.config.node.0);
+            let spans_max = if is_exported { SPANS_MAX } else { SAMPLE_SPANS_MAX };
+            let recorder = Recorder::new(name, node, began, spans_max);
+            if let Some(time) = time {
+                recorder.root().record("plan", time.start, time.end);
+            }
+            let params = params.filter(|_| prepared.kind.can_be_explained()).map(<[Datum]>::to_vec);
+            measurement.tracing = Some(Box::new(Tracing { recorder, parent, is_exported, params }));
+        }
+        measurement
+    }
+
+    /// `outcome` is the number of rows that the statement has returned or changed, or its error.
+    pub fn finish_statement(
+        &mut self,
+        prepared: &Prepared,
+        measurement: Measurement,
+        outcome: Result<u64, &SqlError>,
+    ) {
+        let Some(parsed) = &prepared.parsed else { return };
+        let Measurement { started, planning, is_resumed, had_failed, is_implicit, tracing } =
+            measurement;
+        let has_receipt = prepared.has_receipt() && outcome.is_ok() && !is_resumed;
+        let receipt = has_receipt
+            .then(|| self.last_guarantee.lock().as_ref().map(|got| (got.served, got.waited)));
+        let receipt = receipt.flatten();
+        let execution = Execution {
+            planning,
+            took: started.elapsed(),
+            waited: receipt.map_or(Duration::ZERO, |(_, waited)| waited),
+            rows: outcome.unwrap_or(0),
+            retries: self.retries,
+            served: receipt.map(|(served, _)| served),
+            has_failed: outcome.is_err(),
+            is_resumed,
+            was_traced: tracing.is_some(),
+        };
+        let key = self.statement_key(prepared);
+        let weight =
+            self.server.monitor.statements.record(key, &parsed.fingerprint.text, &execution);
+        self.count(prepared, &execution, outcome.err());
+        if self.txn.block == Block::None && !is_implicit && !is_resumed {
+            self.count_transaction(prepared, had_failed || outcome.is_err());
+        }
+        let trace = tracing.map(|tracing| {
+            self.describe(tracing.recorder.root(), parsed, &execution, outcome.err());
+            self.finish_trace(*tracing, prepared, weight)
+        });
+        let elapsed = execution.took + planning.unwrap_or_default();
+        if self.effective.slow_statement.is_some_and(|least| elapsed >= least) {
+            self.log_slow(prepared, elapsed, &execution, outcome.err(), trace.as_deref());
+        }
+    }
+
+    fn statement_key(&self, prepared: &Prepared) -> StatementKey {
+        let id = prepared.parsed.as_ref().map_or(0, |parsed| parsed.fingerprint.id);
+        StatementKey { role: self.role, database: self.database.oid, id }
+    }
+
+    fn count(&self, prepared: &Prepared, execution: &Execution, error: Option<&SqlError>) {
+        let metrics = &self.server.monitor.metrics;
+        metrics.observe_statement(prepared.kind, self.effective.consistency, execution.took);
+        if execution.rows > 0 {
+            let changes = prepared.writes && prepared.kind != StatementKind::Select;
+            if changes { &metrics.rows_changed } else { &metrics.rows_returned }
+                .inc_by(execution.rows);
+        }
+        let mut counters = self.counters.lock();
+        counters.active_micros += execution.took.as_micros() as u64;
+        counters.deadlocks += u64::from(error.is_some_and(|error| error.sqlstate == "40P01"));
+    }
+
+    /// `last` has ended a transaction.
+    fn count_transaction(&self, last: &Prepared, has_failed: bool) {
+        let is_rollback =
+            last.kind == StatementKind::Transaction && last.plan().planned.tag.0 == "ROLLBACK";
+        match has_failed || is_rollback {
+            true => self.counters.lock().rollbacks += 1,
+            false => self.counters.lock().commits += 1,
+        }
+    }
+
+    /// Sets the root span's attributes, by OpenTelemetry's conventions for databases.
+    #[cold]
+    fn describe(
+        &self,
+        root: &Context,
+        parsed: &planner::Statement,
+        execution: &Execution,
+        error: Option<&SqlError>,
+    ) {
+        let text = |text: &str| Value::Text(text.to_owned().into());
+        root.set("db.namespace", text(&self.core.database));
+        root.set("db.query.text", text(&parsed.fingerprint.text));
+        root.set("shanghai.consistency", self.effective.consistency.as_str());
+        execution
+            .served
+            .into_iter()
+            .for_each(|served| root.set("shanghai.served", served.as_str()));
+        if execution.retries > 0 {
+            root.set("shanghai.retries", execution.retries);
+        }
+        match error {
+            Some(error) => root.set("error.type", text(&error.sqlstate)),
+            None => root.set("shanghai.rows", execution.rows),
+        }
+    }
+
+    #[cold]
+    fn finish_trace(&self, tracing: Tracing, prepared: &Prepared, weight: Duration) -> Arc<Trace> {
+        let Tracing { recorder, parent, is_exported, params } = tracing;
+        let spans = recorder.finish();
+        let trace = Arc::new(Trace {
+            id: parent.map_or_else(|| rand::random::<u128>().max(1), |parent| parent.trace_id),
+            remote_parent: parent.map(|parent| parent.span_id),
+            root_id: rand::random_range(1..u64::MAX / 2),
+            started: SystemTime::now() - spans[0].duration,
+            spans,
+        });
+        let example = || self.example(prepared, &params?);
+        self.server.monitor.samples.offer(self.statement_key(prepared), weight, &trace, example);
+        if let Some(export) = self.server.config.traces.as_ref().filter(|_| is_exported) {
+            export(trace.clone());
+        }
+        // So that the trace can be looked at more than once.
+        let has_read_trace = self.core.has_read_trace.swap(false, Ordering::Relaxed);
+        if is_exported && self.effective.is_tracing && !has_read_trace {
+            *self.core.last_trace.lock() = Some(trace.clone());
+        }
+        trace
+    }
+
+    fn example(&self, prepared: &Prepared, params: &[Datum]) -> Option<Example> {
+        let size = params.iter().map(Datum::size_bytes).sum::<usize>();
+        if prepared.text.len().max(size) > EXAMPLE_BYTES_MAX {
+            return None;
+        }
+        let types = TypeContext::default();
+        let params = params.iter().zip(&prepared.param_types).map(|(value, ty)| {
+            (ty.oid(), (!value.is_null()).then(|| datum::text::to_string(value, ty, &types)))
+        });
+        Some(Example {
+            text: prepared.text.clone(),
+            user: self.core.user.clone(),
+            search_path: self.effective.search_path.clone(),
+            params: params.collect(),
+        })
+    }
+
+    #[cold]
+    fn log_slow(
+        &self,
+        prepared: &Prepared,
+        elapsed: Duration,
+        execution: &Execution,
+        error: Option<&SqlError>,
+        trace: Option<&Trace>,
+    ) {
+        let Some(parsed) = &prepared.parsed else { return };
+        let text = match prepared.plan().planned.tag.0.ends_with(" ROLE") {
+            // It may hold a password.
+            true => parsed.fingerprint.text.clone(),
+            false => self.core.activity.lock().query.clone(),
+        };
+        let guarantee = self.last_guarantee.lock().clone().filter(|_| execution.served.is_some());
+        tracing::warn!(
+            duration_ms = milliseconds(elapsed),
+            waited_ms = milliseconds(execution.waited),
+            retries = execution.retries,
+            pid = self.core.pid,
+            user = &*self.core.user,
+            database = self.core.database,
+            queryid = parsed.fingerprint.id,
+            trace_id = trace.map(|trace| format!("{:032x}", trace.id)),
+            sqlstate = error.map(|error| &*error.sqlstate),
+            guarantee = guarantee.map(|guarantee| guarantee.to_string()),
+            statement = &text[..text.floor_char_boundary(LOGGED_BYTES_MAX)],
+            "slow statement"
+        );
+    }
+}
