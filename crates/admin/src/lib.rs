@@ -1,20 +1,26 @@
 //! Watches everything; nothing watches it.
 //!
 //! ```text
-//! http.rs      /health /ready /metrics
-//! memory.rs    how much memory the machine or the container allows
-//! metrics.rs   samples and their Prometheus text
+//! node.rs      the running components that are watched
+//! http/        the HTTP port: probes, metrics, the JSON API, the dashboard
+//! status/      asks all nodes how they are; judges the cluster's health; keeps the last hour
+//! metrics.rs   what /metrics exports
+//! otlp.rs      exports traces to an OpenTelemetry collector
 //! logging.rs   structured logs on standard error
+//! memory.rs    how much memory the machine or the container allows
+//! ../dashboard/  the dashboard's HTML, CSS and JavaScript, embedded in the binary
 //! ```
 //!
-//! Invariants, as absences: no other crate depends on this one except the binary; a scrape takes no
-//! lock that a statement waits for; nothing here changes state.
+//! Invariants, as absences: no other crate depends on this one except the binary; nothing that is only read here needs a
+//! quorum; nothing here changes state except through `sql::Server`.
 
 pub mod http;
 pub mod logging;
 pub mod memory;
-pub mod metrics;
+mod metrics;
+mod node;
+pub mod otlp;
+pub mod status;
 
-pub use http::{Health, serve};
 pub use memory::{MemoryLimit, memory_limit};
-pub use metrics::{Kind, Metric, Registry};
+pub use node::Node;

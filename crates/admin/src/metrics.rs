@@ -1,129 +1,231 @@
-//! Samples, and the text format that Prometheus scrapes (version 0.0.4).
+//! What `/metrics` exports, in Prometheus's text format.
 //!
-//! The crates below keep plain atomics; the binary registers a closure per crate that reads them
-//! when a scrape comes.
+//! Components own their histograms and counters. Values that they keep for other purposes are read at each scrape.
 
-use std::fmt::Write as _;
+use crate::node::Node;
+use core_domain::NodeState;
+use prometheus::TextEncoder;
+use prometheus::core::Collector;
+use prometheus::process_collector::ProcessCollector;
+use prometheus::proto::{self, LabelPair, MetricFamily, MetricType};
+use replication::{Leadership, RangeDescriptor, Replica};
+use std::sync::Arc;
+use std::time::Duration;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    Counter,
-    Gauge,
+/// The text of one scrape. `node`: `None` while it waits for a cluster.
+pub(crate) fn render(node: Option<&Node>) -> Result<String, prometheus::Error> {
+    let mut families = ProcessCollector::for_self().collect();
+    if let Some(node) = node {
+        let samples = samples(node);
+        families.extend(samples.chunk_by(|a, b| a.name == b.name).map(family));
+        families.extend(node.server.metrics().collect());
+        families.extend(node.store.metrics());
+        families.extend(node.evaluator.metrics());
+        families.extend(node.transport.metrics());
+    }
+    families.retain(|family| !family.get_metric().is_empty());
+    // The format spells infinity differently from Rust.
+    Ok(TextEncoder::new().encode_to_string(&families)?.replace(" inf\n", " +Inf\n"))
 }
 
-/// One sample. Samples of one name must be neighbours, as the format demands.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Metric {
-    pub name: &'static str,
-    pub help: &'static str,
-    pub kind: Kind,
-    pub labels: Vec<(&'static str, String)>,
-    pub value: f64,
+/// One sample. Samples of one name must be neighbours.
+struct Metric {
+    name: &'static str,
+    help: &'static str,
+    kind: MetricType,
+    labels: Vec<LabelPair>,
+    value: f64,
 }
 
 impl Metric {
-    pub fn counter(name: &'static str, help: &'static str, value: f64) -> Self {
-        Self { name, help, kind: Kind::Counter, labels: Vec::new(), value }
+    fn counter(name: &'static str, help: &'static str, value: f64) -> Self {
+        Self { name, help, kind: MetricType::COUNTER, labels: Vec::new(), value }
     }
 
-    pub fn gauge(name: &'static str, help: &'static str, value: f64) -> Self {
-        Self { name, help, kind: Kind::Gauge, labels: Vec::new(), value }
+    fn gauge(name: &'static str, help: &'static str, value: f64) -> Self {
+        Self { name, help, kind: MetricType::GAUGE, labels: Vec::new(), value }
     }
 
-    #[must_use]
-    pub fn label(mut self, name: &'static str, value: impl ToString) -> Self {
-        self.labels.push((name, value.to_string()));
+    fn label(mut self, name: &'static str, value: impl ToString) -> Self {
+        let mut label = LabelPair::default();
+        label.set_name(name.to_owned());
+        label.set_value(value.to_string());
+        self.labels.push(label);
         self
     }
 }
 
-type Source = Box<dyn Fn() -> Vec<Metric> + Send + Sync>;
-
-/// Where a scrape collects from.
-#[derive(Default)]
-pub struct Registry {
-    sources: Vec<Source>,
-}
-
-impl Registry {
-    pub fn add(&mut self, source: impl Fn() -> Vec<Metric> + Send + Sync + 'static) {
-        self.sources.push(Box::new(source));
-    }
-
-    /// The text of one scrape.
-    pub fn render(&self) -> String {
-        let mut out = String::new();
-        let mut last = "";
-        for metric in self.sources.iter().flat_map(|source| source()).chain(process()) {
-            if metric.name != last {
-                let kind = match metric.kind {
-                    Kind::Counter => "counter",
-                    Kind::Gauge => "gauge",
-                };
-                let _ = writeln!(out, "# HELP {} {}", metric.name, metric.help);
-                let _ = writeln!(out, "# TYPE {} {kind}", metric.name);
-                last = metric.name;
-            }
-            out.push_str(metric.name);
-            if !metric.labels.is_empty() {
-                let labels: Vec<String> = metric
-                    .labels
-                    .iter()
-                    .map(|(name, value)| format!("{name}=\"{}\"", escape(value)))
-                    .collect();
-                let _ = write!(out, "{{{}}}", labels.join(","));
-            }
-            let _ = match metric.value {
-                f64::INFINITY => writeln!(out, " +Inf"),
-                value => writeln!(out, " {value}"),
-            };
+fn family(samples: &[Metric]) -> MetricFamily {
+    let metrics = samples.iter().map(|sample| {
+        let mut metric = proto::Metric::from_label(sample.labels.clone());
+        if sample.kind == MetricType::COUNTER {
+            let mut counter = proto::Counter::default();
+            counter.set_value(sample.value);
+            metric.set_counter(counter);
+        } else {
+            let mut gauge = proto::Gauge::default();
+            gauge.set_value(sample.value);
+            metric.set_gauge(gauge);
         }
-        out
+        metric
+    });
+    let mut family = MetricFamily::default();
+    family.set_name(samples[0].name.to_owned());
+    family.set_help(samples[0].help.to_owned());
+    family.set_field_type(samples[0].kind);
+    family.set_metric(metrics.collect());
+    family
+}
+
+/// Values that are read from the components at the time of the scrape.
+fn samples(node: &Node) -> Vec<Metric> {
+    let Node { store, coordinator, server, .. } = node;
+    let groups = store.groups();
+    // A quiesced leader lets its lease lapse.
+    let leads = |group: &&Arc<Replica>| match group.leadership() {
+        Leadership::Serving { .. } => true,
+        Leadership::Unconfirmed { .. } => group.is_at_rest(),
+        Leadership::Follower => false,
+    };
+    let led = groups.iter().filter(leads).count();
+    let at_rest = groups.iter().filter(|group| group.is_at_rest()).count();
+    let under = |descriptor: &RangeDescriptor| descriptor.voters().count() < 3;
+    let statements = server.statement_counts().into_iter().map(|counted| {
+        let help = "Statements by the consistency they asked for and got.";
+        let served = counted.served.map_or("refused", |served| served.as_str());
+        Metric::counter("shanghai_statements_total", help, counted.count as f64)
+            .label("kind", if counted.writes { "write" } else { "read" })
+            .label("asked", counted.asked)
+            .label("served", served)
+    });
+    let waits = server.wait_counts().map(|waits| {
+        let help =
+            "Statements that waited for locks, leaders or their token, a millisecond or longer.";
+        Metric::counter("shanghai_waits_total", help, waits.count as f64)
+            .label("asked", waits.asked)
+    });
+    let waited = server.wait_counts().map(|waits| {
+        let help = "Time that those statements waited.";
+        let seconds = waits.waited.as_secs_f64();
+        Metric::counter("shanghai_wait_seconds_total", help, seconds).label("asked", waits.asked)
+    });
+    let (waiting, conflicts) = server.provisional_counts();
+    let rebuilds = store.rebuild_status();
+    let mut metrics = vec![
+        Metric::gauge("shanghai_sessions", "Open SQL sessions.", server.session_count() as f64),
+        Metric::gauge(
+            "shanghai_query_bytes",
+            "Memory that running statements hold.",
+            server.query_bytes() as f64,
+        ),
+        Metric::gauge("shanghai_ranges", "Replicas of ranges on this node.", groups.len() as f64),
+        Metric::gauge("shanghai_ranges_led", "Ranges that this node leads and serves.", led as f64),
+        Metric::gauge(
+            "shanghai_ranges_at_rest",
+            "Quiesced replicas on this node: their ranges have been idle for some seconds.",
+            at_rest as f64,
+        ),
+        Metric::gauge(
+            "shanghai_replica_lag_seconds",
+            "Age of the newest snapshot that all replicas here can serve together.",
+            match coordinator.replica_lag() {
+                Duration::MAX => f64::INFINITY,
+                lag => lag.as_secs_f64(),
+            },
+        ),
+        Metric::gauge(
+            "shanghai_ranges_underreplicated",
+            "Ranges here with fewer than three voters.",
+            groups.iter().filter(|group| under(&group.descriptor())).count() as f64,
+        ),
+        Metric::gauge(
+            "shanghai_ranges_damaged",
+            "Replicas on this node that are out of service because their Raft log is damaged.",
+            store.damaged().len() as f64,
+        ),
+        Metric::gauge(
+            "shanghai_replicas_rebuilding",
+            "Replicas here that are being rebuilt because this node lost synced writes.",
+            rebuilds.pending as f64,
+        ),
+        Metric::counter(
+            "shanghai_replicas_rebuilt_total",
+            "Replicas here that were rebuilt after this node lost synced writes.",
+            rebuilds.completed as f64,
+        ),
+        Metric::counter(
+            "shanghai_follower_reversions_total",
+            "Times that a leader here found another node without entries it had acknowledged.",
+            rebuilds.reversions_noticed as f64,
+        ),
+        Metric::gauge(
+            "shanghai_provisional_writes_waiting",
+            "Provisional transactions known here that are not in their tables yet.",
+            waiting as f64,
+        ),
+        Metric::counter(
+            "shanghai_provisional_copies_repaired_total",
+            "Copies of provisional transactions that other nodes lacked and were given later.",
+            server.provisional_copies_repaired() as f64,
+        ),
+    ];
+    metrics.extend(store.engine().metrics().into_iter().map(|stored| {
+        match stored.name.ends_with("_total") {
+            true => Metric::counter(stored.name, stored.help, stored.value),
+            false => Metric::gauge(stored.name, stored.help, stored.value),
+        }
+    }));
+    metrics.extend(machine(node));
+    metrics.extend(statements.chain(waits).chain(waited));
+    metrics.extend(conflicts.into_iter().map(|(strategy, count)| {
+        let help = "Conflicts of provisional writes that this node has put on record.";
+        Metric::counter("shanghai_conflicts_total", help, count as f64).label("strategy", strategy)
+    }));
+    metrics
+}
+
+/// The disk, the probes, and the other nodes as this one sees them.
+fn machine(node: &Node) -> Vec<Metric> {
+    let is_slow = node.coordinator.failing_probe().is_some();
+    let leaderless =
+        node.store.groups().iter().filter(|replica| replica.leader().is_none()).count();
+    let mut metrics = vec![
+        Metric::gauge("shanghai_node_id", "This node's id.", node.id() as f64),
+        Metric::gauge(
+            "shanghai_node_slow",
+            "1 while a probe of this node fails.",
+            f64::from(u8::from(is_slow)),
+        ),
+        Metric::gauge(
+            "shanghai_ranges_leaderless",
+            "Replicas on this node that know of no leader.",
+            leaderless as f64,
+        ),
+        Metric::gauge(
+            "shanghai_sessions_max",
+            "The setting max_connections.",
+            node.server.max_connections() as f64,
+        ),
+    ];
+    if let Some(space) = storage::space_of(&node.data_dir) {
+        let help = "Bytes in use on the data directory's file system.";
+        metrics.push(Metric::gauge("shanghai_disk_used_bytes", help, space.used as f64));
+        let help = "Bytes available on the data directory's file system.";
+        metrics.push(Metric::gauge("shanghai_disk_available_bytes", help, space.available as f64));
     }
-}
-
-fn escape(value: &str) -> String {
-    value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
-}
-
-/// Bytes of this process in memory, from `/proc/self/status`; zero where there is none.
-pub fn resident_bytes() -> u64 {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:"))
-        .and_then(|rest| rest.trim().trim_end_matches("kB").trim().parse::<u64>().ok())
-        .map_or(0, |kib| kib * 1024)
-}
-
-fn process() -> Vec<Metric> {
-    vec![Metric::gauge(
-        "process_resident_memory_bytes",
-        "Resident memory of the process.",
-        resident_bytes() as f64,
-    )]
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_text_groups_help_and_escapes_labels() {
-        let mut registry = Registry::default();
-        registry.add(|| {
-            vec![
-                Metric::counter("a_total", "As.", 1.0).label("k", "x\"y"),
-                Metric::counter("a_total", "As.", f64::INFINITY).label("k", "z"),
-            ]
-        });
-        let text = registry.render();
-        assert!(
-            text.starts_with(
-                "# HELP a_total As.\n# TYPE a_total counter\na_total{k=\"x\\\"y\"} 1\na_total{k=\"z\"} +Inf\n"
-            ),
-            "{text}"
-        );
-        assert!(text.contains("process_resident_memory_bytes"), "{text}");
-    }
+    let members = node.membership.members();
+    let states = {
+        use NodeState::{Dead, Decommissioned, Draining, Joining, Live, Suspect};
+        [Joining, Live, Suspect, Draining, Decommissioned, Dead]
+    };
+    metrics.extend(states.map(|state| {
+        let count = members.iter().filter(|member| member.state == state).count();
+        Metric::gauge(
+            "shanghai_cluster_nodes",
+            "Nodes by the state in which this one sees them.",
+            count as f64,
+        )
+        .label("state", state)
+    }));
+    metrics
 }

@@ -15,7 +15,7 @@ use wire::Authentication;
 const DATA_DIR: &str = "./shanghai-data";
 const SQL_ADDR: &str = "127.0.0.1:5433";
 pub const RPC_ADDR: &str = "127.0.0.1:5434";
-const HTTP_ADDR: &str = "127.0.0.1:5480";
+pub const HTTP_ADDR: &str = "127.0.0.1:5480";
 
 /// What was said on the command line, in the environment, or in the file.
 #[derive(Args, Clone, Debug, Default, Deserialize)]

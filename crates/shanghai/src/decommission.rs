@@ -93,7 +93,7 @@ async fn carry_out(order: &Order) -> Result<()> {
             return Ok(());
         }
         if (replicas, writes) == (0, 0) {
-            println!("the node holds nothing any more: stop it");
+            println!("the node has no replicas left: stop it");
             return Ok(());
         }
         if told != Some(held) {
@@ -141,7 +141,7 @@ impl Handler for DecommissionService {
         }
         if goes != before {
             identity::set_decommissioned(&*self.engine, goes).map_err(|e| format!("{e:#}"))?;
-            tracing::info!(goes, "told whether to leave the cluster for good");
+            tracing::info!(goes, "received a decommission request");
             self.membership.declare(match goes {
                 true => NodeState::Decommissioned,
                 false => NodeState::Live,

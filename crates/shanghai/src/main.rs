@@ -11,8 +11,9 @@
 //! registry.rs   the cluster's register of nodes, and how empty nodes get an identity
 //! settings.rs   brings live settings to the components that obey them
 //! spill.rs      the directory for queries' temporary files
+//! status.rs     prints the cluster's health
 //! version1.rs   how format 1 stored the identity and the registry
-//! view.rs       what the node tells of its cluster: virtual tables and metrics
+//! view.rs       what the node tells of its cluster: virtual tables
 //! watch.rs      what the node sees happen, for shanghai.events
 //! ```
 
@@ -26,6 +27,7 @@ mod node;
 mod registry;
 mod settings;
 mod spill;
+mod status;
 mod version1;
 mod view;
 mod watch;
@@ -50,12 +52,15 @@ enum Command {
     Start(config::Options),
     /// Moves everything off a node, which then can be stopped for good
     Decommission(decommission::Order),
+    /// Prints the cluster's health; exits with 0 if it is healthy, 1 if degraded, 2 if unavailable
+    Status(status::Options),
 }
 
 fn main() -> ExitCode {
     let outcome = match Cli::parse().command {
         Command::Start(options) => start(options),
         Command::Decommission(order) => decommission::run(&order),
+        Command::Status(options) => return status::run(&options),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

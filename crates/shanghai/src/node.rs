@@ -14,7 +14,7 @@ use crate::decommission::{DECOMMISSION_SERVICE, DecommissionService};
 use crate::identity::{self, Others, Saved};
 use crate::registry::{self, JOIN_SERVICE, JoinService, NodeRecord};
 use crate::settings::{self, Knobs};
-use crate::view::{self, SQL_SERVICE, SqlService, View};
+use crate::view::{SQL_SERVICE, SqlService, View};
 use crate::watch::watch;
 use admin::logging::LogFilter;
 use anyhow::{Context, Result};
@@ -85,26 +85,19 @@ async fn serve(
         tokio::spawn(async move { transport.serve(rpc_listener, stop.cancelled_owned()).await })
     };
 
-    let serving: Arc<OnceLock<Arc<Started>>> = Arc::default();
+    let watched = Arc::<admin::http::Watched>::default();
+    let exporter = admin::otlp::Exporter::from_environment().map_err(anyhow::Error::msg)?;
+    let traces = exporter.as_ref().map(admin::otlp::Exporter::sink);
     let drain = CancellationToken::new();
-    let mut registry = admin::Registry::default();
-    registry.add({
-        let serving = serving.clone();
-        move || match serving.get() {
-            Some(started) => view::metrics(&started.store, &started.coordinator, &started.server),
-            None => Vec::new(),
-        }
-    });
-    let http = tokio::spawn(admin::serve(
-        http_listener.incoming(),
-        Arc::new(registry),
-        readiness(serving.clone(), drain.clone()),
+    let http = tokio::spawn(admin::http::serve(
+        http_listener,
+        watched.clone(),
         stop.clone().cancelled_owned(),
     ));
     let stopped = wait_for_signal();
     tokio::pin!(stopped);
     let started = tokio::select! {
-        started = Started::new(config, budget, engine.clone(), transport.clone(), log_filter) => Arc::new(started?),
+        started = Started::new(config, budget, engine.clone(), transport.clone(), log_filter, traces) => started?,
         never = wire::turn_everybody_away(&sql_listener) => match never {},
         signalled = &mut stopped => {
             signalled?;
@@ -112,8 +105,15 @@ async fn serve(
             return Ok(());
         }
     };
-    // Set once, here.
-    let _ = serving.set(started.clone());
+    watched.start(admin::Node {
+        store: started.store.clone(),
+        evaluator: started.evaluator.clone(),
+        coordinator: started.coordinator.clone(),
+        membership: started.membership.clone(),
+        transport,
+        server: started.server.clone(),
+        data_dir: config.data_dir.clone(),
+    });
     let server = started.server.clone();
     let sql = tokio::spawn(wire::serve(
         sql_listener,
@@ -136,9 +136,14 @@ async fn serve(
     drain.cancel();
     sql.await??;
     started.coordinator.finish_commits().await;
+    if let Some(exporter) = exporter {
+        exporter.flush().await;
+    }
     let handing_over = started.coordinator.give_leaders_away();
     if tokio::time::timeout(HAND_OVER_TIMEOUT, handing_over).await.is_err() {
-        tracing::info!("not every range was handed over in time");
+        tracing::info!(
+            "failed to transfer every leadership before stopping: the other nodes will hold elections"
+        );
     }
     started.membership.leave().await;
     identity::save_others(&*engine, &others_known(&started.membership))?;
@@ -148,27 +153,6 @@ async fn serve(
     rpc.abort();
     http.abort();
     Ok(())
-}
-
-/// What `/ready` asks: whether the node has found its cluster, means to stay, is whole, and reaches the oracle.
-fn readiness(serving: Arc<OnceLock<Arc<Started>>>, drain: CancellationToken) -> admin::Health {
-    admin::Health::new(move || {
-        let started = serving.get().cloned();
-        let draining = drain.is_cancelled();
-        async move {
-            let Some(started) = started else { return Err("waiting for a cluster".to_owned()) };
-            if draining {
-                return Err("draining".to_owned());
-            }
-            // Stopping another node now could cost a range its majority.
-            let rebuilds = started.store.rebuild_status();
-            if rebuilds.pending > 0 {
-                let progress = || format!("rebuilding {} replicas", rebuilds.pending);
-                return Err(rebuilds.obstacle.unwrap_or_else(progress));
-            }
-            started.kv.now().await.map(|_| ()).map_err(|error| error.to_string())
-        }
-    })
 }
 
 /// Asks again for as long as the cluster has no majority: the others may come much later.
@@ -190,7 +174,7 @@ where
 struct Started {
     identity: Identity,
     store: Arc<Store>,
-    kv: Arc<dyn KvStore>,
+    evaluator: Arc<Evaluator>,
     coordinator: Arc<TxnCoordinator>,
     membership: Arc<Membership>,
     server: Arc<sql::Server>,
@@ -203,6 +187,7 @@ impl Started {
         engine: Arc<dyn Engine>,
         transport: Arc<GrpcTransport>,
         log_filter: LogFilter,
+        traces: Option<sql::TraceSink>,
     ) -> Result<Self> {
         let settings = settings::at_start(config, budget, &*engine)?;
         let knobs = Knobs::new(&settings, log_filter);
@@ -210,7 +195,7 @@ impl Started {
             (Ok(join), _) => join,
             // Names are not resolved where nobody is reached; these are known.
             (Err(error), Some(saved)) => {
-                tracing::warn!(%error, "going by the addresses that founded the cluster");
+                tracing::warn!(%error, "failed to resolve --join: using the addresses of the bootstrap members");
                 saved.identity.founders
             }
             (Err(error), None) => return Err(error.into()),
@@ -325,7 +310,7 @@ impl Started {
         let own = transport.local_address().to_owned();
         let events: Arc<dyn EventBus> =
             Events::start(local, transport.clone(), listeners(gossip.clone(), own));
-        tokio::spawn(watch(node, gossip.clone(), store.clone(), evaluator, events.clone()));
+        tokio::spawn(watch(node, gossip.clone(), store.clone(), evaluator.clone(), events.clone()));
 
         let view = View {
             node,
@@ -349,6 +334,7 @@ impl Started {
                 query_bytes_max: budget.memory.queries,
                 transaction_bytes_max: budget.memory.transaction,
                 spill: Some(crate::spill::prepare(&config.data_dir)),
+                traces,
             },
         );
         let mut changes = server.system_settings();
@@ -361,7 +347,14 @@ impl Started {
         }
         transport.register(SQL_SERVICE, Arc::new(SqlService(server.clone())));
         server.drain_hand_off();
-        Ok(Self { identity: saved.identity, store, kv, coordinator, membership: gossip, server })
+        Ok(Self {
+            identity: saved.identity,
+            store,
+            evaluator,
+            coordinator,
+            membership: gossip,
+            server,
+        })
     }
 }
 
@@ -405,18 +398,20 @@ async fn take_identity(
     loop {
         match greeter.step(transport).await {
             Step::Found(identity) => {
-                tracing::info!(node = %identity.node, founders = ?identity.founders, "founding");
+                tracing::info!(node = %identity.node, founders = ?identity.founders, "bootstrapping a new cluster");
                 let saved = remember(engine, identity, true)?;
                 greeter.set_identity(saved.identity.clone());
                 return Ok(saved);
             }
             Step::Join { via } => match registry::ask_to_join(transport, &via).await {
                 Ok(identity) => {
-                    tracing::info!(node = %identity.node, %via, "joining");
+                    tracing::info!(node = %identity.node, %via, "joining the cluster");
                     let founder = identity.node.0 as usize <= identity.founders.len();
                     return remember(engine, identity, founder);
                 }
-                Err(error) => tracing::warn!(%via, "not admitted yet: {error:#}"),
+                Err(error) => {
+                    tracing::warn!(%via, "failed to join the cluster: will retry: {error:#}")
+                }
             },
             Step::Wait(reason) => {
                 if reason != told {
@@ -452,7 +447,7 @@ async fn found_ranges(store: &Arc<Store>, engine: &dyn Engine, saved: &mut Saved
         true => store.bootstrap_late(&founders, &ranges).await,
         false => store.bootstrap(&founders, &ranges).await,
     };
-    founded.context("founding the first ranges")?;
+    founded.context("bootstrapping the first ranges")?;
     saved.founded = true;
     identity::save(engine, saved)
 }
@@ -502,12 +497,14 @@ async fn take_part(
     store: Arc<Store>,
 ) {
     while let Err(error) = registry::register(&*kv, node, &me).await {
-        tracing::warn!("this node is not registered yet: {error:#}");
+        tracing::warn!("failed to register this node's addresses: will retry: {error:#}");
         tokio::time::sleep(REGISTERING_INTERVAL).await;
     }
     match registry::addresses(&*kv).await {
         Ok(addresses) => gossip.look_for(addresses),
-        Err(error) => tracing::warn!("the others have to find this node: {error:#}"),
+        Err(error) => tracing::warn!(
+            "failed to read the other nodes' addresses: relying on gossip: {error:#}"
+        ),
     }
     registered.store(true, Ordering::Release);
     tokio::spawn(place_replicas(store, gossip));
@@ -539,7 +536,9 @@ async fn follow_others(
                     }
                     saved = others;
                 }
-                Err(error) => tracing::warn!("where the others are is not written down: {error:#}"),
+                Err(error) => {
+                    tracing::warn!("failed to persist the other nodes' addresses: {error:#}")
+                }
             }
         }
     }
@@ -594,6 +593,7 @@ fn announce(config: &Config, node: NodeId) {
     let (host, port) = (config.sql_addr.ip(), config.sql_addr.port());
     tracing::info!(%node, sql = %config.sql_addr, rpc = %config.rpc_addr, http = %config.http_addr, "ready");
     println!("node {node} is ready; connect with:\n    psql -h {host} -p {port} -U shanghai");
+    println!("its dashboard is at:\n    http://{}/", admin::http::local_address(config.http_addr));
 }
 
 async fn wait_for_signal() -> Result<()> {

@@ -49,7 +49,7 @@ impl Ballast {
             return;
         }
         if let Err(error) = self.take() {
-            tracing::warn!(%error, "no ballast was taken on");
+            tracing::warn!(%error, "failed to create the ballast file: a full disk may prevent a restart");
             // A part of it is of no use.
             let _ = fs::remove_file(&self.path);
         }

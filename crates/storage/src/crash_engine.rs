@@ -174,7 +174,7 @@ impl Engine for CrashEngine {
         Ok(())
     }
 
-    fn metrics(&self) -> Vec<(&'static str, u64)> {
+    fn metrics(&self) -> Vec<crate::EngineMetric> {
         Vec::new()
     }
 }

@@ -204,6 +204,14 @@ pub trait EngineReader: Send + Sync {
     }
 }
 
+/// One sample for Prometheus. It is a counter if its name ends in `_total`.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct EngineMetric {
+    pub name: &'static str,
+    pub help: &'static str,
+    pub value: f64,
+}
+
 /// The store of one node. Used as `Arc<dyn Engine>`. All methods may block on the disk, briefly.
 pub trait Engine: EngineReader + 'static {
     /// Applies all of `batch` atomically; with `sync`, returns after it is durable.
@@ -245,5 +253,5 @@ pub trait Engine: EngineReader + 'static {
     }
 
     /// Facts for `/metrics`: name and value.
-    fn metrics(&self) -> Vec<(&'static str, u64)>;
+    fn metrics(&self) -> Vec<EngineMetric>;
 }

@@ -40,7 +40,9 @@ mod span_reader;
 mod sync_mark;
 
 pub use crash_engine::CrashEngine;
-pub use engine::{BatchOp, Cf, Engine, EngineIterator, EngineReader, IterOptions, WriteBatch};
+pub use engine::{
+    BatchOp, Cf, Engine, EngineIterator, EngineMetric, EngineReader, IterOptions, WriteBatch,
+};
 pub use error::{StorageError, StorageResult};
 pub use gc::{Garbage, Marks};
 pub use key_cache::KeyCache;

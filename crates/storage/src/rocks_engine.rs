@@ -10,6 +10,8 @@
 //! Memory is bounded by `RocksOptions`: one cache for all blocks, indexes and filters, one budget
 //! for all memory tables.
 
+mod metrics;
+
 use crate::ballast::Ballast;
 use crate::engine::{BatchOp, Cf, Engine, EngineIterator, EngineReader, IterOptions, WriteBatch};
 use crate::error::{StorageError, StorageResult};
@@ -80,6 +82,8 @@ impl Default for RocksOptions {
 /// RocksDB in one directory.
 pub struct RocksEngine {
     db: Arc<Db>,
+    /// What it was opened with; they share its statistics.
+    options: Options,
     cache: Cache,
     rows: RowCache,
     keys: KeyCache,
@@ -165,8 +169,9 @@ impl RocksEngine {
             }
         }
         let ballast = Ballast::new(dir, options.wal_bytes_max);
+        let database = database_options(options);
         let db = ballast.open(|| {
-            Db::open_cf_descriptors(&database_options(options), dir, families()).map_err(|error| {
+            Db::open_cf_descriptors(&database, dir, families()).map_err(|error| {
                 match error.to_string().contains("While lock file") {
                     true => StorageError::Io("another process is using this directory".into()),
                     false => classify(error),
@@ -176,6 +181,7 @@ impl RocksEngine {
         ballast.keep(space_of(dir).map_or(0, |space| space.available));
         let engine = Self {
             db: Arc::new(db),
+            options: database,
             cache,
             rows: RowCache::new(options.row_cache_bytes),
             keys: KeyCache::default(),
@@ -313,6 +319,8 @@ fn database_options(options: &RocksOptions) -> Options {
     db.set_keep_log_file_num(4);
     db.set_max_log_file_size(8 << 20);
     db.set_log_level(LogLevel::Warn);
+    db.enable_statistics();
+    db.set_statistics_level(rocksdb::statistics::StatsLevel::ExceptHistogramOrTimers);
     db
 }
 
@@ -569,25 +577,8 @@ impl Engine for RocksEngine {
         self.db.delete_file_in_range_cf(handle(&self.db, cf), start, end).map_err(classify)
     }
 
-    fn metrics(&self) -> Vec<(&'static str, u64)> {
-        let of_all = |property| self.of_all(property);
-        let (row_cache_bytes, row_cache_hits) = self.rows.metrics();
-        vec![
-            ("shanghai_storage_row_cache_bytes", row_cache_bytes),
-            ("shanghai_storage_row_cache_hits", row_cache_hits),
-            ("shanghai_storage_key_cache_bytes", self.keys.bytes() as u64),
-            ("shanghai_storage_block_cache_bytes", self.cache.get_usage() as u64),
-            ("shanghai_storage_memtable_bytes", of_all("rocksdb.cur-size-all-mem-tables")),
-            ("shanghai_storage_sst_bytes", of_all("rocksdb.live-sst-files-size")),
-            (
-                "shanghai_storage_pending_compaction_bytes",
-                of_all("rocksdb.estimate-pending-compaction-bytes"),
-            ),
-            ("shanghai_storage_garbage_dropped", self.garbage.dropped()),
-            ("shanghai_storage_versions_stepped_over", self.garbage.stepped()),
-            ("shanghai_storage_gc_threshold_ms", self.garbage.threshold().physical_ms()),
-            ("shanghai_storage_keys_estimated", of_all("rocksdb.estimate-num-keys")),
-        ]
+    fn metrics(&self) -> Vec<crate::EngineMetric> {
+        metrics::of(self)
     }
 }
 
@@ -677,9 +668,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let options = RocksOptions { memtable_bytes_max: 256 << 20, ..RocksOptions::default() };
         let mut engine = RocksEngine::open(dir.path(), &options).unwrap();
-        engine.measure = |_| Some(Space { total: 64 << 30, available: 1 << 20 });
+        engine.measure = |_| Some(Space { total: 64 << 30, used: 0, available: 1 << 20 });
         assert!(engine.is_nearly_full());
-        engine.measure = |_| Some(Space { total: 64 << 30, available: 272 << 20 });
+        engine.measure = |_| Some(Space { total: 64 << 30, used: 0, available: 272 << 20 });
         assert!(!engine.is_nearly_full());
         // What is in memory only will need room as well.
         let mut batch = WriteBatch::new();

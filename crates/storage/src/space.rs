@@ -13,6 +13,7 @@ const RESERVE_BYTES_MAX: u64 = 256 << 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Space {
     pub total: u64,
+    pub used: u64,
     /// What this process may still take.
     pub available: u64,
 }
@@ -39,6 +40,7 @@ pub fn space_of(dir: &Path) -> Option<Space> {
     };
     let space = Space {
         total: facts.f_blocks.saturating_mul(facts.f_frsize),
+        used: facts.f_blocks.saturating_sub(facts.f_bfree).saturating_mul(facts.f_frsize),
         available: facts.f_bavail.saturating_mul(facts.f_frsize),
     };
     (space.total > 0).then_some(space)
@@ -62,7 +64,8 @@ mod tests {
             [(64 << 20, RESERVE_BYTES_MIN), (4 << 30, 64 << 20), (1 << 40, RESERVE_BYTES_MAX)]
         {
             for unwritten in [0, 100 << 20] {
-                let full = |available| Space { total, available }.is_nearly_full(unwritten);
+                let full =
+                    |available| Space { total, used: 0, available }.is_nearly_full(unwritten);
                 assert!(full(reserve + unwritten - 1), "{total} bytes, {unwritten} unwritten");
                 assert!(!full(reserve + unwritten), "{total} bytes, {unwritten} unwritten");
             }

@@ -1,0 +1,98 @@
+// Shows the page that the address names, and keeps it and the cluster's health up to date.
+//
+// A page is a function of the address's further parts. It returns `{ element, load, draw, intervalMs }`: `load` fetches
+// its data, and `draw` shows them.
+
+import { call } from "./api.js";
+import { badge, h, show } from "./dom.js";
+import * as format from "./format.js";
+import { conflicts } from "./pages/conflicts.js";
+import { events } from "./pages/events.js";
+import { overview, STATUS_TONES } from "./pages/overview.js";
+import { ranges } from "./pages/ranges.js";
+import { sessions } from "./pages/sessions.js";
+import { settings } from "./pages/settings.js";
+import { statement } from "./pages/statement.js";
+import { statements } from "./pages/statements.js";
+
+const PAGES = new Map(Object.entries({ overview, ranges, statements, statement, sessions, conflicts, settings, events }));
+const HEALTH_INTERVAL_MS = 1000;
+const PAGE_INTERVAL_MS = 2000;
+
+const state = { page: null, health: null, lostSince: null, pageError: null, pageUnheard: [] };
+
+/** Runs `work` again and again while the tab is visible. Returns a function that runs it now. */
+function repeat(work) {
+  let timer;
+  let latest = 0;
+  async function run() {
+    clearTimeout(timer);
+    const turn = ++latest;
+    const intervalMs = await work(() => turn === latest);
+    if (turn === latest && !document.hidden) timer = setTimeout(run, intervalMs);
+  }
+  document.addEventListener("visibilitychange", run);
+  return run;
+}
+
+const updateHealth = repeat(async () => {
+  try {
+    state.health = await call("health");
+    state.lostSince = null;
+    state.page.drawHealth?.(state.health);
+  } catch {
+    state.lostSince ??= Date.now();
+  }
+  drawFrame();
+  return HEALTH_INTERVAL_MS;
+});
+
+const updatePage = repeat(async (isLatest) => {
+  const { page } = state;
+  try {
+    const data = await page.load();
+    if (!isLatest()) return 0;
+    page.draw(data);
+    Object.assign(state, { pageError: null, pageUnheard: data.unheard ?? [] });
+  } catch (error) {
+    if (isLatest()) state.pageError = error.message;
+  }
+  drawFrame();
+  return page.intervalMs ?? PAGE_INTERVAL_MS;
+});
+
+function drawFrame() {
+  const { health, lostSince, pageError } = state;
+  const status = lostSince ? "no answer" : health?.status;
+  const seenBy = health?.seen_by && h("small", `node ${health.seen_by}`);
+  show(document.getElementById("verdict"), seenBy, status && badge(format.sentence(status), STATUS_TONES[status] ?? "bad"));
+  document.title = status && status !== "healthy" ? `Shanghai: ${status}` : "Shanghai";
+  const unheard = [...new Set([...(health?.unheard ?? []), ...state.pageUnheard])].sort((a, b) => a - b);
+  const notices = lostSince
+    ? [["bad", `This node has not answered since ${format.clock(lostSince)}. What you see is from before then.`]]
+    : [
+        unheard.length > 0 && ["warn", `This node cannot hear ${format.nodes(unheard)}, whose current data are missing here.`],
+        pageError && ["bad", format.sentence(pageError)],
+      ];
+  show(document.getElementById("notices"), notices.filter(Boolean).map(([tone, text]) => h(`.notice.${tone}`, text)));
+}
+
+function navigate() {
+  const [asked, ...parts] = location.hash.slice(2).split("/");
+  const name = PAGES.has(asked) ? asked : "overview";
+  state.page?.close?.();
+  Object.assign(state, { page: PAGES.get(name)(...parts), pageError: null, pageUnheard: [] });
+  const main = document.querySelector("main");
+  main.dataset.page = name;
+  main.replaceChildren(state.page.element);
+  for (const link of document.querySelectorAll("nav a")) {
+    link.ariaCurrent = link.dataset.page === (state.page.parent ?? name) ? "page" : null;
+  }
+  if (state.health) state.page.drawHealth?.(state.health);
+  updatePage();
+}
+
+addEventListener("hashchange", navigate);
+addEventListener("outdated", updatePage);
+navigate();
+updateHealth();

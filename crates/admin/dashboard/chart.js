@@ -1,0 +1,66 @@
+// A time-series chart by uPlot that follows its box's width and the theme.
+
+import { h } from "./dom.js";
+import * as format from "./format.js";
+
+const HEIGHT = 190;
+
+/** Each of `lines` is `{ label, key, color }`: a column of the history, and the name of a CSS variable. */
+export function chart(lines, formatValue) {
+  const element = h(".chart");
+  let data = [[], ...lines.map(() => [])];
+  let span = [0, 1];
+  let plot = null;
+
+  function create() {
+    plot?.destroy();
+    const style = getComputedStyle(element);
+    const color = (name) => style.getPropertyValue(`--${name}`).trim();
+    const axis = { stroke: color("muted"), font: `11px ${style.fontFamily}`, ticks: { show: false }, gap: 6 };
+    const minute = (seconds) => format.clock(seconds * 1000).slice(0, 5);
+    const series = lines.map((line) => ({
+      label: line.label,
+      stroke: color(line.color),
+      fill: `${color(line.color)}1c`,
+      width: 1.6,
+      points: { show: false },
+      // Without the pointer on the chart, the legend has the newest values.
+      value: (self, value, index, at) => formatValue(at === null ? self.data[index].at(-1) : value),
+    }));
+    const time = (self, value, index, at) => format.clock(at === null ? span[1] * 1000 : value * 1000);
+    const options = {
+      width: element.clientWidth,
+      height: HEIGHT,
+      padding: [8, 14, 0, 0],
+      cursor: { y: false, drag: { x: false }, sync: { key: "overview" } },
+      scales: { x: { range: () => span }, y: { range: (self, min, max) => [0, max > 0 ? max * 1.1 : 1] } },
+      axes: [
+        { ...axis, size: 28, space: 60, incrs: [60, 120, 300, 600, 900, 1800], grid: { show: false }, values: (self, ticks) => ticks.map(minute) },
+        { ...axis, size: 56, space: 36, grid: { stroke: color("line"), width: 1 }, values: (self, ticks) => ticks.map(formatValue) },
+      ],
+      series: [{ label: "", value: time }, ...series],
+    };
+    plot = new uPlot(options, data, element);
+  }
+
+  const sizes = new ResizeObserver(() => (plot ? plot.setSize({ width: element.clientWidth, height: HEIGHT }) : create()));
+  sizes.observe(element);
+  addEventListener("themechange", create);
+  return {
+    element,
+    /** Shows the last `minutes` of `series`, or as much as there is. */
+    draw(series, minutes) {
+      const times = series.at.map((ms) => ms / 1000);
+      const end = times.at(-1) ?? Date.now() / 1000;
+      span = [Math.max(end - 60 * minutes, Math.min(times[0] ?? end, end - 120)), end];
+      data = [times, ...lines.map((line) => series[line.key])];
+      plot?.setData(data);
+      plot?.setLegend({ idx: plot.cursor.idx });
+    },
+    close() {
+      sizes.disconnect();
+      removeEventListener("themechange", create);
+      plot?.destroy();
+    },
+  };
+}

@@ -1,0 +1,36 @@
+// The timeline of what this node has seen and heard of.
+
+import { call } from "../api.js";
+import { badge, card, choice, empty, h, heading, show, table } from "../dom.js";
+import * as format from "../format.js";
+
+const SHOWN = 200;
+const KINDS = { "": "All kinds", node: "Nodes", leader: "Leaders", split: "Splits", conflict: "Conflicts", setting: "Settings" };
+const TONES = { node: "violet", leader: "plain", split: "teal", conflict: "amber", setting: "blue" };
+const COLUMNS = [
+  { title: "Time", kind: "tight", cell: (event) => [h("span.muted", `${format.day(event.at)} `), format.clock(event.at)] },
+  { title: "Kind", kind: "tight", cell: (event) => badge(event.kind, TONES[event.kind]) },
+  { title: "Event", kind: "wide", cell: (event) => [event.table && `${event.table}: `, event.description] },
+  { title: "Seen by", kind: "tight.minor", cell: (event) => `node ${event.seen_by}` },
+];
+
+export function events() {
+  const list = h("");
+  let [data, kind] = [null, ""];
+
+  function draw(newest) {
+    data = newest;
+    const rows = data.events.filter((event) => !kind || event.kind === kind).toSorted((a, b) => b.at - a.at);
+    show(list, card(null, rows.length > 0 ? table(COLUMNS, rows.slice(0, SHOWN)) : empty("Nothing has happened since this node started.")));
+  }
+
+  const controls = choice("Kind", KINDS, (chosen) => {
+    kind = chosen;
+    if (data) draw(data);
+  });
+  return {
+    element: h(".stack", heading("Events", "What this node has seen or been told since it started, the newest first.", controls), list),
+    load: () => call("events"),
+    draw,
+  };
+}

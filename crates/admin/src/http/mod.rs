@@ -1,0 +1,149 @@
+//! The HTTP port.
+//!
+//! ```text
+//! mod.rs     /health (the process lives), /ready (it can serve SQL now), /metrics, /health/cluster
+//! api.rs     /api/v1
+//! ranges.rs  /api/v1/ranges
+//! assets.rs  the dashboard's files
+//! guard.rs   which requests are refused
+//! ```
+
+mod api;
+mod assets;
+mod guard;
+mod ranges;
+
+use crate::node::Node;
+use crate::status::{ClusterStatus, Health, Status};
+use axum::extract::State;
+use axum::extract::connect_info::Connected;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use axum::serve::{IncomingStream, Listener};
+use axum::{Json, Router, middleware};
+use cluster::BoundedListener;
+use cluster::listener::Connection;
+use core_domain::KvStore;
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use guard::Client;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::{Arc, OnceLock};
+
+/// The node behind the port. The port answers before the node has found its cluster.
+#[derive(Default)]
+pub struct Watched(OnceLock<Arc<ClusterStatus>>);
+
+impl Watched {
+    /// Call it once, when the node serves SQL.
+    pub fn start(&self, node: Node) {
+        self.0.get_or_init(|| ClusterStatus::start(node));
+    }
+}
+
+/// The address at which a browser on this machine reaches a listener on `address`.
+pub fn local_address(address: SocketAddr) -> SocketAddr {
+    match address.ip().is_unspecified() {
+        true => (Ipv4Addr::LOCALHOST, address.port()).into(),
+        false => address,
+    }
+}
+
+/// Answers on `listener` until `shutdown` completes.
+///
+/// # Errors
+/// The listener's.
+pub async fn serve(
+    listener: BoundedListener,
+    watched: Arc<Watched>,
+    shutdown: impl Future<Output = ()> + Send + 'static,
+) -> io::Result<()> {
+    let guarded = Router::new()
+        .route("/health/cluster", get(cluster_health))
+        .nest("/api/v1", api::routes())
+        .merge(assets::routes())
+        .route_layer(middleware::from_fn(guard::refuse_foreign));
+    let app = Router::new()
+        .route("/health", get(|| async { "ok\n" }))
+        .route("/ready", get(ready))
+        .route("/metrics", get(metrics))
+        .merge(guarded)
+        .with_state(watched);
+    let service = app.into_make_service_with_connect_info::<Client>();
+    axum::serve(Accepted(listener.incoming().boxed()), service)
+        .with_graceful_shutdown(shutdown)
+        .await
+}
+
+async fn ready(State(watched): State<Arc<Watched>>) -> (StatusCode, String) {
+    match readiness(&watched).await {
+        Ok(()) => (StatusCode::OK, "ready\n".to_owned()),
+        Err(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {why}\n")),
+    }
+}
+
+/// Whether the node has found its cluster, means to stay, is whole, and reaches the oracle.
+async fn readiness(watched: &Watched) -> Result<(), String> {
+    let node = &watched.0.get().ok_or("waiting for a cluster")?.node;
+    if node.server.is_shutting_down() {
+        return Err("draining".to_owned());
+    }
+    // Stopping another node now could cost a range its majority.
+    let rebuilds = node.store.rebuild_status();
+    if rebuilds.pending > 0 {
+        let progress = || format!("rebuilding {} replicas", rebuilds.pending);
+        return Err(rebuilds.obstacle.unwrap_or_else(progress));
+    }
+    node.coordinator.now().await.map(drop).map_err(|error| error.to_string())
+}
+
+async fn metrics(State(watched): State<Arc<Watched>>) -> Response {
+    match crate::metrics::render(watched.0.get().map(|status| &status.node)) {
+        Ok(text) => ([(header::CONTENT_TYPE, prometheus::TEXT_FORMAT)], text).into_response(),
+        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+    }
+}
+
+async fn health_of(watched: &Watched) -> Health {
+    match watched.0.get() {
+        Some(status) => status.health().await,
+        None => Health::starting(),
+    }
+}
+
+async fn cluster_health(State(watched): State<Arc<Watched>>) -> (StatusCode, Json<Health>) {
+    let health = health_of(&watched).await;
+    match health.status {
+        Status::Healthy | Status::Degraded => (StatusCode::OK, Json(health)),
+        Status::Unavailable => (StatusCode::SERVICE_UNAVAILABLE, Json(health)),
+    }
+}
+
+/// The connections of a [`BoundedListener`].
+struct Accepted(BoxStream<'static, Connection>);
+
+impl Listener for Accepted {
+    type Io = Connection;
+    type Addr = ();
+
+    async fn accept(&mut self) -> (Connection, ()) {
+        match self.0.next().await {
+            Some(connection) => (connection, ()),
+            None => std::future::pending().await,
+        }
+    }
+
+    fn local_addr(&self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Connected<IncomingStream<'_, Accepted>> for Client {
+    fn connect_info(stream: IncomingStream<'_, Accepted>) -> Self {
+        let is_local =
+            stream.io().peer_addr().is_ok_and(|peer| peer.ip().to_canonical().is_loopback());
+        Client { is_local }
+    }
+}

@@ -1,0 +1,382 @@
+//! Judges a survey: `GET /health/cluster` and `shanghai status`.
+//!
+//! The cluster is *unavailable* if some range has no quorum among the nodes that answered, *degraded* if there is any other
+//! cause, and *healthy* otherwise. It is the asker's view: a cut-off node says "unavailable" while the others work.
+
+use super::survey::{Survey, SurveyedNode, SurveyedRange};
+use core_domain::NodeState;
+use replication::range::placement::VOTERS;
+use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
+use std::time::Duration;
+
+/// A cause names so many of its ranges.
+const RANGES_NAMED_MAX: usize = 20;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Status {
+    Healthy,
+    Degraded,
+    Unavailable,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Health {
+    pub status: Status,
+    /// The node whose view this is; `None` while it waits for a cluster.
+    pub seen_by: Option<u64>,
+    /// The worst first.
+    pub causes: Vec<Cause>,
+    pub nodes: Vec<NodeHealth>,
+    /// The nodes that did not answer.
+    pub unheard: Vec<u64>,
+    pub ranges: usize,
+    /// `None` if no replica of the system range answered.
+    pub open_conflicts: Option<usize>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Cause {
+    pub kind: String,
+    pub status: Status,
+    pub message: String,
+    /// What to do.
+    pub advice: String,
+    pub node: Option<u64>,
+    /// The first of the ranges concerned.
+    pub ranges: Vec<u64>,
+}
+
+/// Of a node that is not heard, only what the asker knows by itself is filled in.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct NodeHealth {
+    pub id: u64,
+    pub state: String,
+    pub locality: String,
+    pub sql_address: String,
+    pub rpc_address: String,
+    pub http_address: String,
+    pub phi: Option<f64>,
+    pub replicas: usize,
+    pub leaders: usize,
+    pub version: Option<String>,
+    /// Milliseconds since 1970.
+    pub started: Option<u64>,
+    pub disk: Option<Disk>,
+    pub lag_ms: Option<u64>,
+    pub sessions: Option<usize>,
+    pub provisional_writes: Option<usize>,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Disk {
+    pub used_bytes: u64,
+    pub available_bytes: u64,
+}
+
+pub(super) struct Limits {
+    pub disk_free_min: f64,
+    pub lag_max: Duration,
+}
+
+impl Status {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Healthy => "healthy",
+            Self::Degraded => "degraded",
+            Self::Unavailable => "unavailable",
+        }
+    }
+}
+
+impl Disk {
+    /// As `df` counts it.
+    pub fn used_share(self) -> f64 {
+        self.used_bytes as f64 / (self.used_bytes + self.available_bytes).max(1) as f64
+    }
+}
+
+impl Cause {
+    fn new(kind: &str, message: String, advice: &str) -> Self {
+        let (kind, advice) = (kind.to_owned(), advice.to_owned());
+        Self { kind, status: Status::Degraded, message, advice, node: None, ranges: Vec::new() }
+    }
+}
+
+impl Health {
+    /// Of a node that has not found its cluster yet.
+    pub(crate) fn starting() -> Self {
+        let message = "this node is waiting for a cluster".to_owned();
+        let cause = Cause::new(
+            "no_cluster",
+            message,
+            "Start the nodes that --join names, and read this node's log.",
+        );
+        Self {
+            status: Status::Unavailable,
+            seen_by: None,
+            causes: vec![Cause { status: Status::Unavailable, ..cause }],
+            nodes: Vec::new(),
+            unheard: Vec::new(),
+            ranges: 0,
+            open_conflicts: None,
+        }
+    }
+}
+
+pub(super) fn judge(survey: &Survey, open_conflicts: Option<usize>, limits: &Limits) -> Health {
+    let members: Vec<&SurveyedNode> = survey.members().collect();
+    let mut causes: Vec<Cause> =
+        members.iter().flat_map(|node| node_causes(node, limits)).collect();
+    causes.extend(range_causes(survey, &members));
+    if let Some(count @ 1..) = open_conflicts {
+        let message = format!("{} open", counted(count, "conflict is", "conflicts are"));
+        let advice = "Resolve them on the dashboard, or with resolve_conflict().";
+        causes.push(Cause::new("open_conflicts", message, advice));
+    }
+    causes.sort_by_key(|cause| Reverse(cause.status));
+    Health {
+        status: causes.first().map_or(Status::Healthy, |worst| worst.status),
+        seen_by: Some(survey.asker),
+        causes,
+        nodes: members.iter().map(|node| node_health(node, survey)).collect(),
+        unheard: survey.unheard(),
+        ranges: survey.ranges.len(),
+        open_conflicts,
+    }
+}
+
+/// Gossip takes a moment to notice a change; a survey is not slower than its calls.
+fn state_of(node: &SurveyedNode) -> String {
+    match (node.state, node.is_heard) {
+        (None | Some(NodeState::Live | NodeState::Joining), false) => "unreachable".to_owned(),
+        (None | Some(NodeState::Dead), true) => NodeState::Joining.to_string(),
+        (Some(state), _) => state.to_string(),
+    }
+}
+
+fn node_health(node: &SurveyedNode, survey: &Survey) -> NodeHealth {
+    let report = node.report.as_deref().filter(|_| node.is_heard);
+    NodeHealth {
+        id: node.id,
+        state: state_of(node),
+        locality: node.locality.clone(),
+        sql_address: node.sql_address.clone(),
+        rpc_address: node.rpc_address.clone(),
+        http_address: node.http_address.clone(),
+        phi: node.phi,
+        replicas: survey.replicas_on(node.id),
+        leaders: survey.ranges.iter().filter(|range| range.leader == Some(node.id)).count(),
+        version: report.map(|report| report.version.clone()),
+        started: report.map(|report| report.started),
+        disk: report.and_then(|report| report.disk),
+        lag_ms: report.and_then(|report| report.lag).map(|lag| lag.as_millis() as u64),
+        sessions: report.map(|report| report.sessions),
+        provisional_writes: report.map(|report| report.provisional_writes),
+    }
+}
+
+fn node_causes(node: &SurveyedNode, limits: &Limits) -> Vec<Cause> {
+    let mut causes = Vec::new();
+    let mut add = |kind: &str, what: String, advice: &str| {
+        causes.push(Cause {
+            node: Some(node.id),
+            ..Cause::new(kind, format!("node {} {what}", node.id), advice)
+        });
+    };
+    let state = state_of(node);
+    if !node.is_heard || node.state == Some(NodeState::Suspect) {
+        let advice = "Check its process, its machine and the network, and start it again.";
+        add(&format!("node_{state}"), format!("at {} is {state}", node.rpc_address), advice);
+    }
+    let Some(report) = node.report.as_deref().filter(|_| node.is_heard) else { return causes };
+    if let Some(probe) = &report.failing_probe {
+        let advice = "It transfers its leaderships to other nodes. Check its disk, memory and CPU.";
+        add("probe_failing", format!("is slow: its probe \"{probe}\" fails"), advice);
+    }
+    let used = report.disk.map_or(0.0, Disk::used_share);
+    let advice =
+        "Free space or enlarge the disk. Dropped and deleted data goes after gc_retention.";
+    if report.is_disk_full {
+        add("disk_full", "has a full disk and refuses new rows".to_owned(), advice);
+    } else if 1.0 - used < limits.disk_free_min {
+        add("disk_filling", format!("has used {:.0}% of its disk", used * 100.0), advice);
+    }
+    let advice =
+        "Causal and eventual reads on it are stale or slow. Check its load and its network.";
+    match report.lag {
+        Some(lag) if lag > limits.lag_max => {
+            add("lag", format!("lags by {:.1} s", lag.as_secs_f64()), advice)
+        }
+        None if !report.ranges.is_empty() => {
+            add("lag", "has a replica that has not caught up".to_owned(), advice)
+        }
+        _ => {}
+    }
+    if report.rebuilding > 0 {
+        let what = format!("is rebuilding {}", counted(report.rebuilding, "replica", "replicas"));
+        add("replicas_rebuilding", what, "Stop no other node until it is done.");
+    }
+    if !report.damaged.is_empty() {
+        let what =
+            format!("has {}", counted(report.damaged.len(), "damaged replica", "damaged replicas"));
+        add("replicas_damaged", what, "Check its disk, and read its log.");
+    }
+    causes
+}
+
+fn range_causes(survey: &Survey, members: &[&SurveyedNode]) -> Vec<Cause> {
+    let staying =
+        members.iter().filter(|node| node.state != Some(NodeState::Decommissioned)).count();
+    let wanted =
+        |range: &SurveyedRange| if staying >= VOTERS { VOTERS } else { range.report.voters.len() };
+    let cause = |kind, what: &str, advice, applies: &dyn Fn(&SurveyedRange) -> bool| {
+        let all: Vec<u64> = survey
+            .ranges
+            .iter()
+            .filter(|range| applies(range))
+            .map(|range| range.report.id)
+            .collect();
+        let message = format!("{} {what}", counted(all.len(), "range has", "ranges have"));
+        let ranges = all.into_iter().take(RANGES_NAMED_MAX).collect::<Vec<_>>();
+        (!ranges.is_empty()).then(|| Cause { ranges, ..Cause::new(kind, message, advice) })
+    };
+    let no_quorum = cause(
+        "no_quorum",
+        &format!("no quorum that node {} can reach", survey.asker),
+        "Strong reads and writes of them fail here. Bring the missing nodes back, or use a node on the other side.",
+        &|range| !range.has_quorum(),
+    );
+    let no_leader = cause(
+        "no_leader",
+        "no leader",
+        "An election takes about two seconds. If this lasts, read the logs of the range's nodes.",
+        &|range| range.has_quorum() && range.leader.is_none(),
+    );
+    let short = cause(
+        "under_replicated",
+        "too few available replicas",
+        "Stop no other node. Bring the missing node back, or add one to take its replicas.",
+        &|range| range.has_quorum() && range.available_voters() < wanted(range),
+    );
+    let no_quorum = no_quorum.map(|cause| Cause { status: Status::Unavailable, ..cause });
+    [no_quorum, no_leader, short].into_iter().flatten().collect()
+}
+
+fn counted(count: usize, one: &str, many: &str) -> String {
+    format!("{count} {}", if count == 1 { one } else { many })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::status::report::{RangeReport, Report};
+    use std::sync::Arc;
+
+    /// One range on nodes 1 to 3, led by node 1.
+    fn cluster(count: u64) -> Vec<SurveyedNode> {
+        let node = |id| {
+            let leads_in = (id == 1).then_some(1);
+            let range = RangeReport {
+                id: 7,
+                voters: (1..=count.min(3)).collect(),
+                leads_in,
+                ..RangeReport::default()
+            };
+            let ranges = Vec::from_iter((id <= 3).then_some(range));
+            SurveyedNode {
+                id,
+                state: Some(NodeState::Live),
+                rpc_address: format!("host{id}"),
+                is_heard: true,
+                report: Some(Arc::new(Report {
+                    ranges,
+                    lag: Some(Duration::ZERO),
+                    ..Report::default()
+                })),
+                ..SurveyedNode::default()
+            }
+        };
+        (1..=count).map(node).collect()
+    }
+
+    fn verdict(nodes: Vec<SurveyedNode>, conflicts: usize) -> String {
+        let limits = Limits { disk_free_min: 0.1, lag_max: Duration::from_secs(10) };
+        let health = judge(&Survey::new(1, nodes), Some(conflicts), &limits);
+        let kinds = health.causes.iter().map(|cause| cause.kind.as_str());
+        [health.status.as_str()].into_iter().chain(kinds).collect::<Vec<_>>().join(" ")
+    }
+
+    fn without(
+        mut nodes: Vec<SurveyedNode>,
+        missing: &[usize],
+        state: NodeState,
+    ) -> Vec<SurveyedNode> {
+        missing
+            .iter()
+            .for_each(|id| (nodes[id - 1].is_heard, nodes[id - 1].state) = (false, Some(state)));
+        nodes
+    }
+
+    #[test]
+    fn missing_nodes_degrade_the_cluster_until_a_quorum_is_lost() {
+        use NodeState::{Dead, Live};
+        assert_eq!(verdict(cluster(1), 0), "healthy");
+        assert_eq!(verdict(cluster(3), 0), "healthy");
+        assert_eq!(
+            verdict(without(cluster(3), &[3], Live), 0),
+            "degraded node_unreachable under_replicated"
+        );
+        assert_eq!(
+            verdict(without(cluster(3), &[1], Dead), 0),
+            "degraded node_dead no_leader under_replicated"
+        );
+        assert_eq!(
+            verdict(without(cluster(3), &[2, 3], Dead), 0),
+            "unavailable no_quorum node_dead node_dead"
+        );
+        // Only their last reports tell of the range.
+        assert!(
+            verdict(without(cluster(4), &[1, 2, 3], Dead), 0).starts_with("unavailable no_quorum")
+        );
+    }
+
+    #[test]
+    fn a_node_without_replicas_stops_counting_once_it_is_gone_for_good() {
+        let dead = || without(cluster(4), &[4], NodeState::Dead);
+        assert_eq!(verdict(dead(), 0), "degraded node_dead");
+        assert_eq!(verdict(without(cluster(4), &[4], NodeState::Decommissioned), 0), "healthy");
+        let mut long_dead = dead();
+        long_dead[3].silence = Some(Duration::from_secs(4000));
+        assert_eq!(verdict(long_dead, 0), "healthy");
+        let mut replaced = without(cluster(5), &[4], NodeState::Dead);
+        replaced[4].rpc_address = "host4".to_owned();
+        assert_eq!(verdict(replaced, 0), "healthy");
+    }
+
+    #[test]
+    fn what_a_node_says_of_itself_is_a_cause() {
+        let saying = |change: fn(&mut Report)| {
+            let mut nodes = cluster(3);
+            change(Arc::make_mut(nodes[1].report.as_mut().unwrap()));
+            verdict(nodes, 0)
+        };
+        assert_eq!(
+            saying(|own| own.failing_probe = Some("memory".into())),
+            "degraded probe_failing"
+        );
+        assert_eq!(
+            saying(|own| own.disk = Some(Disk { used_bytes: 89, available_bytes: 11 })),
+            "healthy"
+        );
+        assert_eq!(
+            saying(|own| own.disk = Some(Disk { used_bytes: 91, available_bytes: 9 })),
+            "degraded disk_filling"
+        );
+        assert_eq!(saying(|own| own.is_disk_full = true), "degraded disk_full");
+        assert_eq!(saying(|own| own.lag = Some(Duration::from_secs(11))), "degraded lag");
+        assert_eq!(saying(|own| own.rebuilding = 2), "degraded replicas_rebuilding");
+        assert_eq!(verdict(cluster(3), 2), "degraded open_conflicts");
+    }
+}

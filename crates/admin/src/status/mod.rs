@@ -1,0 +1,198 @@
+//! How the cluster is, as far as this node can find out.
+//!
+//! ```text
+//! report.rs   what one node says of itself
+//! survey.rs   the reports of all nodes, and which nodes gave none
+//! health.rs   a survey ─▶ healthy, degraded or unavailable, and why (pure)
+//! history.rs  statement rates and latencies of the last hour (pure)
+//! ```
+//!
+//! Each node asks the others directly, over the RPC service `status`, so a node without a quorum answers too. It keeps
+//! their last reports and their history: what a dead node held and did is still known.
+
+mod health;
+mod history;
+mod report;
+mod survey;
+
+pub use health::{Cause, Disk, Health, NodeHealth, Status};
+pub(crate) use history::Series;
+pub(crate) use report::{RangeReport, ReplicaDetail};
+pub(crate) use survey::Survey;
+
+use crate::node::{Node, now_ms};
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster::{Handler, Transport};
+use history::{History, SAMPLE_INTERVAL_MS, Sample};
+use parking_lot::Mutex;
+use report::{Report, Reporter};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+const STATUS_SERVICE: &str = "status";
+const FORMAT: u8 = 1;
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+/// Requests within this time share one survey, however many there are.
+const SURVEY_AGE_MAX: Duration = Duration::from_millis(250);
+/// Counting them reads every conflict record.
+const CONFLICTS_AGE_MAX: Duration = Duration::from_secs(2);
+/// The other nodes are asked at every so many samples, also while nobody looks.
+const SAMPLES_PER_SURVEY: u64 = 3;
+
+#[derive(Serialize, Deserialize)]
+struct Question {
+    /// Spans, sizes and load of the replicas too.
+    wants_detail: bool,
+    /// The newest sample that the asker has of this node.
+    samples_after: u64,
+}
+
+pub(crate) struct ClusterStatus {
+    pub node: Node,
+    reporter: Reporter,
+    history: Mutex<History>,
+    /// The last report of each node that has ever given one.
+    reports: Mutex<BTreeMap<u64, Arc<Report>>>,
+    /// Without and with detail.
+    surveys: [Cached<Arc<Survey>>; 2],
+    open_conflicts: Cached<Option<usize>>,
+}
+
+/// A value that one caller at a time renews.
+struct Cached<T>(tokio::sync::Mutex<Option<(Instant, T)>>);
+
+impl<T> Default for Cached<T> {
+    fn default() -> Self {
+        Self(tokio::sync::Mutex::new(None))
+    }
+}
+
+impl<T: Clone> Cached<T> {
+    async fn get(&self, age_max: Duration, renew: impl Future<Output = T>) -> T {
+        let mut cached = self.0.lock().await;
+        match &*cached {
+            Some((at, value)) if at.elapsed() < age_max => value.clone(),
+            _ => {
+                let value = renew.await;
+                cached.insert((Instant::now(), value)).1.clone()
+            }
+        }
+    }
+}
+
+impl ClusterStatus {
+    /// Answers other nodes and takes samples from now on.
+    pub fn start(node: Node) -> Arc<Self> {
+        let status = Arc::new(Self {
+            node,
+            reporter: Reporter::new(),
+            history: Mutex::default(),
+            reports: Mutex::default(),
+            surveys: Default::default(),
+            open_conflicts: Cached::default(),
+        });
+        status.node.transport.register(STATUS_SERVICE, status.clone());
+        tokio::spawn(status.clone().take_samples());
+        status
+    }
+
+    pub async fn health(&self) -> Health {
+        let conflicts = async { self.node.server.open_conflicts().await.ok() };
+        let conflicts = self.open_conflicts.get(CONFLICTS_AGE_MAX, conflicts);
+        let (survey, open_conflicts) = tokio::join!(self.survey(false), conflicts);
+        let settings = self.node.server.system_settings().borrow().clone();
+        let limits = health::Limits {
+            disk_free_min: settings.number("health_disk_free_min"),
+            lag_max: settings.duration("health_lag_max"),
+        };
+        health::judge(&survey, open_conflicts, &limits)
+    }
+
+    /// Also returns the nodes whose latest samples are missing.
+    pub async fn history(&self) -> (Series, Vec<u64>) {
+        let survey = self.survey(false).await;
+        let heard = survey.nodes.iter().filter(|node| node.is_heard).map(|node| node.id);
+        (self.history.lock().series(heard, now_ms()), survey.unheard())
+    }
+
+    pub async fn survey(&self, wants_detail: bool) -> Arc<Survey> {
+        let survey = async { Arc::new(self.ask_all(wants_detail).await) };
+        self.surveys[usize::from(wants_detail)].get(SURVEY_AGE_MAX, survey).await
+    }
+
+    async fn ask_all(&self, wants_detail: bool) -> Survey {
+        let mut nodes = survey::known_nodes(&self.node);
+        let asked = nodes.iter().map(|node| self.ask(node.id, &node.rpc_address, wants_detail));
+        let answers = futures::future::join_all(asked).await;
+        let mut reports = self.reports.lock();
+        for (node, answer) in nodes.iter_mut().zip(answers) {
+            node.is_heard = answer.is_some();
+            reports.extend(answer.map(|report| (node.id, Arc::new(report))));
+            node.report = reports.get(&node.id).cloned();
+        }
+        Survey::new(self.node.id(), nodes)
+    }
+
+    async fn ask(&self, node: u64, address: &str, wants_detail: bool) -> Option<Report> {
+        if node == self.node.id() {
+            return Some(self.report(wants_detail));
+        }
+        let question = Question { wants_detail, samples_after: self.history.lock().newest(node) };
+        let answer =
+            self.node.transport.call(address, STATUS_SERVICE, encode(&question), ANSWER_TIMEOUT);
+        let (report, samples): (Report, Vec<Sample>) = decode(&answer.await.ok()?).ok()?;
+        // Another node may listen at its address by now.
+        (report.node == node).then(|| {
+            self.history.lock().add(node, samples, now_ms());
+            report
+        })
+    }
+
+    fn report(&self, wants_detail: bool) -> Report {
+        match wants_detail {
+            // It asks the engine for the size of each replica.
+            true => tokio::task::block_in_place(|| self.reporter.report(&self.node, true)),
+            false => self.reporter.report(&self.node, false),
+        }
+    }
+
+    /// All nodes sample at the same moments of their wall clocks, so that their samples can be added.
+    async fn take_samples(self: Arc<Self>) {
+        let mut before = (Instant::now(), self.node.server.metrics().totals());
+        loop {
+            let at = (now_ms() + 1).next_multiple_of(SAMPLE_INTERVAL_MS);
+            tokio::time::sleep(Duration::from_millis(at.saturating_sub(now_ms()) + 1)).await;
+            let now = (Instant::now(), self.node.server.metrics().totals());
+            let sample = Sample::between(&before.1, &now.1, at, now.0 - before.0);
+            self.history.lock().add(self.node.id(), [sample], at);
+            self.reporter.measure_load(&self.node);
+            before = now;
+            if (at / SAMPLE_INTERVAL_MS).is_multiple_of(SAMPLES_PER_SURVEY) {
+                self.survey(false).await;
+            }
+        }
+    }
+}
+
+#[async_trait]
+impl Handler for ClusterStatus {
+    async fn handle(&self, payload: Bytes) -> Result<Bytes, String> {
+        let question: Question = decode(&payload)?;
+        let samples = self.history.lock().after(self.node.id(), question.samples_after);
+        Ok(encode(&(self.report(question.wants_detail), samples)))
+    }
+}
+
+fn encode(message: &impl Serialize) -> Bytes {
+    postcard::to_extend(message, vec![FORMAT]).expect("plain data encodes into memory").into()
+}
+
+fn decode<'a, T: Deserialize<'a>>(message: &'a [u8]) -> Result<T, String> {
+    match message.split_first() {
+        Some((&FORMAT, rest)) => postcard::from_bytes(rest).map_err(|error| error.to_string()),
+        _ => Err("a message of an unknown version: run the same release on all nodes".into()),
+    }
+}

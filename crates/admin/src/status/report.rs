@@ -1,0 +1,126 @@
+//! What one node says of itself.
+
+use super::health::Disk;
+use crate::node::{Node, now_ms};
+use core_domain::{RangeId, Span};
+use parking_lot::Mutex;
+use replication::{Leadership, Replica, ReplicaRole};
+use serde::{Deserialize, Serialize};
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Report {
+    pub node: u64,
+    pub version: String,
+    /// Milliseconds since 1970.
+    pub started: u64,
+    pub disk: Option<Disk>,
+    /// The node refuses writes that need room.
+    pub is_disk_full: bool,
+    /// `None` if it is not known.
+    pub lag: Option<Duration>,
+    pub failing_probe: Option<String>,
+    pub sessions: usize,
+    pub provisional_writes: usize,
+    pub damaged: Vec<u64>,
+    pub rebuilding: usize,
+    pub ranges: Vec<RangeReport>,
+}
+
+/// A range, as one of its replicas knows it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct RangeReport {
+    pub id: u64,
+    pub generation: u64,
+    pub voters: Vec<u64>,
+    pub learners: Vec<u64>,
+    /// The term in which this replica leads, if it does.
+    pub leads_in: Option<u64>,
+    pub detail: Option<ReplicaDetail>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct ReplicaDetail {
+    pub span: Span,
+    pub bytes: Option<u64>,
+    pub requests_per_second: f64,
+}
+
+pub(super) struct Reporter {
+    started: u64,
+    load: Mutex<Load>,
+}
+
+struct Load {
+    measured: Instant,
+    /// The requests until then, and their rate before.
+    by_range: HashMap<RangeId, (u64, f64)>,
+}
+
+impl Reporter {
+    pub fn new() -> Self {
+        let load = Load { measured: Instant::now(), by_range: HashMap::new() };
+        Self { started: now_ms(), load: Mutex::new(load) }
+    }
+
+    /// Notes each range's rate of requests since the last call.
+    pub fn measure_load(&self, node: &Node) {
+        let mut load = self.load.lock();
+        let seconds = std::mem::replace(&mut load.measured, Instant::now()).elapsed().as_secs_f64();
+        let rates = node.store.groups().into_iter().map(|replica| {
+            let (range, requests) = (replica.range(), node.evaluator.requests(replica.range()));
+            let before = load.by_range.get(&range).map_or(0, |(requests, _)| *requests);
+            (range, (requests, requests.saturating_sub(before) as f64 / seconds))
+        });
+        load.by_range = rates.collect();
+    }
+
+    pub fn report(&self, node: &Node, wants_detail: bool) -> Report {
+        let space = storage::space_of(&node.data_dir);
+        let ranges =
+            node.store.groups().into_iter().map(|replica| self.range(&replica, wants_detail));
+        Report {
+            node: node.id(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            started: self.started,
+            disk: space
+                .map(|space| Disk { used_bytes: space.used, available_bytes: space.available }),
+            is_disk_full: node.evaluator.is_disk_nearly_full(),
+            lag: Some(node.coordinator.replica_lag()).filter(|lag| *lag != Duration::MAX),
+            failing_probe: node.coordinator.failing_probe().map(str::to_owned),
+            sessions: node.server.session_count(),
+            provisional_writes: node.server.provisional_counts().0,
+            damaged: node.store.damaged().into_keys().map(|range| range.0).collect(),
+            rebuilding: node.store.rebuild_status().pending,
+            // A replica that waits for its first snapshot knows nothing of its range.
+            ranges: ranges.filter(|range| !range.voters.is_empty()).collect(),
+        }
+    }
+
+    fn range(&self, replica: &Replica, wants_detail: bool) -> RangeReport {
+        let descriptor = replica.descriptor();
+        let nodes = |role: ReplicaRole| {
+            let places = descriptor.replicas.iter().filter(|place| place.role == role);
+            places.map(|place| place.node.0).collect()
+        };
+        let detail = wants_detail.then(|| ReplicaDetail {
+            span: descriptor.span.clone(),
+            bytes: replica.approximate_bytes().ok(),
+            requests_per_second: self
+                .load
+                .lock()
+                .by_range
+                .get(&descriptor.range)
+                .map_or(0.0, |(_, rate)| *rate),
+        });
+        RangeReport {
+            id: descriptor.range.0,
+            generation: descriptor.generation.0,
+            voters: nodes(ReplicaRole::Voter),
+            learners: nodes(ReplicaRole::Learner),
+            leads_in: Leadership::term(replica.leadership()),
+            detail,
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! The reports of all nodes at one moment, put together.
+
+use super::report::{RangeReport, Report};
+use crate::node::Node;
+use core_domain::NodeState;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(crate) struct Survey {
+    /// The node that asked.
+    pub asker: u64,
+    /// By id.
+    pub nodes: Vec<SurveyedNode>,
+    /// By id.
+    pub ranges: Vec<SurveyedRange>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SurveyedNode {
+    pub id: u64,
+    /// As gossip has it. `None`: the asker knows the node only from its ranges.
+    pub state: Option<NodeState>,
+    pub locality: String,
+    pub rpc_address: String,
+    pub sql_address: String,
+    pub http_address: String,
+    pub phi: Option<f64>,
+    pub silence: Option<Duration>,
+    /// It has answered this survey.
+    pub is_heard: bool,
+    /// If it is not heard, the last one that it gave.
+    pub report: Option<Arc<Report>>,
+}
+
+pub(crate) struct SurveyedRange {
+    /// From the replica that knows best.
+    pub report: RangeReport,
+    pub leader: Option<u64>,
+    /// The nodes that are heard and have a replica.
+    pub present: Vec<u64>,
+}
+
+/// The members of the cluster, and the nodes that the replicas here name. None is heard yet.
+pub(super) fn known_nodes(node: &Node) -> Vec<SurveyedNode> {
+    let mut nodes = BTreeMap::new();
+    for descriptor in node.store.descriptors() {
+        for place in &descriptor.replicas {
+            let (id, rpc_address) = (place.node.0, &place.address);
+            let unknown =
+                || SurveyedNode { id, rpc_address: rpc_address.clone(), ..SurveyedNode::default() };
+            nodes.entry(id).or_insert_with(unknown);
+        }
+    }
+    for view in node.membership.members() {
+        let member = SurveyedNode {
+            id: view.member.node.0,
+            state: Some(view.state),
+            locality: view.member.locality.to_string(),
+            rpc_address: view.member.address,
+            sql_address: view.member.sql_address,
+            http_address: view.member.http_address,
+            phi: Some(view.phi),
+            silence: view.silence,
+            is_heard: false,
+            report: None,
+        };
+        nodes.insert(member.id, member);
+    }
+    nodes.into_values().collect()
+}
+
+impl Survey {
+    pub fn new(asker: u64, nodes: Vec<SurveyedNode>) -> Self {
+        let mut replicas: BTreeMap<u64, Vec<(&SurveyedNode, &RangeReport)>> = BTreeMap::new();
+        for node in &nodes {
+            for range in node.report.iter().flat_map(|report| &report.ranges) {
+                replicas.entry(range.id).or_default().push((node, range));
+            }
+        }
+        let ranges = replicas.into_values().filter_map(|replicas| {
+            let knowledge = |(node, range): &&(&SurveyedNode, &RangeReport)| {
+                (node.is_heard, range.leads_in, range.generation)
+            };
+            let (node, best) = replicas.iter().max_by_key(knowledge)?;
+            let heard = replicas.iter().filter(|(node, _)| node.is_heard);
+            Some(SurveyedRange {
+                report: (*best).clone(),
+                leader: (node.is_heard && best.leads_in.is_some()).then_some(node.id),
+                present: heard.map(|(node, _)| node.id).collect(),
+            })
+        });
+        Self { asker, ranges: ranges.collect(), nodes }
+    }
+
+    pub fn is_heard(&self, id: u64) -> bool {
+        self.nodes.binary_search_by_key(&id, |node| node.id).is_ok_and(|at| self.nodes[at].is_heard)
+    }
+
+    /// The nodes that should have answered and did not.
+    pub fn unheard(&self) -> Vec<u64> {
+        self.members().filter(|node| !node.is_heard).map(|node| node.id).collect()
+    }
+
+    /// The nodes that the cluster counts on. A node that is not heard and has no replicas left is gone if it was
+    /// decommissioned, if a newer node has its address, or after an hour.
+    pub fn members(&self) -> impl Iterator<Item = &SurveyedNode> {
+        const FORGOTTEN_AFTER: Duration = Duration::from_secs(3600);
+        self.nodes.iter().filter(|node| {
+            let has_replaced =
+                |other: &SurveyedNode| other.id > node.id && other.rpc_address == node.rpc_address;
+            let is_expected = node.state != Some(NodeState::Decommissioned)
+                && !self.nodes.iter().any(has_replaced)
+                && node.silence.is_none_or(|silence| silence < FORGOTTEN_AFTER);
+            node.is_heard || is_expected || self.replicas_on(node.id) > 0
+        })
+    }
+
+    pub fn replicas_on(&self, node: u64) -> usize {
+        let has = |range: &&SurveyedRange| {
+            range.report.voters.contains(&node) || range.report.learners.contains(&node)
+        };
+        self.ranges.iter().filter(has).count()
+    }
+}
+
+impl SurveyedRange {
+    pub fn available_voters(&self) -> usize {
+        self.report.voters.iter().filter(|node| self.present.contains(node)).count()
+    }
+
+    pub fn has_quorum(&self) -> bool {
+        2 * self.available_voters() > self.report.voters.len()
+    }
+}
