@@ -21,7 +21,7 @@ OPTIMISED := $(foreach crate,$(CRATES),--config profile.dev.package.$(crate).opt
 # Planted bugs exist only where core_domain has debug assertions. The soak's tests need them.
 WITH_PLANTED_BUGS := --config profile.dev.package.core_domain.debug-assertions=true
 
-.PHONY: build release run demo demo-partition check test fuzz soak bench lint fmt bless setup env
+.PHONY: build release run demo demo-partition check test fuzz soak bench lint fmt bless setup setup-tests env
 
 ## env: what to evaluate in a shell that calls cargo directly: eval $(make -s env)
 env:
@@ -31,6 +31,10 @@ env:
 setup:
 	@scripts/setup
 	@scripts/rocksdb $(ROCKSDB_LIB_DIR) $(CARGO_TARGET_DIR)
+
+## setup-tests: the same for what only tests and linters need
+setup-tests: setup
+	@scripts/setup-tests
 
 ## build: the optimised binary; prints its path last
 build: setup
@@ -52,11 +56,11 @@ demo-partition: build
 	scripts/demo-partition $(BINARY)
 
 ## check: one test or one script: make check T=part_of_a_test_name, make check T=query.slt
-check: setup
+check: setup-tests
 	@scripts/check '$(T)'
 
 ## test: everything CI checks
-test: setup
+test: setup-tests
 	cargo fmt --all --check
 	scripts/lint
 	cargo nextest run --workspace --tests --no-fail-fast
@@ -66,7 +70,7 @@ fuzz:
 	@scripts/fuzz $(CARGO_TARGET_DIR)-fuzz $(FUZZ_TARGETS)
 
 ## soak: the long versions of the process-level tests, optimised
-soak: setup
+soak: setup-tests
 	@SHANGHAI_SOAK=1 cargo nextest run $(OPTIMISED) $(WITH_PLANTED_BUGS) --workspace --tests --profile soak --run-ignored all --no-fail-fast
 
 ## release: the binary to ship, its hot code laid out side by side; prints its path last
@@ -79,8 +83,8 @@ release: build
 bench: release
 	scripts/bench $(RELEASE)
 
-## lint: clippy, ruff, mypy and shellcheck on every file that scripts/lint-exempt.txt does not list
-lint: setup
+## lint: clippy, ruff, mypy, shellcheck and ESLint on every file that scripts/lint-exempt.txt does not list
+lint: setup-tests
 	scripts/lint
 
 fmt:

@@ -9,6 +9,8 @@
 //! network.rs        a machine for each node, and a switch between them that cuts, delays and loses
 //! postgres.rs       a PostgreSQL of Debian's, as the reference
 //! client.rs         psql and pgbench as child processes
+//! http.rs           an HTTP client that can send any header
+//! browser.rs        headless Chromium
 //! slt.rs            .slt scripts against either server
 //! workload/         random transactions over a KvStore, recorded
 //! check/            what was recorded, judged: cycles, linearizability, totals
@@ -20,10 +22,12 @@
 //! Invariants, as absences: nothing here is linked into the binary; nothing listens beyond
 //! loopback but in namespaces of its own; no process outlives the value that started it.
 
+pub mod browser;
 pub mod check;
 pub mod client;
 pub mod conversation;
 pub mod disk;
+pub mod http;
 pub mod memory_kv;
 pub mod network;
 pub mod node_process;

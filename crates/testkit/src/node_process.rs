@@ -1,11 +1,11 @@
 //! One Shanghai node as a child process: started, killed, started again.
 
 use crate::client::Server;
+use crate::http;
 use crate::network::{self, Network};
 use std::ffi::OsStr;
 use std::fs::File;
-use std::io::{Read, Write};
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -205,14 +205,15 @@ impl NodeProcess {
 
     /// Status and body of a GET on the HTTP port; `None` if nobody answers.
     pub fn http(&self, path: &str) -> Option<(u16, String)> {
-        let mut stream = TcpStream::connect(("127.0.0.1", self.http_port)).ok()?;
-        stream.set_read_timeout(Some(Duration::from_secs(5))).ok()?;
-        write!(stream, "GET {path} HTTP/1.0\r\nhost: localhost\r\n\r\n").ok()?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).ok()?;
-        let status = answer.split(' ').nth(1)?.parse().ok()?;
-        let body = answer.split_once("\r\n\r\n").map_or("", |(_, body)| body);
-        Some((status, body.to_owned()))
+        http::get(self.http_port, path)
+    }
+
+    /// The answer to `request`, such as `PUT /api/v1/settings/tracing`.
+    ///
+    /// # Panics
+    /// The node does not answer.
+    pub fn request(&self, request: &str, headers: &[(&str, &str)], body: &str) -> http::Message {
+        http::send(self.http_port, request, headers, body, START_TIMEOUT).expect("the node answers")
     }
 
     /// One figure of `/metrics`; `name` has its labels, if any.
@@ -264,7 +265,7 @@ pub fn send_signal(pid: u32, signal: i32) {
 
 /// Ports that nobody listens on now. A process gives none twice, those that run beside each other
 /// begin apart, and outgoing connections take theirs from above.
-fn free_ports<const N: usize>() -> [u16; N] {
+pub fn free_ports<const N: usize>() -> [u16; N] {
     static GIVEN: AtomicU32 = AtomicU32::new(0);
     let begin = std::process::id().wrapping_mul(64);
     let next = || {

@@ -21,6 +21,7 @@ mod queries;
 mod schema;
 mod set_config;
 mod settings;
+mod settings_reference;
 mod spilling;
 mod statements;
 mod statistics;

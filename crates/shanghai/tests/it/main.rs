@@ -1,17 +1,21 @@
 //! The binary as its users meet it: real processes, psql, pgbench, drivers. One test program, so
 //! that it links once.
 
+mod activity;
 mod chinook;
 mod cluster;
+mod cluster_settings;
 mod cold_start;
 mod consistency;
 mod conversations;
 mod crash;
+mod dashboard;
 mod decommission;
 mod differential;
 mod formats;
 mod gaps;
 mod handoff;
+mod health;
 mod heavy_sql;
 mod histories;
 mod hostile;
@@ -25,6 +29,7 @@ mod partitions;
 mod past;
 mod pgbench;
 mod planted_bugs;
+mod prometheus;
 mod psql;
 mod random_conversations;
 mod remote_reads;
@@ -39,6 +44,7 @@ mod sizes;
 mod slow_links;
 mod splits;
 mod statistics;
+mod traces;
 
 use std::path::{Path, PathBuf};
 use testkit::NodeProcess;

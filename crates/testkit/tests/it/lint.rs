@@ -70,6 +70,7 @@ fn compile_error_in_an_exempt_file_fails() {
 #[test]
 fn new_scripts_are_linted_by_their_shebang() {
     assert_reports(&[("scripts/new", UNQUOTED)], "SC2086");
+    assert_reports(&[("new.js", "missing();\n")], "no-undef");
     assert_reports(&[("tests/new", UNUSED_IMPORT)], "F401");
     assert_reports(&[("scripts/new", WRONG_TYPE)], "[assignment]");
     assert_eq!(lint(&[("tests/new", WRONG_TYPE)]), Ok(()), "tests get no type check");

@@ -1,0 +1,121 @@
+//! The dashboard of a three-node cluster, in headless Chromium.
+
+use crate::binary;
+use crate::consistency::{ask, has_three_replicas, until};
+use crate::health::until_status;
+use std::time::{Duration, Instant};
+use testkit::NodeProcess;
+use testkit::browser::Browser;
+
+const MARKUP: &str = "<img src=x onerror=window.injected=1>";
+
+/// A table named [`MARKUP`], with an open conflict: one node changed its row alone, then the other two did.
+fn cluster_with_a_conflict() -> Vec<NodeProcess> {
+    let mut nodes = NodeProcess::cluster(binary(), 3, &["--set", "health_disk_free_min=0"]);
+    nodes.iter_mut().for_each(NodeProcess::wait_ready);
+    let (majority, minority) = (nodes[0].server(), nodes[2].server());
+    let create = format!(
+        "CREATE TABLE \"{MARKUP}\" (id int PRIMARY KEY, note text) WITH (conflict_resolution = 'manual')\n\
+         INSERT INTO \"{MARKUP}\" VALUES (1, 'first')"
+    );
+    ask(&majority, &create).0.unwrap();
+    has_three_replicas(&majority);
+    let read = format!(
+        "SET consistency = 'eventual'\nSELECT 1 / count(*) FROM \"{MARKUP}\"\nSHOW last_guarantee"
+    );
+    until("the node has the row", &minority, &read, |got| got.contains("served=eventual"));
+    nodes[..2].iter_mut().for_each(NodeProcess::kill9);
+    std::thread::sleep(Duration::from_secs(2));
+    let update = |note: &str| format!("UPDATE \"{MARKUP}\" SET note = '{note}'");
+    ask(&minority, &format!("SET consistency = 'eventual'\n{}", update(MARKUP))).0.unwrap();
+    let pending = nodes[2].request("GET /api/v1/conflicts", &[], "").json();
+    assert!(pending["pending"][0]["table"].as_str().unwrap().ends_with(MARKUP), "{pending}");
+    nodes[2].kill9();
+    nodes[..2].iter_mut().for_each(NodeProcess::start);
+    until("the majority writes", &majority, &update("committed"), |_| true);
+    nodes[2].start();
+    until_status(&nodes[0], 1, "1 conflict is open");
+    nodes
+}
+
+#[test]
+fn an_operator_sees_and_steers_a_cluster() {
+    let mut nodes = cluster_with_a_conflict();
+    let server = nodes[0].server();
+    let browser = Browser::start();
+    browser.open(&format!("http://127.0.0.1:{}/", nodes[0].http_port));
+    let visit = |page: &str| browser.click(&format!("nav a[data-page={page}]"));
+    browser.wait_for(".verdict", "1 conflict is open");
+    browser.wait_for(".figures", "3 of 3");
+    browser.wait_for(".u-legend", "eventual");
+
+    visit("conflicts");
+    browser.wait_for(".conflict h2", MARKUP);
+    browser.wait_for(".conflict .changed", &format!("{MARKUP}\ncommitted"));
+    browser.click("button[data-choice=ours]");
+    browser.wait_for("main", "No conflict is open");
+    assert_eq!(
+        ask(&server, &format!("SELECT note FROM \"{MARKUP}\" WHERE id = 1")).0.unwrap(),
+        MARKUP
+    );
+
+    visit("ranges");
+    browser.wait_for("main", "system");
+    browser.type_into("input[type=search]", "<IMG");
+    browser.wait_for(".footer", "of 1 ranges");
+    browser.wait_for("td", MARKUP);
+    let replicas = "return ['leader', 'follower'].map((role) => document.querySelectorAll(`td .${role}`).length)";
+    assert_eq!(browser.run(replicas).to_string(), "[1,2]");
+
+    visit("statements");
+    browser.type_into("input[type=search]", "SELECT note");
+    browser.wait_for(".footer", "1 of");
+    browser.wait_for("a.query", MARKUP);
+    browser.click("a.query");
+    browser.wait_for(".waterfall", "timestamp oracle");
+    browser.wait_for("pre", "Index Cond");
+
+    visit("sessions");
+    std::thread::scope(|threads| {
+        let (holding, waiting) = (nodes[1].server(), nodes[2].server());
+        let lock = format!("SELECT 1 FROM \"{MARKUP}\" FOR UPDATE");
+        let hold = format!("BEGIN\n{lock}\nSELECT pg_sleep(100)");
+        let holder = threads.spawn(move || ask(&holding, &hold).0);
+        browser.wait_for("main", "pg_sleep");
+        let waiter = threads.spawn(move || ask(&waiting, &lock).0);
+        browser.wait_for("main", "blocks 1");
+        browser.wait_for("main", "waits for a row");
+        browser.click("tbody tr:first-child .actions button");
+        assert!(holder.join().unwrap().unwrap_err().contains("57014"));
+        assert_eq!(waiter.join().unwrap().unwrap(), "1");
+    });
+    assert_eq!(browser.errors(), [""; 0]);
+
+    visit("settings");
+    let field = "[data-name=gc_retention] input";
+    browser.type_into(field, "soon\n");
+    browser.wait_for(".toast.bad", "invalid value");
+    browser.type_into(field, "3h\n");
+    browser.wait_for("[data-name=gc_retention] .source", "cluster");
+    until("the setting spreads", &nodes[1].server(), "SHOW gc_retention", |value| value == "3h");
+    visit("events");
+    browser.wait_for("main", "the dashboard set gc_retention to '3h'");
+    browser.wait_for("main", MARKUP);
+
+    visit("overview");
+    browser.wait_for(".verdict", "The cluster is healthy");
+    let victim = nodes[2].metric("shanghai_node_id");
+    nodes[2].kill9();
+    let killed = Instant::now();
+    browser.wait_for(".causes", &format!("Node {victim} at"));
+    browser.wait_for("#notices", &format!("cannot hear node {victim}"));
+    assert!(killed.elapsed() < Duration::from_secs(5), "{:?}", killed.elapsed());
+    nodes[1].kill9();
+    browser.wait_for(".verdict", "The cluster is unavailable");
+    visit("ranges");
+    browser.wait_for("td", "no quorum");
+
+    assert!(browser.run("return window.injected").is_null());
+    let errors = browser.errors();
+    assert!(errors.iter().all(|error| error.contains("status of 400")), "{errors:?}");
+}
