@@ -206,7 +206,10 @@ impl From<KvError> for SqlError {
             KvError::LockNotAvailable { .. } => ("could not obtain lock on row".to_owned(), None),
             KvError::OutcomeUnknown { txn } => (
                 format!("the outcome of the commit of transaction {} is unknown", txn.0),
-                Some(format!("SELECT txid_status({}) tells it once it is known.", txn.0)),
+                Some(format!(
+                    "SELECT txid_status({}) returns the outcome once it is known.",
+                    txn.0
+                )),
             ),
             KvError::LockTimeout { .. }
             | KvError::Unavailable { .. }

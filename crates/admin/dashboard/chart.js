@@ -4,9 +4,11 @@ import { h } from "./dom.js";
 import * as format from "./format.js";
 
 const HEIGHT = 190;
+const LINEAR = { range: (self, min, max) => [0, max > 0 ? max * 1.1 : 1] };
+const LOGARITHMIC = { distr: 3, range: (self, min, max) => uPlot.rangeLog(min ?? 0.1, max ?? 10, 10, true) };
 
 /** Each of `lines` is `{ label, key, color }`: a column of the history, and the name of a CSS variable. */
-export function chart(lines, formatValue) {
+export function chart(lines, formatValue, isLogarithmic = false) {
   const element = h(".chart");
   let data = [[], ...lines.map(() => [])];
   let span = [0, 1];
@@ -21,22 +23,23 @@ export function chart(lines, formatValue) {
     const series = lines.map((line) => ({
       label: line.label,
       stroke: color(line.color),
-      fill: `${color(line.color)}1c`,
-      width: 1.6,
+      fill: lines.length === 1 ? `${color(line.color)}1c` : undefined,
+      width: 1.8,
       points: { show: false },
       // Without the pointer on the chart, the legend has the newest values.
       value: (self, value, index, at) => formatValue(at === null ? self.data[index].at(-1) : value),
     }));
     const time = (self, value, index, at) => format.clock(at === null ? span[1] * 1000 : value * 1000);
+    const decades = { filter: (self, ticks) => ticks, splits: (self, index, min, max) => powersOfTen(min, max) };
     const options = {
       width: element.clientWidth,
       height: HEIGHT,
       padding: [8, 14, 0, 0],
       cursor: { y: false, drag: { x: false }, sync: { key: "overview" } },
-      scales: { x: { range: () => span }, y: { range: (self, min, max) => [0, max > 0 ? max * 1.1 : 1] } },
+      scales: { x: { range: () => span }, y: isLogarithmic ? LOGARITHMIC : LINEAR },
       axes: [
         { ...axis, size: 28, space: 60, incrs: [60, 120, 300, 600, 900, 1800], grid: { show: false }, values: (self, ticks) => ticks.map(minute) },
-        { ...axis, size: 56, space: 36, grid: { stroke: color("line"), width: 1 }, values: (self, ticks) => ticks.map(formatValue) },
+        { ...axis, ...(isLogarithmic && decades), size: 56, space: 36, grid: { stroke: color("line"), width: 1 }, values: (self, ticks) => ticks.map(formatValue) },
       ],
       series: [{ label: "", value: time }, ...series],
     };
@@ -63,4 +66,9 @@ export function chart(lines, formatValue) {
       plot?.destroy();
     },
   };
+}
+
+function powersOfTen(min, max) {
+  const [first, last] = [min, max].map((bound) => Math.round(Math.log10(bound)));
+  return Array.from({ length: last - first + 1 }, (_, step) => 10 ** (first + step));
 }

@@ -111,7 +111,7 @@ impl Session {
             if choice != Choice::Table {
                 let message = "the conflict's table was dropped, emptied or rewritten";
                 return Err(SqlError::new("55000", message)
-                    .with_hint("Choose 'table' to leave it at that."));
+                    .with_hint("Choose 'table' to close the conflict without a change."));
             }
             record.close(&*kv, id, outcome)?;
             self.commit().await?;
@@ -148,7 +148,7 @@ impl Session {
                 let now = now.map_or("deleted".to_owned(), |row| row_text(&code, &row));
                 return Err(SqlError::new("55000", "the row has changed since the conflict")
                     .with_detail(format!("It is now: {now}"))
-                    .with_hint("Choose 'merged' or 'table', or change it by UPDATE before."));
+                    .with_hint("Choose 'merged' or 'table', or UPDATE the row first."));
             }
         };
         let text = row.as_ref().map(|row| row_text(&code, row));

@@ -373,7 +373,7 @@ impl Advisory {
                 "57P02",
                 "terminating connection because an advisory lock was lost",
             )
-            .with_detail("The node that kept it did not answer for too long.")),
+            .with_detail("The leader that held the lock did not answer in time.")),
             Ok(()) | Err(_) => Ok(()),
         }
     }

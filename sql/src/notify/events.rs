@@ -94,7 +94,7 @@ fn info(seen: &SeenEvent, catalog: &Catalog) -> EventInfo {
         }
         DomainEvent::Conflicts { table, rows } => {
             info.table = Some(table.clone());
-            ("conflict", format!("rows that met other changes: {rows}, see shanghai.conflicts"))
+            ("conflict", format!("conflicting rows: {rows}, see shanghai.conflicts"))
         }
         DomainEvent::SettingChanged { name, value: Some(value), by } => {
             ("setting", format!("{by} set {name} to '{value}'"))

@@ -238,7 +238,7 @@ impl Listeners {
 fn unread() -> SqlError {
     let waited = JOIN_WAIT_MAX.as_secs();
     SqlError::new("58030", "notifications cannot be read at the moment")
-        .with_detail(format!("Others on this node have tried for {waited} seconds."))
+        .with_detail(format!("Other sessions on this node have been trying for {waited} seconds."))
 }
 
 /// Reads on for as long as anybody listens. There is one such task while `position` is known.

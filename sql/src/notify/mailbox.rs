@@ -98,7 +98,7 @@ impl Mailbox {
 fn lost(sqlstate: &str, detail: &str) -> SqlError {
     SqlError::fatal(sqlstate, "terminating connection because notifications were missed")
         .with_detail(detail)
-        .with_hint("Connect again, LISTEN, and then look at what the notifications are about.")
+        .with_hint("Reconnect, LISTEN, and then read the data that the notifications were about.")
 }
 
 #[cfg(test)]

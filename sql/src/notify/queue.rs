@@ -268,7 +268,7 @@ impl Queue {
 
 fn held_up() -> SqlError {
     let waited = TURN_WAIT_MAX.as_secs();
-    SqlError::new("58030", "notifications are held up by other transactions that commit some")
+    SqlError::new("58030", "timed out waiting for other transactions that send notifications")
         .with_detail(format!("It was not this transaction's turn within {waited} seconds."))
 }
 

@@ -30,7 +30,7 @@ impl Session {
         let kv = self.open_transaction(plan).await?;
         if mode > TableLockMode::RowExclusive && !kv.is_alone().await? {
             let what = "LOCK TABLE in this mode in a cluster of several nodes";
-            let hint = "Locks of pg_advisory_xact_lock() are the whole cluster's.";
+            let hint = "Use pg_advisory_xact_lock() for a cluster-wide lock.";
             return Err(SqlError::unsupported(what).with_hint(hint));
         }
         self.go_by(kv.id());

@@ -103,9 +103,7 @@ pub(super) fn describe(
         Loss::Deadlock { waiter: TxnId(waiter), holder: TxnId(by) } => {
             format!("is locked by transaction {by}, and transaction {waiter} waits for it")
         }
-        Loss::OfItsLock => {
-            "was locked, and the lock was lost with the node that kept it".to_owned()
-        }
+        Loss::OfItsLock => "was locked, and the lock was lost in a leader change".to_owned(),
     };
     let id = lost.key.table();
     let Some(table) = catalog.tables().find(|table| Some(table.id) == id) else {

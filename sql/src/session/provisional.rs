@@ -71,7 +71,7 @@ impl Session {
         let text =
             format!("the writes are provisional ({dot}), kept on {nodes} of the cluster's nodes");
         self.core.notice(SqlError::notice(text).with_detail(
-            "They come into their tables as soon as these have leaders; shanghai.conflicts tells what they met.",
+            "They are merged into their tables once the ranges have leaders. Conflicts appear in shanghai.conflicts.",
         ));
         self.note_dot(dot);
     }
@@ -108,8 +108,9 @@ impl Session {
                     tokio::time::sleep(PAUSE).await;
                 }
                 Ok(Ok(None) | Err(_)) | Err(_) => {
-                    let text =
-                        format!("provisional writes that this session has seen ({dot}) still wait");
+                    let text = format!(
+                        "provisional writes that this session has seen ({dot}) are not merged yet"
+                    );
                     return Err(KvError::Behind(text).into());
                 }
             }
@@ -139,7 +140,7 @@ impl crate::server::Server {
                 }
                 Ok(now) => return Ok(now?),
                 Err(_) => {
-                    let text = "the token is newer than all that this node knows of".to_owned();
+                    let text = "the causal token is newer than this node's data".to_owned();
                     return Err(KvError::Behind(text).into());
                 }
             }

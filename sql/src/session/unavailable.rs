@@ -21,7 +21,8 @@ impl Session {
             && !plan.planned.plan.writes()
             && used().all(is_here)
         {
-            let hint = "With consistency = 'eventual', this node shows what it has.";
+            let hint =
+                "With consistency = 'eventual', this node serves reads from its own replicas.";
             error.hint = Some(hint.to_owned());
         }
         let Some(known) = ranges.into_iter().find(|known| known.id == range.0) else {
@@ -35,7 +36,7 @@ impl Session {
         let held: Vec<_> = used().filter(|table| is_held(table)).collect();
         let names: Vec<String> = held.iter().map(|table| format!("\"{}\"", table.name)).collect();
         let names = names.join(", ");
-        let timestamps = "It gives out the timestamps for strong reads and writes";
+        let timestamps = "It allocates the timestamps for strong reads and writes";
         error.detail = match (gives_timestamps, names.as_str()) {
             (true, "") => Some(format!("{timestamps}.")),
             (true, names) => Some(format!("{timestamps} of {names}.")),

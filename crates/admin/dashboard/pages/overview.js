@@ -17,7 +17,7 @@ export function overview() {
   const line = (key, color, label = key) => ({ key, color, label });
   const charts = {
     "Statements per second": chart([line("strong", "blue"), line("causal", "teal"), line("eventual", "amber")], format.rate),
-    "Statement latency": chart([line("p50_ms", "blue", "p50"), line("p99_ms", "violet", "p99")], format.duration),
+    "Statement latency": chart([line("p50_ms", "blue", "p50"), line("p99_ms", "violet", "p99")], format.duration, true),
     "Errors per second": chart([line("errors", "red")], format.rate),
   };
   const [verdict, figures, nodes] = [h(""), h(".figures"), h("")];
@@ -28,8 +28,8 @@ export function overview() {
     if (health) show(figures, keyFigures(health, series));
   }
 
-  const period = choice("Period", { 60: "Last hour", 15: "Last 15 minutes", 5: "Last 5 minutes" }, (value) => {
-    minutes = Number(value);
+  const period = choice("Period", { "60 min": "Last hour", "15 min": "Last 15 minutes", "5 min": "Last 5 minutes" }, (value) => {
+    minutes = parseInt(value);
     drawCharts();
   });
   const plots = Object.entries(charts).map(([title, one]) => card(title, one.element));
@@ -70,7 +70,7 @@ function keyFigures(health, series) {
   const throughput = last("strong") === undefined ? null : last("strong") + last("causal") + last("eventual");
   const lags = health.nodes.map((node) => node.lag_ms).filter((lag) => lag !== null);
   return [
-    figure("Nodes", `${health.nodes.length - health.unheard.length} of ${health.nodes.length}`, "answer"),
+    figure("Nodes", `${health.nodes.length - health.unheard.length} of ${health.nodes.length}`, "are answering"),
     figure("Ranges", format.count(health.ranges), `${format.count(sum("leaders"))} with a leader`),
     figure("Statements", format.rate(throughput), `per second, ${format.count(sum("sessions"))} sessions`),
     figure("p99 latency", format.duration(last("p99_ms")), `p50 ${format.duration(last("p50_ms"))}`),

@@ -74,14 +74,14 @@ function columns({ nodes, ranges }) {
     if (!range.tables) return h("span.muted", "no replica answers");
     const more = range.table_count - range.tables.length;
     const names = range.tables.join(", ") || (range.id === 1 ? "system" : "no table");
-    const keys = `${range.start_key} … ${range.end_key}`;
+    const keys = `${range.start_key || "start"} … ${range.end_key || "end"}`;
     return [h(".clip", names, more > 0 && ` and ${more} more`), h("code.clip.muted", { title: keys }, keys)];
   };
   return [
     { title: "Range", kind: "tight", cell: (range) => [h("strong", range.id), " ", !range.has_quorum && badge("no quorum", "bad")] },
     ...nodes.map(replica),
     { title: "Tables and keys", kind: "wide", cell: contents },
-    { title: "Size", kind: "number", cell: meter("size_bytes", format.bytes) },
-    { title: "Requests per second", kind: "number", cell: meter("requests_per_second", format.rate) },
+    { title: "On disk", kind: "number", cell: meter("size_bytes", format.bytes) },
+    { title: "Leader's requests/s", kind: "number", cell: meter("requests_per_second", format.rate) },
   ];
 }

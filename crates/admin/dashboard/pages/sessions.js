@@ -15,6 +15,8 @@ export function sessions() {
 
   function draw(newest) {
     data = newest;
+    // A row must not move away under a pointer that is about to click.
+    if (document.querySelector(".actions button:hover:not(:focus)")) return;
     const chains = blockingChains(data.sessions);
     const unknown = !data.waits_known && h(".notice.warn", "Waits for rows are not known: the leader of the system range does not answer.");
     show(blocking, unknown, chains.length > 0 && card("Blocked by locks", table(columns(), chains.slice(0, SHOWN))));
@@ -56,7 +58,7 @@ function blockingChains(all) {
 function columns() {
   const state = ({ state, waits_for, blocked_by, blocks }) => [
     waits_for ? badge(`waits for ${LOCKS[waits_for] ?? waits_for}`, "bad") : badge(state, { active: "good", idle: "plain" }[state] ?? "warn"),
-    blocked_by.length > 0 && h("small.line", `behind ${blocked_by.slice(0, 3).join(", ")}`),
+    blocked_by.length > 0 && h("small.line", `behind ${blocked_by.slice(0, 3).map((pid) => pid || "an unknown session").join(", ")}`),
     blocked_by.length === 0 && blocks > 0 && h("small.line", `blocks ${blocks}`),
   ];
   const name = ({ pid, depth = 0 }) => h("code", { style: { paddingLeft: `${Math.min(depth, DEPTH_SHOWN_MAX) * 12}px` } }, depth > 0 && "↳ ", pid);

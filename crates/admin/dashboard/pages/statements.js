@@ -16,6 +16,15 @@ export function levels(statement) {
   return served.map(([level, tone]) => badge(level + share(level), tone));
 }
 
+/** The same in the room of one badge. */
+function levelsInBrief(statement) {
+  const badges = levels(statement);
+  if (badges.length <= 1) return badges;
+  const part = ([level, tone]) => h(`i.${tone}`, { style: { flexGrow: statement[`served_${level}`] / statement.calls } });
+  const title = badges.map((one) => one.textContent).join(", ");
+  return h("span.bar.stacked", { title }, Object.entries(LEVEL_TONES).map(part));
+}
+
 export function statements() {
   const view = { text: "", order: "total_ms" };
   const list = h("");
@@ -51,6 +60,6 @@ function columns({ total_ms }) {
     { title: "Waited", kind: "number.minor", cell: (row) => format.duration(row.wait_ms) },
     { title: "Retries", kind: "number.minor", cell: (row) => flagged(row.retries, "warn") },
     { title: "Errors", kind: "number.minor", cell: (row) => flagged(row.errors, "bad") },
-    { title: "Served", kind: "tight.minor", cell: levels },
+    { title: "Served", kind: "tight.minor", cell: levelsInBrief },
   ];
 }

@@ -132,7 +132,7 @@ pub(super) fn judge(survey: &Survey, open_conflicts: Option<usize>, limits: &Lim
     causes.extend(range_causes(survey, &members));
     if let Some(count @ 1..) = open_conflicts {
         let message = format!("{} open", counted(count, "conflict is", "conflicts are"));
-        let advice = "Resolve them on the dashboard, or with resolve_conflict().";
+        let advice = "Choose a side on the dashboard, or with resolve_conflict().";
         causes.push(Cause::new("open_conflicts", message, advice));
     }
     causes.sort_by_key(|cause| Reverse(cause.status));
