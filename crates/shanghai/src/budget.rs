@@ -11,6 +11,9 @@ use wire::config::SOCKETS_BEYOND_LIMIT;
 const AMPLE_MEMORY_BYTES: u64 = 4 << 30;
 /// Budgets shrink no further than to what this much memory gives.
 const SCARCE_MEMORY_BYTES: u64 = 128 << 20;
+/// Of the memory beyond the ample amount, the block cache gets one part in so many. A read that misses it decompresses
+/// a whole block, even if the operating system has cached the file.
+const BLOCK_CACHE_SHARE: u64 = 8;
 const QUERY_BYTES_MAX: usize = 1 << 30;
 const TRANSACTION_BYTES_MAX: usize = 256 << 20;
 
@@ -67,7 +70,7 @@ impl Budget {
         tracing::info!(limit, clients, table_files, peers, http, "file descriptor budget");
 
         let limit = admin::memory_limit(Path::new("/"));
-        let memory = Memory::within(limit.as_ref().map_or(u64::MAX, |limit| limit.bytes));
+        let memory = Memory::within(limit.as_ref().map_or(AMPLE_MEMORY_BYTES, |limit| limit.bytes));
         tracing::info!(
             limit_mb = limit.as_ref().map(|limit| limit.bytes >> 20),
             source = limit.as_ref().and_then(|limit| limit.source.to_str()),
@@ -94,11 +97,12 @@ impl Budget {
 
 impl Memory {
     fn within(limit: u64) -> Self {
+        let spare = limit.saturating_sub(AMPLE_MEMORY_BYTES);
         let limit = limit.clamp(SCARCE_MEMORY_BYTES, AMPLE_MEMORY_BYTES);
         let share = |full: usize| (full as u64 * limit / AMPLE_MEMORY_BYTES) as usize;
         let engine = RocksOptions::default();
         Self {
-            block_cache: share(engine.block_cache_bytes),
+            block_cache: share(engine.block_cache_bytes) + (spare / BLOCK_CACHE_SHARE) as usize,
             row_cache: share(engine.row_cache_bytes),
             memtables: share(engine.memtable_bytes_max),
             queries: share(QUERY_BYTES_MAX),
@@ -135,4 +139,16 @@ fn raise_descriptor_limit() -> io::Result<usize> {
         limit = raised;
     }
     Ok(limit.rlim_cur.min(DESCRIPTORS_MAX) as usize)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_block_cache_grows_beyond_the_ample_memory() {
+        let (ample, large) = (Memory::within(4 << 30), Memory::within(20 << 30));
+        assert_eq!((ample.block_cache >> 20, large.block_cache >> 20), (128, 2176));
+        assert_eq!(large.queries, ample.queries);
+    }
 }

@@ -33,7 +33,10 @@ pub struct Knobs {
 pub fn at_start(config: &Config, budget: &Budget, engine: &dyn Engine) -> Result<NodeSettings> {
     Ok(NodeSettings {
         flags: config.settings.clone(),
-        defaults: vec![("max_connections", budget.descriptors.clients as u64)],
+        defaults: vec![
+            ("max_connections", budget.descriptors.clients as u64),
+            ("cache_memory", budget.memory.block_cache as u64 >> 10),
+        ],
         limits: vec![("max_connections", budget.descriptors.clients_max as u64)],
         saved: identity::load_settings(engine)?,
     })
@@ -64,6 +67,7 @@ impl Knobs {
         while settings.changed().await.is_ok() {
             let (current, engine) = (settings.borrow_and_update().clone(), engine.clone());
             self.set(&current);
+            engine.resize_block_cache(current.number::<usize>("cache_memory") << 10);
             let saving = tokio::task::spawn_blocking(move || {
                 identity::save_settings(&*engine, current.cluster())
             });

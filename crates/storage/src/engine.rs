@@ -241,6 +241,9 @@ pub trait Engine: EngineReader + 'static {
         false
     }
 
+    /// Changes how much memory the cache of files' blocks may take, if there is one.
+    fn resize_block_cache(&self, _bytes: usize) {}
+
     /// What may be dropped, and what was.
     fn garbage(&self) -> &Garbage;
 

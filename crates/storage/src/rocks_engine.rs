@@ -577,6 +577,11 @@ impl Engine for RocksEngine {
         self.db.delete_file_in_range_cf(handle(&self.db, cf), start, end).map_err(classify)
     }
 
+    fn resize_block_cache(&self, bytes: usize) {
+        // A clone is a handle of the same cache.
+        self.cache.clone().set_capacity(bytes);
+    }
+
     fn metrics(&self) -> Vec<crate::EngineMetric> {
         metrics::of(self)
     }

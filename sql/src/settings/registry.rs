@@ -575,6 +575,12 @@ pub static SPECS: &[Spec] = &[
         "Sets the memory that all running statements of a node share.",
     ),
     node(
+        "cache_memory",
+        "131072",
+        Domain::Int { min: 4096, max: i32::MAX as i64, unit: Unit::Kilobytes },
+        "Sets the memory for decompressed blocks of a node's files. A smaller value takes effect as new blocks are read.",
+    ),
+    node(
         "max_connections",
         "1000",
         Domain::Int { min: 1, max: 262_143, unit: Unit::None },

@@ -7,8 +7,8 @@ use std::fmt::Write;
 const HEAD: &str = "# Settings
 
 This page is generated from `sql/src/settings/registry.rs` by `make bless`. [Configuration](configuration.md) explains how
-to change a setting. A node lowers the defaults of `query_memory`, `transaction_memory` and `max_connections` if its
-[memory or file descriptors](limits.md) are short.
+to change a setting. The defaults of `cache_memory`, `query_memory`, `transaction_memory` and `max_connections` depend on
+the node's [memory and file descriptors](limits.md).
 ";
 
 const GROUPS: [(&str, &str, &str); 4] = [

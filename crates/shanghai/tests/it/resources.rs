@@ -73,6 +73,7 @@ fn budgets_follow_the_memory_limit_of_the_control_group() {
         assert!(log.contains(share), "{share}: {log}");
     }
     assert_eq!(psql(&node.server(), "SHOW transaction_memory").trim(), "32MB");
+    assert_eq!(psql(&node.server(), "SHOW cache_memory").trim(), "16MB");
     let mut client = BlockingClient::connect(&node.server(), TIMEOUT).unwrap();
     let cursor = "BEGIN; DECLARE c SCROLL CURSOR FOR \
                   SELECT g || repeat('x', 1000000) FROM generate_series(1, 200) g; FETCH LAST FROM c";
