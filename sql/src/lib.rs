@@ -63,4 +63,4 @@ pub use notify::Notification;
 pub use server::guarantees::{StatementCount, WaitCount};
 pub use server::{ClusterView, ConnectParams, NoCluster, Server, ServerConfig};
 pub use session::prepared::{Prepared, Statement};
-pub use session::{Answer, Measurement, Session, TransactionStatus};
+pub use session::{Answer, Measurement, Session, Start, TransactionStatus};

@@ -26,14 +26,14 @@ use frontend::{Formats, Message};
 use futures::FutureExt as _;
 use sql::{
     Answer, ColumnDesc, Measurement, Outcome, Prepared, RowStream, Session, Severity, SqlError,
-    TransactionStatus,
+    Start, TransactionStatus,
 };
 use std::borrow::Cow;
 use std::io::ErrorKind;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Instant;
-use telemetry::trace;
+use telemetry::{TraceParent, trace};
 use tokio_util::sync::CancellationToken;
 
 /// Rows asked for at a time; between two batches the buffer is relieved and a cancel can strike.
@@ -260,10 +260,10 @@ impl Connection {
     }
 
     async fn simple_statements(&mut self, sql: &str) -> Result<(), Failure> {
-        let mut began = Instant::now();
+        let (mut began, parent) = (Instant::now(), TraceParent::of_sql(sql));
         if let Some((prepared, values)) = self.session.plan_lifted(sql).await? {
-            self.session.planned(&prepared, sql, began);
-            let measurement = self.session.start_statement(&prepared, Some(&values));
+            self.session.planned(&prepared, parent, began);
+            let measurement = self.session.start_statement(&prepared, Start::With(&values));
             let ended =
                 trace::within(measurement.span(), self.simple_statement(&prepared, values)).await;
             self.finish_statement(&prepared, measurement, ended.as_ref().map(Ended::rows));
@@ -280,8 +280,8 @@ impl Connection {
                 self.session.begin_implicit();
             }
             let prepared = self.session.plan(statement).await?;
-            self.session.planned(&prepared, sql, began);
-            let measurement = self.session.start_statement(&prepared, Some(&[]));
+            self.session.planned(&prepared, parent, began);
+            let measurement = self.session.start_statement(&prepared, Start::With(&[]));
             let span = measurement.span();
             let ended =
                 trace::within(span.clone(), self.simple_statement(&prepared, Vec::new())).await;

@@ -14,10 +14,10 @@ use crate::failure::Failure;
 use crate::rows;
 use frontend::{Bind, Formats, Message, Target};
 use sql::session::portal::{Portal, Run};
-use sql::{Answer, Measurement, Outcome, Prepared, SqlError, TransactionStatus};
+use sql::{Answer, Measurement, Outcome, Prepared, SqlError, Start, TransactionStatus};
 use std::sync::Arc;
 use std::time::Instant;
-use telemetry::trace;
+use telemetry::{TraceParent, trace};
 
 #[derive(Default)]
 pub(crate) struct Extended {
@@ -79,7 +79,7 @@ impl Connection {
         }
         let portal = self.extended.unnamed_portal.as_mut()?;
         let Run::Ready(values) = &portal.run else { return None };
-        let measurement = self.session.start_statement(&portal.prepared, Some(values));
+        let measurement = self.session.start_statement(&portal.prepared, Start::With(values));
         let entered = measurement.span().map(|span| span.enter());
         let answer = self.session.try_execute(&portal.prepared, values);
         drop(entered);
@@ -149,7 +149,7 @@ impl Connection {
         }
         let began = Instant::now();
         let prepared = self.session.prepare(sql, types).await?;
-        self.session.planned(&prepared, sql, began);
+        self.session.planned(&prepared, TraceParent::of_sql(sql), began);
         if name.is_empty() {
             self.extended.unnamed_statement = Some(prepared);
         } else {
@@ -170,6 +170,7 @@ impl Connection {
     }
 
     fn bind(&mut self, bind: &Bind<'_>) -> Result<(), Failure> {
+        self.session.follow_system_settings();
         let prepared = self.statement(bind.statement)?;
         self.session.refuse_if_failed(&prepared)?;
         let types = &prepared.param_types;
@@ -247,16 +248,20 @@ impl Connection {
         }
         self.limits.statement_begins(&self.session);
         let rows_max = usize::try_from(rows_max).ok().filter(|max| *max > 0);
-        let params = if let Run::Ready(values) = &portal.run { Some(&values[..]) } else { None };
-        let resumed = params.is_none();
+        let start = match &portal.run {
+            Run::Ready(values) => Start::With(values),
+            Run::Rows { .. } | Run::Done => Start::After(portal.spent),
+        };
+        let resumed = matches!(start, Start::After(_));
         let measurement = self.extended.measurement.take();
         let measurement =
-            measurement.unwrap_or_else(|| self.session.start_statement(&portal.prepared, params));
+            measurement.unwrap_or_else(|| self.session.start_statement(&portal.prepared, start));
         let running = self.run_portal(name, &mut portal, rows_max, resumed);
         let ended = trace::within(measurement.span(), running).await;
         let rows = |ended: &Option<Ended>| {
             ended.as_ref().map_or(rows_max.unwrap_or(0) as u64, Ended::rows)
         };
+        portal.spent = measurement.spent();
         self.finish_statement(&portal.prepared, measurement, ended.as_ref().map(rows));
         let ended = match ended {
             Ok(ended) => ended,

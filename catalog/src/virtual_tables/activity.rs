@@ -59,6 +59,8 @@ pub struct StatementInfo {
     pub rows: u64,
     pub retries: u64,
     pub errors: u64,
+    /// The time of the executions that failed.
+    pub error_ms: f64,
     /// Eventual, causal, strong.
     pub served: [u64; 3],
 }
@@ -95,6 +97,13 @@ pub struct SpanInfo {
     pub duration_ms: f64,
     /// `key=value key=value`
     pub attributes: String,
+}
+
+impl StatementInfo {
+    /// The time of all executions, failed ones included.
+    pub fn total_ms(&self) -> f64 {
+        self.execution.total_ms + self.error_ms
+    }
 }
 
 impl UsageInfo {
@@ -282,6 +291,7 @@ fn statements(table: &VirtualTable, _: &Catalog, context: &VirtualContext) -> Ve
             .put("total_wait_time", statement.wait_ms)
             .put("retries", statement.retries)
             .put("errors", statement.errors)
+            .put("total_error_time", statement.error_ms)
             .put("served_strong", *strong)
             .put("served_causal", *causal)
             .put("served_eventual", *eventual)

@@ -7,6 +7,7 @@ use catalog::virtual_tables::{NodeInfo, RangeInfo};
 use cluster::{Handler, Membership, Transport};
 use core_domain::NodeId;
 use replication::{Replica, ReplicaRole, Store};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -80,6 +81,11 @@ impl sql::ClusterView for View {
                 }
             })
             .collect()
+    }
+
+    fn replica_holders(&self) -> BTreeSet<u64> {
+        let descriptors = self.store.descriptors();
+        descriptors.iter().flat_map(|range| &range.replicas).map(|place| place.node.0).collect()
     }
 
     fn file_bytes(&self, span: &core_domain::Span) -> Vec<(u64, u64)> {

@@ -40,7 +40,7 @@ struct Kept {
 pub(crate) struct Samples(Mutex<HashMap<StatementKey, Kept>>);
 
 impl Samples {
-    /// Keeps `trace` unless a recent one was slower, or the other statements are all heavier than `weight`.
+    /// Keeps `trace` unless a recent one was slower, or the other recent samples are all heavier than `weight`.
     pub fn offer(
         &self,
         key: StatementKey,
@@ -56,8 +56,9 @@ impl Samples {
                 return;
             }
         } else if all.len() >= SAMPLES_MAX {
-            let lightest = all.iter().min_by_key(|(_, kept)| kept.weight);
-            match lightest.filter(|(_, kept)| kept.weight < weight).map(|(key, _)| *key) {
+            let worth = |kept: &Kept| if is_recent(kept) { kept.weight } else { Duration::ZERO };
+            let lightest = all.iter().min_by_key(|(_, kept)| worth(kept));
+            match lightest.filter(|(_, kept)| worth(kept) < weight).map(|(key, _)| *key) {
                 Some(lightest) => all.remove(&lightest),
                 None => return,
             };

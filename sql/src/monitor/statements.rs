@@ -41,8 +41,8 @@ pub(crate) struct Execution {
     pub retries: u64,
     pub served: Option<ConsistencyLevel>,
     pub has_failed: bool,
-    /// It fetches more rows of a portal that has been counted.
-    pub is_resumed: bool,
+    /// If it fetches more rows of a portal that has been counted: the time of the earlier parts.
+    pub earlier: Option<Duration>,
     pub was_traced: bool,
 }
 
@@ -55,6 +55,7 @@ struct Counts {
     rows: u64,
     retries: u64,
     errors: u64,
+    error_time: Duration,
     served: [u64; 3],
 }
 
@@ -159,8 +160,13 @@ impl Counts {
         self.waited += execution.waited;
         if execution.has_failed {
             self.errors += 1;
-        } else if execution.is_resumed {
-            self.execution.total += execution.took.as_secs_f64() * 1000.0;
+            self.error_time += execution.took;
+        } else if let Some(earlier) = execution.earlier {
+            // The statistics may have been reset since the first part.
+            if self.execution.count > 0 {
+                self.execution.lengthen(earlier, execution.took);
+                self.distribution.lengthen(earlier, execution.took);
+            }
         } else {
             self.execution.record(execution.took);
             self.distribution.record(execution.took);
@@ -176,6 +182,7 @@ impl Counts {
         self.rows += other.rows;
         self.retries += other.retries;
         self.errors += other.errors;
+        self.error_time += other.error_time;
         self.served.iter_mut().zip(other.served).for_each(|(sum, count)| *sum += count);
     }
 }
@@ -205,11 +212,12 @@ pub(crate) fn merge(reports: Vec<StatementsReport>) -> StatementsInfo {
             rows: counts.rows,
             retries: counts.retries,
             errors: counts.errors,
+            error_ms: super::milliseconds(counts.error_time),
             served: counts.served,
         }
     });
     info.statements = statements.collect();
-    info.statements.sort_by(|a, b| b.execution.total_ms.total_cmp(&a.execution.total_ms));
+    info.statements.sort_by(|a, b| b.total_ms().total_cmp(&a.total_ms()));
     info
 }
 
@@ -229,7 +237,7 @@ mod tests {
                 retries: 0,
                 served: None,
                 has_failed: false,
-                is_resumed: false,
+                earlier: None,
                 was_traced: false,
             };
             statements.record(StatementKey { role: 1, database: 1, id }, &"".into(), &execution);

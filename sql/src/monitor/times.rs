@@ -20,6 +20,17 @@ impl Times {
         self.add(&Self { count: 1, total: time, squares: time * time, min: time, max: time });
     }
 
+    /// A duration that was recorded as `earlier` has grown by `more`.
+    pub fn lengthen(&mut self, earlier: Duration, more: Duration) {
+        let [old, new] = [earlier, earlier + more].map(|time| time.as_secs_f64() * 1000.0);
+        self.total += new - old;
+        self.squares += new * new - old * old;
+        self.max = self.max.max(new);
+        if self.count == 1 {
+            (self.min, self.max) = (self.total, self.total);
+        }
+    }
+
     pub fn add(&mut self, other: &Self) {
         if other.count > 0 {
             self.min = if self.count == 0 { other.min } else { self.min.min(other.min) };
@@ -52,10 +63,24 @@ pub(crate) struct Distribution(Vec<(u16, u64)>);
 /// A bucket is the exponent and the three highest mantissa bits of the microseconds as an `f32`.
 const DROPPED_BITS: u32 = 20;
 
+fn bucket_of(duration: Duration) -> u16 {
+    ((duration.as_secs_f32() * 1e6).max(1.0).to_bits() >> DROPPED_BITS) as u16
+}
+
 impl Distribution {
     pub fn record(&mut self, duration: Duration) {
-        let micros = (duration.as_secs_f32() * 1e6).max(1.0);
-        self.count((micros.to_bits() >> DROPPED_BITS) as u16, 1);
+        self.count(bucket_of(duration), 1);
+    }
+
+    /// As [`Times::lengthen`].
+    pub fn lengthen(&mut self, earlier: Duration, more: Duration) {
+        // The two clocks that measured it may have put it just below the bucket's bound.
+        let counted =
+            self.0.iter_mut().find(|(bucket, count)| *bucket >= bucket_of(earlier) && *count > 0);
+        if let Some((_, count)) = counted {
+            *count -= 1;
+            self.record(earlier + more);
+        }
     }
 
     pub fn add(&mut self, other: &Self) {

@@ -1,7 +1,7 @@
 //! Changes a cluster setting, for ALTER SYSTEM and the dashboard.
 
 use super::Server;
-use crate::error::SqlResult;
+use crate::error::{SqlError, SqlResult};
 use crate::settings::registry::{SPECS, position};
 use crate::settings::system::{self, Source};
 use core_domain::DomainEvent;
@@ -18,6 +18,12 @@ impl Server {
         value: Option<&str>,
         by: &str,
     ) -> SqlResult<Vec<String>> {
+        if value.is_some_and(|value| value.contains('\0')) {
+            return Err(SqlError::new(
+                "22021",
+                "invalid byte sequence for encoding \"UTF8\": 0x00",
+            ));
+        }
         let setting = name.map(system::changeable).transpose()?;
         let value =
             setting.zip(value).map(|(at, value)| system::normalise(at, value)).transpose()?;

@@ -110,6 +110,11 @@ pub trait ClusterView: Send + Sync {
     fn nodes(&self) -> Vec<NodeInfo>;
     fn ranges(&self) -> Vec<RangeInfo>;
 
+    /// The nodes that the replicas here name. After a start without any other node, `nodes` lacks them.
+    fn replica_holders(&self) -> BTreeSet<u64> {
+        BTreeSet::new()
+    }
+
     /// For each replica here that overlaps `span`: its range, and about how much of `span` its files hold.
     fn file_bytes(&self, _span: &core_domain::Span) -> Vec<(u64, u64)> {
         Vec::new()

@@ -240,6 +240,12 @@ impl Server {
                 Err(reason) => unheard.push((node.id, reason)),
             }
         }
+        let mut unknown = self.config.cluster_view.replica_holders();
+        for node in self.config.cluster_view.nodes() {
+            unknown.remove(&node.id);
+        }
+        let reason = "it has not been heard since this node started";
+        unheard.extend(unknown.into_iter().map(|node| (node, reason.to_owned())));
         unheard.sort();
         (answers, Unheard(unheard))
     }

@@ -40,10 +40,11 @@ impl Session {
         Ok(())
     }
 
-    /// Before each statement: settings that the session has not set itself follow the node's.
+    /// Before a statement is planned, bound or executed: settings that the session has not set itself follow the node's.
+    /// A transaction keeps those that it began with.
     #[inline]
-    pub(super) fn follow_system_settings(&mut self) {
-        if self.system_version != self.server.settings.version() {
+    pub fn follow_system_settings(&mut self) {
+        if self.system_version != self.server.settings.version() && self.txn.block == Block::None {
             let system = self.server.settings.current();
             self.system_version = system.cluster().version;
             self.core.settings.lock().follow(system);

@@ -40,11 +40,21 @@ pub(super) struct Planning {
     parent: Option<TraceParent>,
 }
 
+/// How an execution begins.
+#[derive(Clone, Copy)]
+pub enum Start<'a> {
+    /// From its beginning, with these parameters.
+    With(&'a [Datum]),
+    /// A portal goes on where it was suspended, after this much time of execution.
+    After(Duration),
+}
+
 /// A statement that is being executed.
 pub struct Measurement {
     started: Instant,
     planning: Option<Duration>,
-    is_resumed: bool,
+    /// The time of a portal's earlier parts.
+    earlier: Option<Duration>,
     /// Its block had failed before: whatever ends it is a rollback.
     had_failed: bool,
     /// It runs in an implicit transaction, which `end_implicit` counts.
@@ -61,6 +71,11 @@ struct Tracing {
 }
 
 impl Measurement {
+    /// The time of execution so far, earlier parts included.
+    pub fn spent(&self) -> Duration {
+        self.earlier.unwrap_or_default() + self.started.elapsed()
+    }
+
     /// The span that the execution must run within, if it is traced.
     #[inline]
     pub fn span(&self) -> Option<Context> {
@@ -69,20 +84,24 @@ impl Measurement {
 }
 
 impl Session {
-    /// `prepared` has been planned from `sql`, which may hold further statements, since `began`.
-    pub fn planned(&mut self, prepared: &Arc<Prepared>, sql: &str, began: Instant) {
-        let (prepared, parent) = (Arc::downgrade(prepared), TraceParent::of_sql(sql));
+    /// `prepared` has been planned since `began`. `parent` is what its query string names.
+    pub fn planned(
+        &mut self,
+        prepared: &Arc<Prepared>,
+        parent: Option<TraceParent>,
+        began: Instant,
+    ) {
+        let prepared = Arc::downgrade(prepared);
         self.planning = Some(Planning { prepared, time: began..Instant::now(), parent });
     }
 
-    /// `params`: `None` if a portal goes on where it was suspended.
-    pub fn start_statement(
-        &mut self,
-        prepared: &Arc<Prepared>,
-        params: Option<&[Datum]>,
-    ) -> Measurement {
+    pub fn start_statement(&mut self, prepared: &Arc<Prepared>, start: Start<'_>) -> Measurement {
         self.follow_system_settings();
         self.retries = 0;
+        let (params, earlier) = match start {
+            Start::With(params) => (Some(params), None),
+            Start::After(earlier) => (None, Some(earlier)),
+        };
         let started = Instant::now();
         let planning =
             self.planning.take_if(|last| last.prepared.as_ptr() == Arc::as_ptr(prepared));
@@ -91,7 +110,7 @@ impl Session {
         let mut measurement = Measurement {
             started,
             planning: time.as_ref().map(|time| time.end - time.start),
-            is_resumed: params.is_none(),
+            earlier,
             had_failed: self.has_failed(),
             is_implicit: self.is_implicit(),
             tracing: None,
@@ -132,9 +151,10 @@ impl Session {
         outcome: Result<u64, &SqlError>,
     ) {
         let Some(parsed) = &prepared.parsed else { return };
-        let Measurement { started, planning, is_resumed, had_failed, is_implicit, tracing } =
+        let Measurement { started, planning, earlier, had_failed, is_implicit, tracing } =
             measurement;
-        let has_receipt = prepared.has_receipt() && outcome.is_ok() && !is_resumed;
+        let is_resumed = earlier.is_some();
+        let has_receipt = prepared.has_receipt && outcome.is_ok() && !is_resumed;
         let receipt = has_receipt
             .then(|| self.last_guarantee.lock().as_ref().map(|got| (got.served, got.waited)));
         let receipt = receipt.flatten();
@@ -146,7 +166,7 @@ impl Session {
             retries: self.retries,
             served: receipt.map(|(served, _)| served),
             has_failed: outcome.is_err(),
-            is_resumed,
+            earlier,
             was_traced: tracing.is_some(),
         };
         let key = self.statement_key(prepared);
@@ -271,15 +291,15 @@ impl Session {
         trace: Option<&Trace>,
     ) {
         let Some(parsed) = &prepared.parsed else { return };
-        let text = match prepared.plan().planned.tag.0.ends_with(" ROLE") {
-            // It may hold a password.
-            true => parsed.fingerprint.text.clone(),
-            false => self.core.activity.lock().query.clone(),
+        let text = match execution.earlier {
+            Some(_) => prepared.public_text.clone(),
+            // It has the literals that a template lacks.
+            None => self.core.activity.lock().query.clone(),
         };
         let guarantee = self.last_guarantee.lock().clone().filter(|_| execution.served.is_some());
         tracing::warn!(
             duration_ms = milliseconds(elapsed),
-            waited_ms = milliseconds(execution.waited),
+            waited_ms = execution.served.map(|_| milliseconds(execution.waited)),
             retries = execution.retries,
             pid = self.core.pid,
             user = &*self.core.user,

@@ -74,7 +74,7 @@ mod unavailable;
 mod virtual_context;
 
 pub use core::{Activity, SessionCore};
-pub use measure::Measurement;
+pub use measure::{Measurement, Start};
 pub use point::Answer;
 pub(crate) use point::PointPlan;
 pub(crate) use point_write::PointWrite;

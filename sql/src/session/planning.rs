@@ -30,6 +30,7 @@ impl Session {
     /// # Errors
     /// 42601 with a position in the whole text; nothing of it is executed then.
     pub fn split(&mut self, sql: &str) -> SqlResult<Vec<Statement>> {
+        self.follow_system_settings();
         before_scanning(sql);
         // A text that was planned as one statement before need not be parsed.
         let key = self.cache_key(sql.into(), &[]);
@@ -65,6 +66,7 @@ impl Session {
         if self.txn.catalog.is_some() {
             return Ok(None);
         }
+        self.follow_system_settings();
         before_scanning(sql);
         let Some(lifted) = literals::lift(sql) else { return Ok(None) };
         let key = self.cache_key(lifted.text.into(), &lifted.types);
@@ -165,6 +167,7 @@ impl Session {
     }
 
     async fn prepare_text(&mut self, sql: &str, oids: &[u32]) -> SqlResult<Arc<Prepared>> {
+        self.follow_system_settings();
         before_scanning(sql);
         let mut types = Vec::with_capacity(oids.len());
         for &oid in oids {

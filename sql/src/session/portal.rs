@@ -14,6 +14,7 @@ use datum::Datum;
 use parking_lot::Mutex;
 use planner::{FetchDirection, FetchPlan};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Portals by name cost memory that only the client can give back.
 const PORTALS_MAX: usize = 10_000;
@@ -26,6 +27,8 @@ pub struct Portal {
     pub run: Run,
     /// How many its session had bound before.
     number: u64,
+    /// How long its parts have taken so far.
+    pub spent: Duration,
 }
 
 pub enum Run {
@@ -55,7 +58,7 @@ impl Session {
     ) -> Portal {
         let number = self.portals_bound;
         self.portals_bound += 1;
-        Portal { prepared, formats, run: Run::Ready(values), number }
+        Portal { spent: Duration::ZERO, prepared, formats, run: Run::Ready(values), number }
     }
 
     pub fn portal(&self, name: &str) -> Option<&Portal> {

@@ -35,6 +35,10 @@ pub struct Prepared {
     pub(crate) offset: u32,
     pub(crate) kind: StatementKind,
     pub(crate) writes: bool,
+    /// Its execution sets `last_guarantee`.
+    pub(crate) has_receipt: bool,
+    /// The text that other sessions and the log may see.
+    pub(crate) public_text: Arc<str>,
     plan: RwLock<Arc<VersionedPlan>>,
 }
 
@@ -78,13 +82,17 @@ impl Prepared {
         columns: Option<Arc<[ColumnDesc]>>,
         plan: VersionedPlan,
     ) -> Self {
+        let kind = StatementKind::of(&plan.planned);
+        let may_have_password = plan.planned.tag.0.ends_with(" ROLE");
         Self {
+            public_text: if may_have_password { &parsed.fingerprint.text } else { &text }.clone(),
+            has_receipt: kind.can_be_explained() || matches!(plan.planned.plan, Plan::Execute(_)),
             text,
             param_types: plan.planned.params.clone(),
             columns,
             parsed: Some(parsed),
             offset,
-            kind: StatementKind::of(&plan.planned),
+            kind,
             writes: plan.planned.plan.writes(),
             plan: RwLock::new(Arc::new(plan)),
         }
@@ -124,17 +132,14 @@ impl Prepared {
             offset: 0,
             kind,
             writes: false,
+            has_receipt: false,
+            public_text: "".into(),
             plan,
         }
     }
 
     pub(crate) fn plan(&self) -> Arc<VersionedPlan> {
         self.plan.read().clone()
-    }
-
-    /// Whether its execution sets `last_guarantee`.
-    pub(crate) fn has_receipt(&self) -> bool {
-        self.kind.can_be_explained()
     }
 
     pub(crate) fn replace_plan(&self, plan: Arc<VersionedPlan>) {

@@ -91,16 +91,32 @@ fn scans_changes_and_transactions_are_counted() {
 }
 
 #[tokio::test]
-async fn a_portal_that_is_fetched_in_parts_is_one_call() {
+async fn a_portal_in_parts_is_one_call_and_passwords_are_not_shown() {
     let node = node();
     let (mut client, connection) =
         tokio_postgres::connect(&node.server().url(), tokio_postgres::NoTls).await.unwrap();
     tokio::spawn(connection);
     let transaction = client.transaction().await.unwrap();
+    transaction.batch_execute("SET log_min_duration_statement = 0").await.unwrap();
     let portal = transaction.bind("SELECT generate_series(1, $1)", &[&25i32]).await.unwrap();
-    while !transaction.query_portal(&portal, 10).await.unwrap().is_empty() {}
-    let counted =
-        "SELECT plans, calls, rows FROM pg_stat_statements WHERE query LIKE 'SELECT generate%'";
+    while !transaction.query_portal(&portal, 10).await.unwrap().is_empty() {
+        transaction.batch_execute("ALTER ROLE shanghai PASSWORD 'secret'").await.unwrap();
+        assert!(!node.request("GET /api/v1/sessions", &[], "").text().contains("secret"));
+    }
+    let log = node.log();
+    assert!(log.matches("generate_series").count() == 4 && !log.contains("secret"), "{log}");
+    let counted = "SELECT plans, calls, rows FROM pg_stat_statements \
+                   WHERE query LIKE 'SELECT generate%' AND mean_exec_time = max_exec_time";
     let row = transaction.query_one(counted, &[]).await.unwrap();
     assert_eq!([0, 1, 2].map(|column| row.get::<_, i64>(column)), [1, 1, 25]);
+}
+
+#[test]
+fn a_statement_that_always_times_out_is_the_heaviest() {
+    let node = node();
+    ask(&node.server(), "SET statement_timeout = '1s'\nSELECT pg_sleep(5)").0.unwrap_err();
+    let failed = "SELECT calls, errors, total_error_time >= 1000 FROM pg_stat_statements WHERE query ~ 'pg_sleep'";
+    assert_eq!(ask(&node.server(), failed).0.unwrap(), "0|1|t");
+    let heaviest = node.request("GET /api/v1/statements?limit=1", &[], "").json();
+    assert_eq!(heaviest["statements"][0]["query"], "SELECT pg_sleep($1)");
 }

@@ -1,6 +1,6 @@
 //! ALTER SYSTEM on real nodes.
 
-use crate::consistency::{ask, has_three_replicas, until};
+use crate::consistency::{ask, has_three_replicas, replica_lag, until};
 use crate::{binary, node};
 use std::time::{Duration, Instant};
 use testkit::NodeProcess;
@@ -44,6 +44,11 @@ fn a_change_reaches_every_node_within_a_second_and_survives_restarts() {
         "role \"shanghai\" set gc_retention to '2h'; role \"shanghai\" set consistency to 'causal'";
     until("the changes are events", &nodes[2].server(), events, |found| found == expected);
 
+    // A node logs clients in alone only once it has written down that its replica serves the catalog.
+    while replica_lag(&nodes[2]) > 2.0 {
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    std::thread::sleep(Duration::from_secs(3));
     for node in &mut nodes {
         assert!(node.terminate(TIMEOUT).success());
     }
@@ -112,4 +117,43 @@ fn alter_system_needs_a_superuser_and_no_block() {
     assert!(refusal("CREATE ROLE r\nSET ROLE r\nALTER SYSTEM SET tracing = on").contains("42501"));
     assert!(refusal("SET gc_retention = '1h'").contains("55P02"));
     assert_eq!(ask(&node.server(), "SELECT pg_reload_conf()\nSHOW tracing").0.unwrap(), "off");
+}
+
+#[test]
+fn the_block_cache_follows_its_setting() {
+    let mut node = node();
+    ask(
+        &node.server(),
+        "CREATE TABLE t AS SELECT n, repeat('x', 4000) FROM generate_series(1, 5000) n",
+    )
+    .0
+    .unwrap();
+    ask(&node.server(), "ALTER SYSTEM SET cache_memory = '4MB'").0.unwrap();
+    // Into files.
+    assert!(node.terminate(TIMEOUT).success());
+    node.start();
+    node.wait_ready();
+    let cached = || node.metric("shanghai_storage_block_cache_bytes");
+    ask(&node.server(), "SELECT sum(n) FROM t").0.unwrap();
+    assert!(cached() < 8e6, "{}", cached());
+    ask(&node.server(), "ALTER SYSTEM SET cache_memory = '64MB'").0.unwrap();
+    until("the table is cached", &node.server(), "SELECT sum(n) FROM t", |_| cached() > 15e6);
+}
+
+#[test]
+fn an_open_session_follows_before_it_plans_but_not_within_a_transaction() {
+    let node = node();
+    let mut session = BlockingClient::connect(&node.server(), TIMEOUT).unwrap();
+    let mut run = |sql: &str| session.query(sql).unwrap()[0].clone();
+    let alter =
+        |change: &str| ask(&node.server(), &format!("ALTER SYSTEM SET {change}")).0.unwrap();
+    run("CREATE SCHEMA s CREATE TABLE t (day date)");
+    alter("search_path = s");
+    alter("datestyle = 'ISO, DMY'");
+    assert_eq!(run("INSERT INTO t VALUES ('01/02/2020') RETURNING day"), "2020-02-01");
+    run("BEGIN");
+    alter("consistency = 'causal'");
+    assert_eq!(run("SHOW consistency"), "strong");
+    run("COMMIT");
+    assert_eq!(run("SHOW consistency"), "causal");
 }

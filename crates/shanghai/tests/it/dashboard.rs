@@ -98,6 +98,7 @@ fn an_operator_sees_and_steers_a_cluster() {
     browser.type_into(field, "3h\n");
     browser.wait_for("[data-name=gc_retention] .source", "cluster");
     until("the setting spreads", &nodes[1].server(), "SHOW gc_retention", |value| value == "3h");
+    ask(&server, &format!("ALTER SYSTEM SET application_name = '{MARKUP}'")).0.unwrap();
     visit("events");
     browser.wait_for("main", "the dashboard set gc_retention to '3h'");
     browser.wait_for("main", MARKUP);

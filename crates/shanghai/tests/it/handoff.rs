@@ -169,7 +169,7 @@ async fn people_decide_what_a_table_leaves_open() {
     assert_eq!(ask(&servers[2], open).0.unwrap(), "5");
     let events =
         "SELECT string_agg(description, '; ') FROM shanghai.events WHERE kind = 'conflict'";
-    until("the others hear of it", &servers[2], events, |told| told.contains("changes: 4"));
+    until("the others hear of it", &servers[2], events, |told| told.contains("rows: 4"));
     let told = "notification shanghai_conflicts: {\"table\": \"public.fish\", \"rows\": 4,";
     let began = Instant::now();
     while !listener.query("").await.unwrap().iter().any(|line| line.starts_with(told)) {

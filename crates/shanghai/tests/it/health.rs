@@ -57,6 +57,9 @@ fn health_follows_the_loss_of_nodes() {
     for page in ["history", "ranges", "statements", "sessions", "conflicts", "settings", "events"] {
         let answer = nodes[0].request(&format!("GET /api/v1/{page}"), &[], "");
         assert_eq!(answer.status(), 200, "{page}: {}", answer.text());
+        if !["settings", "events"].contains(&page) {
+            assert_eq!(answer.json()["unheard"], health["unheard"], "{page}");
+        }
     }
 
     nodes[1..].iter_mut().for_each(start);

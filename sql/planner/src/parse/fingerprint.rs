@@ -16,6 +16,8 @@ use std::sync::Arc;
 
 /// A longer text is cut; the id covers all of it.
 const TEXT_BYTES_MAX: usize = 2048;
+/// A longer integer is no column position.
+const POSITION_DIGITS_MAX: usize = 2;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Fingerprint {
@@ -31,11 +33,16 @@ impl Fingerprint {
         let mut last_number = u64::from(tokens.iter().map(parameter).max().unwrap_or(0));
         let (mut hasher, mut text) = (DefaultHasher::new(), String::new());
         let mut positions = Positions::default();
-        let mut at = 0;
+        // SET takes words as values, too.
+        let (mut at, mut is_set_value) = (0, false);
         while let Some(token) = tokens.get(at) {
             let source = &sql[token.start..token.end];
             let literal = literal_at(tokens, at).filter(|_| !positions.is_at(tokens, at));
-            positions.pass(&token.tok);
+            let is_value = is_set_value && matches!(token.tok, Tok::Word(_) | Tok::Quoted(_));
+            let literal = literal.or(is_value.then_some(Literal { end: at + 1, is_list: false }));
+            is_set_value |= is_word(&tokens[0].tok, &["set"])
+                && (source == "=" || is_word(&token.tok, &["to"]));
+            positions.pass(tokens, at);
             match (&literal, &token.tok) {
                 (Some(_), _) => 0u8.hash(&mut hasher),
                 (None, Tok::Word(word)) => word.hash(&mut hasher),
@@ -120,21 +127,25 @@ struct Positions {
 impl Positions {
     fn is_at(&self, tokens: &[Token], at: usize) -> bool {
         self.list == Some(self.depth)
-            && matches!(tokens[at].tok, Tok::Int(_))
+            && matches!(&tokens[at].tok, Tok::Int(digits) if digits.len() <= POSITION_DIGITS_MAX)
             && matches!(&tokens[at - 1].tok, Tok::Comma) | is_word(&tokens[at - 1].tok, &["by"])
             && !matches!(tokens.get(at + 1), Some(Token { tok: Tok::Op(_) | Tok::Typecast, .. }))
     }
 
-    fn pass(&mut self, tok: &Tok) {
+    fn pass(&mut self, tokens: &[Token], at: usize) {
         const LIST_ENDS: [&str; 7] =
             ["having", "window", "limit", "select", "values", "returning", "on"];
+        let tok = &tokens[at].tok;
+        let follows = |words| at > 0 && is_word(&tokens[at - 1].tok, words);
         match tok {
             Tok::LParen | Tok::LBracket => self.depth += 1,
             Tok::RParen | Tok::RBracket => {
                 self.list = self.list.filter(|list| *list < self.depth);
                 self.depth = self.depth.saturating_sub(1);
             }
-            _ if is_word(tok, &["by"]) => self.list = Some(self.depth),
+            _ if is_word(tok, &["by"]) && follows(&["group", "order"]) => {
+                self.list = Some(self.depth)
+            }
             _ if self.list == Some(self.depth) && is_word(tok, &LIST_ENDS) => self.list = None,
             _ => {}
         }
@@ -168,6 +179,9 @@ mod tests {
                 "select a from t group by 1 union select 3, 4",
                 "select a from t group by 1 union select $1, $2",
             ),
+            ("create sequence s increment by 7", "create sequence s increment by $1"),
+            ("select 1 as by, 2, max(a order by 4242)", "select $1 as by, $2, max(a order by $3)"),
+            ("set app.key to \"secret\", other", "set app.key to $1, $2"),
             ("create role r password 'secret'", "create role r password $1"),
         ] {
             assert_eq!(&*fingerprint(sql).text, text);

@@ -73,9 +73,9 @@ impl StatementRow {
             dbid: info.database,
             user: catalog.role(info.role).map(|role| role.name.clone()),
             database: catalog.database(info.database).map(|database| database.name.clone()),
-            query: info.text,
             calls: info.execution.count,
-            total_ms: info.execution.total_ms,
+            total_ms: info.total_ms(),
+            query: info.text,
             mean_ms: info.execution.mean_ms,
             p99_ms: info.p99_ms,
             max_ms: info.execution.max_ms,
@@ -99,7 +99,7 @@ impl Server {
         let catalog = self.catalog.current().await?;
         let (all, unheard) = self.statements_of_all().await;
         let count = all.statements.len();
-        let total_ms = all.statements.iter().map(|one| one.execution.total_ms).sum();
+        let total_ms = all.statements.iter().map(StatementInfo::total_ms).sum();
         let rows =
             all.statements.into_iter().take(limit).map(|info| StatementRow::new(info, &catalog));
         let (since, unheard) = (all.reset_at / 1000, unheard.nodes());
@@ -152,6 +152,8 @@ impl Server {
     ) -> SqlResult<Vec<String>> {
         let settings = [
             ("application_name", "dashboard"),
+            ("consistency", "eventual"),
+            ("max_staleness", "0"),
             ("search_path", &*example.search_path),
             ("statement_timeout", "2s"),
         ];
