@@ -1,0 +1,53 @@
+//! Certificates, and the TLS configurations of a node's three ports.
+//!
+//! ```text
+//! cluster secret ──HKDF──▶ authority ──┬─▶ node certificate    RPC port, mutual TLS      nodes.rs
+//!   secret.rs              authority.rs └─▶ server certificate  SQL port and HTTP port   server.rs
+//! an operator's PEM files (files.rs) can take the place of either certificate
+//! ```
+//!
+//! Invariants, as absences: no cryptography is implemented here, only put together from ring, rustls, rcgen and p256; no
+//! secret or derived key is written to disk or to the log; nothing here knows a protocol above TLS.
+
+mod authority;
+mod files;
+mod nodes;
+mod renewed;
+mod secret;
+mod server;
+
+pub use authority::Authority;
+pub use nodes::{NodeSource, NodeTls};
+pub use secret::{new_secret, read_authorities};
+pub use server::{Presented, Requirement, ServerSource, ServerTls};
+pub use tokio_rustls::{
+    TlsAcceptor, client::TlsStream as ClientStream, server::TlsStream as ServerStream,
+};
+
+use std::fmt::Display;
+use std::path::Path;
+use std::sync::Arc;
+use thiserror::Error;
+use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
+
+/// The first byte that a TLS client sends.
+pub const HANDSHAKE_BYTE: u8 = 0x16;
+
+/// A secret, certificate or key that cannot be read, made or used.
+#[derive(Debug, Error)]
+#[error("TLS: {0}")]
+pub struct Error(String);
+
+pub type Result<T> = std::result::Result<T, Error>;
+
+fn error(cause: impl Display) -> Error {
+    Error(cause.to_string())
+}
+
+fn file_error(path: &Path, cause: impl Display) -> Error {
+    Error(format!("{}: {cause}", path.display()))
+}
+
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
+}
