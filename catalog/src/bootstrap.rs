@@ -2,6 +2,7 @@
 //! `public` each, and the two templates that clients expect in their lists.
 
 use crate::database::{DatabaseDescriptor, RoleDescriptor, SchemaDescriptor};
+use crate::privileges::predefined;
 use crate::snapshot::Catalog;
 use crate::{FIRST_NORMAL_OID, Oid, persistence};
 use core_domain::{Key, Value};
@@ -47,12 +48,13 @@ pub fn catalog() -> Catalog {
         oid,
         database: database.oid,
         name: "public".to_owned(),
-        owner: BOOTSTRAP_ROLE,
+        owner: predefined::DATABASE_OWNER,
     });
     let mut catalog = Catalog::empty(1, FIRST_NORMAL_OID);
     catalog.schemas = Arc::new(schemas.map(|s| (s.oid, Arc::new(s))).collect());
     catalog.databases = Arc::new(databases.into_iter().map(|d| (d.oid, Arc::new(d))).collect());
     catalog.roles = Arc::new([(role.oid, Arc::new(role))].into());
+    predefined::add_missing(&mut catalog);
     catalog
 }
 

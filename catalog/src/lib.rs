@@ -9,6 +9,7 @@
 //! persistence.rs  /system/catalog/... keys and their values
 //! change/         CatalogChange: DDL as pure functions: a catalog in, a catalog and key writes out
 //! conflict/       what tables do with changes that did not know of each other
+//! privileges/     access control lists, and what a role may do
 //! options.rs      WITH (...)
 //! keys.rs         row keys and index entries        rows.rs   row values
 //! statistics.rs   what ANALYZE finds out about a table, and its stored form
@@ -34,6 +35,7 @@ pub mod error;
 pub mod keys;
 mod options;
 pub mod persistence;
+pub mod privileges;
 pub mod relation;
 pub mod rows;
 pub mod snapshot;
@@ -42,9 +44,9 @@ pub mod table;
 pub mod virtual_tables;
 
 pub use change::{
-    AutoIncrement, CatalogChange, CatalogNotice, CatalogUpdate, DropBehavior, DropKind, NewCheck,
-    NewColumn, NewForeignKey, NewIndex, NewIndexColumn, NewKeyConstraint, NewSequence, NewTable,
-    NewView, PrimaryKeyPlacement, Rewrite, SequenceOptions, Validation,
+    AutoIncrement, CatalogChange, CatalogNotice, CatalogUpdate, DropBehavior, DropKind, Grant,
+    NewCheck, NewColumn, NewForeignKey, NewIndex, NewIndexColumn, NewKeyConstraint, NewSequence,
+    NewTable, NewView, PrimaryKeyPlacement, Rewrite, SequenceOptions, Validation,
 };
 pub use conflict::Resolution;
 pub use database::{
@@ -52,7 +54,10 @@ pub use database::{
 };
 pub use error::CatalogError;
 pub use options::{check_option_value, has_effect};
-pub use relation::{Dependency, Relation, SequenceDescriptor, ViewColumn, ViewDescriptor};
+pub use privileges::{Privileges, Rights, Securable, SecurableKind};
+pub use relation::{
+    Dependency, Relation, SequenceDescriptor, ViewColumn, ViewDescriptor, ViewOptions,
+};
 pub use snapshot::Catalog;
 pub use table::{
     CheckConstraint, ColumnDescriptor, ColumnId, ConstraintDescriptor, ConstraintKind, ForeignKey,

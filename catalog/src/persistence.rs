@@ -11,6 +11,8 @@
 //! /system/catalog/sequence/<oid>          SequenceDescriptor (values: keys::sequence_key)
 //! /system/catalog/comment/<class>/<oid>/<sub>    text
 //! /system/catalog/setting/<database>/<role>      list of (name, value)
+//! /system/catalog/acl/<class>/<oid>/<column>     Acl
+//! /system/catalog/default_acl/<oid>              DefaultAcl
 //! ```
 //!
 //! Numbers in keys are ten decimal digits, so that keys sort and people can read them. An object's
@@ -22,6 +24,7 @@ mod version1;
 
 use crate::database::{CommentKey, DatabaseDescriptor, RoleDescriptor, SchemaDescriptor};
 use crate::error::CatalogError;
+use crate::privileges::{DefaultAcl, Securable, predefined};
 use crate::relation::{SequenceDescriptor, ViewDescriptor};
 use crate::snapshot::{Catalog, SettingScope};
 use crate::table::TableDescriptor;
@@ -42,6 +45,8 @@ pub(crate) enum ObjectKey {
     Sequence(Oid),
     Comment(CommentKey),
     Setting(SettingScope),
+    Acl(Securable),
+    DefaultAcl(Oid),
 }
 
 /// Everything to scan for [`Catalog::load`].
@@ -92,6 +97,7 @@ impl Catalog {
             empty = false;
             load_one(&mut catalog, &key, &value)?;
         }
+        predefined::add_missing(&mut catalog);
         Ok((!empty).then_some(catalog))
     }
 }
@@ -130,6 +136,15 @@ fn load_one(catalog: &mut Catalog, key: &Key, value: &[u8]) -> Result<()> {
             let scope = (database as Oid, role as Oid);
             Arc::make_mut(&mut catalog.settings).insert(scope, decode(key, value)?);
         }
+        ("acl", &[class, oid, column]) => {
+            let object =
+                Securable::at((class as Oid, oid as Oid, column as u16)).ok_or_else(bad_key)?;
+            Arc::make_mut(&mut catalog.acls).insert(object, decode(key, value)?);
+        }
+        ("default_acl", [_]) => {
+            let default: DefaultAcl = decode(key, value)?;
+            Arc::make_mut(&mut catalog.default_acls).insert(default.oid, default);
+        }
         _ => return Err(bad_key()),
     }
     Ok(())
@@ -148,6 +163,11 @@ impl ObjectKey {
                 format!("comment/{class:010}/{object:010}/{sub:010}")
             }
             ObjectKey::Setting((database, role)) => format!("setting/{database:010}/{role:010}"),
+            ObjectKey::Acl(object) => {
+                let (class, oid, column) = object.address();
+                format!("acl/{class:010}/{oid:010}/{column:010}")
+            }
+            ObjectKey::DefaultAcl(oid) => format!("default_acl/{oid:010}"),
         };
         Key::system(&format!("{CATALOG_PATH}{path}"))
     }
@@ -163,6 +183,8 @@ impl ObjectKey {
             ObjectKey::Sequence(oid) => catalog.sequences.get(&oid).map(|s| encode(&**s)),
             ObjectKey::Comment(key) => catalog.comments.get(&key).map(encode),
             ObjectKey::Setting(scope) => catalog.settings.get(&scope).map(encode),
+            ObjectKey::Acl(object) => catalog.acls.get(&object).map(encode),
+            ObjectKey::DefaultAcl(oid) => catalog.default_acls.get(&oid).map(encode),
         }
     }
 }
@@ -184,7 +206,9 @@ pub fn snapshot(catalog: &Catalog) -> Vec<(Key, Value)> {
         .chain(catalog.views.keys().map(|o| ObjectKey::View(*o)))
         .chain(catalog.sequences.keys().map(|o| ObjectKey::Sequence(*o)))
         .chain(catalog.comments.keys().map(|k| ObjectKey::Comment(*k)))
-        .chain(catalog.settings.keys().map(|s| ObjectKey::Setting(*s)));
+        .chain(catalog.settings.keys().map(|s| ObjectKey::Setting(*s)))
+        .chain(catalog.acls.keys().map(|o| ObjectKey::Acl(*o)))
+        .chain(catalog.default_acls.keys().map(|o| ObjectKey::DefaultAcl(*o)));
     let objects = objects.filter_map(|o| Some((o.key(), o.value(catalog)?)));
     counters(catalog).into_iter().chain(objects).collect()
 }

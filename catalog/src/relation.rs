@@ -47,6 +47,35 @@ pub struct ViewDescriptor {
     pub search_path: Vec<String>,
     pub dependencies: Vec<Dependency>,
     pub version: u64,
+    #[serde(default, skip_serializing_if = "ViewOptions::is_default")]
+    pub options: ViewOptions,
+}
+
+/// A view's `WITH (...)`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ViewOptions {
+    /// The view's own conditions are evaluated before any of the query that reads it.
+    pub security_barrier: bool,
+    /// Its relations are read with the privileges of the querying role, not of the view's owner.
+    pub security_invoker: bool,
+}
+
+impl ViewOptions {
+    fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// As `pg_class.reloptions` lists them.
+    pub fn texts(self) -> Vec<String> {
+        let all = [
+            ("security_barrier", self.security_barrier),
+            ("security_invoker", self.security_invoker),
+        ];
+        all.into_iter()
+            .filter(|(_, is_on)| *is_on)
+            .map(|(name, _)| format!("{name}=true"))
+            .collect()
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,6 +130,27 @@ impl Relation<'_> {
             Relation::View(v) => v.schema,
             Relation::Sequence(s) => s.schema,
             Relation::Virtual(v) => v.schema.oid(),
+        }
+    }
+
+    pub fn owner(&self) -> Oid {
+        match self {
+            Relation::Table(t) | Relation::Index(t, _) => t.owner,
+            Relation::View(v) => v.owner,
+            Relation::Sequence(s) => s.owner,
+            Relation::Virtual(_) => crate::bootstrap::BOOTSTRAP_ROLE,
+        }
+    }
+
+    /// The number and the name of each column, by ordinal. An index has none.
+    pub fn columns(&self) -> Vec<(ColumnId, &str)> {
+        let numbers = (1..).map(ColumnId);
+        match self {
+            Relation::Table(t) => t.columns.iter().map(|c| (c.id, c.name.as_str())).collect(),
+            Relation::View(v) => numbers.zip(v.columns.iter().map(|c| c.name.as_str())).collect(),
+            Relation::Sequence(_) => numbers.zip(["last_value", "log_cnt", "is_called"]).collect(),
+            Relation::Virtual(v) => numbers.zip(v.columns.iter().map(|c| c.name)).collect(),
+            Relation::Index(..) => Vec::new(),
         }
     }
 

@@ -16,6 +16,7 @@ use crate::database::{
     CommentKey, DatabaseDescriptor, RoleDescriptor, RoleMembership, SchemaDescriptor,
 };
 use crate::error::CatalogError;
+use crate::privileges::{Acl, DefaultAcl, Securable};
 use crate::relation::{Relation, SequenceDescriptor, ViewDescriptor};
 use crate::table::{
     ConstraintDescriptor, ConstraintKind, ForeignKey, IndexDescriptor, IndexId, IndexState,
@@ -44,6 +45,8 @@ pub struct Catalog {
     pub(crate) sequences: Arc<BTreeMap<Oid, Arc<SequenceDescriptor>>>,
     pub(crate) comments: Arc<BTreeMap<CommentKey, String>>,
     pub(crate) settings: Arc<BTreeMap<SettingScope, Vec<(String, String)>>>,
+    pub(crate) acls: Arc<BTreeMap<Securable, Acl>>,
+    pub(crate) default_acls: Arc<BTreeMap<Oid, DefaultAcl>>,
     // Everything below follows from the above.
     names: Arc<HashMap<Oid, BTreeMap<String, Entry>>>,
     /// Index OID to table OID.

@@ -157,4 +157,5 @@ pub struct NewView {
     pub definition: String,
     pub dependencies: Vec<Dependency>,
     pub or_replace: bool,
+    pub options: crate::ViewOptions,
 }

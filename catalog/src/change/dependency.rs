@@ -14,7 +14,7 @@ use crate::persistence::ObjectKey;
 use crate::snapshot::Catalog;
 use crate::table::{ColumnId, ConstraintKind, ROWS_INDEX, TableDescriptor};
 use crate::virtual_tables::class;
-use crate::{Oid, Relation, Result};
+use crate::{Oid, Relation, Result, Securable};
 use core_domain::{Key, Span};
 use datum::keywords::quote_identifier;
 use std::collections::BTreeMap;
@@ -175,6 +175,20 @@ impl CatalogChange {
         self.drop_objects(&targets, behavior)
     }
 
+    /// Drops the schemas and relations among `objects` as one statement.
+    pub(super) fn drop_securables(
+        &mut self,
+        objects: &[Securable],
+        behavior: DropBehavior,
+    ) -> Result<()> {
+        let targets = objects.iter().filter_map(|object| match *object {
+            Securable::Schema(oid) => Some(Object::Schema(oid)),
+            Securable::Relation(oid) => Some(Object::Relation(oid)),
+            Securable::Database(_) | Securable::Column(..) => None,
+        });
+        self.drop_objects(&targets.collect::<Vec<_>>(), behavior)
+    }
+
     /// ALTER TABLE ... DROP COLUMN. If rows were keyed by it, `rewrites` has the table.
     pub fn drop_column(
         &mut self,
@@ -311,6 +325,7 @@ impl CatalogChange {
                 std::sync::Arc::make_mut(&mut self.catalog.schemas).remove(&oid);
                 self.touched.insert(ObjectKey::Schema(oid));
                 self.drop_comments(class::NAMESPACE, oid, None);
+                self.drop_acls(Securable::Schema(oid));
             }
             Object::Relation(oid) => self.remove_relation(oid),
             Object::Index(oid) => {
@@ -368,6 +383,7 @@ impl CatalogChange {
             self.update.dropped_sequences.push(oid);
         }
         self.drop_comments(class::RELATION, oid, None);
+        self.drop_acls(Securable::Relation(oid));
     }
 
     fn remove_index(&mut self, table: &mut TableDescriptor, oid: Oid) -> Result<()> {
@@ -394,6 +410,7 @@ impl CatalogChange {
         table.columns.retain(|c| c.id != column);
         self.put_table(table);
         self.drop_comments(class::RELATION, oid, Some(i32::from(column.0)));
+        self.drop_acls(Securable::Column(oid, column));
         Ok(())
     }
 

@@ -21,8 +21,10 @@ mod constraint;
 mod definition;
 mod dependency;
 mod foreign_key;
+mod grant;
 pub(crate) mod name;
 mod namespace;
+mod owned;
 mod role;
 mod sequence;
 mod table;
@@ -34,6 +36,7 @@ pub use definition::{
     NewSequence, NewTable, NewView, SequenceOptions,
 };
 pub use dependency::{DropBehavior, DropKind, relation_comment};
+pub use grant::Grant;
 
 use crate::conflict::RESOLUTION;
 use crate::database::CommentKey;

@@ -5,8 +5,9 @@ use crate::bootstrap::{TEMPLATE0_DATABASE, TEMPLATE1_DATABASE};
 use crate::database::{DatabaseDescriptor, SchemaDescriptor};
 use crate::error::CatalogError;
 use crate::persistence::ObjectKey;
+use crate::privileges::predefined::DATABASE_OWNER;
 use crate::virtual_tables::{SystemSchema, class};
-use crate::{Oid, Result};
+use crate::{Oid, Result, Securable};
 use core_domain::{Key, Span};
 use std::sync::Arc;
 
@@ -29,7 +30,7 @@ impl CatalogChange {
             oid: schema,
             database: oid,
             name: "public".to_owned(),
-            owner,
+            owner: DATABASE_OWNER,
         });
         self.update.new_groups.push(oid);
         Ok(oid)
@@ -55,6 +56,7 @@ impl CatalogChange {
             Arc::make_mut(&mut self.catalog.schemas).remove(&schema);
             self.touched.insert(ObjectKey::Schema(schema));
             self.drop_comments(class::NAMESPACE, schema, None);
+            self.drop_acls(Securable::Schema(schema));
         }
         let scopes = self.catalog.settings.keys().filter(|(database, _)| *database == oid);
         for scope in scopes.copied().collect::<Vec<_>>() {
@@ -64,6 +66,7 @@ impl CatalogChange {
         Arc::make_mut(&mut self.catalog.databases).remove(&oid);
         self.touched.insert(ObjectKey::Database(oid));
         self.drop_comments(class::DATABASE, oid, None);
+        self.drop_acls(Securable::Database(oid));
         // One span instead of one for each table.
         let group = Key::group_start(database.group);
         self.update.dropped_spans =
@@ -80,6 +83,7 @@ impl CatalogChange {
     }
 
     pub fn set_database_owner(&mut self, oid: Oid, owner: Oid) -> Result<()> {
+        self.transfer_acls(Securable::Database(oid), owner);
         self.alter_database(oid, |database| database.owner = owner)
     }
 
@@ -103,6 +107,7 @@ impl CatalogChange {
         let oid = self.allocate_oid();
         let (database, name) = (self.database, name.to_owned());
         self.put_schema(SchemaDescriptor { oid, database, name, owner });
+        self.apply_default_acl(Securable::Schema(oid), 0);
         Ok(oid)
     }
 
@@ -131,6 +136,7 @@ impl CatalogChange {
         let schema = self.catalog.schema(oid);
         let schema = schema.ok_or_else(|| CatalogError::no_schema(&oid.to_string()))?;
         let mut schema = SchemaDescriptor::clone(schema);
+        self.transfer_acls(Securable::Schema(oid), owner);
         schema.owner = owner;
         self.put_schema(schema);
         Ok(())

@@ -5,6 +5,7 @@ use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::database::{RoleDescriptor, RoleMembership};
 use crate::error::CatalogError;
 use crate::persistence::ObjectKey;
+use crate::privileges::predefined;
 use crate::virtual_tables::class;
 use crate::{Oid, Result};
 use std::sync::Arc;
@@ -36,14 +37,21 @@ impl CatalogChange {
     /// DROP ROLE.
     ///
     /// # Errors
-    /// 2BP01 if it owns something, 55006 if it is the session's own.
+    /// 2BP01 if it owns something or has privileges, 55006 if it is the session's own.
     pub fn drop_role(&mut self, oid: Oid) -> Result<()> {
         let role = self.catalog.role(oid);
         let role = role.ok_or_else(|| CatalogError::no_role(&oid.to_string()))?;
         if oid == self.role {
             return Err(CatalogError::new("55006", "current user cannot be dropped"));
         }
-        let owned = self.owned_by(oid);
+        if predefined::is_predefined(oid) {
+            let what = format!(
+                "cannot drop role {} because it is required by the database system",
+                role.name
+            );
+            return Err(CatalogError::new("2BP01", what));
+        }
+        let owned = self.dependents_of_role(oid);
         if oid == BOOTSTRAP_ROLE || !owned.is_empty() {
             let what = format!(
                 "role \"{}\" cannot be dropped because some objects depend on it",
@@ -69,7 +77,11 @@ impl CatalogChange {
 
     /// GRANT role TO member.
     pub fn grant_role(&mut self, role: Oid, member: Oid, admin_option: bool) -> Result<()> {
-        if role == member || self.is_member(role, member) {
+        if role == predefined::DATABASE_OWNER || member == predefined::DATABASE_OWNER {
+            let what = "role \"pg_database_owner\" cannot have explicit members or be a member of any role";
+            return Err(CatalogError::new("0LP01", what));
+        }
+        if self.catalog.member_roles(role).contains(&member) {
             let name = |oid| self.catalog.role_name(oid);
             let (role, member) = (name(role), name(member));
             let what = format!("role \"{role}\" is a member of role \"{member}\"");
@@ -106,57 +118,6 @@ impl CatalogChange {
                 descriptor.member_of.retain(|m| m.role != role);
             }
         })
-    }
-
-    /// Whether `role` is a member of `of`, through others too.
-    fn is_member(&self, role: Oid, of: Oid) -> bool {
-        let mut todo = vec![role];
-        let mut seen = Vec::new();
-        while let Some(next) = todo.pop() {
-            if next == of {
-                return true;
-            }
-            if !seen.contains(&next) {
-                seen.push(next);
-                todo.extend(self.catalog.memberships(next).iter().map(|m| m.role));
-            }
-        }
-        false
-    }
-
-    fn owned_by(&self, role: Oid) -> Vec<String> {
-        let catalog = &self.catalog;
-        let databases = catalog.databases.values().filter(|d| d.owner == role);
-        let mut lines: Vec<String> =
-            databases.map(|d| format!("owner of database {}", d.name)).collect();
-        let here = self.database;
-        let mut elsewhere = 0;
-        let mut add = |database: Oid, what: String| {
-            if database == here {
-                lines.push(format!("owner of {what}"));
-            } else {
-                elsewhere += 1;
-            }
-        };
-        for schema in catalog.schemas.values().filter(|s| s.owner == role) {
-            add(schema.database, format!("schema {}", schema.name));
-        }
-        for table in catalog.tables.values().filter(|t| t.owner == role) {
-            add(table.database, format!("table {}", self.shown(table.schema, &table.name)));
-        }
-        for view in catalog.views.values().filter(|v| v.owner == role) {
-            add(view.database, format!("view {}", self.shown(view.schema, &view.name)));
-        }
-        for sequence in catalog.sequences.values().filter(|s| s.owner == role) {
-            if sequence.owned_by.is_none() {
-                let name = self.shown(sequence.schema, &sequence.name);
-                add(sequence.database, format!("sequence {name}"));
-            }
-        }
-        if elsewhere > 0 {
-            lines.push(format!("{elsewhere} objects in other databases"));
-        }
-        lines
     }
 
     fn put_role(&mut self, role: RoleDescriptor) {

@@ -5,7 +5,7 @@ use super::definition::{NewSequence, SequenceOptions};
 use crate::error::CatalogError;
 use crate::relation::SequenceDescriptor;
 use crate::table::ColumnId;
-use crate::{Oid, Result};
+use crate::{Oid, Result, Securable};
 use datum::SqlType;
 
 impl CatalogChange {
@@ -22,7 +22,8 @@ impl CatalogChange {
             database: self.database,
             schema: new.schema,
             name: new.name,
-            owner: self.role,
+            owner: owned_by
+                .map_or(self.role, |(table, _)| self.catalog.owner(Securable::Relation(table))),
             type_oid: new.ty.oid(),
             start: 1,
             increment: 1,
@@ -34,6 +35,7 @@ impl CatalogChange {
         };
         apply_options(&mut sequence, &new.options, true)?;
         self.put_sequence(sequence);
+        self.apply_default_acl(Securable::Relation(oid), new.schema);
         self.update.new_sequences.push(oid);
         Ok(oid)
     }

@@ -9,7 +9,7 @@ use crate::table::{
     ColumnDescriptor, ColumnId, Generated, Identity, IndexColumn, IndexDescriptor, IndexId,
     IndexState, ROWS_INDEX, TableDescriptor,
 };
-use crate::{Oid, Relation, Result};
+use crate::{Oid, Relation, Result, Securable};
 use core_domain::{Key, Span};
 use datum::SqlType;
 
@@ -44,6 +44,7 @@ impl CatalogChange {
             options: new.options,
             version: 0,
         });
+        self.apply_default_acl(Securable::Relation(oid), new.schema);
         let mut names = std::collections::HashSet::new();
         for column in &new.columns {
             if !names.insert(column.name.clone()) {
@@ -408,6 +409,7 @@ impl CatalogChange {
 
     /// ALTER ... OWNER TO, for tables (with their sequences), views and sequences.
     pub fn set_owner(&mut self, oid: Oid, role: Oid) -> Result<()> {
+        self.transfer_acls(Securable::Relation(oid), role);
         match self.catalog.relation_by_oid(oid) {
             Some(Relation::Table(_)) => {
                 let mut table = self.edit_table(oid)?;

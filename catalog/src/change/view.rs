@@ -4,7 +4,7 @@ use super::CatalogChange;
 use super::definition::NewView;
 use crate::error::CatalogError;
 use crate::relation::ViewDescriptor;
-use crate::{Oid, Relation, Result};
+use crate::{Oid, Relation, Result, Securable};
 
 impl CatalogChange {
     /// CREATE [OR REPLACE] VIEW.
@@ -32,11 +32,12 @@ impl CatalogChange {
             search_path: self.search_path.clone(),
             dependencies: new.dependencies,
             version: 0,
+            options: new.options,
         };
-        match existing {
+        match &existing {
             None => view.oid = self.allocate_oid(),
             Some(old) => {
-                check_replacement(&old, &view)?;
+                check_replacement(old, &view)?;
                 view.oid = old.oid;
                 view.owner = old.owner;
                 view.version = old.version + 1;
@@ -44,6 +45,9 @@ impl CatalogChange {
         }
         let oid = view.oid;
         self.put_view(view);
+        if existing.is_none() {
+            self.apply_default_acl(Securable::Relation(oid), new.schema);
+        }
         Ok(oid)
     }
 }

@@ -268,12 +268,13 @@ fn statements(table: &VirtualTable, _: &Catalog, context: &VirtualContext) -> Ve
     let rows = context.statements.statements.iter().map(|statement| {
         let StatementInfo { planning, execution, served: [eventual, causal, strong], .. } =
             statement;
+        let is_shown = context.rights.sees_activity_of(statement.role);
         Row::new(table)
             .put("userid", statement.role)
             .put("dbid", statement.database)
             .put("toplevel", true)
-            .put("queryid", statement.id)
-            .put("query", &statement.text)
+            .put("queryid", is_shown.then_some(statement.id))
+            .put("query", if is_shown { &statement.text } else { super::HIDDEN_TEXT })
             .put("plans", planning.count)
             .put("total_plan_time", planning.total_ms)
             .put("min_plan_time", planning.min_ms)

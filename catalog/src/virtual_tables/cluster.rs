@@ -1,13 +1,13 @@
 //! What is shared by all databases: pg_database, pg_roles and their like, pg_settings,
 //! pg_stat_activity, pg_locks, and the schema `shanghai`.
 
+use super::privileges::acl_column;
 use super::row::{Row, time};
 use super::{RangeInfo, Rows, VirtualContext, VirtualTable};
-use crate::Oid;
 use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::database::RoleDescriptor;
-use crate::keys;
 use crate::snapshot::Catalog;
+use crate::{Oid, Securable};
 use core_domain::Key;
 use datum::{Datum, SqlType};
 
@@ -51,12 +51,6 @@ fn pg_database(
     _context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
     let row = |d: &std::sync::Arc<crate::DatabaseDescriptor>| {
-        let owner = catalog.role_name(d.owner);
-        // PostgreSQL's templates come with their privileges spelled out.
-        let acl = d.is_template.then(|| {
-            let items = [format!("=c/{owner}"), format!("{owner}=CTc/{owner}")];
-            Datum::array(SqlType::Text, items.map(Datum::from).to_vec())
-        });
         Row::new(table)
             .put("oid", d.oid)
             .put("datname", &d.name)
@@ -71,7 +65,7 @@ fn pg_database(
             .put("dattablespace", PG_DEFAULT)
             .put("datcollate", LOCALE)
             .put("datctype", LOCALE)
-            .put("datacl", acl)
+            .put("datacl", acl_column(Securable::Database(d.oid), catalog))
             .done()
     };
     catalog.databases().map(row).collect()
@@ -89,7 +83,7 @@ fn setting_array(list: &[(String, String)]) -> Datum {
 
 /// Verifiers are shown to superusers only.
 fn may_see_passwords(catalog: &Catalog, context: &VirtualContext) -> bool {
-    catalog.role(context.role).is_some_and(|r| r.superuser)
+    catalog.role(context.rights.role()).is_some_and(|r| r.superuser)
 }
 
 fn roles(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
@@ -228,14 +222,17 @@ fn pg_stat_activity(
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
     let rows = context.sessions.iter().map(|s| {
-        Row::new(table)
+        let row = Row::new(table)
             .put("datid", s.database)
             .put("datname", catalog.database(s.database).map(|d| d.name.as_str()))
             .put("pid", s.pid)
             .put("usesysid", s.role)
             .put("usename", &s.role_name)
-            .put("application_name", &s.application_name)
-            .put("client_addr", s.client_address.as_deref())
+            .put("application_name", &s.application_name);
+        if !context.rights.sees_activity_of(s.role) {
+            return row.put("query", super::HIDDEN_TEXT).done();
+        }
+        row.put("client_addr", s.client_address.as_deref())
             .put("client_port", s.client_port.unwrap_or(-1))
             .put("backend_start", time(Some(s.started)))
             .put("xact_start", time(s.transaction_started))
@@ -343,8 +340,8 @@ fn ranges(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> 
         let of = range.span.start.table().and_then(|id| catalog.table_by_storage(id));
         Row::new(table)
             .put("range_id", range.id as i64)
-            .put("start_key", keys::readable(&range.span.start, catalog))
-            .put("end_key", keys::readable(&range.span.end, catalog))
+            .put("start_key", context.rights.readable_key(&range.span.start, catalog))
+            .put("end_key", context.rights.readable_key(&range.span.end, catalog))
             .put("generation", range.generation as i64)
             .put("database", database_of(&range.span.start, catalog))
             .put("table_name", of.map(|t| t.name.as_str()))
@@ -364,6 +361,8 @@ fn database_of<'a>(key: &Key, catalog: &'a Catalog) -> Option<&'a str> {
 
 fn conflicts(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
     let rows = context.conflicts.iter().map(|conflict| {
+        let is_readable = context.rights.reads_row(&conflict.key, catalog);
+        let if_readable = |text: &Option<String>| text.clone().filter(|_| is_readable);
         Row::new(table)
             .put("id", &conflict.id)
             .put("database", database_of(&conflict.key, catalog))
@@ -371,10 +370,10 @@ fn conflicts(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) 
             .put("strategy", &conflict.strategy)
             .put("outcome", &conflict.outcome)
             .put("is_open", conflict.is_open)
-            .put("reason", conflict.reason.as_deref())
-            .put("before", conflict.before.as_deref())
-            .put("ours", conflict.ours.as_deref())
-            .put("theirs", conflict.theirs.as_deref())
+            .put("reason", if_readable(&conflict.reason))
+            .put("before", if_readable(&conflict.before))
+            .put("ours", if_readable(&conflict.ours))
+            .put("theirs", if_readable(&conflict.theirs))
             .put("written_at", time(Some(conflict.written)))
             .done()
     });
@@ -393,7 +392,7 @@ fn provisional_writes(
             .put("node_id", write.node as i64)
             .put("database", database_of(&write.key, catalog))
             .put("table_name", of.map(|table| table.name.as_str()))
-            .put("row_key", keys::readable(&write.key, catalog))
+            .put("row_key", context.rights.readable_key(&write.key, catalog))
             .put("deletes", write.deletes)
             .put("written_at", time(Some(write.written)))
             .done()

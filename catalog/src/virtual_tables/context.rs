@@ -1,10 +1,10 @@
 //! What system relations need to know beyond the catalog. The session fills it in.
 
 use super::{SpanInfo, StatementsInfo, UsageInfo};
-use crate::Oid;
 use crate::deparse::Names;
 use crate::keys::SequenceState;
 use crate::statistics::Analysis;
+use crate::{Oid, Rights};
 use datum::TypeContext;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
@@ -14,8 +14,8 @@ use std::sync::Arc;
 pub struct VirtualContext {
     /// The session's database.
     pub database: Oid,
-    /// The session's role.
-    pub role: Oid,
+    /// Those of the session's current role.
+    pub rights: Rights,
     pub search_path: Vec<String>,
     /// The start of the transaction, in microseconds since 1970.
     pub now: i64,

@@ -3,7 +3,6 @@
 use super::relations::constrained;
 use super::row::Row;
 use super::{Rows, SystemSchema, VirtualContext, VirtualTable, types};
-use crate::Oid;
 use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::deparse;
 use crate::relation::SequenceDescriptor;
@@ -11,6 +10,7 @@ use crate::snapshot::Catalog;
 use crate::table::{
     ColumnDescriptor, ConstraintDescriptor, ConstraintKind, ForeignKeyMatch, TableDescriptor,
 };
+use crate::{ColumnId, Oid, Securable};
 use datum::{ColumnType, Datum, SqlType};
 use std::sync::Arc;
 
@@ -31,17 +31,15 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
         "routines" => routines,
         "information_schema_catalog_name" => catalog_name,
         "character_sets" => character_sets,
-        "enabled_roles" | "applicable_roles" => enabled_roles,
-        "table_privileges" | "role_table_grants" => table_privileges,
         _ => return None,
     })
 }
 
-fn yes_no(yes: bool) -> &'static str {
+pub(super) fn yes_no(yes: bool) -> &'static str {
     if yes { "YES" } else { "NO" }
 }
 
-fn database(catalog: &Catalog, context: &VirtualContext) -> String {
+pub(super) fn database(catalog: &Catalog, context: &VirtualContext) -> String {
     catalog.database(context.database).map_or(String::new(), |d| d.name.clone())
 }
 
@@ -85,6 +83,11 @@ struct Column<'a> {
 
 fn columns(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
     let database = database(catalog, context);
+    let is_accessible = |relation: Oid, id: ColumnId| {
+        let column = Securable::Column(relation, id);
+        context.rights.owns(column, catalog)
+            || !context.rights.privileges(column, catalog).is_empty()
+    };
     let mut rows = Vec::new();
     for system in super::all() {
         for (at, c) in system.columns.iter().enumerate() {
@@ -101,7 +104,7 @@ fn columns(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) ->
         }
     }
     for stored in catalog.tables_of(context.database) {
-        for c in &stored.columns {
+        for c in stored.columns.iter().filter(|c| is_accessible(stored.oid, c.id)) {
             let column = Column {
                 schema: schema(catalog, stored.schema),
                 relation: &stored.name,
@@ -115,7 +118,8 @@ fn columns(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) ->
         }
     }
     for view in catalog.views_of(context.database) {
-        for (at, c) in view.columns.iter().enumerate() {
+        let columns = view.columns.iter().enumerate();
+        for (at, c) in columns.filter(|(at, _)| is_accessible(view.oid, ColumnId(*at as u16 + 1))) {
             let column = Column {
                 schema: schema(catalog, view.schema),
                 relation: &view.name,
@@ -238,7 +242,12 @@ fn datetime_precision(ty: &ColumnType) -> Option<i32> {
 fn schemata(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
     let database = database(catalog, context);
     let system = SystemSchema::ALL.iter().map(|s| (s.name(), BOOTSTRAP_ROLE));
-    let stored = catalog.schemas_of(context.database).map(|s| (s.name.as_str(), s.owner));
+    let is_accessible =
+        |oid| !context.rights.privileges(Securable::Schema(oid), catalog).is_empty();
+    let stored = catalog
+        .schemas_of(context.database)
+        .filter(|s| is_accessible(s.oid))
+        .map(|s| (s.name.as_str(), s.owner));
     let row = |(name, owner): (&str, Oid)| {
         Row::new(table)
             .put("catalog_name", &database)
@@ -410,7 +419,7 @@ fn used<'a>(
     catalog: &'a Catalog,
     of: &'a Arc<TableDescriptor>,
     constraint: &ConstraintDescriptor,
-) -> Option<(&'a Arc<TableDescriptor>, Vec<crate::ColumnId>)> {
+) -> Option<(&'a Arc<TableDescriptor>, Vec<ColumnId>)> {
     match &constraint.kind {
         ConstraintKind::ForeignKey(key) => {
             Some((catalog.table(key.referenced_table)?, key.referenced_columns.clone()))
@@ -588,51 +597,4 @@ fn character_sets(
         .put("form_of_use", "UTF8")
         .put("default_collate_catalog", database(catalog, context));
     vec![row.done()]
-}
-
-fn enabled_roles(
-    table: &VirtualTable,
-    catalog: &Catalog,
-    context: &VirtualContext,
-) -> Vec<Vec<Datum>> {
-    if table.name == "applicable_roles" {
-        let mut rows = Vec::new();
-        for membership in catalog.memberships(context.role) {
-            let row = Row::new(table)
-                .put("grantee", catalog.role_name(context.role))
-                .put("role_name", catalog.role_name(membership.role))
-                .put("is_grantable", yes_no(membership.admin_option));
-            rows.push(row.done());
-        }
-        return rows;
-    }
-    catalog.roles().map(|r| Row::new(table).put("role_name", &r.name).done()).collect()
-}
-
-/// Owners have every privilege; nothing else can be granted yet.
-fn table_privileges(
-    table: &VirtualTable,
-    catalog: &Catalog,
-    context: &VirtualContext,
-) -> Vec<Vec<Datum>> {
-    let database = database(catalog, context);
-    let words = ["INSERT", "SELECT", "UPDATE", "DELETE", "TRUNCATE", "REFERENCES", "TRIGGER"];
-    let tables = catalog.tables_of(context.database).map(|t| (t.schema, &t.name, t.owner));
-    let views = catalog.views_of(context.database).map(|v| (v.schema, &v.name, v.owner));
-    let mut rows = Vec::new();
-    for (of, name, owner) in tables.chain(views) {
-        for word in words {
-            let row = Row::new(table)
-                .put("grantor", catalog.role_name(owner))
-                .put("grantee", catalog.role_name(owner))
-                .put("table_catalog", &database)
-                .put("table_schema", schema(catalog, of))
-                .put("table_name", name)
-                .put("privilege_type", word)
-                .put("is_grantable", "YES")
-                .put("with_hierarchy", yes_no(word == "SELECT"));
-            rows.push(row.done());
-        }
-    }
-    rows
 }

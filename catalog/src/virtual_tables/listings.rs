@@ -3,8 +3,8 @@
 use super::row::Row;
 use super::{Rows, SystemSchema, VirtualContext, VirtualTable};
 use crate::bootstrap::BOOTSTRAP_ROLE;
-use crate::deparse;
 use crate::snapshot::Catalog;
+use crate::{Privileges, Securable, deparse};
 use datum::{Datum, Interval, TimeZone, ZoneInstant};
 
 pub(super) fn rows_of(name: &str) -> Option<Rows> {
@@ -89,7 +89,12 @@ fn pg_sequences(
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
     let rows = catalog.sequences_of(context.database).map(|s| {
-        let state = context.sequences.get(&s.oid).filter(|state| state.is_called);
+        let is_readable = context.rights.has(
+            Privileges::SELECT | Privileges::USAGE,
+            Securable::Relation(s.oid),
+            catalog,
+        );
+        let state = context.sequences.get(&s.oid).filter(|state| state.is_called && is_readable);
         Row::new(table)
             .put("schemaname", catalog.schema_name(s.schema))
             .put("sequencename", &s.name)

@@ -15,6 +15,7 @@
 //! programs.rs             pg_proc, pg_am, pg_opclass, pg_collation, pg_language
 //! listings.rs             pg_tables, pg_views, pg_indexes, pg_sequences, pg_timezone_*
 //! statistics.rs           pg_stats
+//! privileges.rs           ACL columns, pg_default_acl, the standard's views of grants
 //! information_schema.rs
 //! ```
 
@@ -23,6 +24,7 @@ mod cluster;
 mod context;
 mod information_schema;
 mod listings;
+mod privileges;
 mod programs;
 mod relations;
 mod row;
@@ -44,6 +46,9 @@ use crate::snapshot::Catalog;
 use datum::{Datum, SqlType};
 use std::collections::HashMap;
 use std::sync::LazyLock;
+
+/// Stands for a statement of another role.
+pub const HIDDEN_TEXT: &str = "<insufficient privilege>";
 
 /// OIDs of the catalogs that list objects: pg_description.classoid and the like.
 pub mod class {
@@ -106,12 +111,10 @@ impl SystemSchema {
 }
 
 /// Relations that are empty although what they describe exists.
-const UNFILLED: [&str; 33] = [
-    "administrable_role_authorizations",
+const UNFILLED: [&str; 28] = [
     "collation_character_set_applicability",
     "collations",
     "column_column_usage",
-    "column_privileges",
     "column_udt_usage",
     "data_type_privileges",
     "element_types",
@@ -132,13 +135,10 @@ const UNFILLED: [&str; 33] = [
     "pg_statio_sys_indexes",
     "pg_statio_sys_tables",
     "pg_statio_user_sequences",
-    "role_column_grants",
     "role_routine_grants",
     "role_udt_grants",
-    "role_usage_grants",
     "routine_privileges",
     "udt_privileges",
-    "usage_privileges",
     "view_column_usage",
 ];
 
@@ -174,7 +174,10 @@ impl VirtualTable {
 
     /// Every row, each as wide as `columns`.
     pub fn rows(&self, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
-        (self.rows)(self, catalog, context)
+        match self.schema == SystemSchema::InformationSchema && !context.rights.is_unrestricted() {
+            true => (self.rows)(self, &privileges::accessible(catalog, context), context),
+            false => (self.rows)(self, catalog, context),
+        }
     }
 }
 
@@ -231,9 +234,12 @@ fn rows_of(schema: SystemSchema, name: &str) -> Rows {
             .or_else(|| activity::rows_of(name))
             .or_else(|| programs::rows_of(name))
             .or_else(|| listings::rows_of(name))
+            .or_else(|| privileges::rows_of(name))
             .or_else(|| (name == "pg_stats").then_some(statistics::pg_stats as Rows))
             .or_else(|| (name == "pg_type").then_some(types::rows as Rows)),
-        SystemSchema::InformationSchema => information_schema::rows_of(name),
+        SystemSchema::InformationSchema => {
+            information_schema::rows_of(name).or_else(|| privileges::rows_of(name))
+        }
         SystemSchema::Shanghai => cluster::shanghai_rows_of(name),
         SystemSchema::PgToast => None,
     }

@@ -1,6 +1,7 @@
 //! What is stored in this database: pg_class, pg_attribute, pg_attrdef, pg_index, pg_constraint,
 //! pg_namespace, pg_sequence, pg_depend, pg_rewrite, pg_description.
 
+use super::privileges::acl_column;
 use super::row::Row;
 use super::{Rows, SystemSchema, VirtualContext, VirtualTable, class, programs, types};
 use crate::bootstrap::BOOTSTRAP_ROLE;
@@ -10,7 +11,7 @@ use crate::table::{
     ColumnDescriptor, ColumnId, ConstraintDescriptor, ConstraintKind, ForeignKeyMatch,
     IndexDescriptor, IndexState, TableDescriptor,
 };
-use crate::{Oid, Relation};
+use crate::{Oid, Relation, Securable};
 use datum::{ArrayDim, ArrayValue, ColumnType, Datum, SqlType};
 use std::sync::Arc;
 
@@ -100,10 +101,13 @@ fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
         let foreign = stored.is_some_and(|t| {
             t.foreign_keys().next().is_some() || catalog.referenced_by(t.oid).next().is_some()
         });
-        let options = stored.filter(|t| !t.options.is_empty()).map(|t| {
-            let texts = t.options.iter().map(|(k, v)| Datum::text(format!("{k}={v}")));
-            Datum::array(SqlType::Text, texts.collect())
-        });
+        let options: Vec<String> = match &relation {
+            Relation::Table(t) => t.options.iter().map(|(k, v)| format!("{k}={v}")).collect(),
+            Relation::View(v) => v.options.texts(),
+            _ => Vec::new(),
+        };
+        let options = (!options.is_empty())
+            .then(|| Datum::array(SqlType::Text, options.into_iter().map(Datum::from).collect()));
         Row::new(table)
             .put("oid", oid)
             .put("relname", relation.name())
@@ -131,6 +135,7 @@ fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
             .put("relreplident", if kind == b'r' { b'd' } else { b'n' })
             .put("relispartition", false)
             .all(&["relrewrite", "relfrozenxid", "relminmxid"], 0u32)
+            .put("relacl", acl_column(Securable::Relation(oid), catalog))
             .put("reloptions", options)
             .done()
     };
@@ -168,7 +173,7 @@ impl<'a> Attribute<'a> {
         }
     }
 
-    fn row(self, table: &VirtualTable) -> Vec<Datum> {
+    fn row(self, table: &VirtualTable, catalog: &Catalog) -> Vec<Datum> {
         let ty = types::by_oid(self.ty.ty.oid());
         Row::new(table)
             .put("attrelid", self.relation)
@@ -193,6 +198,10 @@ impl<'a> Attribute<'a> {
             .put("attislocal", true)
             .put("attinhcount", 0i32)
             .put("attcollation", programs::column_collation(&self.ty.ty, self.collation))
+            .put(
+                "attacl",
+                acl_column(Securable::Column(self.relation, ColumnId(self.number as u16)), catalog),
+            )
             .done()
     }
 }
@@ -220,17 +229,21 @@ fn pg_attribute(
                     collation: c.collation.as_deref(),
                     ..Attribute::plain(oid, &c.name, usize::from(c.id.0), &c.ty)
                 };
-                attribute.row(table)
+                attribute.row(table, catalog)
             })),
             Relation::View(view) => {
                 for (at, column) in view.columns.iter().enumerate() {
-                    rows.push(Attribute::plain(oid, &column.name, at + 1, &column.ty).row(table));
+                    rows.push(
+                        Attribute::plain(oid, &column.name, at + 1, &column.ty).row(table, catalog),
+                    );
                 }
             }
             Relation::Index(stored, index) => {
                 let ids = index.columns.iter().map(|c| c.column).chain(index.include.clone());
                 for (at, column) in ids.filter_map(|id| stored.column(id)).enumerate() {
-                    rows.push(Attribute::plain(oid, &column.name, at + 1, &column.ty).row(table));
+                    rows.push(
+                        Attribute::plain(oid, &column.name, at + 1, &column.ty).row(table, catalog),
+                    );
                 }
             }
             Relation::Sequence(_) => {
@@ -242,13 +255,13 @@ fn pg_attribute(
                 for (at, (name, ty)) in columns.into_iter().enumerate() {
                     let ty = ColumnType::plain(ty);
                     let attribute = Attribute::plain(oid, name, at + 1, &ty);
-                    rows.push(Attribute { not_null: true, ..attribute }.row(table));
+                    rows.push(Attribute { not_null: true, ..attribute }.row(table, catalog));
                 }
             }
             Relation::Virtual(system) => {
                 for (at, column) in system.columns.iter().enumerate() {
                     let ty = ColumnType::plain(column.ty.clone());
-                    rows.push(Attribute::plain(oid, column.name, at + 1, &ty).row(table));
+                    rows.push(Attribute::plain(oid, column.name, at + 1, &ty).row(table, catalog));
                 }
             }
         }
@@ -430,7 +443,12 @@ fn pg_namespace(
     let system = SystemSchema::ALL.iter().map(|s| (s.oid(), s.name(), BOOTSTRAP_ROLE));
     let stored = catalog.schemas_of(context.database).map(|s| (s.oid, s.name.as_str(), s.owner));
     let row = |(oid, name, owner): (Oid, &str, Oid)| {
-        Row::new(table).put("oid", oid).put("nspname", name).put("nspowner", owner).done()
+        Row::new(table)
+            .put("oid", oid)
+            .put("nspname", name)
+            .put("nspowner", owner)
+            .put("nspacl", acl_column(Securable::Schema(oid), catalog))
+            .done()
     };
     system.chain(stored).map(row).collect()
 }

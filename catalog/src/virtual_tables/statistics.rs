@@ -4,6 +4,7 @@ use super::row::Row;
 use super::{VirtualContext, VirtualTable};
 use crate::snapshot::Catalog;
 use crate::statistics::ColumnStatistics;
+use crate::{Privileges, Securable};
 use datum::{Datum, SqlType, TypeContext, text};
 
 pub(super) fn pg_stats(
@@ -17,6 +18,13 @@ pub(super) fn pg_stats(
         let statistics = analysis.valid_for(of);
         for found in &statistics.columns {
             let Some(column) = of.column(found.column) else { continue };
+            if !context.rights.has(
+                Privileges::SELECT,
+                Securable::Column(of.oid, column.id),
+                catalog,
+            ) {
+                continue;
+            }
             let ty = &column.ty.ty;
             let width = match ty.typlen() {
                 fixed @ 1.. => i32::from(fixed),

@@ -516,6 +516,7 @@ fn replacing_a_view_keeps_its_columns() {
         definition: "SELECT title FROM album".to_owned(),
         dependencies: vec![catalog::Dependency { relation: album, columns: vec![ColumnId(2)] }],
         or_replace: true,
+        options: Default::default(),
     };
     let (first, _) = f.run(|c| c.create_view(view(&["title"])));
     let (second, _) = f.run(|c| c.create_view(view(&["title", "more"])));

@@ -16,6 +16,7 @@ fn view(name: &str, relation: Oid, columns: Vec<ColumnId>) -> NewView {
         definition: "SELECT title FROM album".to_owned(),
         dependencies: vec![Dependency { relation, columns }],
         or_replace: false,
+        options: Default::default(),
     }
 }
 

@@ -18,7 +18,7 @@ fn context() -> VirtualContext {
     };
     VirtualContext {
         database: SHANGHAI_DATABASE,
-        role: BOOTSTRAP_ROLE,
+        rights: catalog::Rights::unrestricted(BOOTSTRAP_ROLE),
         search_path: vec!["public".to_owned()],
         functions: vec![function].into(),
         settings: vec![SettingInfo { name: "x".to_owned(), ..SettingInfo::default() }],

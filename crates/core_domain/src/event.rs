@@ -48,6 +48,33 @@ pub enum DomainEvent {
         /// Who made the change: `role "alice"`.
         by: String,
     },
+    /// `description` says what `role` did, without any literal of its statement.
+    Audit {
+        kind: AuditKind,
+        role: String,
+        description: String,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AuditKind {
+    Login,
+    FailedLogin,
+    Role,
+    Privilege,
+    Ddl,
+}
+
+impl AuditKind {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Login => "login",
+            Self::FailedLogin => "failed_login",
+            Self::Role => "role",
+            Self::Privilege => "privilege",
+            Self::Ddl => "ddl",
+        }
+    }
 }
 
 /// An event, and who says so.

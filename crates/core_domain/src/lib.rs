@@ -44,7 +44,7 @@ pub mod write_buffer;
 
 pub use consistency::{ConsistencyLevel, Guarantee, IsolationLevel, ReadWish};
 pub use error::{KvError, KvResult};
-pub use event::{DomainEvent, EventBus, LocalEvents, SeenEvent, Subscriber};
+pub use event::{AuditKind, DomainEvent, EventBus, LocalEvents, SeenEvent, Subscriber};
 pub use handoff::{HandOff, Hint, HintChange, LeftHint, Seen};
 pub use id::{
     ClusterId, Generation, LogSequenceNumber, NodeId, RangeId, ReplicaId, TableId, TxnId, Version,

@@ -79,6 +79,7 @@ pub fn view() -> ViewDescriptor {
         search_path: vec!["$user".into(), "public".into()],
         dependencies: vec![Dependency { relation: 20_005, columns: vec![ColumnId(300)] }],
         version: 3,
+        options: Default::default(),
     }
 }
 

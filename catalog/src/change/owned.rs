@@ -1,0 +1,159 @@
+//! What depends on a role: REASSIGN OWNED, DROP OWNED, and the reasons why DROP ROLE refuses.
+//!
+//! Both commands reach the session's database, and databases themselves.
+
+use super::{CatalogChange, DropBehavior};
+use crate::bootstrap::BOOTSTRAP_ROLE;
+use crate::privileges::{DefaultAcl, Securable, SecurableKind, predefined};
+use crate::{CatalogError, Oid, Result};
+
+impl CatalogChange {
+    /// # Errors
+    /// 2BP01 for the bootstrap role and predefined roles.
+    pub fn reassign_owned(&mut self, role: Oid, to: Oid) -> Result<()> {
+        self.refuse_system_role(role, "reassign ownership of")?;
+        for object in self.owned_by(role) {
+            match object {
+                _ if !self.is_in_reach(object) => {}
+                Securable::Database(oid) => self.set_database_owner(oid, to)?,
+                Securable::Schema(oid) => self.set_schema_owner(oid, to)?,
+                Securable::Relation(oid) | Securable::Column(oid, _) => self.set_owner(oid, to)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Drops what `roles` own, except databases, and revokes what was granted to them.
+    ///
+    /// # Errors
+    /// 2BP01 for the bootstrap role and predefined roles, and if other objects depend on those that would go.
+    pub fn drop_owned(&mut self, roles: &[Oid], behavior: DropBehavior) -> Result<()> {
+        let mut owned = Vec::new();
+        for &role in roles {
+            self.refuse_system_role(role, "drop")?;
+            self.revoke_everything(role)?;
+            owned
+                .extend(self.owned_by(role).into_iter().filter(|object| self.is_in_reach(*object)));
+        }
+        self.drop_securables(&owned, behavior)
+    }
+
+    /// The lines of DROP ROLE's error detail; none if the role can go.
+    pub(super) fn dependents_of_role(&self, role: Oid) -> Vec<String> {
+        let owned = self.owned_by(role).into_iter().map(|object| ("owner of", object));
+        let granted =
+            self.acls_that_mention(role).into_iter().map(|object| ("privileges for", object));
+        let (here, elsewhere): (Vec<_>, Vec<_>) =
+            owned.chain(granted).partition(|(_, object)| self.is_in_reach(*object));
+        let mut lines: Vec<String> = here
+            .into_iter()
+            .map(|(how, object)| format!("{how} {}", self.name_of(object)))
+            .collect();
+        let mut elsewhere = elsewhere.len();
+        for default in
+            self.catalog.default_acls().filter(|own| own.role == role || own.acl.mentions(role))
+        {
+            match (default.database == self.database, default.role == role) {
+                (true, true) => lines.push(format!("owner of {}", self.name_of_default(default))),
+                (true, false) => {
+                    lines.push(format!("privileges for {}", self.name_of_default(default)))
+                }
+                (false, _) => elsewhere += 1,
+            }
+        }
+        if elsewhere > 0 {
+            lines.push(format!("{elsewhere} objects in other databases"));
+        }
+        lines
+    }
+
+    fn revoke_everything(&mut self, role: Oid) -> Result<()> {
+        for object in self.acls_that_mention(role) {
+            if self.is_in_reach(object) {
+                let mut acl = self.catalog.acl(object).into_owned();
+                acl.revoke_everything(role, self.catalog.owner(object), &self.catalog)?;
+                self.set_acl(object, Some(acl));
+            }
+        }
+        let here = self.database;
+        self.drop_default_acls(|own| own.database == here && own.role == role);
+        let granted = self
+            .catalog
+            .default_acls()
+            .filter(|own| own.database == here && own.acl.mentions(role));
+        for mut default in granted.cloned().collect::<Vec<_>>() {
+            default.acl.revoke_everything(role, default.role, &self.catalog)?;
+            self.store_default_acl(default);
+        }
+        Ok(())
+    }
+
+    /// Without the sequences that go with a table of the same owner.
+    fn owned_by(&self, role: Oid) -> Vec<Securable> {
+        let catalog = &self.catalog;
+        let goes_with_table = |table: Oid| catalog.owner(Securable::Relation(table)) == role;
+        let sequences = catalog
+            .sequences
+            .values()
+            .filter(|s| !s.owned_by.is_some_and(|(table, _)| goes_with_table(table)));
+        let relations = catalog
+            .tables
+            .keys()
+            .chain(catalog.views.keys())
+            .copied()
+            .chain(sequences.map(|s| s.oid));
+        let all = (catalog.databases.keys().map(|oid| Securable::Database(*oid)))
+            .chain(catalog.schemas.keys().map(|oid| Securable::Schema(*oid)))
+            .chain(relations.map(Securable::Relation));
+        all.filter(|object| catalog.owner(*object) == role).collect()
+    }
+
+    /// Of the objects that other roles own.
+    fn acls_that_mention(&self, role: Oid) -> Vec<Securable> {
+        let mentioning = self.catalog.acls.iter().filter(|(_, acl)| acl.mentions(role));
+        mentioning
+            .map(|(object, _)| *object)
+            .filter(|object| self.catalog.owner(*object) != role)
+            .collect()
+    }
+
+    fn is_in_reach(&self, object: Securable) -> bool {
+        self.catalog.database_of(object).is_none_or(|database| database == self.database)
+    }
+
+    fn refuse_system_role(&self, role: Oid, action: &str) -> Result<()> {
+        if role != BOOTSTRAP_ROLE && !predefined::is_predefined(role) {
+            return Ok(());
+        }
+        let name = self.catalog.role_name(role);
+        let message = format!(
+            "cannot {action} objects owned by role {name} because they are required by the database system"
+        );
+        Err(CatalogError::new("2BP01", message))
+    }
+
+    fn name_of(&self, object: Securable) -> String {
+        let (kind, name) = self.catalog.describe(object);
+        let (Securable::Relation(oid) | Securable::Column(oid, _)) = object else {
+            return format!("{kind} {name}");
+        };
+        let Some(relation) = self.catalog.relation_by_oid(oid) else { return name };
+        let name = format!("{kind} {}", self.shown(relation.schema(), &name));
+        match relation.columns().into_iter().find(|(id, _)| object == Securable::Column(oid, *id)) {
+            Some((_, column)) => format!("column {column} of {name}"),
+            None => name,
+        }
+    }
+
+    fn name_of_default(&self, default: &DefaultAcl) -> String {
+        let kind =
+            if default.kind == SecurableKind::Table { "relation" } else { default.kind.word() };
+        let role = self.catalog.role_name(default.role);
+        let schema =
+            self.catalog.schema_name(default.schema).map(|name| format!(" in schema {name}"));
+        format!(
+            "default privileges on new {kind}s belonging to role {role}{}",
+            schema.unwrap_or_default()
+        )
+    }
+}

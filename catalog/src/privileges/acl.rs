@@ -1,0 +1,249 @@
+//! Access control lists. Each item says what one grantor has granted to one grantee.
+//!
+//! ```text
+//! {ann=arwdDxt/ann,bob=r*/ann,eve=r/bob}
+//! ```
+//!
+//! Here the owner ann lets bob read and pass that on (`*`), and bob lets eve read. Revoking bob's grant option also
+//! revokes what he has granted with it. An owner has every grant option, whatever the list says.
+
+use crate::{Catalog, CatalogError, Oid, Result};
+use bitflags::bitflags;
+use serde::{Deserialize, Serialize};
+
+/// The grantee that stands for every role.
+pub const PUBLIC: Oid = 0;
+
+/// A set of privileges. The bits are stored, and are those of PostgreSQL's `AclMode`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Privileges(u16);
+
+bitflags! {
+    impl Privileges: u16 {
+        const INSERT = 1;
+        const SELECT = 1 << 1;
+        const UPDATE = 1 << 2;
+        const DELETE = 1 << 3;
+        const TRUNCATE = 1 << 4;
+        const REFERENCES = 1 << 5;
+        const TRIGGER = 1 << 6;
+        const EXECUTE = 1 << 7;
+        const USAGE = 1 << 8;
+        const CREATE = 1 << 9;
+        const TEMPORARY = 1 << 10;
+        const CONNECT = 1 << 11;
+    }
+}
+
+/// By bit.
+const LETTERS: &str = "arwdDxtXUCTc";
+
+impl Privileges {
+    /// One privilege by its keyword, in any case.
+    pub fn named(word: &str) -> Option<Self> {
+        match word.to_ascii_uppercase().as_str() {
+            "TEMP" => Some(Self::TEMPORARY),
+            word => Self::from_name(word),
+        }
+    }
+
+    pub(super) fn of_letters(letters: &str) -> Self {
+        Self(letters.chars().filter_map(|letter| LETTERS.find(letter)).map(|bit| 1 << bit).sum())
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AclItem {
+    pub grantee: Oid,
+    pub grantor: Oid,
+    pub privileges: Privileges,
+    /// Those of `privileges` that the grantee may grant to others.
+    pub grantable: Privileges,
+}
+
+/// At most one item for each pair of grantee and grantor, and no item without a privilege.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Acl {
+    items: Vec<AclItem>,
+}
+
+impl Acl {
+    pub(super) fn granted_by(grantor: Oid, grants: &[(Oid, Privileges)]) -> Self {
+        let mut acl = Self::default();
+        for &(grantee, privileges) in grants {
+            acl.add(AclItem { grantee, grantor, privileges, grantable: Privileges::empty() });
+        }
+        acl
+    }
+
+    pub fn items(&self) -> &[AclItem] {
+        &self.items
+    }
+
+    /// What is granted to PUBLIC or to any of `roles`.
+    pub fn privileges_of(&self, roles: &[Oid]) -> Privileges {
+        let applies = |item: &&AclItem| item.grantee == PUBLIC || roles.contains(&item.grantee);
+        self.items.iter().filter(applies).map(|item| item.privileges).collect()
+    }
+
+    /// What any of `roles` may grant.
+    pub fn grantable_by(&self, roles: &[Oid], owner: Oid) -> Privileges {
+        if roles.contains(&owner) {
+            return Privileges::all();
+        }
+        let own = self.items.iter().filter(|item| roles.contains(&item.grantee));
+        own.map(|item| item.grantable).collect()
+    }
+
+    pub(crate) fn mentions(&self, role: Oid) -> bool {
+        self.items.iter().any(|item| item.grantee == role || item.grantor == role)
+    }
+
+    pub(crate) fn merge(&mut self, other: &Self) {
+        other.items.iter().for_each(|item| self.add(*item));
+    }
+
+    pub(crate) fn sort(&mut self) {
+        self.items.sort_by_key(|item| (item.grantee, item.grantor));
+    }
+
+    /// # Errors
+    /// 0LP01 for a grant option to PUBLIC, or to the role that the grantor has it from.
+    pub(crate) fn grant(&mut self, item: AclItem, owner: Oid, catalog: &Catalog) -> Result<()> {
+        if !item.grantable.is_empty() {
+            if item.grantee == PUBLIC {
+                return Err(CatalogError::new(
+                    "0LP01",
+                    "grant options can only be granted to roles",
+                ));
+            }
+            // Two roles that had the option from each other would keep it for ever.
+            let mut without = self.clone();
+            without.revoke_all(item.grantee, owner, catalog)?;
+            let grantor = catalog.inherited_roles(item.grantor);
+            if !without.grantable_by(&grantor, owner).contains(item.grantable) {
+                let message = "grant options cannot be granted back to your own grantor";
+                return Err(CatalogError::new("0LP01", message));
+            }
+        }
+        self.add(item);
+        Ok(())
+    }
+
+    /// Takes away what `item` lists. With `cascade`, grants that rested on a lost grant option go too.
+    ///
+    /// # Errors
+    /// 2BP01 if there are such grants and `cascade` is false.
+    pub(crate) fn revoke(
+        &mut self,
+        item: AclItem,
+        cascade: bool,
+        owner: Oid,
+        catalog: &Catalog,
+    ) -> Result<()> {
+        let mut pending = vec![item];
+        while let Some(item) = pending.pop() {
+            let lost = self.subtract(item);
+            if lost.is_empty() {
+                continue;
+            }
+            let lost = lost - self.grantable_by(&catalog.inherited_roles(item.grantee), owner);
+            let is_dependent =
+                |own: &&AclItem| own.grantor == item.grantee && own.privileges.intersects(lost);
+            for dependent in self.items.iter().filter(is_dependent) {
+                if !cascade {
+                    return Err(CatalogError::new("2BP01", "dependent privileges exist")
+                        .hint("Use CASCADE to revoke them too."));
+                }
+                pending.push(AclItem { privileges: lost, grantable: lost, ..*dependent });
+            }
+        }
+        Ok(())
+    }
+
+    /// Revokes all that any grantor has granted to `grantee`, with CASCADE.
+    fn revoke_all(&mut self, grantee: Oid, owner: Oid, catalog: &Catalog) -> Result<()> {
+        while let Some(item) = self.items.iter().find(|item| item.grantee == grantee).copied() {
+            self.revoke(item, true, owner, catalog)?;
+        }
+        Ok(())
+    }
+
+    /// The same, and also what `role` has granted with an option that it holds on the relation or through another role.
+    pub(crate) fn revoke_everything(
+        &mut self,
+        role: Oid,
+        owner: Oid,
+        catalog: &Catalog,
+    ) -> Result<()> {
+        self.revoke_all(role, owner, catalog)?;
+        while let Some(item) = self.items.iter().find(|item| item.grantor == role).copied() {
+            self.revoke(item, true, owner, catalog)?;
+        }
+        Ok(())
+    }
+
+    /// The new owner takes the old one's place, as grantee and as grantor.
+    pub(crate) fn with_owner(&self, old: Oid, new: Oid) -> Self {
+        let replace = |role| if role == old { new } else { role };
+        let mut acl = Self::default();
+        for item in &self.items {
+            acl.add(AclItem {
+                grantee: replace(item.grantee),
+                grantor: replace(item.grantor),
+                ..*item
+            });
+        }
+        acl
+    }
+
+    /// Each item as `grantee=letters/grantor`.
+    pub fn texts(&self, catalog: &Catalog) -> Vec<String> {
+        let name = |role| match catalog.role(role) {
+            None if role == PUBLIC => String::new(),
+            None => role.to_string(),
+            Some(role) if role.name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_') => {
+                role.name.clone()
+            }
+            Some(role) => format!("\"{}\"", role.name.replace('"', "\"\"")),
+        };
+        let text = |item: &AclItem| {
+            let mut letters = String::new();
+            for (letter, privilege) in LETTERS.chars().zip(Privileges::all()) {
+                letters.extend(item.privileges.contains(privilege).then_some(letter));
+                letters.extend(item.grantable.contains(privilege).then_some('*'));
+            }
+            format!("{}={letters}/{}", name(item.grantee), name(item.grantor))
+        };
+        self.items.iter().map(text).collect()
+    }
+
+    fn position(&self, like: &AclItem) -> Option<usize> {
+        self.items.iter().position(|own| (own.grantee, own.grantor) == (like.grantee, like.grantor))
+    }
+
+    fn add(&mut self, item: AclItem) {
+        match self.position(&item) {
+            Some(at) => {
+                self.items[at].privileges |= item.privileges;
+                self.items[at].grantable |= item.grantable;
+            }
+            None if item.privileges.is_empty() => {}
+            None => self.items.push(item),
+        }
+    }
+
+    /// Returns the grant options that the item has lost.
+    fn subtract(&mut self, item: AclItem) -> Privileges {
+        let Some(at) = self.position(&item) else { return Privileges::empty() };
+        let own = &mut self.items[at];
+        let lost = own.grantable & (item.grantable | item.privileges);
+        own.grantable -= lost;
+        own.privileges -= item.privileges;
+        if own.privileges.is_empty() {
+            self.items.remove(at);
+        }
+        lost
+    }
+}

@@ -1,0 +1,44 @@
+//! The roles that every cluster has, with PostgreSQL's OIDs (manual, 22.5 "Predefined Roles").
+
+use crate::bootstrap::BOOTSTRAP_ROLE;
+use crate::{Catalog, Oid, RoleDescriptor, RoleMembership};
+use std::sync::Arc;
+
+pub const MONITOR: Oid = 3373;
+pub const READ_ALL_SETTINGS: Oid = 3374;
+pub const READ_ALL_STATS: Oid = 3375;
+pub const STAT_SCAN_TABLES: Oid = 3377;
+pub const SIGNAL_BACKEND: Oid = 4200;
+pub const CHECKPOINT: Oid = 4544;
+/// Its only member is the owner of the session's database.
+pub const DATABASE_OWNER: Oid = 6171;
+pub const READ_ALL_DATA: Oid = 6181;
+pub const WRITE_ALL_DATA: Oid = 6182;
+
+/// Each with the roles that it is a member of.
+const ROLES: [(Oid, &str, &[Oid]); 9] = [
+    (MONITOR, "pg_monitor", &[READ_ALL_SETTINGS, READ_ALL_STATS, STAT_SCAN_TABLES]),
+    (READ_ALL_SETTINGS, "pg_read_all_settings", &[]),
+    (READ_ALL_STATS, "pg_read_all_stats", &[]),
+    (STAT_SCAN_TABLES, "pg_stat_scan_tables", &[]),
+    (SIGNAL_BACKEND, "pg_signal_backend", &[]),
+    (CHECKPOINT, "pg_checkpoint", &[]),
+    (DATABASE_OWNER, "pg_database_owner", &[]),
+    (READ_ALL_DATA, "pg_read_all_data", &[]),
+    (WRITE_ALL_DATA, "pg_write_all_data", &[]),
+];
+
+pub fn is_predefined(role: Oid) -> bool {
+    ROLES.iter().any(|(oid, ..)| *oid == role)
+}
+
+/// Adds those that the catalog has not stored, as one of format 1 or 2 has not.
+pub(crate) fn add_missing(catalog: &mut Catalog) {
+    let membership =
+        |role: &Oid| RoleMembership { role: *role, admin_option: false, grantor: BOOTSTRAP_ROLE };
+    for (oid, name, member_of) in ROLES {
+        let member_of = member_of.iter().map(membership).collect();
+        let role = RoleDescriptor { oid, member_of, ..RoleDescriptor::named(name) };
+        Arc::make_mut(&mut catalog.roles).entry(oid).or_insert_with(|| Arc::new(role));
+    }
+}

@@ -1,0 +1,233 @@
+//! What one role may do in one database.
+
+use super::predefined::{DATABASE_OWNER, READ_ALL_DATA, READ_ALL_STATS, WRITE_ALL_DATA};
+use super::{Privileges, Securable, SecurableKind};
+use crate::{Catalog, CatalogError, ColumnId, Oid, Result, RoleDescriptor, keys};
+use core_domain::Key;
+use std::collections::HashSet;
+
+/// A role with its memberships worked out. It is valid for the catalog that it was made from.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rights {
+    role: Oid,
+    /// The roles whose privileges it has, itself first. `None`: it may do everything.
+    inherited: Option<Vec<Oid>>,
+    is_enforced: bool,
+}
+
+/// A role of which nothing is known has no privileges of its own.
+impl Default for Rights {
+    fn default() -> Self {
+        Self { role: 0, inherited: Some(Vec::new()), is_enforced: true }
+    }
+}
+
+impl Rights {
+    /// Those of every role while privileges are not enforced.
+    pub const fn unrestricted(role: Oid) -> Self {
+        Self { role, inherited: None, is_enforced: false }
+    }
+
+    /// A role that does not exist has what PUBLIC has.
+    pub fn of(role: Oid, database: Oid, catalog: &Catalog) -> Self {
+        if catalog.role(role).is_some_and(|role| role.superuser) {
+            return Self { role, inherited: None, is_enforced: true };
+        }
+        let mut inherited = catalog.inherited_roles(role);
+        if catalog.database(database).is_some_and(|database| inherited.contains(&database.owner)) {
+            inherited.push(DATABASE_OWNER);
+        }
+        Self { role, inherited: Some(inherited), is_enforced: true }
+    }
+
+    pub fn role(&self) -> Oid {
+        self.role
+    }
+
+    /// If so, even a superuser reads a view only as far as its owner may.
+    pub fn is_enforced(&self) -> bool {
+        self.is_enforced
+    }
+
+    pub fn is_unrestricted(&self) -> bool {
+        self.inherited.is_none()
+    }
+
+    pub(crate) fn inherited(&self) -> Option<&[Oid]> {
+        self.inherited.as_deref()
+    }
+
+    /// Whether it has the privileges of `role` without SET ROLE.
+    pub fn inherits(&self, role: Oid) -> bool {
+        self.inherited().is_none_or(|roles| roles.contains(&role))
+    }
+
+    /// Whether it may SET ROLE to `role`.
+    pub fn is_member(&self, role: Oid, catalog: &Catalog) -> bool {
+        self.inherits(role) || catalog.member_roles(self.role).contains(&role)
+    }
+
+    /// Whether it holds `role` WITH ADMIN OPTION.
+    pub fn is_admin(&self, role: Oid, catalog: &Catalog) -> bool {
+        let mut grants =
+            catalog.member_roles(self.role).into_iter().flat_map(|own| catalog.memberships(own));
+        self.is_unrestricted() || grants.any(|grant| grant.role == role && grant.admin_option)
+    }
+
+    /// Attributes such as CREATEDB are not inherited.
+    pub fn has_attribute(&self, attribute: fn(&RoleDescriptor) -> bool, catalog: &Catalog) -> bool {
+        self.is_unrestricted() || catalog.role(self.role).is_some_and(|role| attribute(role))
+    }
+
+    pub fn owns(&self, object: Securable, catalog: &Catalog) -> bool {
+        self.is_unrestricted() || self.inherits(catalog.owner(object))
+    }
+
+    /// On a column, those on its relation count too.
+    pub fn privileges(&self, object: Securable, catalog: &Catalog) -> Privileges {
+        let Some(roles) = self.inherited() else { return Privileges::all() };
+        let (reads, writes) = (roles.contains(&READ_ALL_DATA), roles.contains(&WRITE_ALL_DATA));
+        let mut held = catalog.acl(object).privileges_of(roles);
+        match object {
+            Securable::Database(_) => {}
+            Securable::Schema(_) if reads || writes => held |= Privileges::USAGE,
+            Securable::Schema(_) => {}
+            Securable::Relation(_) => {
+                if reads {
+                    held |= Privileges::SELECT;
+                }
+                if writes {
+                    held |= Privileges::INSERT | Privileges::UPDATE | Privileges::DELETE;
+                }
+            }
+            Securable::Column(relation, _) => {
+                held |= self.privileges(Securable::Relation(relation), catalog);
+            }
+        }
+        held
+    }
+
+    /// Those that it may grant to others.
+    pub fn grantable(&self, object: Securable, catalog: &Catalog) -> Privileges {
+        let Some(roles) = self.inherited() else { return Privileges::all() };
+        let own = catalog.acl(object).grantable_by(roles, catalog.owner(object));
+        match object {
+            Securable::Column(relation, _) => {
+                own | self.grantable(Securable::Relation(relation), catalog)
+            }
+            _ => own,
+        }
+    }
+
+    /// Those on the relation or on at least one of its columns.
+    pub fn privileges_on_any_column(&self, relation: Oid, catalog: &Catalog) -> Privileges {
+        let roles = self.inherited().unwrap_or_default();
+        let columns: Privileges =
+            catalog.column_acls(relation).map(|(_, acl)| acl.privileges_of(roles)).collect();
+        columns | self.privileges(Securable::Relation(relation), catalog)
+    }
+
+    /// Whether it has at least one of `wanted`.
+    pub fn has(&self, wanted: Privileges, object: Securable, catalog: &Catalog) -> bool {
+        self.privileges(object, catalog).intersects(wanted)
+    }
+
+    /// Whether it has `wanted` on each of `columns`, or on some column if none is named.
+    pub fn has_on_columns(
+        &self,
+        wanted: Privileges,
+        relation: Oid,
+        columns: &[ColumnId],
+        catalog: &Catalog,
+    ) -> bool {
+        if self.has(wanted, Securable::Relation(relation), catalog) {
+            return true;
+        }
+        match columns {
+            _ if !SecurableKind::Column.all().contains(wanted) => false,
+            [] => self.privileges_on_any_column(relation, catalog).contains(wanted),
+            _ => {
+                columns.iter().all(|id| self.has(wanted, Securable::Column(relation, *id), catalog))
+            }
+        }
+    }
+
+    /// # Errors
+    /// 42501 unless it has at least one of `wanted`.
+    pub fn require(&self, wanted: Privileges, object: Securable, catalog: &Catalog) -> Result<()> {
+        match self.has(wanted, object, catalog) {
+            true => Ok(()),
+            false => Err(CatalogError::permission_denied(object, catalog)),
+        }
+    }
+
+    /// # Errors
+    /// 42501 unless it has the privileges of the object's owner.
+    pub fn require_owner(&self, object: Securable, catalog: &Catalog) -> Result<()> {
+        if self.owns(object, catalog) {
+            return Ok(());
+        }
+        let (kind, name) = catalog.describe(object);
+        Err(CatalogError::new("42501", format!("must be owner of {kind} {name}")))
+    }
+
+    /// `action` completes "must be superuser to".
+    ///
+    /// # Errors
+    /// 42501 unless it is unrestricted.
+    pub fn require_superuser(&self, action: &str) -> Result<()> {
+        match self.is_unrestricted() {
+            true => Ok(()),
+            false => Err(CatalogError::new("42501", format!("must be superuser to {action}"))),
+        }
+    }
+
+    /// Whether it may see the sessions and statements of `role`.
+    pub fn sees_activity_of(&self, role: Oid) -> bool {
+        self.inherits(READ_ALL_STATS) || (role != 0 && self.inherits(role))
+    }
+
+    /// Whether it may read the whole row that is stored under `key`.
+    pub fn reads_row(&self, key: &Key, catalog: &Catalog) -> bool {
+        let table = key.table().and_then(|id| catalog.table_by_storage(id));
+        self.is_unrestricted()
+            || table.is_some_and(|table| {
+                self.has(Privileges::CONNECT, Securable::Database(table.database), catalog)
+                    && self.has(Privileges::USAGE, Securable::Schema(table.schema), catalog)
+                    && self.has(Privileges::SELECT, Securable::Relation(table.oid), catalog)
+            })
+    }
+
+    /// As [`keys::readable`], without the values of rows that it may not read.
+    pub fn readable_key(&self, key: &Key, catalog: &Catalog) -> String {
+        match key.table().zip(key.index()).map(|(table, index)| Key::index_prefix(table, index)) {
+            Some(index) if index != *key && !self.reads_row(key, catalog) => {
+                format!("{}/…", keys::readable(&index, catalog))
+            }
+            _ => keys::readable(key, catalog),
+        }
+    }
+}
+
+impl Catalog {
+    /// `role` and the roles whose privileges it has. NOINHERIT ends a chain.
+    pub fn inherited_roles(&self, role: Oid) -> Vec<Oid> {
+        self.reachable_roles(role, |member| member.inherit)
+    }
+
+    /// `role` and the roles that it is a member of, directly or through others.
+    pub fn member_roles(&self, role: Oid) -> Vec<Oid> {
+        self.reachable_roles(role, |_| true)
+    }
+
+    fn reachable_roles(&self, role: Oid, passes: fn(&RoleDescriptor) -> bool) -> Vec<Oid> {
+        let (mut roles, mut seen, mut next) = (vec![role], HashSet::from([role]), 0);
+        while let Some(member) = roles.get(next) {
+            let member = self.role(*member).filter(|member| passes(member));
+            let grants = member.into_iter().flat_map(|member| &member.member_of);
+            roles.extend(grants.map(|grant| grant.role).filter(|role| seen.insert(*role)));
+            next += 1;
+        }
+        roles
+    }
+}

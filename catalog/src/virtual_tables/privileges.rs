@@ -1,0 +1,221 @@
+//! Privileges as system relations show them: ACL columns, pg_default_acl, and information_schema's views of grants and roles.
+
+use super::information_schema::{database, yes_no};
+use super::relations::stored;
+use super::row::Row;
+use super::{Rows, VirtualContext, VirtualTable};
+use crate::privileges::{Acl, AclItem, PUBLIC, Privileges, Securable, SecurableKind};
+use crate::{Catalog, Oid, Relation};
+use datum::{Datum, SqlType};
+
+pub(super) fn rows_of(name: &str) -> Option<Rows> {
+    Some(match name {
+        "pg_default_acl" => pg_default_acl,
+        "table_privileges" | "role_table_grants" => table_privileges,
+        "column_privileges" | "role_column_grants" => column_privileges,
+        "usage_privileges" | "role_usage_grants" => usage_privileges,
+        "enabled_roles" => enabled_roles,
+        "applicable_roles" | "administrable_role_authorizations" => applicable_roles,
+        _ => return None,
+    })
+}
+
+/// The value of `relacl` and the like.
+pub(super) fn acl_column(object: Securable, catalog: &Catalog) -> Option<Datum> {
+    catalog.explicit_acl(object).map(|acl| array(&acl, catalog))
+}
+
+fn array(acl: &Acl, catalog: &Catalog) -> Datum {
+    Datum::array(SqlType::Text, acl.texts(catalog).into_iter().map(Datum::from).collect())
+}
+
+/// The catalog without the relations on which the session has no privilege. information_schema shows only these.
+pub(super) fn accessible(catalog: &Catalog, context: &VirtualContext) -> Catalog {
+    let (mut accessible, rights) = (catalog.clone(), &context.rights);
+    for oid in stored(catalog, context).map(|relation| relation.oid()) {
+        if !rights.owns(Securable::Relation(oid), catalog)
+            && rights.privileges_on_any_column(oid, catalog).is_empty()
+        {
+            accessible.remove_table(oid);
+            accessible.remove_view(oid);
+            accessible.remove_sequence(oid);
+        }
+    }
+    accessible
+}
+
+fn pg_default_acl(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let rows = catalog.default_acls().filter(|own| own.database == context.database).map(|own| {
+        let kind = match own.kind {
+            SecurableKind::Table | SecurableKind::Column => b'r',
+            SecurableKind::Sequence => b'S',
+            SecurableKind::Function => b'f',
+            SecurableKind::Type => b'T',
+            SecurableKind::Schema => b'n',
+            SecurableKind::Database => b'd',
+        };
+        Row::new(table)
+            .put("oid", own.oid)
+            .put("defaclrole", own.role)
+            .put("defaclnamespace", own.schema)
+            .put("defaclobjtype", kind)
+            .put("defaclacl", array(&own.acl, catalog))
+            .done()
+    });
+    rows.collect()
+}
+
+/// A row for each privilege among `listed` in `acl`, as far as the session takes part in the grant.
+fn grants<'t>(
+    table: &'t VirtualTable,
+    (acl, owner, listed): (&Acl, Oid, Privileges),
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<(Privileges, Row<'t>)> {
+    // The `role_` views leave out what the session has only through PUBLIC.
+    let shows_public = !table.name.starts_with("role_");
+    let is_shown = |item: &&AclItem| {
+        context.rights.inherits(item.grantor)
+            || if item.grantee == PUBLIC {
+                shows_public
+            } else {
+                context.rights.inherits(item.grantee)
+            }
+    };
+    let mut rows = Vec::new();
+    for item in acl.items().iter().filter(is_shown) {
+        let grantable = item.grantable
+            | Acl::default().grantable_by(&catalog.inherited_roles(item.grantee), owner);
+        let grantee = if item.grantee == PUBLIC {
+            "PUBLIC".to_owned()
+        } else {
+            catalog.role_name(item.grantee)
+        };
+        for (word, privilege) in (item.privileges & listed).iter_names() {
+            let row = Row::new(table)
+                .put("grantor", catalog.role_name(item.grantor))
+                .put("grantee", &grantee)
+                .put("privilege_type", word)
+                .put("is_grantable", yes_no(grantable.contains(privilege)));
+            rows.push((privilege, row));
+        }
+    }
+    rows
+}
+
+fn tables_and_views<'c>(
+    catalog: &'c Catalog,
+    context: &VirtualContext,
+) -> impl Iterator<Item = Relation<'c>> {
+    stored(catalog, context)
+        .filter(|relation| matches!(relation, Relation::Table(_) | Relation::View(_)))
+}
+
+fn of_relation<'t>(
+    row: Row<'t>,
+    relation: &Relation<'_>,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Row<'t> {
+    row.put("table_catalog", database(catalog, context))
+        .put("table_schema", catalog.schema_name(relation.schema()))
+        .put("table_name", relation.name())
+}
+
+fn table_privileges(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let mut rows = Vec::new();
+    for relation in tables_and_views(catalog, context) {
+        let acl = catalog.acl(Securable::Relation(relation.oid()));
+        for (privilege, row) in
+            grants(table, (&acl, relation.owner(), Privileges::all()), catalog, context)
+        {
+            let row = of_relation(row, &relation, catalog, context);
+            rows.push(row.put("with_hierarchy", yes_no(privilege == Privileges::SELECT)).done());
+        }
+    }
+    rows
+}
+
+fn column_privileges(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let mut rows = Vec::new();
+    for relation in tables_and_views(catalog, context) {
+        for (id, name) in relation.columns() {
+            let mut acl = catalog.acl(Securable::Relation(relation.oid())).into_owned();
+            acl.merge(&catalog.acl(Securable::Column(relation.oid(), id)));
+            for (_, row) in grants(
+                table,
+                (&acl, relation.owner(), SecurableKind::Column.all()),
+                catalog,
+                context,
+            ) {
+                rows.push(
+                    of_relation(row, &relation, catalog, context).put("column_name", name).done(),
+                );
+            }
+        }
+    }
+    rows
+}
+
+fn usage_privileges(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let mut rows = Vec::new();
+    for sequence in catalog.sequences_of(context.database) {
+        let acl = catalog.acl(Securable::Relation(sequence.oid));
+        for (_, row) in grants(table, (&acl, sequence.owner, Privileges::USAGE), catalog, context) {
+            let row = row
+                .put("object_catalog", database(catalog, context))
+                .put("object_schema", catalog.schema_name(sequence.schema))
+                .put("object_name", &sequence.name)
+                .put("object_type", "SEQUENCE");
+            rows.push(row.done());
+        }
+    }
+    rows
+}
+
+fn enabled_roles(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let enabled = catalog.roles().filter(|role| context.rights.inherits(role.oid));
+    enabled.map(|role| Row::new(table).put("role_name", &role.name).done()).collect()
+}
+
+fn applicable_roles(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let mut rows = Vec::new();
+    for member in catalog.roles().filter(|role| context.rights.inherits(role.oid)) {
+        for grant in member
+            .member_of
+            .iter()
+            .filter(|grant| grant.admin_option || table.name == "applicable_roles")
+        {
+            let row = Row::new(table)
+                .put("grantee", &member.name)
+                .put("role_name", catalog.role_name(grant.role))
+                .put("is_grantable", yes_no(grant.admin_option));
+            rows.push(row.done());
+        }
+    }
+    rows
+}
