@@ -1,6 +1,7 @@
 //! What a session answers when it cannot do what was asked, in the fields of PostgreSQL's
 //! ErrorResponse and NoticeResponse.
 
+use catalog::{ColumnId, Oid, TableDescriptor};
 use core_domain::{Key, KvError, RangeId, TableId, TxnId};
 use std::fmt;
 
@@ -68,6 +69,8 @@ pub struct Fields {
     pub retryable: bool,
     /// What an error from below is about, until the session has put it into words.
     pub(crate) about: Option<About>,
+    /// The table and the columns whose stored values `detail` shows.
+    pub(crate) shown_columns: Option<(Oid, Vec<ColumnId>)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -151,6 +154,17 @@ impl SqlError {
 
     pub fn with_detail(mut self, detail: impl Into<String>) -> Self {
         self.detail = Some(detail.into());
+        self
+    }
+
+    /// Marks `detail` as showing the values of these columns, by ordinal.
+    pub(crate) fn showing(
+        mut self,
+        table: &TableDescriptor,
+        ordinals: impl IntoIterator<Item = usize>,
+    ) -> Self {
+        let columns = ordinals.into_iter().map(|ordinal| table.columns[ordinal].id);
+        self.shown_columns = Some((table.oid, columns.collect()));
         self
     }
 

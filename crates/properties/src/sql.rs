@@ -118,6 +118,8 @@ fn bind(statement: &Statement, catalog: &Catalog) -> planner::Result<Planned> {
         param_types: &[],
         types: &TypeContext::default(),
         user: "shanghai",
+        session_user: "shanghai",
+        rights: &catalog::Rights::unrestricted(catalog::bootstrap::BOOTSTRAP_ROLE),
         interrupt: &|| Ok(()),
     };
     planner::bind(statement, &context)

@@ -285,6 +285,8 @@ pub enum StatisticsReset {
 pub enum ObjectKind {
     Table,
     Column,
+    /// A table, for the privileges on any of its columns.
+    AnyColumn,
     Sequence,
     Schema,
     Database,

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! text ── parse ──▶ Statement ── bind(catalog, search path, parameter types) ──▶ Planned ── executors
-//!         parse/                 bind/                                           plan/
+//!         parse/                 bind/, authorize/                               plan/
 //!
 //! a query's Rel ── optimize(statistics, parameter values) ──▶ physical::Node
 //!                  optimize/, access/                         plan/physical.rs
@@ -18,6 +18,7 @@
 
 pub mod access;
 mod ast;
+mod authorize;
 mod bind;
 pub mod error;
 mod limits;
@@ -84,5 +85,8 @@ pub struct BindContext<'a> {
     pub types: &'a datum::TypeContext,
     /// current_user, for CREATE SCHEMA AUTHORIZATION CURRENT_USER and the like.
     pub user: &'a str,
+    pub session_user: &'a str,
+    /// What `user` may do. `search_path` must hold only schemas that it may use.
+    pub rights: &'a catalog::Rights,
     pub interrupt: Interrupt<'a>,
 }

@@ -31,8 +31,6 @@ pub(crate) struct ExecContext {
     pub host: Arc<dyn Host>,
     /// The session's database.
     pub database: u32,
-    /// The role it runs as, zero if the catalog has none of that name.
-    pub role: u32,
     /// The search path, `$user` resolved.
     pub schemas: Arc<[String]>,
     /// The statement has been begun: reads see its snapshot.
@@ -176,7 +174,6 @@ impl ExecContext {
         Self {
             host: self.host.clone(),
             database: self.database,
-            role: self.role,
             schemas: self.schemas.clone(),
             txn: self.txn.clone(),
             snapshot: self.snapshot,

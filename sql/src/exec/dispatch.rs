@@ -7,7 +7,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::ColumnDesc;
 use crate::exec::outcome::{Outcome, RowStream};
-use crate::exec::statistics::command::analyze;
+use crate::exec::statistics::command::{analyze, may_maintain};
 use crate::exec::{copy, explain, oltp, rows, write};
 use datum::Datum;
 use planner::{CteId, Plan, Planned, Tag, UtilityPlan, WritePlan};
@@ -136,13 +136,18 @@ async fn run_utility(plan: &UtilityPlan, tag: Tag, ctx: &ExecContext) -> SqlResu
         | UtilityPlan::Analyze { tables, verbose } => {
             analyze(tables, *verbose, ctx).await.and(done)
         }
+        UtilityPlan::Vacuum { tables, .. } => {
+            for table in tables {
+                may_maintain(table.oid, "vacuum", ctx);
+            }
+            done
+        }
         // Old versions go by themselves; the log is synced at every commit; indexes have no bloat.
         // Nothing is left to be done.
-        UtilityPlan::Vacuum { .. }
-        | UtilityPlan::Checkpoint
+        UtilityPlan::Checkpoint
         | UtilityPlan::CreateExtension
-        | UtilityPlan::Reindex
-        | UtilityPlan::Cluster => done,
+        | UtilityPlan::Reindex(_)
+        | UtilityPlan::Cluster(_) => done,
         UtilityPlan::LockTable { .. } => Err(SqlError::internal("sessions lock tables")),
     }
 }

@@ -11,7 +11,7 @@ use crate::error::{Notice, SqlResult};
 use crate::settings::{Effective, Settings};
 use async_trait::async_trait;
 use catalog::virtual_tables::{RangeInfo, VirtualTable};
-use catalog::{Catalog, VirtualContext};
+use catalog::{Catalog, Rights, VirtualContext};
 use core_domain::{KvStore, KvTransaction, NodeId};
 use expr::SessionFacts;
 use parking_lot::Mutex;
@@ -40,6 +40,13 @@ impl Shared {
 #[async_trait]
 pub(crate) trait Host: SessionFacts {
     fn shared(&self) -> &Shared;
+
+    /// Those of the role that the statement runs as.
+    fn rights(&self) -> &Rights;
+
+    /// # Errors
+    /// 42501 if the statement's role may not give a session this setting.
+    fn authorize_stored_setting(&self, name: &str) -> SqlResult<()>;
 
     /// Whether the transaction may have more statements than this one.
     fn in_block(&self) -> bool;

@@ -252,6 +252,8 @@ fn plan_text(sql: &str, catalog: &Catalog, database: u32) -> SqlResult<planner::
         param_types: &[],
         types: &types,
         user: "shanghai",
+        session_user: "shanghai",
+        rights: &catalog::Rights::unrestricted(catalog::bootstrap::BOOTSTRAP_ROLE),
         interrupt: &|| Ok(()),
     };
     Ok(planner::bind(statement, &context)?)

@@ -69,16 +69,16 @@ impl Server {
             database: database.map(|database| database.name.clone()).unwrap_or_default(),
             // Whatever its role was given.
             options: format!(
-                "-c consistency=strong -c default_transaction_read_only=off -c lock_timeout={timeout} \
+                "-c role=none -c consistency=strong -c default_transaction_read_only=off -c lock_timeout={timeout} \
                  -c statement_timeout=0 -c transaction_timeout=0 -c transaction_memory=256MB"
             ),
             settings: vec![
                 ("application_name".to_owned(), "hand-off".to_owned()),
                 ("default_transaction_isolation".to_owned(), "read committed".to_owned()),
             ],
-            peer: None,
+            ..ConnectParams::default()
         };
-        self.connect(params).await
+        self.connect_as(params, true).await
     }
 
     /// Those of `hints` that are in their tables, and since when; another node may have drained them.

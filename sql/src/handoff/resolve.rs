@@ -14,9 +14,10 @@ use crate::exec::write::Effects;
 use crate::handoff::record::{ConflictId, ConflictRecord, Sides, row_text};
 use crate::server::Server;
 use crate::session::Session;
+use crate::settings::Actor;
 use catalog::conflict::{Conflict, Verdict, merge_columns};
-use catalog::{Catalog, Oid, Resolution};
-use core_domain::{ReadAt, Timestamp, TxnOptions, Value};
+use catalog::{Catalog, CatalogError, Oid, Privileges, Resolution, Securable};
+use core_domain::{Key, ReadAt, Timestamp, TxnOptions, Value};
 use std::sync::Arc;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,14 +43,15 @@ impl Choice {
 
 impl Server {
     /// In a transaction of its own; the row as it is then, `None` if there is none, and when that was.
-    /// `asker`: the database and the catalog of the session that asks, if one does.
+    /// `database`: that of the session that asks, if one does.
     ///
     /// # Errors
     /// 22P02, 22023, 42704 for arguments that name nothing; 55000 if it was decided already, or the row
-    /// is another one by now; 0A000 for another database's; what a constraint says.
+    /// is another one by now; 0A000 for another database's; 42501 unless `actor` may read and change the table; what a constraint says.
     pub(crate) async fn resolve_conflict(
         self: &Arc<Self>,
-        asker: Option<(Oid, &Catalog)>,
+        database: Option<Oid>,
+        actor: Actor,
         id: &str,
         choice: &str,
     ) -> SqlResult<(Option<String>, Timestamp)> {
@@ -59,7 +61,9 @@ impl Server {
         let record = decode(id, txn.get(&id.key(), ReadAt::Snapshot).await?)?;
         drop(txn);
         let group = record.key.table().map(|table| table.group);
-        if let Some((database, catalog)) = asker
+        let catalog = self.catalog.for_login().await?;
+        authorize(&record.key, actor, &catalog)?;
+        if let Some(database) = database
             && let Some(owner) = catalog.databases().find(|known| Some(known.group) == group)
             && owner.oid != database
         {
@@ -73,6 +77,21 @@ impl Server {
             session.abort().await;
         }
         Ok((resolved?, session.seen))
+    }
+}
+
+/// A resolution shows the row, and may insert, update or delete it.
+fn authorize(row: &Key, actor: Actor, catalog: &Catalog) -> SqlResult<()> {
+    let Some(table) = row.table().and_then(|id| catalog.table_by_storage(id)) else {
+        return Ok(actor
+            .rights(0, catalog)
+            .require_superuser("close a conflict whose table is gone")?);
+    };
+    let (rights, object) = (actor.rights(table.database, catalog), Securable::Relation(table.oid));
+    let changes = Privileges::INSERT | Privileges::UPDATE | Privileges::DELETE;
+    match rights.reads_row(row, catalog) && rights.privileges(object, catalog).contains(changes) {
+        true => Ok(()),
+        false => Err(CatalogError::permission_denied(object, catalog).into()),
     }
 }
 

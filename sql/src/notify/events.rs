@@ -8,12 +8,13 @@
 //! ```
 //!
 //! Events do not go through the queue of notifications, which a cut-off node could not read: each node
-//! tells what it sees itself and what it hears from others, and keeps the last [`EVENTS_MAX`].
+//! tells what it sees itself and what it hears from others, and keeps the last [`EVENTS_MAX`] of each group.
 
 use super::Message;
+use catalog::privileges::predefined::READ_ALL_STATS;
 use catalog::virtual_tables::EventInfo;
-use catalog::{Catalog, keys};
-use core_domain::{DomainEvent, SeenEvent};
+use catalog::{Catalog, Rights};
+use core_domain::{AuditKind, DomainEvent, SeenEvent};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 
@@ -45,7 +46,10 @@ pub(crate) fn message(seen: &SeenEvent) -> Option<Message> {
             datum::json::escape(table, &mut quoted);
             (CONFLICTS, format!("\"table\": {quoted}, \"rows\": {rows}"))
         }
-        DomainEvent::Notified | DomainEvent::Analyzed | DomainEvent::SettingChanged { .. } => {
+        DomainEvent::Notified
+        | DomainEvent::Analyzed
+        | DomainEvent::SettingChanged { .. }
+        | DomainEvent::Audit { .. } => {
             return None;
         }
     };
@@ -53,26 +57,39 @@ pub(crate) fn message(seen: &SeenEvent) -> Option<Message> {
     Some(Message { channel: channel.to_owned(), payload })
 }
 
-/// The latest events that this node has seen or heard of.
+/// The latest events that this node has seen or heard of. Each group has a list of its own, so that a flood of logins
+/// displaces nothing else.
 #[derive(Default)]
-pub(crate) struct EventLog(Mutex<VecDeque<SeenEvent>>);
+pub(crate) struct EventLog(Mutex<[VecDeque<SeenEvent>; 4]>);
 
 impl EventLog {
     pub fn keep(&self, seen: SeenEvent) {
-        let mut events = self.0.lock();
+        let group = match seen.event {
+            DomainEvent::Audit { kind: AuditKind::Login, .. } => 3,
+            DomainEvent::Audit { kind: AuditKind::FailedLogin, .. } => 2,
+            DomainEvent::Audit { .. } => 1,
+            _ => 0,
+        };
+        let events = &mut self.0.lock()[group];
         if events.len() == EVENTS_MAX {
             events.pop_front();
         }
         events.push_back(seen);
     }
 
-    /// The rows of `shanghai.events`, the oldest first.
-    pub fn infos(&self, catalog: &Catalog) -> Vec<EventInfo> {
-        self.0.lock().iter().map(|seen| info(seen, catalog)).collect()
+    /// The rows of `shanghai.events` that `rights` may see, the oldest first.
+    pub fn infos(&self, rights: &Rights, catalog: &Catalog) -> Vec<EventInfo> {
+        let is_shown = |seen: &&SeenEvent| {
+            rights.inherits(READ_ALL_STATS) || !matches!(seen.event, DomainEvent::Audit { .. })
+        };
+        let mut events: Vec<SeenEvent> =
+            self.0.lock().iter().flatten().filter(is_shown).cloned().collect();
+        events.sort_by_key(|seen| seen.seen_ms);
+        events.iter().map(|seen| info(seen, rights, catalog)).collect()
     }
 }
 
-fn info(seen: &SeenEvent, catalog: &Catalog) -> EventInfo {
+fn info(seen: &SeenEvent, rights: &Rights, catalog: &Catalog) -> EventInfo {
     let mut info = EventInfo {
         happened: seen.seen_ms as i64 * 1000,
         seen_by: seen.seen_by.0,
@@ -89,7 +106,7 @@ fn info(seen: &SeenEvent, catalog: &Catalog) -> EventInfo {
         }
         DomainEvent::RangeSplit { range, right, at } => {
             info.range = Some(range.0);
-            let at = keys::readable(at, catalog);
+            let at = rights.readable_key(at, catalog);
             ("split", format!("range {} ends at {at}, where range {} begins", range.0, right.0))
         }
         DomainEvent::Conflicts { table, rows } => {
@@ -101,6 +118,9 @@ fn info(seen: &SeenEvent, catalog: &Catalog) -> EventInfo {
         }
         DomainEvent::SettingChanged { name, value: None, by } => {
             ("setting", format!("{by} reset {name}"))
+        }
+        DomainEvent::Audit { kind, role, description } => {
+            (kind.as_str(), format!("role \"{role}\" {description}"))
         }
         DomainEvent::Notified => ("notification", String::new()),
         DomainEvent::Analyzed => ("statistics", String::new()),
@@ -135,7 +155,7 @@ mod tests {
         for rows in 0..EVENTS_MAX as u64 + 3 {
             log.keep(seen(DomainEvent::Conflicts { table: String::new(), rows }));
         }
-        let events = log.0.lock();
+        let events = &log.0.lock()[0];
         assert_eq!(events.len(), EVENTS_MAX);
         assert!(matches!(events[0].event, DomainEvent::Conflicts { rows: 3, .. }));
     }

@@ -12,12 +12,13 @@ use core_domain::{
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
 const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
+const LOGIN_WAIT: Duration = Duration::from_millis(100);
 const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) struct SettingsService {
@@ -27,6 +28,8 @@ pub(crate) struct SettingsService {
     /// That of `current`, for the check before each statement.
     version: AtomicU64,
     changed: Notify,
+    /// Whether this process has read the cluster's record, and not only its own copy.
+    has_read: AtomicBool,
 }
 
 fn key() -> Key {
@@ -49,6 +52,7 @@ impl SettingsService {
             current: watch::Sender::new(current),
             version,
             changed: Notify::new(),
+            has_read: AtomicBool::new(false),
         });
         let told = Arc::downgrade(&service);
         events.subscribe(Arc::new(move |seen: &SeenEvent| {
@@ -109,7 +113,18 @@ impl SettingsService {
         let txn = self.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
         txn.begin_statement().await?;
         self.install(decode(txn.get(&key(), ReadAt::Snapshot).await?.as_deref())?, known);
+        self.has_read.store(true, Ordering::Release);
         Ok(())
+    }
+
+    /// The settings for a login. Privileges may have been enforced while this node was down, so its first clients wait a moment
+    /// for the cluster's record.
+    pub async fn for_login(&self) -> Arc<SystemSettings> {
+        if !self.has_read.load(Ordering::Acquire) {
+            // A node that is cut off goes by its copy.
+            let _ = tokio::time::timeout(LOGIN_WAIT, Box::pin(self.reload())).await;
+        }
+        self.current()
     }
 
     /// Keeps this node's settings up to date, for as long as it is polled.

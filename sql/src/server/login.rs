@@ -1,14 +1,20 @@
-//! Which clients get a session: password verifiers, LOGIN, CONNECTION LIMIT.
+//! Which clients get a session: password verifiers, LOGIN, CONNECT, CONNECTION LIMIT.
 //!
 //! A connection limit counts the client sessions of this node. Counting those of the cluster would
 //! keep a node that is cut off from admitting anybody.
 
 use crate::error::{SqlError, SqlResult};
-use crate::exec::ddl::role::mac;
-use crate::server::Server;
-use catalog::{DatabaseDescriptor, Oid, RoleDescriptor};
+use crate::exec::ddl::role::{is_password_of, mac, verifier};
+use crate::server::{ConnectParams, Server};
+use crate::settings::Actor;
+use catalog::bootstrap::{self, BOOTSTRAP_ROLE};
+use catalog::{Catalog, DatabaseDescriptor, Oid, Privileges, RoleDescriptor, Securable};
+use datum::keywords::quote_identifier;
 use parking_lot::Mutex;
 use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Instant;
 
 /// The client sessions of this node, by process id.
 #[derive(Default)]
@@ -61,7 +67,110 @@ impl Logins {
     }
 }
 
+/// # Errors
+/// While privileges are enforced: 28000 for a user that is no role, 42501 for one without CONNECT.
+pub(super) fn authorize(
+    user: &str,
+    actor: Actor,
+    database: &DatabaseDescriptor,
+    catalog: &Catalog,
+) -> SqlResult<()> {
+    if actor.is_enforced && actor.role == 0 {
+        return Err(SqlError::fatal("28000", format!("role \"{user}\" does not exist")));
+    }
+    if actor.rights(database.oid, catalog).has(
+        Privileges::CONNECT,
+        Securable::Database(database.oid),
+        catalog,
+    ) {
+        return Ok(());
+    }
+    let message = format!("permission denied for database \"{}\"", database.name);
+    Err(SqlError::fatal("42501", message).with_detail("User does not have CONNECT privilege."))
+}
+
 impl Server {
+    /// Runs `check`, which tests a client's proof of its password, when it is that client's turn. `address` is `None` on the
+    /// Unix socket.
+    ///
+    /// # Errors
+    /// 28P01 if `check` returns `None`, or if too many attempts of this user from this address are waiting.
+    pub async fn check_password<T>(
+        &self,
+        user: &str,
+        address: Option<IpAddr>,
+        check: impl Future<Output = Option<T>>,
+    ) -> SqlResult<T> {
+        let failed = || {
+            SqlError::fatal("28P01", format!("password authentication failed for user \"{user}\""))
+        };
+        let Some(wait) = self.throttle.take_turn((user, address), Instant::now()) else {
+            return Err(failed().with_detail("Too many attempts have failed. Try again later."));
+        };
+        if !wait.is_zero() {
+            tokio::time::sleep(wait).await;
+        }
+        let proof = check.await;
+        match proof {
+            Some(_) => self.throttle.succeed((user, address)),
+            None => self.throttle.fail((user, address), Instant::now()),
+        }
+        proof.ok_or_else(failed)
+    }
+
+    /// Checks a password that a client has sent as it is. Returns the verifier that it fits.
+    ///
+    /// # Errors
+    /// As [`check_password`](Self::check_password); the catalog cannot be read.
+    pub(super) async fn check_plain_password(
+        &self,
+        user: &str,
+        password: &str,
+        address: IpAddr,
+    ) -> SqlResult<String> {
+        let (stored, password) = (self.scram_secret(user).await?, password.to_owned());
+        let check = move || match stored {
+            Some(stored) => is_password_of(&password, &stored).then_some(stored),
+            // It takes as long, so that the time does not tell which roles exist.
+            None => verifier("unknown role").ok().and(None),
+        };
+        self.check_password(user, Some(address), async {
+            tokio::task::spawn_blocking(check).await.ok()?
+        })
+        .await
+    }
+
+    /// Gives the bootstrap role its password, unless the catalog has ever been changed. Returns whether the role has a
+    /// password afterwards.
+    ///
+    /// # Errors
+    /// The cluster is unavailable.
+    pub async fn set_initial_password(self: &Arc<Self>, password: &str) -> SqlResult<bool> {
+        let catalog = self.catalog.refresh().await?;
+        let Some(role) = catalog.role(BOOTSTRAP_ROLE) else { return Ok(false) };
+        if catalog.version() != bootstrap::catalog().version() {
+            return Ok(role.password.is_some());
+        }
+        let params = ConnectParams {
+            user: role.name.clone(),
+            options: "-c consistency=strong -c default_transaction_read_only=off".to_owned(),
+            ..ConnectParams::default()
+        };
+        let mut session = self.connect_as(params, true).await?;
+        let text = format!(
+            "ALTER ROLE {} PASSWORD '{}'",
+            quote_identifier(&role.name),
+            verifier(password)?.replace('\'', "''")
+        );
+        let altered = async {
+            let prepared = session.prepare(&text, &[]).await?;
+            session.execute(&prepared, Vec::new()).await.map(|_| true)
+        };
+        let altered = crate::supervised(Box::pin(altered)).await;
+        session.close().await;
+        altered
+    }
+
     /// The stored SCRAM-SHA-256 verifier ("SCRAM-SHA-256$4096:salt$stored:server"); `None` if the
     /// role is unknown, may not log in, or has no password.
     ///

@@ -8,6 +8,8 @@
 //! console/          what the dashboard shows and does
 //! plan_cache.rs     prepared statements by their text
 //! login.rs          which clients get a session
+//! throttle.rs       slows down the guessing of passwords
+//! audit.rs          audit events
 //! peers.rs          what servers ask each other about their sessions
 //! guarantees.rs     statement counts by guarantee
 //! sizes.rs          the sizes of tables and indexes
@@ -17,6 +19,7 @@
 //! May import every other part of this crate.
 
 mod alter_system;
+pub(crate) mod audit;
 pub(crate) mod catalog_cache;
 mod cluster_settings;
 pub mod console;
@@ -26,6 +29,7 @@ pub(crate) mod peers;
 pub(crate) mod plan_cache;
 pub mod sizes;
 mod statistics;
+mod throttle;
 
 use crate::error::{SqlError, SqlResult};
 use crate::exec::host::Shared;
@@ -45,6 +49,7 @@ use crate::server::statistics::StatisticsService;
 use crate::session::prepared::Prepared;
 use crate::session::{Session, SessionCore};
 use crate::settings::Settings;
+use crate::settings::registry::{at, position};
 use crate::settings::system::{NodeSettings, SystemSettings};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -156,8 +161,15 @@ pub struct ConnectParams {
     pub options: String,
     /// The other start-up parameters that name settings: application_name, client_encoding, ...
     pub settings: Vec<(String, String)>,
-    /// `None`: the server itself.
+    /// `None`: the server itself, or a client on the Unix socket.
     pub peer: Option<SocketAddr>,
+    pub is_on_unix_socket: bool,
+}
+
+impl ConnectParams {
+    pub(crate) fn is_client(&self) -> bool {
+        self.peer.is_some() || self.is_on_unix_socket
+    }
 }
 
 /// One per process.
@@ -188,6 +200,7 @@ pub struct Server {
     open: Mutex<Vec<Weak<dyn KvTransaction>>>,
     sessions: Mutex<HashMap<i32, Arc<SessionCore>>>,
     logins: Logins,
+    throttle: throttle::Throttle,
     next_pid: AtomicI32,
     shutting_down: AtomicBool,
 }
@@ -205,8 +218,9 @@ impl Server {
     pub fn new(kv: Arc<dyn KvStore>, config: ServerConfig) -> Arc<Self> {
         config.spill.iter().for_each(memory::spill_to);
         let mut node = config.settings.clone();
-        node.defaults.push(("query_memory", config.query_bytes_max as u64 >> 10));
-        node.defaults.push(("transaction_memory", config.transaction_bytes_max as u64 >> 10));
+        node.defaults.push(("query_memory", (config.query_bytes_max >> 10).to_string()));
+        node.defaults
+            .push(("transaction_memory", (config.transaction_bytes_max >> 10).to_string()));
         let settings = SettingsService::new(kv.clone(), node, &*config.events);
         let (catalog, shared) = (Arc::new(CatalogCache::new(kv.clone())), Shared::new(kv.clone()));
         let (events, cache) = (config.events.clone(), shared.statistics.clone());
@@ -235,6 +249,7 @@ impl Server {
             open: Mutex::default(),
             sessions: Mutex::default(),
             logins: Logins::default(),
+            throttle: throttle::Throttle::default(),
             next_pid: AtomicI32::new(1),
             shutting_down: AtomicBool::new(false),
             kv,
@@ -288,8 +303,17 @@ impl Server {
     ///
     /// # Errors
     /// 3D000 no such database, 42704/22023 a wrong option, 57P03 shutting down, 28000 a role
-    /// without LOGIN, 53300 beyond a CONNECTION LIMIT.
+    /// without LOGIN, 42501 one without CONNECT, 53300 beyond a CONNECTION LIMIT.
     pub async fn connect(self: &Arc<Self>, params: ConnectParams) -> SqlResult<Session> {
+        self.connect_as(params, false).await
+    }
+
+    /// `is_system`: the session has every privilege, whatever its role.
+    pub(crate) async fn connect_as(
+        self: &Arc<Self>,
+        params: ConnectParams,
+        is_system: bool,
+    ) -> SqlResult<Session> {
         if self.is_shutting_down() {
             return Err(SqlError::fatal("57P03", "the database system is shutting down"));
         }
@@ -298,39 +322,51 @@ impl Server {
             name => name,
         };
         let (catalog, database) = self.find_database(name).await?;
-        if !database.allow_connections && params.peer.is_some() {
+        if !database.allow_connections && params.is_client() {
             return Err(SqlError::fatal(
                 "55000",
                 format!("database \"{name}\" is not currently accepting connections"),
             ));
         }
-        let mut settings = Settings::new(&params.user, self.settings.current());
-        let role = catalog.role_named(&params.user).map_or(0, |role| role.oid);
-        for (name, value) in catalog.settings_for(database.oid, role) {
-            // A stored value that has become invalid must not lock everyone out.
-            if let Err(error) = settings.set_reset_value(name, value) {
-                tracing::warn!(%error, name, "stored setting ignored");
-            }
+        let role = catalog.role_named(&params.user).map(Arc::as_ref);
+        let mut settings = Settings::new(&params.user, self.settings.for_login().await);
+        role.iter().for_each(|role| settings.know_role(at::SESSION_AUTHORIZATION, role));
+        if is_system {
+            settings.exempt_from_privileges();
         }
-        for (name, value) in options(&params.options)? {
-            settings.set_reset_value(&name, &value).map_err(fatal)?;
-        }
-        for (name, value) in &params.settings {
-            settings.set_reset_value(name, value).map_err(fatal)?;
-        }
+        let actor = settings.effective().identity.actor;
+        login::authorize(&params.user, actor, &database, &catalog)?;
         let core = Arc::new(SessionCore::new(
             self.new_pid(),
             rand_secret(),
             &params,
-            database.name.clone(),
+            actor.role,
+            &database,
             settings,
         ));
-        if params.peer.is_some() {
-            let role = catalog.role_named(&params.user);
-            self.logins.enter(core.pid, role.map(Arc::as_ref), &database)?;
+        let start_with =
+            |name: &str, value: &str| core.settings.lock().set_reset_value(name, value);
+        for (name, value) in catalog.settings_for(database.oid, actor.role) {
+            let allowed = if position(name) == Some(at::ROLE) {
+                core.authorize_setting(name, Some(value), &catalog)
+            } else {
+                Ok(())
+            };
+            // A stored value that has become invalid must not lock everyone out.
+            if let Err(error) = allowed.and_then(|()| start_with(name, value)) {
+                tracing::warn!(%error, name, "stored setting ignored");
+            }
+        }
+        for (name, value) in options(&params.options)?.iter().chain(&params.settings) {
+            core.authorize_setting(name, Some(value), &catalog)
+                .and_then(|()| start_with(name, value))
+                .map_err(fatal)?;
+        }
+        if params.is_client() {
+            self.logins.enter(core.pid, role, &database)?;
         }
         self.sessions.lock().insert(core.pid, core.clone());
-        Session::open(self.clone(), core, database, role).await
+        Session::open(self.clone(), core, database).await
     }
 
     /// Unlike that of any session here, or on another node: who sees one elsewhere must not end a

@@ -13,14 +13,16 @@
 //!
 //! A message is `version byte, postcard`. [`ClusterView::ask`](crate::ClusterView::ask) brings it there.
 
-use crate::error::SqlError;
+use crate::error::{SqlError, SqlResult};
 use crate::locks::advisory::AdvisoryInfo;
 use crate::locks::table_locks::{Blocked, TableWait};
 use crate::monitor::statements::{self, StatementKey};
 use crate::server::{Server, may_be_on};
 use crate::session::{SessionCore, now_micros};
 use bytes::Bytes;
+use catalog::privileges::predefined::SIGNAL_BACKEND;
 use catalog::virtual_tables::{NodeInfo, RangeInfo, StatementsInfo, UsageInfo};
+use catalog::{Catalog, Oid, Rights};
 use core_domain::{NodeId, NodeState, Span};
 use futures::future::join_all;
 use serde::de::DeserializeOwned;
@@ -108,6 +110,7 @@ pub(crate) struct SessionReport {
     pub node: u64,
     /// The login role.
     pub user: String,
+    pub role: Oid,
     pub database: String,
     pub application_name: String,
     pub peer: Option<SocketAddr>,
@@ -142,6 +145,7 @@ impl SessionReport {
             pid: core.pid,
             node: node.0,
             user: core.user.to_string(),
+            role: core.login_role,
             database: core.database.clone(),
             application_name: application.unwrap_or_default(),
             peer: core.peer,
@@ -318,6 +322,46 @@ impl Server {
         let others = self.other_nodes_heard();
         let told = others.iter().map(|node| self.ask::<bool>(node, question.clone()));
         join_all(told).await;
+    }
+
+    /// Checks that `rights` may cancel the statement of session `pid`, or `terminate` the session.
+    ///
+    /// # Errors
+    /// 42501; 58030 if the session's node does not say whose it is.
+    pub(crate) async fn authorize_signal(
+        &self,
+        pid: i32,
+        terminate: bool,
+        rights: &Rights,
+        catalog: &Catalog,
+    ) -> SqlResult<()> {
+        if rights.is_unrestricted() {
+            return Ok(());
+        }
+        let (report, unheard) = self.report_of_all().await;
+        let Some(session) = report.sessions.iter().find(|session| session.pid == pid) else {
+            return match unheard.nodes().into_iter().find(|node| may_be_on(pid, *node)) {
+                Some(node) => Err(SqlError::new(
+                    "58030",
+                    format!("node {node} does not say whose session {pid} is"),
+                )),
+                None => Ok(()),
+            };
+        };
+        let (action, object, passive) = match terminate {
+            true => ("terminate", "process", "terminated"),
+            false => ("cancel", "query", "canceled"),
+        };
+        let message = if catalog.role(session.role).is_some_and(|role| role.superuser) {
+            format!("must be a superuser to {action} superuser {object}")
+        } else if rights.inherits(session.role) || rights.inherits(SIGNAL_BACKEND) {
+            return Ok(());
+        } else {
+            format!(
+                "must be a member of the role whose {object} is being {passive} or member of pg_signal_backend"
+            )
+        };
+        Err(SqlError::new("42501", message))
     }
 
     /// Reaches a session on any node; false if there is none that it is for.

@@ -5,7 +5,7 @@ use super::command::setting_text;
 use super::transaction::Block;
 use crate::error::{SqlError, SqlResult};
 use crate::settings::registry::SPECS;
-use crate::settings::system;
+use crate::settings::{Identity, system};
 use planner::SettingValue;
 
 impl Session {
@@ -21,9 +21,8 @@ impl Session {
                 "ALTER SYSTEM cannot run inside a transaction block",
             ));
         }
-        let role = self.core.current_user();
-        // A user that trust has admitted without a role has every right.
-        if self.catalog().await?.role_named(&role).is_some_and(|role| !role.superuser) {
+        let Identity { user: role, actor, .. } = self.effective.identity.clone();
+        if !actor.is_superuser(&*self.catalog_for_checks().await?) {
             return Err(SqlError::new("42501", "must be superuser to execute ALTER SYSTEM"));
         }
         let value = match (name, value) {

@@ -324,6 +324,7 @@ impl Session {
             Box::pin(self.refuse_changed_since(&*kv, plan)).await?;
         }
         self.txn.snapshot_catalog.get_or_insert_with(|| plan.catalog.clone());
+        self.last_actor = plan.made_for.actor;
         let types = self.transaction_types();
         let current_row = self.current_row(&plan.planned.plan)?;
         let is_system = |used: &planner::RelationUse| used.relation < FIRST_NORMAL_OID;
@@ -335,7 +336,7 @@ impl Session {
             core: self.core.clone(),
             catalog: plan.catalog.clone(),
             database: self.database.oid,
-            schemas: self.effective.schemas.clone(),
+            authority: plan.authority.clone(),
             txn: kv.clone(),
             deadline: deadline.clone(),
             limits,
@@ -346,8 +347,7 @@ impl Session {
         Ok(Arc::new(ExecContext {
             host: Arc::new(facts),
             database: self.database.oid,
-            role: self.role,
-            schemas: self.effective.schemas.clone(),
+            schemas: plan.authority.schemas.clone(),
             txn: kv,
             snapshot,
             read_at: ReadAt::Snapshot,

@@ -2,12 +2,13 @@
 
 use super::Session;
 use super::facts::Facts;
+use super::identity::Authority;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::limits::Deadline;
 use crate::exec::outcome::ColumnDesc;
 use crate::exec::outcome::{Outcome, RowStream};
 use crate::session::prepared::{Prepared, Statement, VersionedPlan};
-use crate::settings::registry::{at, position};
+use crate::settings::registry::{at, is_for_superusers, position};
 use crate::settings::{Settings, is_causal_token, join_values};
 use core_domain::TxnOptions;
 use datum::{Datum, SqlType};
@@ -33,7 +34,7 @@ impl Session {
             SessionPlan::Show(name) => return self.show(name, columns),
             SessionPlan::ShowAll => return Ok(self.show_all(columns)),
             SessionPlan::Reset(name) => {
-                self.reset(name, false)?;
+                self.set(name, &SettingValue::Default, false).await?;
                 "RESET"
             }
             SessionPlan::ResetAll => {
@@ -50,11 +51,15 @@ impl Session {
                 tag
             }
             SessionPlan::SetRole { role, local } => {
-                self.set_role(role.as_deref(), *local).await?;
+                let role = role.clone().unwrap_or_else(|| "none".to_owned());
+                self.set("role", &SettingValue::Values(vec![role]), *local).await?;
                 "SET"
             }
-            SessionPlan::SetSessionAuthorization { role, .. } => {
-                self.core.check_authorization(role.as_deref())?;
+            SessionPlan::SetSessionAuthorization { role, local } => {
+                let value = role
+                    .clone()
+                    .map_or(SettingValue::Default, |role| SettingValue::Values(vec![role]));
+                self.set("session_authorization", &value, *local).await?;
                 "SET"
             }
             SessionPlan::AlterSystem { name, value } => {
@@ -72,22 +77,30 @@ impl Session {
                 "SET LOCAL can only be used in transaction blocks",
             ));
             // Still an error if the value is wrong.
-            if let SettingValue::Values(values) = value {
+            if let SettingValue::Values(values) = value
+                && position(name) != Some(at::SESSION_AUTHORIZATION)
+            {
                 self.core.settings.lock().check(name, &values.join(", "))?;
             }
             return Ok(());
         }
-        let values = match value {
-            SettingValue::Default => return self.reset(name, local),
-            SettingValue::Values(values) => values,
-        };
         let at = position(name);
-        let text = setting_text(name, values)?;
+        let text = match value {
+            SettingValue::Default => None,
+            SettingValue::Values(values) => Some(setting_text(name, values)?),
+        };
+        if at.is_some_and(|at| {
+            matches!(at, at::ROLE | at::SESSION_AUTHORIZATION) || is_for_superusers(at)
+        }) {
+            let catalog = self.catalog_for_checks().await?;
+            if at == Some(at::SESSION_AUTHORIZATION) {
+                return self.core.set_session_user(text.as_deref(), local, &catalog);
+            }
+            self.core.authorize_setting(name, text.as_deref(), &catalog)?;
+        }
+        let Some(text) = text else { return self.reset(name, local) };
         if is_causal_token(name) {
             return self.accept_token(&text).await;
-        }
-        if at == Some(at::ROLE) {
-            return self.set_role(Some(&text), local).await;
         }
         self.core.set(name, &text, local)?;
         if let Some(at @ (at::TRANSACTION_ISOLATION | at::TRANSACTION_READ_ONLY)) = at {
@@ -103,15 +116,6 @@ impl Session {
             return Err(super::set_config::token_is_not_reset());
         }
         self.core.settings.lock().reset(name, local, in_transaction)
-    }
-
-    async fn set_role(&mut self, role: Option<&str>, local: bool) -> SqlResult<()> {
-        let role = role.unwrap_or("none");
-        if role != "none" {
-            let catalog = self.catalog().await?;
-            self.core.check_role(role, &catalog)?;
-        }
-        self.core.set("role", role, local)
     }
 
     fn show(&mut self, name: &str, columns: &Option<Arc<[ColumnDesc]>>) -> SqlResult<Outcome> {
@@ -175,7 +179,10 @@ impl Session {
                 }
                 self.prepared.clear();
                 self.cursors.clear();
-                self.core.settings.lock().reset_all(false);
+                let mut settings = self.core.settings.lock();
+                settings.set_session_user(None, false, false);
+                settings.reset("role", false, false)?;
+                settings.reset_all(false);
                 *self.core.sequences.lock() = Default::default();
                 "DISCARD ALL"
             }
@@ -282,13 +289,13 @@ impl Session {
                 txn
             }
         };
-        let limits = self.limits();
+        let (limits, catalog) = (self.limits(), self.catalog_for_checks().await?);
         Ok(Facts {
             server: self.server.clone(),
             core: self.core.clone(),
-            catalog: self.catalog().await?,
+            catalog: catalog.clone(),
             database: self.database.oid,
-            schemas: self.effective.schemas.clone(),
+            authority: Arc::new(Authority::new(&self.effective, self.database.oid, &catalog)),
             txn,
             deadline: Arc::new(Deadline::at(limits.statement)),
             limits,

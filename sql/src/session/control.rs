@@ -448,6 +448,9 @@ impl Session {
     }
 
     fn after_commit(&self, at_commit: AtCommit) {
+        for (kind, description) in at_commit.audit {
+            self.server.audit(kind, self.core.user.to_string(), description);
+        }
         if !at_commit.new_groups.is_empty() {
             tokio::spawn(schema::split_off(self.server.clone(), at_commit.new_groups));
         }

@@ -23,8 +23,13 @@ pub struct SessionCore {
     pub(crate) secret: i32,
     /// The login role.
     pub user: Arc<str>,
+    /// Zero if the catalog has no role of that name.
+    pub(crate) login_role: u32,
     pub database: String,
+    pub(crate) database_oid: u32,
     pub peer: Option<SocketAddr>,
+    /// False for the server's own sessions.
+    pub(crate) is_client: bool,
     /// Microseconds since 1970.
     pub connected_at: i64,
     pub(crate) settings: Mutex<Settings>,
@@ -98,7 +103,8 @@ impl SessionCore {
         pid: i32,
         secret: i32,
         params: &ConnectParams,
-        database: String,
+        login_role: u32,
+        database: &catalog::DatabaseDescriptor,
         settings: Settings,
     ) -> Self {
         let now = super::now_micros();
@@ -106,8 +112,11 @@ impl SessionCore {
             pid,
             secret,
             user: params.user.as_str().into(),
-            database,
+            login_role,
+            database: database.name.clone(),
+            database_oid: database.oid,
             peer: params.peer,
+            is_client: params.is_client(),
             connected_at: now,
             settings: Mutex::new(settings),
             in_transaction: AtomicBool::new(false),
@@ -144,15 +153,6 @@ impl SessionCore {
 
     pub(crate) fn seen_beside(&self) -> Timestamp {
         Timestamp(self.seen_beside.load(Ordering::Relaxed))
-    }
-
-    /// The role that statements run as: SET ROLE, else the login role.
-    pub fn current_user(&self) -> Arc<str> {
-        let settings = self.settings.lock();
-        match &**settings.get(crate::settings::registry::at::ROLE) {
-            "none" => self.user.clone(),
-            role => role.into(),
-        }
     }
 
     pub fn effective(&self) -> Arc<Effective> {

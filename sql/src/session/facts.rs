@@ -1,6 +1,7 @@
 //! What SQL functions may ask of the session: current_user, settings, sequences, names of objects.
 
 use super::core::SessionCore;
+use super::identity::{Authority, role_name};
 use super::limits::{cancelled, timed_out, transaction_timed_out};
 use super::lost_race::describe;
 use super::privileges::PG_GLOBAL;
@@ -15,7 +16,8 @@ use crate::server::peers::{Question, Signal};
 use crate::server::sizes::Sizes;
 use crate::settings::registry::{at, position};
 use catalog::keys::SequenceState;
-use catalog::{Catalog, CommentKey, Relation, deparse};
+use catalog::privileges::predefined::READ_ALL_STATS;
+use catalog::{Catalog, CommentKey, Privileges, Relation, Securable, deparse};
 use core_domain::{ConsistencyLevel, KvTransaction, TxnId, TxnStatus, WaitPolicy};
 use datum::TypeContext;
 use expr::session_facts::{AdvisoryKey, ObjectKind, ObjectName, RelationSize, StatisticsReset};
@@ -31,7 +33,7 @@ pub(crate) struct Facts {
     pub core: Arc<SessionCore>,
     pub catalog: Arc<Catalog>,
     pub database: u32,
-    pub schemas: Arc<[String]>,
+    pub authority: Arc<Authority>,
     pub txn: Arc<dyn KvTransaction>,
     pub deadline: Arc<Deadline>,
     pub limits: Limits,
@@ -96,17 +98,19 @@ impl Facts {
 
     /// How this session spells names of relations.
     fn spelling(&self) -> deparse::Names<'_> {
-        deparse::Names { database: self.database, search_path: &self.schemas }
+        deparse::Names { database: self.database, search_path: &self.authority.schemas }
     }
 }
 
 impl SessionFacts for Facts {
     fn current_user(&self) -> String {
-        self.core.current_user().to_string()
+        let identity = &self.core.effective().identity;
+        role_name(identity.actor, &identity.user, &self.catalog).to_owned()
     }
 
     fn session_user(&self) -> String {
-        self.core.user.to_string()
+        let identity = &self.core.effective().identity;
+        role_name(identity.session_actor, &identity.session_user, &self.catalog).to_owned()
     }
 
     fn current_database(&self) -> String {
@@ -115,6 +119,7 @@ impl SessionFacts for Facts {
 
     fn current_schemas(&self, include_implicit: bool) -> Vec<String> {
         let existing = self
+            .authority
             .schemas
             .iter()
             .filter(|name| self.catalog.schema_oid(self.database, name).is_some());
@@ -217,6 +222,9 @@ impl SessionFacts for Facts {
     fn nextval(&self, sequence: u32) -> expr::Result<i64> {
         self.refuse_if_read_only("nextval()")?;
         let descriptor = sequence::expect(&self.catalog, sequence)?;
+        if !self.authority.identity_sequences.contains(&sequence) {
+            self.require(Privileges::USAGE | Privileges::UPDATE, Securable::Relation(sequence))?;
+        }
         let sequences = &self.server.sequences;
         let is_own = self.changed_sequences.contains(&sequence);
         let at_hand = if is_own { None } else { sequences.take(descriptor) };
@@ -232,6 +240,7 @@ impl SessionFacts for Facts {
 
     fn currval(&self, sequence: u32) -> expr::Result<i64> {
         let descriptor = sequence::expect(&self.catalog, sequence)?;
+        self.require(Privileges::USAGE | Privileges::SELECT, Securable::Relation(sequence))?;
         self.core.sequences.lock().current.get(&sequence).copied().ok_or_else(|| {
             ExprError::new(
                 "55000",
@@ -246,6 +255,7 @@ impl SessionFacts for Facts {
     fn setval(&self, sequence: u32, value: i64, is_called: bool) -> expr::Result<i64> {
         self.refuse_if_read_only("setval()")?;
         let descriptor = sequence::expect(&self.catalog, sequence)?;
+        self.require(Privileges::UPDATE, Securable::Relation(sequence))?;
         let is_own = self.changed_sequences.contains(&sequence);
         let state = SequenceState { last_value: value, is_called };
         self.wait_for(async {
@@ -263,6 +273,9 @@ impl SessionFacts for Facts {
 
     fn lastval(&self) -> expr::Result<i64> {
         let memory = self.core.sequences.lock();
+        if let Some(last) = memory.last {
+            self.require(Privileges::USAGE | Privileges::SELECT, Securable::Relation(last))?;
+        }
         memory
             .last
             .and_then(|last| memory.current.get(&last).copied())
@@ -286,13 +299,19 @@ impl SessionFacts for Facts {
 
     fn sequence_last_value(&self, sequence: u32) -> expr::Result<Option<i64>> {
         let descriptor = sequence::expect(&self.catalog, sequence)?;
+        self.require(Privileges::USAGE | Privileges::SELECT, Securable::Relation(sequence))?;
         let is_own = self.changed_sequences.contains(&sequence);
         Ok(block_on(self.server.sequences.last_value(&*self.txn, descriptor, is_own))?)
     }
 
     fn relation_oid(&self, name: &str) -> Option<u32> {
         let (schema, name) = self.names(name)?;
-        let found = self.catalog.resolve(self.database, &self.schemas, schema.as_deref(), &name)?;
+        let found = self.catalog.resolve(
+            self.database,
+            &self.authority.schemas,
+            schema.as_deref(),
+            &name,
+        )?;
         Some(found.oid())
     }
 
@@ -358,7 +377,7 @@ impl SessionFacts for Facts {
         match kind {
             ObjectKind::Table | ObjectKind::Sequence => {
                 self.catalog.relation_by_oid(oid)?;
-                Some(self.catalog.is_visible(self.database, &self.schemas, oid))
+                Some(self.catalog.is_visible(self.database, &self.authority.schemas, oid))
             }
             // What is built in lies in pg_catalog, which is always searched.
             ObjectKind::Function | ObjectKind::Type => self.has_oid(kind, oid).then_some(true),
@@ -366,6 +385,7 @@ impl SessionFacts for Facts {
                 (1..catalog::FIRST_NORMAL_OID).contains(&oid).then_some(true)
             }
             ObjectKind::Column
+            | ObjectKind::AnyColumn
             | ObjectKind::Schema
             | ObjectKind::Database
             | ObjectKind::Language
@@ -435,6 +455,9 @@ impl SessionFacts for Facts {
 
     fn database_size(&self, database: &ObjectName<'_>) -> expr::Result<Option<i64>> {
         let Some(oid) = self.find(ObjectKind::Database, database)? else { return Ok(None) };
+        if !self.authority.rights.inherits(READ_ALL_STATS) {
+            self.require(Privileges::CONNECT, Securable::Database(oid))?;
+        }
         let tables = self.catalog.tables_of(oid).collect();
         Ok(Some(self.wait_for(async { self.sizes().await?.of_tables(tables).await })?))
     }
@@ -514,6 +537,12 @@ impl SessionFacts for Facts {
     }
 
     fn cancel_backend(&self, pid: i32, terminate: bool) -> expr::Result<bool> {
+        block_on(self.server.authorize_signal(
+            pid,
+            terminate,
+            &self.authority.rights,
+            &self.catalog,
+        ))?;
         let signal = if terminate { Signal::Terminate } else { Signal::Cancel };
         let text = match block_on(self.server.signal(pid, signal)) {
             Ok(true) => return Ok(true),
@@ -564,11 +593,11 @@ impl SessionFacts for Facts {
             let message = "resolve_conflict() cannot run inside a transaction block";
             return Err(ExprError::new("25001", message));
         }
-        let asker = Some((self.database, &*self.catalog));
+        let asker = Some(self.database);
         Ok(block_on(async {
             tokio::select! {
                 biased;
-                resolved = self.server.resolve_conflict(asker, id, choice) => resolved.map(|(row, at)| {
+                resolved = self.server.resolve_conflict(asker, self.core.effective().identity.actor, id, choice) => resolved.map(|(row, at)| {
                     self.core.saw_beside(at);
                     row
                 }),
@@ -578,7 +607,7 @@ impl SessionFacts for Facts {
     }
 
     fn reset_statistics(&self, reset: StatisticsReset) -> expr::Result<()> {
-        if self.catalog.role_named(&self.core.current_user()).is_some_and(|role| !role.superuser) {
+        if !self.core.effective().identity.actor.is_superuser(&self.catalog) {
             return Err(ExprError::new("42501", "must be superuser to reset statistics"));
         }
         let question = match reset {

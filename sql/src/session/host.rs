@@ -1,6 +1,7 @@
 //! The session's answers to what execution asks of it.
 
 use super::facts::Facts;
+use super::identity::authorize_setting;
 use crate::error::{Notice, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::host::{Host, Shared};
@@ -8,9 +9,10 @@ use crate::exec::limits::{Deadline, Limits};
 use crate::exec::statistics::uncommitted::Uncommitted;
 use crate::exec::write::deferred::Deferred;
 use crate::settings::Settings;
+use crate::settings::registry::position;
 use async_trait::async_trait;
 use catalog::virtual_tables::{RangeInfo, VirtualTable};
-use catalog::{Catalog, VirtualContext};
+use catalog::{Catalog, Rights, VirtualContext};
 use core_domain::{KvTransaction, NodeId};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -19,6 +21,14 @@ use std::sync::Arc;
 impl Host for Facts {
     fn shared(&self) -> &Shared {
         &self.server.shared
+    }
+
+    fn rights(&self) -> &Rights {
+        &self.authority.rights
+    }
+
+    fn authorize_stored_setting(&self, name: &str) -> SqlResult<()> {
+        position(name).map_or(Ok(()), |setting| authorize_setting(setting, self.rights()))
     }
 
     fn in_block(&self) -> bool {

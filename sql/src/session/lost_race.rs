@@ -118,6 +118,7 @@ pub(super) fn describe(
     };
     let row = row_text(table, &lost.key, types).unwrap_or_else(|| "A row".to_owned());
     error.detail = Some(format!("{row} of table \"{}\" {what}.", table.name));
+    error.shown_columns = Some((table.oid, table.columns.iter().map(|column| column.id).collect()));
     error.schema = catalog.schema_name(table.schema).map(str::to_owned);
     error.table = Some(table.name.clone());
 }

@@ -188,7 +188,7 @@ impl Session {
 
     fn statement_key(&self, prepared: &Prepared) -> StatementKey {
         let id = prepared.parsed.as_ref().map_or(0, |parsed| parsed.fingerprint.id);
-        StatementKey { role: self.role, database: self.database.oid, id }
+        StatementKey { role: self.effective.identity.actor.role, database: self.database.oid, id }
     }
 
     fn count(&self, prepared: &Prepared, execution: &Execution, error: Option<&SqlError>) {
@@ -275,7 +275,7 @@ impl Session {
         });
         Some(Example {
             text: prepared.text.clone(),
-            user: self.core.user.clone(),
+            user: self.effective.identity.user.clone(),
             search_path: self.effective.search_path.clone(),
             params: params.collect(),
         })

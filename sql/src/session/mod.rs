@@ -15,6 +15,7 @@
 //! control.rs      BEGIN, COMMIT, SAVEPOINT, ...
 //! command.rs      SET, SHOW, PREPARE, DISCARD, ...
 //! alter_system.rs ALTER SYSTEM
+//! identity.rs     SET ROLE; what a role may do while its statement runs
 //! measure.rs      metrics, statistics and traces of statements
 //! constraints.rs  SET CONSTRAINTS, and what waits for COMMIT
 //! statistics.rs   stores the results of ANALYZE at COMMIT
@@ -47,6 +48,7 @@ mod cursor;
 pub(crate) mod facts;
 mod found;
 mod host;
+pub(crate) mod identity;
 mod interrupt;
 pub(crate) mod limits;
 mod literals;
@@ -82,8 +84,8 @@ pub(crate) use point_write::PointWrite;
 use crate::error::{Notice, SqlError, SqlResult};
 use crate::monitor::databases::DatabaseCounters;
 use crate::server::Server;
-use crate::settings::Effective;
 use crate::settings::registry::at;
+use crate::settings::{Actor, Effective};
 use catalog::DatabaseDescriptor;
 use core_domain::{CausalToken, Guarantee, Timestamp};
 use datum::{SqlType, TypeContext};
@@ -111,8 +113,8 @@ pub struct Session {
     pub(crate) server: Arc<Server>,
     core: Arc<SessionCore>,
     database: Arc<DatabaseDescriptor>,
-    /// The login role's OID, zero if the catalog does not know the name.
-    role: u32,
+    /// Of the last statement that has read or written.
+    last_actor: Actor,
     /// A copy of what the core's settings say, renewed after each statement.
     effective: Arc<Effective>,
     pub(crate) txn: Transaction,
@@ -152,16 +154,15 @@ impl Session {
         server: Arc<Server>,
         core: Arc<SessionCore>,
         database: Arc<DatabaseDescriptor>,
-        role: u32,
     ) -> SqlResult<Self> {
         let (effective, system_version) = (core.effective(), core.settings.lock().system_version());
         let counters = server.monitor.databases.of(database.oid);
-        counters.lock().sessions += u64::from(core.peer.is_some());
+        counters.lock().sessions += u64::from(core.is_client);
         let mut session = Self {
             server,
             core,
             database,
-            role,
+            last_actor: effective.identity.actor,
             effective,
             system_version,
             txn: Transaction::default(),

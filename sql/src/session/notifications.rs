@@ -218,7 +218,11 @@ impl Server {
                 self.listeners.tell(message);
             }
             None if seen.event == DomainEvent::Notified => self.listeners.look(),
-            None if matches!(seen.event, DomainEvent::SettingChanged { .. }) => {
+            None if matches!(
+                seen.event,
+                DomainEvent::SettingChanged { .. } | DomainEvent::Audit { .. }
+            ) =>
+            {
                 self.events.keep(seen.clone())
             }
             None => {}

@@ -1,6 +1,7 @@
 //! From text to plan: the plan cache, and planning again when the catalog has moved.
 
 use super::Session;
+use super::identity::{Authority, role_name};
 use super::interrupt::before_scanning;
 use super::point::PointPlan;
 use super::point_write::PointWrite;
@@ -73,7 +74,7 @@ impl Session {
         let Some(Some(prepared)) = self.server.templates.get(&key) else { return Ok(None) };
         let version = self.server.catalog.known_version();
         let current = version.is_some_and(|version| {
-            prepared.plan().is_for(version, self.database.oid, &self.effective.search_path)
+            prepared.plan().is_for(version, self.database.oid, &self.effective)
         });
         if !current && !matches!(self.is_current(&prepared).await, Ok(true)) {
             return Ok(None);
@@ -241,7 +242,7 @@ impl Session {
     /// out of its parameters and columns then only binds those who have been told.
     async fn is_current(&mut self, prepared: &Arc<Prepared>) -> SqlResult<bool> {
         let version = self.catalog().await?.version();
-        Ok(prepared.plan().is_for(version, self.database.oid, &self.effective.search_path))
+        Ok(prepared.plan().is_for(version, self.database.oid, &self.effective))
     }
 
     /// The plan as of the current catalog and search path.
@@ -282,7 +283,7 @@ impl Session {
         let private = self.txn.catalog.is_some();
         if !private {
             let catalog = self.catalog().await?;
-            if plan.is_for(catalog.version(), self.database.oid, &self.effective.search_path) {
+            if plan.is_for(catalog.version(), self.database.oid, &self.effective) {
                 return Ok((plan, true));
             }
         }
@@ -348,7 +349,9 @@ impl Session {
         param_types: &[SqlType],
         bind: impl FnOnce(&planner::BindContext<'_>) -> T,
     ) -> T {
-        let user = self.core.current_user();
+        let Authority { rights, schemas, .. } =
+            Authority::new(&self.effective, self.database.oid, catalog);
+        let identity = &self.effective.identity;
         let mut types = self.effective.types.clone();
         types.now = match self.txn.started_at {
             0 => super::now_micros(),
@@ -358,10 +361,12 @@ impl Session {
         bind(&planner::BindContext {
             catalog,
             database: self.database.oid,
-            search_path: &self.effective.schemas,
+            search_path: &schemas,
             param_types,
             types: &types,
-            user: &user,
+            user: role_name(identity.actor, &identity.user, catalog),
+            session_user: role_name(identity.session_actor, &identity.session_user, catalog),
+            rights: &rights,
             interrupt: &|| limits.check(),
         })
     }
@@ -381,7 +386,9 @@ impl Session {
         let shared_tables = shared_tables(&planned.plan, catalog);
         // After a rollback, another schema gets the version that this transaction's has.
         let version = if self.txn.catalog.is_some() { u64::MAX } else { catalog.version() };
+        let authority = Authority::new(&self.effective, self.database.oid, catalog);
         VersionedPlan {
+            authority: Arc::new(authority.writing(&shared_tables, catalog)),
             read_tables: read_tables(&planned, &shared_tables, catalog),
             shared_tables,
             point: PointPlan::of(&planned),
@@ -391,6 +398,7 @@ impl Session {
                 catalog: version,
                 database: self.database.oid,
                 search_path: self.effective.search_path.clone(),
+                actor: self.effective.identity.actor,
             },
             catalog: catalog.clone(),
         }
@@ -409,7 +417,7 @@ impl Session {
             text,
             database: self.database.oid,
             search_path: self.effective.search_path.clone(),
-            user: self.core.user.clone(),
+            user: self.effective.identity.user.clone(),
             param_types: types.to_vec(),
         }
     }
@@ -438,7 +446,7 @@ pub(super) fn describe(columns: &[planner::OutColumn]) -> Arc<[ColumnDesc]> {
 
 /// Errors that a newer catalog may cure.
 fn is_missing_name(sqlstate: &str) -> bool {
-    matches!(sqlstate, "42P01" | "42703" | "3F000" | "42704" | "3D000" | "42883")
+    matches!(sqlstate, "42P01" | "42703" | "3F000" | "42704" | "3D000" | "42883" | "42501")
 }
 
 /// The name behind the OID of a reg* value.

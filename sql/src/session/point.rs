@@ -157,7 +157,7 @@ impl Session {
             return None;
         }
         let version = self.server.catalog.known_version()?;
-        if !plan.is_for(version, self.database.oid, &self.effective.search_path) {
+        if !plan.is_for(version, self.database.oid, &self.effective) {
             return None;
         }
         let code = match point.code.get() {

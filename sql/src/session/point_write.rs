@@ -95,6 +95,7 @@ impl Session {
         {
             return None;
         }
+        self.last_actor = self.effective.identity.actor;
         let done = self.write_row(plan, write, params);
         if done.is_none() && is_first {
             // The block's first statement may be executed again with its whole transaction.
@@ -132,11 +133,7 @@ impl Session {
         // In this order: whoever changes the schema has it known here before the tables are free.
         let catalog = &self.server.catalog;
         if catalog.is_outdated()
-            || !plan.is_for(
-                catalog.known_version()?,
-                self.database.oid,
-                &self.effective.search_path,
-            )
+            || !plan.is_for(catalog.known_version()?, self.database.oid, &self.effective)
         {
             return None;
         }

@@ -1,12 +1,14 @@
 //! A planned statement: what Parse answers, what the plan cache keeps, what Execute runs.
 //!
-//! A plan belongs to one catalog version and one search path. When either has moved, `Session`
+//! A plan belongs to one catalog version, one search path and one role. When any of them has moved, `Session`
 //! plans the text again and swaps the plan inside; if the columns then differ from those that the
 //! client was told, it is 0A000, as in PostgreSQL.
 
 use crate::exec::outcome::ColumnDesc;
 use crate::monitor::StatementKind;
+use crate::session::identity::Authority;
 use crate::session::{PointPlan, PointWrite};
+use crate::settings::{Actor, Effective};
 use catalog::Catalog;
 use datum::SqlType;
 use parking_lot::RwLock;
@@ -47,6 +49,7 @@ pub(crate) struct VersionedPlan {
     pub planned: Planned,
     pub made_for: PlanKey,
     pub catalog: Arc<Catalog>,
+    pub authority: Arc<Authority>,
     /// What the transaction that runs it holds: no schema change may come between.
     pub shared_tables: Box<[(u32, TableLockMode)]>,
     /// Other tables that it reads.
@@ -58,9 +61,10 @@ pub(crate) struct VersionedPlan {
 }
 
 impl VersionedPlan {
-    pub fn is_for(&self, catalog: u64, database: u32, search_path: &Arc<str>) -> bool {
-        let made = &self.made_for;
+    pub fn is_for(&self, catalog: u64, database: u32, effective: &Effective) -> bool {
+        let (made, search_path) = (&self.made_for, &effective.search_path);
         made.catalog == catalog
+            && made.actor == effective.identity.actor
             && made.database == database
             && (Arc::ptr_eq(&made.search_path, search_path) || made.search_path == *search_path)
     }
@@ -72,6 +76,8 @@ pub(crate) struct PlanKey {
     pub catalog: u64,
     pub database: u32,
     pub search_path: Arc<str>,
+    /// Its privileges were checked when the plan was made.
+    pub actor: Actor,
 }
 
 impl Prepared {
@@ -112,11 +118,13 @@ impl Prepared {
             acts_until_end: false,
             ignored: Vec::new(),
         };
-        let made_for = PlanKey { catalog: 0, database: 0, search_path: "".into() };
+        let made_for =
+            PlanKey { catalog: 0, database: 0, search_path: "".into(), actor: Actor::default() };
         let plan = RwLock::new(Arc::new(VersionedPlan {
             planned,
             made_for,
             catalog,
+            authority: Arc::default(),
             shared_tables: Box::default(),
             read_tables: Box::default(),
             point: None,

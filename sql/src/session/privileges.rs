@@ -1,12 +1,12 @@
 //! What `has_*_privilege` and `pg_has_role` answer.
 //!
-//! Privileges are not enforced: every role may do everything with every object that exists. So the
-//! work here is to tell whether the role, the object and the privilege do exist. Memberships are kept.
+//! They say what would be allowed, so while privileges are open every role has every privilege on every object.
 
 use super::facts::Facts;
 use crate::error::{SqlError, SqlResult};
+use crate::settings::Actor;
 use catalog::virtual_tables::types;
-use catalog::{Oid, Relation};
+use catalog::{Oid, Privileges, Relation, Rights, Securable};
 use datum::SqlType;
 use expr::SessionFacts;
 use expr::session_facts::{ObjectKind, ObjectName};
@@ -24,12 +24,17 @@ impl Facts {
         object: &ObjectName<'_>,
         privileges: &str,
     ) -> SqlResult<Option<bool>> {
-        if let Some(user) = user.filter(|user| *user != "public") {
-            self.user_oid(user)?;
-        }
+        let actor = self.core.effective().identity.actor;
+        let role = match user {
+            None => Some(actor.role),
+            Some("public") => Some(0),
+            Some(user) => self.user_oid(user)?,
+        };
+        let rights =
+            Actor { role: role.unwrap_or(0), ..actor }.rights(self.database, &self.catalog);
         let known = match kind {
             ObjectKind::Table => "select insert update delete truncate references trigger",
-            ObjectKind::Column => "select insert update references",
+            ObjectKind::Column | ObjectKind::AnyColumn => "select insert update references",
             ObjectKind::Sequence => "usage select update",
             ObjectKind::Schema => "create usage",
             ObjectKind::Database => "create connect temporary temp",
@@ -38,11 +43,57 @@ impl Facts {
             _ => "usage",
         };
         let found = self.find(kind, object)?;
-        parse_privileges(privileges, known)?;
+        let wanted = parse_privileges(privileges, known)?;
         if let (ObjectKind::Sequence, Some(oid)) = (kind, found) {
             crate::exec::sequence::expect(&self.catalog, oid)?;
         }
-        Ok(found.map(|_| true))
+        Ok(found.map(|oid| {
+            wanted.iter().any(|(word, with_option)| {
+                let held = self.held(&rights, kind, (oid, object), *with_option);
+                Privileges::named(word).is_some_and(|privilege| held.contains(privilege))
+            })
+        }))
+    }
+
+    /// The privileges that `rights` have on an object, or `with_option` those that they may grant.
+    fn held(
+        &self,
+        rights: &Rights,
+        kind: ObjectKind,
+        (oid, name): (Oid, &ObjectName<'_>),
+        with_option: bool,
+    ) -> Privileges {
+        let on = |object| match with_option {
+            true => rights.grantable(object, &self.catalog),
+            false => rights.privileges(object, &self.catalog),
+        };
+        let relation = self.catalog.relation_by_oid(oid);
+        let columns = relation.iter().flat_map(Relation::columns);
+        let on_column = |(id, _)| on(Securable::Column(oid, id));
+        match (kind, name) {
+            _ if rights.is_unrestricted() => Privileges::all(),
+            (ObjectKind::Database, _) => on(Securable::Database(oid)),
+            (ObjectKind::Schema, _) => on(Securable::Schema(oid)),
+            (ObjectKind::Table | ObjectKind::Sequence, _) => on(Securable::Relation(oid)),
+            (_, ObjectName::Column { column, number, .. }) => columns
+                .filter(|(id, name)| {
+                    column.map_or(id.0 as i16 == *number, |column| column == *name)
+                })
+                .map(on_column)
+                .collect(),
+            (ObjectKind::AnyColumn, _) => {
+                on(Securable::Relation(oid)) | columns.map(on_column).collect()
+            }
+            // What is built in is PUBLIC's to use.
+            _ if with_option => Privileges::empty(),
+            _ => Privileges::EXECUTE | Privileges::USAGE,
+        }
+    }
+
+    /// # Errors
+    /// 42501 unless the statement's role has at least one of `wanted`.
+    pub(super) fn require(&self, wanted: Privileges, object: Securable) -> SqlResult<()> {
+        Ok(self.authority.rights.require(wanted, object, &self.catalog)?)
     }
 
     pub(super) fn membership(
@@ -61,35 +112,14 @@ impl Facts {
         let wanted = parse_privileges(privileges, "member usage")?;
         // A session that trust admitted without a role is a superuser's.
         let Some(user) = user else { return Ok(true) };
-        if self.catalog.role(user).is_some_and(|user| user.superuser) {
-            return Ok(true);
-        }
-        Ok(wanted.iter().any(|(privilege, with_option)| {
-            let roles = self.roles_of(user, privilege == "usage" && !with_option);
-            let mut grants = roles.iter().flat_map(|member| self.catalog.memberships(*member));
-            match with_option {
-                true => grants.any(|grant| Some(grant.role) == role && grant.admin_option),
-                false => role.is_some_and(|role| roles.contains(&role)),
-            }
+        let (rights, Some(role)) = (Rights::of(user, self.database, &self.catalog), role) else {
+            return Ok(false);
+        };
+        Ok(wanted.iter().any(|(privilege, with_option)| match (privilege.as_str(), with_option) {
+            (_, true) => rights.is_admin(role, &self.catalog),
+            ("usage", false) => rights.inherits(role),
+            _ => rights.is_member(role, &self.catalog),
         }))
-    }
-
-    /// The role and those it is a member of; with `inherited`, only those whose privileges it has.
-    fn roles_of(&self, role: Oid, inherited: bool) -> Vec<Oid> {
-        let mut roles = vec![role];
-        let mut next = 0;
-        while let Some(member) = roles.get(next).copied() {
-            next += 1;
-            if inherited && !self.catalog.role(member).is_some_and(|member| member.inherit) {
-                continue;
-            }
-            for grant in self.catalog.memberships(member) {
-                if !roles.contains(&grant.role) {
-                    roles.push(grant.role);
-                }
-            }
-        }
-        roles
     }
 
     /// `None` for the session's own user if it has no role.

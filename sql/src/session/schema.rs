@@ -5,7 +5,9 @@ use super::transaction::Block;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::ddl::{self, SchemaChange};
+use crate::server::audit::audit_kind;
 use crate::server::{Server, catalog_cache};
+use crate::session::prepared::Prepared;
 use catalog::{TableDescriptor, persistence};
 use core_domain::{Key, KvTransaction, LockMode, LockedValue, ReadAt, Span, WaitPolicy};
 use planner::{DdlPlan, Planned, TableLockMode};
@@ -60,13 +62,40 @@ pub(super) async fn execute(
             };
             Ok(format!("SELECT {rows}"))
         }
-        DdlPlan::CreateSchema { name, elements, .. } => {
+        DdlPlan::CreateSchema { name, elements, owner, if_not_exists } => {
+            if *if_not_exists
+                && !elements.is_empty()
+                && ctx.catalog.schema_oid(ctx.database, name).is_some()
+            {
+                return Err(SqlError::new(
+                    "0A000",
+                    "CREATE SCHEMA IF NOT EXISTS cannot include schema elements",
+                ));
+            }
             for element in elements {
-                Box::pin(session.execute_in_schema(element, name)).await?;
+                Box::pin(session.execute_in_schema(element, name, owner.is_some())).await?;
             }
             Ok(planned.tag.0.to_owned())
         }
         _ => Ok(planned.tag.0.to_owned()),
+    }
+}
+
+impl Session {
+    /// The event has the statement without its literals, so it never shows a password.
+    pub(super) fn audit_at_commit(&mut self, plan: &DdlPlan, prepared: &Prepared) {
+        let (Some(kind), Some(parsed)) = (audit_kind(plan), &prepared.parsed) else { return };
+        let current = &self.effective.identity.user;
+        let acting = if *current == self.core.user {
+            String::new()
+        } else {
+            format!("as role \"{current}\" ")
+        };
+        let description = format!(
+            "{acting}in database \"{}\" ran {}",
+            self.core.database, parsed.fingerprint.text
+        );
+        self.txn.at_commit.audit.push((kind, description));
     }
 }
 

@@ -27,6 +27,7 @@ impl Facts {
         value: Option<&str>,
         local: bool,
     ) -> SqlResult<String> {
+        self.core.authorize_setting(name, value, &self.catalog)?;
         match (position(name), value) {
             (Some(at::CAUSAL_TOKEN), Some(text)) => return self.set_token(text.trim()),
             (Some(at::CAUSAL_TOKEN), None) => return Err(token_is_not_reset()),
@@ -34,10 +35,8 @@ impl Facts {
                 let (_, value) = self.core.settings.lock().check(name, value)?;
                 return self.set_mode(at, &value).map(|()| value);
             }
-            (Some(at::SESSION_AUTHORIZATION), user) => self.core.check_authorization(user)?,
-            (Some(at::ROLE), Some(role)) => {
-                self.core.check_role(role, &self.catalog)?;
-                self.core.set(name, role, local)?;
+            (Some(at::SESSION_AUTHORIZATION), user) => {
+                self.core.set_session_user(user, local, &self.catalog)?
             }
             (_, Some(value)) => self.core.set(name, value, local)?,
             (_, None) => {
@@ -89,24 +88,6 @@ impl Facts {
 /// What has been seen cannot be forgotten: monotonic reads.
 pub(super) fn token_is_not_reset() -> SqlError {
     SqlError::new("55P02", "parameter \"causal_token\" cannot be reset")
-}
-
-impl super::SessionCore {
-    pub(super) fn check_role(&self, role: &str, catalog: &catalog::Catalog) -> SqlResult<()> {
-        // A user that trust admitted without a role may name itself.
-        match role == "none" || catalog.role_named(role).is_some() || *role == *self.user {
-            true => Ok(()),
-            false => Err(SqlError::new("22023", format!("role \"{role}\" does not exist"))),
-        }
-    }
-
-    /// A session keeps the user that it has logged in as.
-    pub(super) fn check_authorization(&self, user: Option<&str>) -> SqlResult<()> {
-        match user.is_some_and(|user| *user != *self.user) {
-            true => Err(SqlError::unsupported("SET SESSION AUTHORIZATION")),
-            false => Ok(()),
-        }
-    }
 }
 
 impl Session {

@@ -187,6 +187,11 @@ impl Session {
         // COMMIT and its kin must work whatever the catalog says.
         let plan = match &prepared.plan().planned.plan {
             Plan::Txn(txn) => return Box::pin(self.control(txn)).await,
+            // These take no snapshot, at which they would learn of a newer catalog.
+            Plan::Ranges(_) | Plan::Utility(UtilityPlan::LockTable { .. }) => {
+                Box::pin(self.catalog_for_checks()).await?;
+                self.plan_to_run(prepared).await?
+            }
             _ => self.plan_to_run(prepared).await?,
         };
         self.execute_plan(&plan, prepared, params).await
@@ -335,7 +340,9 @@ impl Session {
             tokio::select! {
                 biased;
                 result = Box::pin(schema::execute(self, statement, &plan.planned, &ctx)) => {
-                    Ok(Outcome::Complete { tag: result? })
+                    let tag = result?;
+                    self.audit_at_commit(statement, prepared);
+                    Ok(Outcome::Complete { tag })
                 }
                 error = limits => Err(error),
             }
@@ -439,17 +446,21 @@ impl Session {
         Ok(Arc::new(self.versioned(&catalog, planned)))
     }
 
-    /// CREATE SCHEMA's elements: DDL with the new schema first in the search path.
+    /// CREATE SCHEMA's elements: DDL with the new schema first in the search path, `as_owner` after AUTHORIZATION.
     pub(crate) async fn execute_in_schema(
         &mut self,
         statement: &planner::Statement,
         schema: &str,
+        as_owner: bool,
     ) -> SqlResult<()> {
         let catalog = self.catalog().await?;
         let mut schemas = vec![schema.to_owned()];
         schemas.extend(self.effective.schemas.iter().cloned());
         let before = self.effective.clone();
-        let changed = Effective { schemas: schemas.into(), ..(*before).clone() };
+        let mut changed = Effective { schemas: schemas.into(), ..(*before).clone() };
+        if let Some(schema) = catalog.schema_named(self.database.oid, schema).filter(|_| as_owner) {
+            changed.identity.actor.role = schema.owner;
+        }
         self.effective = Arc::new(changed);
         let result = self.execute_element(statement, &catalog).await;
         self.effective = before;

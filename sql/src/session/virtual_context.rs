@@ -47,7 +47,7 @@ impl Facts {
             _ => Vec::new(),
         };
         let events = match table.name {
-            "events" => self.server.events.infos(&self.catalog),
+            "events" => self.server.events.infos(&self.authority.rights, &self.catalog),
             _ => Vec::new(),
         };
         let sequences = match table.name {
@@ -89,8 +89,8 @@ impl Facts {
             conflicts,
             provisional_writes,
             database: self.database,
-            role: ctx.role,
-            search_path: self.schemas.to_vec(),
+            rights: self.authority.rights.clone(),
+            search_path: self.authority.schemas.to_vec(),
             now: ctx.types.now,
             sequences,
             functions: functions(),
@@ -148,7 +148,7 @@ impl Facts {
             SessionInfo {
                 pid: session.pid,
                 database: self.catalog.database_named(&session.database).map_or(0, |d| d.oid),
-                role: self.catalog.role_named(&session.user).map_or(0, |r| r.oid),
+                role: session.role,
                 role_name: session.user.clone(),
                 application_name: session.application_name.clone(),
                 client_address: session.peer.map(|peer| peer.ip().to_string()),

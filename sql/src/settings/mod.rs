@@ -17,9 +17,12 @@
 //! crate it imports only `error`.
 
 mod domain;
+mod identity;
 pub mod registry;
 pub mod system;
 mod view;
+
+pub use identity::{Actor, Identity};
 
 use crate::error::{SqlError, SqlResult};
 use core_domain::{ConsistencyLevel, IsolationLevel};
@@ -27,7 +30,7 @@ use datum::keywords::quote_identifier;
 use datum::{ByteaOutput, IntervalStyle, TypeContext};
 use planner::optimize::{Executor, Options};
 use registry::{Domain, SPECS, Scope, Spec, at, position};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 use system::SystemSettings;
@@ -35,6 +38,7 @@ use system::SystemSettings;
 /// What execution reads on its way, parsed.
 #[derive(Clone)]
 pub struct Effective {
+    pub identity: Identity,
     pub types: TypeContext,
     pub consistency: ConsistencyLevel,
     /// `strong_reads`: a majority confirms what leaders answer.
@@ -69,7 +73,8 @@ pub struct Effective {
 }
 
 pub struct Settings {
-    user: String,
+    /// By setting and name.
+    roles: HashMap<(usize, Arc<str>), identity::KnownRole>,
     system: Arc<SystemSettings>,
     slots: Vec<Slot>,
     /// `SET myapp.tenant = ...`: names with a dot that nobody knows.
@@ -92,6 +97,13 @@ impl Slot {
     fn value(&self) -> Option<&Arc<str>> {
         self.local.as_ref().or(self.session.as_ref()).or(self.reset.as_ref())
     }
+
+    fn set(&mut self, value: Arc<str>, local: bool) {
+        match local {
+            true => self.local = Some(value),
+            false => (self.session, self.local) = (Some(value), None),
+        }
+    }
 }
 
 struct Undo {
@@ -108,12 +120,13 @@ enum Name {
 impl Settings {
     pub fn new(user: &str, system: Arc<SystemSettings>) -> Self {
         let mut settings = Self {
-            user: user.to_owned(),
+            roles: HashMap::new(),
             system,
             slots: vec![Slot::default(); SPECS.len()],
             custom: BTreeMap::new(),
             undo: Vec::new(),
             effective: Arc::new(Effective {
+                identity: Identity::default(),
                 types: TypeContext::default(),
                 consistency: ConsistencyLevel::Strong,
                 reads_by_quorum: false,
@@ -244,14 +257,7 @@ impl Settings {
             }
             Name::Custom(_) => value.into(),
         };
-        self.change(name, in_transaction, |slot| {
-            if local {
-                slot.local = Some(value);
-            } else {
-                slot.session = Some(value);
-                slot.local = None;
-            }
-        });
+        self.change(name, in_transaction, |slot| slot.set(value, local));
         Ok(())
     }
 
@@ -281,7 +287,8 @@ impl Settings {
     /// `RESET ALL`, and part of `DISCARD ALL`.
     pub fn reset_all(&mut self, in_transaction: bool) {
         for (at, spec) in SPECS.iter().enumerate() {
-            let skip = [at::CAUSAL_TOKEN, at::TRANSACTION_ISOLATION, at::TRANSACTION_READ_ONLY];
+            let skip =
+                [at::CAUSAL_TOKEN, at::ROLE, at::TRANSACTION_ISOLATION, at::TRANSACTION_READ_ONLY];
             if spec.scope == Scope::Session && !skip.contains(&at) {
                 self.change(Name::Known(at), in_transaction, |slot| {
                     slot.session = None;
@@ -458,6 +465,7 @@ impl Settings {
     }
 
     fn recompute(&mut self) {
+        let identity = self.identify();
         let text = |at: usize| &**self.get(at);
         let types = TypeContext {
             timezone: domain::time_zone(text(at::TIME_ZONE)),
@@ -498,7 +506,7 @@ impl Settings {
                 .and_then(|at| text(at).parse().ok())
                 .unwrap_or(1),
             search_path: self.get(at::SEARCH_PATH).clone(),
-            schemas: domain::search_path(text(at::SEARCH_PATH), &self.user).into(),
+            schemas: domain::search_path(text(at::SEARCH_PATH), &identity.user).into(),
             statement_timeout: timeout(at::STATEMENT_TIMEOUT),
             lock_timeout: timeout(at::LOCK_TIMEOUT),
             transaction_memory: position("transaction_memory")
@@ -516,13 +524,8 @@ impl Settings {
             is_tracing: position("tracing").is_some_and(|at| text(at) == "on"),
             trace_sample_rate: number("trace_sample_rate").unwrap_or(0.0),
             trace_interval: position("trace_interval").and_then(timeout),
+            identity,
         });
-    }
-
-    /// The new name of the user behind `$user`.
-    pub fn set_user(&mut self, user: &str) {
-        self.user = user.to_owned();
-        self.recompute();
     }
 }
 

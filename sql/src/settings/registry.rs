@@ -142,6 +142,14 @@ pub const SERVER_VERSION_NUM: &str = "150008";
 /// What `version()` answers.
 pub const VERSION_TEXT: &str = "PostgreSQL 15.8 (Shanghai 0.1.0), a distributed SQL database";
 
+/// Whether only superusers may change it for a session, because it decides what is logged or traced.
+pub fn is_for_superusers(setting: usize) -> bool {
+    let name = SPECS[setting].name;
+    SPECS[setting].scope == Scope::Session
+        && (name.starts_with("log_")
+            || matches!(name, "session_replication_role" | "trace_sample_rate" | "trace_interval"))
+}
+
 /// Positions of the settings that the session reads on its own way, in `SPECS`.
 pub mod at {
     pub const CONSISTENCY: usize = 0;
@@ -585,6 +593,12 @@ pub static SPECS: &[Spec] = &[
         "1000",
         Domain::Int { min: 1, max: 262_143, unit: Unit::None },
         "Sets the maximum number of concurrent connections to a node.",
+    ),
+    node(
+        "privileges",
+        "open",
+        Domain::Enum(&["open", "enforced"]),
+        "Sets whether privileges are checked. A cluster founded with a secret or an initial password defaults to enforced.",
     ),
     node(
         "log_filter",

@@ -30,8 +30,8 @@ pub struct ClusterSettings {
 pub struct NodeSettings {
     /// Later ones win.
     pub flags: Vec<Flag>,
-    /// Defaults that depend on the machine.
-    pub defaults: Vec<(&'static str, u64)>,
+    /// Defaults that depend on the machine, or on how the cluster was founded.
+    pub defaults: Vec<(&'static str, String)>,
     /// The most that the machine allows, whatever is set.
     pub limits: Vec<(&'static str, u64)>,
     /// The cluster's settings, as this node last saw them.
@@ -97,7 +97,7 @@ impl SystemSettings {
         let values = SPECS.iter().map(|spec| (spec.default.into(), Source::Default)).collect();
         let mut own = Self { values, cluster: ClusterSettings::default() };
         for (name, value) in &node.defaults {
-            own.values[known(name)].0 = value.to_string().into();
+            own.values[known(name)].0 = value.as_str().into();
         }
         for (name, value) in &cluster.values {
             // Another release may have stored it.

@@ -1,7 +1,7 @@
 //! The rows of `pg_settings`.
 
 use super::Settings;
-use super::registry::{Domain, SPECS, Scope, Unit};
+use super::registry::{Domain, SPECS, Scope, Unit, is_for_superusers};
 use catalog::virtual_tables::SettingInfo;
 
 impl Settings {
@@ -14,6 +14,7 @@ impl Settings {
             category: "Settings".to_owned(),
             description: spec.description.to_owned(),
             context: match spec.scope {
+                Scope::Session if is_for_superusers(at) => "superuser",
                 Scope::Session => "user",
                 Scope::Node => "sighup",
                 Scope::Internal => "internal",

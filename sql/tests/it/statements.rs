@@ -223,7 +223,6 @@ async fn a_password_is_kept_as_a_verifier_only() {
     assert!(stored.starts_with("SCRAM-SHA-256$4096:"), "{stored}");
     assert!(!stored.contains("secret"));
     assert_eq!(db.server.scram_secret("nobody").await.unwrap(), None);
-    assert!(c.run("grant select on pg_class to ann").await.starts_with("ERROR"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

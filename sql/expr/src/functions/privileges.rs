@@ -42,6 +42,10 @@ pub(super) fn register(r: &mut Registry) {
         "has_column_privilege(name, text, text, text) bool",
         "has_column_privilege(name, oid, text, text) bool",
         "has_column_privilege(name, oid, int2, text) bool",
+        "has_column_privilege(name, text, int2, text) bool",
+        "has_column_privilege(oid, text, text, text) bool",
+        "has_column_privilege(oid, text, int2, text) bool",
+        "has_column_privilege(oid, oid, text, text) bool",
         "has_column_privilege(oid, oid, int2, text) bool",
     ] {
         r.strict(signature, has_column_privilege);
@@ -119,7 +123,7 @@ fn explode_acl(args: &[Datum], call: &Invocation<'_>) -> crate::Result<Vec<Vec<D
         name => call
             .ctx
             .facts
-            .role_oid(&quote_identifier(name))
+            .role_oid(&if name.starts_with('"') { name.into() } else { quote_identifier(name) })
             .map(Datum::Oid)
             .ok_or_else(|| ExprError::new("42704", format!("role \"{name}\" does not exist"))),
     };
@@ -142,6 +146,7 @@ fn explode_acl(args: &[Datum], call: &Invocation<'_>) -> crate::Result<Vec<Vec<D
 fn kind(name: &str) -> ObjectKind {
     match name {
         "has_sequence_privilege" => ObjectKind::Sequence,
+        "has_any_column_privilege" => ObjectKind::AnyColumn,
         "has_schema_privilege" => ObjectKind::Schema,
         "has_database_privilege" => ObjectKind::Database,
         "has_function_privilege" => ObjectKind::Function,

@@ -137,6 +137,7 @@ pub enum Stmt {
         query: Box<Query>,
         /// Its text, and where that begins.
         definition: (String, Pos),
+        options: catalog::ViewOptions,
     },
     /// ALTER INDEX/VIEW/SEQUENCE, and ALTER TABLE of the forms that are alone.
     AlterObject {
@@ -204,6 +205,14 @@ pub enum Stmt {
         revoke: bool,
     },
     Grant(Box<GrantStmt>),
+    ReassignOwned {
+        roles: Vec<RoleSpec>,
+        to: RoleSpec,
+    },
+    DropOwned {
+        roles: Vec<RoleSpec>,
+        cascade: bool,
+    },
     /// Understood, but not there: "CREATE FUNCTION", ...
     Unsupported(&'static str),
 }
@@ -220,6 +229,7 @@ pub struct ExplainWords {
 pub enum RoleSpec {
     Name(Ident),
     CurrentUser,
+    SessionUser,
     Public,
 }
 
@@ -300,10 +310,19 @@ pub enum CommentOn {
 #[derive(Clone, Debug)]
 pub struct GrantStmt {
     pub revoke: bool,
-    pub privileges: Vec<String>,
+    pub privileges: Vec<PrivilegeItem>,
     pub on: GrantOn,
     pub roles: Vec<RoleSpec>,
     pub grant_option: bool,
+    pub grantor: Option<RoleSpec>,
+    pub cascade: bool,
+}
+
+/// `SELECT (a, b)`, or `ALL`.
+#[derive(Clone, Debug)]
+pub struct PrivilegeItem {
+    pub name: Ident,
+    pub columns: Vec<Ident>,
 }
 
 #[derive(Clone, Debug)]
@@ -311,7 +330,13 @@ pub enum GrantOn {
     Relations(Vec<ObjectName>),
     Schemas(Vec<Ident>),
     Databases(Vec<Ident>),
-    /// ALL TABLES IN SCHEMA (true: sequences).
-    AllInSchema(Vec<Ident>, bool),
-    Other(String),
+    Sequences(Vec<ObjectName>),
+    AllInSchema(catalog::SecurableKind, Vec<Ident>),
+    /// ALTER DEFAULT PRIVILEGES.
+    Future {
+        kind: catalog::SecurableKind,
+        roles: Vec<RoleSpec>,
+        schemas: Vec<Ident>,
+    },
+    Other(&'static str),
 }

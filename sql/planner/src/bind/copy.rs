@@ -8,7 +8,7 @@ use crate::parse::option_is_on;
 use crate::plan::{
     CopyDirection, CopyFormat, CopyFrom, CopyHeader, CopyOptions, CopyPlan, Plan, Planned, Tag,
 };
-use catalog::{Relation, TableDescriptor};
+use catalog::{Privileges, Relation, TableDescriptor};
 use expr::Expr;
 
 impl Binder<'_> {
@@ -117,6 +117,7 @@ impl Binder<'_> {
             Relation::Table(table) => {
                 let table = table.clone();
                 let columns = self.copy_columns(&copy.columns, &table)?;
+                self.need_each(Privileges::SELECT, table.oid, &columns);
                 let source = self.stored(&table, name, None, false)?;
                 let exprs: Vec<Expr> = columns
                     .iter()

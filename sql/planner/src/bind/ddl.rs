@@ -34,8 +34,17 @@ impl Binder<'_> {
             Stmt::AlterSequence { name, if_exists, options } => {
                 self.alter_sequence(name, *if_exists, options)
             }
-            Stmt::CreateView { name, or_replace, temporary, columns, query, definition } => {
+            Stmt::CreateView {
+                name,
+                or_replace,
+                temporary,
+                columns,
+                query,
+                definition,
+                options,
+            } => {
                 let view = self.new_view(name, *or_replace, columns, query, definition)?;
+                let view = NewView { options: *options, ..view };
                 Ok(ddl(DdlPlan::CreateView { view, temporary: *temporary }, "CREATE VIEW"))
             }
             Stmt::AlterObject { kind, name, if_exists, action } => {
@@ -83,6 +92,7 @@ impl Binder<'_> {
         let name = match (name, authorization) {
             (Some(name), _) => name.name.clone(),
             (None, Some(RoleSpec::Name(role))) => role.name.clone(),
+            (None, Some(RoleSpec::SessionUser)) => self.context.session_user.to_string(),
             (None, _) => self.context.user.to_string(),
         };
         if name.starts_with("pg_") {
@@ -194,6 +204,7 @@ impl Binder<'_> {
             definition: self.settled(definition, *pos)?,
             dependencies,
             or_replace,
+            options: Default::default(),
         })
     }
 

@@ -16,7 +16,7 @@ use crate::plan::{
     ApplyKind, Field, JoinKind, Rel, RelNode, Sample, SetCall, TableFunctionCall,
     TableFunctionSource, VirtualTableRef,
 };
-use catalog::{ColumnId, Oid, Relation, RowKey, TableDescriptor, ViewDescriptor};
+use catalog::{ColumnId, Oid, Privileges, Relation, RowKey, TableDescriptor, ViewDescriptor};
 use datum::{ColumnType, SqlType};
 use expr::{Ctype, Expr, ResolvedCall};
 use std::sync::Arc;
@@ -143,10 +143,13 @@ impl Binder<'_> {
         let Some(relation) = self.find_relation(name)? else {
             return Err(self.missing_relation(name));
         };
+        self.note_read(relation.oid(), None);
+        if self.is_locked(alias.map_or(name.name(), |alias| &alias.name.name)) {
+            self.need(Privileges::UPDATE, relation.oid(), None);
+        }
         match relation {
             Relation::Table(table) => {
                 let table = table.clone();
-                self.note_use(table.oid, None);
                 let sample = sample.map(|s| self.sample(s)).transpose()?;
                 let mut source = self.stored(&table, name, alias, self.locking.is_some())?;
                 if let RelNode::Scan { sample: slot, .. } = &mut source.rel.node {
@@ -177,7 +180,6 @@ impl Binder<'_> {
                 let node = RelNode::VirtualScan { table: VirtualTableRef(table), columns };
                 let mut source = self.named(Rel::new(node, fields), name, alias)?;
                 source.scope.tables[0].relation = Some(table.oid);
-                self.note_use(table.oid, None);
                 Ok(source)
             }
             Relation::Sequence(_) => {
@@ -241,7 +243,6 @@ impl Binder<'_> {
         name: &ObjectName,
         alias: Option<&TableAlias>,
     ) -> Result<Source> {
-        self.note_use(view.oid, None);
         let statement = crate::parse_one(&view.definition)?;
         let crate::ast::Stmt::Query(query) = &*statement.ast else {
             return Err(PlanError::new("XX000", format!("view \"{}\" is not a query", view.name)));
@@ -250,7 +251,9 @@ impl Binder<'_> {
         let called = alias.map_or(name.name(), |alias| alias.name.name.as_str());
         let path = Some(view.search_path.clone());
         let around = self.view.replace(view.clone());
-        let handed = self.apart(path, |b| b.query_in_from(query, called));
+        let barred = view.options.security_barrier.then(|| behind_barrier(query));
+        let handed =
+            self.apart(path, |b| b.query_in_from(barred.as_ref().unwrap_or(query), called));
         self.view = around;
         let mut handed = handed?;
         crate::limits::check_plan_depth(handed.rel.depth())?;
@@ -564,6 +567,15 @@ impl Binder<'_> {
         let input = Box::new(lateral_apply(ApplyKind::Lateral, left, rel));
         Ok((Rel::new(RelNode::Project { input, exprs }, fields), scalar))
     }
+}
+
+/// The query with an OFFSET, through which the optimizer moves no condition.
+fn behind_barrier(query: &Query) -> Query {
+    let mut query = query.clone();
+    if query.limit.is_none() && query.offset.is_none() {
+        query.offset = Some(crate::parse::parse_expr("0").expect("a number is an expression"));
+    }
+    query
 }
 
 fn scalar_source(expr: Expr, name: String) -> (TableFunctionCall, Vec<Field>, bool) {

@@ -11,7 +11,7 @@ use crate::optimize::Plans;
 use crate::plan::{
     ConflictAction, InsertOp, InsertSource, OnConflict, Plan, Planned, Tag, WriteOp, WritePlan,
 };
-use catalog::{ColumnDescriptor, IndexId, TableDescriptor};
+use catalog::{ColumnDescriptor, IndexId, Privileges, TableDescriptor};
 use datum::ColumnType;
 use expr::Expr;
 use std::sync::Arc;
@@ -188,6 +188,7 @@ impl Binder<'_> {
         given: &[usize],
         values: Vec<Expr>,
     ) -> Result<Vec<Expr>> {
+        self.need_each(Privileges::INSERT, table.oid, given);
         let mut row: Vec<Option<Expr>> = vec![None; table.columns.len()];
         for (ordinal, value) in given.iter().zip(values) {
             row[*ordinal] = Some(value);
@@ -302,6 +303,9 @@ impl Binder<'_> {
         alias: &str,
     ) -> Result<OnConflict> {
         let arbiters = clause.target.as_ref().map(|t| self.arbiters(t, table)).transpose()?;
+        for index in arbiters.iter().flatten().filter_map(|id| table.index_by_id(*id)) {
+            self.need_each(Privileges::SELECT, table.oid, &table.index_ordinals(index));
+        }
         let Some((set, filter)) = &clause.update else {
             return Ok(OnConflict { arbiters, action: ConflictAction::Nothing });
         };

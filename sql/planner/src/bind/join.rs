@@ -93,7 +93,7 @@ impl Binder<'_> {
         for m in &merged {
             let sides = [scope.columns[m.left].origin, right_scope.columns[m.right].origin];
             for (relation, ordinal) in sides.into_iter().flatten() {
-                self.note_use(relation, Some(ordinal));
+                self.note_read(relation, Some(ordinal));
             }
         }
         scope.append(right_scope, left_width);

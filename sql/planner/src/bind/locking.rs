@@ -131,6 +131,11 @@ pub(crate) fn mark_rows(rel: &mut Rel) {
 }
 
 impl Binder<'_> {
+    /// Whether FOR UPDATE or its kin lock the rows of the FROM item called `alias`.
+    pub(crate) fn is_locked(&self, alias: &str) -> bool {
+        self.locking.iter().flatten().any(|clause| means(clause, alias))
+    }
+
     /// Remembers a bound item of a FROM clause whose rows must be told apart.
     pub(crate) fn note_part(&mut self, source: &mut Source) {
         // A join is known by what it joins, and so is a query that hands up its parts.

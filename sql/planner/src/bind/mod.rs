@@ -11,7 +11,7 @@
 //! cte.rs      WITH                 window.rs   windows
 //! insert.rs, update.rs, target.rs  statements that change rows
 //! copy.rs, session.rs, split.rs    the other statements
-//! table.rs, alter.rs, ddl.rs, index.rs, database.rs, role.rs  schema changes
+//! table.rs, alter.rs, ddl.rs, index.rs, database.rs, role.rs, grant.rs  schema changes
 //! ```
 //!
 //! One idea carries the rest: while the expressions of a query level are bound, an aggregate, a window call, a
@@ -28,6 +28,7 @@ mod database;
 mod ddl;
 mod expr;
 mod from;
+mod grant;
 mod group;
 mod index;
 mod insert;
@@ -48,18 +49,19 @@ mod update;
 mod window;
 
 use crate::ast::{Locking, ObjectName, Pos, Stmt};
+use crate::authorize::{Requirement, authorize};
 use crate::error::{PlanError, Result};
 use crate::optimize::Plans;
 use crate::plan::{OutColumn, Plan, Planned, QueryPlan, Rel, RelationUse, Tag};
 use crate::position::Positions;
 use crate::{BindContext, Statement};
 use ::expr::{EvalContext, ParamTypes, Resolver, SessionFacts};
-use catalog::{Oid, Relation, ViewDescriptor};
+use catalog::{Oid, Privileges, Relation, Securable, ViewDescriptor};
 use cte::CteBinding;
 use datum::{ColumnType, Datum, SqlType};
 pub(crate) use from::one_row;
 use scope::{Level, Witnesses};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 /// Binds one statement.
@@ -130,6 +132,9 @@ fn bind_once(
     if binder.witnesses == Witnesses::Missed {
         return bind_once(statement, context, free, Witnesses::Added, national);
     }
+    if context.rights.is_enforced() {
+        authorize(&planned.plan, &binder.needed, context)?;
+    }
     planned.ignored = std::mem::take(&mut binder.ignored);
     let values = match (binder.values.is_empty(), binder.free_param == free) {
         (false, _) => ValuesFirst::Forgotten,
@@ -183,6 +188,9 @@ pub(crate) struct Binder<'a> {
     next_cte: u32,
     search_path: Vec<String>,
     uses: BTreeMap<Oid, std::collections::BTreeSet<usize>>,
+    needed: BTreeSet<Requirement>,
+    /// A default, check or generation expression is being bound. Its columns need no privilege.
+    in_stored_expr: bool,
     view_depth: usize,
     /// Whose text is bound.
     view: Option<Arc<ViewDescriptor>>,
@@ -226,6 +234,8 @@ impl<'a> Binder<'a> {
             next_cte: 0,
             search_path: context.search_path.to_vec(),
             uses: BTreeMap::new(),
+            needed: BTreeSet::new(),
+            in_stored_expr: false,
             view_depth: 0,
             view: None,
             defaults: HashMap::new(),
@@ -287,6 +297,15 @@ impl<'a> Binder<'a> {
     pub(crate) fn find_relation(&self, name: &ObjectName) -> Result<Option<Relation<'a>>> {
         self.check_database(name)?;
         let catalog = self.context.catalog;
+        // The names in a view were looked up by its creator.
+        if self.view.is_none()
+            && let Some(schema) =
+                name.schema().and_then(|name| catalog.schema_oid(self.context.database, name))
+        {
+            let usable =
+                self.context.rights.require(Privileges::USAGE, Securable::Schema(schema), catalog);
+            usable.map_err(|error| PlanError::from(error).at(self.at(name.pos())))?;
+        }
         Ok(catalog.resolve(self.context.database, &self.search_path, name.schema(), name.name()))
     }
 
@@ -320,6 +339,27 @@ impl<'a> Binder<'a> {
     pub(crate) fn note_use(&mut self, relation: Oid, column: Option<usize>) {
         let columns = self.uses.entry(relation).or_default();
         columns.extend(column);
+    }
+
+    /// Notes a use that reads the column with this ordinal, or no particular one.
+    pub(crate) fn note_read(&mut self, relation: Oid, column: Option<usize>) {
+        self.note_use(relation, column);
+        self.need(Privileges::SELECT, relation, column);
+    }
+
+    /// Notes a privilege that the statement needs on a column, or on any column if none is given.
+    pub(crate) fn need(&mut self, privilege: Privileges, relation: Oid, column: Option<usize>) {
+        if !self.in_stored_expr && self.context.rights.is_enforced() {
+            let view = self.view.as_ref().filter(|view| !view.options.security_invoker);
+            let definer = view.map(|view| view.owner);
+            self.needed.insert(Requirement { definer, relation, privilege, column });
+        }
+    }
+
+    /// The same for each of `columns`.
+    pub(crate) fn need_each(&mut self, privilege: Privileges, relation: Oid, columns: &[usize]) {
+        self.need(privilege, relation, None);
+        columns.iter().for_each(|column| self.need(privilege, relation, Some(*column)));
     }
 
     fn uses(&self) -> Vec<RelationUse> {

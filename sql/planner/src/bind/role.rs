@@ -1,17 +1,19 @@
-//! Roles and privileges.
+//! Roles.
 
 use super::Binder;
 use super::alter::ddl;
-use crate::ast::{GrantOn, GrantStmt, Ident, RoleSpec, Stmt};
+use crate::ast::{RoleSpec, Stmt};
 use crate::error::{PlanError, Result};
-use crate::plan::{DdlPlan, GrantKind, GrantPlan, Planned};
-use catalog::{Oid, Relation};
+use crate::plan::{DdlPlan, Planned};
+use catalog::Oid;
+use catalog::privileges::predefined::is_predefined;
 
 impl Binder<'_> {
     pub(crate) fn role(&self, role: &RoleSpec) -> Result<Oid> {
         let name = match role {
             RoleSpec::Name(name) => name.name.as_str(),
             RoleSpec::CurrentUser => self.context.user,
+            RoleSpec::SessionUser => self.context.session_user,
             RoleSpec::Public => {
                 return Err(PlanError::new("42704", "role \"public\" does not exist"));
             }
@@ -22,7 +24,18 @@ impl Binder<'_> {
             .ok_or_else(|| PlanError::new("42704", format!("role \"{name}\" does not exist")))
     }
 
-    fn role_list(&self, roles: &[RoleSpec]) -> Result<Vec<Oid>> {
+    /// A role that may be altered.
+    fn own_role(&self, role: &RoleSpec) -> Result<Oid> {
+        let oid = self.role(role)?;
+        if is_predefined(oid) {
+            let message =
+                format!("role name \"{}\" is reserved", self.context.catalog.role_name(oid));
+            return Err(PlanError::new("42939", message).detail("Cannot alter reserved roles."));
+        }
+        Ok(oid)
+    }
+
+    pub(super) fn role_list(&self, roles: &[RoleSpec]) -> Result<Vec<Oid>> {
         roles.iter().map(|role| self.role(role)).collect()
     }
 
@@ -39,16 +52,17 @@ impl Binder<'_> {
                 Ok(ddl(plan, "CREATE ROLE"))
             }
             Stmt::AlterRole { role, options } => {
-                let plan = DdlPlan::AlterRole { role: self.role(role)?, options: options.clone() };
+                let plan =
+                    DdlPlan::AlterRole { role: self.own_role(role)?, options: options.clone() };
                 Ok(ddl(plan, "ALTER ROLE"))
             }
             Stmt::RenameRole { role, name } => {
-                let role = self.role(&RoleSpec::Name(role.clone()))?;
+                let role = self.own_role(&RoleSpec::Name(role.clone()))?;
                 Ok(ddl(DdlPlan::RenameRole { role, name: name.name.clone() }, "ALTER ROLE"))
             }
             Stmt::AlterRoleSetting { role, database, setting, value } => {
                 let plan = DdlPlan::AlterSettings {
-                    role: role.as_ref().map_or(Ok(0), |r| self.role(r))?,
+                    role: role.as_ref().map_or(Ok(0), |r| self.own_role(r))?,
                     database: database.as_ref().map_or(Ok(0), |d| self.database_oid(d))?,
                     setting: setting.clone(),
                     value: value.clone(),
@@ -81,67 +95,15 @@ impl Binder<'_> {
                 Ok(ddl(plan, if *revoke { "REVOKE ROLE" } else { "GRANT ROLE" }))
             }
             Stmt::Grant(grant) => self.grant(grant),
+            Stmt::ReassignOwned { roles, to } => {
+                let (roles, to) = (self.role_list(roles)?, self.role(to)?);
+                Ok(ddl(DdlPlan::ReassignOwned { roles, to }, "REASSIGN OWNED"))
+            }
+            Stmt::DropOwned { roles, cascade } => Ok(ddl(
+                DdlPlan::DropOwned { roles: self.role_list(roles)?, cascade: *cascade },
+                "DROP OWNED",
+            )),
             _ => Err(PlanError::unsupported("this statement")),
         }
-    }
-
-    fn grant(&mut self, grant: &GrantStmt) -> Result<Planned> {
-        let (on, objects) = match &grant.on {
-            GrantOn::Relations(names) => {
-                let oids: Result<Vec<Oid>> =
-                    names.iter().map(|n| Ok(self.relation(n)?.oid())).collect();
-                (GrantKind::Relations, oids?)
-            }
-            GrantOn::Schemas(names) => {
-                let oids: Result<Vec<Oid>> =
-                    names.iter().map(|n| self.schema(&n.name, n.pos)).collect();
-                (GrantKind::Schemas, oids?)
-            }
-            GrantOn::Databases(names) => {
-                let oids: Result<Vec<Oid>> = names.iter().map(|n| self.database_oid(n)).collect();
-                (GrantKind::Databases, oids?)
-            }
-            GrantOn::AllInSchema(schemas, sequences) => {
-                (GrantKind::Relations, self.all_in(schemas, *sequences)?)
-            }
-            GrantOn::Other(what) => {
-                return Err(PlanError::unsupported(format!("privileges on {what}")));
-            }
-        };
-        let roles: Result<Vec<Oid>> = grant
-            .roles
-            .iter()
-            .map(|role| match role {
-                RoleSpec::Public => Ok(0),
-                other => self.role(other),
-            })
-            .collect();
-        let plan = GrantPlan {
-            revoke: grant.revoke,
-            privileges: grant.privileges.clone(),
-            on,
-            objects,
-            roles: roles?,
-            grant_option: grant.grant_option,
-        };
-        Ok(ddl(DdlPlan::Grant(plan), if grant.revoke { "REVOKE" } else { "GRANT" }))
-    }
-
-    fn all_in(&self, schemas: &[Ident], sequences: bool) -> Result<Vec<Oid>> {
-        let mut oids = Vec::new();
-        for schema in schemas {
-            let schema = self.schema(&schema.name, schema.pos)?;
-            for relation in self.context.catalog.relations_in(schema) {
-                let wanted = match relation {
-                    Relation::Sequence(_) => sequences,
-                    Relation::Table(_) | Relation::View(_) => !sequences,
-                    Relation::Index(..) | Relation::Virtual(_) => false,
-                };
-                if wanted {
-                    oids.push(relation.oid());
-                }
-            }
-        }
-        Ok(oids)
     }
 }

@@ -438,6 +438,10 @@ impl Binder<'_> {
             Some(found) => found,
             None => return Ok(None),
         };
+        // These have no ACL of their own.
+        let width =
+            self.context.catalog.relation_by_oid(relation).map_or(0, |found| found.columns().len());
+        self.need_each(catalog::Privileges::SELECT, relation, &Vec::from_iter(0..width));
         if let Some((level, column)) = column {
             return Ok(Some(self.read(level, column, name.pos)));
         }
@@ -470,7 +474,7 @@ impl Binder<'_> {
         let mut expr = found.expr.clone();
         self.collation = self.collation.merge(Collation::implicit(found.ctype));
         if let Some((relation, ordinal)) = found.origin {
-            self.note_use(relation, Some(ordinal));
+            self.note_read(relation, Some(ordinal));
         }
         for index in expr.columns() {
             self.levels[level].mentions.entry(index).or_insert(pos);

@@ -12,7 +12,7 @@ use crate::plan::{
     MaintainedTable, ObjectKind, OutColumn, Plan, Planned, PreparePlan, SessionPlan, Tag, TxnPlan,
     UtilityPlan,
 };
-use catalog::{Oid, Relation};
+use catalog::{Oid, Relation, Securable};
 use datum::{ColumnType, SqlType};
 
 impl Binder<'_> {
@@ -118,14 +118,14 @@ impl Binder<'_> {
             Stmt::Checkpoint => (UtilityPlan::Checkpoint, "CHECKPOINT"),
             Stmt::CreateExtension => (UtilityPlan::CreateExtension, "CREATE EXTENSION"),
             Stmt::Reindex { kind, name } => {
-                self.check_reindex(*kind, name.as_ref())?;
-                (UtilityPlan::Reindex, "REINDEX")
+                (UtilityPlan::Reindex(self.reindexed(*kind, name.as_ref())?), "REINDEX")
             }
             Stmt::Cluster(name) => {
-                if let Some(name) = name {
-                    self.relation(name)?;
-                }
-                (UtilityPlan::Cluster, "CLUSTER")
+                let table = name.as_ref().map(|name| self.relation(name)).transpose()?;
+                (
+                    UtilityPlan::Cluster(table.map(|table| Securable::Relation(table.oid()))),
+                    "CLUSTER",
+                )
             }
             Stmt::LockTable { tables, mode, nowait } => {
                 let tables = self.tables(tables)?;
@@ -180,14 +180,14 @@ impl Binder<'_> {
         Ok(tables)
     }
 
-    fn check_reindex(&self, kind: Option<ObjectKind>, name: Option<&ObjectName>) -> Result<()> {
-        match (kind, name) {
+    fn reindexed(&self, kind: Option<ObjectKind>, name: Option<&ObjectName>) -> Result<Securable> {
+        Ok(match (kind, name) {
             (Some(ObjectKind::Schema), Some(name)) => {
-                self.schema(name.name(), name.pos()).map(|_| ())
+                Securable::Schema(self.schema(name.name(), name.pos())?)
             }
-            (Some(_), Some(name)) => self.relation(name).map(|_| ()),
-            _ => Ok(()),
-        }
+            (Some(_), Some(name)) => Securable::Relation(self.relation(name)?.oid()),
+            _ => Securable::Database(self.context.database),
+        })
     }
 
     // ---- EXPLAIN ----

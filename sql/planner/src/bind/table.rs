@@ -469,7 +469,15 @@ impl Binder<'_> {
 
     fn like_source(&self, name: &ObjectName) -> Result<std::sync::Arc<TableDescriptor>> {
         match self.relation(name)? {
-            Relation::Table(table) => Ok(table.clone()),
+            Relation::Table(table) => {
+                let source = catalog::Securable::Relation(table.oid);
+                self.context.rights.require(
+                    catalog::Privileges::SELECT,
+                    source,
+                    self.context.catalog,
+                )?;
+                Ok(table.clone())
+            }
             _ => Err(PlanError::unsupported("LIKE of something that is not a table")
                 .at(self.at(name.pos()))),
         }

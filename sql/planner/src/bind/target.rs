@@ -132,7 +132,9 @@ impl Binder<'_> {
         let ast = crate::parse::parse_expr(sql)?;
         self.apart(None, |b| {
             b.push_level(scope, clause);
+            let around = std::mem::replace(&mut b.in_stored_expr, true);
             let bound = b.expr(&ast);
+            b.in_stored_expr = around;
             b.pop_level();
             bound
         })

@@ -13,7 +13,7 @@ use crate::plan::{
     DeleteOp, Field, Planned, Rel, RelNode, SourceId, Tag, TargetSource, UpdateOp, WriteOp,
     WritePlan,
 };
-use catalog::{RowKey, TableDescriptor};
+use catalog::{Privileges, RowKey, TableDescriptor};
 use datum::{ColumnType, SqlType};
 use expr::Expr;
 use std::sync::Arc;
@@ -79,6 +79,7 @@ impl Binder<'_> {
     pub(crate) fn bind_delete(&mut self, delete: &Delete) -> Result<WritePlan> {
         let open = delete.with.as_ref().map(|with| self.open_with(with)).transpose()?;
         let table = self.target(&delete.table)?;
+        self.need(Privileges::DELETE, table.oid, None);
         let clauses = Clauses {
             name: &delete.table,
             alias: delete.alias.as_ref(),
@@ -229,6 +230,7 @@ impl Binder<'_> {
                 }
                 ordinals.push(ordinal);
             }
+            self.need_each(Privileges::UPDATE, table.oid, &ordinals);
             let values = self.assigned_values(assignment, &ordinals, table)?;
             set.extend(ordinals.into_iter().zip(values));
         }

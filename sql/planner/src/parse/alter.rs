@@ -25,7 +25,7 @@ impl Parser<'_> {
             "role" | "user" | "group" => self.alter_role(),
             "system" => self.alter_system(),
             "range" => self.alter_range(),
-            "default" => self.unsupported("ALTER DEFAULT PRIVILEGES"),
+            "default" => self.alter_default_privileges(),
             "materialized" => self.unsupported("ALTER MATERIALIZED VIEW"),
             "type" => self.unsupported("ALTER TYPE"),
             "domain" => self.unsupported("ALTER DOMAIN"),

@@ -441,9 +441,8 @@ impl Parser<'_> {
         self.expect_word("view")?;
         let name = self.object_name()?;
         let columns = self.optional_name_list()?;
-        if self.accept_word("with") {
-            self.view_parameters()?;
-        }
+        let options =
+            if self.accept_word("with") { self.view_parameters()? } else { Default::default() };
         self.expect_word("as")?;
         let (start, pos) = (self.at, self.pos());
         let query = Box::new(self.query()?);
@@ -451,7 +450,7 @@ impl Parser<'_> {
         if self.at_words(&["with", "check", "option"]) || self.at_word("with") {
             return self.unsupported("WITH CHECK OPTION");
         }
-        Ok(Stmt::CreateView { name, or_replace, temporary, columns, query, definition })
+        Ok(Stmt::CreateView { name, or_replace, temporary, columns, query, definition, options })
     }
 
     fn create_sequence(&mut self, temporary: bool) -> Result<Stmt> {
@@ -677,6 +676,9 @@ impl Parser<'_> {
             }
             return Ok(Stmt::DropDatabase { name, if_exists, force });
         }
+        if self.at_word("owned") {
+            return self.drop_owned();
+        }
         if self.at_user_mapping() {
             return self.unsupported("DROP USER MAPPING");
         }
@@ -713,7 +715,6 @@ impl Parser<'_> {
             ("materialized", "DROP MATERIALIZED VIEW"),
             ("aggregate", "DROP AGGREGATE"),
             ("operator", "DROP OPERATOR"),
-            ("owned", "DROP OWNED"),
             ("policy", "DROP POLICY"),
             ("publication", "DROP PUBLICATION"),
             ("rule", "DROP RULE"),

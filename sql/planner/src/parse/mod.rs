@@ -9,7 +9,8 @@
 //! statement.rs which statement it is          session.rs    transactions, settings, cursors
 //! utility.rs   COPY, VACUUM, EXPLAIN, ...
 //! create.rs    CREATE, DROP, COMMENT          alter.rs      ALTER
-//! role.rs      roles and privileges           fingerprint.rs  a statement without its literals
+//! grant.rs     privileges
+//! role.rs      roles                          fingerprint.rs  a statement without its literals
 //! ```
 //!
 //! Each node carries its position; the binder's errors need them, and no general SQL parser keeps
@@ -24,6 +25,7 @@ mod dml;
 mod escapes;
 mod expr;
 mod fingerprint;
+mod grant;
 pub(crate) mod lexer;
 mod options;
 mod query;

@@ -88,14 +88,16 @@ impl Parser<'_> {
         Ok(())
     }
 
-    pub(super) fn view_parameters(&mut self) -> Result<()> {
+    pub(super) fn view_parameters(&mut self) -> Result<catalog::ViewOptions> {
+        let mut options = catalog::ViewOptions::default();
         for (name, value) in self.known_options(&VIEW_PARAMETERS)? {
-            if !is_off(&value) {
-                let why = "views are read-only and have no privileges";
-                self.ignore(format_args!("view option \"{name}\""), why);
+            match name.as_str() {
+                "security_barrier" => options.security_barrier = !is_off(&value),
+                "security_invoker" => options.security_invoker = !is_off(&value),
+                _ => self.ignore(format_args!("view option \"{name}\""), "views are read-only"),
             }
         }
-        Ok(())
+        Ok(options)
     }
 
     fn ignore_storage_parameter(&mut self, name: &str, value: &str) {

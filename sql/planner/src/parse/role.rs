@@ -1,15 +1,18 @@
-//! Roles and privileges.
+//! Roles.
 
 use super::cursor::Parser;
 use super::lexer::Tok;
-use crate::ast::{GrantOn, GrantStmt, Ident, RoleSpec, Stmt};
+use crate::ast::{RoleSpec, Stmt};
 use crate::error::Result;
 use crate::plan::RoleOptions;
 
 impl Parser<'_> {
     pub(super) fn role_spec(&mut self) -> Result<RoleSpec> {
-        if self.accept_one_of(&["current_user", "session_user", "current_role"]).is_some() {
+        if self.accept_one_of(&["current_user", "current_role"]).is_some() {
             return Ok(RoleSpec::CurrentUser);
+        }
+        if self.accept_word("session_user") {
+            return Ok(RoleSpec::SessionUser);
         }
         if self.accept_word("public") {
             return Ok(RoleSpec::Public);
@@ -128,84 +131,5 @@ impl Parser<'_> {
         };
         let (setting, value) = self.stored_setting()?;
         Ok(Stmt::AlterRoleSetting { role, database, setting, value })
-    }
-
-    pub(super) fn grant(&mut self) -> Result<Stmt> {
-        let revoke = self.at_word("revoke");
-        self.advance();
-        let mut grant_option = false;
-        let mut admin_option = false;
-        if revoke {
-            grant_option = self.accept_words(&["grant", "option", "for"]);
-            admin_option = self.accept_words(&["admin", "option", "for"]);
-        }
-        let names: Vec<Ident> = self.list(|p| {
-            let name = p.label()?;
-            // GRANT SELECT (a, b): column privileges are not kept apart.
-            if p.peek() == &Tok::LParen {
-                return Err(crate::PlanError::unsupported("column privileges"));
-            }
-            p.accept_word("privileges");
-            Ok(name)
-        })?;
-        let direction = if revoke { "from" } else { "to" };
-        if !self.accept_word("on") {
-            self.expect_word(direction)?;
-            let to = self.role_specs()?;
-            admin_option |= self.accept_words(&["with", "admin", "option"]);
-            if self.accept_words(&["granted", "by"]) {
-                self.role_spec()?;
-            }
-            self.cascade();
-            return Ok(Stmt::GrantRole { roles: names, to, admin_option, revoke });
-        }
-        let on = self.grant_on()?;
-        self.expect_word(direction)?;
-        let roles = self.list(|p| {
-            p.accept_word("group");
-            p.role_spec()
-        })?;
-        grant_option |= self.accept_words(&["with", "grant", "option"]);
-        self.refuse(&["granted", "by"], "GRANTED BY for privileges")?;
-        self.cascade();
-        let privileges = names.into_iter().map(|n| n.name.to_uppercase()).collect();
-        Ok(Stmt::Grant(Box::new(GrantStmt { revoke, privileges, on, roles, grant_option })))
-    }
-
-    fn grant_on(&mut self) -> Result<GrantOn> {
-        if self.accept_words(&["all", "tables", "in", "schema"]) {
-            return Ok(GrantOn::AllInSchema(self.list(|p| p.name())?, false));
-        }
-        if self.accept_words(&["all", "sequences", "in", "schema"]) {
-            return Ok(GrantOn::AllInSchema(self.list(|p| p.name())?, true));
-        }
-        if self.accept_word("schema") {
-            return Ok(GrantOn::Schemas(self.list(|p| p.name())?));
-        }
-        if self.accept_word("database") {
-            return Ok(GrantOn::Databases(self.list(|p| p.name())?));
-        }
-        let others = [
-            "function",
-            "procedure",
-            "routine",
-            "type",
-            "domain",
-            "language",
-            "tablespace",
-            "foreign",
-            "large",
-            "all",
-        ];
-        if let Some(which) = self.accept_one_of(&others) {
-            while !self.at_one_of(&["to", "from"])
-                && !matches!(self.peek(), Tok::End | Tok::Semicolon)
-            {
-                self.advance();
-            }
-            return Ok(GrantOn::Other(others[which].to_uppercase()));
-        }
-        self.accept_one_of(&["table", "sequence"]);
-        Ok(GrantOn::Relations(self.object_names()?))
     }
 }

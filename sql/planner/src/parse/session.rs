@@ -281,15 +281,7 @@ impl Parser<'_> {
         if self.accept_word("all") {
             return Ok(Stmt::Reset(None));
         }
-        if self.at_word("role") {
-            self.advance();
-            return Ok(Stmt::SetRole { role: None, local: false });
-        }
-        let name = self.setting_name()?;
-        if name == "session_authorization" {
-            return Ok(Stmt::SetSessionAuthorization { role: None, local: false });
-        }
-        Ok(Stmt::Reset(Some(name)))
+        Ok(Stmt::Reset(Some(self.setting_name()?)))
     }
 
     pub(super) fn discard(&mut self) -> Result<Stmt> {

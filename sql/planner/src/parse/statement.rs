@@ -52,7 +52,7 @@ impl Parser<'_> {
             "import" => self.unsupported("IMPORT FOREIGN SCHEMA"),
             "load" => self.unsupported("LOAD"),
             "merge" => self.unsupported("MERGE"),
-            "reassign" => self.unsupported("REASSIGN OWNED"),
+            "reassign" => self.reassign_owned(),
             "refresh" => self.unsupported("REFRESH MATERIALIZED VIEW"),
             "security" => self.unsupported("SECURITY LABEL"),
             _ => Err(self.unexpected()),

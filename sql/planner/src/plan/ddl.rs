@@ -8,8 +8,8 @@
 use super::{Planned, SettingValue};
 use catalog::change::{AutoIncrement, SequenceOptions};
 use catalog::{
-    NewCheck, NewColumn, NewForeignKey, NewIndex, NewKeyConstraint, NewSequence, NewTable, NewView,
-    Oid,
+    Grant, NewCheck, NewColumn, NewForeignKey, NewIndex, NewKeyConstraint, NewSequence, NewTable,
+    NewView, Oid, Privileges, Securable, SecurableKind,
 };
 use datum::{ColumnType, SqlType};
 
@@ -118,7 +118,27 @@ pub enum DdlPlan {
         setting: Option<String>,
         value: SettingValue,
     },
-    Grant(GrantPlan),
+    /// Each object with its privileges; `None` is ALL.
+    Grant {
+        grant: Grant,
+        targets: Vec<(Securable, Option<Privileges>)>,
+    },
+    /// No roles: the current one. No schemas: the whole database.
+    DefaultPrivileges {
+        grant: Grant,
+        kind: SecurableKind,
+        privileges: Privileges,
+        roles: Vec<Oid>,
+        schemas: Vec<Oid>,
+    },
+    ReassignOwned {
+        roles: Vec<Oid>,
+        to: Oid,
+    },
+    DropOwned {
+        roles: Vec<Oid>,
+        cascade: bool,
+    },
     /// Existing objects only; those that IF EXISTS found missing are told as notices
     /// (`table "x" does not exist, skipping`).
     Drop {
@@ -276,25 +296,6 @@ pub struct RoleOptions {
     pub password: Option<Option<String>>,
     /// As written; a timestamptz or 'infinity'.
     pub valid_until: Option<String>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GrantPlan {
-    pub revoke: bool,
-    /// "SELECT", "INSERT", ..., or "ALL".
-    pub privileges: Vec<String>,
-    pub on: GrantKind,
-    pub objects: Vec<Oid>,
-    /// Zero: PUBLIC.
-    pub roles: Vec<Oid>,
-    pub grant_option: bool,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum GrantKind {
-    Relations,
-    Schemas,
-    Databases,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

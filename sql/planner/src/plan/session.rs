@@ -129,8 +129,8 @@ pub enum UtilityPlan {
     /// Of the one that is built in.
     CreateExtension,
     /// Indexes have no bloat to remove here; names were checked.
-    Reindex,
-    Cluster,
+    Reindex(catalog::Securable),
+    Cluster(Option<catalog::Securable>),
     LockTable {
         tables: Vec<catalog::Oid>,
         mode: TableLockMode,

@@ -32,7 +32,7 @@ fn missing_features_are_named() {
         ),
         ("create index on t (a int4_ops (b = 1))", "an operator class with parameters"),
         ("comment on constraint c on domain d is ''", "COMMENT ON CONSTRAINT of a domain"),
-        ("grant select on t to public granted by current_user", "GRANTED BY for privileges"),
+        ("grant execute on function abs(int) to public", "privileges on FUNCTION"),
         (
             "insert into t values (1) on conflict (id int4_ops) do nothing",
             "an operator class in ON CONFLICT",

@@ -200,8 +200,27 @@ pub(super) fn apply(
         DdlPlan::AlterSettings { role, database, setting, value } => {
             alter_settings(*role, *database, setting.as_deref(), value, change, ctx)?;
         }
-        // Accepting it without keeping it would be a promise that nobody holds.
-        DdlPlan::Grant(_) => return Err(SqlError::unsupported("GRANT and REVOKE on objects")),
+        DdlPlan::Grant { grant, targets } => {
+            for (object, privileges) in targets {
+                change.grant(grant, *object, *privileges, ctx.host.rights())?;
+            }
+            warn_if_open(ctx);
+        }
+        DdlPlan::DefaultPrivileges { grant, kind, privileges, roles, schemas } => {
+            let or = |given: &[u32], default| {
+                if given.is_empty() { vec![default] } else { given.to_vec() }
+            };
+            for role in or(roles, owner_of(ctx)) {
+                for schema in or(schemas, 0) {
+                    change.grant_by_default(grant, (role, schema, *kind), *privileges)?;
+                }
+            }
+            warn_if_open(ctx);
+        }
+        DdlPlan::ReassignOwned { roles, to } => {
+            roles.iter().try_for_each(|role| change.reassign_owned(*role, *to))?;
+        }
+        DdlPlan::DropOwned { roles, cascade } => change.drop_owned(roles, behavior(*cascade))?,
         DdlPlan::Drop { kind, objects, missing, cascade } => {
             for name in missing {
                 let word = match kind {
@@ -231,8 +250,23 @@ pub(super) fn apply(
     Ok(more)
 }
 
-fn owner_of(ctx: &ExecContext) -> u32 {
-    if ctx.role == 0 { catalog::bootstrap::BOOTSTRAP_ROLE } else { ctx.role }
+/// The owner of what the statement creates.
+pub(super) fn owner_of(ctx: &ExecContext) -> u32 {
+    match ctx.host.rights().role() {
+        0 => catalog::bootstrap::BOOTSTRAP_ROLE,
+        role => role,
+    }
+}
+
+fn warn_if_open(ctx: &ExecContext) {
+    if !ctx.host.rights().is_enforced() {
+        let message =
+            "privileges are stored but not enforced, because the setting \"privileges\" is 'open'";
+        ctx.notice(
+            SqlError::warning("01000", message)
+                .with_hint("Use ALTER SYSTEM SET privileges = 'enforced'."),
+        );
+    }
 }
 
 fn behavior(cascade: bool) -> DropBehavior {
@@ -407,9 +441,16 @@ fn alter_settings(
     ctx: &ExecContext,
 ) -> SqlResult<()> {
     let Some(name) = setting else {
-        change.reset_settings(database, role);
+        // As in PostgreSQL, those that the role may not change stay.
+        let stored = ctx.catalog.settings().filter(|(scope, _)| **scope == (database, role));
+        for (name, _) in stored.flat_map(|(_, list)| list) {
+            if ctx.host.authorize_stored_setting(name).is_ok() {
+                change.set_setting(database, role, name, None);
+            }
+        }
         return Ok(());
     };
+    ctx.host.authorize_stored_setting(name)?;
     let value = match value {
         SettingValue::Default => None,
         SettingValue::Values(values) => {

@@ -29,7 +29,7 @@ use crate::exec::table_code::TableCode;
 use crate::exec::write::{CHUNK_ROWS, Effects, Rules, Writer};
 use catalog::keys::{SequenceState, sequence_key};
 use catalog::{Catalog, CatalogUpdate, TableDescriptor};
-use core_domain::LockMode;
+use core_domain::{AuditKind, LockMode};
 use planner::{DdlPlan, Planned};
 use std::sync::Arc;
 
@@ -40,6 +40,8 @@ pub(crate) struct AtCommit {
     pub new_groups: Vec<u32>,
     /// Sequences whose cached blocks are void.
     pub changed_sequences: Vec<u32>,
+    /// Events to publish, with their descriptions.
+    pub audit: Vec<(AuditKind, String)>,
 }
 
 impl AtCommit {
@@ -58,11 +60,7 @@ pub(crate) struct SchemaChange {
 impl SchemaChange {
     /// `plan` must have been made on the newest catalog, which is locked.
     pub fn new(plan: &DdlPlan, ctx: &ExecContext) -> SqlResult<Self> {
-        let owner = match ctx.role {
-            0 => catalog::bootstrap::BOOTSTRAP_ROLE,
-            role => role,
-        };
-        let mut change = ctx.catalog.change(ctx.database, owner, &ctx.schemas);
+        let mut change = ctx.catalog.change(ctx.database, change::owner_of(ctx), &ctx.schemas);
         let more = change::apply(plan, &mut change, ctx)?;
         Ok(Self { update: change.finish(), more })
     }
@@ -103,7 +101,6 @@ async fn carry_out(
             "00000" => SqlError::notice(&notice.message),
             state => SqlError::warning(state, &notice.message),
         };
-        told.severity = crate::error::Severity::Notice;
         told.detail.clone_from(&notice.detail);
         ctx.notice(told);
     }
@@ -147,7 +144,7 @@ async fn carry_out(
     for validation in &update.validations {
         data::validate(validation, &ctx).await?;
     }
-    Ok(AtCommit { new_groups: update.new_groups, changed_sequences })
+    Ok(AtCommit { new_groups: update.new_groups, changed_sequences, audit: Vec::new() })
 }
 
 /// Sets or removes a sequence's stored value, after whoever takes a block from it just now.

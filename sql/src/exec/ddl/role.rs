@@ -9,11 +9,14 @@ use datum::{Datum, SqlType};
 use hmac::{Hmac, KeyInit, Mac};
 use planner::{DdlPlan, RoleOptions};
 use sha2::{Digest, Sha256};
+use std::borrow::Cow;
 
 /// PostgreSQL's default number of rounds.
 const SCRAM_ITERATIONS: u32 = 4096;
 /// A client's verifier with more rounds is stored unchecked: the check would take too long.
 const CHECKED_ITERATIONS_MAX: u32 = 4 * SCRAM_ITERATIONS;
+/// No password fits a verifier with more rounds where the server has to compute them, as for the dashboard.
+const ITERATIONS_MAX: u32 = 100_000;
 
 pub(super) fn apply(
     plan: &DdlPlan,
@@ -57,6 +60,11 @@ pub(super) fn apply(
                 change.notice(format!("role \"{name}\" does not exist, skipping"));
             }
             for role in roles {
+                if *role == ctx.host.effective().identity.session_actor.role
+                    && *role != ctx.host.rights().role()
+                {
+                    return Err(SqlError::new("55006", "session user cannot be dropped"));
+                }
                 change.drop_role(*role)?;
             }
         }
@@ -130,7 +138,7 @@ fn is_empty(password: &str) -> bool {
 }
 
 /// What is stored for a password: RFC 5803's form, as PostgreSQL spells it.
-fn verifier(password: &str) -> SqlResult<String> {
+pub(crate) fn verifier(password: &str) -> SqlResult<String> {
     if verifier_parameters(password).is_some() {
         return Ok(password.to_owned());
     }
@@ -138,9 +146,7 @@ fn verifier(password: &str) -> SqlResult<String> {
         return Err(SqlError::unsupported("an MD5 password").with_hint("Give the password itself."));
     }
     let salt: [u8; 16] = rand::random();
-    // Clients hash what SASLprep (RFC 4013) makes of a password, or the password itself if it fails.
-    let prepared = stringprep::saslprep(password).ok().filter(|prepared| !prepared.is_empty());
-    Ok(verifier_with(prepared.as_deref().unwrap_or(password), &salt, SCRAM_ITERATIONS))
+    Ok(verifier_with(&prepared(password), &salt, SCRAM_ITERATIONS))
 }
 
 /// The rounds and the salt of a verifier; `None` if `text` is not one.
@@ -149,6 +155,22 @@ fn verifier_parameters(text: &str) -> Option<(u32, Vec<u8>)> {
     let [iterations, salt, stored_key, server_key] = parts[..] else { return None };
     STANDARD.decode(stored_key).and(STANDARD.decode(server_key)).ok()?;
     Some((iterations.parse().ok()?, STANDARD.decode(salt).ok()?))
+}
+
+/// Whether `verifier` was made from `password`. It takes as long as making one.
+pub(crate) fn is_password_of(password: &str, verifier: &str) -> bool {
+    let Some((iterations, salt)) = verifier_parameters(verifier) else { return false };
+    let made = verifier_with(&prepared(password), &salt, iterations.min(ITERATIONS_MAX));
+    // Comparing hashes tells nothing of where the two differ.
+    Sha256::digest(made) == Sha256::digest(verifier)
+}
+
+/// Clients hash what SASLprep (RFC 4013) makes of a password, or the password itself if that fails.
+fn prepared(password: &str) -> Cow<'_, str> {
+    stringprep::saslprep(password)
+        .ok()
+        .filter(|prepared| !prepared.is_empty())
+        .unwrap_or(password.into())
 }
 
 fn verifier_with(password: &str, salt: &[u8], iterations: u32) -> String {

@@ -6,7 +6,7 @@ use crate::error::{Severity, SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::relational::memory::Kept;
 use catalog::keys::RowKeys;
-use catalog::{ColumnId, TableDescriptor};
+use catalog::{ColumnId, Oid, Securable, TableDescriptor};
 use core_domain::{KvTransaction, ReadAt, ScanOptions, TxnOptions};
 use planner::MaintainedTable;
 use std::sync::Arc;
@@ -24,6 +24,9 @@ pub(crate) async fn analyze(
         Some(_) => shared.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?,
     };
     for (table, columns) in targets(tables, ctx) {
+        if !may_maintain(table.oid, "analyze", ctx) {
+            continue;
+        }
         let kept = Kept::new();
         let sample = take_sample(table, &*txn, &kept, ctx).await?;
         let previous = ctx.host.uncommitted().lock().visible(&shared.statistics, table.id);
@@ -40,6 +43,22 @@ pub(crate) async fn analyze(
         ctx.host.uncommitted().lock().add(&shared.statistics, analysis);
     }
     Ok(())
+}
+
+/// Whether the role owns the table or the database. If not, the client is warned that the table is skipped.
+pub(crate) fn may_maintain(table: Oid, action: &str, ctx: &ExecContext) -> bool {
+    let (table, rights) = (Securable::Relation(table), ctx.host.rights());
+    let may = [table, Securable::Database(ctx.database)]
+        .into_iter()
+        .any(|object| rights.owns(object, &ctx.catalog));
+    if !may {
+        let (_, name) = ctx.catalog.describe(table);
+        ctx.notice(SqlError::warning(
+            "01000",
+            format!("skipping \"{name}\" --- only table or database owner can {action} it"),
+        ));
+    }
+    may
 }
 
 fn targets<'a>(

@@ -59,6 +59,7 @@ pub(super) fn not_null(
         ),
     )
     .with_detail(failing_row(code, row, types))
+    .showing(&code.table, 0..code.width())
     .with_table(&code.schema_name, &code.table.name)
     .with_column(column)
 }
@@ -72,6 +73,7 @@ pub(super) fn check(code: &TableCode, name: &str, row: &[Datum], types: &TypeCon
         ),
     )
     .with_detail(failing_row(code, row, types))
+    .showing(&code.table, 0..code.width())
     .with_table(&code.schema_name, &code.table.name)
     .with_constraint(name)
 }
@@ -132,6 +134,7 @@ fn duplicate(
 ) -> SqlError {
     SqlError::new("23505", format!("duplicate key value violates unique constraint \"{name}\""))
         .with_detail(format!("{} already exists.", key_text(&code.table, ordinals, row, types)))
+        .showing(&code.table, ordinals.iter().copied())
         .with_table(&code.schema_name, &code.table.name)
         .with_constraint(name)
 }
@@ -146,11 +149,13 @@ pub(crate) fn no_parent(
     types: &TypeContext,
 ) -> SqlError {
     let ordinals = child.table.ordinals(key.columns.iter().copied());
-    foreign_key_error(child, constraint).with_detail(format!(
-        "{} is not present in table \"{}\".",
-        key_text(&child.table, &ordinals, row, types),
-        parent.name
-    ))
+    foreign_key_error(child, constraint)
+        .with_detail(format!(
+            "{} is not present in table \"{}\".",
+            key_text(&child.table, &ordinals, row, types),
+            parent.name
+        ))
+        .showing(&child.table, ordinals)
 }
 
 pub(super) fn partial_null_match(child: &TableCode, constraint: &str) -> SqlError {
@@ -191,6 +196,7 @@ pub(super) fn still_referenced(
         key_text(&parent.table, ordinals, row, types),
         child.table.name
     ))
+    .showing(&parent.table, ordinals.iter().copied())
     .with_table(&child.schema_name, &child.table.name)
     .with_constraint(constraint)
 }

@@ -1,12 +1,12 @@
 //! Provisional writes that wait for their tables, and their conflicts.
 
-use super::{READ_TIMEOUT, table_name};
+use super::{READ_TIMEOUT, Viewer, table_name};
 use crate::error::{SqlError, SqlResult};
 use crate::handoff::record::{self, ConflictId, Sides};
 use crate::server::Server;
 use crate::server::peers::Question;
 use catalog::virtual_tables::{ConflictInfo, ProvisionalInfo};
-use catalog::{Catalog, keys};
+use catalog::{Catalog, Rights};
 use core_domain::{
     ConsistencyLevel, KvTransaction, ReadAt, ReadWish, Timestamp, TxnOptions, Value,
 };
@@ -72,10 +72,11 @@ struct ColumnRow {
 impl Server {
     /// # Errors
     /// The catalog cannot be read.
-    pub async fn console_conflicts(&self) -> SqlResult<Conflicts> {
+    pub async fn console_conflicts(&self, viewer: &Viewer) -> SqlResult<Conflicts> {
         let catalog = self.catalog.current().await?;
         let pending = self.ask_all::<Vec<ProvisionalInfo>>(&Question::Provisional(ROWS_MAX));
-        let ((pending, unheard), conflicts) = tokio::join!(pending, self.conflict_rows(&catalog));
+        let ((pending, unheard), conflicts) =
+            tokio::join!(pending, self.conflict_rows(&viewer.rights, &catalog));
         // Other nodes hold copies.
         let pending = pending.into_iter().flatten().chain(self.provisional_writes(ROWS_MAX));
         let pending: BTreeMap<_, _> = pending
@@ -85,7 +86,7 @@ impl Server {
             let table = write.key.table().and_then(|id| catalog.table_by_storage(id));
             PendingRow {
                 table: table.map(|table| table_name(table, &catalog)),
-                key: keys::readable(&write.key, &catalog),
+                key: viewer.rights.readable_key(&write.key, &catalog),
                 id: write.id,
                 node: write.node,
                 deletes: write.deletes,
@@ -118,10 +119,11 @@ impl Server {
     /// Those of that function.
     pub async fn console_resolve(
         self: &Arc<Self>,
+        viewer: &Viewer,
         id: &str,
         choice: &str,
     ) -> SqlResult<Option<String>> {
-        let resolving = Box::pin(self.resolve_conflict(None, id, choice));
+        let resolving = Box::pin(self.resolve_conflict(None, viewer.actor, id, choice));
         Ok(crate::supervised(resolving).await?.0)
     }
 
@@ -151,16 +153,21 @@ impl Server {
         nearest.map_err(|_| SqlError::new("58030", "no replica of the system range answers"))?
     }
 
-    /// Also returns how many are open.
-    async fn conflict_rows(&self, catalog: &Catalog) -> SqlResult<(Vec<ConflictRow>, usize)> {
+    /// Of the tables that `rights` may read. Also returns how many are open.
+    async fn conflict_rows(
+        &self,
+        rights: &Rights,
+        catalog: &Catalog,
+    ) -> SqlResult<(Vec<ConflictRow>, usize)> {
         let (txn, mut all) = self.read_conflicts().await?;
+        all.retain(|conflict| rights.reads_row(&conflict.key, catalog));
         let open_count = all.iter().filter(|conflict| conflict.is_open).count();
         all.sort_by_key(|conflict| (!conflict.is_open, Reverse(conflict.written)));
         let mut rows = Vec::new();
         for conflict in all.into_iter().take(ROWS_MAX) {
             rows.push(ConflictRow {
                 columns: self.conflict_columns(&conflict, &*txn, catalog).await?,
-                key: keys::readable(&conflict.key, catalog),
+                key: rights.readable_key(&conflict.key, catalog),
                 id: conflict.id,
                 table: conflict.table,
                 strategy: conflict.strategy,

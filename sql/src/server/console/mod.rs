@@ -3,6 +3,7 @@
 //! ```text
 //! mod.rs         sessions, settings, events, the names of ranges
 //! statements.rs  the heaviest statements, their plans and traces
+//! viewer.rs      who is looking
 //! conflicts.rs   provisional writes and conflicts
 //! ```
 //!
@@ -11,9 +12,11 @@
 
 mod conflicts;
 mod statements;
+mod viewer;
 
 pub use conflicts::Conflicts;
 pub use statements::{StatementDetail, Statements};
+pub use viewer::{Credential, Viewer};
 
 use super::Server;
 use super::peers::Signal;
@@ -21,7 +24,8 @@ use crate::error::{SqlError, SqlResult};
 use crate::locks::lock_view::Locks;
 use crate::settings::registry::{SPECS, position};
 use crate::settings::{Settings, system};
-use catalog::{Catalog, TableDescriptor, keys};
+use catalog::virtual_tables::HIDDEN_TEXT;
+use catalog::{Catalog, Rights, TableDescriptor};
 use core_domain::{Key, Span};
 use serde::Serialize;
 use std::sync::Arc;
@@ -88,6 +92,7 @@ pub struct SpanNames {
     /// In the order of their keys.
     tables: Vec<(Span, String)>,
     filter: String,
+    rights: Rights,
 }
 
 #[derive(Serialize)]
@@ -101,7 +106,7 @@ pub struct SpanName {
 
 impl Server {
     /// The sessions of clients on all nodes.
-    pub async fn console_sessions(&self) -> Sessions {
+    pub async fn console_sessions(&self, viewer: &Viewer) -> Sessions {
         let waits = tokio::time::timeout(READ_TIMEOUT, self.kv.lock_waits());
         let (waits, (report, unheard)) = tokio::join!(waits, self.report_of_all());
         let waits = waits.ok().and_then(Result::ok);
@@ -109,19 +114,22 @@ impl Server {
         let locks = Locks::new(report, waits.unwrap_or_default());
         let now = crate::session::now_micros();
         let age_ms = |since: i64| (now - since).max(0) / 1000;
-        let sessions = locks.sessions().iter().map(|session| SessionRow {
-            pid: session.pid,
-            node: session.node,
-            user: session.user.clone(),
-            database: session.database.clone(),
-            application: session.application_name.clone(),
-            client: session.peer.map(|peer| peer.to_string()),
-            state: session.state.clone(),
-            state_ms: age_ms(session.state_change),
-            transaction_ms: Some(session.transaction_start).filter(|at| *at != 0).map(age_ms),
-            query: session.query.clone(),
-            waits_for: locks.wait_event(session.pid).map(|(_, event)| event),
-            blocked_by: locks.blocking(session.pid),
+        let sessions = locks.sessions().iter().map(|session| {
+            let is_shown = viewer.rights.sees_activity_of(session.role);
+            SessionRow {
+                pid: session.pid,
+                node: session.node,
+                user: session.user.clone(),
+                database: session.database.clone(),
+                application: session.application_name.clone(),
+                client: session.peer.filter(|_| is_shown).map(|peer| peer.to_string()),
+                state: session.state.clone(),
+                state_ms: age_ms(session.state_change),
+                transaction_ms: Some(session.transaction_start).filter(|at| *at != 0).map(age_ms),
+                query: if is_shown { session.query.clone() } else { HIDDEN_TEXT.to_owned() },
+                waits_for: locks.wait_event(session.pid).map(|(_, event)| event),
+                blocked_by: locks.blocking(session.pid),
+            }
         });
         Sessions { sessions: sessions.collect(), waits_known, unheard: unheard.nodes() }
     }
@@ -129,8 +137,15 @@ impl Server {
     /// Cancels the statement of a session on any node, or ends the session.
     ///
     /// # Errors
-    /// 42704 if there is no such session; 58030 if its node does not answer.
-    pub async fn interrupt_session(&self, pid: i32, terminate: bool) -> SqlResult<()> {
+    /// 42704 if there is no such session; 58030 if its node does not answer; 42501 if the viewer may not.
+    pub async fn interrupt_session(
+        &self,
+        viewer: &Viewer,
+        pid: i32,
+        terminate: bool,
+    ) -> SqlResult<()> {
+        self.authorize_signal(pid, terminate, &viewer.rights, &*self.catalog.current().await?)
+            .await?;
         match self.signal(pid, if terminate { Signal::Terminate } else { Signal::Cancel }).await {
             Ok(true) => Ok(()),
             Ok(false) => Err(SqlError::new("42704", format!("session {pid} does not exist"))),
@@ -168,8 +183,9 @@ impl Server {
     ///
     /// # Errors
     /// The catalog cannot be read.
-    pub async fn console_events(&self) -> SqlResult<Vec<EventRow>> {
-        let events = self.events.infos(&*self.catalog.current().await?).into_iter().rev();
+    pub async fn console_events(&self, viewer: &Viewer) -> SqlResult<Vec<EventRow>> {
+        let events =
+            self.events.infos(&viewer.rights, &*self.catalog.current().await?).into_iter().rev();
         let rows = events.map(|event| EventRow {
             at: event.happened / 1000,
             seen_by: event.seen_by,
@@ -184,7 +200,7 @@ impl Server {
     ///
     /// # Errors
     /// The catalog cannot be read.
-    pub async fn span_names(&self, filter: &str) -> SqlResult<SpanNames> {
+    pub async fn span_names(&self, viewer: &Viewer, filter: &str) -> SqlResult<SpanNames> {
         let (catalog, filter) = (self.catalog.current().await?, filter.to_lowercase());
         let named = |table: &Arc<TableDescriptor>| {
             (Span::prefix(Key::table_prefix(table.id)), table_name(table, &catalog))
@@ -192,7 +208,7 @@ impl Server {
         let mut tables: Vec<_> = catalog.tables().map(named).collect();
         tables.retain(|(_, name)| name.to_lowercase().contains(&filter));
         tables.sort_by(|a, b| a.0.start.cmp(&b.0.start));
-        Ok(SpanNames { catalog, tables, filter })
+        Ok(SpanNames { catalog, tables, filter, rights: viewer.rights.clone() })
     }
 }
 
@@ -203,8 +219,8 @@ impl SpanNames {
             &self.tables[self.tables.partition_point(|(table, _)| table.end <= span.start)..];
         let inside = &from[..from.partition_point(|(table, _)| table.overlaps(span))];
         (self.filter.is_empty() || !inside.is_empty()).then(|| SpanName {
-            start_key: keys::readable(&span.start, &self.catalog),
-            end_key: keys::readable(&span.end, &self.catalog),
+            start_key: self.rights.readable_key(&span.start, &self.catalog),
+            end_key: self.rights.readable_key(&span.end, &self.catalog),
             tables: inside.iter().take(TABLES_NAMED_MAX).map(|(_, name)| name.clone()).collect(),
             table_count: inside.len(),
         })

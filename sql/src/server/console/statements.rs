@@ -1,5 +1,6 @@
 //! The heaviest statements, their plans and their traces.
 
+use super::Viewer;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Outcome;
 use crate::monitor::samples::{Example, Sample};
@@ -91,13 +92,14 @@ impl StatementRow {
 }
 
 impl Server {
-    /// The `limit` statements that have taken the most time.
+    /// The `limit` statements that have taken the most time, of those that the viewer may see.
     ///
     /// # Errors
     /// The catalog cannot be read.
-    pub async fn console_statements(&self, limit: usize) -> SqlResult<Statements> {
+    pub async fn console_statements(&self, viewer: &Viewer, limit: usize) -> SqlResult<Statements> {
         let catalog = self.catalog.current().await?;
-        let (all, unheard) = self.statements_of_all().await;
+        let (mut all, unheard) = self.statements_of_all().await;
+        all.statements.retain(|info| viewer.rights.sees_activity_of(info.role));
         let count = all.statements.len();
         let total_ms = all.statements.iter().map(StatementInfo::total_ms).sum();
         let rows =
@@ -110,6 +112,7 @@ impl Server {
     /// 42704 if no node that answers has the statement.
     pub async fn console_statement(
         self: &Arc<Self>,
+        viewer: &Viewer,
         role: Oid,
         database: Oid,
         id: i64,
@@ -120,7 +123,8 @@ impl Server {
         let ((all, unheard), (samples, _)) = tokio::join!(self.statements_of_all(), samples);
         let is_it =
             |info: &StatementInfo| (info.role, info.database, info.id) == (role, database, id);
-        let info = all.statements.into_iter().find(is_it);
+        let info =
+            all.statements.into_iter().find(is_it).filter(|_| viewer.rights.sees_activity_of(role));
         let info =
             info.ok_or_else(|| SqlError::new("42704", "no node has statistics of this statement"))?;
         let statement = StatementRow::new(info, &catalog);

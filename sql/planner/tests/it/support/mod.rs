@@ -76,6 +76,8 @@ impl World {
             param_types,
             types: &types,
             user: "shanghai",
+            session_user: "shanghai",
+            rights: &catalog::Rights::unrestricted(catalog::bootstrap::BOOTSTRAP_ROLE),
             interrupt: &|| Ok(()),
         };
         planner::bind(&statement, &context)

@@ -1,0 +1,100 @@
+//! Who may manage roles. CREATEROLE manages every role that is no superuser, as in PostgreSQL 15.
+
+use super::{Authorizer, denied};
+use crate::error::Result;
+use crate::plan::RoleOptions;
+use catalog::{Oid, Securable};
+
+impl Authorizer<'_> {
+    pub(super) fn create_role(&self, options: &RoleOptions, member_of: &[Oid]) -> Result<()> {
+        let reserved = [
+            (options.superuser, "create superusers"),
+            (options.replication, "create replication users"),
+            (options.bypass_rls, "create bypassrls users"),
+        ];
+        if let Some((_, action)) = reserved.into_iter().find(|(option, _)| *option == Some(true)) {
+            self.rights.require_superuser(action)?;
+        }
+        self.require_create_role("create")?;
+        member_of.iter().try_for_each(|role| self.grant_role(*role))
+    }
+
+    pub(super) fn alter_role(&self, oid: Oid, options: &RoleOptions) -> Result<()> {
+        if self.is_superuser(oid) || options.superuser.is_some() {
+            self.rights.require_superuser("alter superuser roles or change superuser attribute")?;
+        }
+        if self.catalog.role(oid).is_some_and(|role| role.replication)
+            || options.replication.is_some()
+        {
+            self.rights
+                .require_superuser("alter replication roles or change replication attribute")?;
+        }
+        if options.bypass_rls.is_some() {
+            self.rights.require_superuser("change bypassrls attribute")?;
+        }
+        let is_password_only = *options
+            == RoleOptions { password: options.password.clone(), ..RoleOptions::default() };
+        match self.has_create_role() || (oid == self.rights.role() && is_password_only) {
+            true => Ok(()),
+            false => Err(denied("permission denied")),
+        }
+    }
+
+    /// `action` is a verb, such as "drop".
+    pub(super) fn manage_role(&self, role: Oid, action: &str) -> Result<()> {
+        if self.is_superuser(role) {
+            self.rights.require_superuser(&format!("{action} superusers"))?;
+        }
+        self.require_create_role(action)
+    }
+
+    pub(super) fn grant_role(&self, role: Oid) -> Result<()> {
+        if self.is_superuser(role) {
+            self.rights.require_superuser("alter superusers")?;
+        }
+        match self.has_create_role() || self.rights.is_admin(role, self.catalog) {
+            true => Ok(()),
+            false => Err(denied(format!(
+                "must have admin option on role \"{}\"",
+                self.catalog.role_name(role)
+            ))),
+        }
+    }
+
+    /// Zero stands for all roles, or all databases.
+    pub(super) fn alter_settings(&self, role: Oid, database: Oid) -> Result<()> {
+        match (role, database) {
+            (0, 0) => Ok(self.rights.require_superuser("alter settings globally")?),
+            (0, _) => self.require_owner(Securable::Database(database)),
+            _ if role == self.rights.role() => Ok(()),
+            _ => self.manage_role(role, "alter"),
+        }
+    }
+
+    /// REASSIGN OWNED and DROP OWNED.
+    pub(super) fn act_for<'r>(
+        &self,
+        mut roles: impl Iterator<Item = &'r Oid>,
+        action: &str,
+    ) -> Result<()> {
+        match roles.all(|role| self.rights.inherits(*role)) {
+            true => Ok(()),
+            false => Err(denied(format!("permission denied to {action} objects"))),
+        }
+    }
+
+    pub(super) fn require_create_role(&self, action: &str) -> Result<()> {
+        match self.has_create_role() {
+            true => Ok(()),
+            false => Err(denied(format!("permission denied to {action} role"))),
+        }
+    }
+
+    fn has_create_role(&self) -> bool {
+        self.rights.has_attribute(|role| role.create_role, self.catalog)
+    }
+
+    fn is_superuser(&self, role: Oid) -> bool {
+        self.catalog.role(role).is_some_and(|role| role.superuser)
+    }
+}

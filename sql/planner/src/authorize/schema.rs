@@ -1,0 +1,269 @@
+//! Who may create, alter and drop databases, schemas and relations.
+
+use super::{Authorizer, denied};
+use crate::error::Result;
+use crate::plan::{
+    AlterDatabase, AlterRelation, AlterSchema, AlterTable, CommentTarget, DdlPlan, NewConstraint,
+    ObjectKind,
+};
+use catalog::change::AutoIncrement;
+use catalog::{
+    CatalogError, NewColumn, NewForeignKey, NewTable, Oid, Privileges, Rights, Securable,
+};
+
+impl Authorizer<'_> {
+    pub(super) fn schema_change(&self, plan: &DdlPlan) -> Result<()> {
+        match plan {
+            DdlPlan::CreateDatabase { owner, .. } => {
+                self.require_create_db("create")?;
+                owner.map_or(Ok(()), |owner| self.require_member(owner))
+            }
+            DdlPlan::DropDatabase { name, .. } => match self.catalog.database_named(name) {
+                Some(database) => self.require_owner(Securable::Database(database.oid)),
+                None => Ok(()),
+            },
+            DdlPlan::AlterDatabase { database, action } => self.alter_database(*database, action),
+            DdlPlan::CreateSchema { owner, .. } => {
+                self.require(Privileges::CREATE, Securable::Database(self.database))?;
+                owner.map_or(Ok(()), |owner| self.require_member(owner))
+            }
+            DdlPlan::AlterSchema { schema, action } => self.alter_schema(*schema, action),
+            DdlPlan::CreateTable { table, .. } => self.create_table(table),
+            DdlPlan::CreateTableAs { table, with_data, .. } => {
+                self.create_table(table)?;
+                if *with_data { self.rows() } else { Ok(()) }
+            }
+            DdlPlan::AlterTable { table, actions } => {
+                self.require_owner(Securable::Relation(*table))?;
+                actions.iter().try_for_each(|action| self.alter_table(*table, action))
+            }
+            DdlPlan::CreateIndex { index, .. } => {
+                self.require_owner(Securable::Relation(index.table))?;
+                self.create_in(self.schema_of(index.table))
+            }
+            DdlPlan::CreateSequence { sequence, .. } => {
+                self.create_in(sequence.schema)?;
+                self.attach_sequence(sequence.owned_by.as_ref())
+            }
+            DdlPlan::AlterSequence { sequence, change } => {
+                self.require_owner(Securable::Relation(*sequence))?;
+                self.attach_sequence(change.owned_by.as_ref().and_then(Option::as_ref))
+            }
+            // What it reads is checked whenever the view is read.
+            DdlPlan::CreateView { view, .. } => {
+                self.create_in(view.schema)?;
+                match self.catalog.relation(view.schema, &view.name).filter(|_| view.or_replace) {
+                    Some(old) => self.require_owner(Securable::Relation(old.oid())),
+                    None => Ok(()),
+                }
+            }
+            DdlPlan::AlterRelation { relation, action } => self.alter_relation(*relation, action),
+            DdlPlan::Drop { kind, objects, .. } => objects.iter().try_for_each(|oid| match kind {
+                ObjectKind::Schema => self.require_owner(Securable::Schema(*oid)),
+                _ if self.rights.owns(Securable::Schema(self.schema_of(*oid)), self.catalog) => {
+                    Ok(())
+                }
+                _ => self.require_owner(Securable::Relation(*oid)),
+            }),
+            DdlPlan::Truncate { tables, restart_identity, cascade } => {
+                self.truncate(tables, *restart_identity, *cascade)
+            }
+            DdlPlan::Comment { target, .. } => self.comment(target),
+            DdlPlan::CreateRole { options, member_of, .. } => self.create_role(options, member_of),
+            DdlPlan::AlterRole { role, options } => self.alter_role(*role, options),
+            DdlPlan::RenameRole { role, .. } => self.manage_role(*role, "rename"),
+            DdlPlan::DropRoles { roles, .. } => {
+                self.require_create_role("drop")?;
+                roles.iter().try_for_each(|role| self.manage_role(*role, "drop"))
+            }
+            DdlPlan::GrantRole { roles, .. } => {
+                roles.iter().try_for_each(|role| self.grant_role(*role))
+            }
+            DdlPlan::AlterSettings { role, database, .. } => self.alter_settings(*role, *database),
+            DdlPlan::DefaultPrivileges { roles, .. } => {
+                roles.iter().try_for_each(|role| self.require_member(*role))
+            }
+            DdlPlan::ReassignOwned { roles, to } => {
+                self.act_for(roles.iter().chain([to]), "reassign")
+            }
+            DdlPlan::DropOwned { roles, .. } => self.act_for(roles.iter(), "drop"),
+            DdlPlan::Grant { .. } | DdlPlan::Skip { .. } => Ok(()),
+        }
+    }
+
+    fn require_create_db(&self, action: &str) -> Result<()> {
+        match self.rights.has_attribute(|role| role.create_db, self.catalog) {
+            true => Ok(()),
+            false => Err(denied(format!("permission denied to {action} database"))),
+        }
+    }
+
+    fn alter_database(&self, oid: Oid, action: &AlterDatabase) -> Result<()> {
+        let database = Securable::Database(oid);
+        if matches!(action, AlterDatabase::Owner(role) if *role == self.catalog.owner(database)) {
+            return Ok(());
+        }
+        self.require_owner(database)?;
+        match action {
+            AlterDatabase::Rename(_) => self.require_create_db("rename"),
+            AlterDatabase::Owner(role) => {
+                self.require_member(*role)?;
+                self.require_create_db("change owner of")
+            }
+            AlterDatabase::ConnectionLimit(_)
+            | AlterDatabase::IsTemplate(_)
+            | AlterDatabase::AllowConnections(_) => Ok(()),
+        }
+    }
+
+    fn alter_schema(&self, oid: Oid, action: &AlterSchema) -> Result<()> {
+        let schema = Securable::Schema(oid);
+        match action {
+            AlterSchema::Owner(role) if *role == self.catalog.owner(schema) => return Ok(()),
+            AlterSchema::Owner(role) => {
+                self.require_owner(schema).and_then(|()| self.require_member(*role))?
+            }
+            AlterSchema::Rename(_) => self.require_owner(schema)?,
+        }
+        self.require(Privileges::CREATE, Securable::Database(self.database))
+    }
+
+    fn create_table(&self, table: &NewTable) -> Result<()> {
+        self.create_in(table.schema)?;
+        table
+            .columns
+            .iter()
+            .try_for_each(|column| self.create_sequence_for(column, table.schema))?;
+        table.foreign_keys.iter().try_for_each(|key| self.reference(key))
+    }
+
+    fn alter_table(&self, table: Oid, action: &AlterTable) -> Result<()> {
+        let schema = self.schema_of(table);
+        let constraint = |constraint: &NewConstraint| match constraint {
+            NewConstraint::PrimaryKey(_) | NewConstraint::Unique(_) => self.create_in(schema),
+            NewConstraint::ForeignKey(key) => self.reference(key),
+            NewConstraint::UsingIndex { index, .. } => {
+                self.require_owner(Securable::Relation(*index))
+            }
+            NewConstraint::Check(_) => Ok(()),
+        };
+        match action {
+            AlterTable::AddColumn { column, constraints, .. } => {
+                self.create_sequence_for(column, schema)?;
+                constraints.iter().try_for_each(constraint)
+            }
+            AlterTable::AddConstraint(new) => constraint(new),
+            AlterTable::AddIdentity { auto, .. } => {
+                self.create_in(sequence_schema(auto).unwrap_or(schema))
+            }
+            AlterTable::Owner(role) => self.give_away(table, *role),
+            _ => Ok(()),
+        }
+    }
+
+    fn alter_relation(&self, relation: Oid, action: &AlterRelation) -> Result<()> {
+        self.require_owner(Securable::Relation(relation))?;
+        match action {
+            AlterRelation::Rename(_) => self.create_in(self.schema_of(relation)),
+            AlterRelation::RenameColumn { .. } => Ok(()),
+            AlterRelation::SetSchema(schema) => self.create_in(*schema),
+            AlterRelation::Owner(role) => self.give_away(relation, *role),
+        }
+    }
+
+    /// The new owner must be a role that could have created the relation.
+    fn give_away(&self, relation: Oid, to: Oid) -> Result<()> {
+        if self.rights.is_unrestricted() || to == self.catalog.owner(Securable::Relation(relation))
+        {
+            return Ok(());
+        }
+        self.require_member(to)?;
+        let schema = Securable::Schema(self.schema_of(relation));
+        Ok(Rights::of(to, self.database, self.catalog).require(
+            Privileges::CREATE,
+            schema,
+            self.catalog,
+        )?)
+    }
+
+    fn reference(&self, key: &NewForeignKey) -> Result<()> {
+        // A new table that references itself is not in the catalog yet.
+        let Some(table) = self.catalog.table(key.referenced_table) else { return Ok(()) };
+        let ordinals = match key.referenced_columns.as_slice() {
+            [] => table.primary_key_ordinals(),
+            names => names.iter().filter_map(|name| Some(table.column_named(name)?.0)).collect(),
+        };
+        let columns: Vec<_> =
+            ordinals.into_iter().map(|ordinal| table.columns[ordinal].id).collect();
+        match self.rights.has_on_columns(Privileges::REFERENCES, table.oid, &columns, self.catalog)
+        {
+            true => Ok(()),
+            false => {
+                Err(CatalogError::permission_denied(Securable::Relation(table.oid), self.catalog)
+                    .into())
+            }
+        }
+    }
+
+    fn truncate(&self, tables: &[Oid], restart_identity: bool, cascade: bool) -> Result<()> {
+        let (mut pending, mut seen) = (tables.to_vec(), std::collections::HashSet::new());
+        while let Some(table) = pending.pop() {
+            if !seen.insert(table) {
+                continue;
+            }
+            self.require(Privileges::TRUNCATE, Securable::Relation(table))?;
+            if restart_identity {
+                let mut sequences = self.catalog.sequences_owned_by(table);
+                sequences.try_for_each(|sequence| {
+                    self.require_owner(Securable::Relation(sequence.oid))
+                })?;
+            }
+            if cascade {
+                pending.extend(self.catalog.referenced_by(table).map(|(holder, ..)| holder.oid));
+            }
+        }
+        Ok(())
+    }
+
+    fn comment(&self, target: &CommentTarget) -> Result<()> {
+        self.require_owner(match *target {
+            CommentTarget::Database(oid) => Securable::Database(oid),
+            CommentTarget::Schema(oid) => Securable::Schema(oid),
+            CommentTarget::Relation(relation) | CommentTarget::Column { relation, .. } => {
+                Securable::Relation(relation)
+            }
+            CommentTarget::Constraint(oid) => Securable::Relation(
+                self.catalog.constraint(oid).map_or(oid, |(table, _)| table.oid),
+            ),
+            CommentTarget::Role(role) => return self.manage_role(role, "comment on"),
+        })
+    }
+
+    fn create_in(&self, schema: Oid) -> Result<()> {
+        self.require(Privileges::CREATE, Securable::Schema(schema))
+    }
+
+    fn create_sequence_for(&self, column: &NewColumn, schema: Oid) -> Result<()> {
+        column
+            .auto
+            .as_ref()
+            .map_or(Ok(()), |auto| self.create_in(sequence_schema(auto).unwrap_or(schema)))
+    }
+
+    /// OWNED BY.
+    fn attach_sequence(&self, column: Option<&(Oid, String)>) -> Result<()> {
+        column.map_or(Ok(()), |(table, _)| self.require_owner(Securable::Relation(*table)))
+    }
+
+    fn schema_of(&self, relation: Oid) -> Oid {
+        self.catalog.relation_by_oid(relation).map_or(0, |relation| relation.schema())
+    }
+}
+
+/// That of SEQUENCE NAME.
+fn sequence_schema(auto: &AutoIncrement) -> Option<Oid> {
+    match auto {
+        AutoIncrement::Identity { options, .. } => options.name.as_ref().map(|(schema, _)| *schema),
+        AutoIncrement::Serial => None,
+    }
+}

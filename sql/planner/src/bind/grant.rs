@@ -1,0 +1,206 @@
+//! GRANT and REVOKE on objects, and ALTER DEFAULT PRIVILEGES: which objects and privileges are meant.
+
+use super::Binder;
+use super::alter::ddl;
+use crate::ast::{GrantOn, GrantStmt, Ident, ObjectName, PrivilegeItem, RoleSpec};
+use crate::error::{PlanError, Result};
+use crate::plan::{DdlPlan, Planned};
+use catalog::privileges::PUBLIC;
+use catalog::{Grant, Privileges, Relation, Securable, SecurableKind};
+
+/// An object with its privileges; `None` is ALL.
+type Target = (Securable, Option<Privileges>);
+
+impl<'a> Binder<'a> {
+    pub(crate) fn grant(&mut self, stmt: &GrantStmt) -> Result<Planned> {
+        if let Some(grantor) = &stmt.grantor
+            && self.role(grantor)? != self.context.rights.role()
+        {
+            return Err(PlanError::new("0A000", "grantor must be current user"));
+        }
+        let grantee =
+            |role: &RoleSpec| if *role == RoleSpec::Public { Ok(PUBLIC) } else { self.role(role) };
+        let grant = Grant {
+            is_revoke: stmt.revoke,
+            grantees: stmt.roles.iter().map(grantee).collect::<Result<_>>()?,
+            grant_option: stmt.grant_option,
+            cascade: stmt.cascade,
+        };
+        let items = &stmt.privileges;
+        let targets = match &stmt.on {
+            GrantOn::Future { kind, roles, schemas } => {
+                return self.default_privileges(grant, items, *kind, roles, schemas);
+            }
+            GrantOn::Other(what) => {
+                return Err(PlanError::unsupported(format!("privileges on {what}")));
+            }
+            GrantOn::Databases(names) => {
+                let wanted = of_whole_objects(items, SecurableKind::Database)?;
+                let target = |name| Ok((Securable::Database(self.database_oid(name)?), wanted));
+                names.iter().map(target).collect::<Result<_>>()?
+            }
+            GrantOn::Schemas(names) => {
+                let wanted = of_whole_objects(items, SecurableKind::Schema)?;
+                let target = |name: &Ident| {
+                    Ok((Securable::Schema(self.schema(&name.name, name.pos)?), wanted))
+                };
+                names.iter().map(target).collect::<Result<_>>()?
+            }
+            GrantOn::Sequences(names) => self.sequence_targets(&self.relations(names)?, items)?,
+            GrantOn::Relations(names) => self.table_targets(&self.relations(names)?, items)?,
+            GrantOn::AllInSchema(kind, schemas) => {
+                let relations = self.all_in(schemas, *kind)?;
+                match kind {
+                    SecurableKind::Table => self.table_targets(&relations, items)?,
+                    SecurableKind::Sequence => self.sequence_targets(&relations, items)?,
+                    // Stored schemas have no functions.
+                    _ => of_whole_objects(items, *kind).map(|_| Vec::new())?,
+                }
+            }
+        };
+        Ok(ddl(DdlPlan::Grant { grant, targets }, if stmt.revoke { "REVOKE" } else { "GRANT" }))
+    }
+
+    fn default_privileges(
+        &self,
+        grant: Grant,
+        items: &[PrivilegeItem],
+        kind: SecurableKind,
+        roles: &[RoleSpec],
+        schemas: &[Ident],
+    ) -> Result<Planned> {
+        if items.iter().any(|item| !item.columns.is_empty()) {
+            return Err(PlanError::new("0LP01", "default privileges cannot be set for columns"));
+        }
+        if kind == SecurableKind::Schema && !schemas.is_empty() {
+            return Err(PlanError::new(
+                "0LP01",
+                "cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS",
+            ));
+        }
+        let plan = DdlPlan::DefaultPrivileges {
+            grant,
+            kind,
+            privileges: of_whole_objects(items, kind)?.unwrap_or(kind.all()),
+            roles: self.role_list(roles)?,
+            schemas: schemas
+                .iter()
+                .map(|name| self.schema(&name.name, name.pos))
+                .collect::<Result<_>>()?,
+        };
+        Ok(ddl(plan, "ALTER DEFAULT PRIVILEGES"))
+    }
+
+    fn relations(&self, names: &[ObjectName]) -> Result<Vec<Relation<'a>>> {
+        names.iter().map(|name| self.relation(name)).collect()
+    }
+
+    fn all_in(&self, schemas: &[Ident], kind: SecurableKind) -> Result<Vec<Relation<'a>>> {
+        let catalog = self.context.catalog;
+        let mut found = Vec::new();
+        for name in schemas {
+            let schema = self.schema(&name.name, name.pos)?;
+            self.context.rights.require(Privileges::USAGE, Securable::Schema(schema), catalog)?;
+            found.extend(catalog.relations_in(schema).filter(|relation| {
+                !matches!(relation, Relation::Index(..))
+                    && catalog.kind_of(Securable::Relation(relation.oid())) == kind
+            }));
+        }
+        Ok(found)
+    }
+
+    fn sequence_targets(
+        &self,
+        relations: &[Relation<'_>],
+        items: &[PrivilegeItem],
+    ) -> Result<Vec<Target>> {
+        let wanted = of_whole_objects(items, SecurableKind::Sequence)?;
+        let target = |relation: &Relation<'_>| match relation {
+            Relation::Sequence(sequence) => Ok((Securable::Relation(sequence.oid), wanted)),
+            other => {
+                Err(PlanError::new("42809", format!("\"{}\" is not a sequence", other.name())))
+            }
+        };
+        relations.iter().map(target).collect()
+    }
+
+    /// ON TABLE also takes sequences.
+    fn table_targets(
+        &mut self,
+        relations: &[Relation<'_>],
+        items: &[PrivilegeItem],
+    ) -> Result<Vec<Target>> {
+        let (of_columns, of_relation): (Vec<_>, Vec<_>) =
+            items.iter().partition(|item| !item.columns.is_empty());
+        let mut targets = Vec::new();
+        for relation in relations {
+            let object = Securable::Relation(relation.oid());
+            let items = of_relation.iter().copied();
+            match relation {
+                Relation::Index(..) => {
+                    return Err(PlanError::new(
+                        "42809",
+                        format!("\"{}\" is an index", relation.name()),
+                    ));
+                }
+                _ if of_relation.is_empty() => {}
+                Relation::Sequence(_) => {
+                    let valid = SecurableKind::Sequence.all();
+                    let wanted = privileges(items, SecurableKind::Table.all() | valid, "relation")?;
+                    if wanted.is_some_and(|wanted| !valid.contains(wanted)) {
+                        let name = relation.name();
+                        self.ignored.push(format!(
+                            "sequence \"{name}\" only supports USAGE, SELECT, and UPDATE privileges"
+                        ));
+                    }
+                    targets.push((object, wanted.map(|wanted| wanted & valid)));
+                }
+                _ => {
+                    targets.push((object, privileges(items, SecurableKind::Table.all(), "table")?))
+                }
+            }
+            let columns = relation.columns();
+            for item in &of_columns {
+                let wanted = privileges([*item], SecurableKind::Column.all(), "column")?;
+                for name in &item.columns {
+                    let found = columns.iter().find(|(_, own)| *own == name.name);
+                    let (id, _) = found.ok_or_else(|| {
+                        catalog::CatalogError::no_column(&name.name, relation.name())
+                    })?;
+                    targets.push((Securable::Column(relation.oid(), *id), wanted));
+                }
+            }
+        }
+        Ok(targets)
+    }
+}
+
+fn of_whole_objects(items: &[PrivilegeItem], kind: SecurableKind) -> Result<Option<Privileges>> {
+    if items.iter().any(|item| !item.columns.is_empty()) {
+        return Err(PlanError::new("0LP01", "column privileges are only valid for relations"));
+    }
+    privileges(items, kind.all(), kind.word())
+}
+
+/// `None` for ALL. `kind` names the object in errors.
+fn privileges<'i>(
+    items: impl IntoIterator<Item = &'i PrivilegeItem>,
+    valid: Privileges,
+    kind: &str,
+) -> Result<Option<Privileges>> {
+    let mut wanted = Privileges::empty();
+    for PrivilegeItem { name: Ident { name, .. }, .. } in items {
+        match Privileges::named(name) {
+            None if name == "all" => return Ok(None),
+            None => {
+                return Err(PlanError::syntax(format!("unrecognized privilege type \"{name}\"")));
+            }
+            Some(privilege) if valid.contains(privilege) => wanted |= privilege,
+            Some(_) => {
+                let message = format!("invalid privilege type {} for {kind}", name.to_uppercase());
+                return Err(PlanError::new("0LP01", message));
+            }
+        }
+    }
+    Ok(Some(wanted))
+}

@@ -1,0 +1,203 @@
+//! GRANT, REVOKE, ALTER DEFAULT PRIVILEGES, REASSIGN OWNED and DROP OWNED.
+
+use super::cursor::Parser;
+use super::lexer::Tok;
+use crate::PlanError;
+use crate::ast::{GrantOn, GrantStmt, Ident, PrivilegeItem, RoleSpec, Stmt};
+use crate::error::Result;
+use catalog::SecurableKind;
+
+/// Kinds of object that have no privileges here, by their first word.
+const OTHER_OBJECTS: [(&str, &str); 10] = [
+    ("function", "FUNCTION"),
+    ("procedure", "PROCEDURE"),
+    ("routine", "ROUTINE"),
+    ("type", "TYPE"),
+    ("domain", "DOMAIN"),
+    ("language", "LANGUAGE"),
+    ("tablespace", "TABLESPACE"),
+    ("foreign", "FOREIGN DATA WRAPPER or SERVER"),
+    ("large", "LARGE OBJECT"),
+    ("parameter", "PARAMETER"),
+];
+
+impl Parser<'_> {
+    pub(super) fn grant(&mut self) -> Result<Stmt> {
+        let (revoke, grant_option) = self.grant_or_revoke()?;
+        let mut admin_option = revoke && self.accept_words(&["admin", "option", "for"]);
+        let privileges = self.privileges()?;
+        if self.accept_word("on") {
+            let on = self.grant_on()?;
+            return self.grant_rest(revoke, grant_option, privileges, on);
+        }
+        self.expect_word(if revoke { "from" } else { "to" })?;
+        let to = self.list(|p| p.role_spec())?;
+        admin_option |= self.accept_words(&["with", "admin", "option"]);
+        self.granted_by()?;
+        self.cascade();
+        if privileges.iter().any(|item| !item.columns.is_empty()) {
+            return Err(PlanError::new(
+                "0LP01",
+                "column names cannot be included in GRANT/REVOKE ROLE",
+            ));
+        }
+        let roles = privileges.into_iter().map(|item| item.name).collect();
+        Ok(Stmt::GrantRole { roles, to, admin_option, revoke })
+    }
+
+    pub(super) fn alter_default_privileges(&mut self) -> Result<Stmt> {
+        self.expect_word("default")?;
+        self.expect_word("privileges")?;
+        let (mut roles, mut schemas) = (Vec::new(), Vec::new());
+        loop {
+            if self.accept_words(&["for", "role"]) || self.accept_words(&["for", "user"]) {
+                roles = self.list(|p| p.role_spec())?;
+            } else if self.accept_words(&["in", "schema"]) {
+                schemas = self.list(|p| p.name())?;
+            } else {
+                break;
+            }
+        }
+        let (revoke, grant_option) = self.grant_or_revoke()?;
+        let privileges = self.privileges()?;
+        self.expect_word("on")?;
+        let kind = match self.accept_one_of(&[
+            "tables",
+            "sequences",
+            "schemas",
+            "types",
+            "functions",
+            "routines",
+        ]) {
+            Some(0) => SecurableKind::Table,
+            Some(1) => SecurableKind::Sequence,
+            Some(2) => SecurableKind::Schema,
+            Some(3) => SecurableKind::Type,
+            Some(_) => SecurableKind::Function,
+            None => return Err(self.unexpected()),
+        };
+        self.grant_rest(revoke, grant_option, privileges, GrantOn::Future { kind, roles, schemas })
+    }
+
+    pub(super) fn reassign_owned(&mut self) -> Result<Stmt> {
+        self.expect_word("reassign")?;
+        let roles = self.owned_by()?;
+        self.expect_word("to")?;
+        Ok(Stmt::ReassignOwned { roles, to: self.role_spec()? })
+    }
+
+    /// After DROP.
+    pub(super) fn drop_owned(&mut self) -> Result<Stmt> {
+        Ok(Stmt::DropOwned { roles: self.owned_by()?, cascade: self.cascade() })
+    }
+
+    fn owned_by(&mut self) -> Result<Vec<RoleSpec>> {
+        self.expect_word("owned")?;
+        self.expect_word("by")?;
+        self.list(|p| p.role_spec())
+    }
+
+    /// Whether it is REVOKE, and whether of the grant option only.
+    fn grant_or_revoke(&mut self) -> Result<(bool, bool)> {
+        match self.accept_one_of(&["grant", "revoke"]) {
+            Some(0) => Ok((false, false)),
+            Some(_) => Ok((true, self.accept_words(&["grant", "option", "for"]))),
+            None => Err(self.unexpected()),
+        }
+    }
+
+    fn privileges(&mut self) -> Result<Vec<PrivilegeItem>> {
+        self.list(|p| {
+            let name = p.label()?;
+            if name.name == "all" {
+                p.accept_word("privileges");
+            } else if name.name == "alter" {
+                p.accept_word("system");
+            }
+            Ok(PrivilegeItem { name, columns: p.optional_name_list()? })
+        })
+    }
+
+    fn granted_by(&mut self) -> Result<Option<RoleSpec>> {
+        self.accept_words(&["granted", "by"]).then(|| self.role_spec()).transpose()
+    }
+
+    /// From TO or FROM on.
+    fn grant_rest(
+        &mut self,
+        revoke: bool,
+        option_only: bool,
+        privileges: Vec<PrivilegeItem>,
+        on: GrantOn,
+    ) -> Result<Stmt> {
+        self.expect_word(if revoke { "from" } else { "to" })?;
+        let roles = self.list(|p| {
+            p.accept_word("group");
+            p.role_spec()
+        })?;
+        let grant_option =
+            option_only || (!revoke && self.accept_words(&["with", "grant", "option"]));
+        let (grantor, cascade) = (self.granted_by()?, revoke && self.cascade());
+        Ok(Stmt::Grant(Box::new(GrantStmt {
+            revoke,
+            privileges,
+            on,
+            roles,
+            grant_option,
+            grantor,
+            cascade,
+        })))
+    }
+
+    fn grant_on(&mut self) -> Result<GrantOn> {
+        if self.accept_word("all") {
+            let kind = match self.accept_one_of(&[
+                "tables",
+                "sequences",
+                "functions",
+                "procedures",
+                "routines",
+            ]) {
+                Some(0) => SecurableKind::Table,
+                Some(1) => SecurableKind::Sequence,
+                Some(_) => SecurableKind::Function,
+                None => return Err(self.unexpected()),
+            };
+            self.expect_word("in")?;
+            self.expect_word("schema")?;
+            return Ok(GrantOn::AllInSchema(kind, self.names()?));
+        }
+        if self.accept_kind("schema") {
+            return Ok(GrantOn::Schemas(self.names()?));
+        }
+        if self.accept_kind("database") {
+            return Ok(GrantOn::Databases(self.names()?));
+        }
+        if self.accept_kind("sequence") {
+            return Ok(GrantOn::Sequences(self.object_names()?));
+        }
+        if let Some((_, kind)) = OTHER_OBJECTS.into_iter().find(|(word, _)| self.accept_kind(word))
+        {
+            while !self.at_one_of(&["to", "from"])
+                && !matches!(self.peek(), Tok::End | Tok::Semicolon)
+            {
+                self.advance();
+            }
+            return Ok(GrantOn::Other(kind));
+        }
+        self.accept_word("table");
+        Ok(GrantOn::Relations(self.object_names()?))
+    }
+
+    /// Accepts `word` unless it is the name of a table.
+    fn accept_kind(&mut self, word: &str) -> bool {
+        let is_name = matches!(self.peek_at(1), Tok::Comma | Tok::Dot)
+            || self.word_at(1, "to")
+            || self.word_at(1, "from");
+        !is_name && self.accept_word(word)
+    }
+
+    fn names(&mut self) -> Result<Vec<Ident>> {
+        self.list(|p| p.name())
+    }
+}
