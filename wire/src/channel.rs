@@ -15,9 +15,9 @@ use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use tls::{Presented, ServerStream};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
-use tokio::net::TcpStream;
-use tokio_rustls::server::TlsStream;
+use tokio::net::{TcpStream, UnixStream};
 
 /// With this many bytes waiting, rows wait until they have left.
 pub const FLUSH_BYTES: usize = 64 * 1024;
@@ -56,7 +56,20 @@ impl From<io::Error> for ReadFailure {
 
 pub enum Stream {
     Plain(TcpStream),
-    Tls(Box<TlsStream<TcpStream>>),
+    /// With the certificate that the client has seen.
+    Tls(Box<ServerStream<TcpStream>>, Arc<Presented>),
+    Unix(UnixStream),
+}
+
+impl Stream {
+    /// Returns once a client that has just connected has sent something, or has left.
+    pub async fn speaks(&self) {
+        let _ = match self {
+            Stream::Plain(stream) => stream.peek(&mut [0]).await.map(drop),
+            Stream::Unix(stream) => stream.readable().await,
+            Stream::Tls(..) => Ok(()),
+        };
+    }
 }
 
 pub struct Channel {
@@ -99,8 +112,16 @@ impl Channel {
         self.message_bytes_max = message_bytes_max;
     }
 
-    pub fn is_tls(&self) -> bool {
-        matches!(self.stream, Stream::Tls(_))
+    /// The server's certificate chain as PEM, if the connection has TLS.
+    pub fn certificate(&self) -> Option<&str> {
+        match &self.stream {
+            Stream::Tls(_, presented) => Some(&presented.pem),
+            Stream::Plain(_) | Stream::Unix(_) => None,
+        }
+    }
+
+    pub fn is_tcp_in_clear(&self) -> bool {
+        matches!(self.stream, Stream::Plain(_))
     }
 
     /// The bare stream, to be wrapped in TLS. Bytes that arrived in clear after the request for TLS
@@ -111,7 +132,9 @@ impl Channel {
             Stream::Plain(_) => {
                 Err(ReadFailure::Garbage("received unencrypted data after SSL request".into()))
             }
-            Stream::Tls(_) => Err(ReadFailure::Garbage("invalid SSL request within TLS".into())),
+            Stream::Tls(..) | Stream::Unix(_) => {
+                Err(ReadFailure::Garbage("invalid SSL request within TLS".into()))
+            }
         }
     }
 
@@ -213,7 +236,8 @@ impl AsyncRead for Stream {
     ) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Stream::Plain(stream) => Pin::new(stream).poll_read(context, buffer),
-            Stream::Tls(stream) => Pin::new(stream).poll_read(context, buffer),
+            Stream::Tls(stream, _) => Pin::new(stream).poll_read(context, buffer),
+            Stream::Unix(stream) => Pin::new(stream).poll_read(context, buffer),
         }
     }
 }
@@ -226,21 +250,24 @@ impl AsyncWrite for Stream {
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Stream::Plain(stream) => Pin::new(stream).poll_write(context, bytes),
-            Stream::Tls(stream) => Pin::new(stream).poll_write(context, bytes),
+            Stream::Tls(stream, _) => Pin::new(stream).poll_write(context, bytes),
+            Stream::Unix(stream) => Pin::new(stream).poll_write(context, bytes),
         }
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Stream::Plain(stream) => Pin::new(stream).poll_flush(context),
-            Stream::Tls(stream) => Pin::new(stream).poll_flush(context),
+            Stream::Tls(stream, _) => Pin::new(stream).poll_flush(context),
+            Stream::Unix(stream) => Pin::new(stream).poll_flush(context),
         }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Stream::Plain(stream) => Pin::new(stream).poll_shutdown(context),
-            Stream::Tls(stream) => Pin::new(stream).poll_shutdown(context),
+            Stream::Tls(stream, _) => Pin::new(stream).poll_shutdown(context),
+            Stream::Unix(stream) => Pin::new(stream).poll_shutdown(context),
         }
     }
 }

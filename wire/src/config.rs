@@ -1,10 +1,9 @@
 //! What an operator decides about the SQL port. Whether a port may be open to everybody is decided
 //! before it is opened: see `config.rs` of the binary.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio_rustls::rustls;
+use tls::{Requirement, ServerTls};
 
 /// Sockets that the listener may hold beyond [`WireConfig::connections_max`].
 pub const SOCKETS_BEYOND_LIMIT: usize = 64;
@@ -19,25 +18,14 @@ pub enum Authentication {
     Scram,
 }
 
-/// Where the certificate comes from.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum TlsSource {
-    /// SSLRequest is answered with 'N'.
-    #[default]
-    Off,
-    /// PEM files: the chain and its key.
-    Files { certificate: PathBuf, key: PathBuf },
-    /// A self-signed certificate for development, generated once and kept in this directory as
-    /// `sql.crt` and `sql.key`.
-    Generated { directory: PathBuf },
-}
-
 /// How connections are served.
 #[derive(Clone)]
 pub struct WireConfig {
     pub authentication: Authentication,
-    /// From [`crate::tls::server_config`]; `None` answers SSLRequest with 'N'.
-    pub tls: Option<Arc<rustls::ServerConfig>>,
+    /// `None` answers SSLRequest with 'N'.
+    pub tls: Option<Arc<ServerTls>>,
+    /// It does not hold for the Unix socket, or for cancel requests.
+    pub require_tls: Requirement,
     /// Sockets that may have a session, counted from accept, so also those that have not yet
     /// authenticated. Further clients are refused with 53300. To tell them so, and to serve cancel
     /// requests, the listener holds up to 64 more sockets ([`SOCKETS_BEYOND_LIMIT`]).
@@ -56,6 +44,7 @@ impl Default for WireConfig {
         WireConfig {
             authentication: Authentication::default(),
             tls: None,
+            require_tls: Requirement::None,
             connections_max: 1000,
             startup_timeout: Duration::from_secs(60),
             message_bytes_max: 256 * 1024 * 1024,

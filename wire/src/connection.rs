@@ -150,7 +150,7 @@ impl Connection {
                 Ok(Next::Leave) => return Ok(()),
                 Err(Failure::Statement(error)) if is_fatal(&error) => return Err(error.into()),
                 Err(Failure::Statement(error)) => {
-                    self.channel.error(&error);
+                    self.send_error(error);
                     Box::pin(self.free_locks_after_error()).await;
                     // Some clients wait for it before they send Sync.
                     self.flush_idle(None).await?;
@@ -249,7 +249,7 @@ impl Connection {
             if is_fatal(&error) {
                 return Err(error.into());
             }
-            self.channel.error(&error);
+            self.send_error(error);
             // Rolls back what the statements before have done. Its own troubles come second.
             if let Err(second) = self.session.end_implicit().await {
                 tracing::debug!(%second, "rolling back a failed query");
@@ -412,6 +412,12 @@ impl Connection {
             Ended::Complete(tag) => self.channel.out.command_complete(tag),
             Ended::Empty => self.channel.out.empty_query(),
         }
+    }
+
+    /// For the error of a statement, which may show values that the session's role may not read.
+    pub fn send_error(&mut self, mut error: SqlError) {
+        self.session.redact(&mut error);
+        self.channel.error(&error);
     }
 
     pub(crate) fn send_notices(&mut self) {

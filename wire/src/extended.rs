@@ -138,7 +138,7 @@ impl Connection {
             if crate::connection::is_fatal(&error) {
                 return Err(error.into());
             }
-            self.channel.error(&error);
+            self.send_error(error);
         }
         Ok(())
     }

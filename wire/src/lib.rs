@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! serve.rs        the listener: a task per client, limits, drain
+//! listeners.rs    the TCP port and the Unix socket
 //! startup.rs      a fresh socket → TLS, version, authentication, session
 //! connection.rs   the conversation: simple queries, errors, ReadyForQuery
 //! extended.rs     Parse, Bind, Describe, Execute, Close; portals
@@ -9,7 +10,7 @@
 //! channel.rs      the socket: frames in, one buffer out
 //! sending.rs      waiting for a client that does not read
 //! outgoing.rs     the server's messages; rows.rs  rows and parameters in text and binary form
-//! scram.rs tls.rs config.rs limits.rs failure.rs
+//! scram.rs config.rs limits.rs failure.rs
 //! ```
 //!
 //! pgwire gives us SCRAM and start-up's messages. Its connection loop flushes after every message,
@@ -27,16 +28,16 @@ mod copy;
 mod extended;
 mod failure;
 mod limits;
+mod listeners;
 mod outgoing;
 mod rows;
 mod scram;
 mod sending;
 mod serve;
 mod startup;
-pub mod tls;
 
-pub use config::{Authentication, SOCKETS_BEYOND_LIMIT, TlsSource, WireConfig};
+pub use config::{Authentication, SOCKETS_BEYOND_LIMIT, WireConfig};
+pub use listeners::Listeners;
 pub use serve::{serve, turn_everybody_away};
-pub use tls::TlsError;
 /// What [`serve`] listens to for its end.
 pub use tokio_util::sync::CancellationToken;

@@ -3,7 +3,7 @@
 //! The server keeps `SCRAM-SHA-256$<iterations>:<salt>$<StoredKey>:<ServerKey>`, PostgreSQL's own
 //! form, and never sees a password. A role that does not exist, or has none, runs the same exchange
 //! with a made-up verifier, so that names cannot be guessed from the conversation.
-//! Channel binding (SCRAM-SHA-256-PLUS) is not offered.
+//! Over TLS, channel binding (SCRAM-SHA-256-PLUS) is offered too, if the certificate's signature has a hash for it (RFC 5929).
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -11,7 +11,8 @@ use pgwire::api::auth::sasl::scram::{
     ScramSecret, ScramServerAuth, ScramServerAuthWaitingForClientFinal,
 };
 
-pub const MECHANISM: &str = "SCRAM-SHA-256";
+const MECHANISM: &str = "SCRAM-SHA-256";
+const MECHANISM_WITH_BINDING: &str = "SCRAM-SHA-256-PLUS";
 /// As CREATE ROLE stores them: others would tell which roles do not exist.
 const ITERATIONS: usize = 4096;
 const SALT_BYTES: usize = 16;
@@ -52,6 +53,35 @@ pub enum ScramFailure {
     Malformed,
 }
 
+/// What the server offers on one connection.
+pub struct Offer(ScramServerAuth);
+
+impl Offer {
+    /// `certificate` is the PEM chain that the client has seen, if the connection has TLS.
+    pub fn new(certificate: Option<&str>) -> Self {
+        let mut offer = ScramServerAuth::new();
+        // pgwire panics on a text without a certificate.
+        if let Some(pem) = certificate.filter(|pem| pem.contains("BEGIN CERTIFICATE"))
+            && let Err(error) = offer.configure_certificate(pem.as_bytes())
+        {
+            tracing::debug!(%error, "the certificate allows no channel binding");
+        }
+        Self(offer)
+    }
+
+    pub fn mechanisms(&self) -> Vec<String> {
+        let binding = self.0.supports_channel_binding().then_some(MECHANISM_WITH_BINDING);
+        binding.into_iter().chain([MECHANISM]).map(str::to_owned).collect()
+    }
+
+    /// Whether `mechanism` was offered, and the client binds the channel exactly if that says so.
+    pub fn accepts(&self, mechanism: &str, client_first: &[u8]) -> bool {
+        let binds = client_first.starts_with(b"p=");
+        self.mechanisms().iter().any(|own| own == mechanism)
+            && binds == (mechanism == MECHANISM_WITH_BINDING)
+    }
+}
+
 /// The server's side of one exchange.
 pub struct Exchange {
     waiting: ScramServerAuthWaitingForClientFinal,
@@ -61,6 +91,7 @@ pub struct Exchange {
 impl Exchange {
     /// Answers client-first with server-first.
     pub fn begin(
+        offer: &Offer,
         verifier: Option<&str>,
         mock_salt: [u8; SALT_BYTES],
         client_first: &[u8],
@@ -68,7 +99,8 @@ impl Exchange {
         let secret = verifier.and_then(parse);
         let may_succeed = secret.is_some();
         let secret = secret.unwrap_or_else(|| mock(mock_salt));
-        ScramServerAuth::new()
+        offer
+            .0
             .on_client_first_message_with_secret(client_first, secret)
             .map(|(server_first, waiting)| (server_first, Exchange { waiting, may_succeed }))
             .map_err(|_| ScramFailure::Malformed)
@@ -107,9 +139,12 @@ mod tests {
     #[test]
     fn garbage_is_malformed_and_never_panics() {
         for first in [&b""[..], b"n", b"n,,", b"n,,n=,r=", b"p=tls-unique,,n=u,r=x", b"\xff\xff"] {
-            let Ok((_, exchange)) = Exchange::begin(None, [7; 16], first) else { continue };
+            let Ok((_, exchange)) = Exchange::begin(&Offer::new(None), None, [7; 16], first) else {
+                continue;
+            };
             for last in [&b""[..], b"c=biws", b"c=biws,r=zzz,p=!!", b"\xff"] {
-                let (_, again) = Exchange::begin(None, [7; 16], first).expect("it began before");
+                let (_, again) = Exchange::begin(&Offer::new(None), None, [7; 16], first)
+                    .expect("it began before");
                 assert!(again.finish(last).is_err());
             }
             assert!(exchange.finish(b"c=biws,r=,p=").is_err());

@@ -3,14 +3,14 @@
 use crate::channel::{Channel, Stream};
 use crate::config::{SOCKETS_BEYOND_LIMIT, WireConfig};
 use crate::connection::Connection;
+use crate::listeners::{Listeners, Peer};
 use crate::startup::{self, Door, Entry};
 use sql::SqlError;
 use std::convert::Infallible;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -24,17 +24,16 @@ const REFUSAL_TIMEOUT: Duration = Duration::from_secs(5);
 const CROWDED_SILENCE: Duration = Duration::from_millis(100);
 /// How long a client may take to read the last words of its session.
 const GOODBYE_TIMEOUT: Duration = Duration::from_secs(5);
-/// After `accept` failed (no file descriptor left): wait for some to come back.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Serves SQL on `listener` until `shutdown` is cancelled and the sessions have ended: running
 /// statements finish (for at most `drain_timeout`), then each client hears FATAL 57P01.
 pub async fn serve(
-    listener: TcpListener,
+    listener: impl Into<Listeners>,
     sql: Arc<sql::Server>,
     config: WireConfig,
     shutdown: CancellationToken,
 ) -> io::Result<()> {
+    let listener = listener.into();
     let drain_timeout = config.drain_timeout;
     let places = config.connections_max.min(Semaphore::MAX_PERMITS);
     let sessions = Arc::new(Semaphore::new(places));
@@ -44,7 +43,7 @@ pub async fn serve(
     loop {
         // Further clients wait in the kernel's backlog, which takes no descriptor of ours.
         let admitted = async {
-            let (stream, peer) = accept(&listener).await;
+            let (stream, peer) = listener.accept().await;
             let is_allowed = places - sessions.available_permits() < door.sql.max_connections();
             tokio::select! {
                 biased;
@@ -88,11 +87,11 @@ pub async fn serve(
 }
 
 /// Before the node can serve: everybody who comes hears FATAL 57P03, until this is dropped.
-pub async fn turn_everybody_away(listener: &TcpListener) -> Infallible {
+pub async fn turn_everybody_away(listener: &Listeners) -> Infallible {
     let refusals = Arc::new(Semaphore::new(REFUSALS_MAX));
     loop {
         let permit = acquire(&refusals).await;
-        let (stream, _) = accept(listener).await;
+        let (stream, _) = listener.accept().await;
         tokio::spawn(async move {
             let error = SqlError::fatal("57P03", "the database system is starting up");
             if let Ok(Some(channel)) = timeout(REFUSAL_TIMEOUT, startup::hear_out(stream)).await {
@@ -100,21 +99,6 @@ pub async fn turn_everybody_away(listener: &TcpListener) -> Infallible {
             }
             drop(permit);
         });
-    }
-}
-
-/// The next client. A failure, such as a lack of file descriptors, is logged once and waited out.
-async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
-    let mut logged = false;
-    loop {
-        match listener.accept().await {
-            Ok(accepted) => return accepted,
-            Err(error) if !std::mem::replace(&mut logged, true) => {
-                tracing::warn!(%error, "accepting a connection failed; retrying");
-            }
-            Err(_) => {}
-        }
-        tokio::time::sleep(ACCEPT_PAUSE).await;
     }
 }
 
@@ -134,12 +118,14 @@ fn note(ended: Result<(), tokio::task::JoinError>) {
 
 async fn client(
     door: Arc<Door>,
-    stream: TcpStream,
-    peer: SocketAddr,
+    stream: Stream,
+    peer: Peer,
     drain: CancellationToken,
     _permit: OwnedSemaphorePermit,
 ) {
-    if let Err(error) = prepare_socket(&stream) {
+    if let Stream::Plain(stream) = &stream
+        && let Err(error) = prepare_socket(stream)
+    {
         tracing::debug!(%peer, %error, "socket options");
     }
     let startup = timeout(door.config.startup_timeout, door.enter(stream, peer, false));
@@ -164,17 +150,12 @@ async fn client(
 }
 
 /// The house is full: cancel requests are served, everybody else hears so.
-async fn refusal(
-    door: Arc<Door>,
-    stream: TcpStream,
-    peer: SocketAddr,
-    permit: OwnedSemaphorePermit,
-) {
+async fn refusal(door: Arc<Door>, stream: Stream, peer: Peer, permit: OwnedSemaphorePermit) {
     let is_crowded = permit.semaphore().available_permits() < REFUSALS_MAX / 2;
     let silence = if is_crowded { CROWDED_SILENCE } else { REFUSAL_TIMEOUT };
-    if timeout(silence, stream.peek(&mut [0])).await.is_err() {
+    if timeout(silence, stream.speaks()).await.is_err() {
         // Clients accept an error in place of any first answer.
-        return refuse(Channel::new(Stream::Plain(stream)), &startup::too_many_clients()).await;
+        return refuse(Channel::new(stream), &startup::too_many_clients()).await;
     }
     match timeout(REFUSAL_TIMEOUT, door.enter(stream, peer, true)).await {
         Ok(Entry::Refused(mut channel, error)) => {

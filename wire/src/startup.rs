@@ -17,24 +17,20 @@
 use crate::channel::{Channel, ReadFailure, Stream};
 use crate::config::{Authentication, WireConfig};
 use crate::failure::Failure;
+use crate::listeners::Peer;
 use crate::outgoing::Outgoing;
-use crate::scram::{self, Exchange, ScramFailure};
-use crate::tls;
+use crate::scram::{Exchange, Offer, ScramFailure};
 use bytes::{Bytes, BytesMut};
 use frontend::{Body, Malformed, StartupPacket, decode_startup};
 use pgwire::messages::startup::{
     Authentication as Answer, BackendKeyData, NegotiateProtocolVersion, SecretKey,
 };
 use sql::{ConnectParams, Session, SqlError};
-use std::net::SocketAddr;
 use std::sync::Arc;
-use tokio::net::TcpStream;
-use tokio_rustls::{TlsAcceptor, rustls};
+use tls::{Presented, ServerTls};
 
 const PROTOCOL_3_0: u32 = 3 << 16;
 const PROTOCOL_3_2: u32 = 3 << 16 | 2;
-/// The first byte of a TLS handshake: a client that does not ask first (PostgreSQL 17).
-const TLS_HANDSHAKE: u8 = 0x16;
 
 /// What every start-up needs.
 pub struct Door {
@@ -52,8 +48,8 @@ pub enum Entry {
 }
 
 /// Reads what a client begins with, without encryption; `None` if nobody is left to be told.
-pub async fn hear_out(stream: TcpStream) -> Option<Channel> {
-    let mut channel = Channel::new(Stream::Plain(stream));
+pub async fn hear_out(stream: Stream) -> Option<Channel> {
+    let mut channel = Channel::new(stream);
     loop {
         let packet = channel.read_startup().await.ok()?;
         match decode_startup(&packet) {
@@ -73,7 +69,7 @@ pub fn too_many_clients() -> SqlError {
 
 impl Door {
     /// `full`: more sessions are not wanted, but cancel requests are.
-    pub async fn enter(&self, stream: TcpStream, peer: SocketAddr, full: bool) -> Entry {
+    pub async fn enter(&self, stream: Stream, peer: Peer, full: bool) -> Entry {
         let mut channel = match self.open_channel(stream).await {
             Ok(channel) => channel,
             Err(error) => {
@@ -98,7 +94,7 @@ impl Door {
         self.admit(channel, startup, peer, full).await
     }
 
-    async fn enter_within_tls(&self, mut channel: Channel, peer: SocketAddr, full: bool) -> Entry {
+    async fn enter_within_tls(&self, mut channel: Channel, peer: Peer, full: bool) -> Entry {
         match self.negotiate(&mut channel).await {
             Ok(Request::Startup(startup)) => self.admit(channel, startup, peer, full).await,
             Ok(Request::Cancel { pid, secret }) => {
@@ -112,26 +108,29 @@ impl Door {
         }
     }
 
-    async fn open_channel(&self, stream: TcpStream) -> std::io::Result<Channel> {
-        let Some(tls) = &self.config.tls else {
-            return Ok(Channel::new(Stream::Plain(stream)));
+    async fn open_channel(&self, stream: Stream) -> std::io::Result<Channel> {
+        let (tls, stream) = match (&self.config.tls, stream) {
+            (Some(tls), Stream::Plain(stream)) => (tls, stream),
+            (_, other) => return Ok(Channel::new(other)),
         };
+        // A PostgreSQL 17 client may begin with TLS without asking.
         let mut first = [0];
-        if stream.peek(&mut first).await? == 0 || first[0] != TLS_HANDSHAKE {
+        if stream.peek(&mut first).await? == 0 || first[0] != tls::HANDSHAKE_BYTE {
             return Ok(Channel::new(Stream::Plain(stream)));
         }
-        let stream = TlsAcceptor::from(tls.clone()).accept(stream).await?;
-        if stream.get_ref().1.alpn_protocol() != Some(tls::ALPN) {
+        let presented = tls.current();
+        let stream = presented.sql.accept(stream).await?;
+        if stream.get_ref().1.alpn_protocol() != Some(ServerTls::SQL_ALPN) {
             return Err(std::io::Error::other("direct TLS without ALPN protocol postgresql"));
         }
-        Ok(Channel::new(Stream::Tls(Box::new(stream))))
+        Ok(Channel::new(Stream::Tls(Box::new(stream), presented)))
     }
 
     async fn accept_tls(
         &self,
         channel: Channel,
-        config: Arc<rustls::ServerConfig>,
-        peer: SocketAddr,
+        presented: Arc<Presented>,
+        peer: Peer,
     ) -> Option<Channel> {
         let stream = match channel.into_plain() {
             Ok(stream) => stream,
@@ -140,8 +139,8 @@ impl Door {
                 return None;
             }
         };
-        match TlsAcceptor::from(config).accept(stream).await {
-            Ok(stream) => Some(Channel::new(Stream::Tls(Box::new(stream)))),
+        match presented.sql.accept(stream).await {
+            Ok(stream) => Some(Channel::new(Stream::Tls(Box::new(stream), presented))),
             Err(error) => {
                 tracing::debug!(%peer, %error, "TLS handshake failed");
                 None
@@ -157,10 +156,12 @@ impl Door {
             match decode_startup(&packet).map_err(malformed)? {
                 StartupPacket::Ssl if !asked_tls => {
                     asked_tls = true;
-                    if let Some(tls) = self.config.tls.clone().filter(|_| !channel.is_tls()) {
+                    if let Some(tls) =
+                        self.config.tls.as_ref().filter(|_| channel.is_tcp_in_clear())
+                    {
                         channel.out.negotiation(b'S');
                         channel.flush().await?;
-                        return Ok(Request::Tls(tls));
+                        return Ok(Request::Tls(tls.current()));
                     }
                     channel.out.negotiation(b'N');
                     channel.flush().await?;
@@ -198,13 +199,7 @@ impl Door {
         }
     }
 
-    async fn admit(
-        &self,
-        mut channel: Channel,
-        startup: Startup,
-        peer: SocketAddr,
-        full: bool,
-    ) -> Entry {
+    async fn admit(&self, mut channel: Channel, startup: Startup, peer: Peer, full: bool) -> Entry {
         if full {
             return Entry::Refused(channel, too_many_clients());
         }
@@ -218,14 +213,20 @@ impl Door {
         &self,
         channel: &mut Channel,
         startup: Startup,
-        peer: SocketAddr,
+        peer: Peer,
     ) -> Result<Session, Failure> {
         let params = startup.into_params(peer)?;
-        match self.config.authentication {
-            Authentication::Trust => {}
-            Authentication::Scram => self.authenticate(channel, &params.user).await?,
+        let user = params.user.clone();
+        let session = self.log_in(channel, params, peer).await;
+        match &session {
+            Ok(_) => self.sql.audit_login(&user, &peer.to_string(), None),
+            Err(Failure::Statement(error)) => {
+                self.sql.audit_login(&user, &peer.to_string(), Some(&error.message))
+            }
+            // As psql does before it asks for the password.
+            Err(Failure::Gone(_)) => {}
         }
-        let session = self.sql.connect(params).await?;
+        let session = session?;
         channel.authenticated(self.config.message_bytes_max);
         let out = &mut channel.out;
         pgwire_message(out, &Answer::Ok)?;
@@ -237,31 +238,58 @@ impl Door {
         Ok(session)
     }
 
-    async fn authenticate(&self, channel: &mut Channel, user: &str) -> Result<(), Failure> {
-        let offer = Answer::SASL(vec![scram::MECHANISM.to_owned()]);
-        let response = ask(channel, &offer).await?;
+    async fn log_in(
+        &self,
+        channel: &mut Channel,
+        params: ConnectParams,
+        peer: Peer,
+    ) -> Result<Session, Failure> {
+        if channel.is_tcp_in_clear()
+            && peer.0.is_some_and(|peer| self.config.require_tls.applies_to(peer.ip()))
+        {
+            let error = SqlError::fatal("28000", "this node accepts only connections with TLS");
+            return Err(error
+                .with_hint("Connect with sslmode=require or sslmode=verify-full.")
+                .into());
+        }
+        match self.config.authentication {
+            Authentication::Trust => {}
+            Authentication::Scram => self.authenticate(channel, &params.user, peer).await?,
+        }
+        Ok(self.sql.connect(params).await?)
+    }
+
+    async fn authenticate(
+        &self,
+        channel: &mut Channel,
+        user: &str,
+        peer: Peer,
+    ) -> Result<(), Failure> {
+        let offer = Offer::new(channel.certificate());
+        let response = ask(channel, &Answer::SASL(offer.mechanisms())).await?;
         let mut body = Body { rest: &response };
         let mechanism = body.string().map_err(malformed)?;
-        if mechanism != scram::MECHANISM {
+        let client_first = body.value().map_err(malformed)?.unwrap_or_default();
+        if !offer.accepts(mechanism, client_first) {
             return Err(protocol_violation(
                 "client selected an invalid SASL authentication mechanism",
             )
             .into());
         }
-        let client_first = body.value().map_err(malformed)?.unwrap_or_default();
         let verifier = self.sql.scram_secret(user).await?;
-        let refuse = |failure| match failure {
-            ScramFailure::WrongPassword => Failure::from(SqlError::fatal(
-                "28P01",
-                format!("password authentication failed for user \"{user}\""),
-            )),
-            ScramFailure::Malformed => protocol_violation("malformed SCRAM message").into(),
-        };
+        let garbled = |_| protocol_violation("malformed SCRAM message");
         let (server_first, exchange) =
-            Exchange::begin(verifier.as_deref(), self.sql.mock_salt(user), client_first)
-                .map_err(refuse)?;
+            Exchange::begin(&offer, verifier.as_deref(), self.sql.mock_salt(user), client_first)
+                .map_err(garbled)?;
         let client_final = ask(channel, &Answer::SASLContinue(Bytes::from(server_first))).await?;
-        let server_final = exchange.finish(&client_final).map_err(refuse)?;
+        let mut failure = None;
+        let check =
+            async { exchange.finish(&client_final).map_err(|why| failure = Some(why)).ok() };
+        let checked = self.sql.check_password(user, peer.0.map(|peer| peer.ip()), check).await;
+        let server_final = match failure {
+            Some(malformed @ ScramFailure::Malformed) => return Err(garbled(malformed).into()),
+            Some(ScramFailure::WrongPassword) | None => checked?,
+        };
         pgwire_message(&mut channel.out, &Answer::SASLFinal(Bytes::from(server_final)))
     }
 }
@@ -269,7 +297,7 @@ impl Door {
 enum Request {
     Startup(Startup),
     Cancel { pid: i32, secret: i32 },
-    Tls(Arc<rustls::ServerConfig>),
+    Tls(Arc<Presented>),
 }
 
 /// A StartupMessage.
@@ -279,8 +307,12 @@ struct Startup {
 }
 
 impl Startup {
-    fn into_params(self, peer: SocketAddr) -> Result<ConnectParams, SqlError> {
-        let mut params = ConnectParams { peer: Some(peer), ..ConnectParams::default() };
+    fn into_params(self, peer: Peer) -> Result<ConnectParams, SqlError> {
+        let mut params = ConnectParams {
+            peer: peer.0,
+            is_on_unix_socket: peer.0.is_none(),
+            ..ConnectParams::default()
+        };
         for (name, value) in self.parameters {
             match name.as_str() {
                 "user" => params.user = value,
@@ -356,7 +388,7 @@ fn pgwire_message(
     Ok(())
 }
 
-fn refused(channel: Channel, failure: Failure, peer: SocketAddr) -> Entry {
+fn refused(channel: Channel, failure: Failure, peer: Peer) -> Entry {
     match failure {
         Failure::Statement(mut error) => {
             tracing::debug!(%peer, %error, "connection refused");

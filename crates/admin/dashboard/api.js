@@ -2,9 +2,9 @@
 
 import { toast } from "./dom.js";
 
-const TIMEOUT_MS = 15_000;
+const TIMEOUT_MS = 25_000;
 
-/** Throws an error whose `isAnswer` says whether the node has answered at all. */
+/** Throws an error whose `isAnswer` says whether the node has answered at all, and `needsLogin` whether it asks for one. */
 export async function call(path, method = "GET", body = undefined) {
   const response = await fetch(`api/v1/${path}`, {
     method,
@@ -15,7 +15,7 @@ export async function call(path, method = "GET", body = undefined) {
   if (response.ok) return response.json();
   const answer = await response.json().catch(() => ({ error: response.statusText }));
   const text = [`${answer.error}.`, answer.detail, answer.hint].filter(Boolean).join(" ");
-  throw Object.assign(new Error(text), { isAnswer: true });
+  throw Object.assign(new Error(text), { isAnswer: true, needsLogin: response.status === 401 });
 }
 
 /** Changes something, tells the user how it went, and has the page updated. Returns whether it succeeded. */

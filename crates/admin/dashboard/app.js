@@ -8,6 +8,7 @@ import { badge, h, show } from "./dom.js";
 import * as format from "./format.js";
 import { conflicts } from "./pages/conflicts.js";
 import { events } from "./pages/events.js";
+import { loginForm } from "./pages/login.js";
 import { overview, STATUS_TONES } from "./pages/overview.js";
 import { ranges } from "./pages/ranges.js";
 import { sessions } from "./pages/sessions.js";
@@ -19,7 +20,7 @@ const PAGES = new Map(Object.entries({ overview, ranges, statements, statement, 
 const HEALTH_INTERVAL_MS = 1000;
 const PAGE_INTERVAL_MS = 2000;
 
-const state = { page: null, health: null, lostSince: null, pageError: null, pageUnheard: [] };
+const state = { page: null, health: null, lostSince: null, pageError: null, pageUnheard: [], needsLogin: false };
 
 /** Runs `work` again and again while the tab is visible. Returns a function that runs it now. */
 function repeat(work) {
@@ -27,6 +28,7 @@ function repeat(work) {
   let latest = 0;
   async function run() {
     clearTimeout(timer);
+    if (state.needsLogin) return;
     const turn = ++latest;
     const intervalMs = await work(() => turn === latest);
     if (turn === latest && !document.hidden) timer = setTimeout(run, intervalMs);
@@ -39,8 +41,9 @@ const updateHealth = repeat(async () => {
   try {
     state.health = await call("health");
     state.lostSince = null;
-    state.page.drawHealth?.(state.health);
-  } catch {
+    state.page?.drawHealth?.(state.health);
+  } catch (error) {
+    if (error.needsLogin) return askForLogin();
     state.lostSince ??= Date.now();
   }
   drawFrame();
@@ -49,12 +52,14 @@ const updateHealth = repeat(async () => {
 
 const updatePage = repeat(async (isLatest) => {
   const { page } = state;
+  if (!page) return PAGE_INTERVAL_MS;
   try {
     const data = await page.load();
     if (!isLatest()) return 0;
     page.draw(data);
     Object.assign(state, { pageError: null, pageUnheard: data.unheard ?? [] });
   } catch (error) {
+    if (error.needsLogin) return askForLogin();
     if (isLatest()) state.pageError = error.message;
   }
   drawFrame();
@@ -77,7 +82,29 @@ function drawFrame() {
   show(document.getElementById("notices"), notices.filter(Boolean).map(([tone, text]) => h(`.notice.${tone}`, text)));
 }
 
+function askForLogin() {
+  if (state.needsLogin) return;
+  state.needsLogin = true;
+  state.page?.close?.();
+  for (const part of document.querySelectorAll("nav a, #verdict, #logout, #notices")) part.hidden = true;
+  document.querySelector("main").replaceChildren(loginForm());
+}
+
+async function start() {
+  try {
+    const { user } = await call("login");
+    const logOut = () => call("login", "DELETE").finally(() => location.reload());
+    Object.assign(document.getElementById("logout"), { hidden: !user, textContent: `Log out ${user}`, onclick: logOut });
+  } catch (error) {
+    // The pages report other errors.
+    if (error.needsLogin) return askForLogin();
+  }
+  navigate();
+  updateHealth();
+}
+
 function navigate() {
+  if (state.needsLogin) return;
   const [asked, ...parts] = location.hash.slice(2).split("/");
   const name = PAGES.has(asked) ? asked : "overview";
   state.page?.close?.();
@@ -94,5 +121,4 @@ function navigate() {
 
 addEventListener("hashchange", navigate);
 addEventListener("outdated", updatePage);
-navigate();
-updateHealth();
+start();

@@ -1,29 +1,34 @@
 //! From `--join` to addresses: static seeds, and DNS names with several addresses.
 
 use std::collections::BTreeSet;
-use std::io;
+use std::net::SocketAddr;
 
-/// Resolves every `host:port` to the addresses behind it: sorted, without repetition, so that
-/// nodes started with the same list agree on it whatever its order.
-///
-/// A name that does not resolve yet (a peer's DNS entry that is still to come) is an error: forming
-/// a cluster from half a list could form two.
-///
-/// # Errors
-/// The resolver's, naming the entry.
-pub async fn resolve(join: &[String]) -> io::Result<Vec<String>> {
-    let mut addresses = BTreeSet::new();
-    for entry in join {
-        let found = tokio::net::lookup_host(entry.as_str()).await.map_err(|error| {
-            io::Error::new(error.kind(), format!("join address {entry:?}: {error}"))
-        })?;
-        // "localhost" resolves to both families; a node listens on one of them.
-        let found: Vec<_> = found.collect();
-        let v4: Vec<_> = found.iter().filter(|a| a.is_ipv4()).collect();
-        let chosen = if v4.is_empty() { found.iter().collect() } else { v4 };
-        addresses.extend(chosen.into_iter().map(ToString::to_string));
+/// What a join list stands for at one moment.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Resolved {
+    /// Sorted and without repetition, so that nodes started with the same list agree on it whatever its order.
+    pub addresses: Vec<String>,
+    /// Why the first entry that did not resolve has failed. Founding a cluster from a part of the list could found two.
+    pub failure: Option<String>,
+}
+
+/// Resolves every `host:port` to the addresses behind it.
+pub async fn resolve(join: &[String]) -> Resolved {
+    let lookups = futures::future::join_all(join.iter().map(tokio::net::lookup_host)).await;
+    let (mut addresses, mut failure) = (BTreeSet::new(), None);
+    for (entry, found) in join.iter().zip(lookups) {
+        match found.map(Vec::from_iter) {
+            Ok(found) => {
+                // "localhost" resolves to both families; a node listens on one of them.
+                let has_ipv4 = found.iter().any(SocketAddr::is_ipv4);
+                addresses.extend(
+                    found.iter().filter(|one| one.is_ipv4() == has_ipv4).map(ToString::to_string),
+                );
+            }
+            Err(error) => failure = failure.or(Some(format!("{entry} does not resolve: {error}"))),
+        }
     }
-    Ok(addresses.into_iter().collect())
+    Resolved { addresses: addresses.into_iter().collect(), failure }
 }
 
 #[cfg(test)]
@@ -32,12 +37,14 @@ mod tests {
 
     #[tokio::test]
     async fn order_and_repetition_do_not_matter() {
-        let a = resolve(&["127.0.0.1:2".into(), "127.0.0.1:1".into()]).await.unwrap();
-        let b = resolve(&["127.0.0.1:1".into(), "127.0.0.1:2".into(), "127.0.0.1:1".into()])
-            .await
-            .unwrap();
+        let a = resolve(&["127.0.0.1:2".into(), "127.0.0.1:1".into()]).await;
+        let b = resolve(&["127.0.0.1:1".into(), "127.0.0.1:2".into(), "127.0.0.1:1".into()]).await;
         assert_eq!(a, b);
-        assert_eq!(a, ["127.0.0.1:1", "127.0.0.1:2"]);
-        assert!(resolve(&["no.such.host.invalid:1".into()]).await.is_err());
+        assert_eq!(
+            (a.addresses, a.failure),
+            (vec!["127.0.0.1:1".into(), "127.0.0.1:2".into()], None)
+        );
+        let partly = resolve(&["no port".into(), "127.0.0.1:1".into()]).await;
+        assert!(partly.failure.is_some() && partly.addresses == ["127.0.0.1:1"], "{partly:?}");
     }
 }

@@ -107,13 +107,20 @@ pub fn decide(nonce: u64, join: &[String], heard: &BTreeMap<String, Hello>) -> S
 /// Greets others and answers greetings.
 pub struct Greeter {
     nonce: u64,
-    join: Vec<String>,
+    join: RwLock<Vec<String>>,
     identity: RwLock<Option<Identity>>,
+    /// The entry of `join` at which this node has heard itself. It may differ from the address that it advertises.
+    listed_as: RwLock<Option<String>>,
 }
 
 impl Greeter {
     pub fn new(join: Vec<String>, identity: Option<Identity>) -> Arc<Self> {
-        Arc::new(Self { nonce: rand::random(), join, identity: RwLock::new(identity) })
+        Arc::new(Self {
+            nonce: rand::random(),
+            join: join.into(),
+            identity: identity.into(),
+            listed_as: RwLock::default(),
+        })
     }
 
     /// From now on, greetings are answered with this identity.
@@ -121,23 +128,60 @@ impl Greeter {
         *self.identity.write() = Some(identity);
     }
 
+    /// Names resolve to other addresses while nodes come up.
+    pub fn set_join(&self, join: Vec<String>) {
+        *self.join.write() = join;
+    }
+
+    pub fn listed_as(&self) -> Option<String> {
+        self.listed_as.read().clone()
+    }
+
     /// One round of greetings to every listed address, then the decision.
     pub async fn step(&self, transport: &dyn Transport) -> Step {
-        let greetings = self.join.iter().map(|address| greet(transport, address));
+        let mut join = self.join.read().clone();
+        let greetings = join.iter().map(|address| greet(transport, address));
         let answers = futures::future::join_all(greetings).await;
         let (mut heard, mut refusals) = (BTreeMap::new(), Vec::new());
-        for (address, answer) in self.join.iter().zip(answers) {
+        for (address, answer) in join.iter().zip(answers) {
             match answer {
                 Ok(hello) => heard.extend(hello.map(|hello| (address.clone(), hello))),
                 Err(reason) => refusals.push(reason),
             }
         }
-        match decide(self.nonce, &self.join, &heard) {
+        let listed_as = heard
+            .iter()
+            .find(|(_, hello)| hello.nonce == self.nonce)
+            .map(|(address, _)| address.clone());
+        if let Some(own) = &listed_as {
+            follow_founders(own, &mut join, &mut heard);
+        }
+        *self.listed_as.write() = listed_as;
+        match decide(self.nonce, &join, &heard) {
             Step::Found(_) | Step::Wait(_) if !refusals.is_empty() => {
                 Step::Wait(refusals.join("; "))
             }
             step => step,
         }
+    }
+}
+
+/// A node that is founding cannot change its list any more, although DNS may have gained addresses since. If that list has
+/// this node, at `own`, the decision is made by it.
+fn follow_founders(own: &String, join: &mut Vec<String>, heard: &mut BTreeMap<String, Hello>) {
+    let mut identities = heard.values().filter_map(|hello| hello.identity.as_ref());
+    let Some(founding) =
+        identities.find(|identity| identity.cluster.is_none() && identity.founders.contains(own))
+    else {
+        return;
+    };
+    let founders = founding.founders.clone();
+    if founders != *join && founders.iter().all(|founder| join.contains(founder)) {
+        heard.retain(|address, _| founders.contains(address));
+        for hello in heard.values_mut().filter(|hello| hello.join == *join) {
+            hello.join.clone_from(&founders);
+        }
+        *join = founders;
     }
 }
 
@@ -157,7 +201,7 @@ impl Handler for Greeter {
     async fn handle(&self, _: Bytes) -> Result<Bytes, String> {
         let hello = Hello {
             nonce: self.nonce,
-            join: self.join.clone(),
+            join: self.join.read().clone(),
             identity: self.identity.read().clone(),
         };
         Ok(record::encode(&hello).into())
@@ -211,6 +255,17 @@ mod tests {
         other.join.pop();
         let got = decide(2, &list(), &heard(&[("a:1", other), ("b:1", empty(2))]));
         assert!(matches!(got, Step::Wait(_)), "{got:?}");
+    }
+
+    #[test]
+    fn a_list_that_has_grown_since_a_founder_decided_does_not_block_the_others() {
+        let mut grown = [list(), vec!["d:1".into()]].concat();
+        let newer = |nonce| Hello { join: grown.clone(), ..empty(nonce) };
+        let mut answers =
+            heard(&[("a:1", with_identity(1, 1, None)), ("b:1", newer(2)), ("d:1", newer(4))]);
+        follow_founders(&"b:1".to_owned(), &mut grown, &mut answers);
+        let expected = Identity { node: NodeId(2), cluster: None, founders: list() };
+        assert_eq!(decide(2, &grown, &answers), Step::Found(expected));
     }
 
     #[test]

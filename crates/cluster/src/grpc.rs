@@ -9,8 +9,11 @@
 //! Each cluster numbers its nodes and ranges from one, and a node may listen where another cluster's did: calls from
 //! one cluster to another are refused. So are calls between nodes of different formats (`method.rs`).
 //!
+//! With a cluster secret or certificates, connections use mutual TLS, and calls in clear text are refused (`admission.rs`).
+//!
 //! Not here: retries (the caller knows what may be repeated) and ordering between calls.
 
+mod admission;
 mod calls;
 mod codec;
 mod method;
@@ -18,8 +21,10 @@ mod parts;
 mod traced;
 
 use crate::formation::Identity;
-use crate::listener::{BoundedListener, Connection};
+use crate::handshake::Accepted;
+use crate::listener::BoundedListener;
 use crate::transport::{Handler, Transport, TransportError};
+use admission::{Admission, Connector, NEEDS_CREDENTIALS};
 use async_trait::async_trait;
 use bytes::Bytes;
 use calls::{CallStream, Kin, SERVICE_HEADER, answer_calls};
@@ -47,7 +52,6 @@ use traced::{TRACED_SERVICE, TracedService};
 
 /// The largest message between nodes: a snapshot chunk or a log batch stays well below.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Calls that a server hears of together with their end. Above it, it breaks the connection, and every
@@ -60,6 +64,7 @@ type Handlers = Arc<HandlerMap>;
 /// A node's end of the cluster's network.
 pub struct GrpcTransport {
     local_address: String,
+    admission: Arc<Admission>,
     handlers: Handlers,
     peers: RwLock<HashMap<String, Arc<PeerConnection>>>,
     kin: Arc<RwLock<Kin>>,
@@ -78,6 +83,11 @@ struct PeerConnection {
 impl GrpcTransport {
     /// `local_address` is what others dial.
     pub fn new(local_address: String) -> Arc<Self> {
+        Self::with_tls(local_address, None)
+    }
+
+    /// With `tls`, it talks only to nodes that have credentials of the same cluster.
+    pub fn with_tls(local_address: String, tls: Option<Arc<tls::NodeTls>>) -> Arc<Self> {
         let (handlers, peers, kin) = Default::default();
         let call_seconds = metrics::latency_by(
             "shanghai_peer_call_duration_seconds",
@@ -89,7 +99,15 @@ impl GrpcTransport {
             "Calls to other nodes that failed or timed out, by service.",
             &["service"],
         );
-        let transport = Self { local_address, handlers, peers, kin, call_seconds, call_failures };
+        let transport = Self {
+            local_address,
+            admission: Admission::new(tls),
+            handlers,
+            peers,
+            kin,
+            call_seconds,
+            call_failures,
+        };
         transport.serve_traced_calls(0);
         Arc::new(transport)
     }
@@ -130,7 +148,11 @@ impl GrpcTransport {
                 stopping.cancel();
             }
         };
-        let incoming = listener.into().incoming().map(Ok::<_, std::convert::Infallible>);
+        let admission = self.admission.clone();
+        let incoming = listener
+            .into()
+            .accepting(move |connection, peer| admission.clone().accept(connection, peer));
+        let incoming = incoming.map(Ok::<_, std::convert::Infallible>);
         tonic::transport::Server::builder()
             .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
             .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
@@ -138,6 +160,7 @@ impl GrpcTransport {
             .initial_stream_window_size(4 << 20)
             .initial_connection_window_size(16 << 20)
             .add_service(NodeService {
+                admission: self.admission.clone(),
                 handlers: self.handlers.clone(),
                 kin: self.kin.clone(),
                 stopping,
@@ -152,15 +175,18 @@ impl GrpcTransport {
         }
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|error| unreachable(address, error))?
-            .connect_timeout(CONNECT_TIMEOUT)
-            .tcp_nodelay(true)
             .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
             .keep_alive_timeout(KEEPALIVE_TIMEOUT)
             .keep_alive_while_idle(true)
             .initial_stream_window_size(4 << 20)
             .initial_connection_window_size(16 << 20);
         let (window, streams) = Default::default();
-        let peer = PeerConnection { channel: endpoint.connect_lazy(), window, streams };
+        let connector = Connector { admission: self.admission.clone(), address: address.into() };
+        let peer = PeerConnection {
+            channel: endpoint.connect_with_connector_lazy(connector),
+            window,
+            streams,
+        };
         Ok(self.peers.write().entry(address.to_owned()).or_insert(Arc::new(peer)).clone())
     }
 }
@@ -203,6 +229,11 @@ impl Transport for GrpcTransport {
         };
         let stream = self.peer(address)?.stream(address, carrier, &self.kin);
         let answer = stream.call(payload, timeout).await;
+        if let Err(TransportError::Refused { reason, .. }) = &answer
+            && reason == NEEDS_CREDENTIALS
+        {
+            self.admission.warn_of_refusal(address, reason);
+        }
         let answer =
             answer.inspect_err(|_| self.call_failures.with_label_values(&[service]).inc())?;
         self.call_seconds.with_label_values(&[service]).observe(began.elapsed().as_secs_f64());
@@ -228,6 +259,10 @@ fn classify(address: &str, status: &Status) -> TransportError {
         Code::Unavailable if status.message().contains("connect") => {
             unreachable(address, status.message())
         }
+        Code::Unauthenticated => TransportError::Refused {
+            address: address.into(),
+            reason: NEEDS_CREDENTIALS.to_owned(),
+        },
         // Only a node of format 1 does not know the method.
         Code::Unimplemented => {
             let reason = method::mismatch(method::UNNUMBERED_FORMAT, FORMAT);
@@ -242,18 +277,26 @@ fn lost(address: &str) -> TransportError {
     TransportError::TimedOut { address: address.into(), after: Duration::ZERO }
 }
 
-/// The server asks once for each connection, and hands the result to all of its streams.
-impl Connected for Connection {
-    type ConnectInfo = Arc<Window>;
+/// What all streams of an accepted connection share.
+#[derive(Clone)]
+pub struct Caller {
+    peer: std::net::SocketAddr,
+    is_authenticated: bool,
+    window: Arc<Window>,
+}
 
-    fn connect_info(&self) -> Arc<Window> {
-        Arc::default()
+impl Connected for Accepted {
+    type ConnectInfo = Caller;
+
+    fn connect_info(&self) -> Caller {
+        Caller { peer: self.peer, is_authenticated: self.is_tls(), window: Arc::default() }
     }
 }
 
 /// The receiving end of the one method.
 #[derive(Clone)]
 struct NodeService {
+    admission: Arc<Admission>,
     handlers: Handlers,
     kin: Arc<RwLock<Kin>>,
     stopping: CancellationToken,
@@ -275,6 +318,12 @@ impl tonic::codegen::Service<http::Request<Body>> for NodeService {
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
         let service = self.clone();
         Box::pin(async move {
+            let is_admitted = |caller: &Caller| {
+                caller.is_authenticated || service.admission.admits_clear_text(caller.peer)
+            };
+            if !request.extensions().get().is_some_and(is_admitted) {
+                return Ok(Status::unauthenticated(NEEDS_CREDENTIALS).into_http());
+            }
             let Some(caller_format) = method::format_of(request.uri().path()) else {
                 return Ok(Status::unimplemented("no such method").into_http());
             };
@@ -303,7 +352,7 @@ impl tonic::server::StreamingService<Frame> for CallsMethod {
             return std::future::ready(Err(Status::invalid_argument("calls of no service")));
         };
         let caller = Kin::read(request.metadata());
-        let NodeService { handlers, kin, stopping } = self.service.clone();
+        let NodeService { handlers, kin, stopping, .. } = self.service.clone();
         let caller_format = self.caller_format;
         if caller_format != FORMAT {
             let reason = method::mismatch(FORMAT, caller_format);
@@ -316,7 +365,11 @@ impl tonic::server::StreamingService<Frame> for CallsMethod {
             FORMAT => None,
             other => Some(method::mismatch(FORMAT, other)),
         };
-        let window = request.extensions().get::<Arc<Window>>().cloned().unwrap_or_default();
+        let window = request
+            .extensions()
+            .get::<Caller>()
+            .map(|caller| caller.window.clone())
+            .unwrap_or_default();
         let calls = request.into_inner();
         let answers = answer_calls(service, handlers, refusal, calls, window, stopping);
         std::future::ready(Ok(Response::new(Box::pin(answers))))
@@ -325,6 +378,7 @@ impl tonic::server::StreamingService<Frame> for CallsMethod {
 
 #[cfg(test)]
 mod tests {
+    use super::admission::CONNECT_TIMEOUT;
     use super::*;
     use core_domain::{ClusterId, NodeId};
     use tokio::net::TcpListener;

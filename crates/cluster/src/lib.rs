@@ -4,6 +4,7 @@
 //! transport.rs   bytes between named services: the trait
 //! grpc.rs        the real one
 //! listener.rs    a port with a bounded number of connections
+//! handshake.rs   TLS and clear text on one port
 //! memory.rs      one within a process, for tests
 //! discovery.rs   --join to addresses
 //! formation.rs   empty nodes become exactly one cluster
@@ -20,6 +21,7 @@ pub mod discovery;
 pub mod events;
 pub mod formation;
 pub mod grpc;
+pub mod handshake;
 pub mod health;
 pub mod listener;
 pub mod membership;

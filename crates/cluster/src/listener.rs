@@ -2,8 +2,8 @@
 //! process's file descriptors.
 //!
 //! When it is full, a new connection displaces the most idle one: first those that have never sent
-//! a byte, oldest first, then the one that has been silent for longest. Refusing the newcomer
-//! instead would let idle sockets lock out health checks and other nodes.
+//! a byte, oldest first, then the one that has been silent for longest. Authenticated ones go last.
+//! Refusing the newcomer instead would let idle sockets lock out health checks and other nodes.
 
 use futures::Stream;
 use futures::task::AtomicWaker;
@@ -43,6 +43,7 @@ struct Activity {
     /// Microseconds since the listener began; zero before the first byte.
     last_read: AtomicU64,
     is_displaced: AtomicBool,
+    is_authenticated: AtomicBool,
     task: AtomicWaker,
 }
 
@@ -53,7 +54,7 @@ impl BoundedListener {
     }
 
     /// Its connections, without end.
-    pub fn incoming(self) -> impl Stream<Item = Connection> + Send + Unpin {
+    pub(crate) fn incoming(self) -> impl Stream<Item = Connection> + Send + Unpin {
         let next = |listener: Self| async move { Some((listener.accept().await, listener)) };
         Box::pin(futures::stream::unfold(self, next))
     }
@@ -90,9 +91,12 @@ impl BoundedListener {
         let staying = open.iter().filter_map(Weak::upgrade);
         let staying = staying.filter(|activity| !activity.is_displaced.load(Ordering::Acquire));
         // Of equals, the first: they are in the order of their arrival.
-        if let Some(idle) =
-            staying.min_by_key(|activity| activity.last_read.load(Ordering::Relaxed))
-        {
+        if let Some(idle) = staying.min_by_key(|activity| {
+            (
+                activity.is_authenticated.load(Ordering::Relaxed),
+                activity.last_read.load(Ordering::Relaxed),
+            )
+        }) {
             idle.is_displaced.store(true, Ordering::Release);
             idle.task.wake();
         }
@@ -110,6 +114,19 @@ impl Connection {
     /// The connection has ended.
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
         self.stream.peer_addr()
+    }
+
+    /// Waits for the first byte, and leaves it to be read. `None` if the connection ends before.
+    pub(crate) async fn first_byte(&mut self) -> Option<u8> {
+        let mut byte = [0];
+        let peek = |context: &mut Context<'_>| {
+            self.stream(context)?.poll_peek(context, &mut ReadBuf::new(&mut byte))
+        };
+        (std::future::poll_fn(peek).await.ok()? == 1).then_some(byte[0])
+    }
+
+    pub(crate) fn mark_authenticated(&self) {
+        self.activity.is_authenticated.store(true, Ordering::Relaxed);
     }
 
     fn stream(&mut self, context: &Context<'_>) -> io::Result<Pin<&mut TcpStream>> {

@@ -375,7 +375,7 @@ impl Handler for Membership {
         self.events
             .send(Event::Packet(payload))
             .map_err(|_| "the gossip task has stopped".to_owned())?;
-        Ok(Bytes::copy_from_slice(&self.me.node.0.to_be_bytes()))
+        Ok([&self.me.node.0.to_be_bytes(), self.me.address.as_bytes()].concat().into())
     }
 }
 
@@ -424,6 +424,13 @@ impl Runtime<Member> for Driver<'_> {
                 && answer.len() >= size_of::<u64>()
             {
                 membership.heard_from(NodeId(answer.get_u64()));
+                // foca ignores an announcement to any address but the advertised one, which a seed need not be.
+                if to.node == NodeId(0)
+                    && answer != to.address.as_bytes()
+                    && let Ok(advertised) = String::from_utf8(answer.into())
+                {
+                    let _ = membership.events.send(Event::Announce(vec![advertised]));
+                }
             }
         });
     }

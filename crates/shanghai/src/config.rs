@@ -1,6 +1,10 @@
 //! How a node is started: flags, environment, an optional TOML file, defaults — in this order of
 //! precedence. Every flag `--some-name` is also `SHANGHAI_SOME_NAME` and `some_name` in the file.
 
+mod security;
+
+pub use security::{INITIAL_PASSWORD, InitialPassword, NodeCredentials};
+
 use anyhow::{Context, Result, anyhow, bail};
 use clap::Args;
 use core_domain::Locality;
@@ -10,6 +14,7 @@ use std::collections::BTreeMap;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
 use std::time::Duration;
+use tls::Requirement;
 use wire::Authentication;
 
 const DATA_DIR: &str = "./shanghai-data";
@@ -30,24 +35,54 @@ pub struct Options {
     /// Where other nodes connect [default: 127.0.0.1:5434]
     #[arg(long, env = "SHANGHAI_RPC_ADDR", value_name = "HOST:PORT")]
     pub rpc_addr: Option<String>,
-    /// Health, readiness and metrics [default: 127.0.0.1:5480]
+    /// The name or address that other nodes and clients dial, if it is not that of --rpc-addr
+    #[arg(long, env = "SHANGHAI_ADVERTISE_ADDR", value_name = "HOST[:PORT]")]
+    pub advertise_addr: Option<String>,
+    /// Clients can also connect by a Unix socket in this directory
+    #[arg(long, env = "SHANGHAI_SOCKET_DIR", value_name = "DIR")]
+    pub socket_dir: Option<PathBuf>,
+    /// Dashboard, health, readiness and metrics [default: 127.0.0.1:5480]
     #[arg(long, env = "SHANGHAI_HTTP_ADDR", value_name = "HOST:PORT")]
     pub http_addr: Option<String>,
     /// RPC addresses of the cluster's first nodes, or a DNS name with several addresses
     #[arg(long, env = "SHANGHAI_JOIN", value_name = "HOST:PORT", value_delimiter = ',')]
     pub join: Vec<String>,
+    /// Found no cluster until --join resolves to so many addresses
+    #[arg(long, env = "SHANGHAI_EXPECT_NODES", value_name = "N")]
+    pub expect_nodes: Option<usize>,
+    /// File with the secret that all nodes share, from `shanghai secret new`; two while it is replaced
+    #[arg(long, env = "SHANGHAI_CLUSTER_SECRET_FILE", value_name = "FILE")]
+    pub cluster_secret_file: Option<PathBuf>,
+    /// In place of a secret: PEM file with the authority of the nodes' certificates
+    #[arg(long, env = "SHANGHAI_RPC_CA", value_name = "FILE")]
+    pub rpc_ca: Option<PathBuf>,
+    /// PEM file with this node's certificate chain, for other nodes
+    #[arg(long, env = "SHANGHAI_RPC_CERT", value_name = "FILE")]
+    pub rpc_cert: Option<PathBuf>,
+    /// PEM file with that certificate's private key
+    #[arg(long, env = "SHANGHAI_RPC_KEY", value_name = "FILE")]
+    pub rpc_key: Option<PathBuf>,
+    /// File with the password that role shanghai gets in a new cluster; or set SHANGHAI_INITIAL_PASSWORD
+    #[arg(long, env = "SHANGHAI_INITIAL_PASSWORD_FILE", value_name = "FILE")]
+    pub initial_password_file: Option<PathBuf>,
     /// Where the node stands, from the widest tier to the narrowest, such as region=eu,zone=a
     #[arg(long, env = "SHANGHAI_LOCALITY", value_name = "TIERS")]
     pub locality: Option<String>,
-    /// How clients prove who they are: trust or scram-sha-256 [default: trust]
+    /// How clients prove who they are: trust or scram-sha-256 [default: trust, unless there is an initial password]
     #[arg(long, env = "SHANGHAI_AUTH", value_name = "METHOD")]
     pub auth: Option<String>,
-    /// PEM file with the server's certificate chain; without it one is made for development
+    /// PEM file with the certificate chain for clients [default: issued from the cluster secret, or self-signed]
     #[arg(long, env = "SHANGHAI_TLS_CERT", value_name = "FILE")]
     pub tls_cert: Option<PathBuf>,
     /// PEM file with the certificate's private key
     #[arg(long, env = "SHANGHAI_TLS_KEY", value_name = "FILE")]
     pub tls_key: Option<PathBuf>,
+    /// More names for the certificate that is issued from the cluster secret, such as a load balancer's
+    #[arg(long, env = "SHANGHAI_TLS_NAMES", value_name = "HOST", value_delimiter = ',')]
+    pub tls_names: Vec<String>,
+    /// Refuse clients without TLS [default: those beyond loopback, if nodes have a secret or certificates]
+    #[arg(long, env = "SHANGHAI_REQUIRE_TLS", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new())]
+    pub require_tls: Option<bool>,
     /// Listen beyond loopback without authentication or encryption all the same
     #[arg(long, env = "SHANGHAI_INSECURE")]
     pub insecure: bool,
@@ -91,10 +126,20 @@ pub struct Config {
     pub sql_addr: SocketAddr,
     pub rpc_addr: SocketAddr,
     pub http_addr: SocketAddr,
+    /// `HOST:PORT`
+    pub advertise_addr: String,
+    pub socket_dir: Option<PathBuf>,
     pub join: Vec<String>,
+    pub expect_nodes: usize,
     pub locality: Locality,
-    pub authentication: Authentication,
+    auth: Option<Authentication>,
+    pub initial_password: Option<InitialPassword>,
+    pub credentials: Option<NodeCredentials>,
     pub tls: Option<(PathBuf, PathBuf)>,
+    /// The hosts that the flags name.
+    pub tls_names: Vec<String>,
+    pub require_tls: Requirement,
+    pub is_insecure: bool,
     /// Those that this node was given.
     pub settings: Vec<Flag>,
     pub log_format: String,
@@ -116,11 +161,35 @@ impl Config {
         };
         let settings = [file.settings(true)?, options.settings(false)?].concat();
         let options = options.or(file);
-        let authentication = match options.auth.as_deref().unwrap_or("trust") {
-            "trust" => Authentication::Trust,
-            "scram-sha-256" => Authentication::Scram,
-            other => bail!("--auth {other:?} is neither trust nor scram-sha-256"),
+        let auth = match options.auth.as_deref() {
+            None => None,
+            Some("trust") => Some(Authentication::Trust),
+            Some("scram-sha-256") => Some(Authentication::Scram),
+            Some(other) => bail!("--auth {other:?} is neither trust nor scram-sha-256"),
         };
+        let credentials = NodeCredentials::of(
+            options.cluster_secret_file,
+            [options.rpc_ca, options.rpc_cert, options.rpc_key],
+        )?;
+        let rpc_addr = address("--rpc-addr", options.rpc_addr.as_deref().unwrap_or(RPC_ADDR))?;
+        let advertise_addr = security::advertised(options.advertise_addr.as_deref(), rpc_addr)?;
+        let named = [
+            Some(&advertise_addr),
+            options.sql_addr.as_ref(),
+            options.http_addr.as_ref(),
+            options.rpc_addr.as_ref(),
+        ];
+        let named = named.into_iter().flatten().filter_map(|address| security::host_of(address));
+        let tls_names = named
+            .filter(|host| !["0.0.0.0", "::"].contains(&host.as_str()))
+            .chain(options.tls_names)
+            .collect();
+        if let Some(entry) = options.join.iter().find(|entry| security::host_of(entry).is_none()) {
+            bail!("--join {entry:?} is not HOST:PORT");
+        }
+        if options.join.is_empty() && options.expect_nodes.is_some_and(|count| count > 1) {
+            bail!("--expect-nodes needs --join");
+        }
         let tls = match (options.tls_cert, options.tls_key) {
             (Some(cert), Some(key)) => Some((cert, key)),
             (None, None) => None,
@@ -129,15 +198,30 @@ impl Config {
         let config = Self {
             data_dir: options.data_dir.unwrap_or_else(|| DATA_DIR.into()),
             sql_addr: address("--sql-addr", options.sql_addr.as_deref().unwrap_or(SQL_ADDR))?,
-            rpc_addr: address("--rpc-addr", options.rpc_addr.as_deref().unwrap_or(RPC_ADDR))?,
+            rpc_addr,
             http_addr: address("--http-addr", options.http_addr.as_deref().unwrap_or(HTTP_ADDR))?,
+            advertise_addr,
+            socket_dir: options.socket_dir,
             join: options.join,
+            expect_nodes: options.expect_nodes.unwrap_or(1),
             locality: match options.locality.as_deref().unwrap_or_default() {
                 "" => Locality::default(),
                 text => text.parse().map_err(|error| anyhow!("--locality {text:?}: {error}"))?,
             },
-            authentication,
+            auth,
+            initial_password: match options.initial_password_file {
+                Some(path) => Some(InitialPassword::File(path)),
+                None => std::env::var_os(INITIAL_PASSWORD).map(|_| InitialPassword::Environment),
+            },
+            require_tls: match options.require_tls {
+                Some(true) => Requirement::All,
+                None if credentials.is_some() => Requirement::BeyondLoopback,
+                Some(false) | None => Requirement::None,
+            },
+            credentials,
             tls,
+            tls_names,
+            is_insecure: options.insecure,
             settings,
             log_format: options.log_format.unwrap_or_else(|| "text".into()),
             accept_data_loss: options.accept_data_loss,
@@ -152,26 +236,6 @@ impl Config {
     pub fn log_filter(&self) -> String {
         let node = NodeSettings { flags: self.settings.clone(), ..NodeSettings::default() };
         SystemSettings::new(&node, node.saved.clone()).text("log_filter").to_owned()
-    }
-
-    /// Beyond loopback, whoever reaches a port must be known.
-    fn refuse_unsafe_listeners(&self) -> Result<()> {
-        if self.authentication == Authentication::Trust && !is_loopback(self.sql_addr) {
-            bail!(
-                "--sql-addr {} is reachable from other machines and nobody has to prove who they \
-                 are; use --auth scram-sha-256, or --insecure if that is meant",
-                self.sql_addr
-            );
-        }
-        for (flag, addr) in [("--rpc-addr", self.rpc_addr), ("--http-addr", self.http_addr)] {
-            if !is_loopback(addr) {
-                bail!(
-                    "{flag} {addr} is reachable from other machines and is neither authenticated \
-                     nor encrypted yet; use --insecure if the network is trusted"
-                );
-            }
-        }
-        Ok(())
     }
 }
 
@@ -257,6 +321,16 @@ impl Options {
             rpc_addr: self.rpc_addr.or(other.rpc_addr),
             http_addr: self.http_addr.or(other.http_addr),
             join: if self.join.is_empty() { other.join } else { self.join },
+            advertise_addr: self.advertise_addr.or(other.advertise_addr),
+            socket_dir: self.socket_dir.or(other.socket_dir),
+            expect_nodes: self.expect_nodes.or(other.expect_nodes),
+            cluster_secret_file: self.cluster_secret_file.or(other.cluster_secret_file),
+            rpc_ca: self.rpc_ca.or(other.rpc_ca),
+            rpc_cert: self.rpc_cert.or(other.rpc_cert),
+            rpc_key: self.rpc_key.or(other.rpc_key),
+            initial_password_file: self.initial_password_file.or(other.initial_password_file),
+            require_tls: self.require_tls.or(other.require_tls),
+            tls_names: if self.tls_names.is_empty() { other.tls_names } else { self.tls_names },
             locality: self.locality.or(other.locality),
             auth: self.auth.or(other.auth),
             tls_cert: self.tls_cert.or(other.tls_cert),
@@ -404,14 +478,36 @@ mod tests {
     }
 
     #[test]
-    fn passwords_do_not_protect_the_other_ports() {
-        let scram = Options { auth: Some("scram-sha-256".into()), ..Options::default() };
-        let open = Some("0.0.0.0:1".to_owned());
-        let rpc = Options { rpc_addr: open.clone(), ..scram.clone() };
-        let http = Options { http_addr: open, ..scram };
-        for (flag, options) in [("--rpc-addr", rpc), ("--http-addr", http)] {
-            let refusal = Config::resolve(options).expect_err(flag).to_string();
-            assert!(refusal.starts_with(flag), "{refusal}");
+    fn the_rpc_port_needs_a_secret_beyond_loopback_and_passwords_do_not_replace_it() {
+        let open = Options {
+            rpc_addr: Some("0.0.0.0:1".into()),
+            advertise_addr: Some("db1".into()),
+            auth: Some("scram-sha-256".into()),
+            ..Options::default()
+        };
+        let refusal = Config::resolve(open.clone()).unwrap_err().to_string();
+        assert!(
+            refusal.starts_with("--rpc-addr") && refusal.contains("--cluster-secret-file"),
+            "{refusal}"
+        );
+        let config =
+            Config::resolve(Options { cluster_secret_file: Some("secret".into()), ..open })
+                .unwrap();
+        assert_eq!(config.require_tls, Requirement::BeyondLoopback);
+        assert_eq!(config.public_address("0.0.0.0:5433".parse().unwrap()), "db1:5433");
+    }
+
+    #[test]
+    fn the_packaged_file_is_valid_with_every_example_turned_on() {
+        let packaged = include_str!("../../../packaging/shanghai.toml");
+        let is_example = |line: &&str| line.contains(" = ");
+        let all =
+            packaged.lines().map(|line| line.strip_prefix("# ").filter(is_example).unwrap_or(line));
+        for text in [packaged.to_owned(), Vec::from_iter(all).join("\n")] {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, text).unwrap();
+            Config::resolve(Options { config: Some(file.path().into()), ..Options::default() })
+                .unwrap();
         }
     }
 }

@@ -10,7 +10,8 @@
 //! Refused without three others to take the replicas. A node that is dead needs no order: its replicas are
 //! replaced by themselves.
 
-use crate::identity;
+use crate::config::NodeCredentials;
+use crate::{credentials, identity};
 use anyhow::{Context, Result};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -19,6 +20,7 @@ use cluster::{GrpcTransport, Handler, Membership, Transport};
 use core_domain::{KvStore, NodeState};
 use replication::Store;
 use replication::range::placement::VOTERS;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::Engine;
@@ -68,6 +70,18 @@ pub struct Order {
     /// The node stays after all
     #[arg(long)]
     cancel: bool,
+    /// File with the cluster's secret, if it has one
+    #[arg(long, env = "SHANGHAI_CLUSTER_SECRET_FILE", value_name = "FILE")]
+    cluster_secret_file: Option<PathBuf>,
+    /// In place of a secret: PEM file with the authority of the nodes' certificates
+    #[arg(long, env = "SHANGHAI_RPC_CA", value_name = "FILE")]
+    rpc_ca: Option<PathBuf>,
+    /// PEM file with a node's certificate chain
+    #[arg(long, env = "SHANGHAI_RPC_CERT", value_name = "FILE")]
+    rpc_cert: Option<PathBuf>,
+    /// PEM file with that certificate's private key
+    #[arg(long, env = "SHANGHAI_RPC_KEY", value_name = "FILE")]
+    rpc_key: Option<PathBuf>,
 }
 
 /// Gives the order, and waits until the node holds nothing.
@@ -80,7 +94,13 @@ pub fn run(order: &Order) -> Result<()> {
 }
 
 async fn carry_out(order: &Order) -> Result<()> {
-    let transport = GrpcTransport::new(String::new());
+    let pki = [&order.rpc_ca, &order.rpc_cert, &order.rpc_key].map(Clone::clone);
+    let credentials = NodeCredentials::of(order.cluster_secret_file.clone(), pki)?;
+    let source = credentials.as_ref().map(credentials::node_source).transpose()?;
+    let transport = GrpcTransport::with_tls(
+        String::new(),
+        source.map(tls::NodeTls::new).transpose()?.map(Arc::new),
+    );
     let mut told = None;
     loop {
         let message = Bytes::from(vec![if order.cancel { 0 } else { GO }]);

@@ -4,9 +4,12 @@
 //! config.rs     flags, environment, file → Config
 //! node.rs       one node: from an empty directory to SQL and back to a clean end
 //! budget.rs     memory and file descriptors, divided between their users
+//! credentials.rs  secrets and certificates
+//! demo.rs       three nodes with sample data
 //! data_dir.rs   the directory's permissions; what follows from lost writes
 //! format.rs     the directory's format number
 //! identity.rs   who this node is, on disk
+//! joining.rs    how an empty node founds or joins a cluster
 //! decommission.rs  a node leaves for good
 //! registry.rs   the cluster's register of nodes, and how empty nodes get an identity
 //! settings.rs   brings live settings to the components that obey them
@@ -19,10 +22,13 @@
 
 mod budget;
 mod config;
+mod credentials;
 mod data_dir;
 mod decommission;
+mod demo;
 mod format;
 mod identity;
+mod joining;
 mod node;
 mod registry;
 mod settings;
@@ -32,15 +38,19 @@ mod version1;
 mod view;
 mod watch;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
+use std::io::Write as _;
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
+const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("SHANGHAI_COMMIT"), ")");
+
 /// A distributed SQL database that speaks PostgreSQL's protocol.
 #[derive(Parser)]
-#[command(version, about)]
+#[command(version = VERSION, about)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -54,6 +64,15 @@ enum Command {
     Decommission(decommission::Order),
     /// Prints the cluster's health; exits with 0 if it is healthy, 1 if degraded, 2 if unavailable
     Status(status::Options),
+    /// Starts three nodes with sample data on this machine, until Ctrl-C
+    Demo(demo::Options),
+    /// Makes a cluster secret, or prints its certificate authority
+    #[command(subcommand)]
+    Secret(credentials::SecretCommand),
+    /// Prints completions for a shell
+    Completions { shell: clap_complete::Shell },
+    /// Writes the man pages into a directory
+    Man { directory: PathBuf },
 }
 
 fn main() -> ExitCode {
@@ -61,6 +80,12 @@ fn main() -> ExitCode {
         Command::Start(options) => start(options),
         Command::Decommission(order) => decommission::run(&order),
         Command::Status(options) => return status::run(&options),
+        Command::Demo(options) => demo::run(&options),
+        Command::Secret(command) => credentials::run(&command),
+        Command::Completions { shell } => print_completions(shell),
+        Command::Man { directory } => {
+            clap_mangen::generate_to(Cli::command(), directory).map_err(Into::into)
+        }
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
@@ -69,6 +94,12 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+fn print_completions(shell: clap_complete::Shell) -> anyhow::Result<()> {
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Cli::command(), "shanghai", &mut script);
+    Ok(std::io::stdout().write_all(&script)?)
 }
 
 /// A heavy query may hold up the others for twice as long.

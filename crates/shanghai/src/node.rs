@@ -9,10 +9,12 @@
 
 use crate::budget::Budget;
 use crate::config::Config;
+use crate::credentials::{self, Credentials};
 use crate::data_dir;
 use crate::decommission::{DECOMMISSION_SERVICE, DecommissionService};
 use crate::identity::{self, Others, Saved};
-use crate::registry::{self, JOIN_SERVICE, JoinService, NodeRecord};
+use crate::joining::take_identity;
+use crate::registry::{self, Founding, JOIN_SERVICE, JoinService, NodeRecord};
 use crate::settings::{self, Knobs};
 use crate::view::{SQL_SERVICE, SqlService, View};
 use crate::watch::watch;
@@ -21,16 +23,16 @@ use anyhow::{Context, Result};
 use cluster::formation::HELLO_SERVICE;
 use cluster::{
     BoundedListener, Events, Greeter, GrpcTransport, INCARNATIONS_PER_START, Identity, Member,
-    MemberView, Membership, Memory, Peer, Probe, Stalls, Step, Transport, discovery,
+    MemberView, Membership, Memory, Peer, Probe, Stalls, Transport, discovery,
 };
 use core_domain::key::TABLE_PREFIX;
 use core_domain::{
-    ClusterId, EventBus, Key, KvStore, LocalEvents, NodeId, NodeState, RangeId, Span, SystemClock,
+    EventBus, Key, KvStore, LocalEvents, NodeId, NodeState, RangeId, Span, SystemClock,
 };
 use query::{Attraction, CLOSE_INTERVAL, TxnCoordinator};
 use replication::evaluate::Evaluator;
 use replication::{ApplyBacklog, LogDelay, NoTrace, SYSTEM_RANGE, Store, Tuning};
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -38,11 +40,10 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use storage::Engine;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
-use wire::CancellationToken;
+use wire::{Authentication, CancellationToken};
 
 /// Everything that is no system key, until databases split it.
 const TABLES_RANGE: RangeId = RangeId(2);
-const GREETING_INTERVAL: Duration = Duration::from_millis(300);
 const PLACEMENT_INTERVAL: Duration = Duration::from_secs(1);
 const ADDRESS_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a node that was stopped in order keeps its replicas.
@@ -74,23 +75,32 @@ async fn serve(
 ) -> Result<()> {
     // All ports are taken before anything is promised to anybody.
     let rpc_listener = bind("--rpc-addr", config.rpc_addr).await?;
-    let sql_listener = bind("--sql-addr", config.sql_addr).await?;
+    let mut sql_listener = wire::Listeners::from(bind("--sql-addr", config.sql_addr).await?);
+    if let Some(directory) = &config.socket_dir {
+        sql_listener
+            .listen_in(directory)
+            .with_context(|| format!("--socket-dir {}", directory.display()))?;
+    }
     let http_listener = bind("--http-addr", config.http_addr).await?;
     let rpc_listener = BoundedListener::new(rpc_listener, budget.descriptors.peers);
     let http_listener = BoundedListener::new(http_listener, budget.descriptors.http);
     let stop = CancellationToken::new();
-    let transport = GrpcTransport::new(config.rpc_addr.to_string());
+    let credentials = Credentials::load(config)?;
+    credentials.reload_on_hangup()?;
+    let transport =
+        GrpcTransport::with_tls(config.advertise_addr.clone(), credentials.node.clone());
     let rpc = {
         let (transport, stop) = (transport.clone(), stop.clone());
         tokio::spawn(async move { transport.serve(rpc_listener, stop.cancelled_owned()).await })
     };
 
-    let watched = Arc::<admin::http::Watched>::default();
+    let watched = admin::http::Watched::new(config.require_tls);
     let exporter = admin::otlp::Exporter::from_environment().map_err(anyhow::Error::msg)?;
     let traces = exporter.as_ref().map(admin::otlp::Exporter::sink);
     let drain = CancellationToken::new();
     let http = tokio::spawn(admin::http::serve(
         http_listener,
+        credentials.server.clone(),
         watched.clone(),
         stop.clone().cancelled_owned(),
     ));
@@ -105,27 +115,36 @@ async fn serve(
             return Ok(());
         }
     };
-    watched.start(admin::Node {
-        store: started.store.clone(),
-        evaluator: started.evaluator.clone(),
-        coordinator: started.coordinator.clone(),
-        membership: started.membership.clone(),
-        transport,
-        server: started.server.clone(),
-        data_dir: config.data_dir.clone(),
-    });
+    watched.start(
+        admin::Node {
+            store: started.store.clone(),
+            evaluator: started.evaluator.clone(),
+            coordinator: started.coordinator.clone(),
+            membership: started.membership.clone(),
+            transport,
+            server: started.server.clone(),
+            data_dir: config.data_dir.clone(),
+        },
+        started.authentication == Authentication::Scram,
+    );
     let server = started.server.clone();
     let sql = tokio::spawn(wire::serve(
         sql_listener,
         server.clone(),
-        wire_config(config, budget)?,
+        wire::WireConfig {
+            authentication: started.authentication,
+            tls: Some(credentials.server),
+            require_tls: config.require_tls,
+            connections_max: budget.descriptors.clients_max,
+            ..wire::WireConfig::default()
+        },
         drain.clone(),
     ));
     started.membership.declare(match identity::is_decommissioned(&*engine)? {
         true => NodeState::Decommissioned,
         false => NodeState::Live,
     });
-    announce(config, started.identity.node);
+    announce(config, &started);
 
     stopped.await?;
     if !identity::is_decommissioned(&*engine)? {
@@ -178,6 +197,7 @@ struct Started {
     coordinator: Arc<TxnCoordinator>,
     membership: Arc<Membership>,
     server: Arc<sql::Server>,
+    authentication: Authentication,
 }
 
 impl Started {
@@ -189,18 +209,17 @@ impl Started {
         log_filter: LogFilter,
         traces: Option<sql::TraceSink>,
     ) -> Result<Self> {
-        let settings = settings::at_start(config, budget, &*engine)?;
+        let mut settings = settings::at_start(config, budget, &*engine)?;
         let knobs = Knobs::new(&settings, log_filter);
-        let join = match (discovery::resolve(&config.join).await, identity::load(&*engine)?) {
-            (Ok(join), _) => join,
-            // Names are not resolved where nobody is reached; these are known.
-            (Err(error), Some(saved)) => {
-                tracing::warn!(%error, "failed to resolve --join: using the addresses of the bootstrap members");
-                saved.identity.founders
-            }
-            (Err(error), None) => return Err(error.into()),
-        };
-        let mut saved = take_identity(&*engine, &transport, &join).await?;
+        let known = identity::load_cluster(&*engine)?;
+        let is_known = known.is_some();
+        // A member needs it no more, so its file may be gone.
+        let password = config.initial_password.as_ref().map(credentials::initial_password);
+        let password =
+            if is_known { password.and_then(Result::ok) } else { password.transpose()? };
+        let (mut saved, mut join) = take_identity(config, &*engine, &transport).await?;
+        let own = discovery::resolve(std::slice::from_ref(&config.advertise_addr)).await.addresses;
+        join.retain(|address| !own.contains(address));
         // Before anything is served: where this node listens, one of another cluster may have listened.
         transport.belongs_to(&saved.identity);
         let others = identity::load_others(&*engine)?;
@@ -242,9 +261,9 @@ impl Started {
         coordinator.take_provisional_writes(saved.incarnation)?;
         let kv: Arc<dyn KvStore> = coordinator.clone();
         let me = NodeRecord {
-            address: config.rpc_addr.to_string(),
-            sql_address: config.sql_addr.to_string(),
-            http_address: config.http_addr.to_string(),
+            address: config.advertise_addr.clone(),
+            sql_address: config.public_address(config.sql_addr),
+            http_address: config.public_address(config.http_addr),
         };
         let member = Member {
             node,
@@ -255,7 +274,8 @@ impl Started {
             state: NodeState::Joining,
             incarnation: saved.incarnation * INCARNATIONS_PER_START,
         };
-        let mut seeds = [&saved.identity.founders[..], &join, &others.addresses].concat();
+        let mut seeds =
+            [&saved.identity.founders[..], &join, &config.join, &others.addresses].concat();
         seeds.sort_unstable();
         seeds.dedup();
         let gossip = Membership::start(
@@ -270,13 +290,15 @@ impl Started {
         let _ = known_members.set(gossip.clone());
         found_ranges(&store, &*engine, &mut saved).await?;
 
-        let known = identity::load_cluster(&*engine)?;
-        let is_known = known.is_some();
         let record = match known {
             Some(record) => record,
             None => {
                 let own = saved.identity.clone();
-                let read = || registry::cluster_record(&*kv, &own);
+                let founding = Founding {
+                    has_credentials: config.credentials.is_some(),
+                    has_password: password.is_some(),
+                };
+                let read = || registry::cluster_record(&*kv, &own, founding);
                 patiently("reading the cluster's record", read).await?
             }
         };
@@ -285,7 +307,20 @@ impl Started {
         identity::save(&*engine, &saved)?;
         let greeter = Greeter::new(join.clone(), Some(saved.identity.clone()));
         transport.register(HELLO_SERVICE, greeter);
-        let join_service = JoinService { kv: kv.clone(), record: record.clone() };
+        let Founding { has_credentials, has_password } = record.founding;
+        if has_credentials || has_password {
+            settings.defaults.push(("privileges", "enforced".to_owned()));
+        }
+        let authentication = config.authentication(has_password);
+        let admits_new_nodes = authentication == Authentication::Trust
+            || config.credentials.is_some()
+            || config.is_insecure;
+        let join_service = JoinService {
+            kv: kv.clone(),
+            record: record.clone(),
+            admits_new_nodes,
+            refused: Default::default(),
+        };
         transport.register(JOIN_SERVICE, Arc::new(join_service));
         let alive = gossip.clone();
         coordinator.report_heartbeats(move |node, is_slow| alive.heard_health(node, is_slow));
@@ -295,10 +330,7 @@ impl Started {
             tokio::spawn(taking_part);
         } else {
             taking_part.await;
-            // Not before: a founder that nobody has registered could take its position twice.
-            identity::save_cluster(&*engine, &record)?;
         }
-        flush_identity(&engine).await;
         let leaving = DecommissionService {
             engine: engine.clone(),
             store: store.clone(),
@@ -337,14 +369,21 @@ impl Started {
                 traces,
             },
         );
+        if !is_known {
+            settle_in(&server, password.as_deref()).await?;
+            identity::save_settings(&*engine, server.system_settings().borrow().cluster())?;
+            // Last: with this record the node starts without asking the cluster. And a founder that is not registered could
+            // take its position twice.
+            identity::save_cluster(&*engine, &record)?;
+        } else if let Some(password) = password {
+            let server = server.clone();
+            tokio::spawn(async move { settle_in(&server, Some(&password)).await });
+        }
+        flush_identity(&engine).await;
         let mut changes = server.system_settings();
         // The server may have read newer ones already.
         changes.mark_changed();
         tokio::spawn(knobs.follow(changes, engine));
-        // A new member has no copy, and has just reached a majority.
-        if !is_known && let Err(error) = server.reload_settings().await {
-            tracing::warn!(%error, "starting without the cluster's settings");
-        }
         transport.register(SQL_SERVICE, Arc::new(SqlService(server.clone())));
         server.drain_hand_off();
         Ok(Self {
@@ -354,7 +393,37 @@ impl Started {
             coordinator,
             membership: gossip,
             server,
+            authentication,
         })
+    }
+}
+
+/// Reads the cluster's settings, without which a new member could take privileges for open, and sets the initial password.
+async fn settle_in(server: &Arc<sql::Server>, password: Option<&str>) -> Result<()> {
+    loop {
+        let attempt = async {
+            server.reload_settings().await?;
+            match password {
+                Some(password) => server.set_initial_password(password).await,
+                None => Ok(true),
+            }
+        };
+        match attempt.await {
+            Ok(true) => return Ok(()),
+            Ok(false) => {
+                tracing::warn!(
+                    "the initial password is ignored, because the cluster has been used: set one with ALTER ROLE"
+                );
+                return Ok(());
+            }
+            Err(error) if matches!(error.sqlstate.get(..2), Some("08" | "40" | "58")) => {
+                tracing::warn!(%error, "waiting for a majority of the cluster");
+                tokio::time::sleep(REGISTERING_INTERVAL).await;
+            }
+            Err(error) => anyhow::bail!(
+                "reading the cluster's settings or setting the initial password: {error}"
+            ),
+        }
     }
 }
 
@@ -371,63 +440,6 @@ async fn flush_identity(engine: &Arc<dyn Engine>) {
     if let Ok(Err(error)) = tokio::task::spawn_blocking(move || engine.flush()).await {
         tracing::warn!(%error, "failed to flush this node's identity");
     }
-}
-
-/// The node's identity: the saved one; its own cluster of one; or what greeting the join list gives.
-async fn take_identity(
-    engine: &dyn Engine,
-    transport: &GrpcTransport,
-    join: &[String],
-) -> Result<Saved> {
-    if let Some(saved) = identity::load(engine)? {
-        let greeter = Greeter::new(join.to_vec(), Some(saved.identity.clone()));
-        transport.register(HELLO_SERVICE, greeter);
-        return Ok(saved);
-    }
-    if join.is_empty() {
-        let identity = Identity {
-            node: NodeId(1),
-            cluster: Some(ClusterId(rand::random())),
-            founders: vec![transport.local_address().to_owned()],
-        };
-        return remember(engine, identity, true);
-    }
-    let greeter = Greeter::new(join.to_vec(), None);
-    transport.register(HELLO_SERVICE, greeter.clone());
-    let mut told = String::new();
-    loop {
-        match greeter.step(transport).await {
-            Step::Found(identity) => {
-                tracing::info!(node = %identity.node, founders = ?identity.founders, "bootstrapping a new cluster");
-                let saved = remember(engine, identity, true)?;
-                greeter.set_identity(saved.identity.clone());
-                return Ok(saved);
-            }
-            Step::Join { via } => match registry::ask_to_join(transport, &via).await {
-                Ok(identity) => {
-                    tracing::info!(node = %identity.node, %via, "joining the cluster");
-                    let founder = identity.node.0 as usize <= identity.founders.len();
-                    return remember(engine, identity, founder);
-                }
-                Err(error) => {
-                    tracing::warn!(%via, "failed to join the cluster: will retry: {error:#}")
-                }
-            },
-            Step::Wait(reason) => {
-                if reason != told {
-                    tracing::info!("waiting to form a cluster: {reason}");
-                    told = reason;
-                }
-            }
-        }
-        tokio::time::sleep(GREETING_INTERVAL).await;
-    }
-}
-
-fn remember(engine: &dyn Engine, identity: Identity, founder: bool) -> Result<Saved> {
-    let saved = Saved { identity, founded: !founder, incarnation: 0 };
-    identity::save(engine, &saved)?;
-    Ok(saved)
 }
 
 /// A founder makes its replicas of the first ranges, once in its life.
@@ -470,9 +482,14 @@ fn peers(
     Arc::new(move || {
         let mut peers = gossip.get().map(|gossip| gossip.peers()).unwrap_or_default();
         if !registered.load(Ordering::Acquire) {
-            let addresses: HashSet<String> =
-                peers.iter().map(|peer| peer.address.clone()).collect();
-            peers.extend(first.iter().filter(|peer| !addresses.contains(&peer.address)).cloned());
+            // A member may be listed under another address than it advertises, and must not count twice.
+            let is_new = |listed: &&Peer| {
+                let is_other =
+                    |peer: &Peer| peer.address != listed.address && peer.node != listed.node;
+                peers.iter().all(is_other) && (listed.node != NodeId(0) || peers.len() <= 1)
+            };
+            let new: Vec<Peer> = first.iter().filter(is_new).cloned().collect();
+            peers.extend(new);
         }
         peers
     })
@@ -574,26 +591,32 @@ async fn bind(flag: &str, address: SocketAddr) -> Result<TcpListener> {
     TcpListener::bind(address).await.with_context(|| format!("{flag} {address}"))
 }
 
-fn wire_config(config: &Config, budget: &Budget) -> Result<wire::WireConfig> {
-    let source = match &config.tls {
-        Some((certificate, key)) => {
-            wire::TlsSource::Files { certificate: certificate.clone(), key: key.clone() }
-        }
-        None => wire::TlsSource::Generated { directory: config.data_dir.clone() },
-    };
-    Ok(wire::WireConfig {
-        authentication: config.authentication,
-        tls: wire::tls::server_config(&source)?,
-        connections_max: budget.descriptors.clients_max,
-        ..wire::WireConfig::default()
-    })
-}
-
-fn announce(config: &Config, node: NodeId) {
-    let (host, port) = (config.sql_addr.ip(), config.sql_addr.port());
+fn announce(config: &Config, started: &Started) {
+    let (node, has_passwords) =
+        (started.identity.node, started.authentication == Authentication::Scram);
+    if has_passwords && started.server.system_settings().borrow().text("privileges") == "open" {
+        tracing::warn!(
+            "every role that logs in may do everything: ALTER SYSTEM SET privileges = 'enforced' changes that"
+        );
+    }
     tracing::info!(%node, sql = %config.sql_addr, rpc = %config.rpc_addr, http = %config.http_addr, "ready");
-    println!("node {node} is ready; connect with:\n    psql -h {host} -p {port} -U shanghai");
-    println!("its dashboard is at:\n    http://{}/", admin::http::local_address(config.http_addr));
+    let sql = config.public_address(config.sql_addr);
+    let (host, port) = sql.rsplit_once(':').unwrap_or_default();
+    println!(
+        "node {node} is ready; connect with:\n    psql -h {} -p {port} -U shanghai",
+        host.trim_matches(['[', ']'])
+    );
+    let is_remote = has_passwords && !config.http_addr.ip().is_loopback();
+    match is_remote || config.require_tls == tls::Requirement::All {
+        true => println!(
+            "its dashboard is at:\n    https://{}/",
+            config.public_address(config.http_addr)
+        ),
+        false => println!(
+            "its dashboard is at:\n    http://{}/",
+            admin::http::local_address(config.http_addr)
+        ),
+    }
 }
 
 async fn wait_for_signal() -> Result<()> {

@@ -25,13 +25,15 @@ use core_domain::{
 use futures::future::BoxFuture;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// Where empty nodes ask for an identity.
 pub const JOIN_SERVICE: &str = "join";
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 const ATTEMPTS_MAX: usize = 20;
+const CLOSED: &str = "this node asks clients for passwords, but anything that reaches its RPC port could join and read all data. \
+                      It admits new nodes only with --cluster-secret-file, or with --insecure";
 
 /// What makes a cluster itself.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -39,6 +41,17 @@ pub struct ClusterRecord {
     pub cluster: ClusterId,
     pub token_key: TokenKey,
     pub founders: Vec<String>,
+    #[serde(default)]
+    pub founding: Founding,
+}
+
+/// What the cluster was founded with. It decides two defaults for good.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Founding {
+    /// A secret or certificates between nodes. Privileges are then enforced.
+    pub has_credentials: bool,
+    /// An initial password. Privileges are then enforced, and clients need passwords.
+    pub has_password: bool,
 }
 
 /// Where a node is reached.
@@ -52,6 +65,9 @@ pub struct NodeRecord {
 #[derive(Serialize, Deserialize)]
 struct JoinRequest {
     address: String,
+    /// What `--join` calls the node, which may not be what it advertises.
+    #[serde(default)]
+    listed_as: Option<String>,
 }
 
 /// A value in the registry.
@@ -101,11 +117,16 @@ fn node_key(node: NodeId) -> Key {
 }
 
 /// The cluster's record; drawn now if this node is the first to ask.
-pub async fn cluster_record(kv: &dyn KvStore, own: &Identity) -> Result<ClusterRecord> {
+pub async fn cluster_record(
+    kv: &dyn KvStore,
+    own: &Identity,
+    founding: Founding,
+) -> Result<ClusterRecord> {
     let drawn = ClusterRecord {
         cluster: own.cluster.unwrap_or_else(|| ClusterId(rand::random())),
         token_key: rand::random(),
         founders: own.founders.clone(),
+        founding,
     };
     in_transaction(kv, |txn| {
         let drawn = drawn.clone();
@@ -154,6 +175,10 @@ pub async fn addresses(kv: &dyn KvStore) -> Result<Vec<String>> {
 pub struct JoinService {
     pub kv: Arc<dyn KvStore>,
     pub record: ClusterRecord,
+    /// If false, only a founder that comes late gets an identity.
+    pub admits_new_nodes: bool,
+    /// The address that was refused last. It asks again several times a second.
+    pub refused: Mutex<Option<String>>,
 }
 
 #[async_trait]
@@ -169,7 +194,10 @@ impl Handler for JoinService {
 impl JoinService {
     async fn admit(&self, request: &JoinRequest) -> Result<Identity> {
         let founders = &self.record.founders;
-        let position = founders.iter().position(|founder| *founder == request.address);
+        let position = founders.iter().position(|founder| {
+            *founder == request.address || Some(founder) == request.listed_as.as_ref()
+        });
+        let admits_new_nodes = self.admits_new_nodes;
         let placeholder = NodeRecord {
             address: request.address.clone(),
             sql_address: String::new(),
@@ -182,25 +210,40 @@ impl JoinService {
                     let node = NodeId(position as u64 + 1);
                     if read_locked::<NodeRecord>(&*txn, &node_key(node)).await?.is_none() {
                         write(&*txn, node_key(node), &placeholder)?;
-                        return Ok(node);
+                        return Ok(Some(node));
                     }
+                }
+                if !admits_new_nodes {
+                    return Ok(None);
                 }
                 let next: u64 = read_locked(&*txn, &next_node_key())
                     .await?
                     .ok_or_else(|| KvError::Internal("the cluster has no node counter".into()))?;
                 write(&*txn, next_node_key(), &(next + 1))?;
                 write(&*txn, node_key(NodeId(next)), &placeholder)?;
-                Ok(NodeId(next))
+                Ok(Some(NodeId(next)))
             })
         })
         .await?;
+        let Some(node) = node else {
+            if self.refused.lock().is_ok_and(|mut last| {
+                last.replace(request.address.clone()).as_ref() != Some(&request.address)
+            }) {
+                tracing::warn!(node = request.address, "refused a new node: {CLOSED}");
+            }
+            return Err(anyhow!(CLOSED));
+        };
         Ok(Identity { node, cluster: Some(self.record.cluster), founders: founders.clone() })
     }
 }
 
 /// Asks a member for an identity.
-pub async fn ask_to_join(transport: &dyn Transport, via: &str) -> Result<Identity> {
-    let request = JoinRequest { address: transport.local_address().to_owned() };
+pub async fn ask_to_join(
+    transport: &dyn Transport,
+    via: &str,
+    listed_as: Option<String>,
+) -> Result<Identity> {
+    let request = JoinRequest { address: transport.local_address().to_owned(), listed_as };
     let payload = record::encode(&request).into();
     let answer = transport.call(via, JOIN_SERVICE, payload, JOIN_TIMEOUT).await?;
     Ok(record::decode("the answer to the join request", &answer)?)
@@ -286,7 +329,7 @@ mod tests {
     use testkit::memory_kv::MemoryKv;
 
     fn service(kv: Arc<dyn KvStore>, record: ClusterRecord) -> JoinService {
-        JoinService { kv, record }
+        JoinService { kv, record, admits_new_nodes: true, refused: Mutex::default() }
     }
 
     #[tokio::test]
@@ -294,12 +337,16 @@ mod tests {
         let kv: Arc<dyn KvStore> = Arc::new(MemoryKv::new());
         let founders = vec!["a:1".to_owned(), "b:1".to_owned(), "c:1".to_owned()];
         let founder = Identity { node: NodeId(1), cluster: None, founders };
-        let record = cluster_record(&*kv, &founder).await.unwrap();
-        let again = cluster_record(&*kv, &founder).await.unwrap();
+        let record = cluster_record(&*kv, &founder, Founding::default()).await.unwrap();
+        let again = cluster_record(&*kv, &founder, Founding::default()).await.unwrap();
         assert_eq!(record.cluster, again.cluster);
         let service = service(kv, record);
         let join = async |address: &str| {
-            service.admit(&JoinRequest { address: address.into() }).await.unwrap().node
+            service
+                .admit(&JoinRequest { address: address.into(), listed_as: None })
+                .await
+                .unwrap()
+                .node
         };
         assert_eq!(join("c:1").await, NodeId(3));
         assert_eq!(join("c:1").await, NodeId(4), "a wiped founder must not vote again as itself");

@@ -34,8 +34,8 @@ pub fn at_start(config: &Config, budget: &Budget, engine: &dyn Engine) -> Result
     Ok(NodeSettings {
         flags: config.settings.clone(),
         defaults: vec![
-            ("max_connections", budget.descriptors.clients as u64),
-            ("cache_memory", budget.memory.block_cache as u64 >> 10),
+            ("max_connections", budget.descriptors.clients.to_string()),
+            ("cache_memory", (budget.memory.block_cache >> 10).to_string()),
         ],
         limits: vec![("max_connections", budget.descriptors.clients_max as u64)],
         saved: identity::load_settings(engine)?,

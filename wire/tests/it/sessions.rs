@@ -5,9 +5,10 @@ use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, ServerName};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tls::{ServerSource, ServerTls};
 use tokio_postgres::error::SqlState;
 use tokio_rustls::rustls;
-use wire::{Authentication, TlsSource, WireConfig};
+use wire::{Authentication, WireConfig};
 
 /// More rows than anybody waits for, streamed.
 const ENDLESS: &str =
@@ -46,8 +47,8 @@ async fn encryption_is_negotiated() {
     }
 
     let directory = tempfile::tempdir().expect("a directory");
-    let source = TlsSource::Generated { directory: directory.path().to_owned() };
-    let tls = wire::tls::server_config(&source).expect("generated");
+    let source = || ServerSource::SelfSigned { directory: directory.path().to_owned() };
+    let tls = Some(Arc::new(ServerTls::new(source()).expect("generated")));
     let server = start_with(WireConfig { tls, ..WireConfig::default() }).await;
     let mut raw = server.socket().await;
     raw.send(&[8u32.to_be_bytes(), 80_877_103u32.to_be_bytes()].concat()).await;
@@ -71,7 +72,7 @@ async fn encryption_is_negotiated() {
     assert_eq!(tags(&raw.ask(&query("select 1")).await), "TDCZ");
     // A second start finds the same certificate.
     let before = std::fs::read(directory.path().join("sql.crt")).expect("kept");
-    wire::tls::server_config(&source).expect("loaded");
+    ServerTls::new(source()).expect("loaded");
     assert_eq!(std::fs::read(directory.path().join("sql.crt")).expect("kept"), before);
 }
 

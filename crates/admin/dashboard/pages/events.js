@@ -5,11 +5,23 @@ import { badge, card, choice, empty, h, heading, show, table } from "../dom.js";
 import * as format from "../format.js";
 
 const SHOWN = 200;
-const KINDS = { "": "All kinds", node: "Nodes", leader: "Leaders", split: "Splits", conflict: "Conflicts", setting: "Settings" };
-const TONES = { node: "violet", leader: "plain", split: "teal", conflict: "amber", setting: "blue" };
+const KINDS = {
+  "": "All but logins",
+  node: "Nodes",
+  leader: "Leaders",
+  split: "Splits",
+  conflict: "Conflicts",
+  setting: "Settings",
+  ddl: "Schema changes",
+  role: "Roles",
+  privilege: "Privileges",
+  failed_login: "Failed logins",
+  login: "Logins",
+};
+const TONES = { node: "violet", split: "teal", conflict: "amber", setting: "blue", role: "blue", privilege: "blue", failed_login: "red" };
 const COLUMNS = [
   { title: "Time", kind: "tight", cell: (event) => [h("span.muted", `${format.day(event.at)} `), format.clock(event.at)] },
-  { title: "Kind", kind: "tight", cell: (event) => badge(event.kind, TONES[event.kind]) },
+  { title: "Kind", kind: "tight", cell: (event) => badge(event.kind.replace("_", " "), TONES[event.kind]) },
   { title: "Event", kind: "wide", cell: (event) => [event.table && `${event.table}: `, event.description] },
   { title: "Seen by", kind: "tight.minor", cell: (event) => `node ${event.seen_by}` },
 ];
@@ -20,7 +32,7 @@ export function events() {
 
   function draw(newest) {
     data = newest;
-    const rows = data.events.filter((event) => !kind || event.kind === kind).toSorted((a, b) => b.at - a.at);
+    const rows = data.events.filter((event) => (kind ? event.kind === kind : event.kind !== "login")).toSorted((a, b) => b.at - a.at);
     show(list, card(null, rows.length > 0 ? table(COLUMNS, rows.slice(0, SHOWN)) : empty("Nothing has happened since this node started.")));
   }
 

@@ -1,8 +1,8 @@
 //! The JSON API under `/api/v1`. docs/api.md describes each route.
 
-use super::{Watched, guard, health_of, ranges};
+use super::{Watched, guard, health_of, login, ranges};
 use crate::status::{ClusterStatus, Health};
-use axum::extract::{FromRequestParts, Path, Query, State};
+use axum::extract::{DefaultBodyLimit, FromRequestParts, Path, Query, State};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
@@ -11,16 +11,15 @@ use axum::{Json, Router, middleware};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sql::SqlError;
-use sql::server::console::{Conflicts, Sessions, StatementDetail, Statements};
+use sql::server::console::{Conflicts, Sessions, StatementDetail, Statements, Viewer};
 use std::sync::Arc;
 
-/// How events name the actor of a change that comes through this API.
-const ACTOR: &str = "the dashboard";
 const STATEMENTS_DEFAULT: usize = 100;
+const LOGIN_BYTES_MAX: usize = 10_000;
 
 pub(super) type Answer<T> = Result<Json<T>, ApiError>;
 
-pub(super) fn routes() -> Router<Arc<Watched>> {
+pub(super) fn routes(watched: &Arc<Watched>) -> Router<Arc<Watched>> {
     Router::new()
         .route("/ranges", get(ranges::list))
         .route("/statements", get(statements))
@@ -32,10 +31,16 @@ pub(super) fn routes() -> Router<Arc<Watched>> {
         .route("/settings", get(settings))
         .route("/settings/{name}", put(set).delete(reset))
         .route("/events", get(events))
-        .route_layer(middleware::from_fn(guard::refuse_remote))
-        // These two show no user's data.
         .route("/health", get(health))
         .route("/history", get(history))
+        .route("/login", get(login::current))
+        .route_layer(middleware::from_fn_with_state(watched.clone(), login::identify))
+        .route(
+            "/login",
+            post(login::log_in)
+                .delete(login::log_out)
+                .layer(DefaultBodyLimit::max(LOGIN_BYTES_MAX)),
+        )
 }
 
 pub(super) struct ApiError {
@@ -53,6 +58,8 @@ impl From<SqlError> for ApiError {
     fn from(error: SqlError) -> Self {
         let status = match (error.sqlstate.as_str(), error.sqlstate.get(..2)) {
             ("42704", _) => StatusCode::NOT_FOUND,
+            ("42501", _) => StatusCode::FORBIDDEN,
+            (_, Some("28")) => StatusCode::UNAUTHORIZED,
             ("55P02", _) | (_, Some("22" | "42" | "0A")) => StatusCode::BAD_REQUEST,
             (_, Some("23" | "40" | "55")) => StatusCode::CONFLICT,
             (_, Some("53" | "57" | "58")) => StatusCode::SERVICE_UNAVAILABLE,
@@ -76,15 +83,39 @@ impl FromRequestParts<Arc<Watched>> for Running {
     type Rejection = ApiError;
 
     async fn from_request_parts(_: &mut Parts, watched: &Arc<Watched>) -> Result<Self, ApiError> {
-        let starting =
-            || ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "this node is waiting for a cluster");
-        watched.0.get().cloned().map(Self).ok_or_else(starting)
+        Self::of(watched)
     }
 }
 
 impl Running {
-    fn server(&self) -> &Arc<sql::Server> {
+    pub fn of(watched: &Watched) -> Result<Self, ApiError> {
+        let starting =
+            || ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "this node is waiting for a cluster");
+        watched.status.get().cloned().map(Self).ok_or_else(starting)
+    }
+
+    pub fn server(&self) -> &Arc<sql::Server> {
         &self.0.node.server
+    }
+}
+
+/// Who asks. Every route that shows users' data or changes something takes it.
+pub(super) struct Asker(pub Viewer);
+
+impl FromRequestParts<Arc<Watched>> for Asker {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(
+        parts: &mut Parts,
+        watched: &Arc<Watched>,
+    ) -> Result<Self, ApiError> {
+        // A request that began before the node knew whether it needs logins has none.
+        let viewer = parts
+            .extensions
+            .remove::<Viewer>()
+            .filter(|viewer| viewer.user().is_some() || !watched.needs_login());
+        let message = "this node has no logins, so it serves this on loopback only: open it on the node's machine, or through an SSH tunnel";
+        viewer.map(Self).ok_or_else(|| guard::forbidden(message))
     }
 }
 
@@ -109,19 +140,26 @@ struct Limit {
     limit: Option<usize>,
 }
 
-async fn statements(running: Running, Query(Limit { limit }): Query<Limit>) -> Answer<Statements> {
-    Ok(Json(running.server().console_statements(limit.unwrap_or(STATEMENTS_DEFAULT)).await?))
+async fn statements(
+    running: Running,
+    Asker(viewer): Asker,
+    Query(Limit { limit }): Query<Limit>,
+) -> Answer<Statements> {
+    Ok(Json(
+        running.server().console_statements(&viewer, limit.unwrap_or(STATEMENTS_DEFAULT)).await?,
+    ))
 }
 
 async fn statement(
     running: Running,
+    Asker(viewer): Asker,
     Path((database, role, id)): Path<(u32, u32, i64)>,
 ) -> Answer<StatementDetail> {
-    Ok(Json(running.server().console_statement(role, database, id).await?))
+    Ok(Json(running.server().console_statement(&viewer, role, database, id).await?))
 }
 
-async fn sessions(running: Running) -> Json<Sessions> {
-    Json(running.server().console_sessions().await)
+async fn sessions(running: Running, Asker(viewer): Asker) -> Json<Sessions> {
+    Json(running.server().console_sessions(&viewer).await)
 }
 
 #[derive(Deserialize, PartialEq)]
@@ -133,16 +171,17 @@ enum Interruption {
 
 async fn interrupt(
     running: Running,
+    Asker(viewer): Asker,
     Path((pid, action)): Path<(i32, Interruption)>,
 ) -> Answer<Value> {
     let terminate = action == Interruption::Terminate;
-    running.server().interrupt_session(pid, terminate).await?;
-    tracing::info!(pid, terminate, by = ACTOR, "interrupted a session");
+    running.server().interrupt_session(&viewer, pid, terminate).await?;
+    tracing::info!(pid, terminate, by = viewer.name(), "interrupted a session");
     Ok(Json(json!({})))
 }
 
-async fn conflicts(running: Running) -> Answer<Conflicts> {
-    Ok(Json(running.server().console_conflicts().await?))
+async fn conflicts(running: Running, Asker(viewer): Asker) -> Answer<Conflicts> {
+    Ok(Json(running.server().console_conflicts(&viewer).await?))
 }
 
 #[derive(Deserialize)]
@@ -153,14 +192,16 @@ struct Resolution {
 
 async fn resolve(
     running: Running,
+    Asker(viewer): Asker,
     Json(Resolution { id, choice }): Json<Resolution>,
 ) -> Answer<Value> {
     let row =
-        to_the_end(async move { running.server().console_resolve(&id, &choice).await }).await?;
+        to_the_end(async move { running.server().console_resolve(&viewer, &id, &choice).await })
+            .await?;
     Ok(Json(json!({ "row": row })))
 }
 
-async fn settings(running: Running) -> Json<Value> {
+async fn settings(running: Running, _: Asker) -> Json<Value> {
     Json(json!({ "settings": running.server().console_settings() }))
 }
 
@@ -171,22 +212,32 @@ struct NewValue {
 
 async fn set(
     running: Running,
+    Asker(viewer): Asker,
     Path(name): Path<String>,
     Json(new): Json<NewValue>,
 ) -> Answer<Value> {
-    alter(running, name, Some(new.value)).await
+    alter(running, viewer, name, Some(new.value)).await
 }
 
-async fn reset(running: Running, Path(name): Path<String>) -> Answer<Value> {
-    alter(running, name, None).await
+async fn reset(running: Running, Asker(viewer): Asker, Path(name): Path<String>) -> Answer<Value> {
+    alter(running, viewer, name, None).await
 }
 
-async fn alter(running: Running, name: String, value: Option<String>) -> Answer<Value> {
-    let change =
-        async move { running.server().alter_system(Some(&name), value.as_deref(), ACTOR).await };
+async fn alter(
+    running: Running,
+    viewer: Viewer,
+    name: String,
+    value: Option<String>,
+) -> Answer<Value> {
+    if !viewer.is_superuser() {
+        return Err(SqlError::new("42501", "must be superuser to change cluster settings").into());
+    }
+    let change = async move {
+        running.server().alter_system(Some(&name), value.as_deref(), &viewer.name()).await
+    };
     Ok(Json(json!({ "warnings": to_the_end(change).await? })))
 }
 
-async fn events(running: Running) -> Answer<Value> {
-    Ok(Json(json!({ "events": running.server().console_events().await? })))
+async fn events(running: Running, Asker(viewer): Asker) -> Answer<Value> {
+    Ok(Json(json!({ "events": running.server().console_events(&viewer).await? })))
 }

@@ -1,35 +1,48 @@
-//! Which requests are refused. There are no logins on this port, so being on the node's machine is the permission.
+//! Which requests are refused. On a node that asks for no passwords, being on its machine is the permission.
 //!
 //! | Threat | Rule |
 //! |---|---|
-//! | Another machine | Gets health and charts, but no data and no actions |
-//! | A web page that rebinds its name to 127.0.0.1 | On loopback, `Host` must name loopback |
+//! | Another machine | Needs a login. Without logins it gets health and charts, but no data and no actions. |
+//! | A listener on the network | Logins from other machines need TLS; so does every client that needs it on the SQL port |
+//! | A web page that rebinds its name to 127.0.0.1 | Without logins, `Host` must name loopback on loopback |
 //! | A web page that posts to 127.0.0.1 | A request that changes something must come from this origin |
 //! | Text that a browser takes for markup | Only this origin's scripts and styles run; the page cannot be framed |
 
+use super::Watched;
 use super::api::ApiError;
-use axum::extract::{ConnectInfo, Request};
+use axum::extract::{ConnectInfo, Request, State};
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::Next;
-use axum::response::Response;
+use axum::response::{IntoResponse, Redirect, Response};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 const CONTENT_SECURITY_POLICY: &str =
     "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 #[derive(Clone, Copy)]
 pub(super) struct Client {
-    /// It has connected from a loopback address.
-    pub is_local: bool,
+    pub address: IpAddr,
+    pub is_tls: bool,
+}
+
+impl Client {
+    pub fn is_local(self) -> bool {
+        self.address.to_canonical().is_loopback()
+    }
 }
 
 pub(super) async fn refuse_foreign(
+    State(watched): State<Arc<Watched>>,
     ConnectInfo(client): ConnectInfo<Client>,
     request: Request,
     next: Next,
 ) -> Result<Response, ApiError> {
-    if client.is_local && !host(request.headers()).is_none_or(names_loopback) {
+    if client.is_local()
+        && !watched.needs_login()
+        && !host(request.headers()).is_none_or(names_loopback)
+    {
         return Err(forbidden("the Host header must be localhost or a loopback address"));
     }
     if !request.method().is_safe() && !is_same_origin(request.headers()) {
@@ -44,19 +57,26 @@ pub(super) async fn refuse_foreign(
     Ok(response)
 }
 
-pub(super) async fn refuse_remote(
+pub(super) async fn refuse_clear_text(
+    State(watched): State<Arc<Watched>>,
     ConnectInfo(client): ConnectInfo<Client>,
     request: Request,
     next: Next,
 ) -> Result<Response, ApiError> {
-    if !client.is_local {
-        let message = "this is served on loopback only: open it on the node's machine, or through an SSH tunnel";
-        return Err(forbidden(message));
+    let needs_tls = watched.require_tls.applies_to(client.address)
+        || (watched.needs_login() && !client.is_local());
+    if client.is_tls || !needs_tls {
+        return Ok(next.run(request).await);
     }
-    Ok(next.run(request).await)
+    match host(request.headers()).and_then(|host| Authority::try_from(host).ok()) {
+        Some(host) if request.uri().path() == "/" => {
+            Ok(Redirect::temporary(&format!("https://{host}/")).into_response())
+        }
+        _ => Err(forbidden("this is served over TLS only: use https on the same port")),
+    }
 }
 
-fn forbidden(message: &str) -> ApiError {
+pub(super) fn forbidden(message: &str) -> ApiError {
     ApiError::new(StatusCode::FORBIDDEN, message)
 }
 
@@ -76,10 +96,9 @@ fn names_loopback(host: &[u8]) -> bool {
 /// Clients other than browsers send neither header.
 fn is_same_origin(headers: &HeaderMap) -> bool {
     let is_own = |origin: &HeaderValue| {
-        origin
-            .as_bytes()
-            .strip_prefix(b"http://")
-            .is_some_and(|origin| Some(origin) == host(headers))
+        let origin = origin.as_bytes();
+        let authority = origin.strip_prefix(b"http://").or(origin.strip_prefix(b"https://"));
+        authority.is_some_and(|authority| Some(authority) == host(headers))
     };
     headers.get(header::ORIGIN).is_none_or(is_own)
         && headers.get("sec-fetch-site").is_none_or(|site| site == "same-origin")

@@ -1,4 +1,4 @@
-//! The HTTP port.
+//! The HTTP port. It speaks HTTPS too.
 //!
 //! ```text
 //! mod.rs     /health (the process lives), /ready (it can serve SQL now), /metrics, /health/cluster
@@ -6,11 +6,13 @@
 //! ranges.rs  /api/v1/ranges
 //! assets.rs  the dashboard's files
 //! guard.rs   which requests are refused
+//! login.rs   who sends a request
 //! ```
 
 mod api;
 mod assets;
 mod guard;
+mod login;
 mod ranges;
 
 use crate::node::Node;
@@ -23,7 +25,7 @@ use axum::routing::get;
 use axum::serve::{IncomingStream, Listener};
 use axum::{Json, Router, middleware};
 use cluster::BoundedListener;
-use cluster::listener::Connection;
+use cluster::handshake::Accepted;
 use core_domain::KvStore;
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -31,15 +33,31 @@ use guard::Client;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, OnceLock};
+use tls::{Requirement, ServerTls};
 
 /// The node behind the port. The port answers before the node has found its cluster.
-#[derive(Default)]
-pub struct Watched(OnceLock<Arc<ClusterStatus>>);
+pub struct Watched {
+    status: OnceLock<Arc<ClusterStatus>>,
+    /// Set before `status`.
+    needs_login: OnceLock<bool>,
+    require_tls: Requirement,
+    logins: login::Logins,
+}
 
 impl Watched {
+    pub fn new(require_tls: Requirement) -> Arc<Self> {
+        let (status, needs_login, logins) = Default::default();
+        Arc::new(Self { status, needs_login, require_tls, logins })
+    }
+
     /// Call it once, when the node serves SQL.
-    pub fn start(&self, node: Node) {
-        self.0.get_or_init(|| ClusterStatus::start(node));
+    pub fn start(&self, node: Node, needs_login: bool) {
+        self.needs_login.get_or_init(|| needs_login);
+        self.status.get_or_init(|| ClusterStatus::start(node));
+    }
+
+    fn needs_login(&self) -> bool {
+        self.needs_login.get() == Some(&true)
     }
 }
 
@@ -57,14 +75,16 @@ pub fn local_address(address: SocketAddr) -> SocketAddr {
 /// The listener's.
 pub async fn serve(
     listener: BoundedListener,
+    tls: Arc<ServerTls>,
     watched: Arc<Watched>,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<()> {
     let guarded = Router::new()
-        .route("/health/cluster", get(cluster_health))
-        .nest("/api/v1", api::routes())
+        .nest("/api/v1", api::routes(&watched))
         .merge(assets::routes())
-        .route_layer(middleware::from_fn(guard::refuse_foreign));
+        .route_layer(middleware::from_fn_with_state(watched.clone(), guard::refuse_clear_text))
+        .route("/health/cluster", get(cluster_health))
+        .route_layer(middleware::from_fn_with_state(watched.clone(), guard::refuse_foreign));
     let app = Router::new()
         .route("/health", get(|| async { "ok\n" }))
         .route("/ready", get(ready))
@@ -72,7 +92,11 @@ pub async fn serve(
         .merge(guarded)
         .with_state(watched);
     let service = app.into_make_service_with_connect_info::<Client>();
-    axum::serve(Accepted(listener.incoming().boxed()), service)
+    let handshake = move |connection, _| {
+        let accepting = tls.current().http.accept(connection);
+        async { accepting.await.ok() }
+    };
+    axum::serve(Incoming(listener.accepting(handshake)), service)
         .with_graceful_shutdown(shutdown)
         .await
 }
@@ -86,7 +110,7 @@ async fn ready(State(watched): State<Arc<Watched>>) -> (StatusCode, String) {
 
 /// Whether the node has found its cluster, means to stay, is whole, and reaches the oracle.
 async fn readiness(watched: &Watched) -> Result<(), String> {
-    let node = &watched.0.get().ok_or("waiting for a cluster")?.node;
+    let node = &watched.status.get().ok_or("waiting for a cluster")?.node;
     if node.server.is_shutting_down() {
         return Err("draining".to_owned());
     }
@@ -100,14 +124,14 @@ async fn readiness(watched: &Watched) -> Result<(), String> {
 }
 
 async fn metrics(State(watched): State<Arc<Watched>>) -> Response {
-    match crate::metrics::render(watched.0.get().map(|status| &status.node)) {
+    match crate::metrics::render(watched.status.get().map(|status| &status.node)) {
         Ok(text) => ([(header::CONTENT_TYPE, prometheus::TEXT_FORMAT)], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
 }
 
 async fn health_of(watched: &Watched) -> Health {
-    match watched.0.get() {
+    match watched.status.get() {
         Some(status) => status.health().await,
         None => Health::starting(),
     }
@@ -122,13 +146,13 @@ async fn cluster_health(State(watched): State<Arc<Watched>>) -> (StatusCode, Jso
 }
 
 /// The connections of a [`BoundedListener`].
-struct Accepted(BoxStream<'static, Connection>);
+struct Incoming(BoxStream<'static, Accepted>);
 
-impl Listener for Accepted {
-    type Io = Connection;
+impl Listener for Incoming {
+    type Io = Accepted;
     type Addr = ();
 
-    async fn accept(&mut self) -> (Connection, ()) {
+    async fn accept(&mut self) -> (Accepted, ()) {
         match self.0.next().await {
             Some(connection) => (connection, ()),
             None => std::future::pending().await,
@@ -140,10 +164,8 @@ impl Listener for Accepted {
     }
 }
 
-impl Connected<IncomingStream<'_, Accepted>> for Client {
-    fn connect_info(stream: IncomingStream<'_, Accepted>) -> Self {
-        let is_local =
-            stream.io().peer_addr().is_ok_and(|peer| peer.ip().to_canonical().is_loopback());
-        Client { is_local }
+impl Connected<IncomingStream<'_, Incoming>> for Client {
+    fn connect_info(stream: IncomingStream<'_, Incoming>) -> Self {
+        Client { address: stream.io().peer.ip(), is_tls: stream.io().is_tls() }
     }
 }

@@ -1,6 +1,6 @@
 //! `/api/v1/ranges`: each range with its replicas, size and load.
 
-use super::api::{Answer, Running};
+use super::api::{Answer, Asker, Running};
 use crate::status::{RangeReport, ReplicaDetail};
 use axum::Json;
 use axum::extract::Query;
@@ -47,8 +47,12 @@ enum Role {
     Missing,
 }
 
-pub(super) async fn list(Running(status): Running, Query(filter): Query<Filter>) -> Answer<Ranges> {
-    let names = status.node.server.span_names(&filter.table).await?;
+pub(super) async fn list(
+    Running(status): Running,
+    Asker(viewer): Asker,
+    Query(filter): Query<Filter>,
+) -> Answer<Ranges> {
+    let names = status.node.server.span_names(&viewer, &filter.table).await?;
     let survey = status.survey(true).await;
     let nodes: Vec<u64> = survey.members().map(|node| node.id).collect();
     let mut by_key: Vec<_> = survey.ranges.iter().collect();

@@ -1,0 +1,136 @@
+//! A node's secrets and certificates: reads them, and reads the certificates again on SIGHUP.
+
+use crate::config::{Config, InitialPassword, NodeCredentials};
+use anyhow::{Context, Result, bail};
+use clap::{Args, Subcommand};
+use std::io::{Read, Write};
+use std::path::PathBuf;
+use std::sync::Arc;
+use tls::{Authority, NodeSource, NodeTls, ServerSource, ServerTls};
+use tokio::signal::unix::{SignalKind, signal};
+
+const PASSWORD_BYTES_MAX: usize = 1024;
+
+#[derive(Subcommand)]
+pub enum SecretCommand {
+    /// Prints a new random cluster secret
+    New,
+    /// Prints the certificate of the cluster's authority, for clients' sslrootcert; it is not secret
+    Ca(SecretFile),
+}
+
+#[derive(Args)]
+pub struct SecretFile {
+    /// The file with the cluster's secret; with two secrets, both certificates are printed
+    #[arg(long, env = "SHANGHAI_CLUSTER_SECRET_FILE", value_name = "FILE")]
+    cluster_secret_file: PathBuf,
+}
+
+/// # Errors
+/// The secret cannot be read or is weak; standard output is closed.
+pub fn run(command: &SecretCommand) -> Result<()> {
+    let text = match command {
+        SecretCommand::New => tls::new_secret()? + "\n",
+        SecretCommand::Ca(file) => {
+            tls::read_authorities(&file.cluster_secret_file)?.iter().map(Authority::pem).collect()
+        }
+    };
+    Ok(std::io::stdout().write_all(text.as_bytes())?)
+}
+
+/// What the node's ports present.
+#[derive(Clone)]
+pub struct Credentials {
+    /// `None`: traffic between nodes is in clear text.
+    pub node: Option<Arc<NodeTls>>,
+    pub server: Arc<ServerTls>,
+}
+
+impl Credentials {
+    /// # Errors
+    /// A file cannot be read or used.
+    pub fn load(config: &Config) -> Result<Self> {
+        let node = config.credentials.as_ref().map(node_source).transpose()?;
+        let server = match (config.tls.clone(), &node) {
+            (Some((certificate, key)), _) => ServerSource::Files { certificate, key },
+            (None, Some(NodeSource::Issued(authorities))) => ServerSource::Issued {
+                authority: authorities[0].clone(),
+                names: server_names(config),
+            },
+            (None, _) => ServerSource::SelfSigned { directory: config.data_dir.clone() },
+        };
+        Ok(Self {
+            node: node.map(NodeTls::new).transpose()?.map(Arc::new),
+            server: Arc::new(ServerTls::new(server)?),
+        })
+    }
+
+    /// # Errors
+    /// The signal cannot be handled.
+    pub fn reload_on_hangup(&self) -> Result<()> {
+        let (mut hangups, own) = (signal(SignalKind::hangup())?, self.clone());
+        tokio::spawn(async move {
+            while hangups.recv().await.is_some() {
+                let (server, node) =
+                    (own.server.reload(), own.node.as_ref().map_or(Ok(()), |node| node.reload()));
+                match server.and(node) {
+                    Ok(()) => tracing::info!("reloaded the certificates"),
+                    Err(error) => {
+                        tracing::error!(%error, "failed to reload a certificate: the old one stays in use")
+                    }
+                }
+            }
+        });
+        Ok(())
+    }
+}
+
+/// # Errors
+/// The secret cannot be read or is weak.
+pub fn node_source(credentials: &NodeCredentials) -> Result<NodeSource> {
+    Ok(match credentials.clone() {
+        NodeCredentials::Secret(file) => {
+            NodeSource::Issued(tls::read_authorities(&file)?.into_iter().map(Arc::new).collect())
+        }
+        NodeCredentials::Pki { authority, certificate, key } => {
+            NodeSource::Files { authority, certificate, key }
+        }
+    })
+}
+
+/// The names and addresses by which clients may reach this node.
+fn server_names(config: &Config) -> Vec<String> {
+    let machine = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let listeners = [config.sql_addr, config.http_addr].map(|address| address.ip());
+    let mut names: Vec<String> = config.tls_names.clone();
+    names.extend(["localhost", "127.0.0.1", "::1", machine.trim()].map(str::to_owned));
+    names.extend(
+        listeners.iter().filter(|address| !address.is_unspecified()).map(ToString::to_string),
+    );
+    names.retain(|name| !name.is_empty() && name.is_ascii());
+    names.sort_unstable();
+    names.dedup();
+    names
+}
+
+/// Of a file, the first line counts.
+///
+/// # Errors
+/// The file cannot be read; the password is empty or too long.
+pub fn initial_password(source: &InitialPassword) -> Result<String> {
+    let password = match source {
+        InitialPassword::Environment => std::env::var(crate::config::INITIAL_PASSWORD)
+            .context(crate::config::INITIAL_PASSWORD)?,
+        InitialPassword::File(path) => {
+            let mut text = String::new();
+            std::fs::File::open(path)
+                .and_then(|file| file.take(8 * PASSWORD_BYTES_MAX as u64).read_to_string(&mut text))
+                .with_context(|| format!("--initial-password-file {}", path.display()))?;
+            text.trim_start_matches('\u{feff}').lines().next().unwrap_or_default().to_owned()
+        }
+    };
+    if password.is_empty() || password.len() > PASSWORD_BYTES_MAX || password.contains('\0') {
+        bail!("the initial password must be UTF-8 text of 1 to {PASSWORD_BYTES_MAX} bytes");
+    }
+    Ok(password)
+}
