@@ -7,9 +7,9 @@ BINARY := $(CARGO_TARGET_DIR)/optimised/shanghai
 RELEASE := $(CARGO_TARGET_DIR)/release/shanghai
 
 # RocksDB is compiled once a machine and version, then linked: see scripts/rocksdb. The directory's name
-# ends in what .cargo/config.toml compiles for.
+# ends in what it is compiled for: on x86-64, see .cargo/config.toml.
 ROCKSDB_VERSION := $(shell sed -n '/^name = "librocksdb-sys"/{n;s/.*"\(.*\)"/\1/p}' Cargo.lock)
-export ROCKSDB_LIB_DIR ?= $(HOME)/.cache/shanghai/rocksdb-$(ROCKSDB_VERSION)-x86-64-v2
+export ROCKSDB_LIB_DIR ?= $(HOME)/.cache/shanghai/rocksdb-$(ROCKSDB_VERSION)-$(subst x86_64,x86-64-v2,$(shell uname -m))
 export ROCKSDB_STATIC := 1
 ARGS ?=
 
@@ -21,7 +21,7 @@ OPTIMISED := $(foreach crate,$(CRATES),--config profile.dev.package.$(crate).opt
 # Planted bugs exist only where core_domain has debug assertions. The soak's tests need them.
 WITH_PLANTED_BUGS := --config profile.dev.package.core_domain.debug-assertions=true
 
-.PHONY: build release run demo demo-partition check test fuzz soak bench lint fmt bless setup setup-tests env
+.PHONY: build release dist run demo demo-partition check test fuzz soak bench lint fmt bless setup setup-tests env
 
 ## env: what to evaluate in a shell that calls cargo directly: eval $(make -s env)
 env:
@@ -47,9 +47,9 @@ build: setup
 run: build
 	$(BINARY) start $(ARGS)
 
-## demo: three nodes on this machine
+## demo: three nodes on this machine, with sample data
 demo: build
-	scripts/demo $(BINARY)
+	$(BINARY) demo
 
 ## demo-partition: what a cut-off node may still do, and what becomes of it
 demo-partition: build
@@ -78,6 +78,10 @@ soak: setup-tests
 release: export CARGO_INCREMENTAL := 0
 release: build
 	@scripts/release $(BINARY) $(RELEASE) $(OPTIMISED)
+
+## dist: a tarball and a Debian package of the binary to ship; prints their paths last
+dist: release
+	@scripts/dist $(RELEASE) $(CARGO_TARGET_DIR)/dist
 
 ## bench: ratios against PostgreSQL on this machine, of the binary to ship
 bench: release
