@@ -480,11 +480,12 @@ fn views(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> V
     let updates = ["is_updatable", "is_insertable_into"];
     let triggers = ["is_trigger_updatable", "is_trigger_deletable", "is_trigger_insertable_into"];
     let rows = catalog.views_of(context.database).map(|v| {
+        let is_owner = context.rights.owns(Securable::Relation(v.oid), catalog);
         Row::new(table)
             .put("table_catalog", &database)
             .put("table_schema", schema(catalog, v.schema))
             .put("table_name", &v.name)
-            .put("view_definition", deparse::view_definition(catalog, v.oid))
+            .put("view_definition", deparse::view_definition(catalog, v.oid).filter(|_| is_owner))
             .put("check_option", "NONE")
             .all(&updates, "NO")
             .all(&triggers, "NO")

@@ -267,6 +267,10 @@ pub trait SessionFacts: Send + Sync {
     fn resolve_conflict(&self, _id: &str, _choice: &str) -> Result<Option<String>> {
         Err(ExprError::unsupported("resolve_conflict()"))
     }
+    /// Only checks that the role may: ALTER SYSTEM takes effect by itself.
+    fn reload_configuration(&self) -> Result<()> {
+        Ok(())
+    }
     /// On all nodes.
     fn reset_statistics(&self, _reset: StatisticsReset) -> Result<()> {
         Err(ExprError::unsupported("resetting statistics"))

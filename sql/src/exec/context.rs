@@ -123,6 +123,11 @@ impl ExecContext {
         Self { txn: unseen.clone(), unseen: Some(unseen), host, ..self.shallow_clone() }
     }
 
+    /// A copy that evaluates expressions with the privileges of `role`.
+    pub(crate) fn acting_for(&self, role: u32) -> Arc<Self> {
+        Arc::new(Self { host: self.host.acting_for(role), ..self.shallow_clone() })
+    }
+
     /// A copy for another statement that goes on with what this one has found.
     pub(crate) fn with_limits(&self, limits: Limits) -> Self {
         let deadline = Arc::new(Deadline::at(limits.statement));

@@ -11,7 +11,7 @@ use crate::error::{Notice, SqlResult};
 use crate::settings::{Effective, Settings};
 use async_trait::async_trait;
 use catalog::virtual_tables::{RangeInfo, VirtualTable};
-use catalog::{Catalog, Rights, VirtualContext};
+use catalog::{Catalog, Oid, Rights, VirtualContext};
 use core_domain::{KvStore, KvTransaction, NodeId};
 use expr::SessionFacts;
 use parking_lot::Mutex;
@@ -90,6 +90,9 @@ pub(crate) trait Host: SessionFacts {
 
     /// A copy whose functions read and write through `txn`.
     fn with_txn(&self, txn: Arc<dyn KvTransaction>) -> Arc<dyn Host>;
+
+    /// A copy whose functions have the privileges of `role`, and cannot change the session's settings.
+    fn acting_for(&self, role: Oid) -> Arc<dyn Host>;
 
     /// A copy whose functions are interrupted by these limits.
     fn with_limits(&self, limits: Limits, deadline: Arc<Deadline>) -> Arc<dyn Host>;

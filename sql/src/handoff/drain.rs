@@ -529,7 +529,8 @@ pub(crate) fn same(code: &TableCode, a: Option<&Row>, b: Option<&Row>) -> bool {
     }
 }
 
-/// Table by table, as if all had changed in one moment.
+/// Table by table, as if all had changed in one moment. The session is a superuser's, so the expressions of each table get
+/// only the privileges of its owner.
 pub(crate) async fn write_rows(
     ctx: &Arc<ExecContext>,
     rows: &[&RowChange],
@@ -545,7 +546,8 @@ pub(crate) async fn write_rows(
         let rules = Rules { checks: &parts.checks, generated: &parts.generated };
         let change = |row: &&RowChange| (row.key.clone(), row.old.clone(), row.new.clone());
         let changes = changed.iter().map(change).collect();
-        Writer::new(ctx, code).replace(changes, &rules, &mut effects).await?;
+        let as_owner = ctx.acting_for(code.table.owner);
+        Writer::new(&as_owner, code).replace(changes, &rules, &mut effects).await?;
         for row in changed {
             if let Some(mark) = &row.mark {
                 ctx.txn.put(Mark::key(&row.key), mark.encode())?;

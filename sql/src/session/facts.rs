@@ -14,6 +14,7 @@ use crate::monitor::statements::StatementKey;
 use crate::server::Server;
 use crate::server::peers::{Question, Signal};
 use crate::server::sizes::Sizes;
+use crate::settings::Actor;
 use crate::settings::registry::{at, position};
 use catalog::keys::SequenceState;
 use catalog::privileges::predefined::READ_ALL_STATS;
@@ -59,6 +60,10 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
 }
 
 impl Facts {
+    pub(super) fn actor(&self) -> Actor {
+        self.authority.on_behalf_of.unwrap_or_else(|| self.core.effective().identity.actor)
+    }
+
     fn names(&self, text: &str) -> Option<(Option<String>, String)> {
         let mut parts = crate::settings::identifiers(text, '.');
         let name = parts.pop()?;
@@ -105,7 +110,7 @@ impl Facts {
 impl SessionFacts for Facts {
     fn current_user(&self) -> String {
         let identity = &self.core.effective().identity;
-        role_name(identity.actor, &identity.user, &self.catalog).to_owned()
+        role_name(self.actor(), &identity.user, &self.catalog).to_owned()
     }
 
     fn session_user(&self) -> String {
@@ -597,7 +602,7 @@ impl SessionFacts for Facts {
         Ok(block_on(async {
             tokio::select! {
                 biased;
-                resolved = self.server.resolve_conflict(asker, self.core.effective().identity.actor, id, choice) => resolved.map(|(row, at)| {
+                resolved = self.server.resolve_conflict(asker, self.actor(), id, choice) => resolved.map(|(row, at)| {
                     self.core.saw_beside(at);
                     row
                 }),
@@ -606,8 +611,13 @@ impl SessionFacts for Facts {
         })?)
     }
 
+    fn reload_configuration(&self) -> expr::Result<()> {
+        let allowed = self.authority.rights.require_superuser("reload the configuration");
+        Ok(allowed.map_err(SqlError::from)?)
+    }
+
     fn reset_statistics(&self, reset: StatisticsReset) -> expr::Result<()> {
-        if !self.core.effective().identity.actor.is_superuser(&self.catalog) {
+        if !self.actor().is_superuser(&self.catalog) {
             return Err(ExprError::new("42501", "must be superuser to reset statistics"));
         }
         let question = match reset {

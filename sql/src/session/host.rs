@@ -1,18 +1,18 @@
 //! The session's answers to what execution asks of it.
 
 use super::facts::Facts;
-use super::identity::authorize_setting;
+use super::identity::{Authority, authorize_setting};
 use crate::error::{Notice, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::host::{Host, Shared};
 use crate::exec::limits::{Deadline, Limits};
 use crate::exec::statistics::uncommitted::Uncommitted;
 use crate::exec::write::deferred::Deferred;
-use crate::settings::Settings;
 use crate::settings::registry::position;
+use crate::settings::{Actor, Settings};
 use async_trait::async_trait;
 use catalog::virtual_tables::{RangeInfo, VirtualTable};
-use catalog::{Catalog, Rights, VirtualContext};
+use catalog::{Catalog, Oid, Rights, VirtualContext};
 use core_domain::{KvTransaction, NodeId};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -88,6 +88,19 @@ impl Host for Facts {
 
     fn with_txn(&self, txn: Arc<dyn KvTransaction>) -> Arc<dyn Host> {
         Arc::new(Self { txn, ..self.clone() })
+    }
+
+    fn acting_for(&self, role: Oid) -> Arc<dyn Host> {
+        // The server's own sessions are exempt, so their setting does not tell.
+        let is_enforced = self.server.system_settings().borrow().text("privileges") == "enforced";
+        let actor = Actor { role, is_enforced };
+        let authority = Authority {
+            rights: actor.rights(self.database, &self.catalog),
+            schemas: self.authority.schemas.clone(),
+            identity_sequences: Vec::new(),
+            on_behalf_of: Some(actor),
+        };
+        Arc::new(Self { authority: Arc::new(authority), ..self.clone() })
     }
 
     fn with_limits(&self, limits: Limits, deadline: Arc<Deadline>) -> Arc<dyn Host> {

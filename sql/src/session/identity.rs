@@ -17,6 +17,8 @@ pub(crate) struct Authority {
     pub schemas: Arc<[String]>,
     /// Of the identity columns that the plan may fill. That needs no privilege on the sequence.
     pub identity_sequences: Vec<Oid>,
+    /// The role that one of the server's own sessions evaluates a user's expressions for.
+    pub on_behalf_of: Option<Actor>,
 }
 
 impl Authority {
@@ -30,7 +32,7 @@ impl Authority {
             true => effective.schemas.clone(),
             false => effective.schemas.iter().filter(is_usable).cloned().collect(),
         };
-        Self { rights, schemas, identity_sequences: Vec::new() }
+        Self { rights, schemas, identity_sequences: Vec::new(), on_behalf_of: None }
     }
 
     /// For a plan that holds `tables` to write them.

@@ -24,7 +24,7 @@ impl Facts {
         object: &ObjectName<'_>,
         privileges: &str,
     ) -> SqlResult<Option<bool>> {
-        let actor = self.core.effective().identity.actor;
+        let actor = self.actor();
         let role = match user {
             None => Some(actor.role),
             Some("public") => Some(0),

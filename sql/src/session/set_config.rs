@@ -27,6 +27,11 @@ impl Facts {
         value: Option<&str>,
         local: bool,
     ) -> SqlResult<String> {
+        if self.authority.on_behalf_of.is_some_and(|actor| actor.is_enforced) {
+            let message =
+                format!("cannot set parameter \"{name}\" within security-restricted operation");
+            return Err(SqlError::new("42501", message));
+        }
         self.core.authorize_setting(name, value, &self.catalog)?;
         match (position(name), value) {
             (Some(at::CAUSAL_TOKEN), Some(text)) => return self.set_token(text.trim()),

@@ -147,7 +147,13 @@ pub fn is_for_superusers(setting: usize) -> bool {
     let name = SPECS[setting].name;
     SPECS[setting].scope == Scope::Session
         && (name.starts_with("log_")
-            || matches!(name, "session_replication_role" | "trace_sample_rate" | "trace_interval"))
+            || matches!(
+                name,
+                "deadlock_timeout"
+                    | "session_replication_role"
+                    | "trace_sample_rate"
+                    | "trace_interval"
+            ))
 }
 
 /// Positions of the settings that the session reads on its own way, in `SPECS`.

@@ -136,8 +136,9 @@ fn register_actions(r: &mut Registry) {
     r.strict("resolve_conflict(text, text) text", |args, call| {
         Ok(call.ctx.facts.resolve_conflict(text(args, 0)?, text(args, 1)?)?.into())
     });
-    // ALTER SYSTEM takes effect without it.
-    r.strict("pg_reload_conf() bool", |_, _| Ok(Datum::Bool(true)));
+    r.strict("pg_reload_conf() bool", |_, call| {
+        call.ctx.facts.reload_configuration().map(|()| Datum::Bool(true))
+    });
 }
 
 fn register_advisory_locks(r: &mut Registry) {

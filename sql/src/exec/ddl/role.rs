@@ -54,7 +54,16 @@ pub(super) fn apply(
                 return Err(error);
             }
         }
-        DdlPlan::RenameRole { role, name } => change.rename_role(*role, name)?,
+        DdlPlan::RenameRole { role, name } => {
+            let rights = ctx.host.rights();
+            if rights.is_enforced() && *role == ctx.host.effective().identity.session_actor.role {
+                return Err(SqlError::new("0A000", "session user cannot be renamed"));
+            }
+            if rights.is_enforced() && *role == rights.role() {
+                return Err(SqlError::new("0A000", "current user cannot be renamed"));
+            }
+            change.rename_role(*role, name)?;
+        }
         DdlPlan::DropRoles { roles, missing } => {
             for name in missing {
                 change.notice(format!("role \"{name}\" does not exist, skipping"));
