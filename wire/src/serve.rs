@@ -10,6 +10,7 @@ use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use tls::ServerTls;
 use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
@@ -87,14 +88,17 @@ pub async fn serve(
 }
 
 /// Before the node can serve: everybody who comes hears FATAL 57P03, until this is dropped.
-pub async fn turn_everybody_away(listener: &Listeners) -> Infallible {
+pub async fn turn_everybody_away(listener: &Listeners, tls: &Arc<ServerTls>) -> Infallible {
     let refusals = Arc::new(Semaphore::new(REFUSALS_MAX));
     loop {
         let permit = acquire(&refusals).await;
-        let (stream, _) = listener.accept().await;
+        let (stream, peer) = listener.accept().await;
+        let tls = tls.clone();
         tokio::spawn(async move {
             let error = SqlError::fatal("57P03", "the database system is starting up");
-            if let Ok(Some(channel)) = timeout(REFUSAL_TIMEOUT, startup::hear_out(stream)).await {
+            if let Ok(Some(channel)) =
+                timeout(REFUSAL_TIMEOUT, startup::hear_out(stream, peer, &tls)).await
+            {
                 refuse(channel, &error).await;
             }
             drop(permit);

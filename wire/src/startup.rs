@@ -47,18 +47,58 @@ pub enum Entry {
     Refused(Channel, SqlError),
 }
 
-/// Reads what a client begins with, without encryption; `None` if nobody is left to be told.
-pub async fn hear_out(stream: Stream) -> Option<Channel> {
-    let mut channel = Channel::new(stream);
+/// Reads a client's startup message in order to refuse it. `None` if no client is left to be told.
+pub async fn hear_out(stream: Stream, peer: Peer, tls: &ServerTls) -> Option<Channel> {
+    let mut channel = open_channel(stream, Some(tls)).await.ok()?;
     loop {
         let packet = channel.read_startup().await.ok()?;
         match decode_startup(&packet) {
+            Ok(StartupPacket::Ssl) if channel.is_tcp_in_clear() => {
+                channel.out.negotiation(b'S');
+                channel.flush().await.ok()?;
+                channel = accept_tls(channel, tls.current(), peer).await?;
+            }
             Ok(StartupPacket::Ssl | StartupPacket::GssEncryption) => {
                 channel.out.negotiation(b'N');
                 channel.flush().await.ok()?;
             }
             Ok(StartupPacket::Cancel { .. }) => return None,
             _ => return Some(channel),
+        }
+    }
+}
+
+async fn open_channel(stream: Stream, tls: Option<&ServerTls>) -> std::io::Result<Channel> {
+    let (tls, stream) = match (tls, stream) {
+        (Some(tls), Stream::Plain(stream)) => (tls, stream),
+        (_, other) => return Ok(Channel::new(other)),
+    };
+    // A PostgreSQL 17 client may begin with TLS without asking.
+    let mut first = [0];
+    if stream.peek(&mut first).await? == 0 || first[0] != tls::HANDSHAKE_BYTE {
+        return Ok(Channel::new(Stream::Plain(stream)));
+    }
+    let presented = tls.current();
+    let stream = presented.sql.accept(stream).await?;
+    if stream.get_ref().1.alpn_protocol() != Some(ServerTls::SQL_ALPN) {
+        return Err(std::io::Error::other("direct TLS without ALPN protocol postgresql"));
+    }
+    Ok(Channel::new(Stream::Tls(Box::new(stream), presented)))
+}
+
+async fn accept_tls(channel: Channel, presented: Arc<Presented>, peer: Peer) -> Option<Channel> {
+    let stream = match channel.into_plain() {
+        Ok(stream) => stream,
+        Err(failure) => {
+            tracing::warn!(%peer, ?failure, "refused a client that sent unencrypted data after its TLS request");
+            return None;
+        }
+    };
+    match presented.sql.accept(stream).await {
+        Ok(stream) => Some(Channel::new(Stream::Tls(Box::new(stream), presented))),
+        Err(error) => {
+            tracing::debug!(%peer, %error, "TLS handshake failed");
+            None
         }
     }
 }
@@ -70,7 +110,7 @@ pub fn too_many_clients() -> SqlError {
 impl Door {
     /// `full`: more sessions are not wanted, but cancel requests are.
     pub async fn enter(&self, stream: Stream, peer: Peer, full: bool) -> Entry {
-        let mut channel = match self.open_channel(stream).await {
+        let mut channel = match open_channel(stream, self.config.tls.as_deref()).await {
             Ok(channel) => channel,
             Err(error) => {
                 tracing::debug!(%peer, %error, "TLS handshake failed");
@@ -84,7 +124,7 @@ impl Door {
                 return Entry::Nobody;
             }
             Ok(Request::Tls(acceptor)) => {
-                return match self.accept_tls(channel, acceptor, peer).await {
+                return match accept_tls(channel, acceptor, peer).await {
                     Some(channel) => self.enter_within_tls(channel, peer, full).await,
                     None => Entry::Nobody,
                 };
@@ -105,46 +145,6 @@ impl Door {
                 refused(channel, protocol_violation("SSL request within TLS").into(), peer)
             }
             Err(failure) => refused(channel, failure, peer),
-        }
-    }
-
-    async fn open_channel(&self, stream: Stream) -> std::io::Result<Channel> {
-        let (tls, stream) = match (&self.config.tls, stream) {
-            (Some(tls), Stream::Plain(stream)) => (tls, stream),
-            (_, other) => return Ok(Channel::new(other)),
-        };
-        // A PostgreSQL 17 client may begin with TLS without asking.
-        let mut first = [0];
-        if stream.peek(&mut first).await? == 0 || first[0] != tls::HANDSHAKE_BYTE {
-            return Ok(Channel::new(Stream::Plain(stream)));
-        }
-        let presented = tls.current();
-        let stream = presented.sql.accept(stream).await?;
-        if stream.get_ref().1.alpn_protocol() != Some(ServerTls::SQL_ALPN) {
-            return Err(std::io::Error::other("direct TLS without ALPN protocol postgresql"));
-        }
-        Ok(Channel::new(Stream::Tls(Box::new(stream), presented)))
-    }
-
-    async fn accept_tls(
-        &self,
-        channel: Channel,
-        presented: Arc<Presented>,
-        peer: Peer,
-    ) -> Option<Channel> {
-        let stream = match channel.into_plain() {
-            Ok(stream) => stream,
-            Err(failure) => {
-                tracing::warn!(%peer, ?failure, "refused a client that sent unencrypted data after its TLS request");
-                return None;
-            }
-        };
-        match presented.sql.accept(stream).await {
-            Ok(stream) => Some(Channel::new(Stream::Tls(Box::new(stream), presented))),
-            Err(error) => {
-                tracing::debug!(%peer, %error, "TLS handshake failed");
-                None
-            }
         }
     }
 

@@ -24,8 +24,10 @@ use bytes::Bytes;
 use core_domain::{ClusterId, NodeId, record};
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// The service that greetings go to.
@@ -51,6 +53,16 @@ pub struct Hello {
     pub join: Vec<String>,
     /// `None`: empty.
     pub identity: Option<Identity>,
+    /// It was given an initial password.
+    #[serde(default)]
+    pub has_password: bool,
+}
+
+impl Hello {
+    /// The list that the node has founded its cluster with, or would.
+    fn founders(&self) -> &[String] {
+        self.identity.as_ref().map_or(&self.join, |identity| &identity.founders)
+    }
 }
 
 /// What an empty node does next.
@@ -80,14 +92,16 @@ pub fn decide(nonce: u64, join: &[String], heard: &BTreeMap<String, Hello>) -> S
     else {
         return Step::Wait("no member answers, and this node is not on its own join list".into());
     };
-    if let Some((address, other)) = heard.iter().find(|(_, hello)| {
-        let theirs = hello.identity.as_ref().map_or(&hello.join, |i| &i.founders);
-        theirs.as_slice() != join
-    }) {
+    if let Some((address, other)) = heard.iter().find(|(_, hello)| hello.founders() != join) {
         return Step::Wait(format!(
             "{address} was started with another join list: {:?}",
             other.join
         ));
+    }
+    // Any founder may write the cluster's record, which says whether clients need passwords.
+    let having = |wanted| heard.iter().find(|(_, hello)| hello.has_password == wanted);
+    if let (Some((with, _)), Some((without, _))) = (having(true), having(false)) {
+        return Step::Wait(format!("{with} has an initial password, but {without} has none"));
     }
     let majority = join.len() / 2 + 1;
     if heard.len() < majority {
@@ -111,6 +125,9 @@ pub struct Greeter {
     identity: RwLock<Option<Identity>>,
     /// The entry of `join` at which this node has heard itself. It may differ from the address that it advertises.
     listed_as: RwLock<Option<String>>,
+    /// A loopback entry of the list, and the address that the same name has on other machines.
+    alias: RwLock<Option<(String, String)>>,
+    has_password: AtomicBool,
 }
 
 impl Greeter {
@@ -120,6 +137,8 @@ impl Greeter {
             join: join.into(),
             identity: identity.into(),
             listed_as: RwLock::default(),
+            alias: RwLock::default(),
+            has_password: AtomicBool::default(),
         })
     }
 
@@ -129,8 +148,19 @@ impl Greeter {
     }
 
     /// Names resolve to other addresses while nodes come up.
-    pub fn set_join(&self, join: Vec<String>) {
+    pub fn set_join(&self, mut join: Vec<String>) {
+        if let Some((local, public)) = &*self.alias.read()
+            && let Some(entry) = join.iter_mut().find(|entry| *entry == local)
+        {
+            entry.clone_from(public);
+            join.sort_unstable();
+            join.dedup();
+        }
         *self.join.write() = join;
+    }
+
+    pub fn set_has_password(&self, has_password: bool) {
+        self.has_password.store(has_password, Ordering::Relaxed);
     }
 
     pub fn listed_as(&self) -> Option<String> {
@@ -154,6 +184,12 @@ impl Greeter {
             .find(|(_, hello)| hello.nonce == self.nonce)
             .map(|(address, _)| address.clone());
         if let Some(own) = &listed_as {
+            if let Some(public) = self.public_address(own, &join, &heard, transport).await {
+                let reason = format!("other nodes know {own} as {public}");
+                *self.alias.write() = Some((own.clone(), public));
+                self.set_join(join);
+                return Step::Wait(reason);
+            }
             follow_founders(own, &mut join, &mut heard);
         }
         *self.listed_as.write() = listed_as;
@@ -163,6 +199,32 @@ impl Greeter {
             }
             step => step,
         }
+    }
+
+    /// Debian resolves a machine's own name to 127.0.1.1. Returns the address in the other nodes' lists at which this node
+    /// answers, if its own list has it on loopback instead.
+    async fn public_address(
+        &self,
+        own: &str,
+        join: &[String],
+        heard: &BTreeMap<String, Hello>,
+        transport: &dyn Transport,
+    ) -> Option<String> {
+        let is_loopback =
+            |address: &str| address.parse::<SocketAddr>().is_ok_and(|it| it.ip().is_loopback());
+        if !is_loopback(own) {
+            return None;
+        }
+        let listed = heard.values().flat_map(Hello::founders);
+        let unknown: BTreeSet<&String> =
+            listed.filter(|address| !is_loopback(address) && !join.contains(address)).collect();
+        for address in unknown {
+            let answer = greet(transport, address).await.ok().flatten();
+            if answer.is_some_and(|hello| hello.nonce == self.nonce) {
+                return Some(address.clone());
+            }
+        }
+        None
     }
 }
 
@@ -203,6 +265,7 @@ impl Handler for Greeter {
             nonce: self.nonce,
             join: self.join.read().clone(),
             identity: self.identity.read().clone(),
+            has_password: self.has_password.load(Ordering::Relaxed),
         };
         Ok(record::encode(&hello).into())
     }
@@ -217,13 +280,13 @@ mod tests {
     }
 
     fn empty(nonce: u64) -> Hello {
-        Hello { nonce, join: list(), identity: None }
+        Hello { nonce, join: list(), identity: None, has_password: false }
     }
 
     fn with_identity(nonce: u64, node: u64, cluster: Option<u128>) -> Hello {
         let identity =
             Identity { node: NodeId(node), cluster: cluster.map(ClusterId), founders: list() };
-        Hello { nonce, join: list(), identity: Some(identity) }
+        Hello { identity: Some(identity), ..empty(nonce) }
     }
 
     fn heard(answers: &[(&str, Hello)]) -> BTreeMap<String, Hello> {
@@ -255,6 +318,15 @@ mod tests {
         other.join.pop();
         let got = decide(2, &list(), &heard(&[("a:1", other), ("b:1", empty(2))]));
         assert!(matches!(got, Step::Wait(_)), "{got:?}");
+    }
+
+    #[test]
+    fn founders_must_agree_on_having_an_initial_password() {
+        let with = |nonce| Hello { has_password: true, ..empty(nonce) };
+        let mixed = decide(2, &list(), &heard(&[("a:1", with(1)), ("b:1", empty(2))]));
+        assert_eq!(mixed, Step::Wait("a:1 has an initial password, but b:1 has none".into()));
+        let both = decide(2, &list(), &heard(&[("a:1", with(1)), ("b:1", with(2))]));
+        assert!(matches!(both, Step::Found(_)), "{both:?}");
     }
 
     #[test]

@@ -132,7 +132,7 @@ pub struct Config {
     pub join: Vec<String>,
     pub expect_nodes: usize,
     pub locality: Locality,
-    auth: Option<Authentication>,
+    pub auth: Option<Authentication>,
     pub initial_password: Option<InitialPassword>,
     pub credentials: Option<NodeCredentials>,
     pub tls: Option<(PathBuf, PathBuf)>,

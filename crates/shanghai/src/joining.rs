@@ -8,6 +8,7 @@ use cluster::discovery::{self, Resolved};
 use cluster::formation::HELLO_SERVICE;
 use cluster::{Greeter, GrpcTransport, Identity, Step, Transport};
 use core_domain::{ClusterId, NodeId};
+use std::sync::Arc;
 use std::time::Duration;
 use storage::Engine;
 
@@ -28,8 +29,10 @@ pub async fn take_identity(
         if let Some(failure) = failure {
             tracing::warn!("--join: {failure}; using the addresses that this node has saved");
         }
-        transport
-            .register(HELLO_SERVICE, Greeter::new(addresses.clone(), Some(saved.identity.clone())));
+        transport.register(
+            HELLO_SERVICE,
+            greeter(config, addresses.clone(), Some(saved.identity.clone())),
+        );
         return Ok((saved, addresses));
     }
     if config.join.is_empty() {
@@ -38,7 +41,7 @@ pub async fn take_identity(
             Identity { node: NodeId(1), cluster: Some(ClusterId(rand::random())), founders };
         return Ok((remember(engine, identity, true)?, Vec::new()));
     }
-    let greeter = Greeter::new(Vec::new(), None);
+    let greeter = greeter(config, Vec::new(), None);
     transport.register(HELLO_SERVICE, greeter.clone());
     let mut told = String::new();
     loop {
@@ -70,6 +73,12 @@ pub async fn take_identity(
         }
         tokio::time::sleep(GREETING_INTERVAL).await;
     }
+}
+
+fn greeter(config: &Config, join: Vec<String>, identity: Option<Identity>) -> Arc<Greeter> {
+    let greeter = Greeter::new(join, identity);
+    greeter.set_has_password(config.initial_password.is_some());
+    greeter
 }
 
 /// Why no cluster may be founded from this list yet. Joining an existing one is safe with any part of it.

@@ -108,7 +108,7 @@ async fn serve(
     tokio::pin!(stopped);
     let started = tokio::select! {
         started = Started::new(config, budget, engine.clone(), transport.clone(), log_filter, traces) => started?,
-        never = wire::turn_everybody_away(&sql_listener) => match never {},
+        never = wire::turn_everybody_away(&sql_listener, &credentials.server) => match never {},
         signalled = &mut stopped => {
             signalled?;
             tracing::info!("stopped while waiting for a cluster");
@@ -302,6 +302,12 @@ impl Started {
                 patiently("reading the cluster's record", read).await?
             }
         };
+        if password.is_some() && !record.founding.has_password && config.auth.is_none() {
+            anyhow::bail!(
+                "this cluster was founded without an initial password, and takes none now. Start the node without it, \
+                 set a password with ALTER ROLE, and then start it with --auth scram-sha-256"
+            );
+        }
         saved.identity.cluster = Some(record.cluster);
         transport.belongs_to(&saved.identity);
         identity::save(&*engine, &saved)?;
@@ -412,7 +418,7 @@ async fn settle_in(server: &Arc<sql::Server>, password: Option<&str>) -> Result<
             Ok(true) => return Ok(()),
             Ok(false) => {
                 tracing::warn!(
-                    "the initial password is ignored, because the cluster has been used: set one with ALTER ROLE"
+                    "the initial password is ignored, because the cluster has been used: set one with ALTER ROLE, on a node with --auth trust if need be"
                 );
                 return Ok(());
             }
