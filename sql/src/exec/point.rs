@@ -44,9 +44,7 @@ pub(crate) fn is_self_contained(value: &Expr) -> bool {
     let is_immutable = |func: &BoundFunction| func.def.volatility == Volatility::Immutable;
     !value.any(&mut |part| match part {
         Expr::Subquery { .. } | Expr::OuterColumn { .. } => true,
-        Expr::Call { func, .. } => {
-            !is_immutable(func) && !CLOCK_FUNCTIONS.contains(&&*func.def.name)
-        }
+        Expr::Call { func, .. } => !is_immutable(func) && !CLOCK_FUNCTIONS.contains(&func.def.name),
         Expr::AnyAll { op, .. } => !is_immutable(op),
         Expr::Cast { cast, .. } => asks_session(&cast.from) || asks_session(&cast.to),
         _ => false,

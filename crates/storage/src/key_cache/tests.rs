@@ -83,7 +83,7 @@ fn a_hot_span_that_fills_with_deleted_rows_is_forgotten() {
     let span = Span::new(key(0), key(10_000));
     (1..500).for_each(|commit| write(&engine, commit as u32 % 20, commit, true));
     let steps = || read(&engine, &span, 9000, false, 1000).1;
-    assert_eq!((0..=ADMIT_EVERY).map(|_| steps()).last(), Some(0));
+    assert_eq!(Vec::from_iter((0..=ADMIT_EVERY).map(|_| steps())).pop(), Some(0));
     (100..1000).for_each(|n| write(&engine, n, 600, false));
     steps();
     assert!(steps() > 900);
