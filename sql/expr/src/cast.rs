@@ -235,6 +235,9 @@ fn parse_reg(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> EvalResult {
         return Ok(Datum::Oid(oid));
     }
     let unquoted = || name.trim_matches('"').to_owned();
+    if *ty == SqlType::Regclass {
+        ctx.facts.authorize_lookup(name)?;
+    }
     let found = match ty {
         SqlType::Regclass => ctx.facts.relation_oid(name).ok_or_else(|| {
             ExprError::new("42P01", format!("relation \"{}\" does not exist", display_name(name)))

@@ -116,6 +116,10 @@ pub trait SessionFacts: Send + Sync {
         Err(ExprError::unsupported("pg_sequence_last_value()"))
     }
 
+    /// Fails with 42501 if `name` is qualified by a schema that the role may not use.
+    fn authorize_lookup(&self, _name: &str) -> Result<()> {
+        Ok(())
+    }
     /// The oid behind a possibly qualified and quoted name, as the input of `regclass` reads it.
     fn relation_oid(&self, _name: &str) -> Option<u32> {
         None

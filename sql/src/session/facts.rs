@@ -309,6 +309,12 @@ impl SessionFacts for Facts {
         Ok(block_on(self.server.sequences.last_value(&*self.txn, descriptor, is_own))?)
     }
 
+    fn authorize_lookup(&self, name: &str) -> expr::Result<()> {
+        let schema = self.names(name).and_then(|(schema, _)| self.namespace_oid(&schema?));
+        let usable = |oid| self.require(Privileges::USAGE, Securable::Schema(oid));
+        Ok(schema.map_or(Ok(()), usable)?)
+    }
+
     fn relation_oid(&self, name: &str) -> Option<u32> {
         let (schema, name) = self.names(name)?;
         let found = self.catalog.resolve(

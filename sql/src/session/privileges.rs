@@ -189,7 +189,10 @@ impl Facts {
             ObjectKind::Type => (SqlType::from_name(bare).map(|ty| ty.oid()), "42704", "type"),
             ObjectKind::Language => (among(&LANGUAGES), "42704", "language"),
             ObjectKind::Tablespace => (among(&TABLESPACES), "42704", "tablespace"),
-            _ => (self.relation_oid(name), "42P01", "relation"),
+            _ => {
+                self.authorize_lookup(name)?;
+                (self.relation_oid(name), "42P01", "relation")
+            }
         };
         found.ok_or_else(|| missing(sqlstate, word, name))
     }

@@ -106,6 +106,7 @@ fn function(oid: u32) -> Option<FuncRef> {
 }
 
 fn relation(name: &str, call: &Invocation<'_>) -> crate::Result<u32> {
+    call.ctx.facts.authorize_lookup(name)?;
     call.ctx
         .facts
         .relation_oid(name)
@@ -199,7 +200,10 @@ fn register_names(r: &mut Registry) {
     ] {
         r.strict(signature, |args, call| {
             let to = ColumnType::plain(call.result_type().clone());
-            Ok(cast::parse_input(&to, text(args, 0)?, call.ctx).unwrap_or_default())
+            let found = cast::parse_input(&to, text(args, 0)?, call.ctx);
+            found.or_else(
+                |error| if error.sqlstate == "42501" { Err(error) } else { Ok(Datum::Null) },
+            )
         });
     }
     // `'x'::regclass` is resolved with a literal; this is for values.

@@ -63,6 +63,7 @@ pub(crate) use from::one_row;
 use scope::{Level, Witnesses};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Binds one statement.
 ///
@@ -112,9 +113,9 @@ fn bind_once(
         .map(|ty| (*ty != SqlType::Unknown).then(|| ty.clone()))
         .collect();
     let params = ParamTypes::new(declared);
-    let facts = BindFacts { context };
+    let facts = BindFacts { context, is_stored_text: AtomicBool::default() };
     let eval = EvalContext::new(context.types, &facts);
-    let mut binder = Binder::new(context, &statement.text, Resolver::new(&eval, &params));
+    let mut binder = Binder::new(&facts, &statement.text, Resolver::new(&eval, &params));
     binder.free_param = free;
     binder.witnesses = witnesses;
     binder.ignored.clone_from(&statement.ignored);
@@ -161,7 +162,7 @@ fn bind_once(
 /// # Errors
 /// Of the type's input function.
 pub fn constant(ty: &SqlType, text: &str, context: &BindContext<'_>) -> Result<Datum> {
-    let facts = BindFacts { context };
+    let facts = BindFacts { context, is_stored_text: AtomicBool::default() };
     let eval = EvalContext::new(context.types, &facts);
     Ok(::expr::cast::parse_input(&ColumnType::plain(ty.clone()), text, &eval)?)
 }
@@ -179,6 +180,7 @@ fn reads_only(plan: &Plan) -> bool {
 
 pub(crate) struct Binder<'a> {
     pub(crate) context: &'a BindContext<'a>,
+    facts: &'a BindFacts<'a>,
     /// For positions; `None` while text that the user did not write is bound (views, defaults).
     text: Option<Positions<'a>>,
     pub(crate) resolver: Resolver<'a>,
@@ -224,9 +226,11 @@ const STEP_UNITS: usize = 8 * ::expr::work::STEP;
 const VIEW_DEPTH_MAX: usize = 100;
 
 impl<'a> Binder<'a> {
-    fn new(context: &'a BindContext<'a>, text: &'a str, resolver: Resolver<'a>) -> Self {
+    fn new(facts: &'a BindFacts<'a>, text: &'a str, resolver: Resolver<'a>) -> Self {
+        let context = facts.context;
         Self {
             context,
+            facts,
             text: Some(Positions::new(text)),
             resolver,
             levels: Vec::new(),
@@ -443,7 +447,9 @@ impl<'a> Binder<'a> {
         let own = self.resolver.apart();
         let resolver = std::mem::replace(&mut self.resolver, own);
         let old_path = search_path.map(|path| std::mem::replace(&mut self.search_path, path));
+        let was_stored = self.facts.is_stored_text.swap(true, Ordering::Relaxed);
         let result = self.deeper(inner);
+        self.facts.is_stored_text.store(was_stored, Ordering::Relaxed);
         if let Some(path) = old_path {
             self.search_path = path;
         }
@@ -501,6 +507,8 @@ pub(crate) fn out_column(field: &crate::plan::Field) -> OutColumn {
 /// What literals of type regclass and the like may ask while a statement is bound.
 struct BindFacts<'a> {
     context: &'a BindContext<'a>,
+    /// A view or a default is being bound. Its creator has looked up the names in it.
+    is_stored_text: AtomicBool,
 }
 
 impl SessionFacts for BindFacts<'_> {
@@ -515,6 +523,17 @@ impl SessionFacts for BindFacts<'_> {
     fn current_database(&self) -> String {
         let own = self.context.catalog.database(self.context.database);
         own.map_or_else(String::new, |d| d.name.clone())
+    }
+
+    fn authorize_lookup(&self, name: &str) -> ::expr::Result<()> {
+        let parts = crate::parse::identifiers(name).unwrap_or_default();
+        let schema = parts.iter().nth_back(1).and_then(|schema| self.namespace_oid(schema));
+        let Some(schema) = schema.filter(|_| !self.is_stored_text.load(Ordering::Relaxed)) else {
+            return Ok(());
+        };
+        let BindContext { rights, catalog, .. } = self.context;
+        let usable = rights.require(Privileges::USAGE, Securable::Schema(schema), catalog);
+        usable.map_err(|error| ::expr::ExprError::new(error.sqlstate, error.message))
     }
 
     fn relation_oid(&self, name: &str) -> Option<u32> {
