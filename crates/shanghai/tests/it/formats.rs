@@ -1,7 +1,7 @@
 //! The stored directories of `tests/data` open with all of their data, and a directory of a later
 //! format is refused.
 
-use crate::consistency::until;
+use crate::consistency::{ask, until};
 use crate::{binary, file, node};
 use core_domain::record::FORMAT;
 use std::collections::BTreeMap;
@@ -120,6 +120,40 @@ fn stored_directories_open_whole_and_survive_ddl_and_restarts() {
             let mut login = clerk.command("psql");
             login.env("PGPASSWORD", password).args(["-Xc", "SELECT 1"]);
             assert_eq!(login.output().unwrap().status.success(), is_accepted, "{password}");
+        }
+    });
+}
+
+#[test]
+fn a_stored_role_can_do_what_it_could_until_privileges_are_enforced() {
+    for_each_stored_node(|mut node| {
+        let format = recorded_format(&node).unwrap_or(1);
+        start(&mut node);
+        let shop = node.server().with_database("shop");
+        let clerk = Server { user: "clerk".into(), ..shop.clone() };
+        let work = "UPDATE sales.orders SET total = 1 WHERE id = 1; CREATE TABLE own (a int); DROP TABLE no_key;
+                    CREATE ROLE colleague; ALTER TABLE stock ADD COLUMN unit text; SELECT nextval('tickets') > 100";
+        assert_eq!(psql(&clerk, work).trim(), "t");
+
+        psql(&shop, "ALTER SYSTEM SET privileges = 'enforced'");
+        assert!(ask(&clerk, "SELECT * FROM stock").0.unwrap_err().contains("42501"));
+        psql(&clerk, "INSERT INTO own VALUES (1)");
+        if format >= 3 {
+            let stored = "SELECT relacl FROM pg_class WHERE relname = 'orders';
+                          SELECT attacl FROM pg_attribute WHERE attacl IS NOT NULL;
+                          SELECT datacl FROM pg_database WHERE datname = 'shop';
+                          SELECT defaclacl FROM pg_default_acl;
+                          SELECT reloptions FROM pg_class WHERE relname = 'own' AND relkind = 'v';
+                          SELECT pg_has_role('auditor', 'pg_read_all_stats', 'USAGE')";
+            let expected = [
+                "{shanghai=arwdDxt/shanghai,auditor=r*/shanghai}",
+                "{auditor=r/shanghai}",
+                "{=c/shanghai,shanghai=CTc/shanghai}",
+                "{auditor=a/shanghai}",
+                "{security_invoker=true}",
+                "t",
+            ];
+            assert_eq!(Vec::from_iter(psql(&shop, stored).lines()), expected);
         }
     });
 }
