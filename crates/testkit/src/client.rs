@@ -85,3 +85,13 @@ fn stdout_of(what: &str, output: Output) -> String {
     );
     stdout
 }
+
+/// Runs a command. Returns its standard output if it succeeds, else its standard error.
+///
+/// # Errors
+/// It fails.
+pub fn output_of(command: &mut Command) -> Result<String, String> {
+    let output = command.output().expect("the program is installed");
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
+    if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
+}

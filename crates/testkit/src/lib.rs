@@ -9,6 +9,7 @@
 //! network.rs        a machine for each node, and a switch between them that cuts, delays and loses
 //! postgres.rs       a PostgreSQL of Debian's, as the reference
 //! client.rs         psql and pgbench as child processes
+//! pki.rs            a certificate authority made with openssl
 //! http.rs           an HTTP client that can send any header
 //! browser.rs        headless Chromium
 //! slt.rs            .slt scripts against either server
@@ -32,13 +33,14 @@ pub mod memory_kv;
 pub mod network;
 pub mod node_process;
 pub mod overtime;
+pub mod pki;
 pub mod postgres;
 pub mod random;
 pub mod simple_client;
 pub mod slt;
 pub mod workload;
 
-pub use client::{Server, pgbench, psql, psql_file};
+pub use client::{Server, output_of, pgbench, psql, psql_file};
 pub use disk::{AMPLE_BYTES, Disk};
 pub use memory_kv::{FastPaths, MemoryKv};
 pub use network::{Link, Network};

@@ -66,6 +66,8 @@ struct Links {
     /// By sender, then receiver.
     links: Vec<Vec<Link>>,
     random: Random,
+    /// Every packet sent since [`Network::start_capture`].
+    capture: Option<Vec<u8>>,
 }
 
 type Devices = Arc<[AsyncFd<File>]>;
@@ -84,7 +86,7 @@ impl Network {
             devices.into_iter().map(|device| watch(device).expect("a device")).collect()
         };
         let links = vec![vec![Link::Open; nodes]; nodes];
-        let links = Arc::new(Mutex::new(Links { links, random: Random::new(1) }));
+        let links = Arc::new(Mutex::new(Links { links, random: Random::new(1), capture: None }));
         for from in 0..nodes {
             switch.spawn(receive(from, devices.clone(), links.clone()));
         }
@@ -110,6 +112,15 @@ impl Network {
 
     pub fn everywhere(&self, link: Link) {
         self.nodes().for_each(|node| self.around(node, link));
+    }
+
+    pub fn start_capture(&self) {
+        self.links.lock().capture = Some(Vec::new());
+    }
+
+    /// Ends the capture, and returns its packets one after another.
+    pub fn take_capture(&self) -> Vec<u8> {
+        self.links.lock().capture.take().expect("a capture was started")
     }
 
     /// Calls `act` as if on the node's own machine. Sockets that it opens and processes that it starts
@@ -152,7 +163,10 @@ async fn receive(from: usize, devices: Devices, links: Arc<Mutex<Links>>) {
         let packet = &buffer[..length];
         let Some(to) = receiver(packet, devices.len()) else { continue };
         let delay = {
-            let Links { links, random } = &mut *links.lock();
+            let Links { links, random, capture } = &mut *links.lock();
+            if let Some(capture) = capture {
+                capture.extend(packet);
+            }
             match links[from][to] {
                 Link::Open => Duration::ZERO,
                 Link::Slow(delay) => delay,

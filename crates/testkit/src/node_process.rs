@@ -25,6 +25,8 @@ pub struct NodeProcess {
     rpc_host: Ipv4Addr,
     join: Vec<String>,
     extra: Vec<String>,
+    /// A configuration file, which gives the addresses in place of flags.
+    config: Option<PathBuf>,
     child: Option<Child>,
 }
 
@@ -87,8 +89,17 @@ impl NodeProcess {
             rpc_host: Ipv4Addr::LOCALHOST,
             join: join.iter().map(|port| format!("127.0.0.1:{port}")).collect(),
             extra: extra.iter().map(ToString::to_string).collect(),
+            config: None,
             child: None,
         }
+    }
+
+    /// A node for a namespace of its own, not started yet. `config` must keep the default ports.
+    pub fn configured(binary: &Path, config: &Path) -> Self {
+        let mut node = Self::new(binary, Vec::new(), &[]);
+        [node.sql_port, node.rpc_port, node.http_port] = [5433, 5434, 5480];
+        node.config = Some(config.into());
+        node
     }
 
     pub fn start(&mut self) {
@@ -106,13 +117,15 @@ impl NodeProcess {
             .expect("the log file opens");
         let mut words = launcher.iter().map(OsStr::new).chain([self.binary.as_os_str()]);
         let mut command = Command::new(words.next().expect("the binary at least"));
+        command.args(words).args(["start", "--data-dir"]).arg(self.data_dir());
+        match &self.config {
+            Some(config) => command.arg("--config").arg(config),
+            None => command
+                .args(["--sql-addr", &format!("127.0.0.1:{}", self.sql_port)])
+                .args(["--rpc-addr", &self.rpc_address()])
+                .args(["--http-addr", &format!("127.0.0.1:{}", self.http_port)]),
+        };
         command
-            .args(words)
-            .arg("start")
-            .args(["--data-dir".as_ref(), self.data_dir().as_os_str()])
-            .args(["--sql-addr", &format!("127.0.0.1:{}", self.sql_port)])
-            .args(["--rpc-addr", &self.rpc_address()])
-            .args(["--http-addr", &format!("127.0.0.1:{}", self.http_port)])
             .args(&self.extra)
             .args(flags)
             .stdin(Stdio::null())
@@ -230,6 +243,16 @@ impl NodeProcess {
     /// What it has logged in all its starts.
     pub fn log(&self) -> String {
         std::fs::read_to_string(self.log_path()).unwrap_or_default()
+    }
+
+    /// # Panics
+    /// The log does not get `text` in time.
+    pub fn wait_for_log(&self, text: &str) {
+        let deadline = Instant::now() + START_TIMEOUT;
+        while !self.log().contains(text) {
+            assert!(Instant::now() < deadline, "never logged: {text}\n{}", self.log_tail());
+            std::thread::sleep(Duration::from_millis(50));
+        }
     }
 
     pub fn log_tail(&self) -> String {
