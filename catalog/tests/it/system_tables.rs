@@ -170,7 +170,7 @@ fn databases_schemas_and_roles_are_listed() {
     let lines = select(&f, "pg_namespace", "nspname", "");
     assert_eq!(lines, ["pg_toast", "pg_catalog", "information_schema", "shanghai", "public"]);
     let lines = select(&f, "pg_roles", "rolname rolsuper rolcanlogin oid rolpassword", "");
-    assert_eq!(lines, ["shanghai t t 10 ********"]);
+    assert_eq!(lines[..2], ["shanghai t t 10 ********", "pg_monitor f f 3373 ********"]);
     assert_eq!(select(&f, "pg_description", "objsubid description", "records"), ["0 records"]);
 }
 

@@ -247,6 +247,14 @@ fn cluster() -> Vec<NodeProcess> {
     nodes
 }
 
+/// Leaves the third node alone, once it has noticed that.
+fn kill_the_majority(nodes: &mut [NodeProcess]) {
+    // A leader answers above its closed timestamp, which is all that it has afterwards.
+    std::thread::sleep(Duration::from_secs(1));
+    nodes[..2].iter_mut().for_each(NodeProcess::kill9);
+    std::thread::sleep(Duration::from_secs(2));
+}
+
 fn as_ann(node: &NodeProcess) -> Server {
     Server { user: "ann".into(), ..node.server() }
 }
@@ -310,8 +318,7 @@ fn provisional_writes_and_their_conflicts_need_privileges() {
     let eventual = |sql: &str| format!("SET consistency = 'eventual'\n{sql}");
     let read = eventual("SELECT 1 / count(*) FROM t\nSHOW last_guarantee");
     until("the node has the row", &ann, &read, |got| got.contains("served=eventual"));
-    nodes[..2].iter_mut().for_each(NodeProcess::kill9);
-    std::thread::sleep(Duration::from_secs(2));
+    kill_the_majority(&mut nodes);
 
     assert_denied(&bob, &eventual("UPDATE t SET note = 'of bob'"));
     assert_denied(&ann, &eventual("DELETE FROM t"));
@@ -358,8 +365,7 @@ fn a_merge_gives_a_tables_expressions_only_its_owners_privileges() {
     let eventual = |sql: &str| format!("SET consistency = 'eventual'\n{sql}");
     let read = eventual("SELECT count(*) FROM b\nSHOW last_guarantee");
     until("the node has the tables", &ann, &read, |got| got.contains("served=eventual"));
-    nodes[..2].iter_mut().for_each(NodeProcess::kill9);
-    std::thread::sleep(Duration::from_secs(2));
+    kill_the_majority(&mut nodes);
     ask(&ann, &eventual("INSERT INTO a VALUES (1)\nINSERT INTO b VALUES (1)")).0.unwrap();
     nodes[..2].iter_mut().for_each(NodeProcess::start);
     until(
