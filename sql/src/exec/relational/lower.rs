@@ -21,7 +21,9 @@ use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::context::SessionContext;
 use datafusion::execution::session_state::SessionStateBuilder;
 use datafusion::logical_expr::expr::Sort;
-use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, Projection};
+use datafusion::logical_expr::{
+    Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, Projection, Sort as SortPlan,
+};
 use datafusion::prelude::SessionConfig;
 use datum::SqlType;
 use expr::Expr;
@@ -149,8 +151,9 @@ impl Lowering {
                 let kept = kept.filter(|kept| {
                     *kept <= TOP_ROWS_MAX && self.resumed.is_none() && sort.is_parallel
                 });
-                let plan = build(LogicalPlanBuilder::from(input.plan).sort_with_limit(keys, kept))?;
-                Ok(Lowered { plan, slots: input.slots })
+                // The builder would take a key that the input also computes for one of its columns.
+                let sort = SortPlan { expr: keys, input: Arc::new(input.plan), fetch: kept };
+                Ok(Lowered { plan: LogicalPlan::Sort(sort), slots: input.slots })
             }
             _ => self.rows_of(node),
         }
