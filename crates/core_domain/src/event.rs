@@ -45,7 +45,7 @@ pub enum DomainEvent {
     SettingChanged {
         name: String,
         value: Option<String>,
-        /// Who made the change: `role "alice"`.
+        /// The change's author: `role "alice"`.
         by: String,
     },
     /// `description` says what `role` did, without any literal of its statement.

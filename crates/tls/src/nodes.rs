@@ -1,4 +1,4 @@
-//! Mutual TLS 1.3 between nodes. A node is whoever holds a certificate of a trusted authority. Host names are not checked:
+//! Mutual TLS 1.3 between nodes. Any certificate of a trusted authority admits its holder. Host names are not checked:
 //! every member may call every service, so a name would exclude no one.
 //!
 //! While a secret is replaced, a node has two authorities. The caller names the one that it wants in the handshake (SNI),

@@ -1,4 +1,4 @@
-//! Who a session acts as: SET ROLE, SET SESSION AUTHORIZATION, and what follows from the role for a statement.
+//! The role that a session acts as: SET ROLE, SET SESSION AUTHORIZATION, and what follows from the role for a statement.
 
 use super::{Session, SessionCore};
 use crate::error::{SqlError, SqlResult};

@@ -99,7 +99,7 @@ impl Running {
     }
 }
 
-/// Who asks. Every route that shows users' data or changes something takes it.
+/// The request's role. Every route that shows users' data or changes something takes it.
 pub(super) struct Asker(pub Viewer);
 
 impl FromRequestParts<Arc<Watched>> for Asker {

@@ -39,7 +39,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 const SURVEY_AGE_MAX: Duration = Duration::from_millis(250);
 /// Counting them reads every conflict record.
 const CONFLICTS_AGE_MAX: Duration = Duration::from_secs(2);
-/// The other nodes are asked at every so many samples, also while nobody looks.
+/// The other nodes are asked at every so many samples, also while no dashboard is open.
 const SAMPLES_PER_SURVEY: u64 = 3;
 
 #[derive(Serialize, Deserialize)]

@@ -79,7 +79,7 @@ pub(super) fn host_of(address: &str) -> Option<String> {
 }
 
 impl Config {
-    /// Beyond loopback, whoever reaches a port must be known.
+    /// Beyond loopback, every port must authenticate its callers.
     pub(super) fn refuse_unsafe_listeners(&self) -> Result<()> {
         let has_passwords = self.authentication(false) == Authentication::Scram;
         if !has_passwords && !is_loopback(self.sql_addr) {
