@@ -1,4 +1,4 @@
-//! Who may manage roles. CREATEROLE manages every role that is no superuser, as in PostgreSQL 15.
+//! Privilege checks for role commands. CREATEROLE manages every role that is no superuser, as in PostgreSQL 15.
 
 use super::{Authorizer, denied};
 use crate::error::Result;

@@ -1,4 +1,4 @@
-//! Who may create, alter and drop databases, schemas and relations.
+//! Privilege checks for creating, altering and dropping databases, schemas and relations.
 
 use super::{Authorizer, denied};
 use crate::error::Result;

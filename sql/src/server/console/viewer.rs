@@ -1,4 +1,4 @@
-//! Who looks at the dashboard: a SQL role, with the privileges that it has in SQL.
+//! The viewer of the dashboard: a SQL role, with the privileges that it has in SQL.
 
 use crate::error::{SqlError, SqlResult};
 use crate::server::Server;
