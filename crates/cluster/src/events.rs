@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 const EVENTS_SERVICE: &str = "events";
 /// The first byte of a message; postcard follows.
-const FORMAT: u8 = 3;
+const FORMAT: u8 = 4;
 /// Events that may wait for one node.
 const WAITING_MAX: usize = 1000;
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);

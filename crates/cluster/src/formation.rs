@@ -42,6 +42,9 @@ pub struct Identity {
     pub cluster: Option<ClusterId>,
     /// The addresses that founded the cluster, sorted; node ids 1.. in that order.
     pub founders: Vec<String>,
+    /// Rises with each `shanghai recover`. Nodes that did not take part have a lower one, and are refused.
+    #[serde(default)]
+    pub recovery: u64,
 }
 
 /// A node's answer to a greeting.
@@ -115,6 +118,7 @@ pub fn decide(nonce: u64, join: &[String], heard: &BTreeMap<String, Hello>) -> S
         node: NodeId(position as u64 + 1),
         cluster: None,
         founders: join.to_vec(),
+        recovery: 0,
     })
 }
 
@@ -284,8 +288,12 @@ mod tests {
     }
 
     fn with_identity(nonce: u64, node: u64, cluster: Option<u128>) -> Hello {
-        let identity =
-            Identity { node: NodeId(node), cluster: cluster.map(ClusterId), founders: list() };
+        let identity = Identity {
+            node: NodeId(node),
+            cluster: cluster.map(ClusterId),
+            founders: list(),
+            recovery: 0,
+        };
         Hello { identity: Some(identity), ..empty(nonce) }
     }
 
@@ -336,7 +344,7 @@ mod tests {
         let mut answers =
             heard(&[("a:1", with_identity(1, 1, None)), ("b:1", newer(2)), ("d:1", newer(4))]);
         follow_founders(&"b:1".to_owned(), &mut grown, &mut answers);
-        let expected = Identity { node: NodeId(2), cluster: None, founders: list() };
+        let expected = Identity { node: NodeId(2), cluster: None, founders: list(), recovery: 0 };
         assert_eq!(decide(2, &grown, &answers), Step::Found(expected));
     }
 

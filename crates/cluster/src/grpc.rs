@@ -57,6 +57,7 @@ const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Calls that a server hears of together with their end. Above it, it breaks the connection, and every
 /// call on it; a network that was cut for a second brings more than the 20 that are the default.
 const GIVEN_UP_CALLS_MAX: usize = 10_000;
+const PARTED: &str = "`shanghai recover` gave one of the two nodes up for lost. That node can only join with an empty data directory";
 
 type HandlerMap = RwLock<HashMap<&'static str, Arc<dyn Handler>>>;
 type Handlers = Arc<HandlerMap>;
@@ -230,7 +231,7 @@ impl Transport for GrpcTransport {
         let stream = self.peer(address)?.stream(address, carrier, &self.kin);
         let answer = stream.call(payload, timeout).await;
         if let Err(TransportError::Refused { reason, .. }) = &answer
-            && reason == NEEDS_CREDENTIALS
+            && (reason == NEEDS_CREDENTIALS || reason == PARTED)
         {
             self.admission.warn_of_refusal(address, reason);
         }
@@ -362,6 +363,7 @@ impl tonic::server::StreamingService<Frame> for CallsMethod {
             FORMAT if caller.is_foreign_to(&kin.read()) => {
                 Some("the called node belongs to another cluster".to_owned())
             }
+            FORMAT if caller.is_parted_from(&kin.read()) => Some(PARTED.to_owned()),
             FORMAT => None,
             other => Some(method::mismatch(FORMAT, other)),
         };
@@ -433,6 +435,7 @@ mod tests {
             node: NodeId(1),
             cluster: cluster.map(ClusterId),
             founders: vec![founder.to_owned()],
+            recovery: 0,
         };
         server.belongs_to(&member(None, "a:1"));
         call().await.expect("who knows no cluster may ask for one");

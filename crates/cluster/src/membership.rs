@@ -228,6 +228,11 @@ impl Membership {
         self.incarnation.load(Ordering::Relaxed) / INCARNATIONS_PER_START
     }
 
+    /// Forgets the members that are not among `survivors`.
+    pub fn forget_all_but(&self, survivors: &[NodeId]) {
+        self.known.write().retain(|node, _| survivors.contains(node));
+    }
+
     /// Looks for members at these addresses, besides the seeds.
     pub fn look_for(&self, addresses: Vec<String>) {
         *self.missed.write() = addresses;

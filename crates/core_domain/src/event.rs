@@ -54,6 +54,16 @@ pub enum DomainEvent {
         role: String,
         description: String,
     },
+    /// A replica was damaged or differed from the others, or a cluster was recovered.
+    Repair {
+        node: NodeId,
+        range: Option<RangeId>,
+        description: String,
+    },
+    /// A job has failed, or a backup chain has ended.
+    Job {
+        description: String,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,6 +73,8 @@ pub enum AuditKind {
     Role,
     Privilege,
     Ddl,
+    /// A backup or restore was started or cancelled.
+    Backup,
 }
 
 impl AuditKind {
@@ -73,6 +85,7 @@ impl AuditKind {
             Self::Role => "role",
             Self::Privilege => "privilege",
             Self::Ddl => "ddl",
+            Self::Backup => "backup",
         }
     }
 }

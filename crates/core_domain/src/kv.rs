@@ -22,6 +22,7 @@ use crate::consistency::{ConsistencyLevel, Guarantee, IsolationLevel, ReadWish};
 use crate::dropped::dropped_row;
 use crate::error::KvResult;
 use crate::handoff::{HandOff, LeftHint};
+use crate::history::{Export, ExportPage};
 use crate::id::{NodeId, RangeId, TxnId};
 use crate::key::{Key, Span, Value};
 use crate::node::ReplicationMode;
@@ -533,6 +534,15 @@ pub trait KvStore: Send + Sync {
 
     /// From now on this node's ranges apply the pushdowns that scans bring.
     fn decode_pushdowns_with(&self, decoder: PushdownDecoder);
+
+    /// One page of committed versions, from one range; call again with its `rest`. Writers are not blocked.
+    ///
+    /// # Errors
+    /// `SnapshotTooOld` if garbage collection has passed the start of the export.
+    async fn export(&self, export: Export) -> KvResult<ExportPage>;
+
+    /// From now on every timestamp is above `timestamp`.
+    async fn advance_oracle(&self, timestamp: Timestamp) -> KvResult<()>;
 
     /// Makes sure a range boundary lies at `key` (a table group's start). Idempotent.
     async fn split_at(&self, key: &Key) -> KvResult<()>;

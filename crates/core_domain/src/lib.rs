@@ -9,6 +9,7 @@
 //! kv.rs           KvTransaction, KvStore: the one interface between SQL and the ranges
 //! scan.rs         SpansPage, Pushdown: scans over several spans
 //! dropped.rs      spans that a transaction drops, until they are erased
+//! history.rs      Export: committed versions, for backups; holds on garbage collection
 //! handoff.rs      Hint: provisional writes
 //! write_buffer.rs WriteBuffer: a running transaction's own writes, pure
 //! read_set.rs     ReadSet: what a serializable transaction has read, pure
@@ -29,6 +30,7 @@ pub mod dropped;
 pub mod error;
 pub mod event;
 pub mod handoff;
+pub mod history;
 pub mod id;
 pub mod key;
 pub mod kv;

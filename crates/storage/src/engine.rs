@@ -9,7 +9,8 @@
 //! after restart: A B, or A B C; never B without A, never C without B
 //! ```
 
-use crate::error::StorageResult;
+use crate::change_index::ChangeIndex;
+use crate::error::{StorageError, StorageResult};
 use crate::gc::Garbage;
 use crate::key_cache::KeyCache;
 use crate::keyspace::SUFFIX;
@@ -212,6 +213,16 @@ pub struct EngineMetric {
     pub value: f64,
 }
 
+/// A table file that cannot be read as it was written.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DamagedFile {
+    /// Empty if it is not known which one it is.
+    pub name: String,
+    pub reason: String,
+    /// Its family and its first and last key, if [`Engine::drop_files`] can remove it. Otherwise only [`Engine::replace`] can.
+    pub keys: Option<(Cf, Vec<u8>, Vec<u8>)>,
+}
+
 /// The store of one node. Used as `Arc<dyn Engine>`. All methods may block on the disk, briefly.
 pub trait Engine: EngineReader + 'static {
     /// Applies all of `batch` atomically; with `sync`, returns after it is durable.
@@ -253,6 +264,26 @@ pub trait Engine: EngineReader + 'static {
     /// Deletes files that lie within `[start, end)`, where everything has been deleted.
     fn drop_files(&self, _cf: Cf, _start: &[u8], _end: &[u8]) -> StorageResult<()> {
         Ok(())
+    }
+
+    fn change_index(&self) -> Option<&ChangeIndex> {
+        None
+    }
+
+    /// Whether a read or a compaction has met a damaged file. It does not block.
+    fn is_damaged(&self) -> bool {
+        false
+    }
+
+    /// The damaged files that are still part of the store. Call it regularly: it also keeps compactions away from them.
+    fn damage(&self) -> StorageResult<Vec<DamagedFile>> {
+        Ok(Vec::new())
+    }
+
+    /// Deletes everything but the local family, without reading it, and puts the records of `keep`. All rows must have been
+    /// deleted before, which empties the caches. It fails, and changes nothing, while a snapshot is held.
+    fn replace(&self, _keep: &WriteBatch) -> StorageResult<()> {
+        Err(StorageError::Io("this engine has no files to replace".into()))
     }
 
     /// Facts for `/metrics`: name and value.

@@ -272,6 +272,9 @@ pub fn raise(engine: &dyn Engine, marks: Marks) -> StorageResult<()> {
 pub fn collect(engine: &dyn Engine) -> StorageResult<u64> {
     let garbage = engine.garbage();
     let threshold = garbage.threshold();
+    if let Some(index) = engine.change_index() {
+        index.maintain(threshold);
+    }
     let (mut dropped, mut sparse) = (0, Vec::new());
     for run in garbage.take_ripe(threshold) {
         let swept = sweep(engine, &run, threshold)?;

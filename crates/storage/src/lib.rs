@@ -2,6 +2,8 @@
 //!
 //! ```text
 //! ballast.rs       room that is given back to a store whose disk is full when it starts
+//! change_index.rs  which keys were written lately
+//! export.rs        committed versions, for backups and checksums
 //! engine.rs        Engine, WriteBatch, iterators: the trait
 //! rocks_engine.rs  the real one, on RocksDB
 //! crash_engine.rs  in memory; a crash discards a suffix of what was not synced
@@ -23,9 +25,11 @@
 //! visible. Nothing here reads the wall clock or allocates a timestamp. `rocksdb` is named nowhere else.
 
 mod ballast;
+mod change_index;
 pub mod crash_engine;
 pub mod engine;
 pub mod error;
+mod export;
 pub mod gc;
 pub mod hidden;
 mod key_cache;
@@ -39,11 +43,14 @@ mod space;
 mod span_reader;
 mod sync_mark;
 
+pub use change_index::{ChangeIndex, Changed};
 pub use crash_engine::CrashEngine;
 pub use engine::{
-    BatchOp, Cf, Engine, EngineIterator, EngineMetric, EngineReader, IterOptions, WriteBatch,
+    BatchOp, Cf, DamagedFile, Engine, EngineIterator, EngineMetric, EngineReader, IterOptions,
+    WriteBatch,
 };
 pub use error::{StorageError, StorageResult};
+pub use export::export;
 pub use gc::{Garbage, Marks};
 pub use key_cache::KeyCache;
 pub use lookup::Lookup;

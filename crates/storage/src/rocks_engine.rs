@@ -10,10 +10,14 @@
 //! Memory is bounded by `RocksOptions`: one cache for all blocks, indexes and filters, one budget
 //! for all memory tables.
 
+mod damage;
 mod metrics;
 
 use crate::ballast::Ballast;
-use crate::engine::{BatchOp, Cf, Engine, EngineIterator, EngineReader, IterOptions, WriteBatch};
+use crate::change_index::ChangeIndex;
+use crate::engine::{
+    BatchOp, Cf, DamagedFile, Engine, EngineIterator, EngineReader, IterOptions, WriteBatch,
+};
 use crate::error::{StorageError, StorageResult};
 use crate::gc::{Filter, Garbage};
 use crate::key_cache::KeyCache;
@@ -22,7 +26,8 @@ use crate::row_cache::RowCache;
 use crate::space::{Space, space_of};
 use crate::sync_mark::{LogLoss, LossKind, MarkFile, Replayed, Synced, set_logs_aside};
 use bytes::Bytes;
-use parking_lot::Mutex;
+use damage::{Findings, NamedRecords};
+use parking_lot::{Mutex, RwLock};
 use rocksdb::compaction_filter::CompactionFilter;
 use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilterFactory};
 use rocksdb::{
@@ -81,14 +86,15 @@ impl Default for RocksOptions {
 
 /// RocksDB in one directory.
 pub struct RocksEngine {
-    db: Arc<Db>,
-    /// What it was opened with; they share its statistics.
-    options: Options,
-    cache: Cache,
+    /// Empty only while it is being replaced, under the write lock.
+    db: RwLock<Option<Arc<Db>>>,
+    opener: Opener,
     rows: RowCache,
     keys: KeyCache,
+    changes: ChangeIndex,
+    findings: Arc<Findings>,
+    named: NamedRecords,
     dir: PathBuf,
-    garbage: Arc<Garbage>,
     /// How the room on the disk is found out.
     measure: fn(&Path) -> Option<Space>,
     /// The number of the last sync. Held while the next number is written, to keep their order.
@@ -99,6 +105,53 @@ pub struct RocksEngine {
     is_closing: AtomicBool,
     /// Last, so that the directory stays locked until the database is closed.
     mark: MarkFile,
+}
+
+/// What every opening of the database shares.
+struct Opener {
+    limits: RocksOptions,
+    /// Clones share its statistics.
+    options: Options,
+    cache: Cache,
+    garbage: Arc<Garbage>,
+}
+
+impl Opener {
+    fn new(limits: RocksOptions, findings: &Arc<Findings>) -> Self {
+        let mut options = database_options(&limits);
+        options.set_info_logger(findings.logger());
+        let cache = Cache::new_hyper_clock_cache(limits.block_cache_bytes, 0);
+        Self { limits, options, cache, garbage: Arc::default() }
+    }
+
+    /// With `is_recovery`, the replay of the log stops at its first damaged record, but a compaction that met a damaged file
+    /// would make the database read-only. RocksDB has one option for both, so a start opens it twice.
+    fn open(&self, dir: &Path, is_recovery: bool) -> StorageResult<Db> {
+        let mut options = self.options.clone();
+        options.set_paranoid_checks(is_recovery);
+        Db::open_cf_descriptors(&options, dir, self.families(is_recovery)).map_err(|error| {
+            match error.to_string().contains("While lock file") {
+                true => StorageError::Io("another process is using this directory".into()),
+                false => classify(error),
+            }
+        })
+    }
+
+    fn families(&self, is_recovery: bool) -> impl Iterator<Item = ColumnFamilyDescriptor> {
+        let named = Cf::ALL.into_iter().map(|cf| (cf.name(), cf));
+        named.chain([(rocksdb::DEFAULT_COLUMN_FAMILY_NAME, Cf::Local)]).map(move |(name, cf)| {
+            let mut family = family_options(cf, &self.cache, &self.limits);
+            family.set_disable_auto_compactions(is_recovery);
+            if let Cf::Data | Cf::Txn = cf {
+                family.set_compaction_filter_factory(FilterFactory {
+                    garbage: self.garbage.clone(),
+                    cf,
+                });
+                family.set_periodic_compaction_seconds(FILE_AGE_MAX.as_secs());
+            }
+            ColumnFamilyDescriptor::new(name, family)
+        })
+    }
 }
 
 impl RocksEngine {
@@ -131,70 +184,57 @@ impl RocksEngine {
         mut on_loss: impl FnMut(&LogLoss, &dyn EngineReader) -> Result<WriteBatch, E>,
     ) -> Result<Self, E> {
         let space = space_of(dir).or_else(|| space_of(dir.parent()?));
-        let options = &options.clone().fit(space);
-        let cache = Cache::new_hyper_clock_cache(options.block_cache_bytes, 0);
-        let garbage = Arc::<Garbage>::default();
-        let families = || {
-            let ours = Cf::ALL.into_iter().map(|cf| {
-                let mut family = family_options(cf, &cache, options);
-                if let Cf::Data | Cf::Txn = cf {
-                    let garbage = garbage.clone();
-                    family.set_compaction_filter_factory(FilterFactory { garbage, cf });
-                    family.set_periodic_compaction_seconds(FILE_AGE_MAX.as_secs());
-                }
-                ColumnFamilyDescriptor::new(cf.name(), family)
-            });
-            let syncs = family_options(Cf::Local, &cache, options);
-            ours.chain([ColumnFamilyDescriptor::new(rocksdb::DEFAULT_COLUMN_FAMILY_NAME, syncs)])
-        };
+        let findings = Arc::<Findings>::default();
+        let opener = Opener::new(options.clone().fit(space), &findings);
         let (mark, found) = MarkFile::open(dir)?;
+        let marked = found.map_or(0, |found| found.synced.number);
+        damage::finish_reset(dir, marked, || opener.open(dir, false))?;
         let mut decision = WriteBatch::new();
         if let Some(found) = &found {
             // Read-only, because a recovery that may write deletes the log that it could not read.
-            let mut read_only = database_options(options);
+            let mut read_only = opener.options.clone();
             read_only.create_if_missing(false);
             let replay = || {
-                let db = Db::open_cf_descriptors_read_only(&read_only, dir, families(), false);
+                let db = Db::open_cf_descriptors_read_only(
+                    &read_only,
+                    dir,
+                    opener.families(true),
+                    false,
+                );
                 db.map(Arc::new).map_err(classify)
             };
             let db = replay()?;
             let replayed = replayed(&db)?;
             if let Some(loss) = found.loss(&replayed, dir) {
-                decision = on_loss(&loss, &RocksSnapshot::new(db))?;
+                decision = on_loss(&loss, &RocksSnapshot::new(db, findings.clone()))?;
                 if replayed.has_gap() {
                     tracing::warn!("the write-ahead log has a gap: going back to the last flush");
                     set_logs_aside(dir)?;
-                    decision = on_loss(&loss, &RocksSnapshot::new(replay()?))?;
+                    decision = on_loss(&loss, &RocksSnapshot::new(replay()?, findings.clone()))?;
                 }
             }
         }
-        let ballast = Ballast::new(dir, options.wal_bytes_max);
-        let database = database_options(options);
-        let db = ballast.open(|| {
-            Db::open_cf_descriptors(&database, dir, families()).map_err(|error| {
-                match error.to_string().contains("While lock file") {
-                    true => StorageError::Io("another process is using this directory".into()),
-                    false => classify(error),
-                }
-            })
-        })?;
+        let ballast = Ballast::new(dir, opener.limits.wal_bytes_max);
+        drop(ballast.open(|| opener.open(dir, true))?);
+        let db = ballast.open(|| opener.open(dir, false))?;
         ballast.keep(space_of(dir).map_or(0, |space| space.available));
         let engine = Self {
-            db: Arc::new(db),
-            options: database,
-            cache,
-            rows: RowCache::new(options.row_cache_bytes),
+            named: NamedRecords::load(&db)?,
+            db: RwLock::new(Some(Arc::new(db))),
+            rows: RowCache::new(opener.limits.row_cache_bytes),
+            opener,
             keys: KeyCache::default(),
+            changes: ChangeIndex::default(),
+            findings,
             dir: dir.to_owned(),
-            garbage,
             measure: space_of,
             last_sync: Mutex::new(0),
             unsynced_bytes: AtomicU64::new(0),
             is_closing: AtomicBool::new(false),
             mark,
         };
-        engine.resume_numbering(found.map_or(0, |found| found.synced.number), &decision)?;
-        engine.garbage.load(&engine)?;
+        engine.resume_numbering(marked, &decision)?;
+        engine.garbage().load(&engine)?;
         Ok(engine)
     }
 
@@ -212,73 +252,82 @@ impl RocksEngine {
 
     /// Leaves one sync number, above `marked` and above all that the log had.
     fn resume_numbering(&self, marked: u64, along: &WriteBatch) -> StorageResult<()> {
-        let mut batch = self.translate(along);
-        let numbers = replayed(&self.db)?.numbers;
+        let db = self.db();
+        let mut batch = translate(&db, along);
+        self.named.follow(along);
+        let numbers = replayed(&db)?.numbers;
         let last = numbers.last().map_or(marked, |last| marked.max(*last));
         for stale in numbers.into_iter().filter(|number| *number != last) {
-            batch.single_delete_cf(syncs(&self.db), stale.to_be_bytes());
+            batch.single_delete_cf(syncs(&db), stale.to_be_bytes());
         }
         *self.last_sync.lock() = last;
-        self.write_synced(batch)?;
+        self.write_synced(&db, batch)?;
         self.mark.sync();
         Ok(())
     }
 
     /// Writes `batch` with the next sync number, and returns when all before it is durable.
-    fn write_synced(&self, mut batch: rocksdb::WriteBatch) -> StorageResult<()> {
+    fn write_synced(&self, db: &Db, mut batch: rocksdb::WriteBatch) -> StorageResult<()> {
         let has_writes = !batch.is_empty();
         let synced = {
             let mut last = self.last_sync.lock();
             let number = *last + 1;
-            batch.put_cf(syncs(&self.db), number.to_be_bytes(), []);
+            batch.put_cf(syncs(db), number.to_be_bytes(), []);
             // Unlike a tombstone, it vanishes together with its key.
-            batch.single_delete_cf(syncs(&self.db), last.to_be_bytes());
+            batch.single_delete_cf(syncs(db), last.to_be_bytes());
             let bytes = self.unsynced_bytes.swap(0, Ordering::Relaxed);
-            let before = self.db.latest_sequence_number();
+            let before = db.latest_sequence_number();
             let mut options = WriteOptions::default();
             // Writes must not be seen before they are durable. Without any, others write meanwhile.
             options.set_sync(has_writes);
-            self.db.write_opt(batch, &options).map_err(classify)?;
+            db.write_opt(batch, &options).map_err(classify)?;
             *last = number;
-            let sequence = if has_writes { self.db.latest_sequence_number() } else { before };
+            let sequence = if has_writes { db.latest_sequence_number() } else { before };
             Synced { number, sequence, bytes }
         };
         if !has_writes {
-            self.db.flush_wal(true).map_err(classify)?;
+            db.flush_wal(true).map_err(classify)?;
         }
         if self.is_closing.load(Ordering::SeqCst) {
-            self.flush()?;
+            flush(db)?;
         }
         self.mark.advance(synced);
         Ok(())
     }
 
-    fn translate(&self, batch: &WriteBatch) -> rocksdb::WriteBatch {
-        let handles = Cf::ALL.map(|cf| handle(&self.db, cf));
-        let of = |cf: Cf| &handles[cf as usize];
-        let mut rocks =
-            rocksdb::WriteBatch::with_capacity_bytes(batch.bytes() + 32 * batch.ops().len());
-        for op in batch.ops() {
-            match op {
-                BatchOp::Put { cf, key, value } => rocks.put_cf(of(*cf), key, value),
-                BatchOp::Delete { cf, key } => rocks.delete_cf(of(*cf), key),
-                BatchOp::DeleteRange { cf, start, end } => {
-                    rocks.delete_range_cf(of(*cf), start, end);
-                }
-            }
-        }
-        rocks
+    fn db(&self) -> Arc<Db> {
+        self.db.read().clone().expect("it is empty only under the write lock")
     }
 
     /// The sum of a property over all families.
     fn of_all(&self, property: &str) -> u64 {
-        Cf::ALL
-            .into_iter()
-            .filter_map(|cf| {
-                self.db.property_int_value_cf(handle(&self.db, cf), property).ok().flatten()
-            })
-            .sum()
+        let db = self.db();
+        let of_family = |cf| db.property_int_value_cf(handle(&db, cf), property).ok().flatten();
+        Cf::ALL.into_iter().filter_map(of_family).sum()
     }
+}
+
+fn translate(db: &Db, batch: &WriteBatch) -> rocksdb::WriteBatch {
+    let handles = Cf::ALL.map(|cf| handle(db, cf));
+    let of = |cf: Cf| &handles[cf as usize];
+    let mut rocks =
+        rocksdb::WriteBatch::with_capacity_bytes(batch.bytes() + 32 * batch.ops().len());
+    for op in batch.ops() {
+        match op {
+            BatchOp::Put { cf, key, value } => rocks.put_cf(of(*cf), key, value),
+            BatchOp::Delete { cf, key } => rocks.delete_cf(of(*cf), key),
+            BatchOp::DeleteRange { cf, start, end } => {
+                rocks.delete_range_cf(of(*cf), start, end);
+            }
+        }
+    }
+    rocks
+}
+
+fn flush(db: &Db) -> StorageResult<()> {
+    let mut families = Cf::ALL.map(|cf| handle(db, cf)).to_vec();
+    families.push(syncs(db));
+    db.flush_cfs_opt(&families, &FlushOptions::default()).map_err(classify)
 }
 
 impl RocksOptions {
@@ -316,8 +365,6 @@ fn database_options(options: &RocksOptions) -> Options {
     db.set_max_open_files(options.open_files_max);
     db.set_max_background_jobs(options.background_jobs);
     db.set_bytes_per_sync(1 << 20);
-    db.set_keep_log_file_num(4);
-    db.set_max_log_file_size(8 << 20);
     db.set_log_level(LogLevel::Warn);
     db.enable_statistics();
     db.set_statistics_level(rocksdb::statistics::StatsLevel::ExceptHistogramOrTimers);
@@ -432,7 +479,12 @@ fn read_options(cf: Cf, options: IterOptions) -> ReadOptions {
     read
 }
 
-struct RocksIterator<'a>(DBRawIteratorWithThreadMode<'a, Db>);
+/// The cursor comes first, so that it is dropped before the database that it may keep open.
+struct RocksIterator<'a>(
+    DBRawIteratorWithThreadMode<'a, Db>,
+    &'a Findings,
+    #[expect(dead_code)] Option<Arc<Db>>,
+);
 
 impl EngineIterator for RocksIterator<'_> {
     fn seek(&mut self, key: &[u8]) {
@@ -480,7 +532,7 @@ impl EngineIterator for RocksIterator<'_> {
     }
 
     fn status(&self) -> StorageResult<()> {
-        self.0.status().map_err(classify)
+        self.0.status().map_err(|error| self.1.of_read(error))
     }
 
     fn has_given_up(&self) -> bool {
@@ -490,13 +542,25 @@ impl EngineIterator for RocksIterator<'_> {
 
 impl EngineReader for RocksEngine {
     fn get(&self, cf: Cf, key: &[u8]) -> StorageResult<Option<Bytes>> {
-        let found = self.db.get_pinned_cf(handle(&self.db, cf), key).map_err(classify)?;
+        let db = self.db();
+        let found =
+            db.get_pinned_cf(handle(&db, cf), key).map_err(|error| self.findings.of_read(error))?;
         Ok(found.map(|value| Bytes::copy_from_slice(&value)))
     }
 
     fn iter(&self, cf: Cf, options: IterOptions) -> Box<dyn EngineIterator + '_> {
-        let cursor = self.db.raw_iterator_cf_opt(handle(&self.db, cf), read_options(cf, options));
-        Box::new(RocksIterator(cursor))
+        let db = self.db();
+        let cursor = db.raw_iterator_cf_opt(handle(&db, cf), read_options(cf, options));
+        #[allow(unsafe_code)]
+        // SAFETY: the cursor borrows `*db`, which stays where it is as long as the Arc beside it lives. Fields are dropped
+        // in order, and the cursor is never moved out.
+        let cursor = unsafe {
+            std::mem::transmute::<
+                DBRawIteratorWithThreadMode<'_, Db>,
+                DBRawIteratorWithThreadMode<'static, Db>,
+            >(cursor)
+        };
+        Box::new(RocksIterator(cursor, &self.findings, Some(db)))
     }
 
     fn row_cache(&self) -> Option<&RowCache> {
@@ -510,44 +574,45 @@ impl EngineReader for RocksEngine {
 
 impl Engine for RocksEngine {
     fn write(&self, batch: WriteBatch, sync: bool) -> StorageResult<()> {
-        let rocks = self.translate(&batch);
+        let db = self.db();
+        let rocks = translate(&db, &batch);
+        self.changes.note(batch.ops());
+        self.named.follow(&batch);
         self.unsynced_bytes.fetch_add(batch.bytes() as u64, Ordering::Relaxed);
         let _adding = self.keys.begin(batch.ops().iter().filter_map(BatchOp::row_key));
         let writing = self.rows.begin(batch.ops());
         let written = match sync {
-            true => self.write_synced(rocks),
-            false => self.db.write(rocks).map_err(classify),
+            true => self.write_synced(&db, rocks),
+            false => db.write(rocks).map_err(classify),
         };
         self.rows.end(writing, batch.ops(), written.is_ok());
         written
     }
 
     fn sync_wal(&self) -> StorageResult<()> {
-        self.write_synced(rocksdb::WriteBatch::default())
+        self.write_synced(&self.db(), rocksdb::WriteBatch::default())
     }
 
     fn flush(&self) -> StorageResult<()> {
-        let mut families = Cf::ALL.map(|cf| handle(&self.db, cf)).to_vec();
-        families.push(syncs(&self.db));
-        self.db.flush_cfs_opt(&families, &FlushOptions::default()).map_err(classify)
+        flush(&self.db())
     }
 
     fn snapshot(&self) -> Arc<dyn EngineReader> {
-        Arc::new(RocksSnapshot::new(self.db.clone()))
+        Arc::new(RocksSnapshot::new(self.db(), self.findings.clone()))
     }
 
     fn checkpoint(&self, dir: &Path) -> StorageResult<()> {
         // The log's buffer must be in the file before the file is linked.
         self.sync_wal()?;
-        rocksdb::checkpoint::Checkpoint::new(&*self.db)
+        rocksdb::checkpoint::Checkpoint::new(&*self.db())
             .and_then(|checkpoint| checkpoint.create_checkpoint(dir))
             .map_err(classify)
     }
 
     fn approximate_bytes(&self, cf: Cf, start: &[u8], end: &[u8]) -> StorageResult<u64> {
-        let sizes = self
-            .db
-            .get_approximate_sizes_cf(handle(&self.db, cf), &[rocksdb::Range::new(start, end)]);
+        let db = self.db();
+        let sizes =
+            db.get_approximate_sizes_cf(handle(&db, cf), &[rocksdb::Range::new(start, end)]);
         Ok(sizes.into_iter().sum())
     }
 
@@ -561,25 +626,43 @@ impl Engine for RocksEngine {
     }
 
     fn garbage(&self) -> &Garbage {
-        &self.garbage
+        &self.opener.garbage
     }
 
     fn compact(&self, cf: Cf, start: &[u8], end: &[u8]) -> StorageResult<()> {
         let mut options = CompactOptions::default();
         options.set_exclusive_manual_compaction(false);
-        self.db.compact_range_cf_opt(handle(&self.db, cf), Some(start), Some(end), &options);
+        let db = self.db();
+        db.compact_range_cf_opt(handle(&db, cf), Some(start), Some(end), &options);
         Ok(())
     }
 
     /// Should the deletion be lost in a crash, the log brings it again, and the marks that refuse readers below it
     /// were synced before.
     fn drop_files(&self, cf: Cf, start: &[u8], end: &[u8]) -> StorageResult<()> {
-        self.db.delete_file_in_range_cf(handle(&self.db, cf), start, end).map_err(classify)
+        let db = self.db();
+        db.delete_file_in_range_cf(handle(&db, cf), start, end).map_err(classify)
     }
 
     fn resize_block_cache(&self, bytes: usize) {
         // A clone is a handle of the same cache.
-        self.cache.clone().set_capacity(bytes);
+        self.opener.cache.clone().set_capacity(bytes);
+    }
+
+    fn change_index(&self) -> Option<&ChangeIndex> {
+        Some(&self.changes)
+    }
+
+    fn is_damaged(&self) -> bool {
+        self.findings.is_any()
+    }
+
+    fn damage(&self) -> StorageResult<Vec<DamagedFile>> {
+        self.damaged_files()
+    }
+
+    fn replace(&self, keep: &WriteBatch) -> StorageResult<()> {
+        self.replace_database(keep)
     }
 
     fn metrics(&self) -> Vec<crate::EngineMetric> {
@@ -624,10 +707,11 @@ struct RocksSnapshot {
     /// Released in `drop`, before `db`.
     snapshot: ManuallyDrop<SnapshotWithThreadMode<'static, Db>>,
     db: Arc<Db>,
+    findings: Arc<Findings>,
 }
 
 impl RocksSnapshot {
-    fn new(db: Arc<Db>) -> Self {
+    fn new(db: Arc<Db>, findings: Arc<Findings>) -> Self {
         let snapshot = db.snapshot();
         #[allow(unsafe_code)]
         // SAFETY: the snapshot borrows `*db`, which stays where it is as long as the Arc beside it
@@ -637,7 +721,7 @@ impl RocksSnapshot {
                 snapshot,
             )
         };
-        Self { snapshot: ManuallyDrop::new(snapshot), db }
+        Self { snapshot: ManuallyDrop::new(snapshot), db, findings }
     }
 }
 
@@ -653,14 +737,17 @@ impl Drop for RocksSnapshot {
 
 impl EngineReader for RocksSnapshot {
     fn get(&self, cf: Cf, key: &[u8]) -> StorageResult<Option<Bytes>> {
-        let found = self.snapshot.get_pinned_cf(handle(&self.db, cf), key).map_err(classify)?;
+        let found = self
+            .snapshot
+            .get_pinned_cf(handle(&self.db, cf), key)
+            .map_err(|error| self.findings.of_read(error))?;
         Ok(found.map(|value| Bytes::copy_from_slice(&value)))
     }
 
     fn iter(&self, cf: Cf, options: IterOptions) -> Box<dyn EngineIterator + '_> {
         let cursor =
             self.snapshot.raw_iterator_cf_opt(handle(&self.db, cf), read_options(cf, options));
-        Box::new(RocksIterator(cursor))
+        Box::new(RocksIterator(cursor, &self.findings, None))
     }
 }
 

@@ -15,6 +15,7 @@
 
 use async_trait::async_trait;
 use core_domain::dropped::{dropped_rows, dropped_span};
+use core_domain::history::{Export, ExportPage, pack};
 use core_domain::kv::insert_by_locks;
 use core_domain::{
     Clock, CommitReceipt, ConsistencyLevel, Guarantee, HandOff, IsolationLevel, Key, KvError,
@@ -361,6 +362,27 @@ impl KvStore for MemoryKv {
 
     fn decode_pushdowns_with(&self, decoder: PushdownDecoder) {
         self.shared.pushdown_decoder.get_or_init(|| decoder);
+    }
+
+    /// One page has everything.
+    async fn export(&self, export: Export) -> KvResult<ExportPage> {
+        let (state, mut packed) = (self.shared.state.lock(), Vec::new());
+        for (key, versions) in state.versions.iter().filter(|(key, _)| export.span.contains(key)) {
+            let newest_first = versions.range(..=export.upto).rev();
+            let wanted = newest_first.take(if export.after.is_some() { usize::MAX } else { 1 });
+            for (at, (_, value)) in wanted.filter(|(at, (_, value))| {
+                export.after.map_or(value.is_some(), |after| **at > after)
+            }) {
+                pack(&mut packed, key.as_slice(), *at, value.as_deref());
+            }
+        }
+        Ok(ExportPage { versions: packed.into(), rest: None })
+    }
+
+    async fn advance_oracle(&self, timestamp: Timestamp) -> KvResult<()> {
+        let mut state = self.shared.state.lock();
+        state.last = state.last.max(timestamp);
+        Ok(())
     }
 
     async fn split_at(&self, key: &Key) -> KvResult<()> {

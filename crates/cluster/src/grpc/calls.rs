@@ -34,6 +34,7 @@ pub(super) const SERVICE_HEADER: &str = "service";
 /// What the caller knows of its cluster: its number in hexadecimal digits, and the addresses that founded it.
 const CLUSTER_HEADER: &str = "cluster";
 const FOUNDERS_HEADER: &str = "founders";
+const RECOVERY_HEADER: &str = "recovery";
 /// Tasks of answered calls that are remembered at least before they are forgotten.
 const FORGET_EVERY: usize = 64;
 const PAYLOAD_BYTES_MAX: usize = MESSAGE_BYTES_MAX - HEAD_BYTES;
@@ -46,11 +47,16 @@ type Answer = Result<Bytes, TransportError>;
 pub(super) struct Kin {
     cluster: Option<ClusterId>,
     founders: Option<String>,
+    recovery: Option<u64>,
 }
 
 impl Kin {
     pub fn of(identity: &Identity) -> Self {
-        Self { cluster: identity.cluster, founders: Some(identity.founders.join(",")) }
+        Self {
+            cluster: identity.cluster,
+            founders: Some(identity.founders.join(",")),
+            recovery: Some(identity.recovery),
+        }
     }
 
     /// Whether the two are certainly of different clusters.
@@ -61,9 +67,19 @@ impl Kin {
                 && self.founders != other.founders
     }
 
+    /// Whether one of the two was given up for lost when the other was recovered.
+    pub fn is_parted_from(&self, other: &Self) -> bool {
+        self.recovery.zip(other.recovery).is_some_and(|(own, theirs)| own != theirs)
+    }
+
     fn write(&self, headers: &mut MetadataMap) {
         let cluster = self.cluster.map(|ClusterId(id)| format!("{id:x}"));
-        for (name, value) in [(CLUSTER_HEADER, &cluster), (FOUNDERS_HEADER, &self.founders)] {
+        let recovery = self.recovery.map(|recovery| recovery.to_string());
+        for (name, value) in [
+            (CLUSTER_HEADER, &cluster),
+            (FOUNDERS_HEADER, &self.founders),
+            (RECOVERY_HEADER, &recovery),
+        ] {
             // Addresses are ASCII.
             if let Some(value) = value.as_ref().and_then(|value| value.parse().ok()) {
                 headers.insert(name, value);
@@ -75,7 +91,11 @@ impl Kin {
         let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
         let cluster = text(CLUSTER_HEADER).and_then(|id| u128::from_str_radix(id, 16).ok());
         let founders = text(FOUNDERS_HEADER).map(str::to_owned);
-        Self { cluster: cluster.map(ClusterId), founders }
+        Self {
+            cluster: cluster.map(ClusterId),
+            founders,
+            recovery: text(RECOVERY_HEADER).and_then(|number| number.parse().ok()),
+        }
     }
 }
 

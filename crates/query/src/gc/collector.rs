@@ -4,11 +4,11 @@
 //! ```text
 //! every 2 seconds    draw now ─▶ new epoch ─▶ Report { oldest } ─▶ marks ─▶ this node's engine
 //! every move_interval, where the system range is led
-//!                    threshold  now - retention, or what the reports leave of it
+//!                    threshold  now - retention, or what the reports and the holds leave of it
 //!                    records    the same, once no range has intents of older transactions
 //! ```
 //!
-//! A nearly full disk keeps nothing for the sake of the retention.
+//! A nearly full disk keeps nothing for the sake of the retention, or of a backup.
 //!
 //! A status record is what decides the intents of its transaction: records expire only below a
 //! timestamp of which every range's leader has said that it has no older intents. Those it has are
@@ -29,6 +29,8 @@ use std::time::{Duration, Instant};
 pub struct GcTuning {
     /// For how long old versions stay readable, in oracle time.
     pub retention: Live<Duration>,
+    /// A hold that is older is deleted.
+    pub hold_max: Live<Duration>,
     /// How often a node says how far back it reads.
     pub report_interval: Duration,
     /// How long a node may be silent before its snapshots are not kept any more.
@@ -46,6 +48,7 @@ impl Default for GcTuning {
     fn default() -> Self {
         Self {
             retention: GC_RETENTION.into(),
+            hold_max: Duration::from_secs(25 * 60 * 60).into(),
             report_interval: Duration::from_secs(2),
             silence_max: Duration::from_secs(10),
             move_interval: Duration::from_secs(10),
@@ -108,6 +111,10 @@ impl Shared {
     async fn report(&self) -> KvResult<Marks> {
         let now = self.oracle.draw().await?;
         self.snapshots.renew(now);
+        if let Some(index) = self.sender.store.engine().change_index() {
+            // A commit may lie just above the last timestamp that was allocated before it.
+            index.start(now.plus(Duration::from_millis(1)));
+        }
         let oldest = self.snapshots.oldest().min(self.kept_for_readers());
         let node = self.sender.node();
         let marks = self.marks(RangeRequest::Report { node, oldest }).await?;
@@ -135,12 +142,17 @@ impl Shared {
     }
 
     /// Only where the system range is led: once in the cluster is enough.
-    async fn move_marks(&self, tuning: &GcTuning, with_records: bool) -> KvResult<()> {
+    async fn move_marks(self: &Arc<Self>, tuning: &GcTuning, with_records: bool) -> KvResult<()> {
         if self.sender.leadership(SYSTEM_RANGE) == Leadership::Follower {
             return Ok(());
         }
-        let retention = if self.lacks_room() { Duration::ZERO } else { tuning.retention.get() };
-        let threshold = self.oracle.draw().await?.minus(retention);
+        let (retention, hold_max) = if self.lacks_room() {
+            Default::default()
+        } else {
+            (tuning.retention.get(), tuning.hold_max.get())
+        };
+        let now = self.oracle.draw().await?;
+        let threshold = now.minus(retention).min(self.expire_holds(now.minus(hold_max)).await?);
         let silence_max = tuning.silence_max;
         let wanted = Marks { threshold, records: Timestamp::ZERO };
         let moved = self.marks(RangeRequest::MoveMarks { wanted, silence_max }).await?;

@@ -7,12 +7,15 @@
 //!
 //! The node that leads the system range does it. If it dies in between, the next one erases what is empty already.
 //!
+//! Nothing is erased before the next incremental backup has exported it (`holds.rs`).
+//!
 //! A node alone knows all readers, and need not wait for the retention: no snapshot of the past shows what was
 //! dropped, since whoever asks for one follows the schema of now. In a cluster, a node may be silent and read on all
 //! the same. So there the threshold of garbage collection decides: readers below it are refused, and the
 //! erasure brings it along to replicas whose nodes have not heard of it.
 
 use crate::gc::collector::GcTuning;
+use crate::gc::holds::oldest_hold;
 use crate::txn::coordinator::{Shared, TxnCoordinator};
 use core_domain::dropped::{dropped_rows, dropped_span};
 use core_domain::{
@@ -62,6 +65,7 @@ impl Shared {
                 // Who reads near replicas may follow a schema that is some seconds older than his snapshot.
                 false => threshold.minus(silence_max),
             };
+            let unread = unread.min(oldest_hold(&*txn).await?);
             rest = page.rest;
             let keys: Vec<Key> = page.rows.into_iter().map(|(key, _)| key).collect();
             // Who led the system range a moment ago may be at it as well.

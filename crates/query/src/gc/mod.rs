@@ -3,6 +3,7 @@
 //! ```text
 //! snapshots.rs  the oldest timestamp that this node reads at
 //! collector.rs  reports it, and advances the thresholds
+//! holds.rs      what the next incremental backups need
 //! erasing.rs    erases dropped tables and indexes
 //! ```
 //!
@@ -10,4 +11,5 @@
 
 pub(crate) mod collector;
 pub(crate) mod erasing;
+pub(crate) mod holds;
 pub(crate) mod snapshots;

@@ -35,6 +35,8 @@ pub(crate) struct Vitals {
     pub is_slow: bool,
     /// Its disk takes no more rows.
     pub is_full: bool,
+    /// It has a damaged file, and should not lead.
+    pub is_damaged: bool,
 }
 
 impl TxnCoordinator {
@@ -66,13 +68,20 @@ async fn watch(shared: Weak<Shared>, attraction: Attraction, mut health: Health)
         let led = sender.led_here();
         let is_slow = health.look();
         *sender.failing_probe.lock() = health.failing_probe();
-        let gives_all = is_slow || sender.is_leaving();
+        let is_damaged = sender.store.engine().is_damaged();
+        let gives_all = is_slow || is_damaged || sender.is_leaving();
         {
             let mut vitals = sender.vitals.lock();
             let gives = vitals.gives && !gives_all;
             let is_full = sender.evaluator().is_disk_nearly_full();
-            *vitals = Vitals { led: led.len() as u32, gives, is_slow, is_full };
+            *vitals = Vitals { led: led.len() as u32, gives, is_slow, is_full, is_damaged };
         }
+        let unsound: Vec<_> = led
+            .iter()
+            .filter(|own| own.is_unsound())
+            .map(|own| sender.clone().evacuate(own.range()))
+            .collect();
+        futures::stream::iter(unsound).buffer_unordered(GIVEN_AT_ONCE_MAX).count().await;
         if gives_all {
             sender.give_all_away().await;
             continue;
@@ -109,7 +118,9 @@ impl RangeSender {
         let heard = self.heard.lock();
         let heir = |node| match heard.get(&node) {
             None => Some((node, u32::MAX)),
-            Some(heard) if heard.is_silent() || heard.vitals.is_slow => None,
+            Some(heard) if heard.is_silent() || heard.vitals.is_slow || heard.vitals.is_damaged => {
+                None
+            }
             Some(heard) => Some((node, heard.vitals.led)),
         };
         others.into_iter().filter_map(heir).collect()

@@ -104,7 +104,7 @@ impl RangeSender {
 
     /// A range known by its number.
     async fn describe(&self, range: RangeId) -> Option<Arc<RangeDescriptor>> {
-        if let Some(replica) = self.store.group(range) {
+        if let Some(replica) = self.filled_replica(range) {
             return Some(replica.descriptor());
         }
         self.ask_peers(Envelope::LocateRange { range }).await;

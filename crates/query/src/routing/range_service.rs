@@ -24,7 +24,7 @@ use std::time::Duration;
 pub const RANGE_SERVICE: &str = "range";
 /// The same for what may have a long answer.
 pub const ROWS_SERVICE: &str = "rows";
-const FORMAT: u8 = 12;
+const FORMAT: u8 = 13;
 
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Envelope {
@@ -110,12 +110,15 @@ impl Handler for RangeService {
                 Some(replica) => {
                     let group: Arc<dyn Group> = replica;
                     sender.evaluator.count_request(range, Some(from), weight(&request));
-                    Reply::Executed(sender.evaluator.execute(&group, request).await)
+                    let answer = sender.evaluator.execute(&group, request).await;
+                    Reply::Executed(sender.unless_damaged(range, answer).await)
                 }
                 None => Reply::Executed(Err(RangeError::NotLeader { range, leader: None })),
             },
             Envelope::Locate { key, before } => Reply::Located(located(sender.local(&key, before))),
-            Envelope::LocateRange { range } => Reply::Located(located(sender.store.group(range))),
+            Envelope::LocateRange { range } => {
+                Reply::Located(located(sender.filled_replica(range)))
+            }
             Envelope::Split { range, at, right } => {
                 Reply::Split(sender.split_here(range, at, right).await)
             }

@@ -26,9 +26,9 @@ use replication::evaluate::{
     WaitEdge,
 };
 use replication::{Leadership, RangeDescriptor, Replica, ReplicaPlace, SYSTEM_RANGE, Store};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 use telemetry::trace;
 
@@ -84,6 +84,7 @@ pub(crate) struct Served {
 }
 
 pub struct RangeSender {
+    pub(crate) this: Weak<Self>,
     pub(crate) store: Arc<Store>,
     pub(crate) evaluator: Arc<Evaluator>,
     pub(crate) transport: Arc<dyn Transport>,
@@ -103,6 +104,8 @@ pub struct RangeSender {
     pub(crate) started: Instant,
     /// Calls made by way of another node.
     pub(crate) detours: AtomicUsize,
+    /// Ranges that are being transferred because their replica here is unsound.
+    pub(crate) evacuating: Mutex<HashSet<RangeId>>,
 }
 
 /// Where one attempt goes.
@@ -130,7 +133,9 @@ impl RangeSender {
         peers: PeerList,
         tuning: SendTuning,
     ) -> Arc<Self> {
-        let sender = Arc::new(Self {
+        let sender = Arc::new_cyclic(|this| Self {
+            this: this.clone(),
+            evacuating: Mutex::default(),
             store,
             evaluator,
             transport,
@@ -234,13 +239,18 @@ impl RangeSender {
         (self.peers)()
     }
 
+    /// The replica here, unless it waits for its first snapshot and so knows nothing of its range.
+    pub(crate) fn filled_replica(&self, range: RangeId) -> Option<Arc<Replica>> {
+        self.store.group(range).filter(|replica| !replica.descriptor().span.is_empty())
+    }
+
     /// Sends to a range that is known by its id, the system range.
     pub(crate) async fn to_range(
         &self,
         range: RangeId,
         request: RangeRequest,
     ) -> KvResult<RangeResponse> {
-        let descriptor = match self.store.group(range) {
+        let descriptor = match self.filled_replica(range) {
             Some(replica) => replica.descriptor(),
             None => match self.cache.at(&Key::system("")).filter(|known| known.range == range) {
                 Some(known) => known,
@@ -446,9 +456,11 @@ impl RangeSender {
                     // It waits for a quorum first.
                     let answer = Box::pin(self.evaluator.execute(&group, request.clone()));
                     let answer = tokio::time::timeout(left, answer).await;
-                    return answer.map_err(|_| Miss::Not("no quorum answers".into()));
+                    let answer = answer.map_err(|_| Miss::Not("no quorum answers".into()))?;
+                    return Ok(self.unless_damaged(range, answer).await);
                 }
-                Ok(self.evaluator.execute(&group, request.clone()).await)
+                let answer = self.evaluator.execute(&group, request.clone()).await;
+                Ok(self.unless_damaged(range, answer).await)
             }
             // Boxed, since the local way is copied with the room that this one takes.
             Target::There(place) => {
@@ -601,6 +613,8 @@ impl RangeSender {
             | RangeRequest::QueryTxn { .. }
             | RangeRequest::MoveMarks { .. }
             | RangeRequest::FindIntents { .. }
+            | RangeRequest::Export(_)
+            | RangeRequest::AdvanceOracle { .. }
             | RangeRequest::FindTxn { .. } => timeout = self.tuning.outcome_timeout,
             RangeRequest::Confirmed(inner) => {
                 let (inner, timeout) = self.for_the_road(inner, asked);
@@ -650,6 +664,7 @@ pub(crate) fn weight(request: &RangeRequest) -> u64 {
     match request {
         RangeRequest::Confirmed(inner) => weight(inner),
         RangeRequest::Draw { count, .. } => u64::from(*count),
+        RangeRequest::Export(_) => 0,
         _ => 1,
     }
 }
@@ -675,7 +690,7 @@ fn is_quick(request: &RangeRequest) -> bool {
 fn has_rows(request: &RangeRequest) -> bool {
     match request {
         RangeRequest::Confirmed(inner) => has_rows(inner),
-        RangeRequest::Scan { .. } | RangeRequest::OwnScan { .. } => true,
+        RangeRequest::Scan { .. } | RangeRequest::OwnScan { .. } | RangeRequest::Export(_) => true,
         RangeRequest::Get { keys, .. } | RangeRequest::OwnGet { keys, .. } => keys.len() > 1,
         _ => false,
     }
@@ -735,6 +750,8 @@ fn has_effects(request: &RangeRequest) -> bool {
         | RangeRequest::Report { .. }
         | RangeRequest::MoveMarks { .. }
         | RangeRequest::FindIntents { .. }
+        | RangeRequest::Export(_)
+        | RangeRequest::AdvanceOracle { .. }
         | RangeRequest::Draw { .. } => false,
     }
 }

@@ -20,6 +20,7 @@ use crate::txn::outcome::{OUTCOME_SERVICE, OutcomeService};
 use crate::txn::transaction::{Transaction, surprise};
 use async_trait::async_trait;
 use cluster::Transport;
+use core_domain::history::{Export, ExportPage};
 use core_domain::{
     ConsistencyLevel, HandOff, Key, KvError, KvResult, KvStore, KvTransaction, LockMode, LockWait,
     LockedValue, NodeId, OtherWaits, PointRead, RangeId, ReadWish, Timestamp, TxnId, TxnOptions,
@@ -203,8 +204,11 @@ impl TxnCoordinator {
         }
     }
 
-    /// A range id that was never used.
-    async fn draw_range_id(&self) -> KvResult<RangeId> {
+    /// Allocates a range id that was never used, and is above `above`.
+    ///
+    /// # Errors
+    /// The system range is unavailable.
+    pub async fn draw_range_id(&self, above: RangeId) -> KvResult<RangeId> {
         let key = Key::system("ranges/next");
         let txn = self.begin(TxnOptions::default()).await?;
         txn.begin_statement().await?;
@@ -221,6 +225,7 @@ impl TxnCoordinator {
                 FIRST_SPLIT_RANGE
             }
         };
+        let next = next.max(above.0 + 1);
         txn.put(key, (next + 1).to_be_bytes().to_vec().into())?;
         txn.commit().await?;
         Ok(RangeId(next))
@@ -383,6 +388,14 @@ impl KvStore for TxnCoordinator {
         self.shared.sender.evaluator().decode_pushdowns_with(decoder);
     }
 
+    async fn export(&self, export: Export) -> KvResult<ExportPage> {
+        self.shared.export(export).await
+    }
+
+    async fn advance_oracle(&self, timestamp: Timestamp) -> KvResult<()> {
+        self.shared.advance_oracle(timestamp).await
+    }
+
     async fn split_at(&self, key: &Key) -> KvResult<()> {
         let mut right = None;
         let started = Instant::now();
@@ -393,7 +406,7 @@ impl KvStore for TxnCoordinator {
             }
             let right = match right {
                 Some(right) => right,
-                None => *right.insert(self.draw_range_id().await?),
+                None => *right.insert(self.draw_range_id(descriptor.range).await?),
             };
             match self.shared.sender.split(&descriptor, key, right).await {
                 Ok(()) | Err(RangeError::WrongRange { .. }) => {}

@@ -5,6 +5,7 @@
 //! transaction.rs    KvTransaction: snapshot, write buffer, savepoints
 //! reads.rs          committed rows, gathered from their ranges
 //! point_read.rs     one key read without a transaction
+//! export.rs         committed versions, for backups
 //! held_locks.rs     the locks that a transaction holds at leaders
 //! intents.rs        resolving other transactions' intents
 //! orphans.rs        transactions whose node has died
@@ -15,6 +16,7 @@
 //! May import every other folder of this crate.
 
 pub(crate) mod coordinator;
+pub(crate) mod export;
 pub(crate) mod held_locks;
 pub(crate) mod intents;
 pub(crate) mod orphans;

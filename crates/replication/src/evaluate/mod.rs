@@ -300,6 +300,10 @@ impl Evaluator {
             RangeRequest::PushTxn { txn, primary, seen, now, above } => {
                 Box::pin(at.push_txn(txn, primary, seen, now, above)).await
             }
+            RangeRequest::Export(export) => Box::pin(at.export(*export)).await,
+            RangeRequest::AdvanceOracle { above } => {
+                Box::pin(at.advance_oracle(above)).await.map(|()| RangeResponse::Done)
+            }
             RangeRequest::Confirmed(_) => {
                 Err(KvError::Internal("a request to confirm what is confirmed".into()).into())
             }

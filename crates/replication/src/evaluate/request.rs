@@ -5,6 +5,7 @@ use crate::evaluate::commit::bulk::{BulkPart, BulkScope};
 use crate::evaluate::lock::deadlock::{Victim, WaitEdge, WaitReport};
 use crate::evaluate::state::record::Outcome;
 use crate::range::descriptor::{RangeDescriptor, ReplicaPlace};
+use core_domain::history::{Export, ExportPage};
 use core_domain::{
     Generation, Key, KvError, LockMode, LockedValue, NodeId, RangeId, ReadSpan, Span, SpansPage,
     Timestamp, TxnId, TxnStatus, Value, WaitPolicy,
@@ -145,6 +146,10 @@ pub enum RangeRequest {
     /// One key, and when what is found was written → `Version`. Without `at` it is read as of now: the
     /// leader draws.
     GetVersion { key: Key, at: Option<Timestamp> },
+    /// One page of a span within the range → `Exported`.
+    Export(Box<Export>),
+    /// System range only: every later timestamp is above this one → `Done`.
+    AdvanceOracle { above: Timestamp },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -211,7 +216,8 @@ impl RangeRequest {
             Self::Reassert { .. } | Self::Heartbeat { .. } => "heartbeat",
             Self::Fence { .. } | Self::SettleFence { .. } => "schema fence",
             Self::BulkWrite { .. } => "bulk write",
-            Self::Draw { .. } => "allocate timestamps",
+            Self::Draw { .. } | Self::AdvanceOracle { .. } => "allocate timestamps",
+            Self::Export(_) => "export",
             Self::Validate { .. } => "validate reads",
             Self::ReportWaits { .. } | Self::ListWaits => "detect deadlocks",
             Self::Erase { .. }
@@ -263,6 +269,7 @@ pub enum RangeResponse {
         /// As for `Drawn`.
         catalog: Timestamp,
     },
+    Exported(ExportPage),
 }
 
 /// Another transaction's intent that is in the way.

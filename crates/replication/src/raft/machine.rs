@@ -17,6 +17,7 @@ use crate::raft::snapshot::{self, LiveSnapshot, SnapshotData, StagedSnapshot};
 use crate::raft::types::{
     Entry, LogId, Membership, SnapshotMeta, StoredMembership, TypeConfig, Vote,
 };
+use crate::range::checksum::{ChecksumRequest, Checksums};
 use crate::range::command::{Applied, Body, Command, EngineOp};
 use crate::range::descriptor::{RangeDescriptor, ReplicaPlace, ReplicaRole};
 use crate::range::observer::Observer;
@@ -79,6 +80,7 @@ pub struct MachineState {
     retired: Mutex<bool>,
     /// Changes when a snapshot replaces the data; zero while it does, and once retired.
     contents: AtomicU64,
+    checksums: Checksums,
 }
 
 #[derive(Clone)]
@@ -124,6 +126,7 @@ impl Machine {
             state: RwLock::new(state),
             retired: Mutex::new(false),
             contents: AtomicU64::new(CONTENTS.fetch_add(1, Ordering::Relaxed)),
+            checksums: Checksums::default(),
         })))
     }
 
@@ -163,6 +166,11 @@ impl Machine {
         let mut retired = self.0.retired.lock();
         *retired = true;
         self.0.contents.store(0, Ordering::SeqCst);
+        self.0.checksums.stop();
+    }
+
+    pub(crate) fn checksums(&self) -> &Checksums {
+        &self.0.checksums
     }
 
     /// Which data these are: see [`crate::evaluate::Group::contents`].
@@ -201,8 +209,8 @@ fn unborn(range: RangeId) -> RangeDescriptor {
     }
 }
 
-fn splits(entry: &Entry) -> bool {
-    matches!(&entry.payload, EntryPayload::Normal(proposal) if Command::is_split(&proposal.0))
+fn reads_state(entry: &Entry) -> bool {
+    matches!(&entry.payload, EntryPayload::Normal(proposal) if Command::reads_state(&proposal.0))
 }
 
 /// One batch in the making.
@@ -219,13 +227,15 @@ struct Staged {
     erased: Vec<Span>,
     /// Large transactions, and when.
     committed: Vec<(TxnId, Timestamp)>,
+    /// Of the batch's last entry.
+    checksum: Option<ChecksumRequest>,
 }
 
 impl MachineState {
     async fn apply_chunk(&self, chunk: Vec<EntryResponder<TypeConfig>>) -> Result<()> {
         let mut staged = self.begin();
         for (entry, responder) in chunk {
-            if staged.right.is_some() || splits(&entry) {
+            if staged.right.is_some() || staged.checksum.is_some() || reads_state(&entry) {
                 // What follows a split is evaluated against its outcome, and a split copies records
                 // of what precedes it.
                 self.commit(staged).await?;
@@ -248,6 +258,7 @@ impl MachineState {
             right: None,
             erased: Vec::new(),
             committed: Vec::new(),
+            checksum: None,
         }
     }
 
@@ -333,6 +344,7 @@ impl MachineState {
                 staged.descriptor_changed = true;
             }
             Body::Noop => {}
+            Body::Checksum(request) => staged.checksum = Some(request),
             Body::Erase { span, threshold } => {
                 // Before: this node may not have heard that nobody reads below it any more.
                 let marks = Marks { threshold, ..Marks::default() };
@@ -379,6 +391,9 @@ impl MachineState {
         staged.erased.iter().for_each(|span| garbage.note_erased(span));
         staged.committed.iter().for_each(|(txn, at)| garbage.note_committed(*txn, *at));
         let descriptor = staged.state.descriptor.clone();
+        if let Some(request) = staged.checksum {
+            self.checksums.start(request, &self.engine, descriptor.span.clone());
+        }
         if staged.descriptor_changed {
             let mut spans = self.spans.lock();
             spans.insert(self.range, descriptor.span.clone());

@@ -15,8 +15,10 @@
 
 use crate::raft::snapshot::{LiveSnapshot, SnapshotData};
 use crate::raft::types::{LogId, Place, SnapshotMeta, TypeConfig, Vote, VoteRequest};
+use crate::range::checksum::ChecksumState;
 use crate::range::descriptor::RangeDescriptor;
 use crate::range::rebuild::Report;
+use crate::range::repair::Soundness;
 use crate::range::replica::Pulse;
 use bytes::{BufMut, Bytes, BytesMut};
 use cluster::{Peer, Transport, TransportError};
@@ -43,7 +45,7 @@ use tokio::time::Instant;
 
 /// The transport service that carries this.
 pub const RAFT_SERVICE: &str = "raft";
-const VERSION: u8 = 4;
+const VERSION: u8 = 5;
 /// A frame is sent when it holds this much.
 const FRAME_BYTES_MAX: usize = 2 << 20;
 /// A larger envelope is sent alone: on a slow link it would hold up the others in its frame.
@@ -109,6 +111,14 @@ pub enum Message {
     Rebuilding {
         node: NodeId,
     },
+    /// From a leader: the checksum that its entry with this id has asked for.
+    Checksum {
+        id: u64,
+    },
+    /// From a leader: your replica differs from the majority.
+    Diverged,
+    /// To every node, from one that wants to empty its replica of the range: is yours sound?
+    Soundness,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -128,6 +138,10 @@ pub enum Reply {
     Noted {
         is_news: bool,
     },
+    Checksum(ChecksumState),
+    Soundness(Box<Soundness>),
+    /// The replica is empty, and cannot start from the first entry.
+    NeedsSnapshot,
 }
 
 /// How to reach the other nodes.
@@ -546,6 +560,11 @@ impl RaftNetworkV2<TypeConfig> for Link {
                     _ => {}
                 }
                 Ok(response)
+            }
+            Reply::NeedsSnapshot => {
+                // The leader then purges the start of its log.
+                self.peers.vanished.lock().insert((self.range, self.target));
+                Err(RPCError::Unreachable(Unreachable::from_string("the replica needs a snapshot")))
             }
             Reply::Missing => {
                 if had_previous {

@@ -40,7 +40,7 @@ fn brings_entries(envelope: &Envelope) -> bool {
     matches!(&envelope.message, Message::Append(request) if !request.entries.is_empty())
 }
 
-async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
+pub(crate) async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
     let Envelope { node, range, to, message } = envelope;
     if node != store.node() {
         // Its replicas must not come to life on an empty disk: they would vote again.
@@ -63,6 +63,7 @@ async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
     }
     match message {
         Message::Survey => return store.report(range).await,
+        Message::Soundness => return store.soundness(range),
         Message::Reverted => {
             let store = store.clone();
             return to_its_end(async move { store.hear_of_reversion(range).await }).await;
@@ -93,7 +94,7 @@ async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
                 && request.prev_log_id.is_none()
                 && !request.entries.is_empty() =>
         {
-            Reply::Absent
+            Reply::NeedsSnapshot
         }
         Message::Append(request) => {
             let entries = request.entries.iter().map(|entry| entry.log_id);
@@ -147,7 +148,20 @@ async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
                 Reply::Failed(format!("{to} is a member as far as it knows"))
             }
         }
-        Message::Create { .. }
+        Message::Checksum { id } => {
+            Reply::Checksum(replica.running().machine.checksums().state(id).await)
+        }
+        Message::Diverged => {
+            if replica.set_aside() {
+                store.report_repair(
+                    Some(range),
+                    "has a replica that differs from the majority, and has set it aside".to_owned(),
+                );
+            }
+            Reply::Done
+        }
+        Message::Soundness
+        | Message::Create { .. }
         | Message::Restore { .. }
         | Message::DoIBelong
         | Message::Survey

@@ -6,19 +6,20 @@
 //!
 //! ```text
 //! byte   0      format version, 1
-//!        1      kind: 1 Write, 2 Split, 3 UpdateDescriptor, 4 Noop, 6 Erase; 5: one that names no threshold
+//!        1      kind: 1 Write, 2 Split, 3 UpdateDescriptor, 4 Noop, 6 Erase, 7 Checksum; 5: one that names no threshold
 //!        2..10  range       u64 LE
 //!       10..18  generation  u64 LE
 //!       18..26  term        u64 LE, 0: any
 //!       26..    Write: u32 LE count, then per operation
 //!                 u8 column family, u8 1 = put / 0 = delete, u32 LE key length, key,
 //!                 and for a put: u32 LE value length, value
-//!               Split, UpdateDescriptor, Erase: postcard
+//!               Split, UpdateDescriptor, Erase, Checksum: postcard
 //! ```
 //!
 //! Decoding shares the input's memory: keys and values are slices of it.
 
 use crate::error::ReplicationError;
+use crate::range::checksum::ChecksumRequest;
 use crate::range::descriptor::RangeDescriptor;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use core_domain::{Generation, Key, RangeId, Span, Timestamp};
@@ -63,6 +64,8 @@ pub enum Body {
         span: Span,
         threshold: Timestamp,
     },
+    /// Each replica computes a checksum of what it has at this entry.
+    Checksum(ChecksumRequest),
 }
 
 /// One effect: an engine key, already encoded for its column family.
@@ -91,9 +94,9 @@ impl Command {
         Self { range, generation, term, body: Body::Write { ops } }
     }
 
-    /// Whether these are the bytes of a split.
-    pub fn is_split(encoded: &[u8]) -> bool {
-        matches!(encoded, [COMMAND_VERSION, 2, ..])
+    /// Whether these are the bytes of a split or a checksum, which read what the entries before them have written.
+    pub fn reads_state(encoded: &[u8]) -> bool {
+        matches!(encoded, [COMMAND_VERSION, 2 | 7, ..])
     }
 
     pub fn encode(&self) -> Bytes {
@@ -112,6 +115,7 @@ impl Command {
             Body::UpdateDescriptor(descriptor) => put_postcard(&mut out, descriptor),
             Body::Noop => {}
             Body::Erase { span, threshold } => put_postcard(&mut out, &(span, threshold)),
+            Body::Checksum(request) => put_postcard(&mut out, request),
         }
         out.freeze()
     }
@@ -159,6 +163,7 @@ impl Command {
                     postcard::from_bytes(&bytes).map_err(|e| damaged(&e.to_string()))?;
                 Body::Erase { span, threshold }
             }
+            7 => Body::Checksum(postcard::from_bytes(&bytes).map_err(|e| damaged(&e.to_string()))?),
             other => return Err(damaged(&format!("unknown kind {other}"))),
         };
         Ok(Self { range, generation, term, body })
@@ -167,7 +172,11 @@ impl Command {
     fn encoded_bytes_estimate(&self) -> usize {
         match &self.body {
             Body::Write { ops } => 30 + ops.iter().map(EngineOp::encoded_bytes).sum::<usize>(),
-            Body::Split { .. } | Body::UpdateDescriptor(_) | Body::Noop | Body::Erase { .. } => 128,
+            Body::Split { .. }
+            | Body::UpdateDescriptor(_)
+            | Body::Noop
+            | Body::Erase { .. }
+            | Body::Checksum(_) => 128,
         }
     }
 }
@@ -180,6 +189,7 @@ impl Body {
             Body::UpdateDescriptor(_) => 3,
             Body::Noop => 4,
             Body::Erase { .. } => 6,
+            Body::Checksum(_) => 7,
         }
     }
 }

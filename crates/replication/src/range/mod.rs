@@ -8,18 +8,24 @@
 //! observer.rs    leadership changes and splits, for the layer above
 //! placement.rs   which nodes hold a range
 //! rebuild.rs     replicas whose disk lost writes
+//! checksum.rs    the replicas of a range compare their contents
+//! repair.rs      replaces damaged and diverged replicas
+//! recovery.rs    ranges whose majority is gone for good
 //! size.rs        the size and the middle of a range
 //! probes.rs      whether the disk and the replicas keep up
 //! ```
 //!
-//! Imports `raft`. Only `replica` imports `evaluate`; the store tells the evaluator of changes through `Observer`.
+//! Imports `raft`. Only `replica` and `checksum` import `evaluate`; the store tells the evaluator of changes through `Observer`.
 
+pub mod checksum;
 pub mod command;
 pub mod descriptor;
 pub mod observer;
 pub mod placement;
 pub(crate) mod probes;
 pub mod rebuild;
+pub mod recovery;
+pub mod repair;
 pub mod replica;
 pub(crate) mod size;
 pub mod store;

@@ -215,6 +215,7 @@ pub(crate) async fn run(store: Weak<Store>) {
         let pending = store.pending_rebuilds();
         if pending.is_empty() {
             *store.rebuilds.obstacle.lock() = None;
+            told.clear();
             drop(store);
             work.notified().await;
             continue;
@@ -285,6 +286,20 @@ impl Store {
         self.rebuilds.is_aware.store(true, Ordering::Release);
         self.rebuilds.wake();
         Reply::Noted { is_news: true }
+    }
+
+    /// This node empties replicas on purpose (`repair.rs`), so a leader that finds their entries gone tells it nothing new.
+    /// Returns the record of that.
+    pub(crate) fn note_replacement(&self) -> WriteBatch {
+        let loss = Loss {
+            description: "this node has emptied damaged replicas".to_owned(),
+            is_torn_end: false,
+        };
+        let mut batch = WriteBatch::new();
+        batch.put(Cf::Local, LOSS_KEY, format::seal(&loss));
+        *self.rebuilds.loss.lock() = Some(loss);
+        self.rebuilds.is_aware.store(true, Ordering::Release);
+        batch
     }
 
     /// Answers [`Message::Rebuilding`]. A quiesced leader sends no heartbeats, and would not notice
@@ -404,7 +419,7 @@ impl Replica {
         self.rouse();
     }
 
-    async fn report(&self) -> Result<Report> {
+    pub(crate) async fn report(&self) -> Result<Report> {
         // First: once it says that it is intact, the vote below is the adopted one.
         let standing = *self.standing.read();
         let running = self.running();

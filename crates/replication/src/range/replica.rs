@@ -92,6 +92,8 @@ pub struct Replica {
     /// At which change of the nodes this leader had the replicas that it should have.
     placed_at: AtomicU64,
     stopping: AtomicBool,
+    /// Its checksum differs from the majority's.
+    has_diverged: AtomicBool,
     /// Whether it remembers all that it has promised.
     pub(crate) standing: RwLock<Standing>,
 }
@@ -138,7 +140,21 @@ impl Replica {
 
     pub(crate) fn contents(&self) -> Option<u64> {
         // Files may have been compacted up to a threshold that was lost with the log.
-        self.running().machine.contents().filter(|_| !self.is_rebuilding())
+        self.running().machine.contents().filter(|_| !self.is_rebuilding() && !self.has_diverged())
+    }
+
+    /// Whether it should not lead: it differs from the majority, or this node has a damaged file (`repair.rs`).
+    pub fn is_unsound(&self) -> bool {
+        self.has_diverged() || self.engine().is_damaged()
+    }
+
+    pub(crate) fn has_diverged(&self) -> bool {
+        self.has_diverged.load(Ordering::Acquire)
+    }
+
+    /// Marks it as differing from the majority. False if it was marked before.
+    pub(crate) fn set_aside(&self) -> bool {
+        !self.has_diverged.swap(true, Ordering::AcqRel)
     }
 
     /// A few atomic loads.
@@ -496,6 +512,7 @@ impl Replica {
             deaf_to_votes_until: RwLock::new(None),
             placed_at: AtomicU64::new(0),
             stopping: AtomicBool::new(false),
+            has_diverged: AtomicBool::new(false),
             standing: RwLock::new(standing),
         });
         replica.begin(is_new).await?;

@@ -12,13 +12,14 @@ use crate::raft::log::format::{self, Tag};
 use crate::raft::log::group::{last_on_disk, read_record, storage_error};
 use crate::raft::log::{GroupLog, LogTrace, LogWriter};
 use crate::raft::machine::{HostEvent, Machine, Meta, Spans, Surroundings};
-use crate::raft::network::{Peers, RAFT_SERVICE};
-use crate::raft::service::RaftService;
+use crate::raft::network::{Envelope, Message, Peers, RAFT_SERVICE, Reply};
+use crate::raft::service::{self, RaftService};
 use crate::raft::snapshot;
 use crate::raft::types::{LogId, Place};
-use crate::range::descriptor::RangeDescriptor;
+use crate::range::descriptor::{RangeDescriptor, ReplicaPlace};
 use crate::range::observer::Observer;
 use crate::range::rebuild::{self, Rebuilds};
+use crate::range::repair::Repairs;
 use crate::range::replica::{Leadership, Replica};
 use bytes::Bytes;
 use cluster::{Peer, Transport};
@@ -103,9 +104,9 @@ impl Tuning {
 
 /// Used as `Arc<Store>`.
 pub struct Store {
-    around: Surroundings,
+    pub(crate) around: Surroundings,
     peers: Arc<Peers>,
-    writer: Arc<LogWriter>,
+    pub(crate) writer: Arc<LogWriter>,
     tuning: Arc<Tuning>,
     groups: RwLock<BTreeMap<RangeId, Arc<Replica>>>,
     /// Ranges whose replica here must not be started: their disk lost what it had promised.
@@ -117,6 +118,7 @@ pub struct Store {
     /// Snapshots of which chunks come, by their ids.
     arriving: Mutex<HashMap<RangeId, u64>>,
     pub(crate) rebuilds: Rebuilds,
+    pub(crate) repairs: Repairs,
 }
 
 impl Store {
@@ -146,6 +148,7 @@ impl Store {
             placed_on: Mutex::default(),
             arriving: Mutex::default(),
             rebuilds,
+            repairs: Repairs::default(),
         });
         for (range, meta) in store.replicas_on_disk()? {
             store.apply_alone(range, meta.replica).await?;
@@ -515,7 +518,7 @@ impl Store {
         }
     }
 
-    async fn start_replica(
+    pub(crate) async fn start_replica(
         self: &Arc<Self>,
         range: RangeId,
         id: ReplicaId,
@@ -565,13 +568,41 @@ impl Store {
         if let Some(id) = arriving {
             snapshot::forget_staged(&**self.engine(), range, id)?;
         }
-        self.around.spans.lock().remove(&range);
-        self.around.observer.removed(range);
+        self.forget_replica(range);
         tracing::info!(%range, replica = %id, "replica removed");
         Ok(())
     }
 
-    fn set_damaged(&self, range: RangeId, error: ReplicationError) {
+    /// From now on no message or request reaches the replica.
+    pub(crate) fn take_group(&self, range: RangeId) -> Option<Arc<Replica>> {
+        self.groups.write().remove(&range)
+    }
+
+    /// Call it when the replica's data are deleted.
+    pub(crate) fn forget_replica(&self, range: RangeId) {
+        self.damaged.write().remove(&range);
+        self.around.spans.lock().remove(&range);
+        self.around.observer.removed(range);
+    }
+
+    /// Sends `message` to a replica of `range`, which may be the one here. `None` if there is no answer.
+    pub(crate) async fn ask(
+        self: &Arc<Self>,
+        range: RangeId,
+        place: &ReplicaPlace,
+        message: Message,
+        timeout: Duration,
+    ) -> Option<Reply> {
+        let envelope = Envelope { node: place.node, range, to: place.replica, message };
+        if place.node == self.node() {
+            return Some(service::answer(self, envelope).await);
+        }
+        let address =
+            self.peers.address_of(&Place { node: place.node, address: place.address.clone() });
+        self.peers.send(&address, &envelope, timeout).await.ok()
+    }
+
+    pub(crate) fn set_damaged(&self, range: RangeId, error: ReplicationError) {
         tracing::error!(%range, %error, "took a replica out of service because its Raft log is damaged: check the disk");
         self.damaged.write().insert(range, error);
     }

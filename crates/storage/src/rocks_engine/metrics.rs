@@ -6,7 +6,7 @@ use rocksdb::statistics::Ticker;
 
 pub(super) fn of(engine: &RocksEngine) -> Vec<EngineMetric> {
     let property = |name| engine.of_all(name) as f64;
-    let ticker = |ticker| engine.options.get_ticker_count(ticker) as f64;
+    let ticker = |ticker| engine.opener.options.get_ticker_count(ticker) as f64;
     let (row_cache_bytes, row_cache_hits) = engine.rows.metrics();
     let metrics = [
         ("shanghai_storage_row_cache_bytes", "Bytes in the cache of rows.", row_cache_bytes as f64),
@@ -23,7 +23,7 @@ pub(super) fn of(engine: &RocksEngine) -> Vec<EngineMetric> {
         (
             "shanghai_storage_block_cache_bytes",
             "Bytes in RocksDB's block cache.",
-            engine.cache.get_usage() as f64,
+            engine.opener.cache.get_usage() as f64,
         ),
         (
             "shanghai_storage_block_cache_hits_total",
@@ -63,17 +63,17 @@ pub(super) fn of(engine: &RocksEngine) -> Vec<EngineMetric> {
         (
             "shanghai_storage_garbage_dropped",
             "Versions and records that garbage collection has dropped.",
-            engine.garbage.dropped() as f64,
+            engine.opener.garbage.dropped() as f64,
         ),
         (
             "shanghai_storage_versions_stepped_over",
             "Old versions that scans have stepped over.",
-            engine.garbage.stepped() as f64,
+            engine.opener.garbage.stepped() as f64,
         ),
         (
             "shanghai_storage_gc_threshold_ms",
             "The garbage collection threshold, in milliseconds since 1970.",
-            engine.garbage.threshold().physical_ms() as f64,
+            engine.opener.garbage.threshold().physical_ms() as f64,
         ),
         (
             "shanghai_storage_keys_estimated",

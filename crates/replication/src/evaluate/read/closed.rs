@@ -274,7 +274,12 @@ impl Evaluator {
         request: &RangeRequest,
     ) -> Result<RangeResponse, RangeError> {
         let gate = self.gate(group.range());
-        Place::new(self, group, &gate).read_closed(request)
+        match Place::new(self, group, &gate).read_closed(request) {
+            Err(RangeError::Kv(KvError::Corruption(_))) if self.engine.is_damaged() => {
+                Err(RangeError::NotClosed { range: group.range(), upto: Timestamp::ZERO })
+            }
+            answer => answer,
+        }
     }
 
     /// The version of `key` as of the newest timestamp that is closed here, and that timestamp. `None`:

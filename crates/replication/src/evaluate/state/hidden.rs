@@ -275,6 +275,16 @@ impl View {
         self
     }
 
+    /// Every version that was committed after `after`, or may be by now, is stored above the result.
+    pub fn stored_above(&self, after: Timestamp) -> Timestamp {
+        let later = self.map.iter().flat_map(|map| map.iter()).filter(|(_, hidden)| match hidden {
+            Hidden::Committed(at) => *at > after,
+            Hidden::Committing(_) | Hidden::Prepared { .. } => true,
+            Hidden::Open | Hidden::RolledBack => false,
+        });
+        later.map(|(txn, _)| Timestamp(txn.0)).fold(after, Timestamp::min)
+    }
+
     /// For a read at `at`; `Timestamp::MAX`: for a lock or a write, which nothing undecided passes.
     pub fn reading(&self, at: Timestamp) -> Option<Reading<'_>> {
         let map = self.map.as_deref()?;

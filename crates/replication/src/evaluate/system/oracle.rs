@@ -216,6 +216,19 @@ impl Place<'_> {
         }
     }
 
+    /// Returns once a timestamp above `above` has been allocated. Until the clock gets there, only the counter advances.
+    pub(in crate::evaluate) async fn advance_oracle(
+        &self,
+        above: Timestamp,
+    ) -> Result<(), RangeError> {
+        while self.draw(1, false).await? <= above {
+            if let Some(serving) = self.evaluator.oracle.serving.lock().as_mut() {
+                serving.next = serving.next.max(above.next().0);
+            }
+        }
+        Ok(())
+    }
+
     /// The system range begins to be led here: above everything the leaders before could issue.
     pub(in crate::evaluate) async fn start_oracle(
         &self,

@@ -1,0 +1,61 @@
+//! Requests that meet a damaged block at their leader are answered by another replica (rule 21).
+//!
+//! The leader transfers the range, locks included, and tells the sender to ask there. The store then replaces the replica.
+
+use crate::routing::sender::RangeSender;
+use core_domain::{KvError, NodeId, RangeId};
+use replication::Leadership;
+use replication::evaluate::{RangeError, RangeResponse};
+use std::sync::Arc;
+
+type Answer = Result<RangeResponse, RangeError>;
+
+impl RangeSender {
+    /// `answer` is what the replica of `range` here has said.
+    #[inline]
+    pub(crate) async fn unless_damaged(&self, range: RangeId, answer: Answer) -> Answer {
+        if let Err(RangeError::Kv(KvError::Corruption(_))) = &answer
+            && let Some(sender) = self.this.upgrade()
+            // A task of its own: a caller that goes away must not leave the transfer half done.
+            && tokio::spawn(sender.evacuate(range)).await.unwrap_or(false)
+        {
+            return Err(self
+                .store
+                .group(range)
+                .map_or(RangeError::NotLeader { range, leader: None }, |own| {
+                    own.not_leader().into()
+                }));
+        }
+        answer
+    }
+
+    /// Transfers `range` if its replica here is unsound. Returns whether another replica answers for it, now or soon.
+    pub(crate) async fn evacuate(self: Arc<Self>, range: RangeId) -> bool {
+        let Some(replica) = self.store.group(range) else { return true };
+        if !replica.is_unsound() {
+            return false;
+        }
+        self.vitals.lock().is_damaged = self.store.engine().is_damaged();
+        let heirs: Vec<(bool, NodeId)> = {
+            let (descriptor, heard) = (replica.descriptor(), self.heard.lock());
+            let sound = descriptor.voters().filter_map(|place| {
+                let heard = heard
+                    .get(&place.node)
+                    .filter(|heard| !heard.is_silent() && !heard.vitals.is_damaged)?;
+                Some((heard.vitals.is_slow, place.node))
+            });
+            sound.collect()
+        };
+        let heir = heirs.iter().filter(|(_, node)| replica.has_caught_up(*node)).min();
+        // Many requests may meet the damage at once. One of them transfers.
+        if let Some((_, heir)) = heir
+            && replica.leadership() != Leadership::Follower
+            && self.evacuating.lock().insert(range)
+        {
+            let transferred = self.transfer_here(range, *heir).await;
+            self.evacuating.lock().remove(&range);
+            tracing::warn!(%range, %heir, ?transferred, "a damaged replica transfers its leadership");
+        }
+        !heirs.is_empty()
+    }
+}

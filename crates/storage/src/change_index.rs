@@ -1,0 +1,301 @@
+//! Which keys were written lately, so that an incremental export visits only those.
+//!
+//! ```text
+//! writes ─▶ pending, unsorted ─▶ seal ─▶ generations, each sorted      newest: single keys
+//!                                                                      oldest: merged, neighbours joined into spans
+//! ```
+//!
+//! The index lists every version whose timestamp is above its *floor*. It may list too much, never too little. It lives in
+//! memory, so an export from below the floor reads its whole span: after a restart, or after a flood of writes that could
+//! not be sealed in time. A key is listed before it is written.
+
+use crate::engine::{BatchOp, Cf};
+use crate::hidden::is_hidden;
+use crate::keyspace::{has_suffix, version_timestamp};
+use core_domain::Timestamp;
+use parking_lot::Mutex;
+use std::sync::Arc;
+
+/// Pending spans are sealed in the background from this size on.
+const SEAL_BYTES: usize = 1 << 20;
+/// Beyond it, pending spans are forgotten and the floor rises.
+const PENDING_BYTES_MAX: usize = 16 << 20;
+/// Of all generations together. Beyond it the two oldest are merged.
+const SEALED_BYTES_MAX: usize = 16 << 20;
+const GENERATIONS_MAX: usize = 24;
+/// A merge joins neighbours until no more spans are left.
+const MERGED_SPANS_MAX: usize = 32_768;
+
+#[derive(Default)]
+pub struct ChangeIndex {
+    pending: Mutex<Pending>,
+    /// Oldest first. Locked before `pending`.
+    generations: Mutex<Vec<Arc<Spans>>>,
+}
+
+#[derive(Default)]
+struct Pending {
+    spans: Spans,
+    /// No version that was written before the engine was opened lies above it. `None` until it is known.
+    opened_at: Option<Timestamp>,
+    /// Versions at or below it may have been forgotten.
+    floor: Timestamp,
+    newest: Timestamp,
+}
+
+/// Spans of encoded keys, both bounds included. In a generation they ascend and do not overlap.
+#[derive(Default)]
+struct Spans {
+    keys: Vec<u8>,
+    entries: Vec<Entry>,
+}
+
+/// The first key is `keys[start..middle]`, and the last `keys[middle..end]` unless that is empty.
+#[derive(Clone, Copy)]
+struct Entry {
+    start: u32,
+    middle: u32,
+    end: u32,
+    newest: Timestamp,
+}
+
+/// The listed spans with a version above some timestamp.
+pub struct Changed {
+    after: Timestamp,
+    /// Each with the number of its spans that are passed.
+    generations: Vec<(Arc<Spans>, usize)>,
+}
+
+impl ChangeIndex {
+    /// Tells the index that `now` is above every version that the engine was opened with. Only the first call counts.
+    pub fn start(&self, now: Timestamp) {
+        self.pending.lock().opened_at.get_or_insert(now);
+    }
+
+    /// The highest timestamp of any version that was written since the engine was opened.
+    pub fn newest(&self) -> Timestamp {
+        self.pending.lock().newest
+    }
+
+    /// Where versions above `after` may be, of those written before this call that are not above `upto`. `None`: anywhere.
+    pub fn changed(&self, after: Timestamp, upto: Timestamp) -> Option<Changed> {
+        let mut generations = self.generations.lock();
+        let mut pending = self.pending.lock();
+        if after < pending.opened_at?.max(pending.floor) {
+            return None;
+        }
+        if pending.spans.entries.iter().any(|entry| entry.newest <= upto) {
+            let spans = std::mem::take(&mut pending.spans);
+            drop(pending);
+            seal(&mut generations, spans);
+        }
+        Some(Changed {
+            after,
+            generations: generations.iter().map(|spans| (spans.clone(), 0)).collect(),
+        })
+    }
+
+    pub(crate) fn note(&self, ops: &[BatchOp]) {
+        let mut versions = ops
+            .iter()
+            .filter_map(|op| match op {
+                BatchOp::Put { cf: Cf::Data, key, value } if has_suffix(key) => {
+                    Some((op.row_key()?, version_timestamp(key), is_hidden(value)))
+                }
+                _ => None,
+            })
+            .peekable();
+        if versions.peek().is_none() {
+            return;
+        }
+        let mut pending = self.pending.lock();
+        while let Some((first, at, is_part)) = versions.next() {
+            // A part of a large transaction is sorted and has one timestamp. It is listed as one span.
+            let mut last = first;
+            while let Some((next, ..)) =
+                versions.next_if(|next| is_part && next.2 && next.1 == at && next.0 > last)
+            {
+                last = next;
+            }
+            pending.newest = pending.newest.max(at);
+            if at > pending.floor {
+                pending.spans.push(first, last, at);
+            }
+        }
+        if pending.spans.bytes() > PENDING_BYTES_MAX {
+            pending.floor = pending.floor.max(std::mem::take(&mut pending.spans).newest());
+        }
+    }
+
+    /// Seals what is pending if it is much, and forgets the generations that lie below `threshold`.
+    pub(crate) fn maintain(&self, threshold: Timestamp) {
+        let mut generations = self.generations.lock();
+        let outdated = generations
+            .iter()
+            .take_while(|spans| spans.entries.iter().all(|entry| entry.newest <= threshold))
+            .count();
+        let forgotten = generations.drain(..outdated).map(|spans| spans.newest()).max();
+        let mut pending = self.pending.lock();
+        pending.floor = pending.floor.max(forgotten.unwrap_or_default());
+        if pending.spans.bytes() >= SEAL_BYTES {
+            let spans = std::mem::take(&mut pending.spans);
+            drop(pending);
+            seal(&mut generations, spans);
+        }
+    }
+}
+
+fn seal(generations: &mut Vec<Arc<Spans>>, spans: Spans) {
+    generations.push(Arc::new(Spans::sorted(spans.iter().collect(), usize::MAX)));
+    let is_too_large = |all: &[Arc<Spans>]| {
+        all.iter().map(|spans| spans.bytes()).sum::<usize>() > SEALED_BYTES_MAX
+    };
+    while generations.len() > GENERATIONS_MAX
+        || (generations.len() > 1 && is_too_large(generations))
+    {
+        let both = generations[0].iter().chain(generations[1].iter()).collect();
+        generations[1] = Arc::new(Spans::sorted(both, MERGED_SPANS_MAX));
+        generations.remove(0);
+    }
+}
+
+impl Changed {
+    /// The first and the last key of the span that begins first among those that end at or above `from`. `from` must not
+    /// fall from one call to the next.
+    pub(crate) fn next(&mut self, from: &[u8]) -> Option<(&[u8], &[u8])> {
+        let after = self.after;
+        let heads = self.generations.iter_mut().filter_map(|(spans, passed)| {
+            if *passed == 0 {
+                *passed = spans.entries.partition_point(|entry| spans.bounds(entry).1 < from);
+            }
+            let is_due = |entry: &Entry| entry.newest > after && spans.bounds(entry).1 >= from;
+            *passed += spans.entries[*passed..].iter().take_while(|entry| !is_due(entry)).count();
+            let spans: &Spans = spans;
+            spans.entries.get(*passed).map(|entry| spans.bounds(entry))
+        });
+        heads.min()
+    }
+}
+
+type Listed<'a> = (&'a [u8], &'a [u8], Timestamp);
+
+impl Spans {
+    /// Sorts `listed`, joins the spans that overlap, and then the closest neighbours until `count_max` are left.
+    fn sorted(mut listed: Vec<Listed<'_>>, count_max: usize) -> Self {
+        listed.sort_unstable();
+        listed.dedup_by(|next, kept| next.0 <= kept.1 && join(next, kept));
+        if listed.len() > count_max {
+            let mut closeness: Vec<usize> =
+                listed.windows(2).map(|pair| shared_bits(pair[0].1, pair[1].0)).collect();
+            let limit = *closeness.select_nth_unstable(count_max - 1).1;
+            listed.dedup_by(|next, kept| shared_bits(kept.1, next.0) >= limit && join(next, kept));
+        }
+        let mut spans = Self::default();
+        listed.into_iter().for_each(|(first, last, newest)| spans.push(first, last, newest));
+        spans.keys.shrink_to_fit();
+        spans.entries.shrink_to_fit();
+        spans
+    }
+
+    fn push(&mut self, first: &[u8], last: &[u8], newest: Timestamp) {
+        let start = self.keys.len() as u32;
+        self.keys.extend_from_slice(first);
+        let middle = self.keys.len() as u32;
+        if last != first {
+            self.keys.extend_from_slice(last);
+        }
+        self.entries.push(Entry { start, middle, end: self.keys.len() as u32, newest });
+    }
+
+    fn bounds(&self, entry: &Entry) -> (&[u8], &[u8]) {
+        let first = &self.keys[entry.start as usize..entry.middle as usize];
+        let last = &self.keys[entry.middle as usize..entry.end as usize];
+        (first, if last.is_empty() { first } else { last })
+    }
+
+    fn iter(&self) -> impl Iterator<Item = Listed<'_>> {
+        self.entries.iter().map(|entry| {
+            let (first, last) = self.bounds(entry);
+            (first, last, entry.newest)
+        })
+    }
+
+    fn newest(&self) -> Timestamp {
+        self.entries.iter().map(|entry| entry.newest).max().unwrap_or_default()
+    }
+
+    fn bytes(&self) -> usize {
+        self.keys.len() + self.entries.len() * size_of::<Entry>()
+    }
+}
+
+/// Extends `kept` over `next`. Always true, for `dedup_by`.
+fn join<'a>(next: &Listed<'a>, kept: &mut Listed<'a>) -> bool {
+    *kept = (kept.0, kept.1.max(next.1), kept.2.max(next.2));
+    true
+}
+
+fn shared_bits(a: &[u8], b: &[u8]) -> usize {
+    let bytes = a.iter().zip(b).take_while(|(a, b)| a == b).count();
+    8 * bytes + a.get(bytes).zip(b.get(bytes)).map_or(0, |(a, b)| (a ^ b).leading_zeros() as usize)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::keyspace::{encode_key, version_key};
+    use crate::mvcc::encode_version;
+    use core_domain::TxnId;
+
+    fn write(index: &ChangeIndex, row: u32, at: u64) {
+        let (key, value) = (
+            version_key(&row.to_be_bytes(), Timestamp(at)).into(),
+            encode_version(TxnId(1), None).into(),
+        );
+        index.note(&[BatchOp::Put { cf: Cf::Data, key, value }]);
+    }
+
+    fn lists(changed: &mut Changed, row: u32) -> bool {
+        let key = encode_key(&row.to_be_bytes());
+        changed.next(&key).is_some_and(|(first, _)| first <= key.as_slice())
+    }
+
+    #[test]
+    fn nothing_is_known_of_the_time_before_the_start() {
+        let index = ChangeIndex::default();
+        assert!(index.changed(Timestamp(50), Timestamp(60)).is_none());
+        index.start(Timestamp(50));
+        assert!(index.changed(Timestamp(49), Timestamp(60)).is_none());
+        assert!(index.changed(Timestamp(50), Timestamp(60)).is_some());
+    }
+
+    #[test]
+    fn merged_generations_stay_bounded_and_lose_no_key_while_the_newest_stay_exact() {
+        let index = ChangeIndex::default();
+        index.start(Timestamp(0));
+        let row = |at: u64| (at as u32).wrapping_mul(2_654_435_761) & !1;
+        const WRITES: u64 = 900_000;
+        for at in 1..=WRITES {
+            write(&index, row(at), at);
+            if at % 40_000 == 0 {
+                index.maintain(Timestamp(0));
+            }
+        }
+        for (after, is_exact) in [(0, false), (WRITES - 1000, true)] {
+            let mut changed = index.changed(Timestamp(after), Timestamp(WRITES)).unwrap();
+            let mut rows: Vec<u32> = (after + 1..=WRITES).map(row).collect();
+            rows.sort_unstable();
+            rows.dedup();
+            for row in rows {
+                assert!(lists(&mut changed, row), "{row} after {after}");
+                assert!(!is_exact || !lists(&mut changed, row + 1));
+            }
+        }
+        assert!(
+            index.generations.lock().iter().map(|spans| spans.bytes()).sum::<usize>()
+                <= SEALED_BYTES_MAX
+        );
+        index.maintain(Timestamp(WRITES));
+        assert!(index.changed(Timestamp(WRITES - 1), Timestamp(WRITES)).is_none());
+    }
+}

@@ -1,0 +1,372 @@
+//! Table files that fail their checksums: how they are noticed, and how the store gets rid of them.
+//!
+//! A read reports the file in its error. A compaction reports it only in RocksDB's log, which is therefore read here.
+//! Compactions of a family with a damaged file are switched off: they would fail again and again, and then stall all writes.
+//!
+//! RocksDB can drop a file below level 0 without reading it. Any other file goes only with the whole database, which is then
+//! replaced by a fresh one. The records to keep are first synced to the file `RESET`, so a crash repeats the replacement:
+//!
+//! ```text
+//! RESET   for each record: family (1 byte, its place in `Cf::ALL`), key length and value length (u32 LE each), key, value
+//!         then a crc32 of all that, u32 LE
+//! ```
+
+use super::{Db, RocksEngine, classify, handle};
+use crate::engine::{BatchOp, Cf, DamagedFile, WriteBatch};
+use crate::error::{StorageError, StorageResult};
+use bytes::{Buf, BufMut, Bytes};
+use parking_lot::Mutex;
+use rocksdb::{InfoLogger, IteratorMode, LogLevel, Options};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+const RESET_FILE: &str = "RESET";
+/// How long a replacement waits for the database's cursors and snapshots to be dropped.
+const READERS_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What reads and compactions have found.
+#[derive(Default)]
+pub(super) struct Findings {
+    is_any: AtomicBool,
+    /// RocksDB's message by the file's name. The name is empty if the message has none.
+    by_file: Mutex<BTreeMap<String, String>>,
+    /// Families whose compactions are switched off.
+    paused: Mutex<BTreeSet<String>>,
+}
+
+impl Findings {
+    pub fn is_any(&self) -> bool {
+        self.is_any.load(Ordering::Acquire)
+    }
+
+    /// Classifies the error of a read, and notes it if it is damage.
+    pub fn of_read(&self, error: rocksdb::Error) -> StorageError {
+        match classify(error) {
+            StorageError::Corruption(text) | StorageError::Io(text) if is_damage(&text) => {
+                self.note(&text);
+                StorageError::Corruption(text)
+            }
+            other => other,
+        }
+    }
+
+    /// Passes RocksDB's errors on to the node's log, and notes those of compactions.
+    pub fn logger(self: &Arc<Self>) -> InfoLogger {
+        let findings = self.clone();
+        InfoLogger::new_callback_logger(LogLevel::Warn, move |level, message| {
+            if message.contains("background compaction error") && is_damage(message) {
+                findings.note(message);
+            }
+            match level {
+                LogLevel::Error | LogLevel::Fatal => tracing::warn!(target: "rocksdb", "{message}"),
+                _ => tracing::debug!(target: "rocksdb", "{message}"),
+            }
+        })
+    }
+
+    fn note(&self, message: &str) {
+        let file = message.split_once(".sst").and_then(|(path, _)| path.rsplit('/').next());
+        let file = file.map_or_else(String::new, |number| format!("{number}.sst"));
+        let mut by_file = self.by_file.lock();
+        if by_file.insert(file.clone(), message.to_owned()).is_none() {
+            tracing::error!(file, reason = message, "a table file is damaged: check the disk");
+        }
+        self.is_any.store(true, Ordering::Release);
+    }
+}
+
+/// A failed checksum, an unreadable sector or a missing file. Running out of descriptors is none.
+fn is_damage(message: &str) -> bool {
+    let is_unreadable = message.contains("Input/output error") || message.contains("No such file");
+    message.contains("Corruption") || (is_unreadable && message.contains(".sst"))
+}
+
+/// The local records that have a fixed name, such as the node's identity. They must survive damage to their own file.
+#[derive(Default)]
+pub(super) struct NamedRecords(Mutex<BTreeMap<Bytes, Bytes>>);
+
+impl NamedRecords {
+    pub fn load(db: &Db) -> StorageResult<Self> {
+        let mut records = BTreeMap::new();
+        for entry in db.iterator_cf(handle(db, Cf::Local), IteratorMode::Start) {
+            let (key, value) = entry.map_err(classify)?;
+            records.extend(is_name(&key).then(|| (key.into(), value.into())));
+        }
+        Ok(Self(Mutex::new(records)))
+    }
+
+    pub fn follow(&self, batch: &WriteBatch) {
+        for op in batch.ops() {
+            match op {
+                BatchOp::Put { cf: Cf::Local, key, value } if is_name(key) => {
+                    self.0.lock().insert(key.clone(), value.clone());
+                }
+                BatchOp::Delete { cf: Cf::Local, key } => drop(self.0.lock().remove(key)),
+                _ => {}
+            }
+        }
+    }
+}
+
+fn is_name(key: &[u8]) -> bool {
+    key.iter().all(u8::is_ascii_graphic)
+}
+
+impl RocksEngine {
+    pub(super) fn damaged_files(&self) -> StorageResult<Vec<DamagedFile>> {
+        if !self.findings.is_any() {
+            return Ok(Vec::new());
+        }
+        let (db, mut paused) = (self.db(), self.findings.paused.lock());
+        let live = db.live_files().map_err(classify)?;
+        let live_file =
+            |name: &str| live.iter().find(|file| file.name.trim_start_matches('/') == name);
+        let found = {
+            let mut by_file = self.findings.by_file.lock();
+            by_file.retain(|name, _| name.is_empty() || live_file(name).is_some());
+            self.findings.is_any.store(!by_file.is_empty(), Ordering::Release);
+            by_file.clone()
+        };
+        let families: BTreeSet<String> = live
+            .iter()
+            .filter(|file| {
+                found.contains_key("") || found.contains_key(file.name.trim_start_matches('/'))
+            })
+            .map(|file| file.column_family_name.clone())
+            .collect();
+        for name in families.symmetric_difference(&paused) {
+            let option = [(
+                "disable_auto_compactions",
+                if families.contains(name) { "true" } else { "false" },
+            )];
+            db.cf_handle(name)
+                .map_or(Ok(()), |family| db.set_options_cf(family, &option))
+                .map_err(classify)?;
+        }
+        *paused = families;
+        let describe = |(name, reason): (String, String)| {
+            let keys = live_file(&name).filter(|file| file.level > 0).and_then(|file| {
+                let cf =
+                    Cf::REPLICATED.into_iter().find(|cf| cf.name() == file.column_family_name)?;
+                Some((cf, file.start_key.clone()?, file.end_key.clone()?))
+            });
+            DamagedFile { name, reason, keys }
+        };
+        Ok(found.into_iter().map(describe).collect())
+    }
+
+    pub(super) fn replace_database(&self, keep: &WriteBatch) -> StorageResult<()> {
+        let began = Instant::now();
+        let mut slot = loop {
+            let slot = self.db.write();
+            if slot.as_ref().is_some_and(|db| Arc::strong_count(db) == 1) {
+                break slot;
+            }
+            // A reader may need the lock once more before it is done.
+            drop(slot);
+            if began.elapsed() > READERS_TIMEOUT {
+                return Err(StorageError::Io("the database is still being read".into()));
+            }
+            std::thread::sleep(Duration::from_millis(1));
+        };
+        let mut records = WriteBatch::new();
+        if let Some(db) = &*slot {
+            let readable =
+                db.iterator_cf(handle(db, Cf::Local), IteratorMode::Start).map_while(Result::ok);
+            readable.for_each(|(key, value)| records.put(Cf::Local, key, value));
+        }
+        self.named
+            .0
+            .lock()
+            .iter()
+            .for_each(|(key, value)| records.put(Cf::Local, key.clone(), value.clone()));
+        records.append(keep.clone());
+        write_reset_file(&self.dir, &records)
+            .map_err(|error| reset_file_error(&self.dir, &error))?;
+        *slot = None;
+        let number = *self.last_sync.lock();
+        let fresh = finish_reset(&self.dir, number, || self.opener.open(&self.dir, false))
+            .and_then(|()| self.opener.open(&self.dir, false));
+        match fresh {
+            Ok(db) => *slot = Some(Arc::new(db)),
+            Err(error) => {
+                tracing::error!(%error, "failed to replace the damaged database: exiting; the next start tries again");
+                std::process::exit(74); // EX_IOERR
+            }
+        }
+        self.findings.by_file.lock().clear();
+        self.findings.is_any.store(false, Ordering::Release);
+        drop(slot);
+        self.findings.paused.lock().clear();
+        Ok(())
+    }
+}
+
+/// If there is a `RESET` file, replaces the closed database by one with that file's records and the sync `number`.
+pub(super) fn finish_reset(
+    dir: &Path,
+    number: u64,
+    open: impl FnOnce() -> StorageResult<Db>,
+) -> StorageResult<()> {
+    let path = dir.join(RESET_FILE);
+    let stored = match fs::read(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        read => read.map_err(|error| reset_file_error(dir, &error))?,
+    };
+    let records = decode(stored.into())
+        .ok_or_else(|| StorageError::Corruption(format!("{} is unreadable", path.display())))?;
+    Db::destroy(&Options::default(), dir).map_err(classify)?;
+    let db = open()?;
+    let mut batch = super::translate(&db, &records);
+    batch.put_cf(super::syncs(&db), number.to_be_bytes(), []);
+    db.write(batch).map_err(classify)?;
+    super::flush(&db)?;
+    fs::remove_file(&path)
+        .and_then(|()| File::open(dir)?.sync_all())
+        .map_err(|error| reset_file_error(dir, &error))
+}
+
+fn reset_file_error(dir: &Path, error: &io::Error) -> StorageError {
+    StorageError::Io(format!("{}: {error}", dir.join(RESET_FILE).display()))
+}
+
+fn write_reset_file(dir: &Path, records: &WriteBatch) -> io::Result<()> {
+    let mut bytes = Vec::new();
+    for op in records.ops() {
+        if let BatchOp::Put { cf, key, value } = op {
+            bytes.put_u8(*cf as u8);
+            bytes.put_u32_le(key.len() as u32);
+            bytes.put_u32_le(value.len() as u32);
+            bytes.put_slice(key);
+            bytes.put_slice(value);
+        }
+    }
+    bytes.put_u32_le(crc32fast::hash(&bytes));
+    let partial = dir.join(RESET_FILE).with_extension("partial");
+    let mut file = File::create(&partial)?;
+    file.write_all(&bytes)?;
+    file.sync_all()?;
+    fs::rename(partial, dir.join(RESET_FILE))?;
+    File::open(dir)?.sync_all()
+}
+
+fn decode(mut bytes: Bytes) -> Option<WriteBatch> {
+    let checksum = bytes.split_off(bytes.len().checked_sub(4)?).get_u32_le();
+    if checksum != crc32fast::hash(&bytes) {
+        return None;
+    }
+    let mut records = WriteBatch::new();
+    while let Ok(family) = bytes.try_get_u8() {
+        let (key, value) =
+            (bytes.try_get_u32_le().ok()? as usize, bytes.try_get_u32_le().ok()? as usize);
+        if bytes.len() < key + value {
+            return None;
+        }
+        records.put(*Cf::ALL.get(usize::from(family))?, bytes.split_to(key), bytes.split_to(value));
+    }
+    Some(records)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::keyspace::version_key;
+    use crate::{Engine, EngineReader, RocksOptions};
+    use core_domain::Timestamp;
+
+    fn row(number: u32) -> Vec<u8> {
+        version_key(&number.to_be_bytes(), Timestamp(1))
+    }
+
+    fn fill(engine: &RocksEngine, rows: std::ops::Range<u32>) {
+        let mut batch = WriteBatch::new();
+        rows.for_each(|number| batch.put(Cf::Data, row(number), number.to_string()));
+        engine.write(batch, true).unwrap();
+        engine.flush().unwrap();
+    }
+
+    fn damage_first_block(engine: &RocksEngine, cf: Cf) -> String {
+        let files = engine.db().live_files().unwrap();
+        let file = files
+            .iter()
+            .filter(|file| file.column_family_name == cf.name())
+            .min_by_key(|file| &file.start_key)
+            .unwrap();
+        let name = file.name.trim_start_matches('/');
+        let file = File::options().write(true).open(engine.dir.join(name)).unwrap();
+        std::os::unix::fs::FileExt::write_all_at(&file, b"damage", 3).unwrap();
+        name.to_owned()
+    }
+
+    #[test]
+    fn a_file_below_level_0_is_dropped_alone() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
+        fill(&engine, 0..5000);
+        engine.compact(Cf::Data, &row(0), &row(5000)).unwrap();
+        fill(&engine, 6000..7000);
+        let name = damage_first_block(&engine, Cf::Data);
+        assert!(matches!(engine.get(Cf::Data, &row(0)), Err(StorageError::Corruption(_))));
+        let [DamagedFile { name: found, keys: Some((cf, first, last)), .. }] =
+            &engine.damage().unwrap()[..]
+        else {
+            panic!("{:?}", engine.damage());
+        };
+        assert_eq!((found, first, last), (&name, &row(0), &row(4999)));
+        engine.drop_files(*cf, first, last).unwrap();
+        assert!(engine.damage().unwrap().is_empty() && !engine.is_damaged());
+        assert!(engine.get(Cf::Data, &row(6000)).unwrap().is_some());
+    }
+
+    #[test]
+    fn damage_that_a_compaction_finds_stops_no_write_and_goes_with_a_replacement() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
+        let mut identity = WriteBatch::new();
+        identity.put(Cf::Local, "identity", "node 1");
+        engine.write(identity, true).unwrap();
+        fill(&engine, 0..5000);
+        damage_first_block(&engine, Cf::Local);
+        let name = damage_first_block(&engine, Cf::Data);
+        engine.compact(Cf::Data, &row(0), &row(5000)).unwrap();
+        let found = engine.damage().unwrap();
+        assert!(
+            matches!(&found[..], [file] if file.name == name && file.keys.is_none()),
+            "{found:?}"
+        );
+        // More files than level 0 may have while compactions are on.
+        (0..40).for_each(|_| fill(&engine, 0..1));
+
+        let mut keep = WriteBatch::new();
+        keep.put(Cf::Raft, "replica", "3");
+        engine.replace(&keep).unwrap();
+        assert!(!engine.is_damaged());
+        fill(&engine, 1..2);
+        drop(engine);
+        let engine = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
+        assert_eq!(engine.get(Cf::Local, b"identity").unwrap().unwrap(), "node 1");
+        assert_eq!(engine.get(Cf::Raft, b"replica").unwrap().unwrap(), "3");
+        assert_eq!(
+            [0, 1].map(|number| engine.get(Cf::Data, &row(number)).unwrap().is_some()),
+            [false, true]
+        );
+    }
+
+    #[test]
+    fn a_replacement_that_a_crash_interrupted_is_finished_at_the_next_start() {
+        let dir = tempfile::tempdir().unwrap();
+        fill(&RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap(), 0..10);
+        let mut keep = WriteBatch::new();
+        keep.put(Cf::Local, "identity", "node 1");
+        write_reset_file(dir.path(), &keep).unwrap();
+        fs::remove_file(dir.path().join("CURRENT")).unwrap();
+        let engine = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
+        assert_eq!(engine.get(Cf::Local, b"identity").unwrap().unwrap(), "node 1");
+        assert_eq!(engine.get(Cf::Data, &row(0)).unwrap(), None);
+    }
+}
