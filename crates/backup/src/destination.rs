@@ -1,0 +1,289 @@
+//! A place for backups: `s3://bucket/path` or `file:///absolute/path`.
+//!
+//! Names here are relative to that place. S3's credentials, region and endpoint come from the `AWS_*` variables.
+
+use crate::error::{BackupError, Result};
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use object_store::aws::AmazonS3Builder;
+use object_store::local::LocalFileSystem;
+use object_store::path::Path;
+use object_store::{ObjectStore, RetryConfig};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use url::Url;
+
+const URL_BYTES_MAX: usize = 1000;
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const DELETED_AT_ONCE: usize = 16;
+/// Without one of them, `object_store` would ask an instance metadata service that the operator has not named.
+const CREDENTIAL_SOURCES: [&str; 5] = [
+    "AWS_ACCESS_KEY_ID",
+    "AWS_WEB_IDENTITY_TOKEN_FILE",
+    "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+    "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+    "AWS_METADATA_ENDPOINT",
+];
+/// A server may quote them in its error.
+const SECRETS: [&str; 3] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"];
+
+#[derive(Clone)]
+pub struct Destination {
+    url: String,
+    store: Arc<dyn ObjectStore>,
+    root: Path,
+    /// Of a `file:` URL.
+    folder: Option<PathBuf>,
+    patience: Duration,
+}
+
+impl Destination {
+    /// The one spelling of `url`.
+    ///
+    /// # Errors
+    /// `Location`, which does not repeat the URL.
+    pub fn normalise(url: &str) -> Result<String> {
+        parse(url).map(|(url, _)| url.into())
+    }
+
+    /// Does not reach the destination yet.
+    ///
+    /// # Errors
+    /// The URL or the environment is wrong.
+    pub fn open(url: &str) -> Result<Self> {
+        let (url, root) = parse(url)?;
+        let folder = url.to_file_path().ok().filter(|_| url.scheme() == "file");
+        let store: Arc<dyn ObjectStore> = match folder {
+            Some(_) => Arc::new(LocalFileSystem::new().with_automatic_cleanup(false)),
+            None => open_bucket(&url)?,
+        };
+        Ok(Self { url: url.into(), store, root, folder, patience: Duration::ZERO })
+    }
+
+    /// Each request is repeated for so long while the server is away.
+    #[must_use]
+    pub fn with_patience(self, patience: Duration) -> Self {
+        Self { patience, ..self }
+    }
+
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
+    pub(crate) fn url_of(&self, name: &str) -> String {
+        format!("{}/{name}", self.url)
+    }
+
+    pub(crate) fn damaged(&self, name: &str, reason: impl Into<String>) -> BackupError {
+        BackupError::Damaged { file: self.url_of(name), reason: reason.into() }
+    }
+
+    /// The file appears whole or not at all, and is durable on return.
+    pub(crate) async fn put(&self, name: &str, content: Bytes) -> Result<()> {
+        // A backup has every row and every password verifier.
+        self.in_folder(|folder| {
+            std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)
+        })
+        .await?;
+        let path = self.path(name);
+        let put = self.persistently(|| self.store.put(&path, content.clone().into())).await;
+        put.map_err(|error| self.failure(&error))?;
+        let name = name.to_owned();
+        self.in_folder(move |folder| {
+            let file = folder.join(name);
+            let top = folder.parent().unwrap_or(&folder);
+            file.ancestors()
+                .take_while(|path| path.starts_with(top))
+                .try_for_each(|path| std::fs::File::open(path)?.sync_all())
+        })
+        .await
+    }
+
+    pub(crate) async fn get(&self, name: &str) -> Result<Bytes> {
+        let path = self.path(name);
+        let got = self.persistently(|| async { self.store.get(&path).await?.bytes().await }).await;
+        got.map_err(|error| match error {
+            object_store::Error::NotFound { .. } => BackupError::Missing(self.url_of(name)),
+            error => self.failure(&error),
+        })
+    }
+
+    /// The names of the folders at the top.
+    pub(crate) async fn folders(&self) -> Result<Vec<String>> {
+        let listed = self.persistently(|| self.store.list_with_delimiter(Some(&self.root))).await;
+        let listed = listed.map_err(|error| self.failure(&error))?;
+        Ok(listed.common_prefixes.iter().filter_map(Path::filename).map(str::to_owned).collect())
+    }
+
+    /// The paths and sizes of all files in and below `folder`.
+    pub(crate) async fn files(&self, folder: &str) -> Result<Vec<(Path, u64)>> {
+        let path = self.path(folder);
+        let list =
+            || self.store.list(Some(&path)).map_ok(|file| (file.location, file.size)).try_collect();
+        self.persistently(list).await.map_err(|error| self.failure(&error))
+    }
+
+    /// Deletes `folder` with all that is in it.
+    pub(crate) async fn remove(&self, folder: &str) -> Result<()> {
+        if self.folder.is_some() {
+            let folder = folder.to_owned();
+            let removing =
+                self.in_folder(move |root| match std::fs::remove_dir_all(root.join(folder)) {
+                    Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
+                    removed => removed,
+                });
+            return removing.await;
+        }
+        let deletions = stream::iter(self.files(folder).await?).map(|(path, _)| async move {
+            self.persistently(|| self.store.delete(&path))
+                .await
+                .map_err(|error| self.failure(&error))
+        });
+        deletions.buffer_unordered(DELETED_AT_ONCE).try_collect().await
+    }
+
+    fn path(&self, name: &str) -> Path {
+        self.root.parts().chain(name.split('/').map(Into::into)).collect()
+    }
+
+    /// Does nothing for a bucket.
+    async fn in_folder(
+        &self,
+        work: impl FnOnce(PathBuf) -> std::io::Result<()> + Send + 'static,
+    ) -> Result<()> {
+        let Some(folder) = self.folder.clone() else { return Ok(()) };
+        let done = tokio::task::spawn_blocking(|| work(folder)).await;
+        done.map_err(|error| self.failure(&error))?.map_err(|error| self.failure(&error))
+    }
+
+    async fn persistently<T, F>(&self, request: impl Fn() -> F) -> object_store::Result<T>
+    where
+        F: Future<Output = object_store::Result<T>>,
+    {
+        let (began, mut has_warned) = (Instant::now(), false);
+        loop {
+            match request().await {
+                Err(error @ object_store::Error::Generic { .. })
+                    if self.folder.is_none() && began.elapsed() < self.patience =>
+                {
+                    if !std::mem::replace(&mut has_warned, true) {
+                        tracing::warn!("{}: will retry", self.failure(&error));
+                    }
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+                outcome => return outcome,
+            }
+        }
+    }
+
+    fn failure(&self, error: &dyn std::error::Error) -> BackupError {
+        access(&self.url, error)
+    }
+}
+
+fn access(url: &str, error: &dyn std::error::Error) -> BackupError {
+    let mut reason = error.to_string();
+    let cause = std::iter::successors(error.source(), |error| error.source())
+        .last()
+        .map(ToString::to_string);
+    if let Some(cause) = cause.filter(|cause| !reason.contains(cause)) {
+        reason = format!("{reason}: {cause}");
+    }
+    for secret in SECRETS.iter().filter_map(|name| variable(name)) {
+        reason = reason.replace(&secret, "***");
+    }
+    BackupError::Access { url: url.to_owned(), reason }
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+fn open_bucket(url: &Url) -> Result<Arc<dyn ObjectStore>> {
+    if CREDENTIAL_SOURCES.iter().all(|name| variable(name).is_none()) {
+        return Err(BackupError::NoCredentials);
+    }
+    let retry = RetryConfig { max_retries: 2, ..RetryConfig::default() };
+    let mut builder = AmazonS3Builder::from_env()
+        .with_bucket_name(url.host_str().unwrap_or_default())
+        .with_retry(retry);
+    if let Some(endpoint) = ["AWS_ENDPOINT_URL", "AWS_ENDPOINT"].into_iter().find_map(variable) {
+        // `object_store` panics on an endpoint that is no URL.
+        if !Url::parse(&endpoint)
+            .is_ok_and(|endpoint| matches!(endpoint.scheme(), "http" | "https"))
+        {
+            return Err(BackupError::Location(
+                "AWS_ENDPOINT_URL must begin with http:// or https://",
+            ));
+        }
+        builder = builder.with_allow_http(endpoint.starts_with("http:")).with_endpoint(endpoint);
+    }
+    Ok(Arc::new(builder.build().map_err(|error| access(url.as_str(), &error))?))
+}
+
+fn parse(text: &str) -> Result<(Url, Path)> {
+    const FORMS: &str = "write s3://bucket/path or file:///absolute/path";
+    if text.len() > URL_BYTES_MAX {
+        return Err(BackupError::Location("it is longer than 1000 bytes"));
+    }
+    let mut url = Url::parse(text).map_err(|_| BackupError::Location(FORMS))?;
+    if !url.username().is_empty()
+        || url.password().is_some()
+        || url.query().is_some()
+        || url.fragment().is_some()
+    {
+        return Err(BackupError::Location(
+            "credentials and options belong in the AWS_* variables of the nodes' environment",
+        ));
+    }
+    let is_bucket = |host: &str| {
+        !host.is_empty()
+            && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
+    };
+    let path = url.path().trim_end_matches('/').to_owned();
+    let is_known = match url.scheme() {
+        "s3" => url.host_str().is_some_and(is_bucket) && url.port().is_none(),
+        // The URL parser would also take `file:relative`.
+        "file" => text.starts_with("file:///") && !path.is_empty(),
+        _ => false,
+    };
+    let root =
+        Path::from_url_path(&path).ok().filter(|_| is_known).ok_or(BackupError::Location(FORMS))?;
+    url.set_path(&path);
+    Ok((url, root))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_location_has_one_spelling() {
+        for (given, kept) in [
+            ("s3://b/prod/", "s3://b/prod"),
+            ("s3://b/", "s3://b"),
+            ("file:///x/../a b/", "file:///a%20b"),
+        ] {
+            assert_eq!(Destination::normalise(given).unwrap(), kept);
+        }
+    }
+
+    #[test]
+    fn a_refusal_never_repeats_the_location() {
+        let wrong = [
+            "s3://me:secret@b/x",
+            "s3://b/x?key=secret",
+            "/secret",
+            "file:secret",
+            "file://secret/x",
+            "gs://secret",
+            "file:///",
+        ];
+        for url in wrong {
+            let refusal = Destination::normalise(url).unwrap_err().to_string();
+            assert!(!refusal.contains("secret"), "{refusal}");
+        }
+    }
+}
