@@ -386,6 +386,11 @@ pub fn sequence_key(sequence: Oid) -> Key {
     Key::system(&format!("sequence/{sequence:010}"))
 }
 
+/// The states of all sequences.
+pub fn sequences_span() -> Span {
+    Span::prefix(Key::system("sequence/"))
+}
+
 /// A sequence's value.
 ///
 /// ```text

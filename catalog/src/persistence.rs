@@ -199,7 +199,12 @@ pub(crate) fn counters(catalog: &Catalog) -> [(Key, Value); 2] {
 
 /// A whole catalog as the pairs that [`Catalog::load`] reads.
 pub fn snapshot(catalog: &Catalog) -> Vec<(Key, Value)> {
-    let objects = (catalog.databases.keys().map(|o| ObjectKey::Database(*o)))
+    let objects = objects(catalog).filter_map(|o| Some((o.key(), o.value(catalog)?)));
+    counters(catalog).into_iter().chain(objects).collect()
+}
+
+pub(crate) fn objects(catalog: &Catalog) -> impl Iterator<Item = ObjectKey> {
+    (catalog.databases.keys().map(|o| ObjectKey::Database(*o)))
         .chain(catalog.schemas.keys().map(|o| ObjectKey::Schema(*o)))
         .chain(catalog.roles.keys().map(|o| ObjectKey::Role(*o)))
         .chain(catalog.tables.keys().map(|o| ObjectKey::Table(*o)))
@@ -208,9 +213,7 @@ pub fn snapshot(catalog: &Catalog) -> Vec<(Key, Value)> {
         .chain(catalog.comments.keys().map(|k| ObjectKey::Comment(*k)))
         .chain(catalog.settings.keys().map(|s| ObjectKey::Setting(*s)))
         .chain(catalog.acls.keys().map(|o| ObjectKey::Acl(*o)))
-        .chain(catalog.default_acls.keys().map(|o| ObjectKey::DefaultAcl(*o)));
-    let objects = objects.filter_map(|o| Some((o.key(), o.value(catalog)?)));
-    counters(catalog).into_iter().chain(objects).collect()
+        .chain(catalog.default_acls.keys().map(|o| ObjectKey::DefaultAcl(*o)))
 }
 
 fn encode<T: Serialize + ?Sized>(value: &T) -> Value {

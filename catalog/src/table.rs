@@ -42,6 +42,13 @@ pub struct TableDescriptor {
     pub options: Vec<(String, String)>,
     /// Counts this table's schema changes; part of plan-cache keys.
     pub version: u64,
+    /// New hidden row ids must be at least this. A restored table has ids from another cluster's counter.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub row_id_min: i64,
+}
+
+fn is_zero(number: &i64) -> bool {
+    *number == 0
 }
 
 /// Columns make up most of a stored catalog, so their empty fields are not stored.

@@ -81,6 +81,8 @@ pub(crate) enum About {
     Range(RangeId),
     /// 53400: too many of its changes are provisional.
     Table(TableId),
+    /// XX001: stored data.
+    Damage,
 }
 
 /// A key that the transaction cannot have.
@@ -243,9 +245,16 @@ impl From<KvError> for SqlError {
         // A deadlock's victim must tell its client: the locks of earlier statements are part of it.
         let retryable = error.is_retryable();
         let sqlstate = error.sqlstate().to_owned();
-        let hint = matches!(error, KvError::Overwritten).then(|| {
-            "Raise transaction_memory, or fetch the rows before changing their tables.".to_owned()
-        });
+        let hint = match error {
+            KvError::Overwritten => {
+                Some("Raise transaction_memory, or fetch the rows before changing their tables.")
+            }
+            KvError::Corruption(_) => Some(
+                "No other replica could answer. Get the rows back from a backup, with RESTORE TABLE or with RESTORE CLUSTER on a new node.",
+            ),
+            _ => None,
+        };
+        let hint = hint.map(str::to_owned);
         let lost = |key, how| Some(About::Race(LostRace { key, how }));
         let about = match error {
             KvError::Conflict { key, other } => lost(key, Loss::ChangedBy(other)),
@@ -254,6 +263,7 @@ impl From<KvError> for SqlError {
             }
             KvError::LockLost { key } => lost(key, Loss::OfItsLock),
             KvError::Unavailable { range, .. } => Some(About::Range(range)),
+            KvError::Corruption(_) => Some(About::Damage),
             KvError::HandOffFull { table, .. } => table.map(About::Table),
             _ => None,
         };

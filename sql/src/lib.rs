@@ -6,6 +6,8 @@
 //! exec/      runs a plan in a transaction; imports neither `session` nor `server`
 //! locks/     table locks, advisory locks, and the views of all locks
 //! handoff/   applies provisional writes to their tables, and resolves conflicts
+//! jobs/      long work that outlives its statement and its node
+//! backups/   backup and restore, as jobs
 //! notify/    LISTEN and NOTIFY, events of the cluster
 //! monitor/   metrics, statement statistics and kept traces
 //! settings/  the settings that exist, and one session's values
@@ -40,10 +42,12 @@
 //! Invariants, as absences: nothing here knows ranges, replicas or sockets; no statement is retried
 //! after a row of it has left; no plan outlives the catalog version that it was made for.
 
+mod backups;
 mod cpu;
 pub mod error;
 mod exec;
 mod handoff;
+mod jobs;
 mod locks;
 mod monitor;
 mod notify;
@@ -51,6 +55,7 @@ pub mod server;
 pub mod session;
 pub mod settings;
 
+pub use backups::schedule::BackupStatus;
 pub use cpu::{release_worker, supervised};
 pub use error::{Notice, Severity, SqlError, SqlResult};
 pub use exec::outcome::{

@@ -317,7 +317,9 @@ impl Connection {
             return Ok(Ended::Complete(tag.into()));
         }
         self.limits.statement_begins(&self.session);
-        match Box::pin(self.session.execute_simple(prepared, values)).await? {
+        let core = prepared.reports_progress().then(|| self.session.core().clone());
+        let executing = Box::pin(self.session.execute_simple(prepared, values));
+        match crate::sending::with_progress(&mut self.channel, core, executing).await? {
             Outcome::Rows { columns, mut rows } => {
                 self.channel.out.row_description(&columns, Formats::TEXT);
                 while self.send_rows(&columns, &mut rows, Formats::TEXT, ROWS_PER_BATCH).await? > 0

@@ -295,11 +295,16 @@ impl Connection {
         let (columns, mut rows) = match std::mem::replace(&mut portal.run, Run::Done) {
             Run::Ready(values) => {
                 let (session, prepared) = (&mut self.session, &portal.prepared);
-                let outcome = match rows_max {
-                    None => Box::pin(session.execute(prepared, values)).await,
-                    Some(rows) => Box::pin(session.execute_in_parts(prepared, values, rows)).await,
+                let core = prepared.reports_progress().then(|| session.core().clone());
+                let executing = async {
+                    match rows_max {
+                        None => Box::pin(session.execute(prepared, values)).await,
+                        Some(rows) => {
+                            Box::pin(session.execute_in_parts(prepared, values, rows)).await
+                        }
+                    }
                 };
-                match outcome? {
+                match crate::sending::with_progress(&mut self.channel, core, executing).await? {
                     Outcome::Rows { columns, rows } => (columns, rows),
                     Outcome::Complete { tag } => return Ok(Some(Ended::Complete(tag.into()))),
                     Outcome::CopyIn(copy) => return self.copy_in(copy).await.map(Some),

@@ -88,3 +88,23 @@ async fn flush_until_stalled(channel: &mut Channel, drain: &CancellationToken) -
         }
     }
 }
+
+/// Awaits a statement. With the `core` of its session, the statement's notices are sent meanwhile.
+pub(crate) async fn with_progress<T>(
+    channel: &mut Channel,
+    core: Option<std::sync::Arc<sql::session::SessionCore>>,
+    statement: impl Future<Output = T>,
+) -> T {
+    let Some(core) = core else { return statement.await };
+    // A client that is gone ends the sending, and not the statement.
+    let sending = Box::pin(async {
+        while channel.flush().await.is_ok() {
+            core.next_notices().await.iter().for_each(|notice| channel.out.notice(notice));
+        }
+        std::future::pending().await
+    });
+    tokio::select! {
+        outcome = statement => outcome,
+        never = sending => never,
+    }
+}

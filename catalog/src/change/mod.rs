@@ -25,6 +25,7 @@ mod grant;
 pub(crate) mod name;
 mod namespace;
 mod owned;
+pub mod restore;
 mod role;
 mod sequence;
 mod table;

@@ -1,8 +1,8 @@
 //! Names that PostgreSQL chooses, and names inside stored SQL text.
 
-use crate::Oid;
 use crate::deparse::qualified;
 use crate::snapshot::Catalog;
+use crate::{ConstraintKind, Oid, TableDescriptor};
 use datum::keywords::quote_identifier;
 
 /// Bytes of an identifier, at most (NAMEDATALEN - 1).
@@ -107,6 +107,37 @@ pub(super) fn rename_in_sql(sql: &str, table: &str, from: &str, to: &str) -> Str
         }
     }
     out
+}
+
+/// Gives `table` a new name, also where its checks, generated columns and partial indexes qualify a column with it.
+pub(super) fn rename_table(table: &mut TableDescriptor, to: &str) {
+    let checks = table.constraints.iter_mut().filter_map(|constraint| match &mut constraint.kind {
+        ConstraintKind::Check(check) => Some(&mut check.sql),
+        _ => None,
+    });
+    let generated =
+        table.columns.iter_mut().filter_map(|column| Some(&mut column.generated.as_mut()?.sql));
+    let predicates = table.indexes.iter_mut().filter_map(|index| index.predicate.as_mut());
+    for sql in checks.chain(generated).chain(predicates) {
+        *sql = requalified(sql, &table.name, to);
+    }
+    table.name = to.to_owned();
+}
+
+fn requalified(sql: &str, from: &str, to: &str) -> String {
+    let tokens: Vec<Token<'_>> = Tokens { rest: sql }.collect();
+    let texts = tokens.iter().enumerate().map(|(at, token)| {
+        let mut rest = tokens[at + 1..]
+            .iter()
+            .filter(|token| !matches!(token, Token::Space(_)))
+            .map(Token::text);
+        // In `from.x(...)` and `from.x.y` it is a schema.
+        let is_table = token.identifier().as_deref() == Some(from)
+            && rest.next() == Some(".")
+            && !matches!(rest.nth(1), Some("(" | "."));
+        if is_table { quote_identifier(to).to_string() } else { token.text().to_owned() }
+    });
+    texts.collect()
 }
 
 /// Whether SQL text over one table's columns reads this one.

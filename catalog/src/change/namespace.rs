@@ -161,18 +161,18 @@ impl CatalogChange {
         self.touched.insert(ObjectKey::Setting((database, role)));
     }
 
-    fn put_database(&mut self, database: DatabaseDescriptor) {
+    pub(super) fn put_database(&mut self, database: DatabaseDescriptor) {
         self.touched.insert(ObjectKey::Database(database.oid));
         let databases = Arc::make_mut(&mut self.catalog.databases);
         databases.insert(database.oid, Arc::new(database));
     }
 
-    fn put_schema(&mut self, schema: SchemaDescriptor) {
+    pub(super) fn put_schema(&mut self, schema: SchemaDescriptor) {
         self.touched.insert(ObjectKey::Schema(schema.oid));
         Arc::make_mut(&mut self.catalog.schemas).insert(schema.oid, Arc::new(schema));
     }
 
-    fn expect_free_database(&self, name: &str) -> Result<()> {
+    pub(super) fn expect_free_database(&self, name: &str) -> Result<()> {
         match self.catalog.database_named(name) {
             Some(_) => {
                 let what = format!("database \"{name}\" already exists");

@@ -43,6 +43,7 @@ impl CatalogChange {
             constraints: Vec::new(),
             options: new.options,
             version: 0,
+            row_id_min: 0,
         });
         self.apply_default_acl(Securable::Relation(oid), new.schema);
         let mut names = std::collections::HashSet::new();
@@ -325,7 +326,7 @@ impl CatalogChange {
                 let name = table.name.clone();
                 self.refuse_if_viewed(oid, &format!("renaming table \"{name}\""))?;
                 let mut table = self.edit_table(oid)?;
-                table.name = to.to_owned();
+                super::name::rename_table(&mut table, to);
                 self.put_table(table);
             }
             Relation::View(view) => {

@@ -198,6 +198,26 @@ impl Acl {
         acl
     }
 
+    /// The same list for another cluster. Grants to a role that `translate` does not know are left out, and `owner` takes over
+    /// the grants by such a role.
+    pub(crate) fn with_roles(
+        &self,
+        owner: Oid,
+        mut translate: impl FnMut(Oid) -> Option<Oid>,
+    ) -> Self {
+        let mut acl = Self::default();
+        for item in &self.items {
+            if let Some(grantee) = translate(item.grantee) {
+                acl.add(AclItem {
+                    grantee,
+                    grantor: translate(item.grantor).unwrap_or(owner),
+                    ..*item
+                });
+            }
+        }
+        acl
+    }
+
     /// Each item as `grantee=letters/grantor`.
     pub fn texts(&self, catalog: &Catalog) -> Vec<String> {
         let name = |role| match catalog.role(role) {

@@ -240,6 +240,6 @@ impl Catalog {
 }
 
 /// Whether it is the schema `public` that its database was created with.
-fn is_initial_schema(schema: &SchemaDescriptor) -> bool {
+pub(crate) fn is_initial_schema(schema: &SchemaDescriptor) -> bool {
     (PUBLIC_SCHEMA..FIRST_NORMAL_OID).contains(&schema.oid) || schema.oid == schema.database + 1
 }

@@ -40,6 +40,8 @@ pub(super) fn shanghai_rows_of(name: &str) -> Option<Rows> {
         "conflicts" => conflicts,
         "provisional_writes" => provisional_writes,
         "events" => events,
+        "jobs" => super::operations::jobs,
+        "check_ranges" => super::operations::check_ranges,
         "last_trace" => super::activity::last_trace,
         _ => return None,
     })

@@ -1,6 +1,6 @@
 //! What system relations need to know beyond the catalog. The session fills it in.
 
-use super::{SpanInfo, StatementsInfo, UsageInfo};
+use super::{JobInfo, RangeCheckInfo, SpanInfo, StatementsInfo, UsageInfo};
 use crate::deparse::Names;
 use crate::keys::SequenceState;
 use crate::statistics::Analysis;
@@ -33,6 +33,8 @@ pub struct VirtualContext {
     pub provisional_writes: Vec<ProvisionalInfo>,
     pub conflicts: Vec<ConflictInfo>,
     pub events: Vec<EventInfo>,
+    pub jobs: Vec<JobInfo>,
+    pub range_checks: Vec<RangeCheckInfo>,
     pub usage: UsageInfo,
     pub statements: StatementsInfo,
     pub last_trace: Vec<SpanInfo>,

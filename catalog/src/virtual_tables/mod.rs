@@ -1,7 +1,8 @@
 //! System relations: `pg_catalog`, `information_schema` and `shanghai`, computed when read.
 //!
 //! Their names, OIDs and columns are in `definitions.txt` (one line per relation: schema, name,
-//! OID, relkind, columns with types), the same in every database. A relation without a function
+//! OID, relkind, columns with types), the same in every database. Kind `f` is a function without
+//! arguments, which only FROM can call. A relation without a function
 //! for its rows is empty. That is the truth for most, since there are no triggers, policies,
 //! publications, ...; the others are listed in `UNFILLED`, and reading one warns the client.
 //!
@@ -12,6 +13,7 @@
 //! relations.rs            pg_class, pg_attribute, pg_attrdef, pg_index, pg_constraint, ...
 //! cluster.rs              pg_database, pg_roles, ..., pg_settings, pg_stat_activity, shanghai.*
 //! activity.rs             pg_stat_statements, pg_stat_database, pg_stat_*_tables, shanghai.last_trace
+//! operations.rs           shanghai.jobs, shanghai.check_ranges()
 //! programs.rs             pg_proc, pg_am, pg_opclass, pg_collation, pg_language
 //! listings.rs             pg_tables, pg_views, pg_indexes, pg_sequences, pg_timezone_*
 //! statistics.rs           pg_stats
@@ -24,6 +26,7 @@ mod cluster;
 mod context;
 mod information_schema;
 mod listings;
+mod operations;
 mod privileges;
 mod programs;
 mod relations;
@@ -38,6 +41,7 @@ pub use context::{
     ConflictInfo, CursorInfo, EventInfo, FunctionInfo, LockInfo, NodeInfo, PreparedInfo,
     ProvisionalInfo, RangeInfo, SessionInfo, SettingInfo, VirtualContext,
 };
+pub use operations::{JobInfo, RangeCheckInfo};
 pub use programs::{array_functions, collation_oid, operator_class_accepts};
 pub(crate) use relations::view_of_rule;
 
@@ -187,6 +191,14 @@ pub fn lookup(schema: &str, name: &str) -> Option<&'static VirtualTable> {
     TABLES.by_name.get(&(schema, name)).map(|at| &TABLES.all[*at])
 }
 
+/// The rows of `FROM schema.name()`.
+pub fn function(schema: &str, name: &str) -> Option<&'static VirtualTable> {
+    TABLES
+        .functions
+        .iter()
+        .find(|function| function.schema.name() == schema && function.name == name)
+}
+
 pub fn by_oid(oid: Oid) -> Option<&'static VirtualTable> {
     TABLES.by_oid.get(&oid).map(|at| &TABLES.all[*at])
 }
@@ -198,15 +210,19 @@ pub fn all() -> &'static [VirtualTable] {
 
 struct Tables {
     all: Vec<VirtualTable>,
+    functions: Vec<VirtualTable>,
     by_name: HashMap<(SystemSchema, &'static str), usize>,
     by_oid: HashMap<Oid, usize>,
 }
 
 static TABLES: LazyLock<Tables> = LazyLock::new(|| {
-    let all: Vec<VirtualTable> = include_str!("definitions.txt").lines().map(define).collect();
+    let is_function = |line: &&str| line.split(' ').nth(3) == Some("f");
+    let lines = include_str!("definitions.txt").lines();
+    let functions = lines.clone().filter(is_function).map(define).collect();
+    let all: Vec<VirtualTable> = lines.filter(|line| !is_function(line)).map(define).collect();
     let by_name = all.iter().enumerate().map(|(at, t)| ((t.schema, t.name), at)).collect();
     let by_oid = all.iter().enumerate().map(|(at, t)| (t.oid, at)).collect();
-    Tables { all, by_name, by_oid }
+    Tables { all, functions, by_name, by_oid }
 });
 
 fn define(line: &'static str) -> VirtualTable {

@@ -130,6 +130,7 @@ impl Table {
             constraints: Vec::new(),
             options: Vec::new(),
             version: 1,
+            row_id_min: 0,
         });
         for column in columns {
             self.add(column, None)?;

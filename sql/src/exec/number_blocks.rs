@@ -5,7 +5,9 @@
 //! can tell.
 
 use crate::error::{SqlError, SqlResult};
-use core_domain::{Key, KvStore, LockMode, LockedValue, TxnOptions, Value, WaitPolicy};
+use core_domain::{
+    Key, KvStore, KvTransaction, LockMode, LockedValue, TxnOptions, Value, WaitPolicy,
+};
 use parking_lot::Mutex;
 use std::ops::Range;
 use std::sync::Arc;
@@ -23,15 +25,15 @@ impl NumberBlocks {
         Self { kv, block: Mutex::new(0..0), filling: tokio::sync::Mutex::new(()) }
     }
 
-    /// `count` fresh row ids, ascending.
-    pub async fn row_ids(&self, count: usize) -> SqlResult<Range<i64>> {
+    /// `count` fresh row ids, ascending, none below `min`. The counter is never below a table's minimum.
+    pub async fn row_ids(&self, count: usize, min: i64) -> SqlResult<Range<i64>> {
         let count = count as i64;
         loop {
-            if let Some(ids) = self.take(count) {
+            if let Some(ids) = self.take(count, min) {
                 return Ok(ids);
             }
             let _one_at_a_time = self.filling.lock().await;
-            if let Some(ids) = self.take(count) {
+            if let Some(ids) = self.take(count, min) {
                 return Ok(ids);
             }
             let block = self.fetch(BLOCK.max(count)).await?;
@@ -40,9 +42,9 @@ impl NumberBlocks {
     }
 
     /// The same, if they are in memory.
-    pub fn take(&self, count: i64) -> Option<Range<i64>> {
+    pub fn take(&self, count: i64, min: i64) -> Option<Range<i64>> {
         let mut block = self.block.lock();
-        if block.end - block.start < count {
+        if block.end - block.start < count || block.start < min {
             return None;
         }
         let ids = block.start..block.start + count;
@@ -51,31 +53,43 @@ impl NumberBlocks {
     }
 
     async fn fetch(&self, count: i64) -> SqlResult<Range<i64>> {
-        let key = Key::system("row_ids");
         loop {
             let txn = self.kv.begin(TxnOptions::default()).await?;
             txn.begin_statement().await?;
-            let wait = WaitPolicy::Wait(None);
-            let locked = txn.lock(std::slice::from_ref(&key), LockMode::Exclusive, wait).await?;
-            let start = match locked.first() {
-                Some(LockedValue::Locked { value: Some(value), .. }) => {
-                    let bytes = value.as_ref().try_into().map_err(|_| {
-                        SqlError::new("XX001", "data corrupted: the counter of row ids")
-                    })?;
-                    i64::from_be_bytes(bytes)
-                }
-                Some(LockedValue::Locked { value: None, .. }) => 1,
-                Some(LockedValue::Skipped) | None => {
-                    return Err(SqlError::internal("a lock was neither taken nor refused"));
-                }
-            };
-            let end = start + count;
-            txn.put(key.clone(), Value::copy_from_slice(&end.to_be_bytes()))?;
+            let start = advance(&*txn, |next| next + count).await?;
             match txn.commit().await {
-                Ok(_) => return Ok(start..end),
+                Ok(_) => return Ok(start..start + count),
                 Err(error) if error.is_retryable() => continue,
                 Err(error) => return Err(error.into()),
             }
         }
     }
+}
+
+pub(crate) fn key() -> Key {
+    Key::system("row_ids")
+}
+
+/// The next row id, by the value of [`key`].
+pub(crate) fn decode(stored: Option<&Value>) -> SqlResult<i64> {
+    let Some(stored) = stored else { return Ok(1) };
+    let bytes = stored
+        .as_ref()
+        .try_into()
+        .map_err(|_| SqlError::new("XX001", "data corrupted: the counter of row ids"))?;
+    Ok(i64::from_be_bytes(bytes))
+}
+
+/// Moves the counter within `txn`. Returns its value from before.
+pub(crate) async fn advance(
+    txn: &dyn KvTransaction,
+    to: impl FnOnce(i64) -> i64,
+) -> SqlResult<i64> {
+    let locked = txn.lock(&[key()], LockMode::Exclusive, WaitPolicy::Wait(None)).await?;
+    let Some(LockedValue::Locked { value, .. }) = locked.first() else {
+        return Err(SqlError::internal("a lock was neither taken nor refused"));
+    };
+    let next = decode(value.as_ref())?;
+    txn.put(key(), Value::copy_from_slice(&to(next).to_be_bytes()))?;
+    Ok(next)
 }

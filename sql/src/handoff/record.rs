@@ -16,6 +16,9 @@ use serde::{Deserialize, Serialize};
 
 const TEXT_CHARS_MAX: usize = 10_000;
 pub(super) const CONFLICTS: &str = "handoff/conflict/";
+const SIDE_ROWS: &str = "handoff/side/";
+/// Added to the node of a restored conflict, whose id a node of the new cluster could otherwise give out again.
+const RESTORED_NODES: u64 = 1_000_000;
 const SIDES: [&str; 3] = ["before", "ours", "theirs"];
 
 /// Where a record is: `3/1/2/0` is row 0 of node 3's hint 2 of its life 1.
@@ -81,7 +84,7 @@ impl ConflictId {
     }
 
     fn side_keys(self) -> [Key; 3] {
-        SIDES.map(|side| Key::system(&format!("handoff/side/{}/{side}", self.path())))
+        SIDES.map(|side| Key::system(&format!("{SIDE_ROWS}{}/{side}", self.path())))
     }
 }
 
@@ -213,6 +216,43 @@ fn cut(mut text: String) -> String {
 /// Where the records are.
 pub(crate) fn span() -> Span {
     Span::prefix(Key::system(CONFLICTS))
+}
+
+pub(crate) fn sides_span() -> Span {
+    Span::prefix(Key::system(SIDE_ROWS))
+}
+
+/// Writes a record or a side from another cluster's backup, and ignores other keys. `moved` gives a row's key in this cluster.
+///
+/// # Errors
+/// Of the transaction, or a record of an unknown format.
+pub(crate) fn restore(
+    txn: &dyn KvTransaction,
+    key: &Key,
+    value: &Value,
+    moved: impl Fn(Key) -> Option<Key>,
+) -> SqlResult<()> {
+    for prefix in [CONFLICTS, SIDE_ROWS] {
+        let path = key
+            .as_slice()
+            .strip_prefix(Key::system(prefix).as_slice())
+            .map(String::from_utf8_lossy);
+        let Some((node, rest)) = path.as_ref().and_then(|path| path.split_once('/')) else {
+            continue;
+        };
+        let node: u64 =
+            node.parse().map_err(|_| SqlError::new("XX001", format!("{key} names no conflict")))?;
+        let mut value = value.clone();
+        if prefix == CONFLICTS {
+            let record = ConflictRecord::decode(&value)?;
+            value = encode(&ConflictRecord {
+                key: moved(record.key.clone()).unwrap_or_else(|| record.key.clone()),
+                ..record
+            });
+        }
+        txn.put(Key::system(&format!("{prefix}{:020}/{rest}", node + RESTORED_NODES)), value)?;
+    }
+    Ok(())
 }
 
 /// All records, oldest first by node.

@@ -49,7 +49,9 @@ pub(crate) fn message(seen: &SeenEvent) -> Option<Message> {
         DomainEvent::Notified
         | DomainEvent::Analyzed
         | DomainEvent::SettingChanged { .. }
-        | DomainEvent::Audit { .. } => {
+        | DomainEvent::Audit { .. }
+        | DomainEvent::Repair { .. }
+        | DomainEvent::Job { .. } => {
             return None;
         }
     };
@@ -122,6 +124,11 @@ fn info(seen: &SeenEvent, rights: &Rights, catalog: &Catalog) -> EventInfo {
         DomainEvent::Audit { kind, role, description } => {
             (kind.as_str(), format!("role \"{role}\" {description}"))
         }
+        DomainEvent::Repair { node, range, description } => {
+            (info.node, info.range) = (Some(node.0), range.map(|range| range.0));
+            ("repair", description.clone())
+        }
+        DomainEvent::Job { description } => ("job", description.clone()),
         DomainEvent::Notified => ("notification", String::new()),
         DomainEvent::Analyzed => ("statistics", String::new()),
     };

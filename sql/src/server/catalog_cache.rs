@@ -306,6 +306,20 @@ impl CatalogCache {
     }
 }
 
+/// Makes this transaction the only one that changes the catalog; answers the catalog's version.
+pub(crate) async fn lock(txn: &dyn KvTransaction, wait: WaitPolicy) -> SqlResult<u64> {
+    let key = persistence::version_key();
+    let locked = txn.lock(std::slice::from_ref(&key), LockMode::Exclusive, wait).await?;
+    match locked.first() {
+        Some(LockedValue::Locked { value: Some(value), .. }) => {
+            Ok(persistence::decode_version(value)?)
+        }
+        Some(LockedValue::Locked { value: None, .. } | LockedValue::Skipped) | None => {
+            Err(SqlError::internal("the catalog has no version"))
+        }
+    }
+}
+
 /// Everything under /system/catalog, as the transaction sees it.
 pub(crate) async fn load(txn: &dyn KvTransaction, read_at: ReadAt) -> SqlResult<Option<Catalog>> {
     let mut span = Some(persistence::span());

@@ -7,8 +7,8 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::relational::memory;
 use crate::settings::system::{ClusterSettings, NodeSettings, SystemSettings};
 use core_domain::{
-    DomainEvent, EventBus, Key, KvStore, LockMode, LockedValue, ReadAt, SeenEvent, TxnOptions,
-    WaitPolicy, record,
+    DomainEvent, EventBus, Key, KvStore, KvTransaction, LockMode, LockedValue, ReadAt, SeenEvent,
+    TxnOptions, Value, WaitPolicy, record,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,13 +32,40 @@ pub(crate) struct SettingsService {
     has_read: AtomicBool,
 }
 
-fn key() -> Key {
+pub(crate) fn key() -> Key {
     Key::system("settings")
 }
 
 fn decode(stored: Option<&[u8]>) -> SqlResult<ClusterSettings> {
     let decoded = stored.map(|stored| record::decode("the cluster's settings", stored)).transpose();
     Ok(decoded.map_err(|error| SqlError::new("XX001", error.to_string()))?.unwrap_or_default())
+}
+
+/// Returns the values from before, and the new settings.
+async fn change_within(
+    txn: &dyn KvTransaction,
+    edit: impl FnOnce(&mut BTreeMap<String, String>),
+) -> SqlResult<(BTreeMap<String, String>, ClusterSettings)> {
+    let locked =
+        txn.lock(&[key()], LockMode::Exclusive, WaitPolicy::Wait(Some(LOCK_TIMEOUT))).await?;
+    let Some(LockedValue::Locked { value, .. }) = locked.first() else {
+        return Err(SqlError::internal("the cluster's settings were not locked"));
+    };
+    let mut settings = decode(value.as_deref())?;
+    let before = settings.values.clone();
+    edit(&mut settings.values);
+    // A node may have saved a version that an accepted data loss has taken from the cluster.
+    settings.version = txn.id().0.max(settings.version + 1);
+    txn.put(key(), record::encode(&settings).into())?;
+    Ok((before, settings))
+}
+
+/// Adds the settings that a backup has `stored` to those of a new cluster. That cluster must not begin to write where the old one
+/// may still be writing.
+pub(crate) async fn restore(txn: &dyn KvTransaction, stored: Option<&Value>) -> SqlResult<()> {
+    let mut restored = decode(stored.map(|stored| &stored[..]))?.values;
+    restored.remove("backup_destination");
+    change_within(txn, |values| values.extend(restored)).await.map(drop)
 }
 
 impl SettingsService {
@@ -90,17 +117,7 @@ impl SettingsService {
     ) -> SqlResult<BTreeMap<String, String>> {
         let txn = self.kv.begin(TxnOptions::default()).await?;
         txn.begin_writing().await?;
-        let locked =
-            txn.lock(&[key()], LockMode::Exclusive, WaitPolicy::Wait(Some(LOCK_TIMEOUT))).await?;
-        let Some(LockedValue::Locked { value, .. }) = locked.first() else {
-            return Err(SqlError::internal("the cluster's settings were not locked"));
-        };
-        let mut settings = decode(value.as_deref())?;
-        let before = settings.values.clone();
-        edit(&mut settings.values);
-        // A node may have saved a version that an accepted data loss has taken from the cluster.
-        settings.version = txn.id().0.max(settings.version + 1);
-        txn.put(key(), record::encode(&settings).into())?;
+        let (before, settings) = change_within(&*txn, edit).await?;
         txn.commit().await?;
         self.install(settings, 0);
         Ok(before)

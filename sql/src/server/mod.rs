@@ -12,6 +12,7 @@
 //! audit.rs          audit events
 //! peers.rs          what servers ask each other about their sessions
 //! guarantees.rs     statement counts by guarantee
+//! repair.rs         range checks, and what a recovery needs of SQL
 //! sizes.rs          the sizes of tables and indexes
 //! statistics/       stores, loads and refreshes table statistics
 //! ```
@@ -21,12 +22,13 @@
 mod alter_system;
 pub(crate) mod audit;
 pub(crate) mod catalog_cache;
-mod cluster_settings;
+pub(crate) mod cluster_settings;
 pub mod console;
 pub(crate) mod guarantees;
 mod login;
 pub(crate) mod peers;
 pub(crate) mod plan_cache;
+mod repair;
 pub mod sizes;
 mod statistics;
 mod throttle;
@@ -35,6 +37,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::host::Shared;
 use crate::exec::relational::{SpillSpace, memory};
 use crate::exec::sequence::Sequences;
+use crate::jobs::Jobs;
 use crate::locks::table_locks::{Blocked, TableLocks};
 use crate::monitor::{Metrics, Monitor, TraceSink};
 use crate::notify::events::EventLog;
@@ -53,11 +56,11 @@ use crate::settings::registry::{at, position};
 use crate::settings::system::{NodeSettings, SystemSettings};
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::virtual_tables::{NodeInfo, ProvisionalInfo, RangeInfo};
+use catalog::virtual_tables::{NodeInfo, ProvisionalInfo, RangeCheckInfo, RangeInfo};
 use catalog::{Catalog, DatabaseDescriptor};
 use core_domain::{
-    ClusterId, EventBus, KvStore, KvTransaction, LocalEvents, NodeId, SystemClock, Timestamp,
-    TokenKey, TxnId,
+    ClusterId, EventBus, KvStore, KvTransaction, LocalEvents, NodeId, RangeId, SystemClock,
+    Timestamp, TokenKey, TxnId,
 };
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -125,6 +128,23 @@ pub trait ClusterView: Send + Sync {
         Vec::new()
     }
 
+    /// Changes with each `shanghai recover`.
+    fn recovery(&self) -> u64 {
+        0
+    }
+
+    /// Has `leader` compare the replicas of `range`, which may take as long as reading them.
+    ///
+    /// # Errors
+    /// Why they were not compared.
+    async fn check_range(
+        &self,
+        _leader: NodeId,
+        _range: RangeId,
+    ) -> Result<RangeCheckInfo, String> {
+        Err("this server has no replicas".to_owned())
+    }
+
     /// What [`Server::answer`] says on another node.
     ///
     /// # Errors
@@ -183,7 +203,8 @@ pub struct Server {
     pub(crate) shared: Shared,
     pub(crate) statistics: Arc<StatisticsService>,
     pub(crate) settings: Arc<SettingsService>,
-    background_tasks: Mutex<JoinSet<()>>,
+    pub(crate) background_tasks: Mutex<JoinSet<()>>,
+    pub(crate) jobs: Jobs,
     pub(crate) sequences: Sequences,
     pub(crate) table_locks: TableLocks,
     pub(crate) guarantees: Guarantees,
@@ -235,6 +256,7 @@ impl Server {
             templates: PlanCache::new(config.plan_cache_entries_max),
             shared,
             background_tasks: Mutex::new(tasks),
+            jobs: Jobs::default(),
             settings,
             statistics,
             sequences: Sequences::new(kv.clone()),
@@ -445,6 +467,11 @@ impl Server {
     /// Statements by the guarantee that they asked for and got.
     pub fn statement_counts(&self) -> Vec<StatementCount> {
         self.guarantees.counts()
+    }
+
+    /// All statements since the start.
+    pub(crate) fn statement_count(&self) -> u64 {
+        self.guarantees.counts().iter().map(|counted| counted.count).sum()
     }
 
     /// Answered statements that waited, by the level that they asked for.

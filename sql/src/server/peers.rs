@@ -8,6 +8,7 @@
 //! pg_relation_size            FileBytes ─▶ all, at once   how much of a span their replicas hold
 //! pg_stat_*                   Usage, Statements, and their resets ─▶ all, at once
 //! the dashboard               Sample, Provisional ─▶ all, at once
+//! a job's pacer               StatementCount ─▶ all, at once
 //! setval, RESTART             ForgetNumbers ─▶ all, at once
 //! ```
 //!
@@ -33,7 +34,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-const FORMAT: u8 = 2;
+const FORMAT: u8 = 3;
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 /// How much of a statement's text others see. PostgreSQL shows 1,024 bytes, unless told otherwise.
 const QUERY_BYTES_MAX: usize = 10_000;
@@ -62,6 +63,8 @@ pub(crate) enum Question {
     Sample(StatementKey),
     /// Answered by at most so many [`ProvisionalInfo`](catalog::virtual_tables::ProvisionalInfo).
     Provisional(usize),
+    /// Answered by the number of statements since the node's start.
+    StatementCount,
 }
 
 /// The nodes that did not answer, and why.
@@ -183,6 +186,7 @@ impl Server {
                 sequences.iter().for_each(|sequence| self.sequences.forget(*sequence));
                 encode(&true)
             }
+            Question::StatementCount => encode(&self.statement_count()),
             Question::Usage => encode(&self.usage()),
             Question::Statements => encode(&self.monitor.statements.report()),
             Question::ResetUsage(database) => {

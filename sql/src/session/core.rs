@@ -8,6 +8,7 @@ use crate::locks::advisory::Advisory;
 use crate::notify::mailbox::Mailbox;
 use crate::notify::pending::Pending;
 use crate::server::ConnectParams;
+use crate::settings::registry::at;
 use crate::settings::{Effective, Settings};
 use core_domain::Timestamp;
 use parking_lot::Mutex;
@@ -176,10 +177,24 @@ impl SessionCore {
     }
 
     pub(crate) fn take_notices(&self) -> Vec<Notice> {
-        if !self.has_notices.swap(false, Ordering::AcqRel) {
+        if !self.has_notices() || !self.has_notices.swap(false, Ordering::AcqRel) {
             return Vec::new();
         }
-        std::mem::take(&mut *self.notices.lock())
+        let wanted = severity_rank(self.settings.lock().get(at::CLIENT_MIN_MESSAGES));
+        let mut notices = std::mem::take(&mut *self.notices.lock());
+        notices.retain(|notice| severity_rank(notice.severity.as_str()) >= wanted);
+        notices
+    }
+
+    /// A notice that should reach the client before the statement ends.
+    pub(crate) fn notice_now(&self, notice: Notice) {
+        self.notice(notice);
+        self.wake();
+    }
+
+    /// Waits for those, while a statement runs that [reports its progress](super::prepared::Prepared::reports_progress).
+    pub async fn next_notices(&self) -> Vec<Notice> {
+        self.woken(|| Some(self.take_notices()).filter(|notices| !notices.is_empty())).await
     }
 
     pub(crate) fn cancel(&self) {
@@ -251,5 +266,17 @@ impl SessionCore {
         drop(settings);
         ignored.iter().for_each(|text| self.warn_once(text));
         Ok(())
+    }
+}
+
+fn severity_rank(name: &str) -> u8 {
+    match name.to_ascii_lowercase().as_str() {
+        "debug5" | "debug4" | "debug3" | "debug2" | "debug1" | "debug" => 0,
+        "log" => 1,
+        "notice" => 2,
+        "warning" => 3,
+        "error" => 4,
+        // INFO always reaches the client.
+        _ => 5,
     }
 }

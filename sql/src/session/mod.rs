@@ -15,6 +15,7 @@
 //! control.rs      BEGIN, COMMIT, SAVEPOINT, ...
 //! command.rs      SET, SHOW, PREPARE, DISCARD, ...
 //! alter_system.rs ALTER SYSTEM
+//! jobs.rs         BACKUP, RESTORE, SHOW BACKUPS, CANCEL JOB
 //! identity.rs     SET ROLE; what a role may do while its statement runs
 //! measure.rs      metrics, statistics and traces of statements
 //! constraints.rs  SET CONSTRAINTS, and what waits for COMMIT
@@ -50,7 +51,8 @@ mod found;
 mod host;
 pub(crate) mod identity;
 mod interrupt;
-pub(crate) mod limits;
+pub(crate) mod jobs;
+mod limits;
 mod literals;
 mod lock_table;
 mod lost_race;
@@ -216,13 +218,7 @@ impl Session {
     }
 
     pub fn take_notices(&mut self) -> Vec<Notice> {
-        if !self.core.has_notices() {
-            return Vec::new();
-        }
-        let wanted = severity_rank(self.core.settings.lock().get(at::CLIENT_MIN_MESSAGES));
-        let mut notices = self.core.take_notices();
-        notices.retain(|notice| severity_rank(notice.severity.as_str()) >= wanted);
-        notices
+        self.core.take_notices()
     }
 
     pub fn status(&self) -> TransactionStatus {
@@ -346,18 +342,6 @@ impl Drop for Session {
     fn drop(&mut self) {
         self.stop_listening();
         self.server.forget(self.core.pid);
-    }
-}
-
-fn severity_rank(name: &str) -> u8 {
-    match name.to_ascii_lowercase().as_str() {
-        "debug5" | "debug4" | "debug3" | "debug2" | "debug1" | "debug" => 0,
-        "log" => 1,
-        "notice" => 2,
-        "warning" => 3,
-        "error" => 4,
-        // INFO always reaches the client.
-        _ => 5,
     }
 }
 

@@ -220,7 +220,10 @@ impl Server {
             None if seen.event == DomainEvent::Notified => self.listeners.look(),
             None if matches!(
                 seen.event,
-                DomainEvent::SettingChanged { .. } | DomainEvent::Audit { .. }
+                DomainEvent::SettingChanged { .. }
+                    | DomainEvent::Audit { .. }
+                    | DomainEvent::Repair { .. }
+                    | DomainEvent::Job { .. }
             ) =>
             {
                 self.events.keep(seen.clone())

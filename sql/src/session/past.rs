@@ -90,7 +90,7 @@ impl Session {
         }
     }
 
-    fn parse_moment(&self, text: &str, now: Timestamp) -> SqlResult<Timestamp> {
+    pub(super) fn parse_moment(&self, text: &str, now: Timestamp) -> SqlResult<Timestamp> {
         if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
             let raw = text.parse().map_err(|_| invalid(text, "the number is too large"))?;
             return Ok(Timestamp(raw));

@@ -151,7 +151,9 @@ impl Session {
             txn: &*kv,
             code,
             eval: &eval,
-            row_id: &|| self.server.shared.numbers.take(1).map(|ids| ids.start),
+            row_id: &|| {
+                self.server.shared.numbers.take(1, code.table.row_id_min).map(|ids| ids.start)
+            },
             bytes_max: usize::try_from(room).ok()?,
         })?;
         let (tag, changes) = write.statement.effect();

@@ -81,6 +81,11 @@ pub(crate) struct PlanKey {
 }
 
 impl Prepared {
+    /// Whether its notices are to be sent while it runs.
+    pub fn reports_progress(&self) -> bool {
+        self.kind == StatementKind::Other && matches!(self.plan.read().planned.plan, Plan::Job(_))
+    }
+
     pub(crate) fn new(
         text: Arc<str>,
         offset: u32,
@@ -89,7 +94,10 @@ impl Prepared {
         plan: VersionedPlan,
     ) -> Self {
         let kind = StatementKind::of(&plan.planned);
-        let may_have_password = plan.planned.tag.0.ends_with(" ROLE");
+        let may_have_password = plan.planned.tag.0.ends_with(" ROLE")
+            // A user may try to put credentials into a backup's URL.
+            || matches!(plan.planned.plan, Plan::Job(_))
+            || (plan.planned.tag.0 == "ALTER SYSTEM" && text.to_ascii_lowercase().contains("backup_destination"));
         Self {
             public_text: if may_have_password { &parsed.fingerprint.text } else { &text }.clone(),
             has_receipt: kind.can_be_explained() || matches!(plan.planned.plan, Plan::Execute(_)),

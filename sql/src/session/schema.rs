@@ -9,23 +9,9 @@ use crate::server::audit::audit_kind;
 use crate::server::{Server, catalog_cache};
 use crate::session::prepared::Prepared;
 use catalog::{TableDescriptor, persistence};
-use core_domain::{Key, KvTransaction, LockMode, LockedValue, ReadAt, Span, WaitPolicy};
+use core_domain::{Key, KvTransaction, ReadAt, Span};
 use planner::{DdlPlan, Planned, TableLockMode};
 use std::sync::Arc;
-
-/// Makes this transaction the only one that changes the catalog; answers the catalog's version.
-pub(super) async fn lock_catalog(txn: &dyn KvTransaction, wait: WaitPolicy) -> SqlResult<u64> {
-    let key = persistence::version_key();
-    let locked = txn.lock(std::slice::from_ref(&key), LockMode::Exclusive, wait).await?;
-    match locked.first() {
-        Some(LockedValue::Locked { value: Some(value), .. }) => {
-            Ok(persistence::decode_version(value)?)
-        }
-        Some(LockedValue::Locked { value: None, .. } | LockedValue::Skipped) | None => {
-            Err(SqlError::internal("the catalog has no version"))
-        }
-    }
-}
 
 /// Executes a plan that was made on the newest catalog, which is locked; answers the tag.
 pub(super) async fn execute(

@@ -16,6 +16,7 @@ use super::limits::timed_out;
 use super::planning::describe;
 use super::schema;
 use super::transaction::Block;
+use super::unavailable::explain_damage;
 use super::{Receipt, Session, lost_race, now_micros};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
@@ -24,7 +25,7 @@ use crate::exec::limits::Deadline;
 use crate::exec::outcome::{Outcome, Row, RowSource, RowStream};
 use crate::exec::parts::{self, FirstPart, Tables};
 use crate::locks::advisory::{SessionLocks, are_waited_for};
-use crate::server::Server;
+use crate::server::{Server, catalog_cache};
 use crate::session::prepared::{Prepared, VersionedPlan};
 use crate::settings::Effective;
 use async_trait::async_trait;
@@ -226,6 +227,9 @@ impl Session {
                 Box::pin(self.lock_tables(tables, *mode, *nowait, plan)).await
             }
             Plan::Ranges(ranges) => Box::pin(self.arrange_ranges(ranges, plan.planned.tag)).await,
+            Plan::Job(job) => {
+                Box::pin(self.job_command(job, plan.planned.tag, columns.as_ref())).await
+            }
             Plan::Copy(copy) if matches!(copy.direction, CopyDirection::From(_)) => {
                 Box::pin(self.begin_copy_in(plan, prepared)).await
             }
@@ -374,7 +378,16 @@ impl Session {
             Some(rows) => {
                 let (txn, receipt) = (ctx.txn.clone(), self.last_guarantee.clone());
                 let uncounted = Some(self.server.clone());
-                rows.wrap(|inner| Box::new(Receipted { inner, asked, txn, receipt, uncounted }));
+                rows.wrap(|inner| {
+                    Box::new(Receipted {
+                        inner,
+                        asked,
+                        txn,
+                        receipt,
+                        uncounted,
+                        plan: plan.clone(),
+                    })
+                });
             }
             None => self.server.guarantees.served(writes, asked, served, waited),
         }
@@ -435,7 +448,7 @@ impl Session {
         let (core, limits) = (self.core.clone(), self.limits());
         let version = tokio::select! {
             biased;
-            version = schema::lock_catalog(&*kv, wait) => version?,
+            version = catalog_cache::lock(&*kv, wait) => version?,
             error = limits.reached(&core) => return Err(error),
         };
         let catalog = schema::newest(self, &*kv, version).await?;
@@ -649,6 +662,8 @@ struct Receipted {
     receipt: Receipt,
     /// Until the first rows are there.
     uncounted: Option<Arc<Server>>,
+    /// To explain its errors.
+    plan: Arc<VersionedPlan>,
 }
 
 #[async_trait]
@@ -668,7 +683,7 @@ impl RowSource for Receipted {
             _ => {}
         }
         *self.receipt.lock() = rows.is_ok().then_some(guarantee);
-        rows
+        rows.map_err(|error| explain_damage(error, &self.plan))
     }
 
     async fn find_rest(&mut self) -> SqlResult<bool> {

@@ -59,6 +59,7 @@ pub(super) fn shared_tables(plan: &Plan, catalog: &Catalog) -> Box<[Shared]> {
         | Plan::Session(_)
         | Plan::Utility(_)
         | Plan::Ranges(_)
+        | Plan::Job(_)
         | Plan::Prepare(_)
         | Plan::Execute(_)
         | Plan::Deallocate(_)

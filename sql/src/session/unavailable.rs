@@ -1,14 +1,16 @@
 //! A range that nobody answers for: what of the statement lies in it, and what could be had instead.
+//! Also damage that no replica can make up for.
 
 use super::Session;
 use crate::error::{About, SqlError};
-use crate::session::prepared::Prepared;
+use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::TableDescriptor;
 use core_domain::{ConsistencyLevel, Key, Span};
 use std::sync::Arc;
 
 impl Session {
-    pub(super) fn explain_unavailable(&self, mut error: SqlError, prepared: &Prepared) -> SqlError {
+    pub(super) fn explain_unavailable(&self, error: SqlError, prepared: &Prepared) -> SqlError {
+        let mut error = explain_damage(error, &prepared.plan());
         let Some(About::Range(range)) = error.about.take() else { return error };
         let plan = prepared.plan();
         let ranges = self.server.config.cluster_view.ranges();
@@ -49,4 +51,27 @@ impl Session {
         }
         error
     }
+}
+
+/// Names the tables of a statement that has met damaged data.
+pub(super) fn explain_damage(mut error: SqlError, plan: &VersionedPlan) -> SqlError {
+    if error.about.take_if(|about| *about == About::Damage).is_none() {
+        return error;
+    }
+    let tables: Vec<_> =
+        plan.planned.uses.iter().filter_map(|used| plan.catalog.table(used.relation)).collect();
+    let names: Vec<String> = tables.iter().map(|table| format!("\"{}\"", table.name)).collect();
+    let message = std::mem::take(&mut error.message);
+    error.message = match tables.as_slice() {
+        [] => message,
+        [table] => {
+            error = error.with_table(
+                plan.catalog.schema_name(table.schema).unwrap_or_default(),
+                &table.name,
+            );
+            format!("could not read table {}: {message}", names[0])
+        }
+        _ => format!("could not read one of the tables {}: {message}", names.join(", ")),
+    };
+    error
 }

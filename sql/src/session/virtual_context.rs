@@ -50,6 +50,17 @@ impl Facts {
             "events" => self.server.events.infos(&self.authority.rights, &self.catalog),
             _ => Vec::new(),
         };
+        let jobs = match table.name {
+            "jobs" => crate::jobs::infos(&*ctx.txn, &self.authority.rights).await?,
+            _ => Vec::new(),
+        };
+        let range_checks = match table.name {
+            "check_ranges" => {
+                self.authority.rights.require_superuser("check ranges")?;
+                self.server.check_ranges().await
+            }
+            _ => Vec::new(),
+        };
         let sequences = match table.name {
             "pg_sequences" => self.sequence_states(ctx).await?,
             _ => HashMap::new(),
@@ -82,6 +93,8 @@ impl Facts {
             prepared: named("pg_prepared_statements").map_or_else(Vec::new, |n| n.prepared.clone()),
             cursors: named("pg_cursors").map_or_else(Vec::new, |n| n.cursors.clone()),
             events,
+            jobs,
+            range_checks,
             usage,
             statements,
             last_trace: if table.name == "last_trace" { self.last_trace() } else { Vec::new() },

@@ -54,6 +54,9 @@ pub(super) fn normalise(spec: &Spec, value: &str, style: DateStyle) -> SqlResult
         }
         // The session opens the token before it comes here.
         Domain::CausalToken => Ok(value.trim().to_owned()),
+        Domain::BackupUrl if value.is_empty() => Ok(String::new()),
+        Domain::BackupUrl => backup::Destination::normalise(value)
+            .map_err(|error| SqlError::new("22023", error.to_string())),
         Domain::LogFilter => log_filter(value).ok_or_else(|| {
             invalid(spec, value)
                 .with_hint("Give a level and levels for modules, such as info,replication=debug.")

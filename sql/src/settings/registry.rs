@@ -27,6 +27,7 @@ pub enum Domain {
     ClientEncoding,
     CausalToken,
     LogFilter,
+    BackupUrl,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -569,6 +570,60 @@ pub static SPECS: &[Spec] = &[
         // Within the bits that a timestamp has for milliseconds.
         Domain::Int { min: 0, max: (1 << 45) - 1, unit: Unit::Milliseconds },
         "Sets how long old versions of rows stay readable.",
+    ),
+    node(
+        "backup_destination",
+        "",
+        Domain::BackupUrl,
+        "Sets where continuous backups go. Empty turns them off.",
+    ),
+    node(
+        "backup_interval",
+        "60000",
+        Domain::Int { min: 1000, max: (1 << 45) - 1, unit: Unit::Milliseconds },
+        "Sets the time between continuous backups.",
+    ),
+    node(
+        "backup_full_interval",
+        "86400000",
+        Domain::Int { min: 1000, max: (1 << 45) - 1, unit: Unit::Milliseconds },
+        "Sets the time between full continuous backups.",
+    ),
+    node(
+        "backup_retention",
+        "604800000",
+        Domain::Int { min: 0, max: (1 << 45) - 1, unit: Unit::Milliseconds },
+        "Sets how far back continuous backups stay restorable. Zero keeps all.",
+    ),
+    node(
+        "backup_gc_wait_max",
+        "90000000",
+        Domain::Int { min: 1000, max: (1 << 45) - 1, unit: Unit::Milliseconds },
+        "Sets how long garbage collection waits for the next incremental backup.",
+    ),
+    node(
+        "backup_alert_delay",
+        "600000",
+        Domain::Int { min: 0, max: (1 << 45) - 1, unit: Unit::Milliseconds },
+        "Sets how late a continuous backup may be before the cluster is degraded.",
+    ),
+    node(
+        "job_time_share",
+        "0.25",
+        Domain::Real { min: 0.01, max: 1.0 },
+        "Sets the share of its time in which a job works while clients are busy.",
+    ),
+    node(
+        "job_bytes_per_second",
+        "0",
+        Domain::Int { min: 0, max: 1 << 50, unit: Unit::Bytes },
+        "Sets how many uncompressed bytes a job moves in a second. Zero is no limit.",
+    ),
+    node(
+        "range_check_interval",
+        "86400000",
+        Domain::Int { min: 0, max: (1 << 45) - 1, unit: Unit::Milliseconds },
+        "Sets how often each range compares its replicas. Zero turns that off.",
     ),
     node(
         "range_size_max",

@@ -31,6 +31,7 @@ impl Settings {
                 | Domain::SearchPath
                 | Domain::ClientEncoding
                 | Domain::CausalToken
+                | Domain::BackupUrl
                 | Domain::LogFilter => "string",
             }
             .to_owned(),

@@ -102,6 +102,7 @@ pub fn table() -> TableDescriptor {
         constraints: constraints(),
         options: vec![("fillfactor".into(), "70".into())],
         version: 9,
+        row_id_min: 0,
     }
 }
 

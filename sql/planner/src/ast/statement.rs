@@ -153,6 +153,8 @@ pub enum Stmt {
         if_exists: bool,
         points: SplitPoints,
     },
+    Job(crate::plan::JobPlan),
+    Restore(Box<RestoreStmt>),
     TransferLeader {
         range: i64,
         node: i64,
@@ -339,4 +341,20 @@ pub enum GrantOn {
         schemas: Vec<Ident>,
     },
     Other(&'static str),
+}
+
+#[derive(Clone, Debug)]
+pub struct RestoreStmt {
+    pub target: RestoreTarget,
+    pub url: String,
+    pub as_of: Option<std::sync::Arc<str>>,
+    pub is_detached: bool,
+}
+
+/// The names in the backup, and the one after AS.
+#[derive(Clone, Debug)]
+pub enum RestoreTarget {
+    Cluster,
+    Database(Ident, Option<Ident>),
+    Tables(Vec<ObjectName>, Option<ObjectName>),
 }

@@ -69,8 +69,9 @@ impl Authorizer<'_> {
             | Plan::WithValues { .. }
             | Plan::Copy(_)
             | Plan::DeclareCursor(_) => self.rows(),
-            // What PREPARE and EXECUTE name is bound, and checked, by itself.
+            // What PREPARE and EXECUTE name is bound, and checked, by itself. The session checks jobs.
             Plan::Empty
+            | Plan::Job(_)
             | Plan::Txn(_)
             | Plan::Session(_)
             | Plan::Prepare(_)

@@ -16,6 +16,7 @@ use crate::plan::{
     ApplyKind, Field, JoinKind, Rel, RelNode, Sample, SetCall, TableFunctionCall,
     TableFunctionSource, VirtualTableRef,
 };
+use catalog::virtual_tables::{self, VirtualTable};
 use catalog::{ColumnId, Oid, Privileges, Relation, RowKey, TableDescriptor, ViewDescriptor};
 use datum::{ColumnType, SqlType};
 use expr::{Ctype, Expr, ResolvedCall};
@@ -29,6 +30,16 @@ const TABLES_MAX: usize = 256;
 pub(crate) struct Source {
     pub rel: Rel,
     pub scope: Scope,
+}
+
+fn virtual_scan(table: &'static VirtualTable) -> Rel {
+    let field = |(column, number): (&virtual_tables::VirtualColumn, i16)| Field {
+        origin: Some((table.oid, number)),
+        ..Field::new(column.name, ColumnType::plain(column.ty.clone()))
+    };
+    let fields: Vec<Field> = table.columns().iter().zip(1..).map(field).collect();
+    let columns = (0..fields.len()).collect();
+    Rel::new(RelNode::VirtualScan { table: VirtualTableRef(table), columns }, fields)
 }
 
 impl Binder<'_> {
@@ -167,18 +178,7 @@ impl Binder<'_> {
                 self.view(&view, name, alias)
             }
             Relation::Virtual(table) => {
-                let fields: Vec<Field> = table
-                    .columns()
-                    .iter()
-                    .enumerate()
-                    .map(|(i, c)| Field {
-                        origin: Some((table.oid, i as i16 + 1)),
-                        ..Field::new(c.name, ColumnType::plain(c.ty.clone()))
-                    })
-                    .collect();
-                let columns = (0..fields.len()).collect();
-                let node = RelNode::VirtualScan { table: VirtualTableRef(table), columns };
-                let mut source = self.named(Rel::new(node, fields), name, alias)?;
+                let mut source = self.named(virtual_scan(table), name, alias)?;
                 source.scope.tables[0].relation = Some(table.oid);
                 Ok(source)
             }
@@ -432,6 +432,15 @@ impl Binder<'_> {
         definitions: &[ColumnDefItem],
         pos: Pos,
     ) -> Result<Source> {
+        if let ([(Ast { kind: ExprKind::Call(call), .. }, _)], false) = (calls, ordinality)
+            && call.args.is_empty()
+            && let Some(table) = call
+                .name
+                .schema()
+                .and_then(|schema| virtual_tables::function(schema, call.name.name()))
+        {
+            return self.named(virtual_scan(table), &call.name, alias);
+        }
         self.push_level(Scope::default(), Clause::From);
         let result = self.function_rel(calls, ordinality, definitions);
         let rel = match result {

@@ -32,6 +32,7 @@ mod grant;
 mod group;
 mod index;
 mod insert;
+mod jobs;
 mod join;
 mod locking;
 mod outer_join;
@@ -313,7 +314,7 @@ impl<'a> Binder<'a> {
         Ok(catalog.resolve(self.context.database, &self.search_path, name.schema(), name.name()))
     }
 
-    fn check_database(&self, name: &ObjectName) -> Result<()> {
+    pub(crate) fn check_database(&self, name: &ObjectName) -> Result<()> {
         let Some(given) = name.database() else { return Ok(()) };
         let own = self.context.catalog.database(self.context.database);
         if own.is_some_and(|own| own.name == given) {

@@ -100,6 +100,8 @@ impl Binder<'_> {
                 self.split(*kind, name, *if_exists, points)?
             }
             Stmt::TransferLeader { range, node } => self.transfer_leader(*range, *node)?,
+            Stmt::Job(plan) => super::jobs::job(plan.clone()),
+            Stmt::Restore(statement) => self.restore(statement)?,
             _ => return self.maintenance(stmt),
         }))
     }

@@ -9,7 +9,7 @@
 //! statement.rs which statement it is          session.rs    transactions, settings, cursors
 //! utility.rs   COPY, VACUUM, EXPLAIN, ...
 //! create.rs    CREATE, DROP, COMMENT          alter.rs      ALTER
-//! grant.rs     privileges
+//! grant.rs     privileges                     jobs.rs       BACKUP, RESTORE, CANCEL JOB
 //! role.rs      roles                          fingerprint.rs  a statement without its literals
 //! ```
 //!
@@ -26,6 +26,7 @@ mod escapes;
 mod expr;
 mod fingerprint;
 mod grant;
+mod jobs;
 pub(crate) mod lexer;
 mod options;
 mod query;

@@ -270,6 +270,9 @@ impl Parser<'_> {
 
     pub(super) fn show(&mut self) -> Result<Stmt> {
         self.expect_word("show")?;
+        if self.accept_words(&["backups", "in"]) {
+            return self.show_backups();
+        }
         if self.accept_word("all") {
             return Ok(Stmt::Show(None));
         }

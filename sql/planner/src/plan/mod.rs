@@ -146,6 +146,7 @@ pub enum Plan {
     Session(SessionPlan),
     Utility(UtilityPlan),
     Ranges(RangesPlan),
+    Job(Box<JobPlan>),
     Explain(Box<ExplainPlan>),
     Prepare(PreparePlan),
     Execute(ExecutePlan),
@@ -184,6 +185,7 @@ impl Plan {
             | Plan::Session(_)
             | Plan::Utility(_)
             | Plan::Ranges(_)
+            | Plan::Job(_)
             | Plan::Prepare(_)
             | Plan::Execute(_)
             | Plan::Deallocate(_)

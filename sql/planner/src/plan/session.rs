@@ -149,6 +149,28 @@ pub enum RangesPlan {
     },
 }
 
+/// Backups and their jobs. Outside any transaction, and for superusers also while privileges are open.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum JobPlan {
+    Backup {
+        url: String,
+        is_full: bool,
+        is_detached: bool,
+    },
+    Restore {
+        selection: catalog::change::restore::Selection,
+        url: String,
+        as_of: Option<std::sync::Arc<str>>,
+        is_detached: bool,
+    },
+    ShowBackups {
+        url: String,
+    },
+    Cancel {
+        job: i64,
+    },
+}
+
 /// PostgreSQL's table lock modes, weakest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum TableLockMode {

@@ -80,7 +80,7 @@ pub(super) async fn rewrite(
     while let Some(page) = cursor.next(ctx, &all, usize::MAX).await? {
         ctx.check_cancel()?;
         let hidden = match code.row_keys.is_hidden() {
-            true => ctx.host.shared().numbers.row_ids(page.len()).await?,
+            true => ctx.host.shared().numbers.row_ids(page.len(), code.table.row_id_min).await?,
             false => 0..0,
         };
         let mut hidden = hidden.into_iter();

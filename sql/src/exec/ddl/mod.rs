@@ -86,7 +86,7 @@ impl SchemaChange {
 }
 
 /// A change must not leave behind expressions, kept as text, that nobody can read any more: the table could not be used.
-fn check_texts(table: &Arc<TableDescriptor>, catalog: &Catalog) -> SqlResult<()> {
+pub(crate) fn check_texts(table: &Arc<TableDescriptor>, catalog: &Catalog) -> SqlResult<()> {
     TableCode::new(table, catalog)?.parts(catalog).map(drop)
 }
 

@@ -265,6 +265,7 @@ mod tests {
             constraints: Vec::new(),
             options: Vec::new(),
             version: 1,
+            row_id_min: 0,
         };
         let mut sample = Sample::new(Arc::new(table), Timestamp::ZERO);
         limit(&mut sample);

@@ -407,7 +407,14 @@ impl<'a> Writer<'a> {
     /// Completes new rows and works out where they go.
     pub(super) async fn place(&self, rows: Vec<Row>, rules: &Rules<'_>) -> SqlResult<Vec<Placed>> {
         let hidden = match self.code.row_keys.is_hidden() {
-            true => self.ctx.host.shared().numbers.row_ids(rows.len()).await?,
+            true => {
+                self.ctx
+                    .host
+                    .shared()
+                    .numbers
+                    .row_ids(rows.len(), self.code.table.row_id_min)
+                    .await?
+            }
             false => 0..0,
         };
         let mut hidden = hidden.into_iter();

@@ -20,7 +20,7 @@ pub struct Viewer {
     user: Option<String>,
     is_superuser: bool,
     pub(super) actor: Actor,
-    pub(super) rights: Rights,
+    pub(crate) rights: Rights,
 }
 
 impl Viewer {

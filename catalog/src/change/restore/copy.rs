@@ -1,0 +1,342 @@
+//! Copies a database or some tables from the catalog of a backup, under new OIDs. Roles are matched by name.
+
+use super::TableName;
+use crate::change::CatalogChange;
+use crate::change::name::{free_name, quoted_qualified, rename_table};
+use crate::privileges::{DefaultAcl, PUBLIC, is_initial_schema};
+use crate::virtual_tables::class;
+use crate::{
+    Catalog, CatalogError, CommentKey, ConstraintKind, DatabaseDescriptor, Oid, Relation, Result,
+    SchemaDescriptor, Securable, SequenceDescriptor, TableDescriptor, ViewDescriptor,
+};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+pub(super) struct Copier<'a> {
+    change: &'a mut CatalogChange,
+    source: &'a Catalog,
+    /// The OID of each copy, by that of its original.
+    copies: BTreeMap<Oid, Oid>,
+    /// Sequences of the backup whose place an existing one takes.
+    substitutes: BTreeMap<Oid, Oid>,
+    missing_roles: BTreeSet<String>,
+}
+
+impl<'a> Copier<'a> {
+    pub fn new(change: &'a mut CatalogChange, source: &'a Catalog) -> Self {
+        Self {
+            change,
+            source,
+            copies: BTreeMap::new(),
+            substitutes: BTreeMap::new(),
+            missing_roles: BTreeSet::new(),
+        }
+    }
+
+    /// The arguments still have the OIDs of the backup. Returns the sequences' old and new OIDs.
+    pub fn database(
+        mut self,
+        database: DatabaseDescriptor,
+        tables: Vec<TableDescriptor>,
+    ) -> Result<Vec<(Oid, Oid)>> {
+        let (source, old) = (self.source, database.oid);
+        self.change
+            .expect_free_database(&database.name)
+            .map_err(|error| error.hint("Add AS and another name."))?;
+        let (oid, owner) = (self.allocate(old), self.owner(database.owner));
+        self.change.put_database(DatabaseDescriptor { oid, owner, ..database });
+        // The OID after a database's marks its first schema.
+        let initial = self.change.allocate_oid();
+        self.copies.extend(
+            source
+                .schemas_of(old)
+                .filter(|schema| is_initial_schema(schema))
+                .map(|schema| (schema.oid, initial)),
+        );
+        for schema in source.schemas_of(old) {
+            let copy = SchemaDescriptor {
+                oid: self.allocate(schema.oid),
+                database: oid,
+                name: schema.name.clone(),
+                owner: self.owner(schema.owner),
+            };
+            self.change.put_schema(copy);
+        }
+        self.allocate_tables(&tables);
+        for sequence in source.sequences_of(old) {
+            self.sequence(sequence, self.copies[&sequence.schema], sequence.name.clone());
+        }
+        for table in tables {
+            let schema = self.copies[&table.schema];
+            self.table(TableDescriptor { database: oid, schema, ..table });
+        }
+        for view in source.views_of(old) {
+            self.allocate(view.oid);
+        }
+        source.views_of(old).for_each(|view| self.view(view));
+        self.database_defaults(old, oid);
+        Ok(self.finish())
+    }
+
+    /// Into the database of the change, with the sequences that the tables own or that their defaults would lack.
+    pub fn tables(
+        mut self,
+        mut tables: Vec<TableDescriptor>,
+        new_name: Option<&TableName>,
+    ) -> Result<Vec<(Oid, Oid)>> {
+        let database = self.change.own_database()?.oid;
+        self.allocate_tables(&tables);
+        let mut taken = BTreeSet::new();
+        for table in &mut tables {
+            table.schema = match new_name.and_then(|name| name.schema.as_ref()) {
+                Some(name) => self
+                    .change
+                    .catalog
+                    .schema_oid(database, name)
+                    .ok_or_else(|| CatalogError::no_schema(name))?,
+                None => self.schema_like(table.schema)?,
+            };
+            table.database = database;
+            new_name.iter().for_each(|name| rename_table(table, &name.name));
+            self.change.expect_schema(table.schema, &table.name)?;
+            self.change
+                .expect_free_name(table.schema, &table.name)
+                .map_err(|error| error.hint("Add AS and another name."))?;
+            if !taken.insert((table.schema, table.name.clone())) {
+                return Err(CatalogError::duplicate_relation(&table.name));
+            }
+        }
+        for table in &mut tables {
+            self.name_dependents(table, &mut taken);
+        }
+        for table in tables {
+            for used in table.columns.iter().flat_map(|column| &column.default_sequences) {
+                self.provide_sequence(*used, &mut taken)?;
+            }
+            self.table(table);
+        }
+        Ok(self.finish())
+    }
+
+    /// Names the indexes after the table, and copies the sequences that it owns.
+    fn name_dependents(
+        &mut self,
+        table: &mut TableDescriptor,
+        taken: &mut BTreeSet<(Oid, String)>,
+    ) {
+        let source = self.source;
+        let old_name = source.table(table.oid).map_or("", |old| &old.name);
+        let (schema, new_name) = (table.schema, table.name.clone());
+        let follow = |name: &str| {
+            name.strip_prefix(old_name)
+                .map_or_else(|| name.to_owned(), |rest| format!("{new_name}{rest}"))
+        };
+        for index in &mut table.indexes {
+            index.name = self.take_name(schema, &follow(&index.name), taken);
+            let constraint = table
+                .constraints
+                .iter_mut()
+                .find(|constraint| constraint.index() == Some(index.oid));
+            constraint.into_iter().for_each(|constraint| constraint.name.clone_from(&index.name));
+        }
+        for sequence in source.sequences_owned_by(table.oid) {
+            let name = self.take_name(schema, &follow(&sequence.name), taken);
+            self.sequence(sequence, schema, name);
+        }
+    }
+
+    fn take_name(&self, schema: Oid, wanted: &str, taken: &mut BTreeSet<(Oid, String)>) -> String {
+        let is_taken = |name: &str| {
+            self.change.catalog.relation(schema, name).is_some()
+                || taken.contains(&(schema, name.to_owned()))
+        };
+        let name = free_name(wanted, "", "", is_taken);
+        taken.insert((schema, name.clone()));
+        name
+    }
+
+    /// A default uses `old`, which none of the restored tables may own.
+    fn provide_sequence(&mut self, old: Oid, taken: &mut BTreeSet<(Oid, String)>) -> Result<()> {
+        let Some(sequence) = self.source.sequence(old).filter(|_| !self.copies.contains_key(&old))
+        else {
+            return Ok(());
+        };
+        let schema = self.schema_like(sequence.schema)?;
+        if let Some(Relation::Sequence(existing)) =
+            self.change.catalog.relation(schema, &sequence.name)
+        {
+            self.substitutes.insert(old, existing.oid);
+            return Ok(());
+        }
+        let name = self.take_name(schema, &sequence.name, taken);
+        self.sequence(sequence, schema, name);
+        Ok(())
+    }
+
+    /// The schema with the name that `old` has in the backup. It is created if need be.
+    fn schema_like(&mut self, old: Oid) -> Result<Oid> {
+        let schema =
+            self.source.schema(old).ok_or_else(|| CatalogError::no_schema(&old.to_string()))?;
+        if let Some(existing) = self.change.catalog.schema_named(self.change.database, &schema.name)
+        {
+            return Ok(existing.oid);
+        }
+        let owner = self.owner(schema.owner);
+        let oid = self.change.create_schema(&schema.name, owner)?;
+        self.copies.insert(old, oid);
+        Ok(oid)
+    }
+
+    fn allocate(&mut self, old: Oid) -> Oid {
+        *self.copies.entry(old).or_insert_with(|| self.change.allocate_oid())
+    }
+
+    /// Before any table is copied, since foreign keys and sequences refer to them.
+    fn allocate_tables(&mut self, tables: &[TableDescriptor]) {
+        for table in tables {
+            for old in std::iter::once(table.oid).chain(table.indexes.iter().map(|index| index.oid))
+            {
+                self.allocate(old);
+            }
+        }
+    }
+
+    /// System relations keep their OIDs.
+    fn current(&self, old: Oid) -> Oid {
+        self.copies.get(&old).or(self.substitutes.get(&old)).copied().unwrap_or(old)
+    }
+
+    fn role(&mut self, old: Oid) -> Option<Oid> {
+        if old == PUBLIC {
+            return Some(PUBLIC);
+        }
+        let name = self.source.role_name(old);
+        let found = self.change.catalog.role_named(&name).map(|role| role.oid);
+        self.missing_roles.extend(found.is_none().then_some(name));
+        found
+    }
+
+    fn owner(&mut self, old: Oid) -> Oid {
+        self.role(old).unwrap_or(self.change.role)
+    }
+
+    fn sequence(&mut self, old: &Arc<SequenceDescriptor>, schema: Oid, name: String) {
+        let database = self
+            .change
+            .catalog
+            .schema(schema)
+            .map_or(self.change.database, |schema| schema.database);
+        let owned_by =
+            old.owned_by.and_then(|(table, column)| Some((*self.copies.get(&table)?, column)));
+        let (oid, owner) = (self.allocate(old.oid), self.owner(old.owner));
+        self.change.put_sequence(SequenceDescriptor {
+            oid,
+            database,
+            schema,
+            name,
+            owner,
+            owned_by,
+            ..SequenceDescriptor::clone(old)
+        });
+    }
+
+    /// `table` has its new place and names. Its sequences exist.
+    fn table(&mut self, mut table: TableDescriptor) {
+        (table.oid, table.owner) = (self.current(table.oid), self.owner(table.owner));
+        table.indexes.iter_mut().for_each(|index| index.oid = self.current(index.oid));
+        for column in &mut table.columns {
+            column
+                .identity
+                .iter_mut()
+                .for_each(|identity| identity.sequence = self.current(identity.sequence));
+            for sequence in &mut column.default_sequences {
+                let spelled = quoted_qualified(self.source, *sequence);
+                *sequence = self.current(*sequence);
+                let respelled = quoted_qualified(&self.change.catalog, *sequence);
+                column.default =
+                    column.default.as_ref().map(|default| default.replace(&spelled, &respelled));
+            }
+        }
+        table.constraints.retain_mut(|constraint| {
+            match &mut constraint.kind {
+                ConstraintKind::PrimaryKey { index } | ConstraintKind::Unique { index } => *index = self.current(*index),
+                ConstraintKind::Check(_) => {}
+                ConstraintKind::ForeignKey(key) if self.copies.contains_key(&key.referenced_table) => {
+                    (key.referenced_table, key.referenced_index) = (self.current(key.referenced_table), self.current(key.referenced_index));
+                }
+                ConstraintKind::ForeignKey(_) => {
+                    let (key, holder) = (&constraint.name, &table.name);
+                    self.change.notice(format!("foreign key \"{key}\" of table \"{holder}\" is left out, because the table that it references is not restored with it"));
+                    return false;
+                }
+            }
+            constraint.oid = self.allocate(constraint.oid);
+            true
+        });
+        self.change.put_table(table);
+    }
+
+    fn view(&mut self, old: &Arc<ViewDescriptor>) {
+        let mut view = ViewDescriptor::clone(old);
+        [view.oid, view.database, view.schema] =
+            [view.oid, view.database, view.schema].map(|oid| self.current(oid));
+        view.owner = self.owner(view.owner);
+        view.dependencies
+            .iter_mut()
+            .for_each(|dependency| dependency.relation = self.current(dependency.relation));
+        self.change.put_view(view);
+    }
+
+    /// What ALTER DATABASE ... SET and ALTER DEFAULT PRIVILEGES have stored.
+    fn database_defaults(&mut self, old: Oid, database: Oid) {
+        let source = self.source;
+        for ((_, role), settings) in source.settings().filter(|(scope, _)| scope.0 == old) {
+            let Some(role) = self.role(*role) else { continue };
+            settings.iter().for_each(|(name, value)| {
+                self.change.set_setting(database, role, name, Some(value.clone()))
+            });
+        }
+        for default in source.default_acls().filter(|default| default.database == old) {
+            let Some(role) = self.role(default.role) else { continue };
+            let acl = default.acl.with_roles(role, |old| self.role(old));
+            let (oid, schema) = (self.change.allocate_oid(), self.current(default.schema));
+            self.change.store_default_acl(DefaultAcl {
+                oid,
+                database,
+                role,
+                schema,
+                kind: default.kind,
+                acl,
+            });
+        }
+    }
+
+    /// Adds privileges and comments.
+    fn finish(mut self) -> Vec<(Oid, Oid)> {
+        let source = self.source;
+        for (old, acl) in source.acls.iter() {
+            let (class, oid, column) = old.address();
+            let Some(copy) =
+                self.copies.get(&oid).and_then(|oid| Securable::at((class, *oid, column)))
+            else {
+                continue;
+            };
+            let (old_owner, owner) = (source.owner(*old), self.change.catalog.owner(copy));
+            let acl = acl.with_roles(owner, |role| {
+                if role == old_owner { Some(owner) } else { self.role(role) }
+            });
+            self.change.set_acl(copy, Some(acl));
+        }
+        for (key, text) in source.comments().filter(|(key, _)| key.class != class::AUTHID) {
+            if let Some(object) = self.copies.get(&key.object) {
+                self.change
+                    .set_comment(CommentKey { object: *object, ..*key }, Some(text.to_owned()));
+            }
+        }
+        let heir = self.change.catalog.role_name(self.change.role);
+        for role in self.missing_roles {
+            self.change.notice(format!("role \"{role}\" does not exist here: its privileges are left out, and \"{heir}\" owns its objects"));
+        }
+        self.copies.into_iter().filter(|(old, _)| source.sequence(*old).is_some()).collect()
+    }
+}

@@ -1,0 +1,253 @@
+//! RESTORE: takes objects over from the catalog of a backup.
+//!
+//! ```text
+//! reserve   storage ids that no table has had; the job writes the rows there, where nothing can see them
+//! restore   adds the descriptors, which makes the rows visible
+//! ```
+//!
+//! A cluster keeps its OIDs. A database or a table is copied under new ones (`copy.rs`), since its original may still exist.
+
+mod copy;
+
+use super::CatalogChange;
+use crate::bootstrap::BOOTSTRAP_ROLE;
+use crate::{
+    Catalog, CatalogError, DatabaseDescriptor, FIRST_NORMAL_OID, Oid, Relation, Result,
+    TableDescriptor, persistence,
+};
+use core_domain::{Key, Span, TableId};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// What a RESTORE statement names.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Selection {
+    Cluster,
+    Database {
+        name: String,
+        new_name: Option<String>,
+    },
+    /// They go into the database of the change. Only a single table can have a new name.
+    Tables {
+        names: Vec<TableName>,
+        new_name: Option<TableName>,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TableName {
+    pub database: String,
+    pub schema: Option<String>,
+    pub name: String,
+}
+
+/// A block of table numbers, which the selected tables get in the order of their OIDs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reservation {
+    first: u32,
+    count: u32,
+    /// The table group for each one in the backup.
+    groups: BTreeMap<u32, u32>,
+}
+
+/// A selection, looked up in the catalog of a backup.
+pub struct Source<'a> {
+    catalog: &'a Catalog,
+    selection: &'a Selection,
+    databases: Vec<&'a Arc<DatabaseDescriptor>>,
+    /// In the order of their OIDs.
+    tables: Vec<&'a Arc<TableDescriptor>>,
+}
+
+impl<'a> Source<'a> {
+    /// # Errors
+    /// 3D000, 42P01 or 42809 for a name that the backup lacks.
+    pub fn new(
+        catalog: &'a Catalog,
+        selection: &'a Selection,
+        search_path: &[String],
+    ) -> Result<Self> {
+        let database = |name: &str| {
+            let missing = || {
+                CatalogError::new(
+                    "3D000",
+                    format!("database \"{name}\" does not exist in the backup at that time"),
+                )
+            };
+            catalog.database_named(name).ok_or_else(missing)
+        };
+        let (mut databases, mut tables) = (Vec::new(), Vec::new());
+        match selection {
+            Selection::Cluster => {
+                (databases, tables) = (catalog.databases().collect(), catalog.tables().collect())
+            }
+            Selection::Database { name, .. } => {
+                databases.push(database(name)?);
+                tables.extend(catalog.tables_of(databases[0].oid));
+            }
+            Selection::Tables { names, .. } => {
+                for TableName { database: within, schema, name } in names {
+                    let within = database(within)?;
+                    match catalog.resolve(within.oid, search_path, schema.as_deref(), name) {
+                        Some(Relation::Table(table)) => tables.push(table),
+                        Some(_) => {
+                            return Err(CatalogError::new(
+                                "42809",
+                                format!("\"{name}\" is not a table in the backup"),
+                            ));
+                        }
+                        None => {
+                            return Err(CatalogError::new(
+                                "42P01",
+                                format!(
+                                    "table \"{name}\" does not exist in the backup at that time"
+                                ),
+                            ));
+                        }
+                    }
+                    databases.push(within);
+                }
+                tables.sort_by_key(|table| table.oid);
+                tables.dedup_by_key(|table| table.oid);
+            }
+        }
+        Ok(Self { catalog, selection, databases, tables })
+    }
+
+    /// Where the rows of each selected table go, by its storage id in the backup.
+    pub fn storage(&self, reservation: &Reservation) -> BTreeMap<TableId, TableId> {
+        let numbered = self.tables.iter().zip(reservation.first..);
+        numbered
+            .map(|(table, number)| {
+                (table.id, TableId::new(reservation.groups[&table.id.group], number))
+            })
+            .collect()
+    }
+}
+
+impl Reservation {
+    pub fn groups(&self) -> impl Iterator<Item = u32> {
+        self.groups.values().copied()
+    }
+
+    /// All that the restore may have written, and nothing else.
+    pub fn spans(&self) -> impl Iterator<Item = Span> {
+        let start = |group, number| Key::table_prefix(TableId::new(group, number));
+        self.groups().filter(|_| self.count > 0).map(move |group| {
+            Span::new(start(group, self.first), start(group, self.first + self.count))
+        })
+    }
+}
+
+impl CatalogChange {
+    /// The next `count` OIDs are never given to an object.
+    pub fn skip_oids(&mut self, count: u32) {
+        self.catalog.next_oid += count;
+    }
+
+    /// # Errors
+    /// 3D000 if the database of the change is gone.
+    pub fn reserve(&mut self, source: &Source<'_>) -> Result<Reservation> {
+        if *source.selection == Selection::Cluster {
+            self.catalog.next_oid = self.catalog.next_oid.max(source.catalog.next_oid);
+        }
+        let mut groups = BTreeMap::new();
+        for database in &source.databases {
+            let existing = match source.selection {
+                Selection::Cluster => self.catalog.database(database.oid),
+                Selection::Database { .. } => None,
+                Selection::Tables { .. } => Some(self.own_database()?),
+            };
+            let group = existing.map(|existing| existing.group);
+            groups.insert(database.group, group.unwrap_or_else(|| self.allocate_oid()));
+        }
+        let (first, count) = (self.catalog.next_oid, source.tables.len() as u32);
+        self.skip_oids(count);
+        Ok(Reservation { first, count, groups })
+    }
+
+    /// Returns the OID of each restored sequence, by its OID in the backup. Hidden row ids in the backup are below `next_row_id`.
+    ///
+    /// # Errors
+    /// 42P04 or 42P07 for a name that exists, 55000 for a cluster that is not empty.
+    pub fn restore(
+        &mut self,
+        source: &Source<'_>,
+        reservation: &Reservation,
+        next_row_id: i64,
+    ) -> Result<Vec<(Oid, Oid)>> {
+        let storage = source.storage(reservation);
+        let placed = |table: &&Arc<TableDescriptor>| TableDescriptor {
+            id: storage[&table.id],
+            row_id_min: next_row_id,
+            ..TableDescriptor::clone(table)
+        };
+        let tables: Vec<TableDescriptor> = source.tables.iter().map(placed).collect();
+        match source.selection {
+            Selection::Cluster => self.restore_cluster(source, reservation, tables),
+            Selection::Database { name, new_name } => {
+                let old = source.databases[0];
+                let name = new_name.as_ref().unwrap_or(name).clone();
+                let database = DatabaseDescriptor {
+                    name,
+                    group: reservation.groups[&old.group],
+                    ..DatabaseDescriptor::clone(old)
+                };
+                copy::Copier::new(self, source.catalog).database(database, tables)
+            }
+            Selection::Tables { new_name, .. } => {
+                copy::Copier::new(self, source.catalog).tables(tables, new_name.as_ref())
+            }
+        }
+    }
+
+    fn restore_cluster(
+        &mut self,
+        source: &Source<'_>,
+        reservation: &Reservation,
+        tables: Vec<TableDescriptor>,
+    ) -> Result<Vec<(Oid, Oid)>> {
+        if let Some(object) = first_user_object(&self.catalog) {
+            let error = CatalogError::new("55000", "RESTORE CLUSTER needs an empty cluster")
+                .detail(format!("This one has {object}."));
+            return Err(
+                error.hint("RESTORE DATABASE and RESTORE TABLE add to a cluster that is in use.")
+            );
+        }
+        let before = std::mem::replace(&mut self.catalog, source.catalog.clone());
+        (self.catalog.version, self.catalog.next_oid) = (before.version, before.next_oid);
+        for database in &source.databases {
+            self.alter_database(database.oid, |database| {
+                database.group = reservation.groups[&database.group]
+            })?;
+        }
+        tables.into_iter().for_each(|table| self.put_table(table));
+        // The operator has just logged in with it, and may not know the old one.
+        if let Some(password) = before.role(BOOTSTRAP_ROLE).and_then(|role| role.password.clone()) {
+            self.alter_role(BOOTSTRAP_ROLE, |role| role.password = Some(password))?;
+        }
+        self.touched
+            .extend(persistence::objects(&before).chain(persistence::objects(&self.catalog)));
+        Ok(self.catalog.sequences.keys().map(|oid| (*oid, *oid)).collect())
+    }
+
+    fn own_database(&self) -> Result<&Arc<DatabaseDescriptor>> {
+        self.catalog
+            .database(self.database)
+            .ok_or_else(|| CatalogError::new("3D000", "the database to restore into was dropped"))
+    }
+}
+
+fn first_user_object(catalog: &Catalog) -> Option<String> {
+    let databases = catalog.databases().map(|database| ("database", database.oid, &database.name));
+    let roles = catalog.roles().map(|role| ("role", role.oid, &role.name));
+    let schemas = catalog.schemas.values().map(|schema| ("schema", schema.oid, &schema.name));
+    let tables = catalog.tables().map(|table| ("table", table.oid, &table.name));
+    let views = catalog.views.values().map(|view| ("view", view.oid, &view.name));
+    let sequences =
+        catalog.sequences.values().map(|sequence| ("sequence", sequence.oid, &sequence.name));
+    let mut all = databases.chain(roles).chain(schemas).chain(tables).chain(views).chain(sequences);
+    all.find(|(_, oid, _)| *oid >= FIRST_NORMAL_OID)
+        .map(|(kind, _, name)| format!("{kind} \"{name}\""))
+}

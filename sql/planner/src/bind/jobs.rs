@@ -1,0 +1,68 @@
+//! The statements about backups and jobs: their tags and columns. Names in a backup are looked up by the job.
+
+use super::{Binder, planned};
+use crate::ast::{ObjectName, RestoreStmt, RestoreTarget};
+use crate::error::Result;
+use crate::plan::{JobPlan, OutColumn, Plan, Planned, Tag};
+use catalog::change::restore::{Selection, TableName};
+use datum::{ColumnType, SqlType};
+
+const OF_DETACHED: &[(&str, SqlType)] = &[("job_id", SqlType::Int8)];
+const OF_JOB: &[(&str, SqlType)] = &[
+    ("job_id", SqlType::Int8),
+    ("kind", SqlType::Text),
+    ("as_of", SqlType::Timestamptz),
+    ("bytes", SqlType::Int8),
+];
+const OF_CHAIN: &[(&str, SqlType)] = &[
+    ("restorable_from", SqlType::Timestamptz),
+    ("restorable_to", SqlType::Timestamptz),
+    ("increments", SqlType::Int8),
+    ("bytes", SqlType::Int8),
+    ("problem", SqlType::Text),
+];
+
+pub(super) fn job(plan: JobPlan) -> Planned {
+    let of_job = |is_detached| Some(if is_detached { OF_DETACHED } else { OF_JOB });
+    let (tag, columns) = match plan {
+        JobPlan::Backup { is_detached, .. } => ("BACKUP", of_job(is_detached)),
+        JobPlan::Restore { is_detached, .. } => ("RESTORE", of_job(is_detached)),
+        JobPlan::ShowBackups { .. } => ("SHOW", Some(OF_CHAIN)),
+        JobPlan::Cancel { .. } => ("CANCEL JOB", None),
+    };
+    let column = |(name, ty): &(&str, SqlType)| OutColumn {
+        name: (*name).to_owned(),
+        ty: ColumnType::plain(ty.clone()),
+        table_oid: 0,
+        attnum: 0,
+    };
+    let columns = columns.map(|columns| columns.iter().map(column).collect());
+    Planned { columns, ..planned(Plan::Job(Box::new(plan)), Tag(tag)) }
+}
+
+impl Binder<'_> {
+    pub(super) fn restore(&self, statement: &RestoreStmt) -> Result<Planned> {
+        let own = self.context.catalog.database(self.context.database).map_or("", |own| &own.name);
+        let table_name = |name: &ObjectName| TableName {
+            database: name.database().unwrap_or(own).to_owned(),
+            schema: name.schema().map(str::to_owned),
+            name: name.name().to_owned(),
+        };
+        let selection = match &statement.target {
+            RestoreTarget::Cluster => Selection::Cluster,
+            RestoreTarget::Database(name, new_name) => Selection::Database {
+                name: name.name.clone(),
+                new_name: new_name.as_ref().map(|name| name.name.clone()),
+            },
+            RestoreTarget::Tables(names, new_name) => {
+                new_name.iter().try_for_each(|name| self.check_database(name))?;
+                Selection::Tables {
+                    names: names.iter().map(table_name).collect(),
+                    new_name: new_name.as_ref().map(table_name),
+                }
+            }
+        };
+        let RestoreStmt { url, as_of, is_detached, .. } = statement.clone();
+        Ok(job(JobPlan::Restore { selection, url, as_of, is_detached }))
+    }
+}

@@ -1,0 +1,321 @@
+//! The backup job.
+//!
+//! ```text
+//! place the hold ─▶ pick a timestamp ─▶ export to data files ─▶ check the claim and the hold ─▶ manifest ─▶ move the hold
+//! ```
+//!
+//! Each destination has a hold (`core_domain::history`) at the end of its newest backup. A chain goes on only from there, so
+//! an increment never lacks a version that garbage collection has taken. A full backup in a living chain is preceded by an
+//! increment to the same timestamp, which leaves no moment between the two chains uncovered.
+
+use super::{schedule, snapshot};
+use crate::error::{SqlError, SqlResult};
+use crate::jobs::{Run, Task, persistently, store};
+use backup::{BackupError, Chain, DataWriter, Destination, Link, Manifest};
+use core_domain::dropped::{dropped_rows, dropped_span};
+use core_domain::history::{Export, encode_hold, hold_key};
+use core_domain::key::TABLE_PREFIX;
+use core_domain::{DomainEvent, Key, KvTransaction, Span, Timestamp, TxnOptions, record};
+use serde::{Deserialize, Serialize};
+use std::time::{Duration, Instant};
+
+const ESTIMATE_INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct BackupTask {
+    pub url: String,
+    is_full: bool,
+    /// The schedule's: it obeys `backup_full_interval` and `backup_retention`.
+    is_scheduled: bool,
+    /// A hold that this job has placed, and that no backup needs yet.
+    new_hold: Option<Timestamp>,
+    /// Its data files are being written, and no node may write its manifest.
+    writing: Option<Link>,
+    pub finished: Option<Link>,
+}
+
+struct Backup<'a> {
+    run: &'a Run,
+    destination: Destination,
+    hold: Timestamp,
+}
+
+impl BackupTask {
+    pub fn new(url: String, is_full: bool) -> Self {
+        Self { url, is_full, is_scheduled: false, new_hold: None, writing: None, finished: None }
+    }
+
+    pub(super) fn scheduled(url: String) -> Self {
+        Self { is_scheduled: true, ..Self::new(url, false) }
+    }
+
+    pub fn kind(&self) -> &'static str {
+        match self.writing.or(self.finished).map(Link::is_full) {
+            Some(true) => "full backup",
+            Some(false) => "incremental backup",
+            None => "backup",
+        }
+    }
+
+    pub async fn carry_out(self, run: &Run) -> SqlResult<()> {
+        let (server, destination) =
+            (&run.server, Destination::open(&self.url)?.with_patience(Run::PATIENCE));
+        if let Some(link) = self.writing {
+            link.remove_unfinished(&destination).await?;
+        }
+        let mut backup = Backup { run, hold: place_hold(run, &self.url).await?, destination };
+        let newest = Chain::newest(&backup.destination).await?;
+        let last = match &newest {
+            Some(chain) => backup.continuation(chain, self.is_full).await?,
+            None => None,
+        };
+        // A whole millisecond, so that the time which SHOW BACKUPS prints means exactly this timestamp.
+        let now =
+            server.kv.now().await?.max(newest.and_then(|chain| chain.end()).unwrap_or_default());
+        let end = Timestamp::new(now.physical_ms() + 1, 0);
+        server.kv.advance_oracle(end).await?;
+        let mut needs_full = true;
+        if let Some(last) = last {
+            let is_due =
+                last.chain.plus(server.settings.current().duration("backup_full_interval")) <= end;
+            match backup.write(Link { start: last.end, end, ..last }).await {
+                Err(error) if error.sqlstate == "72000" => {
+                    backup.report_end_of_chain(&error.message).await?
+                }
+                written => {
+                    needs_full = written.map(|()| self.is_full || (self.is_scheduled && is_due))?
+                }
+            }
+        }
+        if needs_full {
+            backup.write(Link::full(end)).await?;
+        }
+        if self.is_scheduled {
+            backup.apply_retention(end).await;
+        }
+        let succeed = || async {
+            let txn = store::begin(&*server.kv).await?;
+            run.succeed(&*txn, run.lock(&*txn).await?).await?;
+            Ok(txn.commit().await?)
+        };
+        persistently(succeed).await.map(drop)
+    }
+
+    pub async fn clean_up(&self, txn: &dyn KvTransaction, error: &SqlError) -> SqlResult<()> {
+        if self.new_hold.is_some()
+            && store::lock_record(txn, &hold_key(&self.url)).await? == self.new_hold
+        {
+            txn.delete(hold_key(&self.url))?;
+        }
+        if let (Some(link), Ok(destination)) = (self.writing, Destination::open(&self.url)) {
+            // The destination may be what has failed. Files without a manifest do no harm, and go with their chain.
+            tokio::spawn(async move { link.remove_unfinished(&destination).await });
+        }
+        if self.is_scheduled { schedule::note_failure(txn, &self.url, error).await } else { Ok(()) }
+    }
+}
+
+/// Returns the destination's hold, after placing one if there is none.
+async fn place_hold(run: &Run, url: &str) -> SqlResult<Timestamp> {
+    let txn = store::begin(&*run.server.kv).await?;
+    let mut job = run.lock(&*txn).await?;
+    if let Some(hold) = store::lock_record(&*txn, &hold_key(url)).await? {
+        return Ok(hold);
+    }
+    let hold = run.server.kv.now().await?;
+    txn.put(hold_key(url), encode_hold(hold))?;
+    edit(&mut job.task, |task| task.new_hold = Some(hold));
+    run.save(&*txn, job)?;
+    txn.commit().await?;
+    Ok(hold)
+}
+
+fn edit(task: &mut Task, change: impl FnOnce(&mut BackupTask)) {
+    if let Task::Backup(task) = task {
+        change(task);
+    }
+}
+
+impl Backup<'_> {
+    fn cluster(&self) -> String {
+        format!("{:032x}", self.run.server.config.cluster.0)
+    }
+
+    /// The last backup of `chain`, if an increment can follow it.
+    ///
+    /// # Errors
+    /// 55000 if the chain is another cluster's, unless the backup `is_full`.
+    async fn continuation(&self, chain: &Chain, is_full: bool) -> SqlResult<Option<Link>> {
+        let read = match (chain.gap(&self.destination), chain.links.last()) {
+            (None, Some(last)) => Manifest::read(&self.destination, *last).await,
+            (gap, _) => {
+                Err(gap.unwrap_or_else(|| BackupError::Empty(self.destination.url().to_owned())))
+            }
+        };
+        let reason = match read {
+            Err(error @ BackupError::Access { .. }) => return Err(error.into()),
+            Err(error) => error.to_string(),
+            Ok(last) if last.cluster != self.cluster() && is_full => return Ok(None),
+            Ok(last) if last.cluster != self.cluster() => {
+                let error = SqlError::new(
+                    "55000",
+                    format!("{} has the backups of another cluster", self.destination.url()),
+                );
+                return Err(error.with_hint(
+                    "Choose another location, or take this one over with BACKUP INTO ... FULL.",
+                ));
+            }
+            Ok(last) if last.recovery != self.run.server.config.cluster_view.recovery() => {
+                "the cluster was recovered from a lost majority".to_owned()
+            }
+            // An earlier attempt at this job may have written the manifest, and not moved the hold.
+            Ok(last)
+                if last.end == self.hold || (self.hold < last.end && last.job == self.run.id) =>
+            {
+                return Ok(chain.links.last().copied());
+            }
+            Ok(_) => "the versions since its last backup were not kept".to_owned(),
+        };
+        self.report_end_of_chain(&reason).await.map(|()| None)
+    }
+
+    async fn report_end_of_chain(&self, reason: &str) -> SqlResult<()> {
+        let description = format!(
+            "the backup chain in {} has ended, and a full backup begins a new one: {reason}",
+            self.destination.url()
+        );
+        tracing::warn!("{description}");
+        self.run.update(|job| job.warnings = vec![description.clone()]).await?;
+        self.run.server.config.events.publish(DomainEvent::Job { description });
+        Ok(())
+    }
+
+    /// # Errors
+    /// 72000 if garbage collection has not waited.
+    async fn write(&mut self, link: Link) -> SqlResult<()> {
+        let (run, url) = (self.run, self.destination.url());
+        let kv = &*run.server.kv;
+        // Its snapshot keeps the versions of a full backup even if the hold is taken away.
+        let reading = kv
+            .begin(TxnOptions { read_only: true, as_of: Some(link.end), ..TxnOptions::default() })
+            .await?;
+        reading.begin_statement().await?;
+        run.update(|job| edit(&mut job.task, |task| task.writing = Some(link))).await?;
+        let mut writer = DataWriter::new(self.destination.clone(), link);
+        for span in snapshot::spans() {
+            self.export(&mut writer, link, span).await?;
+        }
+        // A restore reads the system keys first, without the rows.
+        writer.end_file().await?;
+        for span in table_spans(&*reading, link).await? {
+            self.export(&mut writer, link, span).await?;
+        }
+        let files = writer.finish().await?;
+        let seal = || async {
+            let txn = store::begin(kv).await?;
+            let mut job = run.lock(&*txn).await?;
+            if !link.is_full()
+                && store::lock_record(&*txn, &hold_key(url)).await? != Some(self.hold)
+            {
+                return Err(SqlError::new(
+                    "72000",
+                    "garbage collection could not wait for this backup",
+                ));
+            }
+            edit(&mut job.task, |task| task.writing = None);
+            run.save(&*txn, job)?;
+            Ok(txn.commit().await?)
+        };
+        persistently(seal).await?;
+        let (cluster, recovery) = (self.cluster(), run.server.config.cluster_view.recovery());
+        let manifest = Manifest {
+            cluster,
+            recovery,
+            job: run.id,
+            data_format: record::FORMAT,
+            start: link.start,
+            end: link.end,
+            files,
+        };
+        manifest.write(&self.destination, link.chain).await?;
+        persistently(|| self.note_written(link)).await?;
+        self.hold = link.end;
+        Ok(())
+    }
+
+    async fn export(&self, writer: &mut DataWriter, link: Link, span: Span) -> SqlResult<()> {
+        let server = &self.run.server;
+        let mut rest =
+            Some(Export::new(span, Some(link.start).filter(|_| !link.is_full()), link.end));
+        let mut estimated = Instant::now();
+        while let Some(export) = rest {
+            let (began, written) = (Instant::now(), writer.bytes());
+            let page =
+                persistently(|| async { Ok(server.kv.export(export.clone()).await?) }).await?;
+            let bytes = page.versions.len();
+            writer.add(page.versions).await?;
+            self.run.progress.lock().bytes += writer.bytes() - written;
+            self.run.pace(began, bytes).await;
+            rest = page.rest;
+            if let Some(rest) = rest.as_ref().filter(|_| estimated.elapsed() >= ESTIMATE_INTERVAL) {
+                let done =
+                    server.file_bytes_of_all(&Span::new(Key::MIN, rest.span.start.clone())).await;
+                let all = server.file_bytes_of_all(&Span::all()).await;
+                self.run.progress.lock().fraction = (done as f64 / all.max(1) as f64).min(0.99);
+                estimated = Instant::now();
+            }
+        }
+        Ok(())
+    }
+
+    async fn note_written(&self, link: Link) -> SqlResult<()> {
+        let (txn, url) = (store::begin(&*self.run.server.kv).await?, self.destination.url());
+        let mut job = self.run.lock(&*txn).await?;
+        // A hold that garbage collection has taken away must stay away.
+        if store::lock_record(&*txn, &hold_key(url)).await? == Some(self.hold) {
+            txn.put(hold_key(url), encode_hold(link.end))?;
+        }
+        schedule::note_backup(&*txn, url, link.end).await?;
+        edit(&mut job.task, |task| task.finished = Some(link));
+        self.run.save(&*txn, job)?;
+        txn.commit().await?;
+        Ok(())
+    }
+
+    /// A failure leaves the old chains to the next backup.
+    async fn apply_retention(&self, now: Timestamp) {
+        let (server, url) = (&self.run.server, self.destination.url());
+        let retention = server.settings.current().duration("backup_retention");
+        let expire = async {
+            let active = store::active(&*store::begin_reading(&*server.kv).await?).await?;
+            let is_read = active
+                .iter()
+                .any(|job| matches!(&job.task, Task::Restore(restore) if restore.url == url));
+            if is_read || retention.is_zero() {
+                return Ok(0);
+            }
+            Ok::<usize, SqlError>(Chain::expire(&self.destination, now.minus(retention)).await?)
+        };
+        match expire.await {
+            Ok(0) => {}
+            Ok(chains) => tracing::info!(url, chains, "deleted backups beyond backup_retention"),
+            Err(error) => tracing::warn!(url, %error, "failed to delete old backups"),
+        }
+    }
+}
+
+/// All table keys. A full backup leaves out what was dropped before it; an increment needs those tables' last versions.
+async fn table_spans(reading: &dyn KvTransaction, link: Link) -> SqlResult<Vec<Span>> {
+    let (mut spans, mut start) = (Vec::new(), Key::from(vec![TABLE_PREFIX]));
+    let dropped =
+        if link.is_full() { store::scan(reading, dropped_rows()).await? } else { Vec::new() };
+    for (key, value) in dropped {
+        let dropped = dropped_span(&key, &value)?;
+        if start < dropped.start {
+            spans.push(Span::new(start.clone(), dropped.start));
+        }
+        start = start.max(dropped.end);
+    }
+    spans.push(Span::new(start, Key::MIN));
+    Ok(spans)
+}

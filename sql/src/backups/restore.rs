@@ -1,0 +1,276 @@
+//! The restore job.
+//!
+//! ```text
+//! reserve   one transaction     storage ids that no table has
+//! load      many transactions   the files in order, each batch together with the job's checkpoint
+//! publish   one transaction     the catalog, the sequences, and the job's success
+//! ```
+//!
+//! Until the last commit no descriptor refers to the loaded rows. After a failure they are erased like a dropped table.
+
+use super::snapshot::Snapshot;
+use crate::error::{SqlError, SqlResult};
+use crate::exec::{ddl, number_blocks};
+use crate::handoff::record;
+use crate::jobs::{Run, Task, store};
+use crate::server::{catalog_cache, cluster_settings};
+use backup::{BackupError, Chain, Destination, Part, Rows};
+use bytes::{BufMut, BytesMut};
+use catalog::change::restore::{Reservation, Selection, Source};
+use catalog::keys::sequence_key;
+use catalog::{CatalogChange, CatalogUpdate, Oid};
+use core_domain::key::TABLE_PREFIX;
+use core_domain::{Key, KvTransaction, ReadAt, Span, TableId, Timestamp, Value, WaitPolicy};
+use futures::{StreamExt, TryStreamExt, stream};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+/// A transaction ends with the file that takes it past this. After a failure at most so much is loaded again.
+const BATCH_RAW_BYTES: u64 = 256 << 20;
+const TRANSACTION_MEMORY: u64 = 16 << 20;
+const FILES_AT_ONCE: usize = 3;
+const TABLE_PREFIX_BYTES: usize = 9;
+
+/// The new storage id of each selected table, by its id in the backup.
+type Storage = BTreeMap<TableId, TableId>;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RestoreTask {
+    pub url: String,
+    /// The start of the chain.
+    pub chain: Timestamp,
+    pub at: Timestamp,
+    pub selection: Selection,
+    /// Those of the statement's session.
+    pub database: Oid,
+    pub role: Oid,
+    pub search_path: Vec<String>,
+    pub reservation: Option<Reservation>,
+    /// The last file that is loaded: the end of its backup, and its number there.
+    pub checkpoint: Option<(Timestamp, usize)>,
+}
+
+impl RestoreTask {
+    pub async fn carry_out(mut self, run: &Run) -> SqlResult<()> {
+        let destination = Destination::open(&self.url)?.with_patience(Run::PATIENCE);
+        let chain = Chain::list(&destination, self.chain)
+            .await?
+            .filter(|chain| chain.end() >= Some(self.at));
+        let chain = chain
+            .ok_or_else(|| BackupError::Empty(format!("{} for that time any more", self.url)))?;
+        let parts = chain.parts(&destination, self.at).await?;
+        let snapshot = Snapshot::read(&destination, &parts, self.at).await?;
+        let (selection, search_path) = (self.selection.clone(), self.search_path.clone());
+        let source = Source::new(&snapshot.catalog, &selection, &search_path)?;
+        let reservation = match self.reservation.clone() {
+            Some(reservation) => reservation,
+            None => self.reserve(run, &source).await?,
+        };
+        for group in reservation.groups() {
+            run.server.kv.split_at(&Key::group_start(group)).await?;
+        }
+        self.load(run, &destination, parts, &source.storage(&reservation)).await?;
+        self.publish(run, &snapshot, &source, &reservation).await
+    }
+
+    pub fn clean_up(&self, txn: &dyn KvTransaction) -> SqlResult<()> {
+        Ok(self
+            .reservation
+            .iter()
+            .flat_map(Reservation::spans)
+            .try_for_each(|span| txn.drop_span(&span))?)
+    }
+
+    async fn begin_change(&self, txn: &dyn KvTransaction) -> SqlResult<CatalogChange> {
+        catalog_cache::lock(txn, WaitPolicy::Wait(None)).await?;
+        let catalog = catalog_cache::load(txn, ReadAt::Latest)
+            .await?
+            .ok_or_else(|| SqlError::internal("the catalog is gone"))?;
+        if catalog.role(self.role).is_none() {
+            return Err(SqlError::new("42704", "the role that started the restore was dropped"));
+        }
+        Ok(catalog.change(self.database, self.role, &self.search_path))
+    }
+
+    async fn reserve(&mut self, run: &Run, source: &Source<'_>) -> SqlResult<Reservation> {
+        let txn = store::begin(&*run.server.kv).await?;
+        let mut change = self.begin_change(&*txn).await?;
+        let reservation = change.reserve(source)?;
+        // What would fail at the end fails now, before any row is read.
+        let mut trial = change.catalog().change(self.database, self.role, &self.search_path);
+        trial.restore(source, &reservation, 0)?;
+        check(&trial.finish(), &source.storage(&reservation))?;
+        write(&*txn, change.finish().writes)?;
+        self.reservation = Some(reservation.clone());
+        self.commit(run, &*txn).await.map(|()| reservation)
+    }
+
+    /// Commits `txn` together with the state of this task.
+    async fn commit(&self, run: &Run, txn: &dyn KvTransaction) -> SqlResult<()> {
+        let mut job = run.lock(txn).await?;
+        job.task = Task::Restore(self.clone());
+        run.save(txn, job)?;
+        txn.commit().await?;
+        Ok(())
+    }
+
+    async fn load(
+        &mut self,
+        run: &Run,
+        destination: &Destination,
+        mut parts: Vec<Part>,
+        storage: &Storage,
+    ) -> SqlResult<()> {
+        let spans: Vec<Span> =
+            storage.keys().map(|table| Span::prefix(Key::table_prefix(*table))).collect();
+        parts.retain(|part| spans.iter().any(|span| part.overlaps(span)));
+        let all_bytes: u64 = parts.iter().map(|part| part.file.bytes).sum();
+        let (loaded, mut rest) = parts.split_at(
+            parts.partition_point(|part| Some((part.link.end, part.number)) <= self.checkpoint),
+        );
+        let mut bytes: u64 = loaded.iter().map(|part| part.file.bytes).sum();
+        while let Some(batch) =
+            rest.split_off(..batch_length(rest)).filter(|batch| !batch.is_empty())
+        {
+            let txn = store::begin(&*run.server.kv).await?;
+            txn.limit_memory(TRANSACTION_MEMORY);
+            let reads: Vec<_> =
+                batch.iter().map(|part| Rows::read(destination, part, self.at)).collect();
+            let mut files = stream::iter(reads).buffered(FILES_AT_ONCE);
+            for part in batch {
+                let mut began = Instant::now();
+                for page in files.try_next().await?.into_iter().flatten() {
+                    let (rows, size) = relocate(page?, storage);
+                    apply(&*txn, rows, part.link.is_full()).await?;
+                    run.pace(began, size).await;
+                    began = Instant::now();
+                }
+                bytes += part.file.bytes;
+                *run.progress.lock() = crate::jobs::Progress {
+                    fraction: (bytes as f64 / all_bytes as f64).min(0.99),
+                    bytes,
+                };
+                self.checkpoint = Some((part.link.end, part.number));
+            }
+            insert(&*txn, Vec::new()).await?;
+            self.commit(run, &*txn).await?;
+        }
+        Ok(())
+    }
+
+    async fn publish(
+        &self,
+        run: &Run,
+        snapshot: &Snapshot,
+        source: &Source<'_>,
+        reservation: &Reservation,
+    ) -> SqlResult<()> {
+        let (server, storage) = (&run.server, source.storage(reservation));
+        server.kv.advance_oracle(self.at).await?;
+        let txn = store::begin(&*server.kv).await?;
+        let mut change = self.begin_change(&*txn).await?;
+        let next_row_id = snapshot.next_row_id()?;
+        for (old, new) in change.restore(source, reservation, next_row_id)? {
+            let state = snapshot.rows.get(&sequence_key(old));
+            let state = state.ok_or_else(|| {
+                SqlError::new("XX001", format!("the backup has no value for sequence {old}"))
+            })?;
+            txn.put(sequence_key(new), state.clone())?;
+        }
+        let update = change.finish();
+        write(&*txn, update.writes)?;
+        number_blocks::advance(&*txn, |next| next.max(next_row_id)).await?;
+        if self.selection == Selection::Cluster {
+            cluster_settings::restore(&*txn, snapshot.rows.get(&cluster_settings::key())).await?;
+            let moved =
+                |key: Key| relocate(vec![(key, None)], &storage).0.pop().map(|(key, _)| key);
+            snapshot
+                .rows
+                .iter()
+                .try_for_each(|(key, value)| record::restore(&*txn, key, value, moved))?;
+        }
+        let mut job = run.lock(&*txn).await?;
+        job.warnings = update.notices.into_iter().map(|notice| notice.message).collect();
+        run.succeed(&*txn, job).await?;
+        let committed = txn.commit().await?.timestamp;
+        server.catalog.install(update.catalog, committed);
+        server.statistics.schema_changed();
+        Ok(())
+    }
+}
+
+/// How many of `parts` the next transaction loads: files of the full backup or of increments, never both.
+fn batch_length(parts: &[Part]) -> usize {
+    let mut bytes = 0;
+    let fits = |part: &&Part| {
+        let had_room = bytes < BATCH_RAW_BYTES;
+        bytes += part.file.raw_bytes;
+        had_room && part.link.is_full() == parts[0].link.is_full()
+    };
+    parts.iter().take_while(fits).count()
+}
+
+/// The rows of the selected tables under their new keys, in one fresh buffer, and the size of that.
+fn relocate(
+    mut page: Vec<(Key, Option<Value>)>,
+    storage: &Storage,
+) -> (Vec<(Key, Option<Value>)>, usize) {
+    page.retain(|(key, _)| key.table().is_some_and(|table| storage.contains_key(&table)));
+    let size =
+        page.iter().map(|(key, value)| key.len() + value.as_ref().map_or(0, Value::len)).sum();
+    let mut buffer = BytesMut::with_capacity(size);
+    for (key, value) in &mut page {
+        buffer.put_u8(TABLE_PREFIX);
+        buffer.put_u64(storage[&key.table().unwrap_or_default()].to_u64());
+        buffer.put_slice(&key.as_slice()[TABLE_PREFIX_BYTES..]);
+        *key = Key(buffer.split().freeze());
+        if let Some(value) = value {
+            buffer.put_slice(value);
+            *value = buffer.split().freeze();
+        }
+    }
+    (page, size)
+}
+
+async fn apply(
+    txn: &dyn KvTransaction,
+    rows: Vec<(Key, Option<Value>)>,
+    is_full: bool,
+) -> SqlResult<()> {
+    if rows.is_empty() {
+        return Ok(());
+    }
+    if is_full {
+        insert(txn, rows.into_iter().filter_map(|(key, value)| Some((key, value?))).collect())
+            .await?;
+    } else {
+        write(txn, rows)?;
+    }
+    Ok(txn.relieve().await?)
+}
+
+/// Without rows, it waits for those before.
+async fn insert(txn: &dyn KvTransaction, rows: Vec<(Key, Value)>) -> SqlResult<()> {
+    match txn.insert(rows, WaitPolicy::Wait(None)).await? {
+        // The node that has taken the job over was faster.
+        Some(key) => Err(SqlError::new("40001", format!("{key} has been restored already"))),
+        None => Ok(()),
+    }
+}
+
+fn write(txn: &dyn KvTransaction, writes: Vec<(Key, Option<Value>)>) -> SqlResult<()> {
+    for (key, value) in writes {
+        match value {
+            Some(value) => txn.put(key, value)?,
+            None => txn.delete(key)?,
+        }
+    }
+    Ok(())
+}
+
+/// Defaults and checks are kept as text, which must still bind where the tables are now.
+fn check(update: &CatalogUpdate, storage: &Storage) -> SqlResult<()> {
+    let mut restored = storage.values().filter_map(|id| update.catalog.table_by_storage(*id));
+    restored.try_for_each(|table| ddl::check_texts(table, &update.catalog))
+}

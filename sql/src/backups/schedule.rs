@@ -1,0 +1,146 @@
+//! Continuous backups, and what is known of the last one. `/system/backups` has a [`State`] as a record.
+//!
+//! The node that started the last backup starts the next, so that a local folder stays on one machine. Another takes its place
+//! when a backup is overdue.
+
+use super::BackupTask;
+use crate::error::{SqlError, SqlResult};
+use crate::jobs::{Job, TAKEOVER_TIMEOUT, Task, micros, store};
+use crate::server::Server;
+use crate::session::now_micros;
+use core_domain::history::hold_key;
+use core_domain::{Key, KvTransaction, NodeId, Timestamp};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct State {
+    /// Of the newest backup to any destination.
+    last: Option<Timestamp>,
+    schedule: Option<Schedule>,
+}
+
+/// Times are microseconds since 1970.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct Schedule {
+    url: String,
+    first_started: i64,
+    last_started: i64,
+    node: NodeId,
+    /// Of the newest backup there.
+    end: Option<Timestamp>,
+    /// Why the last one has failed.
+    error: Option<String>,
+}
+
+/// For metrics, health and the dashboard. Times are microseconds since 1970.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BackupStatus {
+    /// The moment that the newest backup has saved.
+    pub last: Option<i64>,
+    /// Of continuous backups: when the next one is overdue.
+    pub overdue_at: Option<i64>,
+    /// Why the last continuous backup has failed.
+    pub error: Option<String>,
+    /// The next continuous backup cannot be an increment, so some moments will not be restorable.
+    pub has_chain_ended: bool,
+}
+
+impl BackupStatus {
+    /// Of the newest backup.
+    pub fn age(&self) -> Option<Duration> {
+        self.last.map(|last| Duration::from_micros((now_micros() - last).max(0).cast_unsigned()))
+    }
+
+    pub fn is_overdue(&self) -> bool {
+        self.overdue_at.is_some_and(|at| at < now_micros())
+    }
+}
+
+impl Server {
+    /// As this node has last read it.
+    pub fn backup_status(&self) -> BackupStatus {
+        self.jobs.backups.lock().clone()
+    }
+}
+
+fn key() -> Key {
+    Key::system("backups")
+}
+
+/// Starts a backup if one is due. Returns the time until the next.
+pub(crate) async fn follow(
+    server: &Server,
+    reading: &dyn KvTransaction,
+    active: &[Job],
+) -> SqlResult<Option<Duration>> {
+    let (settings, here) = (server.settings.current(), server.config.node);
+    let (url, interval) =
+        (settings.text("backup_destination"), settings.duration("backup_interval"));
+    let state: State = store::read_record(reading, &key()).await?.unwrap_or_default();
+    let schedule = state.schedule.clone().filter(|schedule| schedule.url == url);
+    let mut status = BackupStatus { last: state.last.map(micros), ..BackupStatus::default() };
+    if let Some(schedule) = &schedule {
+        let allowed = interval + settings.duration("backup_alert_delay");
+        status.overdue_at =
+            Some(schedule.end.map_or(schedule.first_started, micros) + allowed.as_micros() as i64);
+        status.error.clone_from(&schedule.error);
+        status.has_chain_ended = schedule.end.is_some()
+            && store::read_record(reading, &hold_key(url)).await? != schedule.end;
+    }
+    *server.jobs.backups.lock() = status;
+    if url.is_empty() || active.iter().any(|job| job.task.queue() == Some(url)) {
+        return Ok(None);
+    }
+    let now = now_micros();
+    if let Some(schedule) = &schedule {
+        let wait = if schedule.node == here { interval } else { interval + TAKEOVER_TIMEOUT };
+        // A clock that was ahead must not put the next backup off.
+        let elapsed = Duration::from_micros(now.abs_diff(schedule.last_started));
+        if elapsed < wait {
+            return Ok(Some(wait - elapsed));
+        }
+    }
+    let txn = store::begin(&*server.kv).await?;
+    if store::lock_record::<State>(&*txn, &key()).await?.unwrap_or_default() == state {
+        let first = Schedule {
+            url: url.to_owned(),
+            first_started: now,
+            last_started: now,
+            node: here,
+            end: None,
+            error: None,
+        };
+        let schedule = Schedule { last_started: now, node: here, ..schedule.unwrap_or(first) };
+        store::put_record(&*txn, key(), &State { schedule: Some(schedule), ..state })?;
+        let task = Task::Backup(BackupTask::scheduled(url.to_owned()));
+        store::create(&*txn, task, format!("continuous backup into {url}"), None, here).await?;
+        txn.commit().await?;
+    }
+    Ok(Some(Duration::ZERO))
+}
+
+pub(super) async fn note_backup(
+    txn: &dyn KvTransaction,
+    url: &str,
+    end: Timestamp,
+) -> SqlResult<()> {
+    let mut state: State = store::lock_record(txn, &key()).await?.unwrap_or_default();
+    state.last = state.last.max(Some(end));
+    if let Some(schedule) = state.schedule.as_mut().filter(|schedule| schedule.url == url) {
+        (schedule.end, schedule.error) = (Some(end), None);
+    }
+    store::put_record(txn, key(), &state)
+}
+
+pub(super) async fn note_failure(
+    txn: &dyn KvTransaction,
+    url: &str,
+    error: &SqlError,
+) -> SqlResult<()> {
+    let mut state: State = store::lock_record(txn, &key()).await?.unwrap_or_default();
+    if let Some(schedule) = state.schedule.as_mut().filter(|schedule| schedule.url == url) {
+        schedule.error = Some(error.message.clone());
+    }
+    store::put_record(txn, key(), &state)
+}

@@ -1,0 +1,67 @@
+//! The system keys that a backup has, and their values at one moment.
+//!
+//! Left out is what belongs to one cluster's life: its nodes, ranges, jobs and notifications, and statistics, which are gathered anew.
+
+use crate::error::{SqlError, SqlResult};
+use crate::exec::number_blocks;
+use crate::handoff::record;
+use crate::server::cluster_settings;
+use backup::{Destination, Part, Rows};
+use catalog::{Catalog, keys, persistence};
+use core_domain::{Key, Span, Timestamp, Value};
+use futures::{StreamExt, TryStreamExt, stream};
+use std::collections::BTreeMap;
+
+const FILES_AT_ONCE: usize = 8;
+
+/// In key order.
+pub(super) fn spans() -> Vec<Span> {
+    let single = [number_blocks::key(), cluster_settings::key()].map(Span::point);
+    let mut spans: Vec<Span> =
+        [persistence::span(), keys::sequences_span(), record::span(), record::sides_span()]
+            .into_iter()
+            .chain(single)
+            .collect();
+    spans.sort_by(|a, b| a.start.cmp(&b.start));
+    spans
+}
+
+pub(super) struct Snapshot {
+    pub catalog: Catalog,
+    /// All but the catalog's.
+    pub rows: BTreeMap<Key, Value>,
+}
+
+impl Snapshot {
+    pub async fn read(destination: &Destination, parts: &[Part], at: Timestamp) -> SqlResult<Self> {
+        let spans = spans();
+        let reads: Vec<_> = parts
+            .iter()
+            .filter(|part| spans.iter().any(|span| part.overlaps(span)))
+            .map(|part| Rows::read(destination, part, at))
+            .collect();
+        let (mut files, mut rows) = (stream::iter(reads).buffered(FILES_AT_ONCE), BTreeMap::new());
+        while let Some(file) = files.try_next().await? {
+            for page in file {
+                // Copies, since a slice would keep its whole page in memory.
+                for (key, value) in page? {
+                    match value {
+                        Some(value) => {
+                            rows.insert(Key::from(key.as_slice()), Value::copy_from_slice(&value))
+                        }
+                        None => rows.remove(&key),
+                    };
+                }
+            }
+        }
+        let (of_catalog, rows): (BTreeMap<Key, Value>, _) =
+            rows.into_iter().partition(|(key, _)| key.is_catalog());
+        let catalog = Catalog::load(of_catalog)?
+            .ok_or_else(|| SqlError::new("XX001", "the backup has no catalog"))?;
+        Ok(Self { catalog, rows })
+    }
+
+    pub fn next_row_id(&self) -> SqlResult<i64> {
+        number_blocks::decode(self.rows.get(&number_blocks::key()))
+    }
+}

@@ -1,0 +1,184 @@
+//! Jobs: long work that outlives its statement and its node.
+//!
+//! ```text
+//! created ─▶ pending ─▶ a node claims it ─▶ running ─▶ succeeded, failed or cancelled
+//!                              ▲               │ no heartbeat for ten seconds
+//!                              └───────────────┘
+//!
+//! store.rs   the rows of jobs in the system range
+//! runner.rs  decides which jobs this node runs
+//! run.rs     one node's attempt at one job: claim, heartbeats, retries, the end
+//! pacer.rs   leaves room for clients
+//! ```
+//!
+//! A job commits its work in transactions that also lock its row ([`Run::lock`]). A node that has lost its claim therefore
+//! commits nothing more. A new kind of job is a variant of [`Task`].
+//!
+//! May import `server` and `backups`.
+
+mod pacer;
+mod run;
+mod runner;
+pub(crate) mod store;
+
+pub(crate) use run::{Run, persistently};
+pub(crate) use runner::{Jobs, TAKEOVER_TIMEOUT};
+
+use crate::backups::{BackupTask, RestoreTask};
+use crate::error::{SqlError, SqlResult};
+use catalog::Rights;
+use catalog::privileges::predefined::READ_ALL_STATS;
+use catalog::virtual_tables::JobInfo;
+use core_domain::{KvTransaction, NodeId, Timestamp};
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Job {
+    pub id: u64,
+    pub task: Task,
+    pub description: String,
+    /// `None`: the schedule has started it.
+    pub role: Option<String>,
+    pub status: Status,
+    /// Where it runs, or should run.
+    pub node: NodeId,
+    /// Rises whenever a node claims it.
+    pub claim: u64,
+    pub heartbeats: u64,
+    pub progress: Progress,
+    /// Microseconds since 1970.
+    pub created: i64,
+    pub finished: Option<i64>,
+    /// For the client that waits.
+    pub warnings: Vec<String>,
+}
+
+/// What a job does, and how far it has durably got.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Task {
+    Backup(BackupTask),
+    Restore(RestoreTask),
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Status {
+    Pending,
+    Running,
+    Cancelling,
+    Succeeded,
+    Failed(Failure),
+    Cancelled,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Failure {
+    sqlstate: String,
+    message: String,
+    detail: Option<String>,
+    hint: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Progress {
+    /// From zero to one; an estimate.
+    pub fraction: f64,
+    /// Written to the destination, or read from it.
+    pub bytes: u64,
+}
+
+impl Task {
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Self::Backup(backup) => backup.kind(),
+            Self::Restore(_) => "restore",
+        }
+    }
+
+    /// The moment that it saves or restores, once that is known.
+    pub fn as_of(&self) -> Option<Timestamp> {
+        match self {
+            Self::Backup(backup) => backup.finished.map(|link| link.end),
+            Self::Restore(restore) => Some(restore.at),
+        }
+    }
+
+    /// Jobs with the same queue run one after the other.
+    pub fn queue(&self) -> Option<&str> {
+        match self {
+            Self::Backup(backup) => Some(&backup.url),
+            Self::Restore(_) => None,
+        }
+    }
+
+    /// Goes on from where the task has got. On success it has called [`Run::succeed`].
+    async fn carry_out(self, run: &Run) -> SqlResult<()> {
+        match self {
+            Self::Backup(backup) => backup.carry_out(run).await,
+            Self::Restore(restore) => restore.carry_out(run).await,
+        }
+    }
+
+    /// Runs in the transaction that marks the job as failed or cancelled.
+    async fn clean_up(&self, txn: &dyn KvTransaction, error: &SqlError) -> SqlResult<()> {
+        match self {
+            Self::Backup(backup) => backup.clean_up(txn, error).await,
+            Self::Restore(restore) => restore.clean_up(txn),
+        }
+    }
+}
+
+impl Job {
+    /// `None` while it has not ended.
+    pub fn outcome(&self) -> Option<SqlResult<()>> {
+        match &self.status {
+            Status::Pending | Status::Running | Status::Cancelling => None,
+            Status::Succeeded => Some(Ok(())),
+            Status::Cancelled => Some(Err(cancelled(self.id))),
+            Status::Failed(failure) => {
+                let mut error = SqlError::new(&failure.sqlstate, &failure.message);
+                (error.detail, error.hint) = (failure.detail.clone(), failure.hint.clone());
+                Some(Err(error))
+            }
+        }
+    }
+
+    pub fn info(&self) -> JobInfo {
+        let (status, error) = match &self.status {
+            Status::Pending => ("pending", None),
+            Status::Running => ("running", None),
+            Status::Cancelling => ("cancelling", None),
+            Status::Succeeded => ("succeeded", None),
+            Status::Cancelled => ("cancelled", None),
+            Status::Failed(failure) => ("failed", Some(failure.message.clone())),
+        };
+        JobInfo {
+            id: self.id,
+            kind: self.task.kind(),
+            status,
+            description: self.description.clone(),
+            role: self.role.clone(),
+            node: self.node.0,
+            progress: self.progress.fraction,
+            bytes: self.progress.bytes,
+            created: self.created,
+            finished: self.finished,
+            as_of: self.task.as_of().map(micros),
+            error,
+        }
+    }
+}
+
+/// The rows of `shanghai.jobs`. They name the objects of all databases, so only monitoring roles see them.
+pub(crate) async fn infos(txn: &dyn KvTransaction, rights: &Rights) -> SqlResult<Vec<JobInfo>> {
+    let jobs = if rights.inherits(READ_ALL_STATS) { store::all(txn).await? } else { Vec::new() };
+    Ok(jobs.iter().map(Job::info).collect())
+}
+
+/// Since 1970.
+pub(crate) fn micros(at: Timestamp) -> i64 {
+    at.physical_ms().cast_signed() * 1000
+}
+
+fn cancelled(job: u64) -> SqlError {
+    SqlError::new("57014", format!("job {job} was cancelled"))
+}

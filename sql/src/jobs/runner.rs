@@ -1,0 +1,174 @@
+//! Decides which jobs this node runs: its own at once, and another node's when that has been silent for a while.
+//!
+//! Silence is measured by this node's monotonic clock, so no two clocks are compared.
+
+use super::{Job, Run, Status, Task, store};
+use crate::backups::schedule::{self, BackupStatus};
+use crate::error::{SqlError, SqlResult};
+use crate::server::Server;
+use crate::server::console::Viewer;
+use catalog::virtual_tables::JobInfo;
+use core_domain::NodeId;
+use parking_lot::Mutex;
+use std::collections::{HashMap, HashSet};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+use tokio::sync::Notify;
+use tokio::task::{AbortHandle, JoinSet};
+
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+pub(crate) const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What a node knows of jobs.
+#[derive(Default)]
+pub(crate) struct Jobs {
+    is_started: AtomicBool,
+    /// Ends the runner's pause.
+    wake: Arc<Notify>,
+    /// A job on this node has ended.
+    pub ended: Notify,
+    pub backups: Mutex<BackupStatus>,
+}
+
+#[derive(Default)]
+struct Runner {
+    tasks: JoinSet<()>,
+    running: HashMap<u64, AbortHandle>,
+    /// For each job that could run: its claim and heartbeats, and since when they have been the same.
+    silences: HashMap<u64, ((u64, u64), Instant)>,
+}
+
+impl Server {
+    /// From now on this node runs jobs and scheduled backups, until it shuts down.
+    pub fn start_jobs(self: &Arc<Self>) {
+        if !self.jobs.is_started.swap(true, Ordering::AcqRel) {
+            self.background_tasks
+                .lock()
+                .spawn(follow(Arc::downgrade(self), self.jobs.wake.clone()));
+        }
+    }
+
+    /// Returns the job's id.
+    pub(crate) async fn create_job(
+        self: &Arc<Self>,
+        task: Task,
+        description: String,
+        role: String,
+    ) -> SqlResult<u64> {
+        let txn = store::begin(&*self.kv).await?;
+        let id = store::create(&*txn, task, description, Some(role), self.config.node).await?;
+        txn.commit().await?;
+        self.start_jobs();
+        self.jobs.wake.notify_one();
+        Ok(id)
+    }
+
+    /// Asks the job to stop. It commits nothing more, and its node then cleans up.
+    ///
+    /// # Errors
+    /// 42704 if there is no such job, 55000 if it has ended.
+    pub async fn cancel_job(&self, id: u64) -> SqlResult<()> {
+        let txn = store::begin(&*self.kv).await?;
+        let Some(job) = store::lock(&*txn, id).await? else {
+            return Err(match store::find(&*txn, id).await? {
+                Some(_) => SqlError::new("55000", format!("job {id} has already ended")),
+                None => SqlError::new("42704", format!("job {id} does not exist")),
+            });
+        };
+        store::save(&*txn, &Job { status: Status::Cancelling, ..job })?;
+        txn.commit().await?;
+        self.jobs.wake.notify_one();
+        Ok(())
+    }
+
+    /// The rows of `shanghai.jobs` that `viewer` may see.
+    ///
+    /// # Errors
+    /// The system range is unavailable.
+    pub async fn console_jobs(&self, viewer: &Viewer) -> SqlResult<Vec<JobInfo>> {
+        super::infos(&*store::begin_reading(&*self.kv).await?, &viewer.rights).await
+    }
+}
+
+async fn follow(server: Weak<Server>, wake: Arc<Notify>) {
+    let mut runner = Runner::default();
+    while let Some(server) = server.upgrade() {
+        let pause = runner.round(&server).await.unwrap_or_else(|error| {
+            tracing::debug!(%error, "failed to look for jobs");
+            None
+        });
+        drop(server);
+        tokio::select! {
+            () = tokio::time::sleep(pause.unwrap_or(POLL_INTERVAL).min(POLL_INTERVAL)) => {}
+            () = wake.notified() => {}
+            Some(_) = runner.tasks.join_next() => {}
+        }
+    }
+}
+
+impl Runner {
+    /// Returns the time until the next scheduled backup.
+    async fn round(&mut self, server: &Arc<Server>) -> SqlResult<Option<Duration>> {
+        // Before the read, so that a job which has just ended is not started again.
+        self.running.retain(|_, task| !task.is_finished());
+        let txn = store::begin_reading(&*server.kv).await?;
+        let active = store::active(&*txn).await?;
+        for job in self.claimable(&active, server.config.node, Instant::now()) {
+            self.running.insert(job.id, self.tasks.spawn(Run::take(server.clone(), job.clone())));
+        }
+        schedule::follow(server, &*txn, &active).await
+    }
+
+    fn claimable<'a>(&mut self, active: &'a [Job], here: NodeId, now: Instant) -> Vec<&'a Job> {
+        let (mut queues, mut claimable) = (HashSet::new(), Vec::new());
+        let before = std::mem::take(&mut self.silences);
+        for job in active {
+            let is_first = job.task.queue().is_none_or(|queue| queues.insert(queue));
+            if self.running.contains_key(&job.id) || !(is_first || job.status == Status::Cancelling)
+            {
+                continue;
+            }
+            let signs = (job.claim, job.heartbeats);
+            let since = before
+                .get(&job.id)
+                .filter(|(last, _)| *last == signs)
+                .map_or(now, |(_, since)| *since);
+            self.silences.insert(job.id, (signs, since));
+            if job.node == here || now - since >= TAKEOVER_TIMEOUT {
+                claimable.push(job);
+            }
+        }
+        claimable
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::backups::BackupTask;
+    use testkit::memory_kv::MemoryKv;
+
+    #[tokio::test]
+    async fn only_the_first_job_of_a_queue_is_taken_over_and_only_after_silence() {
+        let txn = store::begin(&MemoryKv::new()).await.unwrap();
+        for url in ["a", "a", "b"] {
+            store::create(
+                &*txn,
+                Task::Backup(BackupTask::new(url.into(), false)),
+                String::new(),
+                None,
+                NodeId(1),
+            )
+            .await
+            .unwrap();
+        }
+        let (mut jobs, began) = (store::active(&*txn).await.unwrap(), Instant::now());
+        let ids = |jobs: Vec<&Job>| jobs.iter().map(|job| job.id).collect::<Vec<_>>();
+        assert_eq!(ids(Runner::default().claimable(&jobs, NodeId(1), began)), [1, 3]);
+        let mut other = Runner::default();
+        assert_eq!(ids(other.claimable(&jobs, NodeId(2), began)), [0; 0]);
+        jobs[2].heartbeats += 1;
+        assert_eq!(ids(other.claimable(&jobs, NodeId(2), began + TAKEOVER_TIMEOUT)), [1]);
+    }
+}

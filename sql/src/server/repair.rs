@@ -1,0 +1,74 @@
+//! What SQL contributes to the repair of replicas and of clusters.
+
+use super::{Server, catalog_cache};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::number_blocks;
+use crate::jobs::store;
+use catalog::bootstrap::{BOOTSTRAP_ROLE, SHANGHAI_DATABASE};
+use catalog::virtual_tables::RangeCheckInfo;
+use core_domain::{Key, NodeId, RangeId, ReadAt, Span, WaitPolicy};
+use futures::{StreamExt, stream};
+use std::time::Duration;
+
+const CHECKED_AT_ONCE: usize = 4;
+const CATALOG_PATIENCE: Duration = Duration::from_secs(1);
+/// Far more than the last moments before a failure can have used.
+const SKIPPED_OIDS: u32 = 100_000;
+const SKIPPED_ROW_IDS: i64 = 1 << 40;
+
+impl Server {
+    /// Has every range compare its replicas.
+    pub(crate) async fn check_ranges(&self) -> Vec<RangeCheckInfo> {
+        let checks = stream::iter(self.ranges_of_all().await).map(|range| async move {
+            let checked = match range.leader {
+                Some(leader) => {
+                    self.config.cluster_view.check_range(NodeId(leader), RangeId(range.id)).await
+                }
+                None => Err("it has no leader".to_owned()),
+            };
+            checked.unwrap_or_else(|reason| RangeCheckInfo {
+                range: range.id,
+                problems: vec![reason],
+                ..RangeCheckInfo::default()
+            })
+        });
+        checks.buffered(CHECKED_AT_ONCE).collect().await
+    }
+
+    /// The keys and the qualified name of each table. Without a majority, they are those that this node's replicas know.
+    pub async fn table_spans(&self) -> Vec<(Span, String)> {
+        let Some(catalog) = self.catalog.refresh_or_recall(CATALOG_PATIENCE).await else {
+            return Vec::new();
+        };
+        let spans = catalog.tables().map(|table| {
+            let database = catalog.database(table.database).map_or("", |database| &database.name);
+            let name = format!(
+                "{database}.{}.{}",
+                catalog.schema_name(table.schema).unwrap_or_default(),
+                table.name
+            );
+            (Span::prefix(Key::table_prefix(table.id)), name)
+        });
+        spans.collect()
+    }
+
+    /// After a recovery, the counters in the system range may be behind the keys in other ranges. This skips far past them.
+    ///
+    /// # Errors
+    /// The system range is unavailable.
+    pub async fn skip_ids(&self) -> SqlResult<()> {
+        let txn = store::begin(&*self.kv).await?;
+        catalog_cache::lock(&*txn, WaitPolicy::Wait(None)).await?;
+        let catalog = catalog_cache::load(&*txn, ReadAt::Latest)
+            .await?
+            .ok_or_else(|| SqlError::internal("the catalog is gone"))?;
+        let mut change = catalog.change(SHANGHAI_DATABASE, BOOTSTRAP_ROLE, &[]);
+        change.skip_oids(SKIPPED_OIDS);
+        for (key, value) in change.finish().writes {
+            value.into_iter().try_for_each(|value| txn.put(key.clone(), value))?;
+        }
+        number_blocks::advance(&*txn, |next| next + SKIPPED_ROW_IDS).await?;
+        txn.commit().await?;
+        Ok(())
+    }
+}

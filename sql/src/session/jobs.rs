@@ -1,0 +1,227 @@
+//! BACKUP, RESTORE, SHOW BACKUPS and CANCEL JOB.
+
+use super::Session;
+use super::transaction::Block;
+use crate::backups::{BackupTask, RestoreTask};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::outcome::{ColumnDesc, Outcome, Row, RowStream};
+use crate::jobs::{Job, Task, micros, persistently, store};
+use backup::{Chain, Destination, format_time};
+use catalog::bootstrap::BOOTSTRAP_ROLE;
+use catalog::change::restore::Selection;
+use core_domain::AuditKind;
+use datum::Datum;
+use planner::{JobPlan, Tag};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// For a job on another node. One that ends here is seen at once.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const NOTICE_INTERVAL: Duration = Duration::from_secs(2);
+
+impl Session {
+    pub(super) async fn job_command(
+        &mut self,
+        plan: &JobPlan,
+        tag: Tag,
+        columns: Option<&Arc<[ColumnDesc]>>,
+    ) -> SqlResult<Outcome> {
+        let is_listing = matches!(plan, JobPlan::ShowBackups { .. });
+        let command = if is_listing { "SHOW BACKUPS" } else { tag.0 };
+        if !self.effective.identity.actor.is_superuser(&*self.catalog_for_checks().await?) {
+            return Err(SqlError::new("42501", format!("must be superuser to execute {command}")));
+        }
+        if self.txn.block != Block::None && !is_listing {
+            return Err(SqlError::new(
+                "25001",
+                format!("{command} cannot run inside a transaction block"),
+            ));
+        }
+        if matches!(plan, JobPlan::Restore { .. })
+            && self.core.settings.lock().show("default_transaction_read_only")? == "on"
+        {
+            return Err(SqlError::new(
+                "25006",
+                "cannot execute RESTORE in a read-only transaction",
+            ));
+        }
+        let rows = match plan {
+            JobPlan::ShowBackups { url } => self.within_limits(show_backups(url)).await?,
+            JobPlan::Cancel { job } => {
+                let id = u64::try_from(*job)
+                    .map_err(|_| SqlError::new("42704", format!("job {job} does not exist")))?;
+                self.within_limits(self.server.cancel_job(id)).await?;
+                self.audit_job(format!("cancelled job {id}"));
+                Vec::new()
+            }
+            JobPlan::Backup { url, is_full, is_detached } => {
+                let destination = Destination::open(url)?;
+                // A wrong bucket or key fails now. The job would wait minutes for it to become right.
+                self.within_limits(async { Ok(Chain::newest(&destination).await?) }).await?;
+                let task = Task::Backup(BackupTask::new(destination.url().to_owned(), *is_full));
+                vec![
+                    self.run_job(task, format!("backup into {}", destination.url()), *is_detached)
+                        .await?,
+                ]
+            }
+            JobPlan::Restore { selection, url, as_of, is_detached } => {
+                let task =
+                    self.within_limits(self.restore_task(selection, url, as_of.as_deref())).await?;
+                let description = format!(
+                    "restore {} from {} as of {}",
+                    describe(selection),
+                    task.url,
+                    format_time(task.at)
+                );
+                let row = self.run_job(Task::Restore(task), description, *is_detached).await?;
+                // The next statement goes by what was restored. If these fail, the node catches up by itself.
+                let _ =
+                    futures::join!(self.server.catalog.refresh(), self.server.settings.reload());
+                vec![row]
+            }
+        };
+        Ok(match columns {
+            Some(columns) => Outcome::Rows {
+                columns: columns.clone(),
+                rows: RowStream::ready_tagged(rows, tag.0),
+            },
+            None => Outcome::Complete { tag: tag.0.to_owned() },
+        })
+    }
+
+    async fn within_limits<T>(&self, work: impl Future<Output = SqlResult<T>>) -> SqlResult<T> {
+        tokio::select! {
+            biased;
+            done = work => done,
+            error = self.limits().reached(&self.core) => Err(error),
+        }
+    }
+
+    fn audit_job(&self, description: String) {
+        self.server.audit(AuditKind::Backup, self.core.user.to_string(), description);
+    }
+
+    async fn restore_task(
+        &self,
+        selection: &Selection,
+        url: &str,
+        as_of: Option<&str>,
+    ) -> SqlResult<RestoreTask> {
+        let (destination, now) = (Destination::open(url)?, self.server.kv.now().await?);
+        let at = as_of.map(|text| self.parse_moment(text.trim(), now)).transpose()?;
+        let (chain, at) = Chain::covering(&destination, at).await?;
+        Ok(RestoreTask {
+            url: destination.url().to_owned(),
+            chain: chain.start,
+            at,
+            selection: selection.clone(),
+            database: self.database.oid,
+            // While privileges are open, a session need not have a role of the catalog.
+            role: Some(self.effective.identity.actor.role)
+                .filter(|role| *role != 0)
+                .unwrap_or(BOOTSTRAP_ROLE),
+            search_path: self.effective.schemas.to_vec(),
+            reservation: None,
+            checkpoint: None,
+        })
+    }
+
+    async fn run_job(&self, task: Task, description: String, is_detached: bool) -> SqlResult<Row> {
+        let limits = self.limits();
+        let id = self
+            .server
+            .create_job(task, description.clone(), self.effective.identity.user.to_string())
+            .await?;
+        self.audit_job(format!("started job {id}: {description}"));
+        let job_id = Datum::Int8(id.cast_signed());
+        if is_detached {
+            return Ok(vec![job_id]);
+        }
+        let job = tokio::select! {
+            job = self.await_job(id) => job?,
+            error = limits.reached(&self.core) => return Err(self.give_up_job(id, error).await),
+        };
+        job.warnings.iter().for_each(|warning| self.core.warn_once(warning));
+        job.outcome().transpose()?;
+        let as_of = job.task.as_of().map_or(Datum::Null, |at| Datum::Timestamptz(micros(at)));
+        Ok(vec![
+            job_id,
+            Datum::text(job.task.kind()),
+            as_of,
+            Datum::Int8(job.progress.bytes.cast_signed()),
+        ])
+    }
+
+    async fn await_job(&self, id: u64) -> SqlResult<Job> {
+        let mut told = Instant::now();
+        loop {
+            let ended = self.server.jobs.ended.notified();
+            let found = persistently(|| async {
+                self.refuse_if_shut_down().map_err(|error| error.with_detail(goes_on(id)))?;
+                store::find(&*store::begin_reading(&*self.server.kv).await?, id).await
+            });
+            let job = found
+                .await?
+                .ok_or_else(|| SqlError::new("42704", format!("job {id} is no longer known")))?;
+            if job.outcome().is_some() {
+                return Ok(job);
+            }
+            if told.elapsed() >= NOTICE_INTERVAL {
+                let (info, megabytes) =
+                    (job.info(), job.progress.bytes as f64 / f64::from(1 << 20));
+                let percent = 100.0 * info.progress;
+                self.core.notice_now(SqlError::notice(format!(
+                    "job {id} is {} on node {}: {percent:.0}%, {megabytes:.1} MB",
+                    info.status, info.node
+                )));
+                told = Instant::now();
+            }
+            // Either way it is time to look.
+            let _ = tokio::time::timeout(POLL_INTERVAL, ended).await;
+        }
+    }
+
+    /// A cancelled statement cancels its job. A session that is ended does not.
+    async fn give_up_job(&self, id: u64, error: SqlError) -> SqlError {
+        if error.sqlstate != "57014" {
+            return error.with_detail(goes_on(id));
+        }
+        match self.server.cancel_job(id).await {
+            Ok(()) => error.with_detail(format!("Job {id} is cancelled.")),
+            Err(refusal) => {
+                error.with_detail(format!("Job {id} was not cancelled: {}.", refusal.message))
+            }
+        }
+    }
+}
+
+fn goes_on(job: u64) -> String {
+    format!("Job {job} goes on: see shanghai.jobs.")
+}
+
+fn describe(selection: &Selection) -> String {
+    let (what, new_name) = match selection {
+        Selection::Cluster => ("cluster".to_owned(), None),
+        Selection::Database { name, new_name } => (format!("database {name}"), new_name.as_ref()),
+        Selection::Tables { names, new_name } => {
+            let names: Vec<&str> = names.iter().map(|table| table.name.as_str()).collect();
+            (format!("table {}", names.join(", ")), new_name.as_ref().map(|table| &table.name))
+        }
+    };
+    new_name.map_or_else(|| what.clone(), |name| format!("{what} as {name}"))
+}
+
+async fn show_backups(url: &str) -> SqlResult<Vec<Row>> {
+    let (destination, mut rows) = (Destination::open(url)?, Vec::new());
+    for chain in Chain::all(&destination).await? {
+        let time = |at: Option<_>| at.map_or(Datum::Null, |at| Datum::Timestamptz(micros(at)));
+        rows.push(vec![
+            time(chain.end().map(|_| chain.start)),
+            time(chain.end()),
+            Datum::Int8(chain.links.len().saturating_sub(1) as i64),
+            Datum::Int8(chain.bytes(&destination).await?.cast_signed()),
+            chain.gap(&destination).map_or(Datum::Null, |gap| Datum::text(gap.to_string())),
+        ]);
+    }
+    Ok(rows)
+}
