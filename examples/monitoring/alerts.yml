@@ -99,3 +99,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} holds provisional writes that are not merged."
           runbook: docs/runbook.md#quorum-is-lost
+      - alert: ShanghaiBackupOld
+        expr: topk(1, shanghai_backup_age_seconds) > 25 * 3600
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The cluster has no backup from the last day."
+          runbook: docs/runbook.md#backups-fail-or-are-late
+      - alert: ShanghaiReplicasReplaced
+        expr: increase(shanghai_replicas_replaced_total[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has replaced damaged replicas."
+          runbook: docs/runbook.md#data-is-damaged

@@ -36,11 +36,15 @@ tests:
       - { series: 'shanghai_sessions_max{instance="well"}', values: 100x20 }
       - { series: 'shanghai_provisional_writes_waiting{instance="sick"}', values: 3x20 }
       - { series: 'shanghai_provisional_writes_waiting{instance="well"}', values: 0x15 3x4 }
+      - { series: 'shanghai_backup_age_seconds{instance="sick"}', values: 100000x20 }
+      - { series: 'shanghai_backup_age_seconds{instance="well"}', values: 60x20 }
+      - { series: 'shanghai_replicas_replaced_total{instance="sick"}', values: 0x10 2x9 }
+      - { series: 'shanghai_replicas_replaced_total{instance="well"}', values: 1x20 }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertstate="firing"})
         eval_time: 19m
         exp_samples:
-          - { labels: '{instance="sick"}', value: 12 }
+          - { labels: '{instance="sick"}', value: 14 }
     alert_rule_test:
       - alertname: ShanghaiPeerMissing
         eval_time: 3m

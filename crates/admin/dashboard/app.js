@@ -8,6 +8,7 @@ import { badge, h, show } from "./dom.js";
 import * as format from "./format.js";
 import { conflicts } from "./pages/conflicts.js";
 import { events } from "./pages/events.js";
+import { jobs } from "./pages/jobs.js";
 import { loginForm } from "./pages/login.js";
 import { overview, STATUS_TONES } from "./pages/overview.js";
 import { ranges } from "./pages/ranges.js";
@@ -16,7 +17,7 @@ import { settings } from "./pages/settings.js";
 import { statement } from "./pages/statement.js";
 import { statements } from "./pages/statements.js";
 
-const PAGES = new Map(Object.entries({ overview, ranges, statements, statement, sessions, conflicts, settings, events }));
+const PAGES = new Map(Object.entries({ overview, ranges, statements, statement, sessions, conflicts, jobs, settings, events }));
 const HEALTH_INTERVAL_MS = 1000;
 const PAGE_INTERVAL_MS = 2000;
 

@@ -118,6 +118,16 @@ fn samples(node: &Node) -> Vec<Metric> {
             "Memory that running statements hold.",
             server.query_bytes() as f64,
         ),
+        Metric::counter(
+            "shanghai_replicas_replaced_total",
+            "Replicas that were damaged or differed from the others, and were emptied to be rebuilt.",
+            store.repair_status().replaced as f64,
+        ),
+        Metric::gauge(
+            "shanghai_backup_age_seconds",
+            "Age of the cluster's newest backup; +Inf if there is none.",
+            server.backup_status().age().map_or(f64::INFINITY, |age| age.as_secs_f64()),
+        ),
         Metric::gauge("shanghai_ranges", "Replicas of ranges on this node.", groups.len() as f64),
         Metric::gauge("shanghai_ranges_led", "Ranges that this node leads and serves.", led as f64),
         Metric::gauge(

@@ -11,6 +11,9 @@ const KINDS = {
   leader: "Leaders",
   split: "Splits",
   conflict: "Conflicts",
+  repair: "Repairs",
+  job: "Failed jobs",
+  backup: "Backups and restores",
   setting: "Settings",
   ddl: "Schema changes",
   role: "Roles",
@@ -18,7 +21,7 @@ const KINDS = {
   failed_login: "Failed logins",
   login: "Logins",
 };
-const TONES = { node: "violet", split: "teal", conflict: "amber", setting: "blue", role: "blue", privilege: "blue", failed_login: "red" };
+const TONES = { node: "violet", split: "teal", conflict: "amber", setting: "blue", role: "blue", privilege: "blue", failed_login: "red", repair: "red", job: "red" };
 const COLUMNS = [
   { title: "Time", kind: "tight", cell: (event) => [h("span.muted", `${format.day(event.at)} `), format.clock(event.at)] },
   { title: "Kind", kind: "tight", cell: (event) => badge(event.kind.replace("_", " "), TONES[event.kind]) },

@@ -4,6 +4,7 @@ import { call } from "../api.js";
 import { chart } from "../chart.js";
 import { badge, bar, card, choice, figure, h, show, table } from "../dom.js";
 import * as format from "../format.js";
+import { backupFigure } from "./jobs.js";
 
 export const STATUS_TONES = { healthy: "good", degraded: "warn", unavailable: "bad" };
 const STATE_TONES = { live: "good", joining: "warn", draining: "warn", suspect: "warn", decommissioned: "plain" };
@@ -53,7 +54,8 @@ export function overview() {
 
 function verdictOf({ status, causes }) {
   const cause = ({ status, message, advice, ranges, kind }) => {
-    const link = kind === "open_conflicts" ? "#/conflicts" : ranges.length > 0 && "#/ranges/problems";
+    const page = kind === "open_conflicts" ? "#/conflicts" : kind.startsWith("backup_") && "#/jobs";
+    const link = page || (ranges.length > 0 && "#/ranges/problems");
     return h(`li.${STATUS_TONES[status]}`, h(link ? "a" : "strong", { href: link }, format.sentence(message)), h("span", advice));
   };
   return h(
@@ -76,6 +78,7 @@ function keyFigures(health, series) {
     figure("p99 latency", format.duration(last("p99_ms")), `p50 ${format.duration(last("p50_ms"))}`),
     figure("Staleness", format.duration(lags.length > 0 ? Math.max(...lags) : null), "of the slowest replica"),
     figure("Open conflicts", format.count(health.open_conflicts), `${format.count(sum("provisional_writes"))} provisional writes`),
+    backupFigure(health.backup_age_ms),
   ];
 }
 

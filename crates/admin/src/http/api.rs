@@ -30,6 +30,8 @@ pub(super) fn routes(watched: &Arc<Watched>) -> Router<Arc<Watched>> {
         .route("/conflicts/resolve", post(resolve))
         .route("/settings", get(settings))
         .route("/settings/{name}", put(set).delete(reset))
+        .route("/jobs", get(jobs))
+        .route("/jobs/{id}/cancel", post(cancel_job))
         .route("/events", get(events))
         .route("/health", get(health))
         .route("/history", get(history))
@@ -236,6 +238,25 @@ async fn alter(
         running.server().alter_system(Some(&name), value.as_deref(), &viewer.name()).await
     };
     Ok(Json(json!({ "warnings": to_the_end(change).await? })))
+}
+
+async fn jobs(running: Running, Asker(viewer): Asker) -> Answer<Value> {
+    let server = running.server();
+    let settings = server.system_settings().borrow().clone();
+    Ok(Json(json!({
+        "jobs": server.console_jobs(&viewer).await?,
+        "backup_age_ms": server.backup_status().age().map(|age| age.as_millis() as u64),
+        "backup_destination": settings.text("backup_destination"),
+    })))
+}
+
+async fn cancel_job(running: Running, Asker(viewer): Asker, Path(id): Path<u64>) -> Answer<Value> {
+    if !viewer.is_superuser() {
+        return Err(SqlError::new("42501", "must be superuser to cancel jobs").into());
+    }
+    running.server().cancel_job(id).await?;
+    tracing::info!(job = id, by = viewer.name(), "cancelled a job");
+    Ok(Json(json!({})))
 }
 
 async fn events(running: Running, Asker(viewer): Asker) -> Answer<Value> {

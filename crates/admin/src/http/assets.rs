@@ -22,6 +22,7 @@ const FILES: &[(&str, &str)] = &files![
     "theme.js",
     "pages/conflicts.js",
     "pages/events.js",
+    "pages/jobs.js",
     "pages/login.js",
     "pages/overview.js",
     "pages/ranges.js",

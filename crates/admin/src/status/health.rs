@@ -7,6 +7,7 @@ use super::survey::{Survey, SurveyedNode, SurveyedRange};
 use core_domain::NodeState;
 use replication::range::placement::VOTERS;
 use serde::{Deserialize, Serialize};
+use sql::BackupStatus;
 use std::cmp::Reverse;
 use std::time::Duration;
 
@@ -34,6 +35,9 @@ pub struct Health {
     pub ranges: usize,
     /// `None` if no replica of the system range answered.
     pub open_conflicts: Option<usize>,
+    /// Of the newest backup. `None` if there is none.
+    #[serde(default)]
+    pub backup_age_ms: Option<u64>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -121,11 +125,17 @@ impl Health {
             unheard: Vec::new(),
             ranges: 0,
             open_conflicts: None,
+            backup_age_ms: None,
         }
     }
 }
 
-pub(super) fn judge(survey: &Survey, open_conflicts: Option<usize>, limits: &Limits) -> Health {
+pub(super) fn judge(
+    survey: &Survey,
+    open_conflicts: Option<usize>,
+    backups: &BackupStatus,
+    limits: &Limits,
+) -> Health {
     let members: Vec<&SurveyedNode> = survey.members().collect();
     let mut causes: Vec<Cause> =
         members.iter().flat_map(|node| node_causes(node, limits)).collect();
@@ -135,6 +145,7 @@ pub(super) fn judge(survey: &Survey, open_conflicts: Option<usize>, limits: &Lim
         let advice = "Choose a side on the dashboard, or with resolve_conflict().";
         causes.push(Cause::new("open_conflicts", message, advice));
     }
+    causes.extend(backup_causes(backups));
     causes.sort_by_key(|cause| Reverse(cause.status));
     Health {
         status: causes.first().map_or(Status::Healthy, |worst| worst.status),
@@ -144,7 +155,36 @@ pub(super) fn judge(survey: &Survey, open_conflicts: Option<usize>, limits: &Lim
         unheard: survey.unheard(),
         ranges: survey.ranges.len(),
         open_conflicts,
+        backup_age_ms: backups.age().map(|age| age.as_millis() as u64),
     }
+}
+
+/// `/health/cluster` needs no login, so these name neither the destination nor its error.
+fn backup_causes(backups: &BackupStatus) -> impl Iterator<Item = Cause> {
+    let age = backups.age().map_or_else(
+        || "none has succeeded".to_owned(),
+        |age| format!("the last backup is {} s old", age.as_secs()),
+    );
+    let look = "shanghai.jobs and the dashboard's Jobs page tell why.";
+    let causes = [
+        (
+            backups.error.is_some(),
+            "backup_failing",
+            "the last continuous backup has failed".to_owned(),
+            look,
+        ),
+        (backups.is_overdue(), "backup_stale", format!("continuous backups are late: {age}"), look),
+        (
+            backups.has_chain_ended,
+            "backup_chain_ended",
+            "the backup chain has ended: garbage collection could not wait for it".to_owned(),
+            "The next backup will be full. The time between the two chains cannot be restored.",
+        ),
+    ];
+    causes
+        .into_iter()
+        .filter(|(applies, ..)| *applies)
+        .map(|(_, kind, message, advice)| Cause::new(kind, message, advice))
 }
 
 /// Gossip takes a moment to notice a change; a survey is not slower than its calls.
@@ -217,6 +257,14 @@ fn node_causes(node: &SurveyedNode, limits: &Limits) -> Vec<Cause> {
     if report.rebuilding > 0 {
         let what = format!("is rebuilding {}", counted(report.rebuilding, "replica", "replicas"));
         add("replicas_rebuilding", what, "Stop no other node until it is done.");
+    }
+    if let Some(obstacle) = &report.repair_obstacle {
+        let advice = "Bring the missing nodes back. Without other replicas, restore a backup. Check its disk.";
+        add(
+            "damage_unrepaired",
+            format!("has damaged data that it cannot repair now: {obstacle}"),
+            advice,
+        );
     }
     if !report.damaged.is_empty() {
         let what =
@@ -303,7 +351,8 @@ mod tests {
 
     fn verdict(nodes: Vec<SurveyedNode>, conflicts: usize) -> String {
         let limits = Limits { disk_free_min: 0.1, lag_max: Duration::from_secs(10) };
-        let health = judge(&Survey::new(1, nodes), Some(conflicts), &limits);
+        let health =
+            judge(&Survey::new(1, nodes), Some(conflicts), &BackupStatus::default(), &limits);
         let kinds = health.causes.iter().map(|cause| cause.kind.as_str());
         [health.status.as_str()].into_iter().chain(kinds).collect::<Vec<_>>().join(" ")
     }
@@ -377,6 +426,19 @@ mod tests {
         assert_eq!(saying(|own| own.is_disk_full = true), "degraded disk_full");
         assert_eq!(saying(|own| own.lag = Some(Duration::from_secs(11))), "degraded lag");
         assert_eq!(saying(|own| own.rebuilding = 2), "degraded replicas_rebuilding");
+        assert_eq!(
+            saying(|own| own.repair_obstacle = Some("alone".into())),
+            "degraded damage_unrepaired"
+        );
         assert_eq!(verdict(cluster(3), 2), "degraded open_conflicts");
+    }
+
+    #[test]
+    fn only_continuous_backups_can_be_late() {
+        let kinds = |status| backup_causes(&status).map(|cause| cause.kind).collect::<Vec<_>>();
+        let old = BackupStatus { last: Some(1), ..BackupStatus::default() };
+        assert_eq!(kinds(old.clone()), [""; 0]);
+        assert_eq!(kinds(BackupStatus { overdue_at: Some(i64::MAX), ..old.clone() }), [""; 0]);
+        assert_eq!(kinds(BackupStatus { overdue_at: Some(2), ..old }), ["backup_stale"]);
     }
 }

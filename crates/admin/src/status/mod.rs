@@ -33,7 +33,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const STATUS_SERVICE: &str = "status";
-const FORMAT: u8 = 1;
+const FORMAT: u8 = 2;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Requests within this time share one survey, however many there are.
 const SURVEY_AGE_MAX: Duration = Duration::from_millis(250);
@@ -108,7 +108,7 @@ impl ClusterStatus {
             disk_free_min: settings.number("health_disk_free_min"),
             lag_max: settings.duration("health_lag_max"),
         };
-        health::judge(&survey, open_conflicts, &limits)
+        health::judge(&survey, open_conflicts, &self.node.server.backup_status(), &limits)
     }
 
     /// Also returns the nodes whose latest samples are missing.

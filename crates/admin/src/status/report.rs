@@ -24,6 +24,8 @@ pub(crate) struct Report {
     pub sessions: usize,
     pub provisional_writes: usize,
     pub damaged: Vec<u64>,
+    /// Why its damage cannot be repaired now.
+    pub repair_obstacle: Option<String>,
     pub rebuilding: usize,
     pub ranges: Vec<RangeReport>,
 }
@@ -92,6 +94,7 @@ impl Reporter {
             sessions: node.server.session_count(),
             provisional_writes: node.server.provisional_counts().0,
             damaged: node.store.damaged().into_keys().map(|range| range.0).collect(),
+            repair_obstacle: node.store.repair_status().obstacle,
             rebuilding: node.store.rebuild_status().pending,
             // A replica that waits for its first snapshot knows nothing of its range.
             ranges: ranges.filter(|range| !range.voters.is_empty()).collect(),

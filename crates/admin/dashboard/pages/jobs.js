@@ -1,0 +1,57 @@
+// Backups and restores: those that run, and the last ones that have ended.
+
+import { act, call } from "../api.js";
+import { badge, bar, card, empty, figure, h, heading, show, table } from "../dom.js";
+import * as format from "../format.js";
+
+const SHOWN = 100;
+const TONES = { succeeded: "good", running: "blue", failed: "bad", cancelling: "warn" };
+const millis = (micros) => (micros === null ? null : micros / 1000);
+
+export function jobs() {
+  const [figures, active, ended] = [h(".figures"), h(""), h("")];
+
+  function draw({ jobs, backup_age_ms, backup_destination }) {
+    // A row must not move away under a pointer that is about to click.
+    if (document.querySelector(".actions button:hover:not(:focus)")) return;
+    const [running, done] = [jobs.filter((job) => job.finished === null), jobs.filter((job) => job.finished !== null)];
+    show(
+      figures,
+      backupFigure(backup_age_ms),
+      figure("Continuous backups", backup_destination ? "On" : "Off", backup_destination || "set backup_destination"),
+      figure("Failed jobs", format.count(done.filter((job) => job.status === "failed").length), `of the last ${format.count(done.length)}`),
+    );
+    show(active, running.length > 0 && card("Running", table([...COLUMNS, ...WHILE_RUNNING], running)));
+    show(ended, card("Ended", done.length > 0 ? table([...COLUMNS, ...AFTERWARDS], done.slice(0, SHOWN)) : empty("No job has ended yet.")));
+  }
+
+  return {
+    element: h(".stack", heading("Jobs", "Backups and restores of the whole cluster, the newest first."), figures, active, ended),
+    load: () => call("jobs"),
+    draw,
+  };
+}
+
+export function backupFigure(ageMs) {
+  return ageMs === null ? figure("Last backup", "None", "none was taken") : figure("Last backup", format.duration(ageMs), "ago");
+}
+
+const COLUMNS = [
+  { title: "Job", kind: "number", cell: (job) => job.id },
+  { title: "Kind", kind: "tight.minor", cell: (job) => job.kind },
+  { title: "Status", kind: "tight", cell: (job) => badge(job.status, TONES[job.status]) },
+  { title: "What", kind: "wide", cell: (job) => [job.description, job.error && h("small.line", job.error)] },
+  { title: "Node", kind: "number.minor", cell: (job) => job.node },
+  { title: "Size", kind: "number.minor", cell: (job) => format.bytes(job.bytes) },
+  { title: "Started", kind: "number.minor", cell: (job) => format.moment(millis(job.created)) },
+];
+const WHILE_RUNNING = [
+  { title: "Progress", cell: (job) => h("span.meter", bar(job.progress), format.percent(job.progress)) },
+  { title: "", kind: "actions", cell: cancelButton },
+];
+const AFTERWARDS = [{ title: "Took", kind: "number", cell: (job) => format.duration(millis(Math.max(job.finished - job.created, 0))) }];
+
+function cancelButton({ id, status }) {
+  const cancel = () => confirm(`Cancel job ${id}?`) && act(`Job ${id} is being cancelled.`, `jobs/${id}/cancel`, "POST");
+  return status !== "cancelling" && h("button.danger", { onclick: cancel }, "Cancel");
+}
