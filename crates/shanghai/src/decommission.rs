@@ -10,17 +10,16 @@
 //! Refused without three others to take the replicas. A node that is dead needs no order: its replicas are
 //! replaced by themselves.
 
-use crate::config::NodeCredentials;
-use crate::{credentials, identity};
+use crate::identity;
+use crate::operator::Access;
 use anyhow::{Context, Result};
 use async_trait::async_trait;
 use bytes::Bytes;
 use clap::Args;
-use cluster::{GrpcTransport, Handler, Membership, Transport};
+use cluster::{Handler, Membership, Transport};
 use core_domain::{KvStore, NodeState};
 use replication::Store;
 use replication::range::placement::VOTERS;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::Engine;
@@ -70,37 +69,16 @@ pub struct Order {
     /// The node stays after all
     #[arg(long)]
     cancel: bool,
-    /// File with the cluster's secret, if it has one
-    #[arg(long, env = "SHANGHAI_CLUSTER_SECRET_FILE", value_name = "FILE")]
-    cluster_secret_file: Option<PathBuf>,
-    /// In place of a secret: PEM file with the authority of the nodes' certificates
-    #[arg(long, env = "SHANGHAI_RPC_CA", value_name = "FILE")]
-    rpc_ca: Option<PathBuf>,
-    /// PEM file with a node's certificate chain
-    #[arg(long, env = "SHANGHAI_RPC_CERT", value_name = "FILE")]
-    rpc_cert: Option<PathBuf>,
-    /// PEM file with that certificate's private key
-    #[arg(long, env = "SHANGHAI_RPC_KEY", value_name = "FILE")]
-    rpc_key: Option<PathBuf>,
+    #[command(flatten)]
+    access: Access,
 }
 
 /// Gives the order, and waits until the node holds nothing.
 ///
 /// # Errors
 /// The node does not answer, or has nobody to give its replicas to.
-pub fn run(order: &Order) -> Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(carry_out(order))
-}
-
-async fn carry_out(order: &Order) -> Result<()> {
-    let pki = [&order.rpc_ca, &order.rpc_cert, &order.rpc_key].map(Clone::clone);
-    let credentials = NodeCredentials::of(order.cluster_secret_file.clone(), pki)?;
-    let source = credentials.as_ref().map(credentials::node_source).transpose()?;
-    let transport = GrpcTransport::with_tls(
-        String::new(),
-        source.map(tls::NodeTls::new).transpose()?.map(Arc::new),
-    );
+pub async fn run(order: Order) -> Result<()> {
+    let transport = order.access.transport()?;
     let mut told = None;
     loop {
         let message = Bytes::from(vec![if order.cancel { 0 } else { GO }]);

@@ -33,6 +33,9 @@ pub struct Saved {
     pub founded: bool,
     /// Rises at every start.
     pub incarnation: u64,
+    /// `shanghai recover` has begun and not finished.
+    #[serde(default)]
+    pub is_recovering: bool,
 }
 
 /// What the others are known by, and know, for the node's next life: all of them may listen elsewhere than at first.

@@ -37,8 +37,12 @@ pub async fn take_identity(
     }
     if config.join.is_empty() {
         let founders = vec![transport.local_address().to_owned()];
-        let identity =
-            Identity { node: NodeId(1), cluster: Some(ClusterId(rand::random())), founders };
+        let identity = Identity {
+            node: NodeId(1),
+            cluster: Some(ClusterId(rand::random())),
+            founders,
+            recovery: 0,
+        };
         return Ok((remember(engine, identity, true)?, Vec::new()));
     }
     let greeter = greeter(config, Vec::new(), None);
@@ -90,7 +94,7 @@ fn obstacle(resolved: &Resolved, expected: usize) -> Option<String> {
 }
 
 fn remember(engine: &dyn Engine, identity: Identity, is_founder: bool) -> Result<Saved> {
-    let saved = Saved { identity, founded: !is_founder, incarnation: 0 };
+    let saved = Saved { identity, founded: !is_founder, incarnation: 0, is_recovering: false };
     identity::save(engine, &saved)?;
     Ok(saved)
 }

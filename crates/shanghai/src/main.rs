@@ -11,6 +11,10 @@
 //! identity.rs   who this node is, on disk
 //! joining.rs    how an empty node founds or joins a cluster
 //! decommission.rs  a node leaves for good
+//! recover/      the survivors of a lost majority become a cluster
+//! operator.rs   what those two commands share
+//! backups.rs    checks backups without a cluster
+//! range_checks.rs  replicas compare their contents
 //! registry.rs   the cluster's register of nodes, and how empty nodes get an identity
 //! settings.rs   brings live settings to the components that obey them
 //! spill.rs      the directory for queries' temporary files
@@ -20,6 +24,7 @@
 //! watch.rs      what the node sees happen, for shanghai.events
 //! ```
 
+mod backups;
 mod budget;
 mod config;
 mod credentials;
@@ -30,6 +35,9 @@ mod format;
 mod identity;
 mod joining;
 mod node;
+mod operator;
+mod range_checks;
+mod recover;
 mod registry;
 mod settings;
 mod spill;
@@ -62,6 +70,11 @@ enum Command {
     Start(config::Options),
     /// Moves everything off a node, which then can be stopped for good
     Decommission(decommission::Order),
+    /// Makes the surviving nodes a cluster again, when a majority is gone for good
+    Recover(recover::Options),
+    /// Checks backups; BACKUP and RESTORE are SQL statements
+    #[command(subcommand)]
+    Backup(backups::Command),
     /// Prints the cluster's health; exits with 0 if it is healthy, 1 if degraded, 2 if unavailable
     Status(status::Options),
     /// Starts three nodes with sample data on this machine, until Ctrl-C
@@ -78,7 +91,9 @@ enum Command {
 fn main() -> ExitCode {
     let outcome = match Cli::parse().command {
         Command::Start(options) => start(options),
-        Command::Decommission(order) => decommission::run(&order),
+        Command::Decommission(order) => operator::block_on(decommission::run(order)),
+        Command::Recover(options) => operator::block_on(recover::run(options)),
+        Command::Backup(command) => operator::block_on(backups::run(command)),
         Command::Status(options) => return status::run(&options),
         Command::Demo(options) => demo::run(&options),
         Command::Secret(command) => credentials::run(&command),

@@ -14,6 +14,8 @@ use crate::data_dir;
 use crate::decommission::{DECOMMISSION_SERVICE, DecommissionService};
 use crate::identity::{self, Others, Saved};
 use crate::joining::take_identity;
+use crate::range_checks::{CHECK_SERVICE, RangeChecker};
+use crate::recover::{RECOVERY_SERVICE, RecoveryService};
 use crate::registry::{self, Founding, JOIN_SERVICE, JoinService, NodeRecord};
 use crate::settings::{self, Knobs};
 use crate::view::{SQL_SERVICE, SqlService, View};
@@ -34,7 +36,7 @@ use replication::evaluate::Evaluator;
 use replication::{ApplyBacklog, LogDelay, NoTrace, SYSTEM_RANGE, Store, Tuning};
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use storage::Engine;
@@ -321,7 +323,9 @@ impl Started {
         let admits_new_nodes = authentication == Authentication::Trust
             || config.credentials.is_some()
             || config.is_insecure;
+        let recovery = Arc::new(AtomicU64::new(saved.identity.recovery));
         let join_service = JoinService {
+            recovery: recovery.clone(),
             kv: kv.clone(),
             record: record.clone(),
             admits_new_nodes,
@@ -350,7 +354,10 @@ impl Started {
             Events::start(local, transport.clone(), listeners(gossip.clone(), own));
         tokio::spawn(watch(node, gossip.clone(), store.clone(), evaluator.clone(), events.clone()));
 
+        let checker = Arc::new(RangeChecker { store: store.clone(), kv: kv.clone() });
         let view = View {
+            recovery: recovery.clone(),
+            checker: checker.clone(),
             node,
             membership: gossip.clone(),
             transport: transport.clone(),
@@ -392,6 +399,19 @@ impl Started {
         tokio::spawn(knobs.follow(changes, engine));
         transport.register(SQL_SERVICE, Arc::new(SqlService(server.clone())));
         server.drain_hand_off();
+        server.start_jobs();
+        store.start_repairs();
+        transport.register(CHECK_SERVICE, checker.clone());
+        tokio::spawn(checker.check_in_turn(server.system_settings()));
+        let recovering = RecoveryService {
+            store: store.clone(),
+            coordinator: coordinator.clone(),
+            membership: gossip.clone(),
+            transport: transport.clone(),
+            server: server.clone(),
+            recovery,
+        };
+        transport.register(RECOVERY_SERVICE, Arc::new(recovering));
         Ok(Self {
             identity: saved.identity,
             store,

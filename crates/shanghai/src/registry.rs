@@ -25,6 +25,7 @@ use core_domain::{
 use futures::future::BoxFuture;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -171,10 +172,23 @@ pub async fn addresses(kv: &dyn KvStore) -> Result<Vec<String>> {
     .await
 }
 
+/// From now on new nodes get ids above `last`.
+pub async fn skip_node_ids(kv: &dyn KvStore, last: NodeId) -> Result<()> {
+    in_transaction(kv, |txn| {
+        Box::pin(async move {
+            let next: Option<u64> = read_locked(&*txn, &next_node_key()).await?;
+            write(&*txn, next_node_key(), &next.unwrap_or(0).max(last.0 + 1))
+        })
+    })
+    .await
+}
+
 /// Answers empty nodes.
 pub struct JoinService {
     pub kv: Arc<dyn KvStore>,
     pub record: ClusterRecord,
+    /// See [`Identity::recovery`].
+    pub recovery: Arc<AtomicU64>,
     /// If false, only a founder that comes late gets an identity.
     pub admits_new_nodes: bool,
     /// The address that was refused last. It asks again several times a second.
@@ -233,7 +247,12 @@ impl JoinService {
             }
             return Err(anyhow!(CLOSED));
         };
-        Ok(Identity { node, cluster: Some(self.record.cluster), founders: founders.clone() })
+        Ok(Identity {
+            node,
+            cluster: Some(self.record.cluster),
+            founders: founders.clone(),
+            recovery: self.recovery.load(Ordering::Acquire),
+        })
     }
 }
 
@@ -329,14 +348,20 @@ mod tests {
     use testkit::memory_kv::MemoryKv;
 
     fn service(kv: Arc<dyn KvStore>, record: ClusterRecord) -> JoinService {
-        JoinService { kv, record, admits_new_nodes: true, refused: Mutex::default() }
+        JoinService {
+            kv,
+            record,
+            recovery: Arc::default(),
+            admits_new_nodes: true,
+            refused: Mutex::default(),
+        }
     }
 
     #[tokio::test]
     async fn a_late_founder_gets_its_position_once_and_strangers_get_fresh_ids() {
         let kv: Arc<dyn KvStore> = Arc::new(MemoryKv::new());
         let founders = vec!["a:1".to_owned(), "b:1".to_owned(), "c:1".to_owned()];
-        let founder = Identity { node: NodeId(1), cluster: None, founders };
+        let founder = Identity { node: NodeId(1), cluster: None, founders, recovery: 0 };
         let record = cluster_record(&*kv, &founder, Founding::default()).await.unwrap();
         let again = cluster_record(&*kv, &founder, Founding::default()).await.unwrap();
         assert_eq!(record.cluster, again.cluster);

@@ -83,6 +83,7 @@ impl Knobs {
         self.sending.unavailable_timeout.set(settings.duration("unavailable_timeout"));
         self.sending.range_bytes_max.set(settings.number("range_size_max"));
         self.garbage.retention.set(settings.duration("gc_retention"));
+        self.garbage.hold_max.set(settings.duration("backup_gc_wait_max"));
         self.phi_threshold.set(settings.number("phi_threshold"));
         self.log_delay_max.set(settings.duration("probe_log_delay_max"));
         self.apply_backlog_max.set(settings.number("probe_apply_backlog_max"));

@@ -1,18 +1,21 @@
 //! What a node tells of its cluster: `shanghai.nodes` and `shanghai.ranges`; and how the SQL
 //! servers of its nodes reach each other.
 
+use crate::range_checks::{CHECK_SERVICE, RangeChecker};
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::virtual_tables::{NodeInfo, RangeInfo};
+use catalog::virtual_tables::{NodeInfo, RangeCheckInfo, RangeInfo};
 use cluster::{Handler, Membership, Transport};
-use core_domain::NodeId;
+use core_domain::{NodeId, RangeId, record};
 use replication::{Replica, ReplicaRole, Store};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// The name under which SQL servers answer each other.
 pub const SQL_SERVICE: &str = "sql";
+const CHECK_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 
 pub struct SqlService(pub Arc<sql::Server>);
 
@@ -30,6 +33,8 @@ pub struct View {
     pub store: Arc<Store>,
     /// Microseconds since 1970.
     pub started: i64,
+    pub recovery: Arc<AtomicU64>,
+    pub checker: Arc<RangeChecker>,
 }
 
 #[async_trait]
@@ -93,6 +98,23 @@ impl sql::ClusterView for View {
             Some((replica.descriptor().range.0, replica.approximate_bytes_within(span).ok()?))
         };
         self.store.groups().iter().filter_map(of_replica).filter(|(_, bytes)| *bytes > 0).collect()
+    }
+
+    fn recovery(&self) -> u64 {
+        self.recovery.load(Ordering::Acquire)
+    }
+
+    async fn check_range(&self, leader: NodeId, range: RangeId) -> Result<RangeCheckInfo, String> {
+        if leader == self.node {
+            return self.checker.check(range, false).await.map_err(|error| format!("{error:#}"));
+        }
+        let address = self.membership.address(leader).ok_or("its leader's address is not known")?;
+        let answer = self
+            .transport
+            .call(&address, CHECK_SERVICE, record::encode(&range).into(), CHECK_TIMEOUT)
+            .await;
+        record::decode("the result of a check", &answer.map_err(|error| error.to_string())?)
+            .map_err(|error| error.to_string())
     }
 
     async fn ask(&self, node: NodeId, question: Bytes, timeout: Duration) -> Result<Bytes, String> {

@@ -41,6 +41,12 @@ pub async fn watch(
             all_led = now.values().all(|sight| sight.leader.is_some());
             seen.extend(ranges.look(node, now));
         }
+        let repairs = store.take_repair_reports().into_iter();
+        seen.extend(repairs.map(|(range, description)| DomainEvent::Repair {
+            node,
+            range,
+            description,
+        }));
         seen.into_iter().for_each(|event| events.publish(event));
     }
 }

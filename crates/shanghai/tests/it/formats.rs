@@ -138,6 +138,10 @@ fn a_stored_role_can_do_what_it_could_until_privileges_are_enforced() {
         psql(&shop, "ALTER SYSTEM SET privileges = 'enforced'");
         assert!(ask(&clerk, "SELECT * FROM stock").0.unwrap_err().contains("42501"));
         psql(&clerk, "INSERT INTO own VALUES (1)");
+        if format >= 4 {
+            let jobs = "SELECT string_agg(kind, ', ' ORDER BY job_id) FROM shanghai.jobs WHERE status = 'succeeded'";
+            assert_eq!(psql(&shop, jobs).trim(), "full backup, restore, incremental backup");
+        }
         if format >= 3 {
             let stored = "SELECT relacl FROM pg_class WHERE relname = 'orders';
                           SELECT attacl FROM pg_attribute WHERE attacl IS NOT NULL;
@@ -156,6 +160,42 @@ fn a_stored_role_can_do_what_it_could_until_privileges_are_enforced() {
             assert_eq!(Vec::from_iter(psql(&shop, stored).lines()), expected);
         }
     });
+}
+
+#[test]
+fn a_backup_of_each_stored_directory_restores_all_of_it() {
+    for_each_stored_node(|mut stored| {
+        start(&mut stored);
+        let (folder, fresh) = (crate::backups::Folder::new(), node());
+        folder.back_up(&stored.server());
+        folder.run(&fresh.server(), "RESTORE CLUSTER FROM $url");
+        assert_passes_check(&fresh.server());
+    });
+}
+
+#[test]
+fn stored_backups_restore_whole() {
+    let entries = fs::read_dir(file("tests/data")).unwrap().map(|entry| entry.unwrap().path());
+    let backups: Vec<PathBuf> =
+        entries.filter(|path| path.extension() == Some("gz".as_ref())).collect();
+    assert!(!backups.is_empty());
+    for backup in backups {
+        let (directory, fresh) = (tempfile::tempdir().unwrap(), node());
+        let mut tar = Command::new("tar");
+        assert!(
+            tar.args(["--no-same-owner", "-xf"])
+                .arg(backup)
+                .current_dir(&directory)
+                .status()
+                .unwrap()
+                .success()
+        );
+        psql(
+            &fresh.server(),
+            &format!("RESTORE CLUSTER FROM 'file://{}/backup'", directory.path().display()),
+        );
+        assert_passes_check(&fresh.server());
+    }
 }
 
 #[test]

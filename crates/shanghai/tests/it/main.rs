@@ -2,6 +2,7 @@
 //! that it links once.
 
 mod activity;
+mod backups;
 mod chinook;
 mod cluster;
 mod cluster_settings;
@@ -35,7 +36,9 @@ mod privileges;
 mod prometheus;
 mod psql;
 mod random_conversations;
+mod recover;
 mod remote_reads;
+mod repair;
 mod resources;
 mod saved_files;
 mod schema_changes;
