@@ -45,6 +45,17 @@ pub fn open(config: &Config, options: &RocksOptions) -> Result<RocksEngine> {
     Ok(engine)
 }
 
+/// Adds the way out to an error that says that the node's own records are unreadable.
+pub fn advise(error: anyhow::Error) -> anyhow::Error {
+    if !format!("{error:#}").contains("Corruption") {
+        return error;
+    }
+    anyhow::anyhow!(
+        "{error:#}. The data directory is damaged beyond repair. Move it away. Then start a member of a cluster with an empty one and \
+         --join, or start a lone node anew and run RESTORE CLUSTER"
+    )
+}
+
 fn decide(config: &Config, loss: &LogLoss, left: &dyn EngineReader) -> Result<WriteBatch> {
     if has_company(left)? {
         tracing::error!("{loss}: this node's replicas are rebuilt from the other nodes");

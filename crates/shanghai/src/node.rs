@@ -60,8 +60,9 @@ const PLAN_CACHE_ENTRIES_MAX: usize = 4096;
 /// Whatever keeps it from starting or from ending cleanly.
 pub async fn run(config: Config, log_filter: LogFilter) -> Result<()> {
     let budget = Budget::of_this_process()?;
-    let engine = Arc::new(data_dir::open(&config, &budget.engine_options())?);
-    serve(&config, &budget, engine.clone(), log_filter).await?;
+    let engine =
+        Arc::new(data_dir::open(&config, &budget.engine_options()).map_err(data_dir::advise)?);
+    serve(&config, &budget, engine.clone(), log_filter).await.map_err(data_dir::advise)?;
     if let Err(error) = engine.close() {
         tracing::warn!(%error, "failed to flush: the next start needs the write-ahead log");
     }

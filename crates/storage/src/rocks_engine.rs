@@ -114,6 +114,7 @@ struct Opener {
     options: Options,
     cache: Cache,
     garbage: Arc<Garbage>,
+    findings: Arc<Findings>,
 }
 
 impl Opener {
@@ -121,20 +122,20 @@ impl Opener {
         let mut options = database_options(&limits);
         options.set_info_logger(findings.logger());
         let cache = Cache::new_hyper_clock_cache(limits.block_cache_bytes, 0);
-        Self { limits, options, cache, garbage: Arc::default() }
+        Self { limits, options, cache, garbage: Arc::default(), findings: findings.clone() }
     }
 
     /// With `is_recovery`, the replay of the log stops at its first damaged record, but a compaction that met a damaged file
     /// would make the database read-only. RocksDB has one option for both, so a start opens it twice.
     fn open(&self, dir: &Path, is_recovery: bool) -> StorageResult<Db> {
-        let mut options = self.options.clone();
-        options.set_paranoid_checks(is_recovery);
-        Db::open_cf_descriptors(&options, dir, self.families(is_recovery)).map_err(|error| {
-            match error.to_string().contains("While lock file") {
+        let open =
+            |options: &Options| Db::open_cf_descriptors(options, dir, self.families(is_recovery));
+        self.findings.open_despite_damage(self.options.clone(), is_recovery, open).map_err(
+            |error| match error.to_string().contains("While lock file") {
                 true => StorageError::Io("another process is using this directory".into()),
                 false => classify(error),
-            }
-        })
+            },
+        )
     }
 
     fn families(&self, is_recovery: bool) -> impl Iterator<Item = ColumnFamilyDescriptor> {
@@ -195,12 +196,10 @@ impl RocksEngine {
             let mut read_only = opener.options.clone();
             read_only.create_if_missing(false);
             let replay = || {
-                let db = Db::open_cf_descriptors_read_only(
-                    &read_only,
-                    dir,
-                    opener.families(true),
-                    false,
-                );
+                let open = |options: &Options| {
+                    Db::open_cf_descriptors_read_only(options, dir, opener.families(true), false)
+                };
+                let db = findings.open_despite_damage(read_only.clone(), true, open);
                 db.map(Arc::new).map_err(classify)
             };
             let db = replay()?;

@@ -19,7 +19,7 @@ use crate::raft::log::group::{read_record, storage_error};
 use crate::raft::machine::Meta;
 use crate::raft::network::{Envelope, Message, Reply};
 use crate::raft::snapshot;
-use crate::range::descriptor::RangeDescriptor;
+use crate::range::descriptor::{RangeDescriptor, SYSTEM_RANGE};
 use crate::range::rebuild;
 use crate::range::replica::Leadership;
 use crate::range::store::Store;
@@ -32,13 +32,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use storage::{Cf, DamagedFile, WriteBatch, keyspace};
+use storage::{Cf, DamagedFile, Engine, WriteBatch, keyspace};
 use tokio::time::Instant;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// After it, replicas that still lead are stopped, and the others hold an election.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+const RANGE_ID_GAP_MAX: u64 = 5000;
 const ASKED_AT_ONCE: usize = 64;
 /// A compaction that has failed on a file keeps it for a second more.
 const DROP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -165,7 +166,10 @@ impl Store {
             return Ok(());
         }
         self.repairs.intends.store(true, Ordering::SeqCst);
-        let asked: Vec<_> = ranges.iter().map(|range| self.may_empty(*range)).collect();
+        // The damage may hide which ranges are here, and a node that is alone must never pass for one without replicas.
+        let system = files.iter().any(|file| file.keys.is_none()).then_some(SYSTEM_RANGE);
+        let asked: Vec<_> =
+            ranges.iter().copied().chain(system).map(|range| self.may_empty(range)).collect();
         let answers: Vec<Result<()>> =
             stream::iter(asked).buffer_unordered(ASKED_AT_ONCE).collect().await;
         let replaced = match answers.into_iter().collect() {
@@ -321,6 +325,21 @@ impl Store {
         }
         Ok(())
     }
+}
+
+/// The ranges whose records can still be read by key, when a damaged block stops every cursor. Leaders create the others again
+/// once the database is replaced.
+pub(super) fn probe_ranges(engine: &dyn Engine) -> Vec<RangeId> {
+    let mut found: Vec<RangeId> = Vec::new();
+    for range in (1..).map(RangeId) {
+        if range.0 > found.last().map_or(0, |last| last.0) + RANGE_ID_GAP_MAX {
+            break;
+        }
+        found.extend(
+            matches!(read_record::<Meta>(engine, range, Tag::Meta), Ok(Some(_))).then_some(range),
+        );
+    }
+    found
 }
 
 /// Why the replica on `node` must not be emptied, given the `answers` of the other nodes.

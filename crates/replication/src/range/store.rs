@@ -157,6 +157,7 @@ impl Store {
             match store.start_replica(range, meta.replica, false).await {
                 Ok(_) => {}
                 Err(error @ ReplicationError::Damaged(_)) => store.set_damaged(range, error),
+                Err(error) if store.engine().is_damaged() => store.set_damaged(range, error),
                 Err(error) => return Err(error),
             }
         }
@@ -498,11 +499,11 @@ impl Store {
 
     /// Applies what the log of a range without other replicas still has: all of it is committed.
     async fn apply_alone(&self, range: RangeId, id: ReplicaId) -> Result<()> {
-        let applied: Option<LogId> = read_record(&**self.engine(), range, Tag::Applied)?;
-        if last_on_disk(&**self.engine(), range)? <= applied.index() {
-            return Ok(());
-        }
         let applied = async {
+            let applied: Option<LogId> = read_record(&**self.engine(), range, Tag::Applied)?;
+            if last_on_disk(&**self.engine(), range)? <= applied.index() {
+                return Ok(());
+            }
             let log = GroupLog::open(range, self.engine().clone(), self.writer.clone())?;
             let machine = Machine::open(self.around.clone(), id, log)?;
             machine.apply_alone().await
@@ -609,7 +610,11 @@ impl Store {
 
     fn replicas_on_disk(&self) -> Result<Vec<(RangeId, Meta)>> {
         let mut found = Vec::new();
-        for range in ranges_on_disk(&**self.engine())? {
+        let ranges = match ranges_on_disk(&**self.engine()) {
+            Err(ReplicationError::Damaged(_)) => super::repair::probe_ranges(&**self.engine()),
+            listed => listed?,
+        };
+        for range in ranges {
             match read_record::<Meta>(&**self.engine(), range, Tag::Meta) {
                 Ok(Some(meta)) => found.push((range, meta)),
                 Ok(None) => {} // A tombstone.

@@ -50,12 +50,15 @@ fn lead_everything(node: &NodeProcess) {
     }
 }
 
-/// Flips a byte every 50 kB in the larger table files, short of their indexes.
-fn flip_bytes(node: &NodeProcess) {
+fn table_files(node: &NodeProcess) -> Vec<PathBuf> {
     let entries =
         fs::read_dir(node.data_dir().join("engine")).unwrap().map(|entry| entry.unwrap().path());
-    let tables: Vec<PathBuf> =
-        entries.filter(|path| path.extension() == Some("sst".as_ref())).collect();
+    entries.filter(|path| path.extension() == Some("sst".as_ref())).collect()
+}
+
+/// Flips a byte every 50 kB in the larger table files, short of their indexes.
+fn flip_bytes(node: &NodeProcess) {
+    let tables = table_files(node);
     let mut flipped = 0;
     // A compaction may delete one meanwhile.
     for file in
@@ -116,28 +119,30 @@ fn no_client_notices_flipped_bytes_and_the_node_becomes_whole() {
     );
 }
 
-/// No client reads these files: the compaction that new rows set off meets the damage.
+/// The large files have the rows and the Raft logs.
 #[test]
-fn damage_that_a_compaction_finds_is_repaired_too() {
-    let mut nodes = cluster(&["-c", "range_check_interval=0"]);
-    restart(&mut nodes[0]);
-    flip_bytes(&nodes[0]);
-    for round in 0..20 {
-        if nodes[0].log().contains("damaged table file") {
-            break;
+fn a_node_that_starts_on_damaged_files_repairs_itself() {
+    let mut nodes = cluster(&[]);
+    let large_files = |node: &NodeProcess| {
+        table_files(node).into_iter().filter(|path| fs::metadata(path).unwrap().len() > 200_000)
+    };
+    let cut_the_footers = |node: &NodeProcess| {
+        for path in large_files(node) {
+            let file = File::options().write(true).open(path).unwrap();
+            file.write_all_at(&[0; 8], file.metadata().unwrap().len() - 8).unwrap();
         }
-        // Each stop writes one more file, which overlaps the damaged one.
-        let insert = format!(
-            "INSERT INTO t VALUES ({}, ''), ({}, '') ON CONFLICT DO NOTHING",
-            -round,
-            100_000 + round
-        );
-        until("a row is written", &nodes[1].server(), &insert, |_| true);
-        std::thread::sleep(Duration::from_secs(1));
-        restart(&mut nodes[0]);
+    };
+    let delete =
+        |node: &NodeProcess| large_files(node).for_each(|path| fs::remove_file(path).unwrap());
+    let damages: [&dyn Fn(&NodeProcess); 3] = [&flip_bytes, &cut_the_footers, &delete];
+    for damage in damages {
+        assert!(nodes[0].terminate(TIMEOUT).success());
+        damage(&nodes[0]);
+        nodes[0].start();
+        nodes[0].wait_ready();
+        await_consistency(&nodes[1].server());
+        assert!(nodes[0].metric(REPLACED) > 0.0);
     }
-    nodes[0].wait_for_log("emptied damaged replicas");
-    await_consistency(&nodes[1].server());
 }
 
 /// Changes one stored row of a stopped node, with valid checksums.
@@ -206,4 +211,12 @@ fn a_lone_node_names_the_table_and_the_way_back_and_keeps_working() {
     assert_has(&node.http("/health/cluster").unwrap().1, &["damage_unrepaired"]);
     folder.run(&server, "RESTORE TABLE t FROM $url AS u");
     assert_eq!(run(&server, &digest("u")), expected);
+
+    // Whatever it can still read after a restart, it must not empty itself.
+    assert!(node.terminate(TIMEOUT).success());
+    flip_bytes(&node);
+    node.start();
+    let has_refused = || node.log().matches("cannot repair its damage now").count() > 1;
+    overtime::blocking_until(|| ask(&server, "TABLE u").0.is_err() && has_refused());
+    assert!(has_refused() && !node.log().contains("emptied damaged replicas"));
 }

@@ -69,6 +69,26 @@ impl Findings {
         })
     }
 
+    /// A paranoid open refuses a table file that is missing or has a damaged index. That file is then noted like any other, and
+    /// the database is opened without the checks. A gap that this lets into the log's replay is found by the sync numbers.
+    pub fn open_despite_damage(
+        &self,
+        mut options: Options,
+        is_paranoid: bool,
+        open: impl Fn(&Options) -> Result<Db, rocksdb::Error>,
+    ) -> Result<Db, rocksdb::Error> {
+        options.set_paranoid_checks(is_paranoid);
+        match open(&options) {
+            Err(error)
+                if is_paranoid && error.as_ref().contains(".sst") && is_damage(error.as_ref()) =>
+            {
+                self.note(error.as_ref());
+                self.open_despite_damage(options, false, open)
+            }
+            opened => opened,
+        }
+    }
+
     fn note(&self, message: &str) {
         let file = message.split_once(".sst").and_then(|(path, _)| path.rsplit('/').next());
         let file = file.map_or_else(String::new, |number| format!("{number}.sst"));

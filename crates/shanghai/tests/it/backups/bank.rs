@@ -104,7 +104,7 @@ fn restores_at_random_moments_equal_what_was_read_then() {
             "ALTER TABLE accounts SPLIT AT VALUES (50), (100), (150)",
             "ALTER TABLE bulk SPLIT AT VALUES (2000)",
             // It is far beyond its memory, and backups are taken before it commits.
-            "SET transaction_memory = '256kB'; INSERT INTO bulk SELECT i, repeat(md5(i::text), 20) FROM generate_series(1, 4000) i; \
+            "SET transaction_memory = '1MB'; INSERT INTO bulk SELECT i, repeat(md5(i::text), 20) FROM generate_series(1, 4000) i; \
              SELECT pg_sleep(2); UPDATE bulk SET text = upper(text) WHERE id % 2 = 0",
             "ALTER TABLE accounts ADD COLUMN owner text DEFAULT 'bank'; CREATE INDEX ON accounts (balance)",
             "DROP TABLE passing; TRUNCATE history",

@@ -65,7 +65,7 @@ fn node_with(flags: &[&str]) -> NodeProcess {
 /// A query for the count and a hash of all rows of `table`.
 pub fn digest(table: &str) -> String {
     format!(
-        "SELECT count(*), md5(string_agg(to_json(t)::text, ',' ORDER BY to_json(t)::text)) FROM {table} t"
+        "SELECT count(*), md5(coalesce(string_agg(to_json(t)::text, ',' ORDER BY to_json(t)::text), '')) FROM {table} t"
     )
 }
 
