@@ -16,6 +16,8 @@ pub struct Manifest {
     /// Changes with each `shanghai recover`, after which the cluster may have another past.
     pub recovery: u64,
     pub job: u64,
+    /// A cluster may enforce them by how it was founded, which its stored settings do not say.
+    pub are_privileges_enforced: bool,
     /// The format of keys and values: [`record::FORMAT`] of the writer.
     pub data_format: u32,
     /// An increment has the versions committed after `start` and up to `end`. A full backup has the rows at `end`, and

@@ -130,6 +130,11 @@ async fn place_hold(run: &Run, url: &str) -> SqlResult<Timestamp> {
     Ok(hold)
 }
 
+/// Has the end of the backup whose manifest this cluster is about to write, until the hold is moved there.
+fn sealed_key(url: &str) -> Key {
+    Key::system(&format!("backups/sealed/{url}"))
+}
+
 fn edit(task: &mut Task, change: impl FnOnce(&mut BackupTask)) {
     if let Task::Backup(task) = task {
         change(task);
@@ -145,7 +150,7 @@ impl Backup<'_> {
     ///
     /// # Errors
     /// 55000 if the chain is another cluster's, unless the backup `is_full`.
-    async fn continuation(&self, chain: &Chain, is_full: bool) -> SqlResult<Option<Link>> {
+    async fn continuation(&mut self, chain: &Chain, is_full: bool) -> SqlResult<Option<Link>> {
         let read = match (chain.gap(&self.destination), chain.links.last()) {
             (None, Some(last)) => Manifest::read(&self.destination, *last).await,
             (gap, _) => {
@@ -165,18 +170,26 @@ impl Backup<'_> {
                     "Choose another location, or take this one over with BACKUP INTO ... FULL.",
                 ));
             }
-            Ok(last) if last.recovery != self.run.server.config.cluster_view.recovery() => {
+            Ok(last) if last.recovery != self.run.recovery => {
                 "the cluster was recovered from a lost majority".to_owned()
             }
-            // An earlier attempt at this job may have written the manifest, and not moved the hold.
-            Ok(last)
-                if last.end == self.hold || (self.hold < last.end && last.job == self.run.id) =>
-            {
-                return Ok(chain.links.last().copied());
+            Ok(last) if last.end == self.hold => return Ok(chain.links.last().copied()),
+            // A job was stopped between writing this manifest and moving the hold.
+            Ok(last) if self.hold < last.end && self.sealed().await? == Some(last.end) => {
+                let link = Link { chain: chain.start, start: last.start, end: last.end };
+                return self.move_hold(link).await.map(|()| Some(link));
             }
             Ok(_) => "the versions since its last backup were not kept".to_owned(),
         };
         self.report_end_of_chain(&reason).await.map(|()| None)
+    }
+
+    async fn sealed(&self) -> SqlResult<Option<Timestamp>> {
+        store::read_record(
+            &*store::begin_reading(&*self.run.server.kv).await?,
+            &sealed_key(self.destination.url()),
+        )
+        .await
     }
 
     async fn report_end_of_chain(&self, reason: &str) -> SqlResult<()> {
@@ -222,22 +235,30 @@ impl Backup<'_> {
                     "garbage collection could not wait for this backup",
                 ));
             }
+            store::lock_value(&*txn, &sealed_key(url)).await?;
+            store::put_record(&*txn, sealed_key(url), &link.end)?;
             edit(&mut job.task, |task| task.writing = None);
             run.save(&*txn, job)?;
             Ok(txn.commit().await?)
         };
         persistently(seal).await?;
-        let (cluster, recovery) = (self.cluster(), run.server.config.cluster_view.recovery());
+        let (cluster, recovery) = (self.cluster(), run.recovery);
         let manifest = Manifest {
             cluster,
             recovery,
             job: run.id,
+            are_privileges_enforced: run.server.settings.current().text("privileges") == "enforced",
             data_format: record::FORMAT,
             start: link.start,
             end: link.end,
             files,
         };
         manifest.write(&self.destination, link.chain).await?;
+        self.move_hold(link).await
+    }
+
+    /// `link` has its manifest.
+    async fn move_hold(&mut self, link: Link) -> SqlResult<()> {
         persistently(|| self.note_written(link)).await?;
         self.hold = link.end;
         Ok(())
@@ -275,6 +296,8 @@ impl Backup<'_> {
         if store::lock_record(&*txn, &hold_key(url)).await? == Some(self.hold) {
             txn.put(hold_key(url), encode_hold(link.end))?;
         }
+        store::lock_value(&*txn, &sealed_key(url)).await?;
+        txn.delete(sealed_key(url))?;
         schedule::note_backup(&*txn, url, link.end).await?;
         edit(&mut job.task, |task| task.finished = Some(link));
         self.run.save(&*txn, job)?;

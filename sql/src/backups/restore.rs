@@ -60,7 +60,7 @@ impl RestoreTask {
         let chain = chain
             .ok_or_else(|| BackupError::Empty(format!("{} for that time any more", self.url)))?;
         let parts = chain.parts(&destination, self.at).await?;
-        let snapshot = Snapshot::read(&destination, &parts, self.at).await?;
+        let snapshot = Snapshot::read(&destination, &chain, &parts, self.at).await?;
         let (selection, search_path) = (self.selection.clone(), self.search_path.clone());
         let source = Source::new(&snapshot.catalog, &selection, &search_path)?;
         let reservation = match self.reservation.clone() {
@@ -182,7 +182,12 @@ impl RestoreTask {
         write(&*txn, update.writes)?;
         number_blocks::advance(&*txn, |next| next.max(next_row_id)).await?;
         if self.selection == Selection::Cluster {
-            cluster_settings::restore(&*txn, snapshot.rows.get(&cluster_settings::key())).await?;
+            cluster_settings::restore(
+                &*txn,
+                snapshot.rows.get(&cluster_settings::key()),
+                snapshot.are_privileges_enforced,
+            )
+            .await?;
             let moved =
                 |key: Key| relocate(vec![(key, None)], &storage).0.pop().map(|(key, _)| key);
             snapshot

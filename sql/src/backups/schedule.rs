@@ -114,7 +114,7 @@ pub(crate) async fn follow(
         let schedule = Schedule { last_started: now, node: here, ..schedule.unwrap_or(first) };
         store::put_record(&*txn, key(), &State { schedule: Some(schedule), ..state })?;
         let task = Task::Backup(BackupTask::scheduled(url.to_owned()));
-        store::create(&*txn, task, format!("continuous backup into {url}"), None, here).await?;
+        store::create(&*txn, task, format!("continuous backup into {url}"), None, server).await?;
         txn.commit().await?;
     }
     Ok(Some(Duration::ZERO))

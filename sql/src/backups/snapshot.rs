@@ -6,7 +6,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::number_blocks;
 use crate::handoff::record;
 use crate::server::cluster_settings;
-use backup::{Destination, Part, Rows};
+use backup::{Chain, Destination, Link, Manifest, Part, Rows};
 use catalog::{Catalog, keys, persistence};
 use core_domain::{Key, Span, Timestamp, Value};
 use futures::{StreamExt, TryStreamExt, stream};
@@ -30,10 +30,16 @@ pub(super) struct Snapshot {
     pub catalog: Catalog,
     /// All but the catalog's.
     pub rows: BTreeMap<Key, Value>,
+    pub are_privileges_enforced: bool,
 }
 
 impl Snapshot {
-    pub async fn read(destination: &Destination, parts: &[Part], at: Timestamp) -> SqlResult<Self> {
+    pub async fn read(
+        destination: &Destination,
+        chain: &Chain,
+        parts: &[Part],
+        at: Timestamp,
+    ) -> SqlResult<Self> {
         let spans = spans();
         let reads: Vec<_> = parts
             .iter()
@@ -58,7 +64,15 @@ impl Snapshot {
             rows.into_iter().partition(|(key, _)| key.is_catalog());
         let catalog = Catalog::load(of_catalog)?
             .ok_or_else(|| SqlError::new("XX001", "the backup has no catalog"))?;
-        Ok(Self { catalog, rows })
+        let last = chain
+            .links
+            .iter()
+            .copied()
+            .find(|link| link.end >= at)
+            .unwrap_or(Link::full(chain.start));
+        let are_privileges_enforced =
+            Manifest::read(destination, last).await?.are_privileges_enforced;
+        Ok(Self { catalog, rows, are_privileges_enforced })
     }
 
     pub fn next_row_id(&self) -> SqlResult<i64> {

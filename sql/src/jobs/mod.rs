@@ -42,6 +42,8 @@ pub(crate) struct Job {
     pub status: Status,
     /// Where it runs, or should run.
     pub node: NodeId,
+    /// The cluster's recovery number when it was created. A recovery may lose what it has read or written.
+    pub recovery: u64,
     /// Rises whenever a node claims it.
     pub claim: u64,
     pub heartbeats: u64,

@@ -15,6 +15,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 pub(crate) struct Run {
     pub server: Arc<Server>,
     pub id: u64,
+    pub recovery: u64,
     claim: u64,
     /// The next heartbeat stores it.
     pub progress: Mutex<Progress>,
@@ -29,6 +30,7 @@ impl Run {
     pub(super) async fn take(server: Arc<Server>, seen: Job) {
         let (id, claim) = (seen.id, seen.claim + 1);
         let run = Self {
+            recovery: seen.recovery,
             server,
             id,
             claim,
@@ -77,7 +79,7 @@ impl Run {
         }
     }
 
-    /// Returns when the job is cancelled or taken over.
+    /// Returns when the job is cancelled or taken over, or the cluster recovered.
     async fn send_heartbeats(&self) -> SqlError {
         loop {
             tokio::time::sleep(HEARTBEAT_INTERVAL).await;
@@ -91,7 +93,9 @@ impl Run {
                 Ok::<(), SqlError>(())
             };
             match beat.await {
-                Err(error) if error.sqlstate == "57014" => return error,
+                Err(error) if ["57014", "55000"].contains(&error.sqlstate.as_str()) => {
+                    return error;
+                }
                 Err(error) => tracing::debug!(job = self.id, %error, "failed to send a heartbeat"),
                 Ok(()) => {}
             }
@@ -101,12 +105,18 @@ impl Run {
     /// Locks the job's row for a transaction that commits some of its work. Call it last, because heartbeats wait for it.
     ///
     /// # Errors
-    /// 57014 if the job is cancelled or no longer this node's.
+    /// 57014 if the job is cancelled or no longer this node's, 55000 after a recovery.
     pub async fn lock(&self, txn: &dyn KvTransaction) -> SqlResult<Job> {
         self.check(store::lock(txn, self.id).await?.ok_or_else(|| cancelled(self.id))?)
     }
 
     fn check(&self, job: Job) -> SqlResult<Job> {
+        if job.recovery != self.server.config.cluster_view.recovery() {
+            return Err(SqlError::new(
+                "55000",
+                "the cluster was recovered from a lost majority while the job ran",
+            ));
+        }
         if job.claim == self.claim && job.status == Status::Running {
             Ok(job)
         } else {

@@ -57,7 +57,7 @@ impl Server {
         role: String,
     ) -> SqlResult<u64> {
         let txn = store::begin(&*self.kv).await?;
-        let id = store::create(&*txn, task, description, Some(role), self.config.node).await?;
+        let id = store::create(&*txn, task, description, Some(role), self).await?;
         txn.commit().await?;
         self.start_jobs();
         self.jobs.wake.notify_one();
@@ -151,14 +151,18 @@ mod tests {
 
     #[tokio::test]
     async fn only_the_first_job_of_a_queue_is_taken_over_and_only_after_silence() {
-        let txn = store::begin(&MemoryKv::new()).await.unwrap();
+        let server = Server::new(
+            Arc::new(MemoryKv::new()),
+            crate::ServerConfig::single(core_domain::ClusterId(1), Default::default()),
+        );
+        let txn = store::begin(&*server.kv).await.unwrap();
         for url in ["a", "a", "b"] {
             store::create(
                 &*txn,
                 Task::Backup(BackupTask::new(url.into(), false)),
                 String::new(),
                 None,
-                NodeId(1),
+                &server,
             )
             .await
             .unwrap();

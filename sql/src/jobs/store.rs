@@ -9,10 +9,11 @@
 
 use super::{Job, Progress, Status, Task};
 use crate::error::{SqlError, SqlResult};
+use crate::server::Server;
 use crate::session::now_micros;
 use core_domain::{
-    Key, KvStore, KvTransaction, LockMode, LockedValue, NodeId, ReadAt, ScanOptions, Span,
-    TxnOptions, Value, WaitPolicy, record,
+    Key, KvStore, KvTransaction, LockMode, LockedValue, ReadAt, ScanOptions, Span, TxnOptions,
+    Value, WaitPolicy, record,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -110,7 +111,7 @@ pub(crate) async fn create(
     task: Task,
     description: String,
     role: Option<String>,
-    node: NodeId,
+    server: &Server,
 ) -> SqlResult<u64> {
     let counter = Key::system("jobs/next");
     let id: u64 = lock_record(txn, &counter).await?.unwrap_or(1);
@@ -125,7 +126,8 @@ pub(crate) async fn create(
         description,
         role,
         status: Status::Pending,
-        node,
+        node: server.config.node,
+        recovery: server.config.cluster_view.recovery(),
         claim: 0,
         heartbeats: 0,
         progress: Progress::default(),

@@ -14,6 +14,7 @@ const CHECKED_AT_ONCE: usize = 4;
 const CATALOG_PATIENCE: Duration = Duration::from_secs(1);
 /// Far more than the last moments before a failure can have used.
 const SKIPPED_OIDS: u32 = 100_000;
+const SKIPPED_VERSIONS: u64 = 1 << 24;
 const SKIPPED_ROW_IDS: i64 = 1 << 40;
 
 impl Server {
@@ -64,6 +65,8 @@ impl Server {
             .ok_or_else(|| SqlError::internal("the catalog is gone"))?;
         let mut change = catalog.change(SHANGHAI_DATABASE, BOOTSTRAP_ROLE, &[]);
         change.skip_oids(SKIPPED_OIDS);
+        // A survivor may have cached schema changes that are lost.
+        change.skip_versions(SKIPPED_VERSIONS);
         for (key, value) in change.finish().writes {
             value.into_iter().try_for_each(|value| txn.put(key.clone(), value))?;
         }

@@ -146,6 +146,11 @@ impl CatalogChange {
         self.catalog.next_oid += count;
     }
 
+    /// Makes the catalog newer than any that is up to `count` changes ahead of it.
+    pub fn skip_versions(&mut self, count: u64) {
+        self.catalog.version += count;
+    }
+
     /// # Errors
     /// 3D000 if the database of the change is gone.
     pub fn reserve(&mut self, source: &Source<'_>) -> Result<Reservation> {

@@ -44,6 +44,7 @@ impl Folder {
             cluster: "1".into(),
             recovery: 0,
             job: 1,
+            are_privileges_enforced: false,
             data_format: record::FORMAT,
             start,
             end,

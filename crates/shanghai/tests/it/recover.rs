@@ -79,3 +79,43 @@ fn the_survivor_becomes_a_cluster_that_new_nodes_join_and_lost_ones_do_not() {
     until("the new nodes go on alone", &new[0].server(), "INSERT INTO after VALUES (2)", |_| true);
     until("they have the rows", &new[1].server(), &digest("t"), |rows| rows == expected);
 }
+
+#[test]
+fn lost_schema_changes_are_gone_everywhere_and_running_jobs_fail() {
+    let (mut nodes, folder) = (NodeProcess::cluster(binary(), 3, &[]), Folder::new());
+    nodes.iter_mut().for_each(NodeProcess::wait_ready);
+    fill(&nodes[0].server(), "t", 30_000);
+    has_three_replicas(&nodes[0].server());
+    let mut gateway = NodeProcess::new(binary(), vec![nodes[0].rpc_port], &[]);
+    gateway.start();
+    gateway.wait_ready();
+    let server = gateway.server();
+    run(&server, "ALTER SYSTEM SET job_bytes_per_second = '50kB'");
+    let job = folder.run(&server, "BACKUP INTO $url DETACHED");
+    until(
+        "all replicas have the job",
+        &server,
+        "SELECT bool_and(status = 'consistent') FROM shanghai.check_ranges()",
+        |all| all == "t",
+    );
+
+    // The node that will survive misses these. The gateway has no replicas, and knows them.
+    nodes[2].terminate(overtime::LIMIT);
+    for table in ["late1", "late2", "late3"] {
+        until(
+            "a table is created",
+            &server,
+            &format!("CREATE TABLE IF NOT EXISTS {table} (a int)"),
+            |_| true,
+        );
+    }
+    nodes[..2].iter_mut().for_each(NodeProcess::kill9);
+    nodes[2].start();
+    overtime::blocking_until(|| recover(&nodes[2], "no").0.contains("Surviving: nodes"));
+    let (said, is_done) = recover(&nodes[2], "yes");
+    assert!(is_done, "{said}");
+    assert_has(&ask(&server, "INSERT INTO late1 VALUES (1)").0.unwrap_err(), &["42P01"]);
+    let outcome = format!("SELECT error FROM shanghai.jobs WHERE job_id = {job}");
+    run(&server, "ALTER SYSTEM RESET job_bytes_per_second");
+    until("the job fails", &server, &outcome, |error| error.contains("was recovered"));
+}

@@ -5,8 +5,9 @@ use crate::consistency::{ask, has_three_replicas, until};
 use crate::{binary, node};
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
-use testkit::NodeProcess;
 use testkit::node_process::send_signal;
+use testkit::simple_client::BlockingClient;
+use testkit::{NodeProcess, overtime};
 
 const SLOW: &str = "ALTER SYSTEM SET job_bytes_per_second = '200kB'";
 const FAST: &str = "ALTER SYSTEM RESET job_bytes_per_second";
@@ -41,6 +42,21 @@ fn a_waiting_client_sees_progress_and_its_cancel_ends_the_job() {
     assert_eq!(folder.run(&server, "SHOW BACKUPS IN $url"), "");
     run(&server, FAST);
     assert_eq!(folder.back_up(&server), "full backup");
+}
+
+/// The timeouts fall on every step of a backup, also between its manifest and its hold.
+#[test]
+fn no_cancelled_backup_ends_its_chain() {
+    let (node, folder) = (node(), Folder::new());
+    let server = node.server();
+    folder.back_up(&server);
+    let mut client = BlockingClient::connect(&server, overtime::LIMIT).unwrap();
+    for millis in (3..53).cycle().take(150) {
+        client.query(&format!("SET statement_timeout = {millis}")).unwrap();
+        client.query(&format!("BACKUP INTO '{}'", folder.url)).unwrap();
+    }
+    assert_eq!(folder.back_up(&server), "incremental backup");
+    assert_eq!(folder.run(&server, "SHOW BACKUPS IN $url").lines().count(), 1);
 }
 
 #[test]

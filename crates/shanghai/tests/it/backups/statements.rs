@@ -128,6 +128,19 @@ fn a_dropped_database_comes_back_whole_here_and_in_other_clusters() {
 }
 
 #[test]
+fn a_restored_cluster_enforces_the_privileges_that_its_source_did() {
+    let (source, target, folder) =
+        (super::node_with(&["-c", "privileges=enforced"]), node(), Folder::new());
+    run(&source.server(), "CREATE ROLE clerk LOGIN; CREATE TABLE secret (a int)");
+    folder.back_up(&source.server());
+    folder.run(&target.server(), "RESTORE CLUSTER FROM $url");
+    assert_has(
+        &ask(&Server { user: "clerk".into(), ..target.server() }, "TABLE secret").0.unwrap_err(),
+        &["42501"],
+    );
+}
+
+#[test]
 fn tables_come_back_beside_the_live_ones_or_in_another_database() {
     let (node, folder) = (node(), Folder::new());
     let (server, shop) = (node.server(), create_shop(&node.server()));
