@@ -235,18 +235,9 @@ impl Binder<'_> {
             | SqlType::Timestamp
             | SqlType::Timestamptz
             | SqlType::Interval => SqlType::Interval,
-            key if matches!(
-                key,
-                SqlType::Int2
-                    | SqlType::Int4
-                    | SqlType::Int8
-                    | SqlType::Float4
-                    | SqlType::Float8
-                    | SqlType::Numeric
-            ) =>
-            {
-                key.clone()
-            }
+            SqlType::Int2 | SqlType::Int4 | SqlType::Int8 => SqlType::Int8,
+            SqlType::Float4 | SqlType::Float8 => SqlType::Float8,
+            SqlType::Numeric => SqlType::Numeric,
             key => {
                 let message = format!(
                     "RANGE with offset PRECEDING/FOLLOWING is not supported for column type {}",
@@ -255,7 +246,14 @@ impl Binder<'_> {
                 return Err(self.error("0A000", message, ast.pos));
             }
         };
-        let expr = self.resolver.coerce(expr, &ColumnType::plain(to), CoercionContext::Assignment);
+        if !self.resolver.can_coerce(expr.sql_type(), &to, CoercionContext::Implicit) {
+            let (key, offset) = (key.name(), expr.sql_type().name());
+            let message = format!(
+                "RANGE with offset PRECEDING/FOLLOWING is not supported for column type {key} and offset type {offset}"
+            );
+            return Err(self.error("0A000", message, ast.pos));
+        }
+        let expr = self.resolver.coerce(expr, &ColumnType::plain(to), CoercionContext::Implicit);
         expr.map_err(|e| PlanError::from(e.at(at)))
     }
 }

@@ -2,16 +2,16 @@
 
 use super::context::QueryContext;
 use super::keys::{compare_keys, values};
+use super::range_frame::Edge;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Row;
 use crate::exec::relational::{Computed, GroupState, shape_of};
-use datum::Datum;
+use datum::{Datum, TimeZone};
 use expr::work::STEP;
 use expr::{EvalContext, Frame as Rows, WindowInput};
 use planner::plan::{
     AggregateCall, Frame, FrameBound, FrameExclude, FrameMode, WindowCall, WindowFunction,
 };
-use std::cmp::Ordering;
 
 /// A row of a partition: where it is in the input, and its order keys.
 pub(super) struct Member {
@@ -186,8 +186,20 @@ impl<'a> Framing<'a> {
     fn frames(&self, eval: &EvalContext<'_>) -> SqlResult<Vec<Rows>> {
         (0..self.partition.len())
             .map(|position| {
-                let start = self.edge(position, &self.call.frame.start, &self.start, true)?;
-                let end = self.edge(position, &self.call.frame.end, &self.end, false)?;
+                let start = self.edge(
+                    position,
+                    &self.call.frame.start,
+                    &self.start,
+                    true,
+                    &eval.types.timezone,
+                )?;
+                let end = self.edge(
+                    position,
+                    &self.call.frame.end,
+                    &self.end,
+                    false,
+                    &eval.types.timezone,
+                )?;
                 // The edges of GROUPS are found by walking there.
                 let is_walked = self.call.frame.mode == FrameMode::Groups;
                 eval.charge(
@@ -209,6 +221,7 @@ impl<'a> Framing<'a> {
         bound: &FrameBound,
         offset: &Datum,
         is_start: bool,
+        zone: &TimeZone,
     ) -> SqlResult<usize> {
         let count = self.partition.len();
         let preceding = match bound {
@@ -232,7 +245,7 @@ impl<'a> Framing<'a> {
                 Ok(at.clamp(0, count as i64) as usize)
             }
             FrameMode::Groups => Ok(self.group_edge(position, offset, preceding, is_start)),
-            FrameMode::Range => self.range_edge(position, offset, preceding, is_start),
+            FrameMode::Range => self.range_edge(position, offset, preceding, is_start, zone),
         }
     }
 
@@ -256,13 +269,14 @@ impl<'a> Framing<'a> {
         if is_start { group.start } else { group.end }
     }
 
-    /// RANGE with an offset: by the value of the one order key, for integers and floats.
+    /// RANGE with an offset: by the value of the one order key.
     fn range_edge(
         &self,
         position: usize,
         offset: &Datum,
         preceding: bool,
         is_start: bool,
+        zone: &TimeZone,
     ) -> SqlResult<usize> {
         let [key] = self.call.order.as_slice() else {
             let message =
@@ -274,17 +288,13 @@ impl<'a> Framing<'a> {
             let rows = self.peers[position];
             return Ok(if is_start { rows.start } else { rows.end });
         }
-        let number = |value: &Datum| value.as_i64().map(|v| v as f64).or_else(|| value.as_f64());
-        let (Some(value), Some(by)) = (number(here), number(offset)) else {
-            let ty = key.expr.sql_type().name();
-            return Err(SqlError::unsupported(format!("RANGE with offset over type {ty}")));
-        };
-        let edge = if preceding != key.descending { value - by } else { value + by };
+        let edge =
+            Edge::new(here, offset, preceding != key.descending, is_start != key.descending, zone)?;
         // In window order, rows before the edge are outside a start, rows up to it inside an end.
-        let before = |member: &Member| match number(&member.keys[0]) {
-            None => key.nulls_first,
-            Some(other) => {
-                let order = other.partial_cmp(&edge).unwrap_or(Ordering::Equal);
+        let before = |member: &Member| match &member.keys[0] {
+            Datum::Null => key.nulls_first,
+            other => {
+                let order = edge.locate(other);
                 let order = if key.descending { order.reverse() } else { order };
                 if is_start { order.is_lt() } else { order.is_le() }
             }
