@@ -263,6 +263,20 @@ impl CatalogChange {
         }
     }
 
+    /// # Errors
+    /// 42703 if there is no such column, 55000 if it is no identity column.
+    pub fn identity_sequence(&self, table: Oid, column: &str) -> Result<Oid> {
+        let table = self.edit_table(table)?;
+        let about = format!("column \"{column}\" of relation \"{}\"", table.name);
+        let (_, found) = table
+            .column_named(column)
+            .ok_or_else(|| CatalogError::new("42703", format!("{about} does not exist")))?;
+        let identity = found.identity.ok_or_else(|| {
+            CatalogError::new("55000", format!("{about} is not an identity column"))
+        })?;
+        Ok(identity.sequence)
+    }
+
     pub fn set_identity_always(&mut self, table: Oid, column: &str, always: bool) -> Result<()> {
         self.edit_column(table, column, |column, relation| match &mut column.identity {
             Some(identity) => {

@@ -59,7 +59,7 @@ fn tables(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> 
             .put("is_typed", "NO")
             .done()
     };
-    let system = super::all().iter().map(|t| row(t.schema.name(), t.name, t.is_view, false));
+    let system = super::listed().map(|t| row(t.schema.name(), t.name, t.is_view, false));
     let stored = catalog
         .tables_of(context.database)
         .map(|t| row(schema(catalog, t.schema), &t.name, false, true));
@@ -89,7 +89,7 @@ fn columns(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) ->
             || !context.rights.privileges(column, catalog).is_empty()
     };
     let mut rows = Vec::new();
-    for system in super::all() {
+    for system in super::listed() {
         for (at, c) in system.columns.iter().enumerate() {
             let column = Column {
                 schema: system.schema.name(),
@@ -241,7 +241,7 @@ fn datetime_precision(ty: &ColumnType) -> Option<i32> {
 
 fn schemata(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
     let database = database(catalog, context);
-    let system = SystemSchema::ALL.iter().map(|s| (s.name(), BOOTSTRAP_ROLE));
+    let system = SystemSchema::listed().map(|s| (s.name(), BOOTSTRAP_ROLE));
     let is_accessible =
         |oid| !context.rights.privileges(Securable::Schema(oid), catalog).is_empty();
     let stored = catalog

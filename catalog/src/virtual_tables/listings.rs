@@ -31,7 +31,7 @@ fn pg_tables(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) 
             .put("rowsecurity", false)
             .done()
     };
-    let system = super::all().iter().filter(|t| !t.is_view);
+    let system = super::listed().filter(|t| !t.is_view);
     let system = system
         .map(|t| row(t.schema.name(), t.name, catalog.role_name(BOOTSTRAP_ROLE), false, false));
     let stored = catalog.tables_of(context.database).map(|t| {
@@ -45,7 +45,7 @@ fn pg_tables(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) 
 }
 
 fn pg_views(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
-    let system = super::all().iter().filter(|t| t.is_view);
+    let system = super::listed().filter(|t| t.is_view);
     let system = system.filter(|t| t.schema != SystemSchema::PgToast).map(|t| {
         Row::new(table)
             .put("schemaname", t.schema.name())

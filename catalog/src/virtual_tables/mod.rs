@@ -87,6 +87,12 @@ impl SystemSchema {
         SystemSchema::Shanghai,
     ];
 
+    /// The catalogs leave out `shanghai` and its relations. Tools know only PostgreSQL's system schemas, and would dump or
+    /// migrate any other.
+    pub fn listed() -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().filter(|schema| *schema != Self::Shanghai)
+    }
+
     pub fn name(self) -> &'static str {
         match self {
             SystemSchema::PgCatalog => "pg_catalog",
@@ -201,6 +207,11 @@ pub fn function(schema: &str, name: &str) -> Option<&'static VirtualTable> {
 
 pub fn by_oid(oid: Oid) -> Option<&'static VirtualTable> {
     TABLES.by_oid.get(&oid).map(|at| &TABLES.all[*at])
+}
+
+/// The system relations that the catalogs list.
+pub fn listed() -> impl Iterator<Item = &'static VirtualTable> {
+    all().iter().filter(|table| SystemSchema::listed().any(|schema| schema == table.schema))
 }
 
 /// Every system relation.

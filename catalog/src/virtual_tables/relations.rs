@@ -50,7 +50,7 @@ fn everything<'a>(
     catalog: &'a Catalog,
     context: &VirtualContext,
 ) -> impl Iterator<Item = Relation<'a>> {
-    super::all().iter().map(Relation::Virtual).chain(stored(catalog, context))
+    super::listed().map(Relation::Virtual).chain(stored(catalog, context))
 }
 
 /// pg_attrdef has OIDs of its own; ours follow from the column. Far from what we hand out.
@@ -440,7 +440,7 @@ fn pg_namespace(
     catalog: &Catalog,
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
-    let system = SystemSchema::ALL.iter().map(|s| (s.oid(), s.name(), BOOTSTRAP_ROLE));
+    let system = SystemSchema::listed().map(|s| (s.oid(), s.name(), BOOTSTRAP_ROLE));
     let stored = catalog.schemas_of(context.database).map(|s| (s.oid, s.name.as_str(), s.owner));
     let row = |(oid, name, owner): (Oid, &str, Oid)| {
         Row::new(table)

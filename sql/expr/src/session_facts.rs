@@ -111,6 +111,14 @@ pub trait SessionFacts: Send + Sync {
     fn serial_sequence(&self, _table: &str, _column: &str) -> Result<Option<String>> {
         Err(ExprError::unsupported("pg_get_serial_sequence()"))
     }
+    /// `last_value` and `is_called` of a sequence.
+    fn sequence_data(&self, _sequence: u32) -> Result<(i64, bool)> {
+        Err(ExprError::unsupported("pg_get_sequence_data()"))
+    }
+    /// What SET TRANSACTION SNAPSHOT takes to see the same.
+    fn export_snapshot(&self) -> Result<String> {
+        Err(ExprError::unsupported("pg_export_snapshot()"))
+    }
     /// `pg_sequence_last_value`.
     fn sequence_last_value(&self, _sequence: u32) -> Result<Option<i64>> {
         Err(ExprError::unsupported("pg_sequence_last_value()"))

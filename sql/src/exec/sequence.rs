@@ -188,22 +188,35 @@ impl Sequences {
         Ok(())
     }
 
-    /// The value given out last if this node has the newest block, else the end of that block; `None`
-    /// before the first.
+    /// As [`state`](Self::state); `None` before the first value.
     pub async fn last_value(
         &self,
         txn: &dyn KvTransaction,
         sequence: &Arc<SequenceDescriptor>,
         is_own: bool,
     ) -> SqlResult<Option<i64>> {
+        let state = self.state(txn, sequence, is_own).await?;
+        Ok(state.is_called.then_some(state.last_value))
+    }
+
+    /// With the value given out last if this node has the newest block, else with the end of that block.
+    pub async fn state(
+        &self,
+        txn: &dyn KvTransaction,
+        sequence: &Arc<SequenceDescriptor>,
+        is_own: bool,
+    ) -> SqlResult<SequenceState> {
         let state = txn.get(&sequence_key(sequence.oid), ReadAt::Latest).await?;
         let state = state.map(|value| SequenceState::decode(&value)).transpose()?;
-        let stored = state.filter(|state| state.is_called).map(|state| state.last_value);
+        let stored = state.unwrap_or_else(|| SequenceState::initial(sequence));
         let blocks = self.blocks.lock();
-        let newest = blocks
-            .get(&sequence.oid)
-            .filter(|b| !is_own && b.values.back().is_some_and(|end| Some(*end) == stored));
-        Ok(newest.map(|block| block.given).or(stored))
+        let newest = blocks.get(&sequence.oid).filter(|block| {
+            !is_own && stored.is_called && block.values.back() == Some(&stored.last_value)
+        });
+        Ok(SequenceState {
+            last_value: newest.map_or(stored.last_value, |block| block.given),
+            ..stored
+        })
     }
 
     /// Forgets the block: the sequence was altered, restarted or dropped.

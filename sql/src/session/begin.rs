@@ -338,6 +338,7 @@ impl Session {
             database: self.database.oid,
             authority: plan.authority.clone(),
             txn: kv.clone(),
+            snapshot: Some(snapshot),
             deadline: deadline.clone(),
             limits,
             locks: Arc::default(),

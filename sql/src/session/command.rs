@@ -291,6 +291,7 @@ impl Session {
         };
         let (limits, catalog) = (self.limits(), self.catalog_for_checks().await?);
         Ok(Facts {
+            snapshot: None,
             server: self.server.clone(),
             core: self.core.clone(),
             catalog: catalog.clone(),

@@ -38,6 +38,7 @@ impl Session {
                 }
                 "SET"
             }
+            TxnPlan::SetSnapshot(id) => self.import_snapshot(id).await.map(|()| "SET")?,
             TxnPlan::SetSessionCharacteristics(modes) => {
                 self.set_characteristics(modes)?;
                 "SET"
@@ -121,7 +122,7 @@ impl Session {
         Ok(modes.tag())
     }
 
-    fn set_modes(&mut self, modes: &TxnModes) -> SqlResult<()> {
+    pub(super) fn set_modes(&mut self, modes: &TxnModes) -> SqlResult<()> {
         if let Some(isolation) = modes.isolation
             && isolation != self.txn.isolation
         {

@@ -36,6 +36,8 @@ pub(crate) struct Facts {
     pub database: u32,
     pub authority: Arc<Authority>,
     pub txn: Arc<dyn KvTransaction>,
+    /// The statement's. `None` if it reads no table.
+    pub snapshot: Option<core_domain::Timestamp>,
     pub deadline: Arc<Deadline>,
     pub limits: Limits,
     pub locks: Arc<LocksSeen>,
@@ -300,6 +302,21 @@ impl SessionFacts for Facts {
         let mut owned = self.catalog.sequences_owned_by(oid);
         let sequence = owned.find(|s| s.owned_by.is_some_and(|(_, c)| c == found.id));
         Ok(sequence.map(|s| deparse::qualified(&self.catalog, s.schema, &s.name)))
+    }
+
+    fn sequence_data(&self, sequence: u32) -> expr::Result<(i64, bool)> {
+        let descriptor = sequence::expect(&self.catalog, sequence)?;
+        self.require(Privileges::SELECT, Securable::Relation(sequence))?;
+        let is_own = self.changed_sequences.contains(&sequence);
+        let state = block_on(self.server.sequences.state(&*self.txn, descriptor, is_own))?;
+        Ok((state.last_value, state.is_called))
+    }
+
+    fn export_snapshot(&self) -> expr::Result<String> {
+        let snapshot = self
+            .snapshot
+            .ok_or_else(|| ExprError::unsupported("pg_export_snapshot() in this statement"))?;
+        Ok(snapshot.0.to_string())
     }
 
     fn sequence_last_value(&self, sequence: u32) -> expr::Result<Option<i64>> {

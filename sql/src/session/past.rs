@@ -73,6 +73,32 @@ impl Session {
         Ok(tag)
     }
 
+    /// SET TRANSACTION SNAPSHOT. An exported snapshot is its timestamp, so the transaction reads the past, on any node.
+    pub(super) async fn import_snapshot(&mut self, id: &str) -> SqlResult<()> {
+        if self.txn.kv.is_some() || self.txn.as_of.is_some() || !self.txn.savepoints.is_empty() {
+            return Err(SqlError::new(
+                "25001",
+                "SET TRANSACTION SNAPSHOT must be called before any query",
+            ));
+        }
+        if self.txn.block == Block::None || !self.txn.isolation.keeps_snapshot() {
+            return Err(SqlError::new(
+                "0A000",
+                "a snapshot-importing transaction must have isolation level SERIALIZABLE or REPEATABLE READ",
+            ));
+        }
+        let now = self.server.kv.now().await?;
+        let at = id.parse().ok().map(Timestamp).filter(|at| *at <= now);
+        let at = at.ok_or_else(|| {
+            SqlError::new("22023", format!("invalid snapshot identifier: \"{id}\""))
+        })?;
+        self.set_modes(&TxnModes { read_only: Some(true), ..TxnModes::default() })?;
+        (self.txn.as_of, self.txn.as_of_text) = (Some(at), Some(id.into()));
+        // From now on it holds the snapshot itself, whatever becomes of the exporter.
+        self.txn.open(&self.server).await?;
+        Ok(())
+    }
+
     /// The oracle timestamp that `text` means now.
     async fn moment(&self, text: &str) -> SqlResult<Timestamp> {
         // What replicas here can answer must not need the oracle: its milliseconds go on as this node's do.

@@ -15,6 +15,7 @@ mod decommission;
 mod demo;
 mod deployment;
 mod differential;
+mod dumps;
 mod formats;
 mod gaps;
 mod handoff;

@@ -335,6 +335,12 @@ fn size_bytes(input: &str) -> EvalResult {
 fn register_odds(r: &mut Registry) {
     // There are no partitions.
     r.set("pg_partition_ancestors(regclass) regclass", |_, _| Ok(Vec::new()));
+    // `name[n]`: a name is 64 bytes, counted from zero and padded with zeros.
+    r.strict("name_subscript(name, int4) char", |args, _| {
+        let name = crate::args::text(args, 0)?.as_bytes();
+        let at = usize::try_from(crate::args::int4(args, 1)?).ok().filter(|at| *at < 64);
+        Ok(at.map_or(Datum::Null, |at| Datum::Char(name.get(at).copied().unwrap_or(0))))
+    });
     r.set_of(
         "pg_options_to_table(text[]) record",
         "option_name text, option_value text",

@@ -23,6 +23,14 @@ pub(super) fn register(r: &mut Registry) {
     r.strict("pg_sequence_last_value(regclass) int8", |args, call| {
         Ok(call.ctx.facts.sequence_last_value(oid(args, 0)?)?.into())
     });
+    r.set_of(
+        "pg_get_sequence_data(regclass) record",
+        "last_value int8, is_called bool",
+        |args, call| {
+            let (last_value, is_called) = call.ctx.facts.sequence_data(oid(args, 0)?)?;
+            Ok(vec![vec![Datum::Int8(last_value), Datum::Bool(is_called)]])
+        },
+    );
     r.volatility(Volatility::Stable);
     r.strict("pg_get_serial_sequence(text, text) text", |args, call| {
         Ok(call.ctx.facts.serial_sequence(text(args, 0)?, text(args, 1)?)?.into())

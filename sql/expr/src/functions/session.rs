@@ -83,6 +83,8 @@ fn register_server(r: &mut Registry) {
     for signature in ["txid_current_if_assigned() int8", "pg_current_xact_id_if_assigned() int8"] {
         r.strict(signature, |_, call| Ok(call.ctx.facts.transaction_id_if_assigned().into()));
     }
+    r.strict("pg_export_snapshot() text", |_, call| Ok(call.ctx.facts.export_snapshot()?.into()))
+        .volatility = Volatility::Volatile;
     for signature in ["txid_status(int8) text", "pg_xact_status(int8) text"] {
         r.strict(signature, |args, call| {
             Ok(call.ctx.facts.transaction_status(int8(args, 0)?)?.into())

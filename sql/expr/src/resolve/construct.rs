@@ -334,6 +334,16 @@ impl Resolver<'_> {
         if *array.sql_type() == SqlType::Jsonb {
             return self.jsonb_subscript(array, subscripts, position);
         }
+        if let (SqlType::Name, [Subscript::Index(index)]) =
+            (array.sql_type(), subscripts.as_slice())
+        {
+            let index = self.coerce(
+                index.clone(),
+                &ColumnType::plain(SqlType::Int4),
+                CoercionContext::Assignment,
+            )?;
+            return self.resolve_scalar("name_subscript", vec![array, index], position);
+        }
         let element = array.sql_type().element_type().ok_or_else(|| {
             ExprError::datatype_mismatch(format!(
                 "cannot subscript type {} because it does not support subscripting",

@@ -158,6 +158,10 @@ pub enum AlterTableAction {
         column: Ident,
         always: bool,
     },
+    AlterIdentity {
+        column: Ident,
+        options: Vec<SequenceOption>,
+    },
     DropIdentity {
         column: Ident,
         if_exists: bool,

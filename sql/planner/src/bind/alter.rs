@@ -186,6 +186,10 @@ impl Binder<'_> {
             A::SetIdentityAlways { column, always } => {
                 AlterTable::SetIdentityAlways { column: column.name.clone(), always: *always }
             }
+            A::AlterIdentity { column, options } => AlterTable::AlterIdentity {
+                column: column.name.clone(),
+                change: self.sequence_change(options)?,
+            },
             A::DropIdentity { column, if_exists } => {
                 AlterTable::DropIdentity { column: column.name.clone(), if_exists: *if_exists }
             }
@@ -366,6 +370,11 @@ impl Binder<'_> {
                 return Err(PlanError::new("42P01", format!("relation \"{name}\" does not exist")));
             }
         };
+        let change = self.sequence_change(options)?;
+        Ok(ddl(DdlPlan::AlterSequence { sequence, change }, "ALTER SEQUENCE"))
+    }
+
+    fn sequence_change(&mut self, options: &[SequenceOption]) -> Result<AlterSequence> {
         let mut change = AlterSequence::default();
         for option in options {
             match option {
@@ -388,7 +397,7 @@ impl Binder<'_> {
                 }
             }
         }
-        Ok(ddl(DdlPlan::AlterSequence { sequence, change }, "ALTER SEQUENCE"))
+        Ok(change)
     }
 }
 

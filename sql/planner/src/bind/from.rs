@@ -182,9 +182,7 @@ impl Binder<'_> {
                 source.scope.tables[0].relation = Some(table.oid);
                 Ok(source)
             }
-            Relation::Sequence(_) => {
-                Err(PlanError::unsupported("reading a sequence as a table").at(self.at(name.pos())))
-            }
+            Relation::Sequence(sequence) => self.sequence_row(sequence.oid, name, alias),
             Relation::Index(..) => {
                 Err(self.error("42809", format!("\"{}\" is an index", name.name()), name.pos()))
             }
@@ -270,6 +268,30 @@ impl Binder<'_> {
             show_known(around, view.oid, &mut source.scope, id);
         }
         Ok(source)
+    }
+
+    /// A sequence as a table of one row.
+    fn sequence_row(
+        &mut self,
+        sequence: Oid,
+        name: &ObjectName,
+        alias: Option<&TableAlias>,
+    ) -> Result<Source> {
+        if self.is_locked(alias.map_or(name.name(), |alias| &alias.name.name)) {
+            return Err(PlanError::new(
+                "42809",
+                format!("cannot lock rows in sequence \"{}\"", name.name()),
+            ));
+        }
+        let text = format!(
+            "SELECT last_value, 0::int8 AS log_cnt, is_called FROM pg_catalog.pg_get_sequence_data({sequence})"
+        );
+        let statement = crate::parse_one(&text)?;
+        let crate::ast::Stmt::Query(query) = &*statement.ast else {
+            return Err(PlanError::new("XX000", "a sequence's row is not a query"));
+        };
+        let handed = self.apart(None, |b| b.query_in_from(query, name.name()))?;
+        handed.named(|rel| self.named(rel, name, alias))
     }
 
     fn sample(&mut self, clause: &SampleClause) -> Result<Sample> {

@@ -342,7 +342,9 @@ fn txn_tag(txn: &TxnPlan) -> Tag {
         TxnPlan::Rollback { .. } | TxnPlan::RollbackTo(_) => "ROLLBACK",
         TxnPlan::Savepoint(_) => "SAVEPOINT",
         TxnPlan::Release(_) => "RELEASE",
-        TxnPlan::SetTransaction(_) | TxnPlan::SetSessionCharacteristics(_) => "SET",
+        TxnPlan::SetTransaction(_)
+        | TxnPlan::SetSnapshot(_)
+        | TxnPlan::SetSessionCharacteristics(_) => "SET",
         TxnPlan::SetConstraints { .. } => "SET CONSTRAINTS",
     })
 }

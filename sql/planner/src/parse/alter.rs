@@ -278,11 +278,19 @@ impl Parser<'_> {
             }
             return column_options(column, options);
         }
-        if self.at_word("restart") {
-            return Err(crate::PlanError::unsupported("ALTER COLUMN ... RESTART"));
+        let mut options = Vec::new();
+        let at_option = |p: &Self| {
+            p.at_word("set")
+                && ["increment", "start", "minvalue", "maxvalue", "cache", "cycle", "no"]
+                    .iter()
+                    .any(|word| p.word_at(1, word))
+        };
+        while self.at_word("restart") || at_option(self) {
+            self.accept_word("set");
+            options.extend(self.sequence_options()?);
         }
-        for option in ["increment", "start", "minvalue", "maxvalue", "cache", "cycle", "no"] {
-            self.refuse(&["set", option], "ALTER COLUMN ... SET with a sequence option")?;
+        if !options.is_empty() {
+            return Ok(A::AlterIdentity { column, options });
         }
         self.accept_words(&["set", "data"]);
         self.expect_word("type")?;

@@ -129,8 +129,8 @@ impl Parser<'_> {
         }
         if self.at_word("transaction") {
             self.advance();
-            if self.at_word("snapshot") {
-                return self.unsupported("SET TRANSACTION SNAPSHOT");
+            if self.accept_word("snapshot") {
+                return Ok(Stmt::Txn(TxnPlan::SetSnapshot(self.string()?)));
             }
             return Ok(Stmt::Txn(TxnPlan::SetTransaction(self.transaction_modes()?)));
         }

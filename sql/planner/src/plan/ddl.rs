@@ -242,6 +242,11 @@ pub enum AlterTable {
         column: String,
         always: bool,
     },
+    /// Changes the sequence of an identity column.
+    AlterIdentity {
+        column: String,
+        change: AlterSequence,
+    },
     DropIdentity {
         column: String,
         if_exists: bool,

@@ -23,6 +23,8 @@ pub enum TxnPlan {
     RollbackTo(String),
     /// SET TRANSACTION.
     SetTransaction(TxnModes),
+    /// What `pg_export_snapshot()` has returned.
+    SetSnapshot(String),
     /// SET SESSION CHARACTERISTICS AS TRANSACTION: `default_transaction_*`.
     SetSessionCharacteristics(TxnModes),
     SetConstraints {

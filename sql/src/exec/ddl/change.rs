@@ -7,8 +7,8 @@ use catalog::keys::SequenceState;
 use catalog::{Catalog, CatalogChange, CommentKey, DropBehavior, PrimaryKeyPlacement, Relation};
 use expr::Expr;
 use planner::{
-    AlterDatabase, AlterRelation, AlterSchema, AlterTable, CommentTarget, DdlPlan, NewConstraint,
-    ObjectKind, SettingValue, TableLockMode,
+    AlterDatabase, AlterRelation, AlterSchema, AlterSequence, AlterTable, CommentTarget, DdlPlan,
+    NewConstraint, ObjectKind, SettingValue, TableLockMode,
 };
 use std::collections::HashMap;
 
@@ -161,24 +161,7 @@ pub(super) fn apply(
             }
         }
         DdlPlan::AlterSequence { sequence, change: alter } => {
-            if alter.no_min || alter.no_max {
-                return Err(SqlError::unsupported("ALTER SEQUENCE ... NO MINVALUE/NO MAXVALUE"));
-            }
-            change.alter_sequence(*sequence, alter.ty.clone(), &alter.options)?;
-            match &alter.owned_by {
-                None => {}
-                Some(None) => change.set_sequence_owner(*sequence, None)?,
-                Some(Some((table, column))) => {
-                    change.set_sequence_owner(*sequence, Some((*table, column)))?;
-                }
-            }
-            if let Some(restart) = alter.restart {
-                let start = change.catalog().sequence(*sequence).map_or(1, |s| s.start);
-                let last_value = restart.unwrap_or(start);
-                let state = SequenceState { last_value, is_called: false };
-                more.sequence_values.push((*sequence, state));
-            }
-            more.altered_sequences.push(*sequence);
+            alter_sequence(*sequence, alter, change, &mut more)?;
         }
         DdlPlan::CreateView { view, temporary } => {
             refuse_temporary(*temporary, "temporary views")?;
@@ -327,6 +310,33 @@ fn drop_database(
     Ok(change.drop_database(database.oid)?)
 }
 
+fn alter_sequence(
+    sequence: u32,
+    alter: &AlterSequence,
+    change: &mut CatalogChange,
+    more: &mut More,
+) -> SqlResult<()> {
+    if alter.no_min || alter.no_max {
+        return Err(SqlError::unsupported("ALTER SEQUENCE ... NO MINVALUE/NO MAXVALUE"));
+    }
+    change.alter_sequence(sequence, alter.ty.clone(), &alter.options)?;
+    match &alter.owned_by {
+        None => {}
+        Some(None) => change.set_sequence_owner(sequence, None)?,
+        Some(Some((table, column))) => {
+            change.set_sequence_owner(sequence, Some((*table, column)))?;
+        }
+    }
+    if let Some(restart) = alter.restart {
+        let start = change.catalog().sequence(sequence).map_or(1, |s| s.start);
+        let last_value = restart.unwrap_or(start);
+        let state = SequenceState { last_value, is_called: false };
+        more.sequence_values.push((sequence, state));
+    }
+    more.altered_sequences.push(sequence);
+    Ok(())
+}
+
 fn alter_table(
     table: u32,
     action: &AlterTable,
@@ -387,6 +397,9 @@ fn alter_table(
         }
         AlterTable::SetIdentityAlways { column, always } => {
             change.set_identity_always(table, column, *always)?;
+        }
+        AlterTable::AlterIdentity { column, change: alter } => {
+            alter_sequence(change.identity_sequence(table, column)?, alter, change, more)?
         }
         AlterTable::DropIdentity { column, if_exists } => {
             change.drop_identity(table, column, *if_exists)?;

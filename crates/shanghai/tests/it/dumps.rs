@@ -1,0 +1,109 @@
+//! pg_dump, pg_dumpall and pg_restore, into Shanghai and out of it.
+
+use crate::backups::{assert_has, run};
+use crate::{file, node};
+use std::path::Path;
+use testkit::simple_client::BlockingClient;
+use testkit::{Postgres, Server, output_of, overtime, psql_file};
+
+fn load(server: &Server, script: &Path) {
+    let (_, errors) = psql_file(server, script, &["-q"]);
+    // A dump of all databases creates the role that loads it.
+    let is_error =
+        |line: &&str| line.contains("ERROR") && !line.contains("role \"shanghai\" already exists");
+    assert_eq!(errors.lines().find(is_error), None);
+}
+
+fn tool(server: &Server, program: &str, arguments: &[&str]) -> String {
+    output_of(server.command(program).args(arguments))
+        .unwrap_or_else(|error| panic!("{program}: {error}"))
+}
+
+/// Without the random key that psql's `\restrict` gets. Rows of a COPY are sorted, since tables keep them in different orders.
+fn plain_dump(database: &Server) -> Vec<String> {
+    let dump = tool(database, "pg_dump", &[]);
+    let mut lines: Vec<String> =
+        dump.lines().filter(|line| !line.contains("restrict ")).map(str::to_owned).collect();
+    for section in lines.split_mut(|line| line.starts_with("COPY ")).skip(1) {
+        let rows = section.iter().position(|line| line == r"\.").unwrap();
+        section[..rows].sort();
+    }
+    lines
+}
+
+#[test]
+fn a_trip_through_shanghai_leaves_postgresqls_dump_as_it_was() {
+    let (first, node, last) = (Postgres::start(), node(), Postgres::start());
+    let directory = tempfile::tempdir().unwrap();
+    load(&first.server(), &file("examples/chinook/chinook.sql"));
+    load(&first.server(), &file("tests/dump.sql"));
+    for server in [node.server(), last.server()] {
+        run(&server, "CREATE ROLE clerk");
+    }
+    // Into Shanghai in the custom format, and out of it with two workers on an exported snapshot.
+    for name in ["chinook", "shop"] {
+        let [from, through, to] =
+            [first.server(), node.server(), last.server()].map(|server| server.with_database(name));
+        for (from, to, options) in
+            [(&from, &through, &["-Fc"][..]), (&through, &to, &["-Fd", "-j2"][..])]
+        {
+            let archive = directory.path().join(format!("{name}{}", options[0]));
+            let archive = archive.to_str().unwrap();
+            tool(from, "pg_dump", &[options, &["-f", archive]].concat());
+            run(&to.with_database("shanghai"), &format!("CREATE DATABASE {name}"));
+            tool(to, "pg_restore", &["--exit-on-error", "-d", name, archive]);
+        }
+        for (expected, got) in plain_dump(&from).into_iter().zip(plain_dump(&to)) {
+            assert_eq!(expected, got, "in {name}");
+        }
+    }
+}
+
+#[test]
+fn pg_dumpall_moves_roles_databases_and_table_options_to_another_cluster() {
+    let (from, to) = (node(), node());
+    load(&from.server(), &file("tests/dump.sql"));
+    let shop = from.server().with_database("shop");
+    run(
+        &shop,
+        "CREATE TABLE stock (id int PRIMARY KEY, n int) WITH (conflict_resolution = 'merge_columns', merge.n = 'sum')",
+    );
+    let script = tempfile::NamedTempFile::new().unwrap();
+    tool(
+        &from.server(),
+        "pg_dumpall",
+        &["--exclude-database=shanghai", "-f", script.path().to_str().unwrap()],
+    );
+    load(&to.server(), script.path());
+    let dump = plain_dump(&shop);
+    assert_eq!(plain_dump(&to.server().with_database("shop")), dump);
+    assert_has(&dump.join("\n"), &["conflict_resolution=merge_columns"]);
+    assert!(!dump.join("\n").contains("SCHEMA shanghai"));
+}
+
+#[test]
+fn an_imported_snapshot_shows_what_its_exporter_saw() {
+    let node = node();
+    run(&node.server(), "CREATE TABLE t AS SELECT 1 AS a");
+    let [mut exporter, mut importer] =
+        [0, 1].map(|_| BlockingClient::connect(&node.server(), overtime::LIMIT).unwrap());
+    let snapshot = exporter
+        .query("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT pg_export_snapshot()")
+        .unwrap()
+        .remove(1);
+    run(&node.server(), "UPDATE t SET a = 2");
+    let mut last_line =
+        |sql: &str| importer.query(&sql.replace("$id", &snapshot)).unwrap().pop().unwrap();
+    assert_has(&last_line("BEGIN; SET TRANSACTION SNAPSHOT '$id'"), &["0A000"]);
+    let begin = "ROLLBACK; BEGIN ISOLATION LEVEL REPEATABLE READ";
+    assert_has(&last_line(&format!("{begin}; SET TRANSACTION SNAPSHOT 'x'")), &["22023"]);
+    assert_has(
+        &last_line(&format!("{begin}; TABLE t; SET TRANSACTION SNAPSHOT '$id'")),
+        &["25001"],
+    );
+    assert_eq!(
+        last_line(&format!("{begin}; SET TRANSACTION SNAPSHOT '$id'; SELECT FROM t WHERE a = 1")),
+        "SELECT 1"
+    );
+    assert_has(&last_line("UPDATE t SET a = 3"), &["25006"]);
+}
