@@ -259,7 +259,7 @@ pub fn format_type(oid: Oid, typmod: Option<i32>) -> String {
     match SqlType::from_oid(oid) {
         // Without any modifier in sight, char(n) is spelled out.
         Some(SqlType::Bpchar) if typmod.is_none() => "character".to_owned(),
-        Some(ty) => ColumnType { ty, typmod: typmod.unwrap_or(-1) }.name(),
+        Some(ty) => ColumnType::new(ty, typmod.unwrap_or(-1)).name(),
         None if oid == 0 => "-".to_owned(),
         None => types::by_oid(oid)
             .map_or_else(|| "???".to_owned(), |t| quote_identifier(t.name).into_owned()),

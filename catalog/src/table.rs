@@ -366,6 +366,6 @@ pub(crate) mod column_type_serde {
         let (oid, typmod) = <(u32, i32)>::deserialize(from)?;
         let ty = SqlType::from_oid(oid)
             .ok_or_else(|| D::Error::custom(format_args!("unknown type OID {oid}")))?;
-        Ok(ColumnType { ty, typmod })
+        Ok(ColumnType::new(ty, typmod))
     }
 }

@@ -138,7 +138,7 @@ pub fn parameters(
         values.push(match bytes {
             None => Datum::Null,
             Some(bytes) if bind.parameter_formats.is_binary(index) => {
-                datum::binary::decode(&ColumnType { ty: ty.clone(), typmod: -1 }, bytes)
+                datum::binary::decode(&ColumnType::new(ty.clone(), -1), bytes)
                     .map_err(|error| incorrect_binary(sql_error(error), index))?
             }
             Some(bytes) => {
@@ -165,8 +165,9 @@ fn text_parameter(
         SqlType::Regclass | SqlType::Regproc | SqlType::Regnamespace | SqlType::Regrole => {
             session.reg_value(ty, text)
         }
-        ty => datum::text::parse(&ColumnType { ty: ty.clone(), typmod: -1 }, text, context)
-            .map_err(sql_error),
+        ty => {
+            datum::text::parse(&ColumnType::new(ty.clone(), -1), text, context).map_err(sql_error)
+        }
     }
 }
 

@@ -11,6 +11,7 @@
 //! | interval | µs i64, days i32, months i32 |
 //! | jsonb | version 1, then text |
 //! | array | ndim i32, has-null i32, element oid, (length, lower bound) i32 each, then per item length i32 and bytes |
+//! | enum | its label |
 //! | record | fields i32, then per field oid, length i32, bytes |
 
 use std::sync::Arc;
@@ -18,6 +19,7 @@ use std::sync::Arc;
 use num_bigint::BigInt;
 use num_traits::{Signed, ToPrimitive, Zero};
 
+use crate::defined::inline;
 use crate::numeric::pow10;
 use crate::{
     ArrayDim, ArrayValue, ColumnType, Datum, DatumError, Interval, Numeric, Result, SqlType,
@@ -74,11 +76,14 @@ pub fn encode(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) {
         Datum::Oid(v) => out.extend_from_slice(&v.to_be_bytes()),
         Datum::Char(v) => out.push(*v),
         Datum::Array(v) => encode_array(v, ty, out),
+        Datum::Enum(v) => out.extend_from_slice(v.label().name.as_bytes()),
         Datum::Record(v) => {
             out.extend_from_slice(&(v.fields.len() as i32).to_be_bytes());
             for (at, field) in v.fields.iter().enumerate() {
                 let ty = v.types.get(at).cloned().unwrap_or_else(|| field.natural_type());
-                out.extend_from_slice(&ty.oid().to_be_bytes());
+                let declared = v.of.as_ref().and_then(|of| of.composite()?.fields.get(at));
+                let oid = declared.map_or_else(|| ty.oid(), ColumnType::oid);
+                out.extend_from_slice(&oid.to_be_bytes());
                 encode_with_length(field, &ty, out);
             }
         }
@@ -297,6 +302,10 @@ fn read(ty: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
         SqlType::OidVector => read_vector(&SqlType::Oid, r)?,
         SqlType::Array(element) => read_array(element, r)?,
         SqlType::Record => read_record(r)?,
+        SqlType::Defined(defined) => match defined.composite() {
+            Some(composite) => defined.record(read_fields(&composite.fields, r)?),
+            None => defined.value_named(r.text()?)?,
+        },
     })
 }
 
@@ -382,7 +391,8 @@ fn read_array(element: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
         ));
     }
     let sent = SqlType::from_oid(oid);
-    let same = sent.as_ref() == Some(element)
+    let same = oid == element.oid()
+        || (sent.is_none() && oid >= inline::FIRST_DEFINED_OID)
         || sent.as_ref().is_some_and(|s| s.is_text_like() && element.is_text_like());
     if !same {
         return Err(DatumError::new(
@@ -421,6 +431,29 @@ fn read_array(element: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
         });
     }
     Ok(Datum::Array(Arc::new(ArrayValue { element: element.clone(), dims, items })))
+}
+
+fn read_fields(types: &[ColumnType], r: &mut Reader<'_>) -> Result<Vec<Datum>> {
+    let mismatch = |message: String| DatumError::new(sqlstate::DATATYPE_MISMATCH, message);
+    let count = r.i32()?;
+    if usize::try_from(count) != Ok(types.len()) {
+        return Err(mismatch(format!(
+            "wrong number of columns: {count}, expected {}",
+            types.len()
+        )));
+    }
+    let field = |(at, ty): (usize, &ColumnType)| {
+        let (sent, expected) = (r.i32()? as u32, ty.oid());
+        // The OIDs of defined types differ between clusters, so only built-in ones are compared.
+        if sent != expected && ty.defined_oid().is_none() && SqlType::from_oid(sent).is_some() {
+            let column = at + 1;
+            return Err(mismatch(format!(
+                "binary data has type {sent} instead of expected {expected} ({ty}) in record column {column}"
+            )));
+        }
+        r.sized()?.map_or(Ok(Datum::Null), |payload| decode(ty, payload))
+    };
+    types.iter().enumerate().map(field).collect()
 }
 
 fn read_record(r: &mut Reader<'_>) -> Result<Datum> {

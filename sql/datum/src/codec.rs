@@ -12,7 +12,9 @@
 //! | interval | months i32, days i32, then µs as an integer |
 //! | jsonb | tag byte, then by tag: [`mod@jsonb_tag`] |
 //! | array | dimensions u8, (length, lower bound) i32 each, then items |
-//! | record | count u16, type oids u32 each, then items, then sized field names if it has any |
+//! | enum | its label's key |
+//! | composite type | ff ff, then items; missing ones at the end are NULL |
+//! | record | count u16, types as in [`write_type`], then items, then sized field names if it has any |
 //!
 //! Items carry a varint: 0 for NULL, else their length plus one.
 
@@ -21,6 +23,11 @@ use std::sync::Arc;
 use num_bigint::BigInt;
 
 use crate::{ArrayDim, ArrayValue, Datum, DatumError, Interval, Jsonb, Numeric, Result, SqlType};
+
+pub use crate::defined::inline::{read_type, write_type};
+
+/// Where an anonymous record has its count.
+const COMPOSITE_MARK: [u8; 2] = [0xff; 2];
 
 const NUMERIC_WIDE_SCALE: u8 = 252;
 const NUMERIC_NEG_INFINITY: u8 = 253;
@@ -78,11 +85,15 @@ pub fn write_datum(datum: &Datum, out: &mut Vec<u8>) {
             }
             v.items.iter().for_each(|item| push_item(item, out));
         }
+        Datum::Enum(v) => out.extend_from_slice(&v.label().key),
+        Datum::Record(v) if v.of.is_some() => {
+            out.extend_from_slice(&COMPOSITE_MARK);
+            v.fields.iter().for_each(|field| push_item(field, out));
+        }
         Datum::Record(v) => {
             out.extend_from_slice(&(v.fields.len() as u16).to_le_bytes());
             for at in 0..v.fields.len() {
-                let oid = v.types.get(at).map_or(0, SqlType::oid);
-                out.extend_from_slice(&oid.to_le_bytes());
+                write_type(v.types.get(at).unwrap_or(&SqlType::Unknown), out);
             }
             v.fields.iter().for_each(|field| push_item(field, out));
             for name in v.names.iter().flat_map(|names| names.iter()) {
@@ -130,7 +141,7 @@ fn push_numeric(n: &Numeric, out: &mut Vec<u8>) {
     }
 }
 
-fn push_varint(mut v: u64, out: &mut Vec<u8>) {
+pub(crate) fn push_varint(mut v: u64, out: &mut Vec<u8>) {
     while v >= 0x80 {
         out.push(v as u8 | 0x80);
         v >>= 7;
@@ -247,6 +258,19 @@ pub fn read_datum(ty: &SqlType, input: &[u8]) -> Result<Datum> {
         SqlType::OidVector => read_array(&SqlType::Oid, input)?.ok_or_else(damaged)?,
         SqlType::Array(element) => read_array(element, input)?.ok_or_else(damaged)?,
         SqlType::Record => read_record(input)?.ok_or_else(damaged)?,
+        SqlType::Defined(defined) => match defined.composite() {
+            Some(composite) => {
+                let mut rest = input.strip_prefix(&COMPOSITE_MARK).ok_or_else(damaged)?;
+                let mut fields = Vec::with_capacity(composite.fields.len());
+                for field in &composite.fields {
+                    if !rest.is_empty() {
+                        fields.push(read_item(&field.ty, &mut rest)?.ok_or_else(damaged)?);
+                    }
+                }
+                defined.record(fields)
+            }
+            None => defined.value_with_key(input)?,
+        },
     })
 }
 
@@ -279,7 +303,7 @@ pub fn read_numeric(input: &[u8]) -> Option<Numeric> {
     })
 }
 
-fn read_varint(rest: &mut &[u8]) -> Option<u64> {
+pub(crate) fn read_varint(rest: &mut &[u8]) -> Option<u64> {
     let mut value = 0u64;
     for shift in (0..64).step_by(7) {
         let (byte, after) = rest.split_first()?;
@@ -292,7 +316,7 @@ fn read_varint(rest: &mut &[u8]) -> Option<u64> {
     None
 }
 
-fn read_sized<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+pub(crate) fn read_sized<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let length = usize::try_from(read_varint(rest)?).ok()?;
     let (head, after) = rest.split_at_checked(length)?;
     *rest = after;
@@ -346,11 +370,8 @@ fn read_record(input: &[u8]) -> Result<Option<Datum>> {
     };
     let mut types = Vec::new();
     for _ in 0..u16::from_le_bytes(*count) {
-        let Some((oid, after)) = rest.split_first_chunk::<4>() else {
-            return Ok(None);
-        };
-        types.push(SqlType::from_oid(u32::from_le_bytes(*oid)).unwrap_or(SqlType::Unknown));
-        rest = after;
+        let Some(ty) = read_type(&mut rest) else { return Ok(None) };
+        types.push(ty);
     }
     let mut fields = Vec::with_capacity(types.len());
     for ty in &types {

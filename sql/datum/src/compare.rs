@@ -75,6 +75,7 @@ impl Datum {
             (Datum::Char(a), Datum::Char(b)) => a.cmp(b),
             (Datum::Array(a), Datum::Array(b)) => compare_arrays(a, b),
             (Datum::Record(a), Datum::Record(b)) => a.fields.iter().cmp(b.fields.iter()),
+            (Datum::Enum(a), Datum::Enum(b)) => a.label().key.cmp(&b.label().key),
             (a, b) => match (a.as_i64(), b.as_i64(), a.as_f64(), b.as_f64()) {
                 (Some(x), Some(y), _, _) => x.cmp(&y),
                 (_, _, Some(x), Some(y)) => compare_floats(x, y),
@@ -121,6 +122,7 @@ fn tag(datum: &Datum) -> u8 {
         Datum::Char(_) => 16,
         Datum::Array(_) => 17,
         Datum::Record(_) => 18,
+        Datum::Enum(_) => 19,
     }
 }
 
@@ -168,6 +170,7 @@ impl Hash for Datum {
             Datum::Char(v) => v.hash(state),
             Datum::Array(v) => (&v.items, &v.dims).hash(state),
             Datum::Record(v) => v.fields.hash(state),
+            Datum::Enum(v) => v.label().key.hash(state),
         }
     }
 }

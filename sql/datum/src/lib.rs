@@ -23,6 +23,7 @@ pub mod codec;
 mod compare;
 mod context;
 pub mod datetime;
+pub mod defined;
 mod error;
 pub mod float;
 mod interval;
@@ -39,6 +40,7 @@ mod zone;
 
 pub use compare::{compare_as, eq_as, hash_as, key};
 pub use context::{ByteaOutput, DateOrder, DateStyle, DateStyleFormat, IntervalStyle, TypeContext};
+pub use defined::{DefinedType, Domain};
 pub use error::{DatumError, Result, sqlstate};
 pub use interval::Interval;
 pub use jsonb::{Jsonb, JsonbObject};

@@ -16,6 +16,8 @@
 //! | uuid | 16 bytes |
 //! | interval | its span in µs (30 days a month) as i128, sign flipped |
 //! | timetz | UTC µs as i64, seconds west as i32, signs flipped |
+//! | enum | its label's key, as bytea |
+//! | composite type | per field 02 payload, or 03 for NULL; NULLs at the end are left out; then 04 |
 //! | array | per item 02 payload, or 03 for NULL; 01 at the end; dimensions u8, lengths, lower bounds as i32 |
 //!
 //! Equal values have equal bytes, so that unique indexes work: `char(n)` loses its trailing blanks, numeric its display
@@ -47,6 +49,8 @@ const CLASS_NAN: u8 = 6;
 const ARRAY_END: u8 = 1;
 const ARRAY_ITEM: u8 = 2;
 const ARRAY_NULL: u8 = 3;
+/// Above `ARRAY_NULL`, since it stands for any number of NULL fields. Keys stay valid when a field is added.
+const COMPOSITE_END: u8 = 4;
 
 /// Appends one value. `ty` is the key column's type, which the datum must be of (integers of other widths are
 /// converted). Fails for types that have no order here (json, jsonb, records).
@@ -100,6 +104,9 @@ pub fn is_indexable(ty: &SqlType) -> bool {
             false
         }
         SqlType::Array(element) => is_indexable(element),
+        SqlType::Defined(defined) => defined
+            .composite()
+            .is_none_or(|composite| composite.fields.iter().all(|field| is_indexable(&field.ty))),
         _ => true,
     }
 }
@@ -111,7 +118,7 @@ pub fn is_lossless(ty: &ColumnType) -> bool {
         SqlType::Numeric => ty.numeric_precision_scale().is_some(),
         SqlType::Bpchar => ty.length().is_some(),
         SqlType::Array(_) => ty.element().is_some_and(|element| is_lossless(&element)),
-        other => is_indexable(other),
+        other => is_indexable(other) && !other.is_record(),
     }
 }
 
@@ -192,6 +199,19 @@ fn encode_value(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) -> Result<()> {
             for word in lengths.chain(v.dims.iter().map(|dim| dim.lower)) {
                 out.extend_from_slice(&(word ^ i32::MIN).to_be_bytes());
             }
+        }
+        (_, Datum::Enum(v)) => push_bytes(&v.label().key, out),
+        (SqlType::Defined(_), Datum::Record(v)) => {
+            let count = v.fields.iter().rposition(|field| !field.is_null()).map_or(0, |at| at + 1);
+            for (field, ty) in v.fields[..count].iter().zip(&*v.types) {
+                if field.is_null() {
+                    out.push(ARRAY_NULL);
+                } else {
+                    out.push(ARRAY_ITEM);
+                    encode_value(field, ty, out)?;
+                }
+            }
+            out.push(COMPOSITE_END);
         }
         _ => return Err(mismatch(datum, ty)),
     }
@@ -334,6 +354,10 @@ fn decode_value(ty: &SqlType, r: &mut Reader<'_>) -> Option<Datum> {
         SqlType::Int2Vector => decode_array(&SqlType::Int2, r)?,
         SqlType::OidVector => decode_array(&SqlType::Oid, r)?,
         SqlType::Array(element) => decode_array(element, r)?,
+        SqlType::Defined(defined) => match defined.composite() {
+            Some(composite) => defined.record(decode_fields(&composite.fields, r)?),
+            None => defined.value_with_key(&r.bytes()?).ok()?,
+        },
         SqlType::Json | SqlType::Jsonb | SqlType::Void | SqlType::Unknown | SqlType::Record => {
             return None;
         }
@@ -370,6 +394,18 @@ fn decode_array(element: &SqlType, r: &mut Reader<'_>) -> Option<Datum> {
     let dims =
         lengths.into_iter().zip(lowers).map(|(length, lower)| ArrayDim { length, lower }).collect();
     Some(Datum::Array(Arc::new(ArrayValue { element: element.clone(), dims, items })))
+}
+
+fn decode_fields(types: &[ColumnType], r: &mut Reader<'_>) -> Option<Vec<Datum>> {
+    let mut fields = Vec::new();
+    loop {
+        match r.byte()? {
+            COMPOSITE_END => return Some(fields),
+            ARRAY_NULL => fields.push(Datum::Null),
+            ARRAY_ITEM => fields.push(decode_value(&types.get(fields.len())?.ty, r)?),
+            _ => return None,
+        }
+    }
 }
 
 fn decode_numeric(r: &mut Reader<'_>) -> Option<Numeric> {

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use crate::datetime;
+use crate::defined::composite;
 use crate::{
     ByteaOutput, ColumnType, Datum, DatumError, Interval, Numeric, Result, SqlType, TypeContext,
     float, json, sqlstate, typmod,
@@ -73,6 +74,10 @@ fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
         }
         SqlType::Int2Vector => array::parse_vector(&SqlType::Int2, input, ctx)?,
         SqlType::OidVector => array::parse_vector(&SqlType::Oid, input, ctx)?,
+        SqlType::Defined(defined) => match defined.composite() {
+            Some(fields) => defined.record(composite::parse_fields(fields, input, ctx)?),
+            None => defined.value_named(input)?,
+        },
         SqlType::Record => {
             return Err(DatumError::new(
                 sqlstate::FEATURE_NOT_SUPPORTED,
@@ -123,6 +128,7 @@ pub fn format(datum: &Datum, ty: &SqlType, ctx: &TypeContext, out: &mut String) 
             _ => array::format(v, ctx, out),
         },
         Datum::Record(v) => array::format_record(v, ctx, out),
+        Datum::Enum(v) => out.push_str(&v.label().name),
     }
 }
 

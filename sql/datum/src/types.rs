@@ -1,8 +1,10 @@
 //! SQL types, their oids and names. `ColumnType` adds the type modifier: `varchar(10)`, `numeric(12,2)`.
 
-use serde::{Deserialize, Serialize};
+use crate::defined::{ARRAY_OID_OFFSET, DefinedType, Domain};
+use crate::keywords::quote_identifier;
+use std::sync::Arc;
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum SqlType {
     Bool,
     Int2,
@@ -40,15 +42,19 @@ pub enum SqlType {
     /// The type of a bare literal before resolution.
     Unknown,
     Record,
+    /// An enum or a composite type.
+    Defined(Arc<DefinedType>),
     /// The element is never itself an array: dimensions belong to the value, as in PostgreSQL.
     Array(Box<SqlType>),
 }
 
 /// A type with its modifier as PostgreSQL encodes it (`atttypmod`), -1 for none.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ColumnType {
     pub ty: SqlType,
     pub typmod: i32,
+    /// The domain that values, or the elements of arrays, are of. `ty` and `typmod` are then those of its base type.
+    pub domain: Option<Arc<Domain>>,
 }
 
 /// `pg_type.typcategory`.
@@ -56,7 +62,9 @@ pub struct ColumnType {
 pub enum Category {
     Array,
     Boolean,
+    Composite,
     DateTime,
+    Enum,
     Numeric,
     Pseudo,
     String,
@@ -71,7 +79,9 @@ impl Category {
         match self {
             Self::Array => 'A',
             Self::Boolean => 'B',
+            Self::Composite => 'C',
             Self::DateTime => 'D',
+            Self::Enum => 'E',
             Self::Numeric => 'N',
             Self::Pseudo => 'P',
             Self::String => 'S',
@@ -84,7 +94,7 @@ impl Category {
 }
 
 impl SqlType {
-    /// Every type that is not an array.
+    /// Every built-in type that is not an array.
     pub const SCALARS: [SqlType; 34] = [
         SqlType::Bool,
         SqlType::Int2,
@@ -226,6 +236,7 @@ impl SqlType {
             SqlType::Jsonb => (3802, 3807),
             SqlType::Regnamespace => (4089, 4090),
             SqlType::Regrole => (4096, 4097),
+            SqlType::Defined(defined) => (defined.oid, defined.oid + ARRAY_OID_OFFSET),
             SqlType::Array(element) => (element.array_oid(), 0),
         }
     }
@@ -250,12 +261,13 @@ impl SqlType {
     pub fn name(&self) -> String {
         match self {
             SqlType::Array(element) => format!("{}[]", element.name()),
+            SqlType::Defined(defined) => quote_identifier(&defined.name).into_owned(),
             other => other.sql_name().to_owned(),
         }
     }
 
     /// The SQL spelling of a scalar type; of the element for an array.
-    pub fn sql_name(&self) -> &'static str {
+    pub fn sql_name(&self) -> &str {
         match self {
             SqlType::Bool => "boolean",
             SqlType::Int2 => "smallint",
@@ -283,7 +295,7 @@ impl SqlType {
         }
     }
 
-    fn scalar_catalog_name(&self) -> &'static str {
+    fn scalar_catalog_name(&self) -> &str {
         match self {
             SqlType::Bool => "bool",
             SqlType::Int2 => "int2",
@@ -319,6 +331,7 @@ impl SqlType {
             SqlType::Void => "void",
             SqlType::Unknown => "unknown",
             SqlType::Record => "record",
+            SqlType::Defined(defined) => &defined.name,
             SqlType::Array(element) => element.scalar_catalog_name(),
         }
     }
@@ -361,7 +374,7 @@ impl SqlType {
             SqlType::Interval | SqlType::Uuid => 16,
             SqlType::Name => 64,
             SqlType::Unknown => -2,
-            other if other.is_oid_like() => 4,
+            other if other.is_oid_like() || other.is_enum() => 4,
             _ => -1,
         }
     }
@@ -395,6 +408,8 @@ impl SqlType {
             SqlType::Int2Vector | SqlType::OidVector | SqlType::Array(_) => Category::Array,
             SqlType::Void | SqlType::Record => Category::Pseudo,
             SqlType::Unknown => Category::Unknown,
+            SqlType::Defined(_) if self.is_enum() => Category::Enum,
+            SqlType::Defined(_) => Category::Composite,
         }
     }
 
@@ -420,17 +435,17 @@ impl std::fmt::Display for SqlType {
 
 impl From<SqlType> for ColumnType {
     fn from(ty: SqlType) -> Self {
-        Self { ty, typmod: -1 }
+        Self::new(ty, -1)
     }
 }
 
 impl ColumnType {
     pub const fn new(ty: SqlType, typmod: i32) -> Self {
-        Self { ty, typmod }
+        Self { ty, typmod, domain: None }
     }
 
     pub const fn plain(ty: SqlType) -> Self {
-        Self { ty, typmod: -1 }
+        Self::new(ty, -1)
     }
 
     pub fn varchar(length_max: i32) -> Self {
@@ -491,11 +506,18 @@ impl ColumnType {
 
     /// `varchar(n)[]` to `varchar(n)`.
     pub fn element(&self) -> Option<ColumnType> {
-        self.ty.element_type().map(|ty| ColumnType::new(ty, self.typmod))
+        match self.own_domain() {
+            Some(domain) => domain.base.element(),
+            None => self.ty.element_type().map(|ty| ColumnType { ty, ..self.clone() }),
+        }
     }
 
     /// `format_type(oid, typmod)`: `character varying(10)`, `numeric(12,2)`, `timestamp(3) without time zone`.
     pub fn name(&self) -> String {
+        if let Some(domain) = &self.domain {
+            let brackets = if self.own_domain().is_some() { "" } else { "[]" };
+            return format!("{}{brackets}", quote_identifier(&domain.name));
+        }
         if let SqlType::Array(element) = &self.ty {
             return format!("{}[]", ColumnType::new((**element).clone(), self.typmod).name());
         }
@@ -515,7 +537,7 @@ impl ColumnType {
                     let (head, tail) = name.split_once(' ').unwrap_or((name, ""));
                     format!("{head}({p}) {tail}")
                 }
-                None => ty.sql_name().to_owned(),
+                None => ty.name(),
             },
         }
     }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::defined::{DefinedType, EnumValue};
 use crate::{Interval, Jsonb, Numeric, SqlType};
 
 #[derive(Debug, Clone, Default)]
@@ -42,6 +43,7 @@ pub enum Datum {
     Char(u8),
     Array(Arc<ArrayValue>),
     Record(Arc<RecordValue>),
+    Enum(EnumValue),
 }
 
 const _: () = assert!(std::mem::size_of::<Datum>() <= 24);
@@ -69,6 +71,8 @@ pub struct RecordValue {
     pub names: Option<Arc<[Arc<str>]>>,
     pub types: Arc<[SqlType]>,
     pub fields: Vec<Datum>,
+    /// Its composite type, unless it is anonymous. See [`DefinedType::record`].
+    pub of: Option<Arc<DefinedType>>,
 }
 
 impl ArrayValue {
@@ -133,7 +137,7 @@ impl Datum {
         types: Arc<[SqlType]>,
         fields: Vec<Datum>,
     ) -> Datum {
-        Datum::Record(Arc::new(RecordValue { names, types, fields }))
+        Datum::Record(Arc::new(RecordValue { names, types, fields, of: None }))
     }
 
     pub fn void() -> Datum {
@@ -224,7 +228,8 @@ impl Datum {
             Datum::Oid(_) => SqlType::Oid,
             Datum::Char(_) => SqlType::Char,
             Datum::Array(a) => SqlType::array_of(a.element.clone()),
-            Datum::Record(_) => SqlType::Record,
+            Datum::Record(r) => r.of.clone().map_or(SqlType::Record, SqlType::Defined),
+            Datum::Enum(value) => value.ty(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Which casts exist (`pg_cast`, and the I/O conversions that stand in for missing ones), and what they do.
 
 use crate::context::EvalContext;
+use crate::defined::{TypeConstraints, convert_record};
 use crate::error::{EvalResult, ExprError, Result};
 use crate::registry::Volatility;
 use crate::resolve::CoercionContext;
@@ -16,6 +17,8 @@ pub struct BoundCast {
     /// Written by the user: too long a text is cut instead of refused.
     pub explicit: bool,
     method: Method,
+    /// Of the domains in `to`, for a cast that does nothing but check them.
+    constraints: Option<Arc<TypeConstraints>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,6 +68,7 @@ pub fn allowed(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
         (Jsonb, Bool | Numeric | Int2 | Int4 | Int8 | Float4 | Float8) => Some(Explicit),
         (Int2Vector, Array(element)) if **element == Int2 => Some(Implicit),
         (OidVector, Array(element)) if **element == Oid => Some(Implicit),
+        (Record, other) | (other, Record) if other.is_record() => Some(Implicit),
         (Array(from), Array(to)) => allowed(from, to),
         _ => None,
     };
@@ -112,12 +116,39 @@ impl BoundCast {
             to: to.clone(),
             explicit: context == CoercionContext::Explicit,
             method: if relabel { Method::Relabel } else { Method::Convert },
+            constraints: None,
         })
     }
 
     /// The type modifier alone.
     pub fn length(from: &ColumnType, to: &ColumnType, explicit: bool) -> Self {
-        Self { from: from.clone(), to: to.clone(), explicit, method: Method::Convert }
+        Self {
+            from: from.clone(),
+            to: to.clone(),
+            explicit,
+            method: Method::Convert,
+            constraints: None,
+        }
+    }
+
+    /// Takes a value of the base type of `to` and checks it against the domains in `to`.
+    pub fn to_domain(
+        to: &ColumnType,
+        constraints: Option<TypeConstraints>,
+        explicit: bool,
+    ) -> Self {
+        Self {
+            from: ColumnType::new(to.ty.clone(), to.typmod),
+            to: to.clone(),
+            explicit,
+            method: if constraints.is_some() { Method::Convert } else { Method::Relabel },
+            constraints: constraints.map(Arc::new),
+        }
+    }
+
+    /// Whether it can fail for NULL, and must not be left out although it changes no value.
+    pub fn checks_domain(&self) -> bool {
+        self.constraints.is_some()
     }
 
     /// Changes no value: an index on the argument also serves the cast.
@@ -126,6 +157,9 @@ impl BoundCast {
     }
 
     pub fn apply(&self, value: Datum, ctx: &EvalContext<'_>) -> EvalResult {
+        if let Some(constraints) = &self.constraints {
+            return constraints.check(&value, ctx).map(|()| value);
+        }
         if value.is_null() || self.method == Method::Relabel {
             return Ok(value);
         }
@@ -152,6 +186,7 @@ impl BoundCast {
                     | Interval
                     | Bytea
                     | Record
+                    | Defined(_)
                     | Float4
                     | Float8
                     | Regclass
@@ -323,6 +358,9 @@ pub(crate) fn reg_name(ty: &SqlType, oid: u32, ctx: &EvalContext<'_>) -> Option<
 fn convert(value: Datum, from: &SqlType, to: &SqlType, ctx: &EvalContext<'_>) -> EvalResult {
     if let (Datum::Array(array), SqlType::Array(element)) = (&value, to) {
         return convert_array(array, from, element, ctx);
+    }
+    if let (Datum::Record(record), true) = (&value, to.is_record()) {
+        return convert_record(record, to, ctx);
     }
     match to {
         SqlType::Int2 | SqlType::Int4 | SqlType::Int8 => to_integer(&value, from, to, ctx),

@@ -19,6 +19,7 @@
 //! regex/          regular expressions              ctype.rs       letters and their cases
 //! aggregates/     accumulators                     window.rs      window functions over one partition
 //! work.rs         cancellation of long loops       same.rs        when two expressions are the same
+//! defined/        enums, composite types and domains
 //! value_set.rs    long IN lists as hash sets       print.rs       Expr as SQL text
 //! ```
 //!
@@ -30,6 +31,7 @@ mod args;
 pub mod cast;
 pub mod context;
 mod ctype;
+pub mod defined;
 mod error;
 mod evaluate;
 mod functions;

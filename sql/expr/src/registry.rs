@@ -62,6 +62,7 @@ pub enum ArgPattern {
     AnyElement,
     AnyArray,
     AnyNonArray,
+    AnyEnum,
     /// As `AnyElement`, but arguments are brought to their common type.
     AnyCompatible,
     AnyCompatibleArray,
@@ -81,6 +82,7 @@ impl fmt::Display for ArgPattern {
             Self::AnyElement => f.write_str("anyelement"),
             Self::AnyArray => f.write_str("anyarray"),
             Self::AnyNonArray => f.write_str("anynonarray"),
+            Self::AnyEnum => f.write_str("anyenum"),
             Self::AnyCompatible => f.write_str("anycompatible"),
             Self::AnyCompatibleArray => f.write_str("anycompatiblearray"),
         }
@@ -308,6 +310,7 @@ static TABLE: LazyLock<Table> = LazyLock::new(|| {
     crate::functions::register(&mut registry);
     crate::aggregates::register(&mut registry);
     crate::window::register(&mut registry);
+    crate::defined::register(&mut registry);
     Table { functions: registry.functions, operators: registry.operators }
 });
 
@@ -470,6 +473,7 @@ fn pattern(name: &str) -> ArgPattern {
         "anyelement" => ArgPattern::AnyElement,
         "anyarray" => ArgPattern::AnyArray,
         "anynonarray" => ArgPattern::AnyNonArray,
+        "anyenum" => ArgPattern::AnyEnum,
         "anycompatible" => ArgPattern::AnyCompatible,
         "anycompatiblearray" => ArgPattern::AnyCompatibleArray,
         other => ArgPattern::Exact(

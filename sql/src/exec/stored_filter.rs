@@ -285,7 +285,7 @@ impl Compiler<'_> {
             Expr::Or(terms) => each(terms).map(Test::Any),
             Expr::Column { .. } => flag(condition, 1),
             Expr::Not(arg) => flag(arg, 0),
-            Expr::IsNull { arg, negated } if *arg.sql_type() != SqlType::Record => {
+            Expr::IsNull { arg, negated } if !arg.sql_type().is_record() => {
                 Some(Test::Null { slot: self.column(arg)?.slot, negated: *negated })
             }
             Expr::InList { equal, arg, list, negated, .. } if equal.def.name == "=" => {

@@ -237,6 +237,7 @@ fn type_oid(pattern: &ArgPattern) -> u32 {
         ArgPattern::AnyElement => 2283,
         ArgPattern::AnyArray => 2277,
         ArgPattern::AnyNonArray => 2776,
+        ArgPattern::AnyEnum => 3500,
         ArgPattern::AnyCompatible => 5077,
         ArgPattern::AnyCompatibleArray => 5078,
     }

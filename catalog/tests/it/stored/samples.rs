@@ -67,7 +67,7 @@ pub fn sequence() -> SequenceDescriptor {
 }
 
 pub fn view() -> ViewDescriptor {
-    let ty = ColumnType { ty: SqlType::Varchar, typmod: 12 };
+    let ty = ColumnType::new(SqlType::Varchar, 12);
     ViewDescriptor {
         oid: 20_004,
         database: 20_001,
@@ -118,7 +118,7 @@ pub fn plain_column(id: u16) -> ColumnDescriptor {
     ColumnDescriptor {
         id: ColumnId(id),
         name: format!("c{id}"),
-        ty: ColumnType { ty: SqlType::Int4, typmod: -1 },
+        ty: ColumnType::new(SqlType::Int4, -1),
         not_null: false,
         default: None,
         missing: None,
@@ -131,7 +131,7 @@ pub fn plain_column(id: u16) -> ColumnDescriptor {
 
 fn full_column() -> ColumnDescriptor {
     ColumnDescriptor {
-        ty: ColumnType { ty: SqlType::Array(Box::new(SqlType::Varchar)), typmod: 12 },
+        ty: ColumnType::new(SqlType::Array(Box::new(SqlType::Varchar)), 12),
         not_null: true,
         default: Some("nextval('tickets')".into()),
         missing: Some(vec![0, 1, 128, 255]),

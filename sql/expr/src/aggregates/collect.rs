@@ -206,8 +206,8 @@ impl Accumulator for JsonList {
                 .collect::<Result<_>>()?;
             return Ok(Datum::Jsonb(Arc::new(Jsonb::Array(items))));
         }
-        let between = match self.ty.ty {
-            SqlType::Record | SqlType::Array(_) => ", \n ",
+        let between = match &self.ty.ty {
+            ty if ty.is_record() || ty.is_array() => ", \n ",
             _ => ", ",
         };
         let mut out = String::from("[");

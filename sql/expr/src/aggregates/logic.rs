@@ -54,6 +54,8 @@ const EXTREMES: &[(&str, New)] = &[
     ("min(interval) interval", MIN),
     ("min(oid) oid", MIN),
     ("min(anyarray) anyarray", MIN),
+    ("min(anyenum) anyenum", MIN),
+    ("max(anyenum) anyenum", MAX),
     ("max(int2) int2", MAX),
     ("max(int4) int4", MAX),
     ("max(int8) int8", MAX),

@@ -15,8 +15,10 @@ pub(super) fn register(r: &mut Registry) {
     register_actions(r);
     register_advisory_locks(r);
     r.volatility(Volatility::Immutable);
-    r.lenient("pg_typeof(any) regtype", |_, call| Ok(Datum::Oid(call.arg_type(0).oid())))
-        .volatility = Volatility::Stable;
+    r.lenient("pg_typeof(any) regtype", |_, call| {
+        Ok(call.bound.arg_types.first().map(datum::ColumnType::oid).into())
+    })
+    .volatility = Volatility::Stable;
 }
 
 fn register_names(r: &mut Registry) {

@@ -66,7 +66,7 @@ pub(super) fn register(r: &mut Registry) {
     }
 }
 
-const SAME: [&str; 23] = [
+const SAME: [&str; 24] = [
     "bool",
     "int2",
     "int4",
@@ -88,6 +88,7 @@ const SAME: [&str; 23] = [
     "oid",
     "\"char\"",
     "anyarray",
+    "anyenum",
     "int2vector",
     "oidvector",
 ];

@@ -4,6 +4,7 @@ use super::{CoercionContext, Resolver};
 use crate::cast::{self, BoundCast};
 use crate::error::{ExprError, Result};
 use crate::tree::{Expr, Position};
+use datum::defined::Composite;
 use datum::{ColumnType, Datum, SqlType};
 use std::sync::Arc;
 
@@ -13,7 +14,6 @@ impl Resolver<'_> {
     /// # Errors
     /// 42846 `cannot cast type x to y`, or what the input function says about a literal, at its position.
     pub fn coerce(&self, expr: Expr, to: &ColumnType, context: CoercionContext) -> Result<Expr> {
-        let position = expr.position();
         match expr {
             Expr::Unknown { text, position } => self.literal(text, position, to, context),
             Expr::Param { index, ty, position } if ty.ty == SqlType::Unknown => {
@@ -36,21 +36,36 @@ impl Resolver<'_> {
                     .collect::<Result<_>>()?;
                 Ok(Expr::Array { elements, ty: to.clone() })
             }
+            Expr::Row { fields, .. }
+                if let Some(composite) = to.ty.composite()
+                    && self.can_retype_row(&fields, composite, context) =>
+            {
+                let fields = fields.into_iter().zip(&composite.fields);
+                let fields = fields.map(|(field, to)| self.coerce(untyped(field), to, context));
+                let row = self.row(fields.collect::<Result<_>>()?)?;
+                self.insert_cast(row, to, context)
+            }
             Expr::Const(Datum::Null, from) if self.can_coerce(&from.ty, &to.ty, context) => {
                 Ok(Expr::Const(Datum::Null, to.clone()))
             }
             expr if expr.ty().ty == to.ty => self.fit(expr, to, context),
-            expr => {
-                let from = expr.ty().clone();
-                let cast = BoundCast::find(&from, to, context)
-                    .ok_or_else(|| cannot_cast(&from.ty, &to.ty).at(position))?;
-                Ok(Expr::Cast {
-                    cast: Arc::new(cast),
-                    arg: Box::new(expr),
-                    position: Position(position),
-                })
-            }
+            expr => self.insert_cast(expr, to, context),
         }
+    }
+
+    fn insert_cast(&self, expr: Expr, to: &ColumnType, context: CoercionContext) -> Result<Expr> {
+        let position = expr.position();
+        let cast = BoundCast::find(expr.ty(), to, context)
+            .ok_or_else(|| cannot_cast(expr.sql_type(), &to.ty).at(position))?;
+        Ok(Expr::Cast { cast: Arc::new(cast), arg: Box::new(expr), position: Position(position) })
+    }
+
+    fn can_retype_row(&self, fields: &[Expr], to: &Composite, context: CoercionContext) -> bool {
+        let mut pairs = fields.iter().zip(&to.fields);
+        fields.len() == to.fields.len()
+            && pairs.all(|(field, to)| {
+                is_text_literal(field) || self.can_coerce(field.sql_type(), &to.ty, context)
+            })
     }
 
     /// The same for an argument of a kernel: conversions that change only the label are left out.
@@ -170,6 +185,20 @@ impl Resolver<'_> {
     }
 }
 
+fn is_text_literal(field: &Expr) -> bool {
+    matches!(field, Expr::Const(_, ty) if ty.ty == SqlType::Text)
+}
+
+/// ROW(...) has made its bare literals text, before their field's type was known.
+fn untyped(field: Expr) -> Expr {
+    match field.as_const() {
+        Some(value) if is_text_literal(&field) => {
+            Expr::Unknown { text: value.as_str().map(Arc::from), position: Position(None) }
+        }
+        _ => field,
+    }
+}
+
 fn cannot_cast(from: &SqlType, to: &SqlType) -> ExprError {
     ExprError::new("42846", format!("cannot cast type {} to {}", from.name(), to.name()))
 }
@@ -190,6 +219,7 @@ fn depends_on_session(ty: &SqlType, text: &str) -> bool {
         | SqlType::Regproc
         | SqlType::Regnamespace
         | SqlType::Regrole => true,
+        composite if composite.is_record() => true,
         _ => false,
     }
 }

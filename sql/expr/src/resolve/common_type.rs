@@ -16,6 +16,10 @@ fn select_or_conflict(types: &[SqlType]) -> Result<SqlType, (SqlType, SqlType, u
         if *ty == SqlType::Unknown || *ty == common {
             continue;
         }
+        if ty.is_record() && common.is_record() {
+            common = if common == SqlType::Record { ty.clone() } else { common };
+            continue;
+        }
         if ty.category() != common.category() {
             return Err((common, ty.clone(), index));
         }

@@ -305,6 +305,15 @@ impl Resolver<'_> {
             ExprError::new("42703", format!("column \"{name}\" not found in data type record"))
                 .at(position)
         };
+        if let Some(composite) = record.sql_type().composite() {
+            let index = composite.names.iter().position(|own| **own == *name).ok_or_else(|| {
+                let ty = record.sql_type();
+                ExprError::new("42703", format!("column \"{name}\" not found in data type {ty}"))
+                    .at(position)
+            })?;
+            let ty = composite.fields[index].clone();
+            return Ok(Expr::Field { record: Box::new(record), index, ty });
+        }
         if *record.sql_type() != SqlType::Record {
             return Err(ExprError::new(
                 "42809",

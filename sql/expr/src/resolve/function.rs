@@ -118,7 +118,8 @@ impl Resolver<'_> {
             // A literal given for "any" is text by value, but pg_typeof still calls it unknown.
             let shown =
                 if *declared == ArgPattern::Any && was_literal { SqlType::Unknown } else { to };
-            arg_types.push(ColumnType::new(shown, typmod));
+            let domain = arg.ty().domain.clone().filter(|_| *arg.sql_type() == shown);
+            arg_types.push(ColumnType { ty: shown, typmod, domain });
             args.push(arg);
         }
         let ty = match (&def.returns, &def.kind) {

@@ -34,10 +34,14 @@ pub(super) fn bind(args: &[ArgPattern], types: &[SqlType]) -> Option<Binding> {
                 }
                 agree(&mut binding.element, ty)?;
             }
+            ArgPattern::AnyEnum => agree(&mut binding.element, ty)?,
             ArgPattern::AnyArray => agree(&mut binding.element, &ty.element_type()?)?,
             ArgPattern::AnyCompatible => compatible.push(ty.clone()),
             ArgPattern::AnyCompatibleArray => compatible.push(ty.element_type()?),
         }
+    }
+    if args.contains(&ArgPattern::AnyEnum) && !binding.element.as_ref()?.is_enum() {
+        return None;
     }
     if !compatible.is_empty() {
         let common = select(&compatible)?;
@@ -72,7 +76,9 @@ impl Binding {
                 SqlType::Unknown => SqlType::Text,
                 other => other.clone(),
             }),
-            ArgPattern::AnyElement | ArgPattern::AnyNonArray => self.element.clone(),
+            ArgPattern::AnyElement | ArgPattern::AnyNonArray | ArgPattern::AnyEnum => {
+                self.element.clone()
+            }
             ArgPattern::AnyArray => match actual {
                 SqlType::Int2Vector | SqlType::OidVector => Some(actual.clone()),
                 _ => self.element.clone().map(SqlType::array_of),

@@ -364,7 +364,7 @@ pub(crate) fn equal_pair(term: &Expr, width: usize) -> Option<(Expr, Expr)> {
         }
         (left, right) = (widened(left)?, widened(right)?);
     }
-    if *left.sql_type() == SqlType::Record {
+    if left.sql_type().is_record() {
         return None;
     }
     right.map_columns(&|i| i - width);

@@ -291,6 +291,13 @@ impl Binder<'_> {
             return Ok(());
         }
         let at = self.at(pos);
+        if let Some(composite) = record.sql_type().composite() {
+            for name in composite.names.iter() {
+                let expr = self.resolver.field(self.resolver.repeat(&record)?, name, at)?;
+                outputs.push(Output { expr, name: name.to_string(), ctype });
+            }
+            return Ok(());
+        }
         let Some(shape) = record.shape().cloned() else {
             return Err(
                 PlanError::unsupported("(...).* of a record whose fields are not known").at(at)

@@ -92,7 +92,7 @@ impl Binder<'_> {
         };
         let (right, _) = self.collated(|b| b.subquery(query))?;
         // A whole row is compared with one record, or else field by field.
-        let is_record = matches!(&*right.fields, [field] if field.ty.ty == SqlType::Record);
+        let is_record = matches!(&*right.fields, [field] if field.ty.ty.is_record());
         let left = match &*left {
             [Expr::Row { fields, .. }] if !is_record => fields.clone(),
             [row @ Expr::Case { otherwise: Some(inner), .. }]

@@ -24,7 +24,7 @@ use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::{
     Accumulator, AggregateUDFImpl, EmitTo, GroupsAccumulator, Signature, Volatility,
 };
-use datum::{Datum, SqlType, codec};
+use datum::{Datum, codec};
 use expr::OwnedContext;
 use std::collections::HashMap;
 use std::hash::{Hash, Hasher};
@@ -301,7 +301,7 @@ fn write_part(run: u64, state: &[Datum], out: &mut Vec<u8>) {
     for datum in state {
         out.put_u8(u8::from(!datum.is_null()));
         if !datum.is_null() {
-            out.put_u32_le(datum.natural_type().oid());
+            codec::write_type(&datum.natural_type(), out);
             out.put_u32_le(0);
             let start = out.len();
             codec::write_datum(datum, out);
@@ -329,7 +329,7 @@ fn read_part(input: &mut &[u8]) -> Option<(u64, Vec<Datum>)> {
             state.push(Datum::Null);
             continue;
         }
-        let ty = SqlType::from_oid(input.try_get_u32_le().ok()?)?;
+        let ty = codec::read_type(input)?;
         let length = input.try_get_u32_le().ok()? as usize;
         state.push(codec::read_datum(&ty, input.split_off(..length)?).ok()?);
     }

@@ -60,6 +60,7 @@ pub fn arrow_type(ty: &SqlType) -> DataType {
         | SqlType::Int2Vector
         | SqlType::OidVector
         | SqlType::Record
+        | SqlType::Defined(_)
         | SqlType::Array(_) => DataType::Binary,
     }
 }

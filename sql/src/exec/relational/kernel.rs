@@ -61,7 +61,7 @@ fn native(expr: &Expr, slots: &[Slot], context: &OwnedContext) -> Option<DfExpr>
         Expr::And(terms) => junction(terms, Operator::And, slots, context),
         Expr::Or(terms) => junction(terms, Operator::Or, slots, context),
         Expr::Not(arg) => Some(DfExpr::Not(Box::new(lower(arg, slots, context)))),
-        Expr::IsNull { arg, negated } if !matches!(arg.sql_type(), SqlType::Record) => {
+        Expr::IsNull { arg, negated } if !arg.sql_type().is_record() => {
             let arg = Box::new(lower(arg, slots, context));
             Some(if *negated { DfExpr::IsNotNull(arg) } else { DfExpr::IsNull(arg) })
         }

@@ -173,7 +173,7 @@ impl Server {
             let prepared = session.prepare(&format!("EXPLAIN {}", example.text), &oids).await?;
             let mut values = Vec::new();
             for ((_, text), ty) in example.params.iter().zip(&prepared.param_types) {
-                let ty = ColumnType { ty: ty.clone(), typmod: -1 };
+                let ty = ColumnType::new(ty.clone(), -1);
                 let parse = |text: &String| datum::text::parse(&ty, text, &TypeContext::default());
                 values.push(text.as_ref().map(parse).transpose()?.unwrap_or(Datum::Null));
             }

@@ -1,0 +1,171 @@
+//! Types that the catalog defines: enums, composite types and domains.
+//!
+//! A type carries its whole definition, so values are read, printed and ordered without a catalog. The catalog
+//! replaces every copy when a definition changes. Two versions of one type are equal: identity is the OID.
+//!
+//! Enums and composite types are a [`SqlType::Defined`]. A domain is no `SqlType`: its values are those of its base
+//! type, and only [`ColumnType::domain`] names it.
+
+pub(crate) mod composite;
+mod enums;
+pub(crate) mod inline;
+
+pub use enums::{EnumLabel, EnumValue};
+
+use crate::{ColumnType, SqlType};
+use std::cmp::Ordering;
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
+
+/// The OID of a defined type's array type is its own plus this.
+pub const ARRAY_OID_OFFSET: u32 = 1 << 30;
+
+#[derive(Debug, Clone)]
+pub struct DefinedType {
+    pub oid: u32,
+    /// Without its schema, and unquoted.
+    pub name: String,
+    pub kind: DefinedKind,
+}
+
+#[derive(Debug, Clone)]
+pub enum DefinedKind {
+    /// In the order of their keys.
+    Enum(Vec<EnumLabel>),
+    Composite(Composite),
+}
+
+#[derive(Debug, Clone)]
+pub struct Composite {
+    pub names: Arc<[Arc<str>]>,
+    pub fields: Vec<ColumnType>,
+    /// Those of `fields`, to be shared with values.
+    types: Arc<[SqlType]>,
+}
+
+impl Composite {
+    pub fn new(fields: impl IntoIterator<Item = (Arc<str>, ColumnType)>) -> Self {
+        let (names, fields): (Vec<_>, Vec<ColumnType>) = fields.into_iter().unzip();
+        let types = fields.iter().map(|field| field.ty.clone()).collect();
+        Self { names: names.into(), fields, types }
+    }
+}
+
+#[derive(Debug, Clone)]
+pub struct Domain {
+    pub oid: u32,
+    /// Without its schema, and unquoted.
+    pub name: String,
+    pub base: ColumnType,
+}
+
+macro_rules! identified_by_oid {
+    ($($name:ident),+) => {$(
+        impl PartialEq for $name {
+            fn eq(&self, other: &Self) -> bool {
+                self.oid == other.oid
+            }
+        }
+
+        impl Eq for $name {}
+
+        impl Hash for $name {
+            fn hash<H: Hasher>(&self, state: &mut H) {
+                self.oid.hash(state);
+            }
+        }
+
+        impl Ord for $name {
+            fn cmp(&self, other: &Self) -> Ordering {
+                self.oid.cmp(&other.oid)
+            }
+        }
+
+        impl PartialOrd for $name {
+            fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+                Some(self.cmp(other))
+            }
+        }
+    )+};
+}
+
+identified_by_oid!(DefinedType, Domain);
+
+impl DefinedType {
+    /// Empty unless it is an enum.
+    pub fn labels(&self) -> &[EnumLabel] {
+        match &self.kind {
+            DefinedKind::Enum(labels) => labels,
+            DefinedKind::Composite(_) => &[],
+        }
+    }
+
+    pub fn composite(&self) -> Option<&Composite> {
+        match &self.kind {
+            DefinedKind::Composite(composite) => Some(composite),
+            DefinedKind::Enum(_) => None,
+        }
+    }
+}
+
+impl SqlType {
+    pub fn defined(&self) -> Option<&Arc<DefinedType>> {
+        match self {
+            SqlType::Defined(defined) => Some(defined),
+            _ => None,
+        }
+    }
+
+    pub fn composite(&self) -> Option<&Composite> {
+        self.defined()?.composite()
+    }
+
+    pub fn is_enum(&self) -> bool {
+        self.defined().is_some_and(|defined| defined.composite().is_none())
+    }
+
+    /// Carried by `Datum::Record`.
+    pub fn is_record(&self) -> bool {
+        *self == SqlType::Record || self.composite().is_some()
+    }
+}
+
+impl ColumnType {
+    pub fn of_domain(domain: Arc<Domain>) -> Self {
+        Self { ty: domain.base.ty.clone(), typmod: domain.base.typmod, domain: Some(domain) }
+    }
+
+    /// The array type over this one; an array's is itself.
+    #[must_use]
+    pub fn array(self) -> Self {
+        Self { ty: SqlType::array_of(self.ty), ..self }
+    }
+
+    /// The domain that the value as a whole is of, as opposed to its elements.
+    pub fn own_domain(&self) -> Option<&Arc<Domain>> {
+        self.domain.as_ref().filter(|domain| domain.base.ty == self.ty)
+    }
+
+    /// The OID that the catalogs show. Clients are sent that of `ty`, which for a domain is its base type's.
+    pub fn oid(&self) -> u32 {
+        match &self.domain {
+            Some(domain) if self.own_domain().is_some() => domain.oid,
+            Some(domain) => domain.oid + ARRAY_OID_OFFSET,
+            None => self.ty.oid(),
+        }
+    }
+
+    /// The modifier that the catalogs show: a domain keeps its own.
+    pub fn declared_typmod(&self) -> i32 {
+        if self.domain.is_some() { -1 } else { self.typmod }
+    }
+
+    /// The OID of the defined type or domain that this is, or is an array of.
+    pub fn defined_oid(&self) -> Option<u32> {
+        match (&self.domain, &self.ty) {
+            (Some(domain), _) => Some(domain.oid),
+            (None, SqlType::Array(element)) => Some(element.defined()?.oid),
+            (None, other) => Some(other.defined()?.oid),
+        }
+    }
+}

@@ -1,0 +1,31 @@
+//! `enum_first`, `enum_last` and `enum_range`. They read the argument's type, so NULL is as good as any value.
+
+use crate::error::{EvalResult, ExprError};
+use crate::registry::{Invocation, Registry, Volatility};
+use datum::Datum;
+
+pub(crate) fn register(r: &mut Registry) {
+    r.volatility(Volatility::Stable);
+    r.lenient("enum_first(anyenum) anyenum", |_, call| end(values(call).next(), call));
+    r.lenient("enum_last(anyenum) anyenum", |_, call| end(values(call).next_back(), call));
+    r.lenient("enum_range(anyenum) anyarray", |_, call| range(&Datum::Null, &Datum::Null, call));
+    r.lenient("enum_range(anyenum, anyenum) anyarray", |args, call| {
+        range(&args[0], &args[1], call)
+    });
+    r.volatility(Volatility::Immutable);
+}
+
+fn values<'a>(call: &'a Invocation<'_>) -> impl DoubleEndedIterator<Item = Datum> + 'a {
+    call.arg_type(0).defined().into_iter().flat_map(|ty| ty.values())
+}
+
+fn end(value: Option<Datum>, call: &Invocation<'_>) -> EvalResult {
+    let empty = || ExprError::new("55000", format!("enum {} contains no values", call.arg_type(0)));
+    value.ok_or_else(empty)
+}
+
+/// A NULL bound is open.
+fn range(lower: &Datum, upper: &Datum, call: &Invocation<'_>) -> EvalResult {
+    let within = values(call).filter(|value| (lower.is_null() || lower <= value) && value <= upper);
+    Ok(Datum::array(call.arg_type(0).clone(), within.collect()))
+}
