@@ -17,6 +17,7 @@
 //! be copied for every message. The extended protocol is in `extended.rs`, COPY in `copy.rs`.
 
 use crate::channel::{Channel, Frame};
+use crate::encoding::convert_texts;
 use crate::extended::Extended;
 use crate::failure::Failure;
 use crate::limits::{Limits, idle};
@@ -122,7 +123,7 @@ impl Connection {
             // Not into a pipeline's unfinished answers.
             let in_pipeline = self.extended.in_pipeline || self.extended.skipping;
             let may_speak = self.is_idle() && !in_pipeline;
-            let frame = match self.channel.take_frame()? {
+            let mut frame = match self.channel.take_frame()? {
                 Some(frame) => frame,
                 None => tokio::select! {
                     biased;
@@ -141,9 +142,18 @@ impl Connection {
             if frame.body.len() >= LONG_FRAME_BYTES {
                 sql::release_worker();
             }
-            let handled = match self.answer_at_once(&frame) {
-                Some(answered) => answered.map(|()| Next::Continue),
-                None => self.handle(frame).await,
+            let encoding = self.follow_encoding();
+            let handled = if encoding.needs_conversion()
+                && !self.extended.skipping
+                && let Err(error) = convert_texts(&mut frame, encoding)
+            {
+                self.session.fail();
+                Box::pin(self.undecodable(frame.tag, error.into())).await
+            } else {
+                match self.answer_at_once(&frame) {
+                    Some(answered) => answered.map(|()| Next::Continue),
+                    None => self.handle(frame).await,
+                }
             };
             match handled {
                 Ok(Next::Continue) => {}
@@ -409,6 +419,7 @@ impl Connection {
 
     /// Notices, then CommandComplete or EmptyQueryResponse.
     pub(crate) fn end_statement(&mut self, ended: &Ended) {
+        self.follow_encoding();
         self.send_notices();
         match ended {
             Ended::Complete(tag) => self.channel.out.command_complete(tag),
@@ -433,6 +444,7 @@ impl Connection {
     }
 
     async fn ready(&mut self) -> Result<(), Failure> {
+        self.follow_encoding();
         self.send_notices();
         if self.is_idle() {
             self.send_notifications(None).await?;

@@ -10,6 +10,7 @@
 //! channel.rs      the socket: frames in, one buffer out
 //! sending.rs      waiting for a client that does not read
 //! outgoing.rs     the server's messages; rows.rs  rows and parameters in text and binary form
+//! encoding.rs     clients that do not speak UTF-8
 //! scram.rs config.rs limits.rs failure.rs
 //! ```
 //!
@@ -25,6 +26,7 @@ mod channel;
 pub mod config;
 mod connection;
 mod copy;
+mod encoding;
 mod extended;
 mod failure;
 mod limits;

@@ -5,7 +5,7 @@
 //! row's values are formatted where they will be sent from (`rows.rs`).
 //! <https://www.postgresql.org/docs/15/protocol-message-formats.html>
 
-use datum::SqlType;
+use datum::{Encoding, SqlType};
 use frontend::Formats;
 use sql::{ColumnDesc, CopyFormat, Notification, SqlError, TransactionStatus};
 
@@ -17,6 +17,8 @@ pub struct Outgoing {
     pub(crate) bytes: Vec<u8>,
     /// Where values without a shortcut are formatted before they are copied.
     pub(crate) scratch: String,
+    /// The client's. In names and messages, a character that it lacks becomes a question mark.
+    pub(crate) encoding: Encoding,
 }
 
 impl Outgoing {
@@ -66,7 +68,7 @@ impl Outgoing {
     /// Text up to its first zero byte, which would end it for the client anyway, and a zero byte.
     fn string(&mut self, text: &str) {
         let end = text.bytes().position(|byte| byte == 0).unwrap_or(text.len());
-        self.bytes.extend_from_slice(&text.as_bytes()[..end]);
+        self.encoding.encode_lossy(&text[..end], &mut self.bytes);
         self.bytes.push(0);
     }
 

@@ -6,7 +6,7 @@
 
 use crate::outgoing::Outgoing;
 use datum::{ColumnType, Datum, DatumError, SqlType, TypeContext};
-use frontend::{Bind, Formats};
+use frontend::{Bind, Body, Formats};
 use sql::{ColumnDesc, Field, Session, SqlError, StoredRow};
 
 impl Outgoing {
@@ -31,7 +31,7 @@ impl Outgoing {
             let binary = formats.is_binary(index);
             self.value(value, &column.ty.ty, binary, session);
         }
-        self.end(mark)
+        self.end_row(mark, columns, formats)
     }
 
     /// The same of a row that is as it was stored.
@@ -63,7 +63,49 @@ impl Outgoing {
             self.bytes.truncate(mark - 1);
             return Err(error);
         }
+        self.end_row(mark, columns, formats)
+    }
+
+    #[inline]
+    fn end_row(
+        &mut self,
+        mark: usize,
+        columns: &[ColumnDesc],
+        formats: Formats<'_>,
+    ) -> Result<(), SqlError> {
+        if self.encoding.needs_conversion()
+            && let Err(error) = self.convert_row(mark, columns, formats)
+        {
+            self.bytes.truncate(mark - 1);
+            return Err(sql_error(error));
+        }
         self.end(mark)
+    }
+
+    /// Rewrites the values of the DataRow begun at `mark` in the client's encoding.
+    #[cold]
+    fn convert_row(
+        &mut self,
+        mark: usize,
+        columns: &[ColumnDesc],
+        formats: Formats<'_>,
+    ) -> Result<(), DatumError> {
+        // After the message's length and the number of values.
+        let values = self.bytes.split_off(mark + 6);
+        let mut values = Body { rest: &values };
+        for (index, column) in columns.iter().enumerate() {
+            let Ok(Some(value)) = values.value() else {
+                self.u32(u32::MAX);
+                continue;
+            };
+            let value = match formats.is_binary(index) {
+                true => self.encoding.encode_binary(&column.ty.ty, value)?,
+                false => self.encoding.encode(value)?,
+            };
+            self.u32(value.len() as u32);
+            self.bytes.extend_from_slice(&value);
+        }
+        Ok(())
     }
 
     fn value(&mut self, value: &Datum, ty: &SqlType, binary: bool, session: &Session) {
@@ -132,17 +174,19 @@ pub fn parameters(
             ),
         ));
     }
-    let context = session.input_context(types);
+    let (context, encoding) = (session.input_context(types), session.client_encoding());
     let mut values = Vec::with_capacity(count);
     for (index, (bytes, ty)) in bind.parameters().zip(types).enumerate() {
         values.push(match bytes {
             None => Datum::Null,
             Some(bytes) if bind.parameter_formats.is_binary(index) => {
-                datum::binary::decode(&ColumnType::new(ty.clone(), -1), bytes)
+                let bytes = encoding.decode_binary(ty, bytes).map_err(sql_error)?;
+                datum::binary::decode(&ColumnType::new(ty.clone(), -1), &bytes)
                     .map_err(|error| incorrect_binary(sql_error(error), index))?
             }
             Some(bytes) => {
-                let text = std::str::from_utf8(bytes)
+                let bytes = encoding.decode(bytes).map_err(sql_error)?;
+                let text = std::str::from_utf8(&bytes)
                     .map_err(|error| not_utf8(&bytes[error.valid_up_to()..]))?;
                 text_parameter(ty, text, &context, session)?
             }

@@ -229,6 +229,7 @@ impl Door {
         let session = session?;
         channel.authenticated(self.config.message_bytes_max);
         let out = &mut channel.out;
+        out.encoding = session.client_encoding();
         pgwire_message(out, &Answer::Ok)?;
         for (name, value) in session.parameters() {
             out.parameter_status(&name, &value);

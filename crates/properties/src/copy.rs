@@ -84,7 +84,7 @@ fn write(options: &CopyOptions, names: &[String], rows: &[&[Option<&str>]]) -> V
     let types = vec![SqlType::Text.into(); names.len()];
     let mut encoder = Encoder::new(options.clone(), names.to_vec(), types, TypeContext::default());
     let mut out = Vec::new();
-    encoder.header(&mut out);
+    encoder.header(&mut out).expect("UTF8 has every character");
     for row in rows {
         let row: Vec<_> = row.iter().map(|value| value.map_or(Datum::Null, Datum::text)).collect();
         encoder.row(&row, &mut out).expect("a few columns of text");

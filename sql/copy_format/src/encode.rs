@@ -1,7 +1,7 @@
 //! COPY's output: rows as text, csv or binary.
 
 use crate::{CopyFormat, CopyHeader, CopyOptions};
-use datum::{ColumnType, Datum, DatumError, Result, TypeContext};
+use datum::{ColumnType, Datum, DatumError, Result, SqlType, TypeContext};
 
 pub struct Encoder {
     options: CopyOptions,
@@ -21,7 +21,10 @@ impl Encoder {
         Self { options, names, types, context, text: String::new() }
     }
 
-    pub fn header(&self, out: &mut Vec<u8>) {
+    /// # Errors
+    /// 22P05 for a character that the encoding lacks.
+    pub fn header(&self, out: &mut Vec<u8>) -> Result<()> {
+        let start = out.len();
         match self.options.format {
             CopyFormat::Binary => {
                 out.extend_from_slice(crate::binary::SIGNATURE);
@@ -36,15 +39,17 @@ impl Encoder {
                     self.field(i, name, true, out);
                 }
                 out.push(b'\n');
+                self.convert(out, start, None)?;
             }
         }
+        Ok(())
     }
 
     pub fn row(&mut self, row: &[Datum], out: &mut Vec<u8>) -> Result<()> {
         if self.options.format == CopyFormat::Binary {
             return self.binary_row(row, out);
         }
-        let mut text = std::mem::take(&mut self.text);
+        let (start, mut text) = (out.len(), std::mem::take(&mut self.text));
         for (i, value) in row.iter().enumerate() {
             if i > 0 {
                 out.push(self.options.delimiter);
@@ -59,7 +64,7 @@ impl Encoder {
         }
         out.push(b'\n');
         self.text = text;
-        Ok(())
+        self.convert(out, start, None)
     }
 
     pub fn trailer(&self, out: &mut Vec<u8>) {
@@ -80,10 +85,19 @@ impl Encoder {
             let at = out.len();
             out.extend_from_slice(&[0; 4]);
             datum::binary::encode(value, &ty.ty, out);
+            self.convert(out, at + 4, Some(&ty.ty))?;
             let length = (out.len() - at - 4) as i32;
             out[at..at + 4].copy_from_slice(&length.to_be_bytes());
         }
         Ok(())
+    }
+
+    #[inline]
+    fn convert(&self, out: &mut Vec<u8>, start: usize, binary: Option<&SqlType>) -> Result<()> {
+        match self.options.encoding {
+            Some(to) if to.needs_conversion() => to.encode_from(out, start, binary),
+            _ => Ok(()),
+        }
     }
 
     fn field(&self, column: usize, text: &str, header: bool, out: &mut Vec<u8>) {

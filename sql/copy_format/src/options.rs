@@ -1,5 +1,7 @@
 //! The options of a COPY statement that decide its format. The binder has checked them.
 
+use datum::Encoding;
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum CopyFormat {
     #[default]
@@ -21,7 +23,8 @@ pub struct CopyOptions {
     pub force_not_null: Vec<usize>,
     pub force_null: Vec<usize>,
     pub freeze: bool,
-    pub encoding: Option<String>,
+    /// `None`: the client's, which the executor fills in; until then UTF8.
+    pub encoding: Option<Encoding>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -8,12 +8,13 @@
 //! csv     1,"a,""b""<LF>c",<LF>        quotes may hold line ends; unquoted null string is NULL
 //! ```
 //!
-//! Text must be UTF-8. As in PostgreSQL, a byte order mark is part of the first field.
+//! Text is converted to UTF-8 as it arrives: in some encodings the second byte of a character looks
+//! like a backslash. As in PostgreSQL, a byte order mark is part of the first field.
 
 use crate::fields::Line;
 use crate::lines::Lines;
 use crate::{CopyFormat, CopyHeader, CopyOptions, RECORD_BYTES_MAX, bad, binary};
-use datum::{DatumError, Result};
+use datum::{DatumError, Encoding, Result};
 use std::ops::Range;
 
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
@@ -24,6 +25,10 @@ pub struct Records {
     options: CopyOptions,
     names: Vec<String>,
     buffer: Vec<u8>,
+    /// The beginning of a character that the last chunk ended with.
+    incomplete: Vec<u8>,
+    /// Why the input after `buffer` cannot be converted. It is reported when reading gets there.
+    unconvertible: Option<DatumError>,
     /// Where the next record begins in `buffer`.
     at: usize,
     /// The current record in `buffer`, without its line end.
@@ -53,6 +58,8 @@ impl Records {
             options,
             names,
             buffer: Vec::new(),
+            incomplete: Vec::new(),
+            unconvertible: None,
             at: 0,
             raw: 0..0,
             begun: 0,
@@ -70,14 +77,31 @@ impl Records {
     pub fn push(&mut self, chunk: &[u8]) {
         self.buffer.drain(..self.at);
         (self.at, self.raw) = (0, 0..0);
-        if !self.data_ended {
-            self.buffer.extend_from_slice(chunk);
+        if self.data_ended || self.unconvertible.is_some() {
+            return;
         }
+        let encoding = self.encoding();
+        if !encoding.needs_conversion() || self.options.format == CopyFormat::Binary {
+            return self.buffer.extend_from_slice(chunk);
+        }
+        let input = [&std::mem::take(&mut self.incomplete), chunk].concat();
+        match encoding.decode_part(&input, &mut self.buffer) {
+            Ok(incomplete) => self.incomplete = incomplete.to_vec(),
+            Err(error) => self.unconvertible = Some(error),
+        }
+    }
+
+    /// That of the input. The texts within binary fields are still in it.
+    pub fn encoding(&self) -> Encoding {
+        self.options.encoding.unwrap_or_default()
     }
 
     /// No more input: what is left is the last record, its line end missing.
     pub fn end_input(&mut self) {
-        self.input_ended = true;
+        if let Err(error) = self.encoding().decode(&self.incomplete) {
+            self.unconvertible = Some(error);
+        }
+        self.input_ended = self.unconvertible.is_none();
     }
 
     /// Reads the next record; `false` if more input is needed, or after the end.
@@ -162,7 +186,7 @@ impl Records {
 
     /// Makes the next line the current record, if all of it has arrived.
     fn read_line(&mut self) -> Result<bool> {
-        if self.at == self.buffer.len() {
+        if self.at == self.buffer.len() && self.unconvertible.is_none() {
             return Ok(false);
         }
         self.begin_record();
@@ -171,7 +195,7 @@ impl Records {
         if found.as_ref().map_or(input.len(), |line| line.bytes) > RECORD_BYTES_MAX {
             return Err(DatumError::new("54000", "a line of COPY data is too long"));
         }
-        let Some(line) = found else { return Ok(false) };
+        let Some(line) = found else { return self.unconvertible.clone().map_or(Ok(false), Err) };
         self.raw = self.at..self.at + line.text_bytes;
         self.at += line.bytes;
         self.is_reading = false;
@@ -292,7 +316,7 @@ fn check_encoding(line: &[u8]) -> Result<()> {
             "The data looks like UTF-16. Save it as UTF-8."
         }
         _ if line.contains(&0) => "Text cannot contain zero bytes.",
-        _ => "The data is in another encoding. Save it as UTF-8.",
+        _ => "The data is in another encoding. Name it with ENCODING, or save it as UTF-8.",
     }))
 }
 
@@ -341,6 +365,29 @@ mod tests {
             let lines = read(options, 3, input, chunk);
             assert_eq!(lines, ["1|a,\"b\"\nc|NULL", "2|NULL|", "3|x|y"], "{chunk}");
         }
+    }
+
+    #[test]
+    fn double_byte_characters_survive_every_chunking() {
+        // The second byte of the first character is a backslash, that of the second the delimiter.
+        let input = b"\x95\x5c|\x83\x7c\n";
+        for chunk in 1..input.len() {
+            let encoding = Encoding::named("SJIS");
+            let options =
+                CopyOptions { encoding, delimiter: b'|', ..CopyOptions::of(CopyFormat::Text) };
+            assert_eq!(read(options, 2, input, chunk), ["表|ポ"], "{chunk}");
+        }
+    }
+
+    #[test]
+    fn an_unconvertible_byte_is_reported_on_its_line() {
+        let encoding = Encoding::named("WIN1252");
+        let options = CopyOptions { encoding, ..CopyOptions::of(CopyFormat::Text) };
+        let mut records = Records::new(options, vec!["a".into()]);
+        records.push(b"\x80\n\x81\n");
+        assert!(records.advance().unwrap());
+        assert_eq!(records.field(0), Some("€".as_bytes()));
+        assert_eq!((records.advance().unwrap_err().sqlstate, records.line()), ("22P05", 2));
     }
 
     #[test]

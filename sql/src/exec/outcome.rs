@@ -320,7 +320,7 @@ impl CopyOut {
         while chunk.ends.is_empty() && self.stage != CopyOutStage::Done {
             match self.stage {
                 CopyOutStage::Header => {
-                    self.encoder.header(&mut chunk.bytes);
+                    self.encoder.header(&mut chunk.bytes)?;
                     // The one of the binary format is in the same message as the first row.
                     if !self.format.is_binary() && !chunk.bytes.is_empty() {
                         chunk.ends.push(chunk.bytes.len());

@@ -96,6 +96,11 @@ pub(super) fn token_is_not_reset() -> SqlError {
 }
 
 impl Session {
+    #[inline]
+    pub fn client_encoding(&self) -> datum::Encoding {
+        self.effective.client_encoding
+    }
+
     /// `SET causal_token`: from now on nothing older than it is shown.
     pub(super) async fn accept_token(&mut self, text: &str) -> SqlResult<()> {
         if !text.trim().is_empty() {

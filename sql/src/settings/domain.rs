@@ -42,15 +42,8 @@ pub(super) fn normalise(spec: &Spec, value: &str, style: DateStyle) -> SqlResult
         }),
         Domain::SearchPath => Ok(value.to_owned()),
         Domain::ClientEncoding => {
-            let plain: String =
-                value.chars().filter(char::is_ascii_alphanumeric).collect::<String>();
-            match plain.to_ascii_lowercase().as_str() {
-                "utf8" | "unicode" => Ok("UTF8".to_owned()),
-                // "Convert nothing": what psql asks for on a terminal whose locale is C.
-                "sqlascii" => Ok("SQL_ASCII".to_owned()),
-                _ => Err(SqlError::unsupported(format!("client encoding \"{value}\""))
-                    .with_hint("Use UTF8.")),
-            }
+            let encoding = datum::Encoding::named(value).ok_or_else(|| invalid(spec, value))?;
+            Ok(encoding.supported()?.name().to_owned())
         }
         // The session opens the token before it comes here.
         Domain::CausalToken => Ok(value.trim().to_owned()),

@@ -27,7 +27,7 @@ pub use identity::{Actor, Identity};
 use crate::error::{SqlError, SqlResult};
 use core_domain::{ConsistencyLevel, IsolationLevel};
 use datum::keywords::quote_identifier;
-use datum::{ByteaOutput, IntervalStyle, TypeContext};
+use datum::{ByteaOutput, Encoding, IntervalStyle, TypeContext};
 use planner::optimize::{Executor, Options};
 use registry::{Domain, SPECS, Scope, Spec, at, position};
 use std::collections::{BTreeMap, HashMap};
@@ -40,6 +40,7 @@ use system::SystemSettings;
 pub struct Effective {
     pub identity: Identity,
     pub types: TypeContext,
+    pub client_encoding: Encoding,
     pub consistency: ConsistencyLevel,
     /// `strong_reads`: a majority confirms what leaders answer.
     pub reads_by_quorum: bool,
@@ -128,6 +129,7 @@ impl Settings {
             effective: Arc::new(Effective {
                 identity: Identity::default(),
                 types: TypeContext::default(),
+                client_encoding: Encoding::UTF8,
                 consistency: ConsistencyLevel::Strong,
                 reads_by_quorum: false,
                 planner: Options::default(),
@@ -486,6 +488,9 @@ impl Settings {
             number("max_parallel_workers_per_gather").map_or(0, |count| count as usize);
         self.effective = Arc::new(Effective {
             types,
+            client_encoding: position("client_encoding")
+                .and_then(|at| Encoding::named(text(at)))
+                .unwrap_or_default(),
             consistency: text(at::CONSISTENCY).parse().unwrap_or_default(),
             reads_by_quorum: position("strong_reads").is_some_and(|at| text(at) == "quorum"),
             planner: Options {

@@ -134,7 +134,7 @@ async fn zones_styles_and_paths_take_effect() {
         ("show client_encoding", "UTF8\nSHOW"),
     ])
     .await;
-    assert!(c.run("set client_encoding = 'LATIN1'").await.starts_with("ERROR 0A000"));
+    assert!(c.run("set client_encoding = 'JOHAB'").await.starts_with("ERROR 0A000"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

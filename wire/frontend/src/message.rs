@@ -16,7 +16,7 @@ pub enum Malformed {
     TrailingBytes,
     /// A text without its final zero byte.
     UnterminatedString,
-    /// A text that is not UTF-8, the only encoding spoken; its first wrong bytes.
+    /// A text that is not UTF-8; its first wrong bytes.
     NotUtf8(Vec<u8>),
     /// A field with a value that has no meaning.
     BadField(&'static str),

@@ -2,6 +2,7 @@
 
 mod admission;
 mod bad_input;
+mod encodings;
 mod formats;
 mod harness;
 mod notifications;

@@ -23,7 +23,7 @@ use crate::exec::table_code::TableCode;
 use crate::exec::write::lines::{self, KeyLines};
 use crate::exec::write::{Effects, Rules, Writer};
 use catalog::rows::Lineage;
-use copy_format::{Records, excerpt};
+use copy_format::{CopyOptions, Records, excerpt};
 use datum::{ColumnType, Datum};
 use planner::{CopyDirection, CopyFrom, CopyPlan, CopyTarget};
 use std::sync::Arc;
@@ -62,7 +62,6 @@ pub(crate) fn begin_in(
     is_new_table: bool,
 ) -> SqlResult<CopyIn> {
     client_only(&plan.target)?;
-    utf8_only(plan.options.encoding.as_deref())?;
     let CopyDirection::From(from) = &plan.direction else {
         return Err(SqlError::internal("COPY TO does not read"));
     };
@@ -76,7 +75,7 @@ pub(crate) fn begin_in(
         format,
         columns: names.len(),
         state: CopyInState {
-            records: Records::new(plan.options.clone(), names),
+            records: Records::new(options_of(plan, &ctx), names),
             types,
             code,
             plan: Arc::new(CopyFrom::clone(from)),
@@ -183,7 +182,8 @@ impl CopyInState {
                 continue;
             };
             let value = match self.binary {
-                true => datum::binary::decode(ty, bytes),
+                true => (self.records.encoding().decode_binary(&ty.ty, bytes))
+                    .and_then(|bytes| datum::binary::decode(ty, &bytes)),
                 false => datum::binary::text_of(bytes)
                     .and_then(|text| datum::text::parse(ty, text, &self.ctx.types)),
             };
@@ -232,7 +232,6 @@ fn rules(from: &CopyFrom) -> Rules<'_> {
 
 pub(crate) async fn begin_out(plan: &CopyPlan, ctx: &Arc<ExecContext>) -> SqlResult<Outcome> {
     client_only(&plan.target)?;
-    utf8_only(plan.options.encoding.as_deref())?;
     let CopyDirection::To { query } = &plan.direction else {
         return Err(SqlError::internal("COPY FROM does not write"));
     };
@@ -243,8 +242,7 @@ pub(crate) async fn begin_out(plan: &CopyPlan, ctx: &Arc<ExecContext>) -> SqlRes
         Produced::Stream(rows) => rows,
         Produced::Written(_) => return Err(SqlError::unsupported("COPY of a writing statement")),
     };
-    let options = plan.options.clone();
-    let encoder = Encoder::new(options, names, types, (*ctx.types).clone());
+    let encoder = Encoder::new(options_of(plan, ctx), names, types, (*ctx.types).clone());
     Ok(Outcome::CopyOut(Box::new(CopyOut {
         format: format_of(plan.options.format),
         columns: columns.len(),
@@ -263,17 +261,11 @@ fn format_of(format: planner::CopyFormat) -> CopyFormat {
     }
 }
 
-/// What the bytes of another encoding mean is not guessed.
-fn utf8_only(encoding: Option<&str>) -> SqlResult<()> {
-    let Some(name) = encoding else { return Ok(()) };
-    let plain: String = name.chars().filter(char::is_ascii_alphanumeric).collect();
-    match plain.to_ascii_lowercase().as_str() {
-        "utf8" | "unicode" | "sqlascii" => Ok(()),
-        _ => {
-            Err(SqlError::unsupported(format!("COPY in encoding \"{name}\""))
-                .with_hint("Use UTF8."))
-        }
-    }
+/// The plan's options with the encoding filled in. The binary format always has the client's.
+fn options_of(plan: &CopyPlan, ctx: &ExecContext) -> CopyOptions {
+    let named = plan.options.encoding.filter(|_| !format_of(plan.options.format).is_binary());
+    let encoding = named.unwrap_or_else(|| ctx.host.effective().client_encoding);
+    CopyOptions { encoding: Some(encoding), ..plan.options.clone() }
 }
 
 fn client_only(target: &CopyTarget) -> SqlResult<()> {
