@@ -3,6 +3,7 @@
 //! The automata are stepped byte by byte here, and not by the library's search routines, since those
 //! cannot be interrupted and report one position only.
 
+use super::look_around::{Holding, marker_at};
 use super::too_complex;
 use crate::error::{ExprError, Result};
 use crate::session_facts::SessionFacts;
@@ -31,12 +32,14 @@ pub(super) enum Direction {
 pub(super) struct Subject<'a> {
     pub text: &'a str,
     is_ascii: OnceCell<bool>,
-    facts: &'a dyn SessionFacts,
+    pub facts: &'a dyn SessionFacts,
+    /// By the number of the look-around constraint.
+    pub constraints: Vec<Holding>,
 }
 
 impl<'a> Subject<'a> {
     pub fn new(text: &'a str, facts: &'a dyn SessionFacts) -> Self {
-        Self { text, is_ascii: OnceCell::new(), facts }
+        Self { text, is_ascii: OnceCell::new(), facts, constraints: Vec::new() }
     }
 }
 
@@ -44,6 +47,8 @@ pub(super) struct Automaton {
     dfa: DFA,
     cache: RefCell<Cache>,
     direction: Direction,
+    /// Of look-around constraints, which the DFA cannot step over.
+    has_markers: bool,
     /// Counts on from one scan to the next, so that many short ones can be cancelled too.
     bytes_until_check: Cell<usize>,
 }
@@ -62,7 +67,8 @@ impl Automaton {
         let dfa = DFA::builder().configure(config).build_from_nfa(nfa.map_err(|_| too_complex())?);
         let dfa = dfa.map_err(|_| too_complex())?;
         let cache = RefCell::new(dfa.create_cache());
-        Ok(Self { dfa, cache, direction, bytes_until_check: Cell::new(0) })
+        let has_markers = hir.properties().explicit_captures_len() > 0;
+        Ok(Self { dfa, cache, direction, has_markers, bytes_until_check: Cell::new(0) })
     }
 
     pub fn memory_bytes(&self) -> usize {
@@ -100,8 +106,9 @@ impl Automaton {
         let found = |at| !subject.text.is_char_boundary(at) || found(at);
         // The DFA cannot tell word boundaries beside other characters than ASCII.
         let has_boundaries = self.dfa.get_nfa().look_set_any().contains_word_unicode();
-        match has_boundaries && !*subject.is_ascii.get_or_init(|| subject.text.is_ascii()) {
-            true => self.run_nfa(&input, subject.facts, found),
+        let is_ascii = || *subject.is_ascii.get_or_init(|| subject.text.is_ascii());
+        match self.has_markers || has_boundaries && !is_ascii() {
+            true => self.run_nfa(&input, subject, found),
             false => self.run_dfa(&input, subject.facts, found),
         }
     }
@@ -133,7 +140,7 @@ impl Automaton {
     fn run_nfa(
         &self,
         input: &Input<'_>,
-        facts: &dyn SessionFacts,
+        subject: &Subject<'_>,
         mut found: impl FnMut(usize) -> bool,
     ) -> Result<()> {
         let nfa = self.dfa.get_nfa();
@@ -143,10 +150,14 @@ impl Automaton {
             _ => nfa.start_anchored(),
         }];
         let mut after_byte: Vec<StateID> = Vec::new();
-        self.walk(input, facts, |at, byte| {
+        self.walk(input, subject.facts, |at, byte| {
             let mut is_match = false;
             while let Some(id) = pending.pop() {
                 if std::mem::replace(&mut visited_at[id.as_usize()], at) == at {
+                    continue;
+                }
+                if let Some((number, next)) = marker_at(nfa, nfa.state(id)) {
+                    pending.extend(subject.constraints[number].at(at).then_some(next));
                     continue;
                 }
                 match nfa.state(id) {

@@ -6,27 +6,27 @@
 
 use super::automaton::{Automaton, Direction, Positions, Subject};
 use super::tree::{Kind, Node, concatenated};
-use super::{Piece, Regex};
+use super::{Groups, Piece, Regex};
 use crate::error::{ExprError, Result};
 use regex_automata::Anchored;
 use std::ops::Range;
 use std::rc::Rc;
 
-pub(super) fn locate(
+/// Sets the groups within `node`, which has no back references and matches exactly `range`.
+pub(super) fn divide(
     regex: &Regex,
     subject: &Subject<'_>,
-    found: Range<usize>,
-) -> Result<Vec<Option<Range<usize>>>> {
-    let mut divider = Divider { regex, subject, groups: vec![None; regex.group_count + 1] };
-    divider.groups[0] = Some(found.clone());
-    divider.divide(&regex.root, found)?;
-    Ok(divider.groups)
+    node: &Node,
+    range: Range<usize>,
+    groups: &mut Groups,
+) -> Result<()> {
+    Divider { regex, subject, groups }.divide(node, range)
 }
 
 struct Divider<'a> {
     regex: &'a Regex,
     subject: &'a Subject<'a>,
-    groups: Vec<Option<Range<usize>>>,
+    groups: &'a mut Groups,
 }
 
 impl Divider<'_> {
@@ -36,7 +36,7 @@ impl Divider<'_> {
             return Ok(());
         }
         match &node.kind {
-            Kind::Leaf(_) => Ok(()),
+            Kind::Leaf(_) | Kind::Reference { .. } => Ok(()),
             Kind::Group(number, child) => {
                 self.groups[*number] = Some(range.clone());
                 self.divide(child, range)

@@ -10,13 +10,15 @@
 //! parts of the pattern within it   where its groups are (groups.rs)
 //! ```
 //!
-//! Every scan asks the session for a cancel request as it goes. Back references and look-around
-//! need more than a finite automaton and answer 0A000.
+//! Every scan asks the session for a cancel request as it goes. Look-around constraints are found by
+//! scans of their own (look_around.rs). Only back references need backtracking (references.rs).
 //! <https://www.postgresql.org/docs/15/functions-matching.html#POSIX-MATCHING-RULES>
 
 mod automaton;
 mod classes;
 mod groups;
+mod look_around;
+mod references;
 mod syntax;
 mod tree;
 
@@ -24,6 +26,7 @@ use crate::ctype::Ctype;
 use crate::error::{ExprError, Result};
 use crate::registry::Invocation;
 use automaton::{Automaton, Direction, Positions, Subject};
+use look_around::LookAround;
 use regex_automata::Anchored;
 use regex_syntax::hir::Hir;
 use std::cell::RefCell;
@@ -91,6 +94,9 @@ impl Flags {
     }
 }
 
+/// The bytes of a match, then of each group; `None` for a group that took no part in it.
+pub(crate) type Groups = Vec<Option<Range<usize>>>;
+
 /// A pattern applied to one text.
 pub(crate) struct Search<'a> {
     regex: Rc<Regex>,
@@ -98,6 +104,9 @@ pub(crate) struct Search<'a> {
     /// The byte at which the next match may start.
     from: usize,
     starts: Option<Positions>,
+    /// With back references: the groups of the last match, and how much backtracking is left.
+    verified: Groups,
+    attempts: usize,
 }
 
 impl<'a> Search<'a> {
@@ -105,7 +114,10 @@ impl<'a> Search<'a> {
     /// 2201B for a pattern that is invalid or too large, 0A000.
     pub fn new(text: &'a str, pattern: &str, flags: Flags, call: &Invocation<'a>) -> Result<Self> {
         let regex = Regex::cached(pattern, Flags { global: false, ..flags }, call.bound.ctype)?;
-        Ok(Self { regex, subject: Subject::new(text, call.ctx.facts), from: 0, starts: None })
+        let mut subject = Subject::new(text, call.ctx.facts);
+        look_around::evaluate(&regex, &mut subject)?;
+        let attempts = references::attempts_allowed(text);
+        Ok(Self { regex, subject, from: 0, starts: None, verified: Groups::new(), attempts })
     }
 
     /// Leaves out matches that start before this byte. Anchors still see the whole text.
@@ -117,7 +129,10 @@ impl<'a> Search<'a> {
         self.regex.group_count
     }
 
-    pub fn is_match(&self) -> Result<bool> {
+    pub fn is_match(mut self) -> Result<bool> {
+        if self.regex.root.has_references {
+            return Ok(self.next_match()?.is_some());
+        }
         let mut found = false;
         let automaton = self.regex.whole(&self.regex.root, Direction::Forward)?;
         automaton.scan(&self.subject, 0..self.subject.text.len(), Anchored::No, |_| {
@@ -141,20 +156,37 @@ impl<'a> Search<'a> {
                 unknown.insert(backward.positions(&self.subject, rest, Anchored::No)?)
             }
         };
-        let Some(start) = starts.first_from(self.from) else { return Ok(None) };
-        let mut end = start;
-        let forward = self.regex.whole(root, Direction::Forward)?;
-        forward.scan(&self.subject, start..end_of_text, Anchored::Yes, |at| {
-            end = at;
-            !root.prefers_shortest()
-        })?;
-        self.from = if end == start { end + 1 } else { end };
-        Ok(Some(start..end))
+        while let Some(start) = starts.first_from(self.from) {
+            self.from = start + 1;
+            let mut end = start;
+            if root.has_references {
+                let found =
+                    references::match_at(&self.regex, &self.subject, start, &mut self.attempts)?;
+                let Some(groups) = found else { continue };
+                end = groups[0].as_ref().map_or(start, |whole| whole.end);
+                self.verified = groups;
+            } else {
+                let forward = self.regex.whole(root, Direction::Forward)?;
+                forward.scan(&self.subject, start..end_of_text, Anchored::Yes, |at| {
+                    end = at;
+                    !root.prefers_shortest()
+                })?;
+            }
+            self.from = self.from.max(end);
+            return Ok(Some(start..end));
+        }
+        Ok(None)
     }
 
-    /// The match itself, then each group; `None` for a group that took no part in it.
-    pub fn groups(&self, found: Range<usize>) -> Result<Vec<Option<Range<usize>>>> {
-        groups::locate(&self.regex, &self.subject, found)
+    /// Of the match that was `found` last.
+    pub fn groups(&self, found: Range<usize>) -> Result<Groups> {
+        if self.regex.root.has_references {
+            return Ok(self.verified.clone());
+        }
+        let mut groups = vec![None; self.regex.group_count + 1];
+        groups[0] = Some(found.clone());
+        groups::divide(&self.regex, &self.subject, &self.regex.root, found, &mut groups)?;
+        Ok(groups)
     }
 }
 
@@ -164,6 +196,7 @@ struct Regex {
     ctype: Ctype,
     root: Node,
     group_count: usize,
+    look_arounds: Vec<LookAround>,
     /// Built when they are first needed; by the address of their node.
     automata: RefCell<HashMap<(*const Node, Piece, Direction), Rc<Automaton>>>,
 }
@@ -186,9 +219,11 @@ impl Regex {
             if let Some(regex) = cache.iter().rev().find(is_it) {
                 return Ok(regex.clone());
             }
-            let (root, group_count) = syntax::parse(pattern, flags, ctype)?;
+            let syntax::Parsed { root, group_count, look_arounds } =
+                syntax::parse(pattern, flags, ctype)?;
             let (pattern, automata) = (pattern.to_owned(), RefCell::default());
-            let regex = Rc::new(Self { pattern, flags, ctype, root, group_count, automata });
+            let regex =
+                Rc::new(Self { pattern, flags, ctype, root, group_count, look_arounds, automata });
             if cache.len() == CACHED_PATTERNS_MAX {
                 cache.remove(0);
             }
@@ -225,7 +260,10 @@ impl Regex {
 
     fn memory_bytes(&self) -> usize {
         let automata = self.automata.borrow();
-        self.root.memory_bytes + automata.values().map(|a| a.memory_bytes()).sum::<usize>()
+        let constraints = self.look_arounds.iter().map(|around| around.pattern.memory_bytes);
+        self.root.memory_bytes
+            + constraints.sum::<usize>()
+            + automata.values().map(|a| a.memory_bytes()).sum::<usize>()
     }
 }
 

@@ -1,31 +1,54 @@
 //! Parses PostgreSQL's advanced regular expressions.
 //! <https://www.postgresql.org/docs/15/functions-matching.html#POSIX-SYNTAX-DETAILS>
 
+use super::look_around::{self, LookAround};
 use super::tree::{Node, Preference};
 use super::{Flags, classes, invalid, too_complex};
 use crate::ctype::Ctype;
 use crate::error::{ExprError, Result};
 use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, Hir, Look};
+use std::collections::HashMap;
 
 /// Parentheses within parentheses.
 const DEPTH_MAX: usize = 100;
 /// Of the tree: enough for over 100,000 characters of pattern.
 const TREE_BYTES_MAX: usize = 32 << 20;
 
-/// The tree, and how many groups it has.
-pub(super) fn parse(pattern: &str, flags: Flags, ctype: Ctype) -> Result<(Node, usize)> {
-    let mut parser = Parser { rest: pattern, flags, ctype, groups: 0, depth: 0, tree_bytes: 0 };
+pub(super) struct Parsed {
+    pub root: Node,
+    pub group_count: usize,
+    /// By their numbers.
+    pub look_arounds: Vec<LookAround>,
+}
+
+pub(super) fn parse(pattern: &str, flags: Flags, ctype: Ctype) -> Result<Parsed> {
+    let may_refer = pattern.split('\\').skip(1).any(|rest| rest.starts_with(char::is_numeric));
+    let mut parser = Parser {
+        rest: pattern,
+        flags,
+        ctype,
+        groups: 0,
+        closed_groups: may_refer.then(HashMap::new),
+        look_arounds: Vec::new(),
+        in_look_around: false,
+        depth: 0,
+        tree_bytes: 0,
+    };
     parser.options()?;
     if parser.flags.literal {
         let literals: Result<Vec<_>> = parser.rest.chars().map(|c| parser.literal(c)).collect();
-        return Ok((Node::sequence(literals?), 0));
+        return Ok(Parsed {
+            root: Node::sequence(literals?),
+            group_count: 0,
+            look_arounds: Vec::new(),
+        });
     }
     if parser.flags.posix_syntax.is_some_and(|flag| !reads_alike(parser.rest, flag)) {
         return Err(ExprError::unsupported("basic or extended syntax in regular expressions"));
     }
     let root = parser.alternatives()?;
     match parser.rest {
-        "" => Ok((root, parser.groups)),
+        "" => Ok(Parsed { root, group_count: parser.groups, look_arounds: parser.look_arounds }),
         _ => Err(invalid("parentheses () not balanced")),
     }
 }
@@ -35,6 +58,10 @@ struct Parser<'a> {
     flags: Flags,
     ctype: Ctype,
     groups: usize,
+    /// `Node::loose_hir` and its size for each group that has ended. `None`: nothing refers to them.
+    closed_groups: Option<HashMap<usize, (Hir, usize)>>,
+    look_arounds: Vec<LookAround>,
+    in_look_around: bool,
     depth: usize,
     tree_bytes: usize,
 }
@@ -43,6 +70,7 @@ struct Parser<'a> {
 enum Element {
     Char(char),
     Class(ClassUnicode),
+    Reference(usize),
 }
 
 impl<'a> Parser<'a> {
@@ -88,6 +116,10 @@ impl<'a> Parser<'a> {
         if let Some(look) = self.anchor() {
             return self.leaf(Hir::look(look));
         }
+        let starts = ["(?=", "(?!", "(?<=", "(?<!"];
+        if let Some(start) = starts.into_iter().find(|start| self.accept(start)) {
+            return self.look_around(start.contains('<'), start.contains('!'));
+        }
         let atom = self.atom()?;
         self.skip_comments();
         let (min, max, is_exact) = if self.accept("*") {
@@ -103,6 +135,15 @@ impl<'a> Parser<'a> {
         };
         let preference = if self.accept("?") { Preference::Shortest } else { Preference::Longest };
         Ok(Node::repeat(atom, min, max, (!is_exact).then_some(preference)))
+    }
+
+    fn look_around(&mut self, is_behind: bool, is_negated: bool) -> Result<Node> {
+        let outer = std::mem::replace(&mut self.in_look_around, true);
+        let pattern = self.enclosed()?;
+        self.in_look_around = outer;
+        let number = u8::try_from(self.look_arounds.len()).map_err(|_| too_complex())?;
+        self.look_arounds.push(LookAround { pattern, is_behind, is_negated });
+        self.leaf(look_around::marker(number))
     }
 
     fn anchor(&mut self) -> Option<Look> {
@@ -138,6 +179,7 @@ impl<'a> Parser<'a> {
             Some('[') => self.bracket(),
             Some('.') => self.negated(ClassUnicode::empty()),
             Some('\\') => match self.escape()? {
+                Element::Reference(number) => self.reference(number),
                 Element::Char(c) => self.literal(c),
                 Element::Class(class) => self.class(class),
             },
@@ -146,9 +188,6 @@ impl<'a> Parser<'a> {
     }
 
     fn parenthesised(&mut self) -> Result<Node> {
-        if ["?=", "?!", "?<=", "?<!"].iter().any(|start| self.rest.starts_with(start)) {
-            return Err(ExprError::unsupported("look-around in regular expressions"));
-        }
         // Beyond PostgreSQL: `(?i)` holds until its group ends, `(?i:...)` within its own.
         if self.accept("?i)") {
             self.flags.ignore_case = true;
@@ -156,22 +195,40 @@ impl<'a> Parser<'a> {
         }
         let (outer_case, is_caseless) = (self.flags.ignore_case, self.accept("?i:"));
         self.flags.ignore_case |= is_caseless;
-        let number = (!is_caseless && !self.accept("?:")).then(|| {
-            self.groups += 1;
-            self.groups
-        });
+        let captures = !is_caseless && !self.accept("?:") && !self.in_look_around;
+        self.groups += usize::from(captures);
+        let number = self.groups;
+        let inner = self.enclosed()?;
+        self.flags.ignore_case = outer_case;
+        if !captures {
+            return Ok(inner);
+        }
+        if let Some(closed) = &mut self.closed_groups {
+            closed.insert(number, (inner.loose_hir(), inner.memory_bytes));
+            self.count(inner.memory_bytes)?;
+        }
+        Ok(Node::group(number, inner))
+    }
+
+    /// What stands in parentheses, and the closing one.
+    fn enclosed(&mut self) -> Result<Node> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
             return Err(too_complex());
         }
+        let outer_case = self.flags.ignore_case;
         let inner = self.alternatives()?;
-        self.depth -= 1;
         self.flags.ignore_case = outer_case;
-        match (self.accept(")"), number) {
-            (false, _) => Err(invalid("parentheses () not balanced")),
-            (true, Some(number)) => Ok(Node::group(number, inner)),
-            (true, None) => Ok(inner),
-        }
+        self.depth -= 1;
+        if self.accept(")") { Ok(inner) } else { Err(invalid("parentheses () not balanced")) }
+    }
+
+    fn reference(&mut self, number: usize) -> Result<Node> {
+        let closed = self.closed_groups.as_ref().filter(|_| !self.in_look_around);
+        let group = closed.and_then(|closed| closed.get(&number)).cloned();
+        let (loose, bytes) = group.ok_or_else(|| invalid("invalid backreference number"))?;
+        self.count(bytes)?;
+        Ok(Node::reference(number, self.flags.ignore_case, loose))
     }
 
     /// A brace that no digit follows is an ordinary character.
@@ -204,7 +261,7 @@ impl<'a> Parser<'a> {
     fn escape(&mut self) -> Result<Element> {
         let wrong = || invalid(r"invalid escape \ sequence");
         if self.rest.starts_with(|c: char| c.is_ascii_digit()) {
-            return self.octal()?.map(Element::Char).ok_or_else(wrong);
+            return self.digits().ok_or_else(wrong);
         }
         let c = match self.next_char().ok_or_else(wrong)? {
             'a' => Some('\x07'),
@@ -236,18 +293,18 @@ impl<'a> Parser<'a> {
         c.map(Element::Char).ok_or_else(wrong)
     }
 
-    /// Digits are a back reference if there is only one, or a group has that number.
-    fn octal(&mut self) -> Result<Option<char>> {
+    /// Digits are a back reference if there is only one, or a group has that number; else octal.
+    fn digits(&mut self) -> Option<Element> {
         let before = self.rest;
         let digits = self.take_while(usize::MAX, |c| c.is_ascii_digit());
-        if !digits.starts_with('0') && digits.parse().is_ok_and(|n: usize| n <= self.groups) {
-            return Err(ExprError::unsupported("back references in regular expressions"));
-        }
-        if digits != "0" && digits.len() == 1 {
-            return Err(invalid("invalid backreference number"));
+        if let Ok(number) = digits.parse()
+            && !digits.starts_with('0')
+            && (digits.len() == 1 || number <= self.groups)
+        {
+            return Some(Element::Reference(number));
         }
         self.rest = before;
-        Ok(self.code_point(8, 1, 3))
+        self.code_point(8, 1, 3).map(Element::Char)
     }
 
     fn code_point(&mut self, radix: u32, digits_min: usize, digits_max: usize) -> Option<char> {
@@ -269,6 +326,7 @@ impl<'a> Parser<'a> {
                 (Element::Class(class), None) => class.ranges().to_vec(),
                 (Element::Char(c), None) => self.range(c, c),
                 (Element::Char(a), Some(Element::Char(z))) if a <= z => self.range(a, z),
+                (Element::Reference(_), _) => return Err(invalid(r"invalid escape \ sequence")),
                 _ => return Err(invalid("invalid character range")),
             };
             self.count(size_of_val(added.as_slice()))?;
