@@ -62,9 +62,7 @@ pub(super) fn register(r: &mut Registry) {
     register_encodings(r);
     register_digests(r);
     r.volatility(Volatility::Volatile);
-    for signature in ["gen_random_uuid() uuid", "uuid_generate_v4() uuid"] {
-        r.strict(signature, |_, _| Ok(Datum::Uuid(uuid::Uuid::new_v4().into_bytes())));
-    }
+    r.strict("gen_random_uuid() uuid", |_, _| Ok(Datum::Uuid(uuid::Uuid::new_v4().into_bytes())));
     r.volatility(Volatility::Immutable);
 }
 
@@ -125,62 +123,6 @@ fn register_encodings(r: &mut Registry) {
             other => return Err(unknown_encoding(other)),
         }))
     });
-    r.strict("convert_from(bytea, text) text", |args, _| {
-        let value = bytes(args, 0)?;
-        match encoding(text(args, 1)?, "source")? {
-            Encoding::Utf8 => match std::str::from_utf8(value) {
-                Ok(s) => Ok(Datum::text(s)),
-                Err(error) => {
-                    let bad = &value[error.valid_up_to()..];
-                    let shown: Vec<String> = bad
-                        .iter()
-                        .take(error.error_len().unwrap_or(1))
-                        .map(|b| format!("0x{b:02x}"))
-                        .collect();
-                    Err(ExprError::new(
-                        "22021",
-                        format!("invalid byte sequence for encoding \"UTF8\": {}", shown.join(" ")),
-                    ))
-                }
-            },
-            Encoding::Latin1 => {
-                check_bytes(value.len().saturating_mul(2))?;
-                Ok(value.iter().map(|byte| *byte as char).collect::<String>().into())
-            }
-        }
-    });
-    r.strict("convert_to(text, text) bytea", |args, _| {
-        let s = text(args, 0)?;
-        match encoding(text(args, 1)?, "destination")? {
-            Encoding::Utf8 => Ok(Datum::bytea(s)),
-            Encoding::Latin1 => {
-                let narrow: Option<Vec<u8>> =
-                    s.chars().map(|c| u8::try_from(c as u32).ok()).collect();
-                narrow.map(Datum::bytea).ok_or_else(|| {
-                    ExprError::new("22P05", "character has no equivalent in encoding \"LATIN1\"")
-                })
-            }
-        }
-    });
-    r.strict("convert(bytea, text, text) bytea", |args, _| {
-        encoding(text(args, 1)?, "source")?;
-        encoding(text(args, 2)?, "destination")?;
-        Ok(args[0].clone())
-    });
-}
-
-enum Encoding {
-    Utf8,
-    Latin1,
-}
-
-fn encoding(name: &str, which: &str) -> Result<Encoding> {
-    let plain: String = name.chars().filter(char::is_ascii_alphanumeric).collect();
-    match plain.to_ascii_lowercase().as_str() {
-        "utf8" | "unicode" | "sqlascii" => Ok(Encoding::Utf8),
-        "latin1" | "iso88591" => Ok(Encoding::Latin1),
-        _ => Err(ExprError::invalid_parameter(format!("invalid {which} encoding name \"{name}\""))),
-    }
 }
 
 fn unknown_encoding(name: &str) -> ExprError {

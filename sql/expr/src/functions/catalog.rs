@@ -7,12 +7,6 @@ use crate::registry::{FuncRef, Invocation, Registry, Volatility};
 use crate::session_facts::{ObjectKind, ObjectName, RelationSize};
 use datum::{ColumnType, Datum, Numeric, SqlType};
 
-/// PostgreSQL's encodings, in the order of their numbers.
-const ENCODINGS: &str = "SQL_ASCII EUC_JP EUC_CN EUC_KR EUC_TW EUC_JIS_2004 UTF8 MULE_INTERNAL \
-    LATIN1 LATIN2 LATIN3 LATIN4 LATIN5 LATIN6 LATIN7 LATIN8 LATIN9 LATIN10 WIN1256 WIN1258 WIN866 \
-    WIN874 KOI8R WIN1251 WIN1252 ISO_8859_5 ISO_8859_6 ISO_8859_7 ISO_8859_8 WIN1250 WIN1253 \
-    WIN1254 WIN1255 WIN1257 KOI8U SJIS BIG5 GBK UHC GB18030 JOHAB SHIFT_JIS_2004";
-
 pub(super) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
     register_definitions(r);
@@ -180,16 +174,6 @@ fn register_names(r: &mut Registry) {
         let role = oid(args, 0)?;
         let name = call.ctx.facts.role_name(role);
         Ok(name.unwrap_or_else(|| format!("unknown (OID={role})")).into())
-    });
-    r.strict("pg_encoding_to_char(int4) name", |args, _| {
-        let number = usize::try_from(int4(args, 0)?).ok();
-        Ok(number.and_then(|n| ENCODINGS.split_whitespace().nth(n)).unwrap_or("").into())
-    });
-    r.strict("pg_char_to_encoding(name) int4", |args, _| {
-        let plain = |name: &str| name.to_ascii_uppercase().replace(['-', '_'], "");
-        let wanted = plain(text(args, 0)?).replace("UNICODE", "UTF8");
-        let number = ENCODINGS.split_whitespace().position(|name| plain(name) == wanted);
-        Ok(Datum::Int4(number.map_or(-1, |n| n as i32)))
     });
     for signature in [
         "to_regclass(text) regclass",

@@ -1,9 +1,13 @@
 //! Kernels behind names, by noun.
 
 mod arrays;
+mod assignment;
 mod bytes;
 mod catalog;
+mod crypt;
+pub(crate) mod crypto;
 mod degrees;
+mod encodings;
 mod format;
 mod json;
 mod jsonb_edit;
@@ -20,6 +24,7 @@ mod times;
 mod to_char;
 mod to_number;
 mod to_timestamp;
+mod unicode;
 
 use crate::registry::Registry;
 
@@ -29,6 +34,11 @@ pub(crate) fn register(r: &mut Registry) {
     format::register(r);
     regex::register(r);
     bytes::register(r);
+    encodings::register(r);
+    unicode::register(r);
+    crypto::register(r);
+    crypt::register(r);
+    assignment::register(r);
     times::register(r);
     to_char::register(r);
     to_number::register(r);

@@ -24,7 +24,6 @@ impl Parser<'_> {
                     "least",
                     "nullif",
                     "grouping",
-                    "normalize",
                     "xmlelement",
                     "xmlconcat",
                     "values",
@@ -252,7 +251,8 @@ impl Parser<'_> {
             "collation" if self.word_at(1, "for") => {
                 return Err(crate::PlanError::unsupported("COLLATION FOR"));
             }
-            "extract" | "position" | "substring" | "overlay" | "trim" | "treat" | "collation" => {}
+            "extract" | "position" | "substring" | "overlay" | "trim" | "treat" | "collation"
+            | "normalize" => {}
             _ => return Ok(None),
         }
         if self.peek_at(1) != &Tok::LParen {
@@ -273,6 +273,7 @@ impl Parser<'_> {
             }
             "substring" => self.substring(pos).map(Some),
             "overlay" => self.overlay(pos).map(Some),
+            "normalize" => self.normalize(pos).map(Some),
             "trim" => self.trim(pos).map(Some),
             "collation" => {
                 self.advance();
@@ -285,6 +286,33 @@ impl Parser<'_> {
             }
             _ => Ok(None),
         }
+    }
+
+    /// `normalize(text [, NFC])`
+    fn normalize(&mut self, pos: Pos) -> Result<Expr> {
+        self.advance();
+        self.parenthesised(|p| {
+            let mut args = vec![p.expr()?];
+            if p.accept(&Tok::Comma) {
+                args.push(p.normal_form().ok_or_else(|| p.unexpected())?);
+            }
+            Ok(p.special_call("normalize", args, pos))
+        })
+    }
+
+    /// `[NFC] NORMALIZED`, after `text IS [NOT]`.
+    pub(super) fn is_normalized(&mut self, text: Expr, negated: bool) -> Result<Expr> {
+        let pos = text.pos;
+        let args = std::iter::once(text).chain(self.normal_form()).collect();
+        self.expect_word("normalized")?;
+        let test = self.special_call("is_normalized", args, pos);
+        Ok(if negated { node(ExprKind::Not(Box::new(test)), pos) } else { test })
+    }
+
+    fn normal_form(&mut self) -> Option<Expr> {
+        let (pos, forms) = (self.pos(), ["nfc", "nfd", "nfkc", "nfkd"]);
+        let form = forms[self.accept_one_of(&forms)?];
+        Some(node(ExprKind::Str(form.to_uppercase()), pos))
     }
 
     fn extract(&mut self, pos: Pos) -> Result<Expr> {

@@ -241,7 +241,7 @@ impl Parser<'_> {
         let negated = self.accept_word("not");
         self.refuse(&["document"], "IS DOCUMENT")?;
         if self.at_one_of(&["normalized", "nfc", "nfd", "nfkc", "nfkd"]) {
-            return Err(crate::PlanError::unsupported("IS NORMALIZED"));
+            return self.is_normalized(*own, negated);
         }
         let kind = match self.accept_one_of(&["null", "true", "false", "unknown", "distinct"]) {
             Some(0) => ExprKind::IsNull(own, negated),
@@ -365,7 +365,7 @@ impl Parser<'_> {
         }
     }
 
-    fn subscript(&mut self) -> Result<Subscript> {
+    pub(super) fn subscript(&mut self) -> Result<Subscript> {
         let lower = match self.peek() {
             Tok::Colon => None,
             _ => Some(Box::new(self.expr()?)),
