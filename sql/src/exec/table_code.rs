@@ -182,7 +182,7 @@ impl TableCode {
                     return Err(SqlError::internal("DEFAULT VALUES did not give one row"));
                 }
             },
-            WriteOp::Update(_) | WriteOp::Delete(_) => {
+            WriteOp::Update(_) | WriteOp::Delete(_) | WriteOp::Merge(_) => {
                 return Err(SqlError::internal("an INSERT was planned as something else"));
             }
         };

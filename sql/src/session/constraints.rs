@@ -3,7 +3,10 @@
 use super::Session;
 use super::transaction::Block;
 use crate::error::{SqlError, SqlResult};
-use crate::exec::write::deferred;
+use crate::exec::context::ExecContext;
+use crate::exec::write::{deferred, deferred_unique};
+use crate::settings::Effective;
+use std::sync::Arc;
 
 impl Session {
     /// `names`: `None` for ALL.
@@ -62,7 +65,7 @@ impl Session {
     /// Checks what was put off; of `constraints`, if any are given.
     ///
     /// # Errors
-    /// 23503.
+    /// 23503, 23505.
     pub(super) async fn check_deferred(&mut self, constraints: Option<&[u32]>) -> SqlResult<()> {
         if self.core.deferred.lock().is_empty() {
             return Ok(());
@@ -70,14 +73,19 @@ impl Session {
         let (core, limits) = (self.core.clone(), self.limits());
         // It may have become READ ONLY since it wrote.
         let read_only = std::mem::take(&mut self.txn.read_only);
+        // The role that has changed the rows may have no other privilege on their tables.
+        let mut unrestricted = Effective::clone(&self.effective);
+        unrestricted.identity.actor.is_enforced = false;
+        let effective = std::mem::replace(&mut self.effective, Arc::new(unrestricted));
         let checked = Box::pin(async {
+            let entries = core.deferred.lock().entries_of(constraints);
+            for (table, entries) in entries {
+                let Some(ctx) = self.begin_check(table).await? else { continue };
+                deferred_unique::check(&ctx, table, entries).await?;
+            }
             let put_off = core.deferred.lock().of(constraints);
             for (of, references) in put_off {
-                let catalog = self.catalog().await?;
-                let Some(table) = catalog.table(of.0) else { continue };
-                let child = self.server.shared.codes.get(table, &catalog)?;
-                let sql = format!("INSERT INTO {} DEFAULT VALUES", child.quoted_name());
-                let ctx = self.begin_like(&sql).await?;
+                let Some(ctx) = self.begin_check(of.0).await? else { continue };
                 deferred::check(&ctx, of, references).await?;
             }
             Ok(())
@@ -87,7 +95,15 @@ impl Session {
             checked = checked => checked,
             error = limits.reached(&core) => Err(error),
         };
-        self.txn.read_only = read_only;
+        (self.txn.read_only, self.effective) = (read_only, effective);
         result
+    }
+
+    /// Begins a statement with the locks of an INSERT into `table`; `None` if that has been dropped.
+    async fn begin_check(&mut self, table: u32) -> SqlResult<Option<Arc<ExecContext>>> {
+        let catalog = self.catalog().await?;
+        let Some(table) = catalog.table(table) else { return Ok(None) };
+        let name = self.server.shared.codes.get(table, &catalog)?.quoted_name();
+        self.begin_like(&format!("INSERT INTO {name} DEFAULT VALUES")).await.map(Some)
     }
 }

@@ -156,7 +156,7 @@ impl Session {
         let source = match &write.op {
             WriteOp::Update(update) => &update.source,
             WriteOp::Delete(delete) => &delete.source,
-            WriteOp::Insert(_) => return Ok(None),
+            WriteOp::Insert(_) | WriteOp::Merge(_) => return Ok(None),
         };
         let TargetSource::CurrentOf(name) = source else { return Ok(None) };
         let next = match self.cursors.get(name).map(|cursor| &cursor.found) {

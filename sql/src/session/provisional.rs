@@ -35,7 +35,8 @@ impl Session {
     ) -> SqlResult<bool> {
         match self.txn.replication {
             Some(ReplicationMode::Provisional) if !takes_hints(&plan.planned, &plan.catalog)? => {
-                let what = "this statement in a transaction whose writes are provisional";
+                let name = if plan.planned.tag.0 == "MERGE" { "MERGE" } else { "this statement" };
+                let what = format!("{name} in a transaction whose writes are provisional");
                 Err(SqlError::unsupported(what).with_hint(
                     "Only INSERT, UPDATE and DELETE in tables with conflict_resolution can be provisional, and only INSERT where foreign keys refer to the table.",
                 ))

@@ -10,7 +10,9 @@
 
 use catalog::{Catalog, ForeignKeyAction, TableDescriptor};
 use expr::Expr;
-use planner::{ConflictAction, CopyDirection, Plan, Planned, TableLockMode, WriteOp, WritePlan};
+use planner::{
+    ConflictAction, CopyDirection, MergeAction, Plan, Planned, TableLockMode, WriteOp, WritePlan,
+};
 use std::cmp::Reverse;
 use std::collections::HashSet;
 
@@ -93,6 +95,11 @@ fn add_written(write: &WritePlan, catalog: &Catalog, shared: &mut Vec<Shared>) {
         WriteOp::Insert(_) => true,
         WriteOp::Update(update) => assigns(&update.set, ordinal),
         WriteOp::Delete(_) => false,
+        WriteOp::Merge(merge) => merge.actions.iter().any(|action| match action {
+            MergeAction::Insert(_) => true,
+            MergeAction::Update { set, .. } => assigns(set, ordinal),
+            MergeAction::Delete | MergeAction::Nothing => false,
+        }),
     };
     let loses_value = |ordinal| match &write.op {
         WriteOp::Insert(insert) => match insert.on_conflict.as_ref().map(|clause| &clause.action) {
@@ -101,6 +108,11 @@ fn add_written(write: &WritePlan, catalog: &Catalog, shared: &mut Vec<Shared>) {
         },
         WriteOp::Update(update) => assigns(&update.set, ordinal),
         WriteOp::Delete(_) => true,
+        WriteOp::Merge(merge) => merge.actions.iter().any(|action| match action {
+            MergeAction::Delete => true,
+            MergeAction::Update { set, .. } => assigns(set, ordinal),
+            MergeAction::Insert(_) | MergeAction::Nothing => false,
+        }),
     };
     add_with_parents(&write.table, gets_value, shared);
     add_children(&write.table, &loses_value, catalog, &mut HashSet::new(), shared);

@@ -23,14 +23,23 @@ async fn parameters_and_results_are_converted_in_both_formats() {
     let server = start().await;
     let mut raw = server.raw().await;
     raw.ask(&query("set client_encoding = 'LATIN1'")).await;
-    let array = |item: u8| [&b"\0\0\0\x19\0\0\0\x01\0\0\0\0\0\0\0\x19\0\0\0\x01\0\0\0\x01\0\0\0\x01"[..], &[item]].concat();
+    let array = |item: u8| {
+        [&b"\0\0\0\x19\0\0\0\x01\0\0\0\0\0\0\0\x19\0\0\0\x01\0\0\0\x01\0\0\0\x01"[..], &[item]]
+            .concat()
+    };
     // A parameter as text, an array and a bytea in binary form; all results in binary form.
     let formats = b"\0\0\0\x03\0\0\0\x01\0\x01\0\x03";
-    let bind = message(b'B', &[formats, b"\0\0\0\x01\xe9", &array(0xe4), b"\0\0\0\x01\xe9", b"\0\x01\0\x01"]);
+    let bind = message(
+        b'B',
+        &[formats, b"\0\0\0\x01\xe9", &array(0xe4), b"\0\0\0\x01\xe9", b"\0\x01\0\x01"],
+    );
     let sql = "select upper($1), array[upper(($2::text[])[1])], $3::bytea";
     let answers = raw.ask(&[parse("", sql), bind, execute("", 0), sync()].concat()).await;
     assert_eq!(tags(&answers), "12DCZ");
-    assert_eq!(answers[2].body, [&b"\0\x03\0\0\0\x01\xc9"[..], &array(0xc4), b"\0\0\0\x01\xe9"].concat());
+    assert_eq!(
+        answers[2].body,
+        [&b"\0\x03\0\0\0\x01\xc9"[..], &array(0xc4), b"\0\0\0\x01\xe9"].concat()
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -7,7 +7,7 @@ use datum::{Datum, compare_as};
 use expr::{Comparison, Expr};
 
 /// Whether `predicate` is true for every row for which all `conjuncts` are. May answer false when it is.
-pub(super) fn implies(conjuncts: &[Expr], predicate: &Expr) -> bool {
+pub(crate) fn implies(conjuncts: &[Expr], predicate: &Expr) -> bool {
     match predicate {
         Expr::And(all) => all.iter().all(|term| implies(conjuncts, term)),
         _ => conjuncts.iter().any(|known| follows(known, predicate)),

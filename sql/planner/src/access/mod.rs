@@ -18,6 +18,7 @@ mod simplify;
 pub mod spans;
 pub(crate) mod terms;
 
+pub(crate) use implication::implies;
 pub use oltp::oltp_plan;
 pub use simplify::simplify;
 pub(crate) use simplify::{equal_pair, literal, widened};

@@ -136,7 +136,9 @@ impl Request<'_> {
         path.used.sort_unstable();
         path.used.dedup();
         let has_null = range.prefix.iter().any(|part| matches!(part, KeyPart::IsNull));
-        range.is_unique = index.unique && range.prefix.len() == ordinals.len() && !has_null;
+        range.is_unique = self.has_one_entry_per_value(index)
+            && range.prefix.len() == ordinals.len()
+            && !has_null;
         range
     }
 
@@ -196,10 +198,17 @@ impl Request<'_> {
         range.reverse = reverse == Some(true);
         let nulls_repeat = has_nulls || range.prefix.iter().any(|p| matches!(p, KeyPart::IsNull));
         path.is_total_order = next.is_none()
-            && match index.unique {
+            && match self.has_one_entry_per_value(index) {
                 true => !nulls_repeat && (range.is_unique || self.has_no_nulls(index)),
                 false => suffix.is_some(),
             };
+    }
+
+    /// While a constraint is deferred, its transaction may have several.
+    fn has_one_entry_per_value(&self, index: &IndexDescriptor) -> bool {
+        let is_deferrable =
+            || self.table.constraint_of_index(index.oid).is_some_and(|c| c.deferrable);
+        index.unique && (index.id == ROWS_INDEX || !is_deferrable())
     }
 
     fn has_no_nulls(&self, index: &IndexDescriptor) -> bool {

@@ -1,6 +1,6 @@
 //! Queries and the statements that change rows.
 
-use super::{Expr, Ident, ObjectName, Pos, TypeName, WindowSpec};
+use super::{Expr, Ident, ObjectName, Pos, Subscript, TypeName, WindowSpec};
 use crate::plan::{RowLockWait, SetOperator};
 use core_domain::LockMode;
 
@@ -190,7 +190,7 @@ pub struct Insert {
     pub with: Option<With>,
     pub table: ObjectName,
     pub alias: Option<Ident>,
-    pub columns: Vec<Ident>,
+    pub columns: Vec<AssignedColumn>,
     pub overriding: Option<Overriding>,
     pub source: InsertFrom,
     pub on_conflict: Option<OnConflictClause>,
@@ -227,9 +227,22 @@ pub enum ConflictTarget {
 #[derive(Clone, Debug)]
 pub struct Assignment {
     /// One, or several for `(a, b) = ...`.
-    pub columns: Vec<Ident>,
+    pub columns: Vec<AssignedColumn>,
     pub value: Expr,
     pub multiple: bool,
+}
+
+/// A column that gets a value, or a part of it: `a[1].b`.
+#[derive(Clone, Debug)]
+pub struct AssignedColumn {
+    pub name: Ident,
+    pub path: Vec<Indirection>,
+}
+
+#[derive(Clone, Debug)]
+pub enum Indirection {
+    Subscript(Subscript),
+    Field(Ident),
 }
 
 #[derive(Clone, Debug)]
@@ -253,4 +266,36 @@ pub struct Delete {
     pub filter: Option<Expr>,
     pub current_of: Option<Ident>,
     pub returning: Vec<SelectItem>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Merge {
+    pub with: Option<With>,
+    pub table: ObjectName,
+    pub alias: Option<Ident>,
+    pub source: FromItem,
+    pub on: Expr,
+    pub clauses: Vec<MergeClause>,
+}
+
+/// `WHEN [NOT] MATCHED [AND condition] THEN action`
+#[derive(Clone, Debug)]
+pub struct MergeClause {
+    pub is_matched: bool,
+    pub condition: Option<Expr>,
+    pub action: MergeAction,
+    pub pos: Pos,
+}
+
+#[derive(Clone, Debug)]
+pub enum MergeAction {
+    Nothing,
+    Delete,
+    Update(Vec<Assignment>),
+    /// No `values`: DEFAULT VALUES.
+    Insert {
+        columns: Vec<AssignedColumn>,
+        overriding: Option<Overriding>,
+        values: Vec<Expr>,
+    },
 }

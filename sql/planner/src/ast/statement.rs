@@ -16,6 +16,7 @@ pub enum Stmt {
     Insert(Box<Insert>),
     Update(Box<Update>),
     Delete(Box<Delete>),
+    Merge(Box<super::Merge>),
     Txn(TxnPlan),
     Set {
         name: String,

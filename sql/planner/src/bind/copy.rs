@@ -15,6 +15,10 @@ impl Binder<'_> {
     pub(crate) fn copy(&mut self, copy: &CopyStmt) -> Result<Planned> {
         let direction = match (&copy.source, copy.from) {
             (CopySource::Table(name), true) => {
+                if let Relation::View(view) = self.relation(name)? {
+                    let message = format!("cannot copy to view \"{}\"", view.name);
+                    return Err(PlanError::new("42809", message));
+                }
                 let table = self.target(name)?;
                 CopyDirection::From(self.copy_from(copy, table)?)
             }
@@ -25,6 +29,9 @@ impl Binder<'_> {
                         .hint("Try the COPY (SELECT ...) TO variant."));
                 }
                 CopyDirection::To { query: Box::new(self.copy_table_to(copy, name)?) }
+            }
+            (CopySource::Query(stmt), _) if matches!(**stmt, Stmt::Merge(_)) => {
+                return Err(PlanError::new("0A000", "MERGE not supported in COPY"));
             }
             (CopySource::Query(stmt), _) => {
                 let query = self.statement(stmt)?;
@@ -171,7 +178,14 @@ impl Binder<'_> {
                 "quote" => options.quote = self.copy_char("quote", value)?,
                 "escape" => escape = Some(self.copy_char("escape", value)?),
                 "freeze" => options.freeze = option_is_on(value),
-                "encoding" => options.encoding = value.text().map(str::to_string),
+                "encoding" => {
+                    let Some(encoding) = value.text().and_then(datum::Encoding::named) else {
+                        let message =
+                            "argument to option \"encoding\" must be a valid encoding name";
+                        return Err(self.error("22023", message, name.pos));
+                    };
+                    options.encoding = Some(encoding.supported().map_err(expr::ExprError::from)?);
+                }
                 "force_quote" => {
                     options.force_quote = Some(match value {
                         OptionValue::Star => Vec::new(),

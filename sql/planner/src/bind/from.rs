@@ -667,7 +667,7 @@ pub(crate) fn filter(input: Rel, predicate: Expr) -> Rel {
 
 /// The text of a view sees of a relation what it used when it was written: a column that came later would make names
 /// ambiguous, be shown by `*`, or join by NATURAL.
-fn show_known(
+pub(super) fn show_known(
     view: &ViewDescriptor,
     relation: Oid,
     scope: &mut Scope,

@@ -1,20 +1,36 @@
 //! INSERT.
 
+use super::indirection::Part;
 use super::scope::{Clause, Scope};
+use super::target::Given;
+use super::updatable::{Command, Target};
 use super::{Binder, planned};
 use crate::ast::{
-    Assignment, ConflictTarget, ExprKind, Insert, InsertFrom, OnConflictClause, Overriding, Query,
-    SetExpr,
+    AssignedColumn, Expr as Ast, Indirection, Insert, InsertFrom, Overriding, Pos, Query, SetExpr,
+    TableAlias,
 };
 use crate::error::{PlanError, Result};
 use crate::optimize::Plans;
-use crate::plan::{
-    ConflictAction, InsertOp, InsertSource, OnConflict, Plan, Planned, Tag, WriteOp, WritePlan,
-};
-use catalog::{ColumnDescriptor, IndexId, Privileges, TableDescriptor};
-use datum::ColumnType;
+use crate::plan::{InsertOp, InsertSource, Plan, Planned, Tag, WriteOp, WritePlan};
+use catalog::{ColumnDescriptor, Privileges, TableDescriptor};
+use datum::{ColumnType, SqlType};
 use expr::Expr;
-use std::sync::Arc;
+
+/// Where the values of a new row go.
+pub(super) struct NewRow<'s> {
+    pub target: &'s Target,
+    /// The column list, with each column's position in the target. Empty: all columns in order.
+    pub columns: Vec<(usize, &'s AssignedColumn)>,
+    pub overriding: Option<Overriding>,
+    pub pos: Pos,
+}
+
+impl NewRow<'_> {
+    /// The target's column, and the part of it, for the value with this number.
+    fn destination(&self, value: usize) -> (usize, &[Indirection]) {
+        self.columns.get(value).map_or((value, &[]), |(column, written)| (*column, &written.path))
+    }
+}
 
 impl Binder<'_> {
     pub(crate) fn insert_statement(&mut self, insert: &Insert) -> Result<Planned> {
@@ -30,9 +46,11 @@ impl Binder<'_> {
 
     pub(crate) fn bind_insert(&mut self, insert: &Insert) -> Result<WritePlan> {
         let open = insert.with.as_ref().map(|with| self.open_with(with)).transpose()?;
-        let table = self.target(&insert.table)?;
-        let columns = self.insert_columns(insert, &table)?;
-        let mut source = self.insert_source(insert, &table, &columns)?;
+        let target = self.write_target(&insert.table, Command::Insert)?;
+        let columns = self.insert_columns(&insert.columns, &target)?;
+        let new =
+            NewRow { target: &target, columns, overriding: insert.overriding, pos: insert.pos };
+        let mut source = self.insert_source(&insert.source, &new)?;
         if let Some(open) = open {
             source = match source {
                 InsertSource::Query { rel, plans, project } => {
@@ -45,132 +63,133 @@ impl Binder<'_> {
                 }
             };
         }
-        let alias = insert.alias.as_ref().map_or(table.name.as_str(), |a| a.name.as_str());
+        let alias = insert.alias.clone().map(|name| TableAlias { name, columns: Vec::new() });
+        let mut scope = match insert.on_conflict.is_some() || !insert.returning.is_empty() {
+            true => self.target_scope(&target, &insert.table, alias.as_ref())?,
+            false => Scope::default(),
+        };
+        let on_conflict = insert.on_conflict.as_ref();
         let on_conflict =
-            insert.on_conflict.as_ref().map(|c| self.on_conflict(c, &table, alias)).transpose()?;
-        let mut scope = Self::row_scope(&table, alias, 0);
-        if insert.alias.is_none() {
-            scope.tables[0].schema = self.schema_name(&table);
+            on_conflict.map(|c| self.on_conflict(insert, c, &target, scope.clone())).transpose()?;
+        let table = &target.table;
+        if !target.is_view() {
+            scope.add_xmax(table.columns.len());
         }
-        scope.add_xmax(table.columns.len());
-        let returning = self.returning(&insert.returning, scope, &table)?;
+        let returning = self.returning(&insert.returning, scope, table)?;
+        self.close_target(&target)?;
         Ok(WritePlan {
             op: WriteOp::Insert(InsertOp { source, on_conflict }),
-            checks: self.checks(&table, None)?,
-            generated: self.generated(&table, None)?,
+            checks: self.checks(table, None)?,
+            view_checks: target.checks()?,
+            generated: self.generated(table, None)?,
             returning,
-            table,
+            table: target.table,
         })
     }
 
-    pub(crate) fn schema_name(&self, table: &TableDescriptor) -> Option<String> {
-        self.context.catalog.schema_name(table.schema).map(str::to_string)
-    }
-
-    /// The ordinals that values are given for, in the order given.
-    fn insert_columns(&mut self, insert: &Insert, table: &TableDescriptor) -> Result<Vec<usize>> {
-        if insert.columns.is_empty() {
-            return Ok((0..table.columns.len()).collect());
-        }
-        let mut columns = Vec::with_capacity(insert.columns.len());
-        for name in &insert.columns {
-            let ordinal = self.target_column(table, name)?;
-            if columns.contains(&ordinal) {
-                let message = format!("column \"{}\" specified more than once", name.name);
-                return Err(self.error("42701", message, name.pos));
+    /// For [`NewRow::columns`].
+    pub(super) fn insert_columns<'s>(
+        &mut self,
+        list: &'s [AssignedColumn],
+        target: &Target,
+    ) -> Result<Vec<(usize, &'s AssignedColumn)>> {
+        crate::limits::check_columns("target lists", list.len())?;
+        let mut columns: Vec<(usize, &AssignedColumn)> = Vec::with_capacity(list.len());
+        for written in list {
+            let column = self.written_column(target, &written.name)?;
+            let mut earlier = columns.iter().filter(|(other, _)| *other == column);
+            if earlier.any(|(_, other)| other.path.is_empty() || written.path.is_empty()) {
+                let message = format!("column \"{}\" specified more than once", written.name.name);
+                return Err(self.error("42701", message, written.name.pos));
             }
-            columns.push(ordinal);
+            columns.push((column, written));
         }
         Ok(columns)
     }
 
-    fn insert_source(
-        &mut self,
-        insert: &Insert,
-        table: &Arc<TableDescriptor>,
-        columns: &[usize],
-    ) -> Result<InsertSource> {
-        let InsertFrom::Query(query) = &insert.source else {
-            let row = self.whole_row_of(table, &[], Vec::new())?;
-            return Ok(InsertSource::Values(vec![row]));
+    fn insert_source(&mut self, source: &InsertFrom, new: &NewRow<'_>) -> Result<InsertSource> {
+        let InsertFrom::Query(query) = source else {
+            return Ok(InsertSource::Values(vec![self.new_row(new, Vec::new())?]));
         };
-        if let Some(rows) = plain_values(query) {
-            self.push_level(Scope::default(), Clause::InsertValues);
-            let bound = self.insert_rows(insert, rows, table, columns);
-            let level = self.pop_level();
-            let bound = bound?;
-            if level.subqueries.is_empty() {
-                return Ok(InsertSource::Values(bound));
-            }
-            return self.rows_with_subqueries(bound, level);
-        }
-        let mut rel = self.query_keeping(query, true)?;
-        self.check_width(insert, rel.width(), columns.len())?;
-        // Literals without a type take the column's; the rest is converted row by row.
-        let types: Vec<ColumnType> = rel
-            .fields
+        let Some(rows) = plain_values(query) else { return self.insert_query(query, new) };
+        self.push_level(Scope::default(), Clause::InsertValues);
+        let bound: Result<Vec<_>> = rows
             .iter()
-            .zip(columns)
-            .map(|(f, o)| match f.ty.ty {
-                datum::SqlType::Unknown => ColumnType::plain(table.columns[*o].ty.ty.clone()),
-                _ => f.ty.clone(),
-            })
-            .collect();
-        self.coerce_outputs(&mut rel, &types, "INSERT")?;
-        let given = columns[..rel.width()].to_vec();
-        let values: Result<Vec<Expr>> = given
-            .iter()
-            .enumerate()
-            .map(|(i, o)| {
-                if takes_default(insert, &table.columns[*o]) {
-                    return self.default_expr(table, *o);
+            .map(|row| {
+                if row.len() != rows[0].len() {
+                    let pos = row.first().map_or(0, |e| e.pos);
+                    return Err(self.error(
+                        "42601",
+                        "VALUES lists must all be the same length",
+                        pos,
+                    ));
                 }
-                self.check_generated(insert, table, *o)?;
-                let value = Expr::column(i, rel.fields[i].ty.clone());
-                self.assign(value, &table.columns[*o], insert.pos)
+                self.written_row(new, row)
             })
             .collect();
-        let project = self.whole_row_of(table, &given, values?)?;
-        let rel = Box::new(crate::access::simplify(rel));
-        Ok(InsertSource::Query { rel, plans: Plans::default(), project })
+        let level = self.pop_level();
+        match level.subqueries.is_empty() {
+            true => Ok(InsertSource::Values(bound?)),
+            false => self.rows_with_subqueries(bound?, level),
+        }
     }
 
-    fn insert_rows(
-        &mut self,
-        insert: &Insert,
-        rows: &[Vec<crate::ast::Expr>],
-        table: &Arc<TableDescriptor>,
-        columns: &[usize],
-    ) -> Result<Vec<Vec<Expr>>> {
-        let width = rows.first().map_or(0, Vec::len);
-        let mut bound = Vec::with_capacity(rows.len());
-        for row in rows {
-            if row.len() != width {
-                let pos = row.first().map_or(0, |e| e.pos);
-                return Err(self.error("42601", "VALUES lists must all be the same length", pos));
-            }
-            self.check_width_at(
-                insert,
-                width,
-                columns.len(),
-                row.get(columns.len()).map(|e| e.pos),
-            )?;
-            let given = &columns[..width];
-            let mut values = Vec::with_capacity(width);
-            for (ast, ordinal) in row.iter().zip(given) {
-                let is_default = matches!(ast.kind, ExprKind::Default);
-                let column = &table.columns[*ordinal];
-                if is_default || takes_default(insert, column) {
-                    values.push(self.default_or_generated(table, *ordinal)?);
-                    continue;
-                }
-                self.check_generated(insert, table, *ordinal)?;
-                let expr = self.expr(ast)?;
-                values.push(self.assign(expr, column, ast.pos)?);
-            }
-            bound.push(self.whole_row_of(table, given, values)?);
+    fn insert_query(&mut self, query: &Query, new: &NewRow<'_>) -> Result<InsertSource> {
+        let mut rel = self.query_keeping(query, true)?;
+        self.check_width(new, rel.width(), |_| new.pos)?;
+        // Literals without a type take the column's; the rest is converted row by row.
+        let mut types: Vec<ColumnType> = rel.fields.iter().map(|field| field.ty.clone()).collect();
+        for (at, ty) in types.iter_mut().enumerate().filter(|(_, ty)| ty.ty == SqlType::Unknown) {
+            let (column, path) = new.destination(at);
+            let column = &new.target.table.columns[new.target.ordinal(column)?];
+            let part = Part { name: &column.name, path, pos: new.pos };
+            *ty = ColumnType::plain(part.ty(&column.ty).map_or(SqlType::Text, |own| own.ty));
         }
-        Ok(bound)
+        self.coerce_outputs(&mut rel, &types, "INSERT")?;
+        let values = rel.fields.iter().enumerate();
+        let values =
+            values.map(|(at, field)| Given::Bound(Expr::column(at, field.ty.clone()), new.pos));
+        self.push_level(Scope::default(), Clause::InsertValues);
+        let project = self.new_row(new, values.collect());
+        if !self.pop_level().subqueries.is_empty() {
+            return Err(PlanError::unsupported(
+                "a subquery in the column list of INSERT ... SELECT",
+            ));
+        }
+        let rel = Box::new(crate::access::simplify(rel));
+        Ok(InsertSource::Query { rel, plans: Plans::default(), project: project? })
+    }
+
+    /// The table's row for one list of VALUES, bound at the current level.
+    pub(super) fn written_row(&mut self, new: &NewRow<'_>, values: &[Ast]) -> Result<Vec<Expr>> {
+        self.check_width(new, values.len(), |excess| values[excess].pos)?;
+        self.new_row(new, values.iter().map(Given::Written).collect())
+    }
+
+    fn new_row(&mut self, new: &NewRow<'_>, values: Vec<Given<'_>>) -> Result<Vec<Expr>> {
+        let table = &*new.target.table;
+        let columns: Vec<usize> = (0..values.len()).map(|at| new.destination(at).0).collect();
+        self.need_on_target(Privileges::INSERT, new.target, &columns);
+        let mut row: Vec<Option<Expr>> = vec![None; table.columns.len()];
+        for (at, given) in values.into_iter().enumerate() {
+            let (column, path) = new.destination(at);
+            let ordinal = new.target.ordinal(column)?;
+            let (column, old) = (&table.columns[ordinal], row[ordinal].take());
+            if old.is_some() && path.is_empty() {
+                let message = format!("multiple assignments to same column \"{}\"", column.name);
+                return Err(PlanError::syntax(message));
+            }
+            let is_overridden =
+                new.overriding == Some(Overriding::User) && column.identity.is_some();
+            row[ordinal] = Some(if is_overridden || given.is_default() && path.is_empty() {
+                self.default_or_generated(table, ordinal)?
+            } else {
+                check_generated(column, new.overriding)?;
+                let old = || old.unwrap_or_else(|| Expr::null(column.ty.clone()));
+                self.assigned_value(column, path, old, given)?
+            });
+        }
+        self.with_defaults(table, row)
     }
 
     fn default_or_generated(&mut self, table: &TableDescriptor, ordinal: usize) -> Result<Expr> {
@@ -193,6 +212,14 @@ impl Binder<'_> {
         for (ordinal, value) in given.iter().zip(values) {
             row[*ordinal] = Some(value);
         }
+        self.with_defaults(table, row)
+    }
+
+    fn with_defaults(
+        &mut self,
+        table: &TableDescriptor,
+        row: Vec<Option<Expr>>,
+    ) -> Result<Vec<Expr>> {
         row.into_iter()
             .enumerate()
             .map(|(ordinal, value)| match value {
@@ -202,50 +229,21 @@ impl Binder<'_> {
             .collect()
     }
 
-    fn check_generated(
+    /// `pos_of`: the position of the value with a number.
+    fn check_width(
         &self,
-        insert: &Insert,
-        table: &TableDescriptor,
-        ordinal: usize,
-    ) -> Result<()> {
-        let column = &table.columns[ordinal];
-        let message =
-            || format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name);
-        if column.generated.is_some() {
-            return Err(PlanError::new("428C9", message())
-                .detail(format!("Column \"{}\" is a generated column.", column.name)));
-        }
-        let always = column.identity.as_ref().is_some_and(|i| i.always);
-        if always && insert.overriding.is_none() {
-            return Err(PlanError::new("428C9", message())
-                .detail(format!(
-                    "Column \"{}\" is an identity column defined as GENERATED ALWAYS.",
-                    column.name
-                ))
-                .hint("Use OVERRIDING SYSTEM VALUE to override."));
-        }
-        Ok(())
-    }
-
-    fn check_width(&self, insert: &Insert, given: usize, columns: usize) -> Result<()> {
-        self.check_width_at(insert, given, columns, None)
-    }
-
-    fn check_width_at(
-        &self,
-        insert: &Insert,
+        new: &NewRow<'_>,
         given: usize,
-        columns: usize,
-        pos: Option<u32>,
+        pos_of: impl Fn(usize) -> Pos,
     ) -> Result<()> {
+        let columns = if new.columns.is_empty() { new.target.width() } else { new.columns.len() };
         if given > columns {
             let message = "INSERT has more expressions than target columns";
-            return Err(self.error("42601", message, pos.unwrap_or(insert.pos)));
+            return Err(self.error("42601", message, pos_of(columns)));
         }
-        if given < columns && !insert.columns.is_empty() {
+        if let Some((_, unused)) = new.columns.get(given) {
             let message = "INSERT has more target columns than expressions";
-            let pos = insert.columns[given].pos;
-            return Err(self.error("42601", message, pos));
+            return Err(self.error("42601", message, unused.name.pos));
         }
         Ok(())
     }
@@ -293,129 +291,28 @@ impl Binder<'_> {
         let rel = Box::new(crate::plan::Rel::union_all(arms).unwrap_or_else(super::from::one_row));
         Ok(InsertSource::Query { rel, plans: Plans::default(), project })
     }
-
-    // ---- ON CONFLICT ----
-
-    fn on_conflict(
-        &mut self,
-        clause: &OnConflictClause,
-        table: &Arc<TableDescriptor>,
-        alias: &str,
-    ) -> Result<OnConflict> {
-        let arbiters = clause.target.as_ref().map(|t| self.arbiters(t, table)).transpose()?;
-        for index in arbiters.iter().flatten().filter_map(|id| table.index_by_id(*id)) {
-            self.need_each(Privileges::SELECT, table.oid, &table.index_ordinals(index));
-        }
-        let Some((set, filter)) = &clause.update else {
-            return Ok(OnConflict { arbiters, action: ConflictAction::Nothing });
-        };
-        if arbiters.is_none() {
-            let message =
-                "ON CONFLICT DO UPDATE requires inference specification or constraint name";
-            return Err(self
-                .error("42601", message, clause.pos)
-                .hint("For example, ON CONFLICT (column_name)."));
-        }
-        let mut scope = Self::row_scope(table, alias, 0);
-        scope.append(Self::row_scope(table, "excluded", 0), table.columns.len());
-        scope.star.truncate(table.columns.len());
-        self.push_level(scope, Clause::UpdateSet);
-        let bound = self.conflict_update(set, filter.as_ref(), table);
-        let level = self.pop_level();
-        let (set, filter) = bound?;
-        if !level.subqueries.is_empty() {
-            return Err(PlanError::unsupported("a subquery in ON CONFLICT DO UPDATE"));
-        }
-        let assigned: Vec<usize> = set.iter().map(|(o, _)| *o).collect();
-        let changes_key = super::update::changes_key(table, &assigned);
-        let mut touched = assigned;
-        touched.extend(self.generated(table, Some(&touched))?.iter().map(|(o, _)| *o));
-        let checks = self.checks(table, Some(&touched))?;
-        let action = ConflictAction::Update { set, filter, changes_key, checks };
-        Ok(OnConflict { arbiters, action })
-    }
-
-    fn conflict_update(
-        &mut self,
-        set: &[Assignment],
-        filter: Option<&crate::ast::Expr>,
-        table: &Arc<TableDescriptor>,
-    ) -> Result<(Vec<(usize, Expr)>, Option<Expr>)> {
-        let set = self.assignments(set, table)?;
-        let filter = filter.map(|f| self.condition(f, "argument of WHERE")).transpose()?;
-        Ok((set, filter))
-    }
-
-    fn arbiters(
-        &mut self,
-        target: &ConflictTarget,
-        table: &TableDescriptor,
-    ) -> Result<Vec<IndexId>> {
-        match target {
-            ConflictTarget::Constraint(name) => {
-                let constraint = table.constraint_named(&name.name);
-                let Some(constraint) = constraint else {
-                    let message = format!(
-                        "constraint \"{}\" for table \"{}\" does not exist",
-                        name.name, table.name
-                    );
-                    return Err(self.error("42704", message, name.pos));
-                };
-                let index = constraint.index().and_then(|oid| table.index(oid));
-                match index {
-                    Some(index) => Ok(vec![index.id]),
-                    None => {
-                        let message = "constraint in ON CONFLICT clause has no associated index";
-                        Err(self.error("42809", message, name.pos))
-                    }
-                }
-            }
-            ConflictTarget::Columns { columns, filter } => {
-                if filter.is_some() {
-                    return Err(PlanError::unsupported("ON CONFLICT with a partial index"));
-                }
-                let mut wanted = Vec::new();
-                for column in columns {
-                    let ExprKind::Column(parts) = &column.kind else {
-                        return Err(PlanError::unsupported("an expression in ON CONFLICT")
-                            .at(self.at(column.pos)));
-                    };
-                    let [name] = parts.as_slice() else {
-                        return Err(PlanError::unsupported("an expression in ON CONFLICT")
-                            .at(self.at(column.pos)));
-                    };
-                    let Some((ordinal, _)) = table.column_named(&name.name) else {
-                        let message = format!("column \"{}\" does not exist", name.name);
-                        return Err(self.error("42703", message, name.pos));
-                    };
-                    wanted.push(ordinal);
-                }
-                wanted.sort_unstable();
-                wanted.dedup();
-                let matches = |index: &&catalog::IndexDescriptor| {
-                    let mut own = table.index_ordinals(index);
-                    own.sort_unstable();
-                    own == wanted && index.predicate.is_none()
-                };
-                let found: Vec<IndexId> =
-                    table.unique_indexes().filter(matches).map(|i| i.id).collect();
-                if found.is_empty() {
-                    let message = "there is no unique or exclusion constraint matching the ON CONFLICT specification";
-                    return Err(PlanError::new("42P10", message));
-                }
-                Ok(found)
-            }
-        }
-    }
 }
 
-/// Whatever is given for it.
-fn takes_default(insert: &Insert, column: &ColumnDescriptor) -> bool {
-    insert.overriding == Some(Overriding::User) && column.identity.is_some()
+fn check_generated(column: &ColumnDescriptor, overriding: Option<Overriding>) -> Result<()> {
+    let message = || format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name);
+    if column.generated.is_some() {
+        return Err(PlanError::new("428C9", message())
+            .detail(format!("Column \"{}\" is a generated column.", column.name)));
+    }
+    let always = column.identity.as_ref().is_some_and(|i| i.always);
+    if always && overriding.is_none() {
+        return Err(PlanError::new("428C9", message())
+            .detail(format!(
+                "Column \"{}\" is an identity column defined as GENERATED ALWAYS.",
+                column.name
+            ))
+            .hint("Use OVERRIDING SYSTEM VALUE to override."));
+    }
+    Ok(())
 }
 
 /// `VALUES (...), (...)` with nothing around it.
-fn plain_values(query: &Query) -> Option<&[Vec<crate::ast::Expr>]> {
+fn plain_values(query: &Query) -> Option<&[Vec<Ast>]> {
     let bare = query.with.is_none()
         && query.order.is_empty()
         && query.limit.is_none()

@@ -75,7 +75,7 @@ impl Binder<'_> {
         }
     }
 
-    fn combine(
+    pub(super) fn combine(
         &mut self,
         kind: JoinType,
         left: Source,

@@ -10,6 +10,7 @@
 //! locking.rs  FOR UPDATE           collation.rs  COLLATE
 //! cte.rs      WITH                 window.rs   windows
 //! insert.rs, update.rs, target.rs  statements that change rows
+//! merge.rs, conflict.rs  MERGE, ON CONFLICT     updatable.rs  writes through views
 //! copy.rs, session.rs, split.rs    the other statements
 //! table.rs, alter.rs, ddl.rs, index.rs, database.rs, role.rs, grant.rs  schema changes
 //! ```
@@ -22,6 +23,7 @@
 mod alter;
 mod call;
 mod collation;
+mod conflict;
 mod copy;
 mod cte;
 mod database;
@@ -31,21 +33,25 @@ mod from;
 mod grant;
 mod group;
 mod index;
+mod indirection;
 mod insert;
 mod jobs;
 mod join;
 mod locking;
+mod merge;
 mod outer_join;
 mod query;
 mod role;
 mod scope;
 mod select;
 mod session;
+mod spelling;
 mod split;
 mod subquery;
 mod table;
 mod target;
 mod types;
+mod updatable;
 mod update;
 mod window;
 
@@ -388,6 +394,7 @@ impl<'a> Binder<'a> {
             Stmt::Insert(insert) => self.insert_statement(insert),
             Stmt::Update(update) => self.update_statement(update),
             Stmt::Delete(delete) => self.delete_statement(delete),
+            Stmt::Merge(merge) => self.merge_statement(merge),
             Stmt::Copy(copy) => self.copy(copy),
             other => match self.session_statement(other)? {
                 Some(planned) => Ok(planned),

@@ -167,6 +167,7 @@ pub(crate) enum Clause {
     Values,
     InsertValues,
     UpdateSet,
+    MergeWhen,
     Returning,
     Default,
     Check,
@@ -205,6 +206,7 @@ impl Clause {
             Clause::From => "functions in FROM",
             Clause::Values | Clause::InsertValues => "VALUES",
             Clause::UpdateSet => "UPDATE",
+            Clause::MergeWhen => "MERGE WHEN conditions",
             Clause::Returning => "RETURNING",
             Clause::Default => "DEFAULT expressions",
             Clause::Check => "check constraints",
@@ -355,7 +357,8 @@ impl Binder<'_> {
                 if let Some(system) = self.system_column(&[], name)? {
                     return Ok(system);
                 }
-                Err(self.error("42703", format!("column \"{}\" does not exist", name.name), pos))
+                let message = format!("column \"{}\" does not exist", name.name);
+                Err(self.suggest_column(self.error("42703", message, pos), None, &name.name))
             }
             [qualifier @ .., name] => {
                 if let Some(found) = self.qualified_column(qualifier, name)? {
@@ -408,7 +411,8 @@ impl Binder<'_> {
                 let table = self.levels[index].scope.table_named(qualifier);
                 let alias = table.map_or("", |t| t.alias.as_str());
                 let message = format!("column {alias}.{} does not exist", name.name);
-                return Err(self.error("42703", message, qualifier[0].pos));
+                let error = self.error("42703", message, qualifier[0].pos);
+                return Err(self.suggest_column(error, Some(alias), &name.name));
             };
             if hits.next().is_some() {
                 let message = format!("column reference \"{}\" is ambiguous", name.name);
@@ -457,6 +461,16 @@ impl Binder<'_> {
     pub(crate) fn no_table(&self, qualifier: &[Ident]) -> crate::PlanError {
         let name = qualifier.last().map_or("", |p| p.name.as_str());
         let pos = qualifier.first().map_or(0, |p| p.pos);
+        let mut tables = self.levels.iter().rev().flat_map(|level| &level.scope.tables);
+        let is_renamed = |table: &&ScopeTable| {
+            table.alias != name && table.stored.as_ref().is_some_and(|(own, _)| own.name == name)
+        };
+        if let Some(ScopeTable { alias, .. }) = tables.find(is_renamed) {
+            let message = format!("invalid reference to FROM-clause entry for table \"{name}\"");
+            return self
+                .error("42P01", message, pos)
+                .hint(format!("Perhaps you meant to reference the table alias \"{alias}\"."));
+        }
         self.error("42P01", format!("missing FROM-clause entry for table \"{name}\""), pos)
     }
 

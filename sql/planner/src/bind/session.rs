@@ -210,6 +210,7 @@ impl Binder<'_> {
                 | Stmt::Insert(_)
                 | Stmt::Update(_)
                 | Stmt::Delete(_)
+                | Stmt::Merge(_)
                 | Stmt::Execute { .. }
                 | Stmt::DeclareCursor { .. }
                 | Stmt::CreateTableAs(_)

@@ -2,27 +2,47 @@
 //! RETURNING.
 
 use super::Binder;
+use super::indirection::Part;
 use super::scope::{Clause, Scope, ScopeColumn, ScopeTable};
 use super::select::project;
-use crate::ast::{Expr as Ast, ExprKind, Ident, ObjectName, SelectItem};
+use crate::ast::{Expr as Ast, ExprKind, Ident, Indirection, ObjectName, Pos, SelectItem};
 use crate::error::{PlanError, Result};
 use crate::plan::{Check, OutColumn, Returning};
 use catalog::{ColumnDescriptor, Relation, TableDescriptor};
 use expr::{CoercionContext, Expr};
 use std::sync::Arc;
 
+/// What is assigned to a column.
+pub(super) enum Given<'s> {
+    Written(&'s Ast),
+    /// A column of a query.
+    Bound(Expr, Pos),
+}
+
+impl Given<'_> {
+    pub fn is_default(&self) -> bool {
+        matches!(self, Given::Written(Ast { kind: ExprKind::Default, .. }))
+    }
+
+    fn pos(&self) -> Pos {
+        match self {
+            Given::Written(ast) => ast.pos,
+            Given::Bound(_, pos) => *pos,
+        }
+    }
+}
+
 impl Binder<'_> {
     /// The table to change.
     ///
     /// # Errors
-    /// 42P01; 42809 and 55000 for relations that rows cannot be written to.
+    /// 42P01; 42809 and 42501 for relations that rows cannot be written to.
     pub(crate) fn target(&mut self, name: &ObjectName) -> Result<Arc<TableDescriptor>> {
         let pos = name.pos();
         let table = match self.relation(name)? {
             Relation::Table(table) => table.clone(),
             Relation::View(view) => {
-                let what = format!("changing rows through the view \"{}\"", view.name);
-                return Err(PlanError::unsupported(what).at(self.at(pos)));
+                return Err(self.error("42809", format!("\"{}\" is not a table", view.name), pos));
             }
             Relation::Virtual(table) => {
                 let message = format!("permission denied: \"{}\" is a system catalog", table.name);
@@ -193,18 +213,27 @@ impl Binder<'_> {
         Ok(all)
     }
 
-    /// DEFAULT or an expression, for one column.
-    pub(crate) fn assigned_value(
+    /// The new value of a column, when `given` is assigned to it or to the part of it at `path`.
+    /// `old`: what it holds before.
+    pub(super) fn assigned_value(
         &mut self,
-        table: &TableDescriptor,
-        ordinal: usize,
-        ast: &Ast,
+        column: &ColumnDescriptor,
+        path: &[Indirection],
+        old: impl FnOnce() -> Expr,
+        given: Given<'_>,
     ) -> Result<Expr> {
-        if matches!(ast.kind, ExprKind::Default) {
-            return self.default_expr(table, ordinal);
+        let part = Part { name: &column.name, path, pos: given.pos() };
+        let value = match given {
+            Given::Written(_) if given.is_default() && !path.is_empty() => {
+                return Err(self.no_default(part));
+            }
+            Given::Written(ast) => self.expr(ast)?,
+            Given::Bound(value, _) => value,
+        };
+        match path {
+            [] => self.assign(value, column, part.pos),
+            _ => self.assign_part(old(), part, value),
         }
-        let expr = self.expr(ast)?;
-        self.assign(expr, &table.columns[ordinal], ast.pos)
     }
 
     // ---- RETURNING ----

@@ -4,6 +4,8 @@ use super::Binder;
 use super::cte::is_volatile;
 use super::from::{Source, filter};
 use super::scope::{Clause, Scope};
+use super::target::Given;
+use super::updatable::{Command, Target};
 use crate::ast::{
     Assignment, Delete, Expr as Ast, ExprKind, FromItem, Ident, ObjectName, TableAlias, Update,
 };
@@ -13,10 +15,9 @@ use crate::plan::{
     DeleteOp, Field, Planned, Rel, RelNode, SourceId, Tag, TargetSource, UpdateOp, WriteOp,
     WritePlan,
 };
-use catalog::{Privileges, RowKey, TableDescriptor};
+use catalog::{ColumnDescriptor, Privileges, RowKey, TableDescriptor};
 use datum::{ColumnType, SqlType};
 use expr::Expr;
-use std::sync::Arc;
 
 /// The rows to change, found and with what the other clauses need.
 struct Found {
@@ -50,7 +51,8 @@ impl Binder<'_> {
 
     pub(crate) fn bind_update(&mut self, update: &Update) -> Result<WritePlan> {
         let open = update.with.as_ref().map(|with| self.open_with(with)).transpose()?;
-        let table = self.target(&update.table)?;
+        let target = self.write_target(&update.table, Command::Update)?;
+        let table = target.table.clone();
         let clauses = Clauses {
             name: &update.table,
             alias: update.alias.as_ref(),
@@ -59,10 +61,11 @@ impl Binder<'_> {
             current_of: update.current_of.as_ref(),
             set: &update.set,
         };
-        let Found { mut source, set, scope } = self.found(&table, &clauses)?;
+        let Found { mut source, set, scope } = self.found(&target, &clauses)?;
         self.close_target_with(open, &mut source)?;
         let assigned: Vec<usize> = set.iter().map(|(o, _)| *o).collect();
         let returning = self.returning(&update.returning, scope, &table)?;
+        self.close_target(&target)?;
         let changes_key = changes_key(&table, &assigned);
         let generated = self.generated(&table, Some(&assigned))?;
         let mut touched = assigned;
@@ -70,6 +73,7 @@ impl Binder<'_> {
         Ok(WritePlan {
             op: WriteOp::Update(UpdateOp { source, set, changes_key }),
             checks: self.checks(&table, Some(&touched))?,
+            view_checks: target.checks()?,
             generated,
             returning,
             table,
@@ -78,8 +82,9 @@ impl Binder<'_> {
 
     pub(crate) fn bind_delete(&mut self, delete: &Delete) -> Result<WritePlan> {
         let open = delete.with.as_ref().map(|with| self.open_with(with)).transpose()?;
-        let table = self.target(&delete.table)?;
-        self.need(Privileges::DELETE, table.oid, None);
+        let target = self.write_target(&delete.table, Command::Delete)?;
+        let table = target.table.clone();
+        self.need_on_target(Privileges::DELETE, &target, &[]);
         let clauses = Clauses {
             name: &delete.table,
             alias: delete.alias.as_ref(),
@@ -88,12 +93,14 @@ impl Binder<'_> {
             current_of: delete.current_of.as_ref(),
             set: &[],
         };
-        let Found { mut source, scope, .. } = self.found(&table, &clauses)?;
+        let Found { mut source, scope, .. } = self.found(&target, &clauses)?;
         self.close_target_with(open, &mut source)?;
         let returning = self.returning(&delete.returning, scope, &table)?;
+        self.close_target(&target)?;
         Ok(WritePlan {
             op: WriteOp::Delete(DeleteOp { source }),
             checks: Vec::new(),
+            view_checks: Vec::new(),
             generated: Vec::new(),
             returning,
             table,
@@ -124,9 +131,19 @@ impl Binder<'_> {
         Ok(())
     }
 
-    fn found(&mut self, table: &Arc<TableDescriptor>, clauses: &Clauses<'_>) -> Result<Found> {
+    fn found(&mut self, written: &Target, clauses: &Clauses<'_>) -> Result<Found> {
+        let table = &written.table;
         let alias = clauses.alias.map(|a| TableAlias { name: a.clone(), columns: Vec::new() });
         let mut target = self.stored(table, clauses.name, alias.as_ref(), true)?;
+        if written.is_view() {
+            if clauses.current_of.is_some() {
+                return Err(PlanError::new(
+                    "0A000",
+                    "WHERE CURRENT OF on a view is not implemented",
+                ));
+            }
+            target.scope = self.target_scope(written, clauses.name, alias.as_ref())?;
+        }
         let id = self.fresh_source();
         target.rel.source = Some(id);
         let Source { mut rel, scope } = self.from_after(target, clauses.others)?;
@@ -136,8 +153,9 @@ impl Binder<'_> {
         };
         rel.source = Some(joined);
         self.push_level(scope, Clause::UpdateSet);
+        self.level().subqueries.clone_from(&written.subqueries);
         let target = (joined != id).then_some(id);
-        let result = self.found_at_level(table, clauses, rel, joined, target);
+        let result = self.found_at_level(written, clauses, rel, joined, target);
         let level = self.pop_level();
         let (source, set) = result?;
         let mut scope = level.scope;
@@ -151,7 +169,7 @@ impl Binder<'_> {
 
     fn found_at_level(
         &mut self,
-        table: &Arc<TableDescriptor>,
+        written: &Target,
         clauses: &Clauses<'_>,
         mut rel: Rel,
         joined: SourceId,
@@ -164,7 +182,8 @@ impl Binder<'_> {
             None => None,
         };
         predicate.iter_mut().for_each(|predicate| self.compute_first(predicate));
-        let mut set = self.assignments(clauses.set, table)?;
+        let (table, predicate) = (&written.table, written.restrict(predicate));
+        let mut set = self.assignments(clauses.set, written, 0)?;
         if clauses.others.is_empty() && self.level().subqueries.iter().all(|query| query.placed) {
             if let Some(cursor) = clauses.current_of {
                 return Ok((TargetSource::CurrentOf(cursor.name.clone()), set));
@@ -213,73 +232,79 @@ impl Binder<'_> {
         Ok((TargetSource::Rel { rel, plans: Plans::default(), key_width, joined, target }, set))
     }
 
-    /// SET, bound at the current level.
-    pub(crate) fn assignments(
+    /// SET, bound at the current level, where the table's row begins at column `start`.
+    pub(super) fn assignments(
         &mut self,
         list: &[Assignment],
-        table: &TableDescriptor,
+        target: &Target,
+        start: usize,
     ) -> Result<Vec<(usize, Expr)>> {
         let mut set: Vec<(usize, Expr)> = Vec::new();
+        // Only parts of a column may be assigned side by side.
+        let mut assigned_whole = Vec::new();
         for assignment in list {
-            let mut ordinals = Vec::new();
-            for name in &assignment.columns {
-                let ordinal = self.target_column(table, name)?;
-                if set.iter().any(|(o, _)| *o == ordinal) || ordinals.contains(&ordinal) {
-                    let message = format!("multiple assignments to same column \"{}\"", name.name);
-                    return Err(self.error("42601", message, name.pos));
+            let columns = assignment.columns.iter().map(|c| self.written_column(target, &c.name));
+            let columns = columns.collect::<Result<Vec<usize>>>()?;
+            self.need_on_target(Privileges::UPDATE, target, &columns);
+            let values = self.given_values(assignment)?;
+            for ((written, column), given) in assignment.columns.iter().zip(columns).zip(values) {
+                let (ordinal, is_whole) = (target.ordinal(column)?, written.path.is_empty());
+                let column = &target.table.columns[ordinal];
+                let earlier =
+                    set.iter().position(|(o, _)| *o == ordinal).map(|at| set.remove(at).1);
+                if earlier.is_some() && (is_whole || assigned_whole.contains(&ordinal)) {
+                    let message =
+                        format!("multiple assignments to same column \"{}\"", column.name);
+                    return Err(self.error("42601", message, written.name.pos));
                 }
-                ordinals.push(ordinal);
+                assigned_whole.extend(is_whole.then_some(ordinal));
+                let value = if given.is_default() && is_whole {
+                    self.default_expr(&target.table, ordinal)?
+                } else {
+                    self.check_assignable(column, &written.name)?;
+                    let old = || {
+                        earlier.unwrap_or_else(|| Expr::column(start + ordinal, column.ty.clone()))
+                    };
+                    self.assigned_value(column, &written.path, old, given)?
+                };
+                set.push((ordinal, value));
             }
-            self.need_each(Privileges::UPDATE, table.oid, &ordinals);
-            let values = self.assigned_values(assignment, &ordinals, table)?;
-            set.extend(ordinals.into_iter().zip(values));
         }
         Ok(set)
     }
 
-    fn assigned_values(
-        &mut self,
-        assignment: &Assignment,
-        ordinals: &[usize],
-        table: &TableDescriptor,
-    ) -> Result<Vec<Expr>> {
-        let value = &assignment.value;
-        for (ordinal, name) in ordinals.iter().zip(&assignment.columns) {
-            let column = &table.columns[*ordinal];
-            let is_default = matches!(value.kind, ExprKind::Default);
-            let always = column.identity.as_ref().is_some_and(|i| i.always);
-            if (column.generated.is_some() || always) && !is_default {
-                let message = format!("column \"{}\" can only be updated to DEFAULT", column.name);
-                let kind = if always {
-                    "an identity column defined as GENERATED ALWAYS"
-                } else {
-                    "a generated column"
-                };
-                return Err(self
-                    .error("428C9", message, name.pos)
-                    .detail(format!("Column \"{}\" is {kind}.", column.name)));
-            }
-        }
-        if !assignment.multiple {
-            return Ok(vec![self.assigned_value(table, ordinals[0], value)?]);
-        }
+    /// One for each column of `assignment`.
+    fn given_values<'s>(&mut self, assignment: &'s Assignment) -> Result<Vec<Given<'s>>> {
+        let (value, columns) = (&assignment.value, assignment.columns.len());
         match &value.kind {
-            ExprKind::Row(fields) => {
-                self.check_assigned(fields.len(), ordinals.len(), value.pos)?;
-                let pairs = fields.iter().zip(ordinals);
-                pairs.map(|(ast, o)| self.assigned_value(table, *o, ast)).collect()
+            ExprKind::Row(fields) if assignment.multiple => {
+                self.check_assigned(fields.len(), columns, value.pos)?;
+                Ok(fields.iter().map(Given::Written).collect())
             }
-            ExprKind::Scalar(query) => {
-                let row = self.row_query(query, ordinals.len(), value.pos)?;
-                let pairs = row.into_iter().zip(ordinals);
-                pairs.map(|(e, o)| self.assign(e, &table.columns[*o], value.pos)).collect()
+            ExprKind::Scalar(query) if assignment.multiple => {
+                let row = self.row_query(query, columns, value.pos)?;
+                Ok(row.into_iter().map(|field| Given::Bound(field, value.pos)).collect())
             }
-            _ if ordinals.len() == 1 => Ok(vec![self.assigned_value(table, ordinals[0], value)?]),
+            _ if columns == 1 => Ok(vec![Given::Written(value)]),
             _ => {
                 let message = "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression";
                 Err(self.error("0A000", message, value.pos))
             }
         }
+    }
+
+    fn check_assignable(&self, column: &ColumnDescriptor, name: &Ident) -> Result<()> {
+        let kind = if column.identity.as_ref().is_some_and(|identity| identity.always) {
+            "an identity column defined as GENERATED ALWAYS"
+        } else if column.generated.is_some() {
+            "a generated column"
+        } else {
+            return Ok(());
+        };
+        let message = format!("column \"{}\" can only be updated to DEFAULT", column.name);
+        Err(self
+            .error("428C9", message, name.pos)
+            .detail(format!("Column \"{}\" is {kind}.", column.name)))
     }
 
     fn check_assigned(&self, values: usize, columns: usize, pos: u32) -> Result<()> {

@@ -3,8 +3,8 @@
 use super::cursor::Parser;
 use super::lexer::Tok;
 use crate::ast::{
-    Assignment, ConflictTarget, Delete, Expr, Ident, Insert, InsertFrom, OnConflictClause,
-    Overriding, SelectItem, Update, With,
+    AssignedColumn, Assignment, ConflictTarget, Delete, Expr, Ident, Indirection, Insert,
+    InsertFrom, OnConflictClause, Overriding, SelectItem, Update, With,
 };
 use crate::error::Result;
 
@@ -22,18 +22,7 @@ impl Parser<'_> {
             Tok::LParen if !self.at_query() => self.assigned_columns()?,
             _ => Vec::new(),
         };
-        let overriding = match self.accept_word("overriding") {
-            true => {
-                let which = self.accept_one_of(&["system", "user"]);
-                self.expect_word("value")?;
-                match which {
-                    Some(0) => Some(Overriding::System),
-                    Some(_) => Some(Overriding::User),
-                    None => return Err(self.unexpected()),
-                }
-            }
-            false => None,
-        };
+        let overriding = self.overriding()?;
         let source = if self.accept_words(&["default", "values"]) {
             InsertFrom::DefaultValues
         } else if self.at_query() {
@@ -46,18 +35,33 @@ impl Parser<'_> {
         Ok(Insert { with, table, alias, columns, overriding, source, on_conflict, returning, pos })
     }
 
-    fn assigned_columns(&mut self) -> Result<Vec<Ident>> {
-        self.parenthesised(|p| {
-            p.list(|p| {
-                let name = p.name()?;
-                if matches!(p.peek(), Tok::LBracket | Tok::Dot) {
-                    return Err(crate::PlanError::unsupported(
-                        "assignment to array elements or fields",
-                    ));
+    pub(super) fn overriding(&mut self) -> Result<Option<Overriding>> {
+        if !self.accept_word("overriding") {
+            return Ok(None);
+        }
+        let which = self.accept_one_of(&["system", "user"]).ok_or_else(|| self.unexpected())?;
+        self.expect_word("value")?;
+        Ok(Some([Overriding::System, Overriding::User][which]))
+    }
+
+    pub(super) fn assigned_columns(&mut self) -> Result<Vec<AssignedColumn>> {
+        self.parenthesised(|p| p.list(Self::assigned_column))
+    }
+
+    fn assigned_column(&mut self) -> Result<AssignedColumn> {
+        let (name, mut path) = (self.name()?, Vec::new());
+        loop {
+            if self.accept(&Tok::LBracket) {
+                path.push(Indirection::Subscript(self.subscript()?));
+            } else if self.accept(&Tok::Dot) {
+                if self.at_op("*") {
+                    return Err(crate::PlanError::unsupported("row expansion via \"*\" here"));
                 }
-                Ok(name)
-            })
-        })
+                path.push(Indirection::Field(self.label()?));
+            } else {
+                return Ok(AssignedColumn { name, path });
+            }
+        }
     }
 
     fn on_conflict(&mut self) -> Result<Option<OnConflictClause>> {
@@ -98,7 +102,7 @@ impl Parser<'_> {
         Ok(Some(OnConflictClause { target, update: Some((set, filter)), pos }))
     }
 
-    fn assignments(&mut self) -> Result<Vec<Assignment>> {
+    pub(super) fn assignments(&mut self) -> Result<Vec<Assignment>> {
         self.list(|p| {
             if p.peek() == &Tok::LParen {
                 let columns = p.assigned_columns()?;
@@ -106,14 +110,9 @@ impl Parser<'_> {
                 let value = p.expr()?;
                 return Ok(Assignment { columns, value, multiple: true });
             }
-            let name = p.name()?;
-            if matches!(p.peek(), Tok::LBracket | Tok::Dot) {
-                return Err(crate::PlanError::unsupported(
-                    "assignment to array elements or fields",
-                ));
-            }
+            let column = p.assigned_column()?;
             p.expect_equal()?;
-            Ok(Assignment { columns: vec![name], value: p.expr()?, multiple: false })
+            Ok(Assignment { columns: vec![column], value: p.expr()?, multiple: false })
         })
     }
 
@@ -129,7 +128,7 @@ impl Parser<'_> {
     }
 
     /// The target's alias; SET and USING are not one.
-    fn target_alias(&mut self, stop: &str) -> Result<Option<Ident>> {
+    pub(super) fn target_alias(&mut self, stop: &str) -> Result<Option<Ident>> {
         if self.accept_word("as") {
             return self.name().map(Some);
         }

@@ -28,6 +28,7 @@ mod fingerprint;
 mod grant;
 mod jobs;
 pub(crate) mod lexer;
+mod merge;
 mod options;
 mod query;
 mod role;

@@ -152,7 +152,9 @@ impl Parser<'_> {
 
     fn cte_body(&mut self) -> Result<CteBody> {
         let with = self.with()?;
-        self.refuse(&["merge"], "MERGE")?;
+        if self.at_word("merge") {
+            return Err(crate::PlanError::new("0A000", "MERGE not supported in WITH query"));
+        }
         if self.at_word("insert") {
             return Ok(CteBody::Insert(Box::new(self.insert(with)?)));
         }
@@ -370,7 +372,7 @@ impl Parser<'_> {
         self.list(|p| p.from_item())
     }
 
-    fn from_item(&mut self) -> Result<FromItem> {
+    pub(super) fn from_item(&mut self) -> Result<FromItem> {
         self.nested(|p| {
             let mut left = p.from_primary()?;
             while let Some((kind, natural)) = p.join_words()? {

@@ -54,7 +54,7 @@ impl Parser<'_> {
             "do" => self.unsupported("DO"),
             "import" => self.unsupported("IMPORT FOREIGN SCHEMA"),
             "load" => self.unsupported("LOAD"),
-            "merge" => self.unsupported("MERGE"),
+            "merge" => Ok(Stmt::Merge(Box::new(self.merge(None)?))),
             "reassign" => self.reassign_owned(),
             "refresh" => self.unsupported("REFRESH MATERIALIZED VIEW"),
             "security" => self.unsupported("SECURITY LABEL"),
@@ -107,7 +107,7 @@ impl Parser<'_> {
             "insert" => Ok(Stmt::Insert(Box::new(self.insert(with)?))),
             "update" => Ok(Stmt::Update(Box::new(self.update(with)?))),
             "delete" => Ok(Stmt::Delete(Box::new(self.delete(with)?))),
-            "merge" => self.unsupported("MERGE"),
+            "merge" => Ok(Stmt::Merge(Box::new(self.merge(with)?))),
             _ => Ok(select_into(self.query_after_with(with)?)),
         }
     }

@@ -81,7 +81,6 @@ impl Parser<'_> {
             options.push((ident("format", binary), OptionValue::Word("binary".to_string())));
         }
         let (source, columns) = match self.peek() {
-            Tok::LParen if self.word_at(1, "merge") => return self.unsupported("MERGE"),
             Tok::LParen => {
                 let statement = self.parenthesised(|p| p.nested(|p| p.statement()))?;
                 (CopySource::Query(Box::new(statement)), Vec::new())

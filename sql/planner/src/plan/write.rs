@@ -1,4 +1,4 @@
-//! INSERT, UPDATE and DELETE: one description for all ways of finding the rows.
+//! INSERT, UPDATE, DELETE and MERGE: one description for all ways of finding the rows.
 //!
 //! `update accounts set abalance = abalance + $1 where aid = $2` becomes
 //! `Update { source: Keys { access: PkGet { key: [$2] }, .. }, set: [(3, #3 + $1)] }`: lock the key
@@ -13,6 +13,7 @@ use crate::optimize::Plans;
 use catalog::{IndexId, TableDescriptor};
 use core_domain::LockMode;
 use expr::Expr;
+use std::ops::Range;
 use std::sync::Arc;
 
 #[derive(Clone, Debug)]
@@ -22,6 +23,9 @@ pub struct WritePlan {
     /// CHECK constraints to test on the new row: all for INSERT, for UPDATE those that read an
     /// assigned column. Violated by false only, not by NULL.
     pub checks: Vec<Check>,
+    /// The conditions of views WITH CHECK OPTION, to test on each row that has been written.
+    /// Violated by NULL, too.
+    pub view_checks: Vec<Check>,
     /// Stored generated columns to compute after `set`/defaults, in this order; `Expr`s over the
     /// new row.
     pub generated: Vec<(usize, Expr)>,
@@ -40,6 +44,7 @@ pub enum WriteOp {
     Insert(InsertOp),
     Update(UpdateOp),
     Delete(DeleteOp),
+    Merge(MergeOp),
 }
 
 impl WriteOp {
@@ -48,7 +53,8 @@ impl WriteOp {
         match self {
             WriteOp::Insert(InsertOp { source: InsertSource::Query { rel, .. }, .. })
             | WriteOp::Update(UpdateOp { source: TargetSource::Rel { rel, .. }, .. })
-            | WriteOp::Delete(DeleteOp { source: TargetSource::Rel { rel, .. } }) => Some(rel),
+            | WriteOp::Delete(DeleteOp { source: TargetSource::Rel { rel, .. } })
+            | WriteOp::Merge(MergeOp { rel, .. }) => Some(rel),
             WriteOp::Insert(_) | WriteOp::Update(_) | WriteOp::Delete(_) => None,
         }
     }
@@ -57,7 +63,8 @@ impl WriteOp {
         match self {
             WriteOp::Insert(InsertOp { source: InsertSource::Query { rel, .. }, .. })
             | WriteOp::Update(UpdateOp { source: TargetSource::Rel { rel, .. }, .. })
-            | WriteOp::Delete(DeleteOp { source: TargetSource::Rel { rel, .. } }) => Some(rel),
+            | WriteOp::Delete(DeleteOp { source: TargetSource::Rel { rel, .. } })
+            | WriteOp::Merge(MergeOp { rel, .. }) => Some(rel),
             WriteOp::Insert(_) | WriteOp::Update(_) | WriteOp::Delete(_) => None,
         }
     }
@@ -128,6 +135,37 @@ impl UpdateOp {
 #[derive(Clone, Debug)]
 pub struct DeleteOp {
     pub source: TargetSource,
+}
+
+#[derive(Clone, Debug)]
+pub struct MergeOp {
+    /// Rows of [source][target][further columns]. The target's columns are NULL where no row
+    /// matches, and so are those that no action reads.
+    pub rel: Box<Rel>,
+    pub plans: Plans,
+    /// The two sides of the join in `rel`.
+    pub source: SourceId,
+    pub target: SourceId,
+    /// The target's columns, and its hidden row id if it has one.
+    pub target_row: Range<usize>,
+    /// Where the target's row key is, in key order.
+    pub key: Vec<usize>,
+    /// The column with the row's position in `actions`; NULL if no WHEN clause applies.
+    pub choice: usize,
+    pub actions: Vec<MergeAction>,
+}
+
+/// Its expressions are over a row of `MergeOp::rel`.
+#[derive(Clone, Debug)]
+pub enum MergeAction {
+    Nothing,
+    Delete,
+    Update {
+        set: Vec<(usize, Expr)>,
+        changes_key: bool,
+    },
+    /// A whole row, like one of `InsertSource::Values`.
+    Insert(Vec<Expr>),
 }
 
 /// What finds the rows to change. Each is locked, read again, and re-checked if it changed since the

@@ -90,8 +90,8 @@ fn errors_are_postgresql_s() {
             "0A000 CREATE FUNCTION is not supported yet",
         ),
         (
-            "merge into t using u on true when matched then delete",
-            "0A000 MERGE is not supported yet",
+            "copy (merge into t using u on true when matched then delete) to stdout",
+            "0A000 MERGE not supported in COPY",
         ),
         (
             "create index on t (a) with (conflict_resolution = 'manual')",

@@ -261,9 +261,8 @@ fn refuse_temporary(temporary: bool, what: &str) -> SqlResult<()> {
 }
 
 fn refuse_deferred(table: &catalog::NewTable) -> SqlResult<()> {
-    let mut unique = table.uniques.iter().chain(&table.primary_key);
-    match unique.any(|key| key.initially_deferred) {
-        true => Err(SqlError::unsupported("UNIQUE ... INITIALLY DEFERRED")),
+    match table.primary_key.iter().any(|key| key.initially_deferred) {
+        true => Err(SqlError::unsupported("PRIMARY KEY ... INITIALLY DEFERRED")),
         false => Ok(()),
     }
 }
@@ -416,14 +415,8 @@ fn add_constraint(
     constraint: &NewConstraint,
     change: &mut CatalogChange,
 ) -> SqlResult<()> {
-    let deferred = match constraint {
-        NewConstraint::PrimaryKey(key) | NewConstraint::Unique(key) => key.initially_deferred,
-        NewConstraint::ForeignKey(_)
-        | NewConstraint::UsingIndex { .. }
-        | NewConstraint::Check(_) => false,
-    };
-    if deferred {
-        return Err(SqlError::unsupported("UNIQUE ... INITIALLY DEFERRED"));
+    if matches!(constraint, NewConstraint::PrimaryKey(key) if key.initially_deferred) {
+        return Err(SqlError::unsupported("PRIMARY KEY ... INITIALLY DEFERRED"));
     }
     match constraint {
         NewConstraint::PrimaryKey(key) => {

@@ -82,6 +82,7 @@ impl<'p> Part<'p> {
                 InsertSource::Query { rel, plans, .. } => Part::Query(rows::plan(rel, plans, ctx)?),
             },
             WriteOp::Update(update) => Self::of_targets(plan, &update.source, ctx)?,
+            WriteOp::Merge(merge) => Part::Query(rows::plan(&merge.rel, &merge.plans, ctx)?),
             WriteOp::Delete(delete) => Self::of_targets(plan, &delete.source, ctx)?,
         };
         Ok(Part::Write(plan, Box::new(source)))
@@ -199,6 +200,7 @@ impl Describer<'_> {
             WriteOp::Insert(insert) => ("Insert", insert.on_conflict.as_ref()),
             WriteOp::Update(_) => ("Update", None),
             WriteOp::Delete(_) => ("Delete", None),
+            WriteOp::Merge(_) => ("Merge", None),
         };
         let source = self.part(source)?;
         let name = plan.table.name.as_str();
@@ -246,6 +248,7 @@ impl Describer<'_> {
 fn extra_columns(op: &WriteOp, source: &[Arc<str>]) -> Columns {
     let targets = match op {
         WriteOp::Insert(_) => return vec![Arc::from("xmax")],
+        WriteOp::Merge(_) => return Vec::new(),
         WriteOp::Update(update) => &update.source,
         WriteOp::Delete(delete) => &delete.source,
     };

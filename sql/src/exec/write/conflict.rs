@@ -42,8 +42,14 @@ pub(super) async fn insert(
     touched: &mut Touched,
     effects: &mut Effects,
 ) -> SqlResult<(Vec<Row>, HashSet<usize>)> {
-    let placed = writer.place(rows, rules).await?;
     let mut ground = Ground::new(writer, clause);
+    let mut arbiters = writer.code.indexes.iter().filter(|index| ground.covers(index.index.id));
+    if arbiters.any(|index| writer.deferred_constraint(index).is_some()) {
+        let message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
+        return Err(SqlError::new("55000", message));
+    }
+    let mut placed = writer.place(rows, rules).await?;
+    writer.defer_all(&mut placed)?;
     ground.prepare(&placed.iter().collect::<Vec<_>>()).await?;
     let (mut out, mut updated) = (Vec::with_capacity(placed.len()), HashSet::new());
     for place in placed {

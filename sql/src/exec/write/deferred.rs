@@ -1,6 +1,6 @@
-//! Foreign keys that are checked at the end of their transaction.
+//! What a transaction checks at its end, and the foreign keys among that. UNIQUE is in `deferred_unique.rs`.
 //!
-//! Until then nobody is kept from anything by them: who refers to a parent does not lock it, nor children whoever
+//! Until then a foreign key keeps nobody from anything: who refers to a parent does not lock it, nor children whoever
 //! removes their parent.
 
 use super::parents::{self, Parent};
@@ -11,6 +11,7 @@ use crate::exec::context::ExecContext;
 use crate::exec::outcome::Row;
 use crate::exec::relational::{Kept, row_bytes};
 use catalog::ConstraintDescriptor;
+use catalog::keys::IndexEntry;
 use core_domain::{Key, LockMode};
 use datum::Datum;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -41,6 +42,10 @@ pub(crate) struct Deferred {
     /// With the constraint and the parent's key, each once.
     references: Vec<((u32, Key), Reference)>,
     known: HashSet<(u32, Key)>,
+    /// Entries of unique indexes: their table and constraint, the key at which each waits, and the
+    /// entry. One may have been removed or moved since.
+    entries: Vec<((u32, u32), Key, IndexEntry)>,
+    waiting_keys: HashSet<Key>,
     kept: Kept,
 }
 
@@ -48,6 +53,7 @@ pub(crate) struct Deferred {
 pub(crate) struct Mark {
     timing: Timing,
     references: usize,
+    entries: usize,
 }
 
 impl Timing {
@@ -82,8 +88,43 @@ impl Deferred {
         Ok(())
     }
 
+    /// # Errors
+    /// 53200.
+    pub fn put_off_entry(
+        &mut self,
+        of: (u32, u32),
+        waits_at: Key,
+        entry: IndexEntry,
+    ) -> SqlResult<()> {
+        if !self.has_entry(&waits_at) {
+            self.kept.bytes(2 * (size_of::<IndexEntry>() + waits_at.len()))?;
+            self.waiting_keys.insert(waits_at.clone());
+            self.entries.push((of, waits_at, entry));
+        }
+        Ok(())
+    }
+
+    pub fn has_entry(&self, waits_at: &Key) -> bool {
+        self.waiting_keys.contains(waits_at)
+    }
+
+    /// As [`Deferred::of`], for UNIQUE constraints and by table.
+    pub fn entries_of(&self, constraints: Option<&[u32]>) -> BTreeMap<u32, Vec<IndexEntry>> {
+        let mut found: BTreeMap<_, Vec<IndexEntry>> = BTreeMap::new();
+        for ((table, constraint), _, entry) in &self.entries {
+            if constraints.is_none_or(|some| some.contains(constraint)) {
+                found.entry(*table).or_default().push(entry.clone());
+            }
+        }
+        found
+    }
+
     pub fn mark(&self) -> Mark {
-        Mark { timing: self.timing.clone(), references: self.references.len() }
+        Mark {
+            timing: self.timing.clone(),
+            references: self.references.len(),
+            entries: self.entries.len(),
+        }
     }
 
     pub fn rollback_to(&mut self, mark: &Mark) {
@@ -91,10 +132,13 @@ impl Deferred {
         for (undone, _) in self.references.drain(mark.references..) {
             self.known.remove(&undone);
         }
+        for (_, undone, _) in self.entries.drain(mark.entries..) {
+            self.waiting_keys.remove(&undone);
+        }
     }
 
     pub fn is_empty(&self) -> bool {
-        self.references.is_empty()
+        self.references.is_empty() && self.entries.is_empty()
     }
 
     /// What was put off of `constraints` (`None`: of all), by the children's table and the constraint. It stays: what

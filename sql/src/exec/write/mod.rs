@@ -1,10 +1,11 @@
-//! The one way to change rows: INSERT, UPDATE, DELETE, COPY FROM and foreign-key actions.
+//! The one way to change rows: INSERT, UPDATE, DELETE, MERGE, COPY FROM and foreign-key actions.
 //!
 //! ```text
 //! find targets (targets.rs)  snapshot read or pinned keys ─▶ lock ─▶ newest version ─▶ look again
 //! new rows (new_rows.rs)     defaults, SET, generated columns, NOT NULL, CHECK
 //! change them (writer.rs)    claim what must be unique (unique.rs) ─▶ put row and index entries
-//!   ON CONFLICT (conflict.rs), UNIQUE … DEFERRABLE (postponed.rs)
+//!   ON CONFLICT (conflict.rs), UNIQUE … DEFERRABLE (postponed.rs, deferred_unique.rs)
+//! MERGE (merge.rs)           chooses between these steps for each row
 //! afterwards (referential.rs) parents exist (parents.rs); children of changed parents follow
 //!                            or at COMMIT, if their constraints say so (deferred.rs)
 //! one row (single_row.rs)    the same steps without futures, if none of them has to wait
@@ -20,8 +21,10 @@
 
 mod conflict;
 pub(crate) mod deferred;
+pub(crate) mod deferred_unique;
 mod key_changes;
 pub(crate) mod lines;
+mod merge;
 mod new_rows;
 mod parents;
 mod postponed;
@@ -95,6 +98,9 @@ pub(crate) async fn execute(plan: &WritePlan, ctx: &Arc<ExecContext>) -> SqlResu
     match &plan.op {
         WriteOp::Insert(op) => insert(plan, op, &writer, &mut effects, &mut written).await?,
         WriteOp::Update(op) => update(plan, op, &writer, &mut effects, &mut written).await?,
+        WriteOp::Merge(op) => {
+            written.count = Box::pin(merge::execute(plan, op, &writer, &mut effects)).await?;
+        }
         WriteOp::Delete(op) => {
             let mut targets = targets::find(plan, &op.source, &writer.code, ctx).await?;
             let kept = Kept::new();
@@ -139,6 +145,7 @@ async fn insert(
         };
         written.count += rows.len() as u64;
         for (at, row) in rows.iter().enumerate() {
+            check_views(plan, row, writer)?;
             let xmax = if updated.contains(&at) { (ctx.txn.id().0 as u32).max(1) } else { 0 };
             let extra = if shows_xmax { &[Datum::Oid(xmax)][..] } else { &[] };
             written.returning(plan, row, extra, ctx)?;
@@ -177,6 +184,7 @@ async fn update(
         }
         targets.note_changed(&new)?;
         for (row, extra) in new.iter().zip(&extras) {
+            check_views(plan, row, writer)?;
             written.returning(plan, row, extra, ctx)?;
         }
         kept.give_back();
@@ -185,6 +193,17 @@ async fn update(
         Some(postponed) => Box::pin(postponed.put_rest(writer)).await,
         None => Ok(()),
     }
+}
+
+/// # Errors
+/// 44000 if a view WITH CHECK OPTION would not show `row`.
+fn check_views(plan: &WritePlan, row: &[Datum], writer: &Writer<'_>) -> SqlResult<()> {
+    for check in &plan.view_checks {
+        if !check.expr.holds(row, &writer.ctx.eval())? {
+            return Err(violation::check_option(&writer.code, &check.name, row, &writer.ctx.types));
+        }
+    }
+    Ok(())
 }
 
 /// The old row with `set` applied; its expressions see the old row and `extra`.

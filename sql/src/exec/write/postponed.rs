@@ -5,8 +5,8 @@
 //! ```
 //!
 //! A unique index has one entry for a value, so the new ones are put after the old ones of their chunk are gone, and those
-//! whose place is still taken then, after the last chunk. No row is without its entry beyond the UPDATE: nothing waits for
-//! COMMIT.
+//! whose place is still taken then, after the last chunk. No row is without its entry beyond the UPDATE. While the
+//! constraint is deferred, `deferred_unique.rs` takes the new entries instead.
 
 use super::CHUNK_ROWS;
 use super::writer::Writer;
@@ -27,11 +27,19 @@ pub(super) struct Postponed {
 }
 
 impl Postponed {
+    /// Entries for [`Postponed::put_rest`].
+    pub fn of(left: Vec<IndexEntry>) -> Self {
+        Self { left, ..Self::default() }
+    }
+
     /// After a chunk: puts those that nothing is in the way of.
     ///
     /// # Errors
     /// 53200, and those of the store.
     pub async fn put_free(&mut self, writer: &Writer<'_>) -> SqlResult<()> {
+        if self.new.is_empty() {
+            return Ok(());
+        }
         let txn = &writer.ctx.txn;
         let mut claimed = writer.try_claim(&keys_of(&self.new)).await?;
         let before = self.left.len();

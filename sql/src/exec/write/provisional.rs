@@ -33,7 +33,16 @@ pub(crate) fn takes_hints(planned: &Planned, catalog: &Catalog) -> SqlResult<boo
         // Foreign keys may carry a change on to children.
         let children = !matches!(&write.op, WriteOp::Insert(insert) if insert.on_conflict.is_none())
             && catalog.referenced_by(table).next().is_some();
-        if children || !resolves(catalog, table)? || write.locks_what_it_reads() {
+        // MERGE decides by rows that a provisional write may not see yet, and cannot be replayed.
+        let is_merge = matches!(write.op, WriteOp::Merge(_));
+        let defers =
+            write.table.constraints.iter().any(|c| c.initially_deferred && c.index().is_some());
+        if children
+            || is_merge
+            || defers
+            || !resolves(catalog, table)?
+            || write.locks_what_it_reads()
+        {
             return Ok(false);
         }
     }

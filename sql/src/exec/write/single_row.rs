@@ -101,8 +101,8 @@ impl SingleRow {
     }
 
     fn of_write(plan: &WritePlan, catalog: &Catalog) -> Option<Self> {
-        let WritePlan { table, op, checks, generated, returning } = plan;
-        if !generated.is_empty() {
+        let WritePlan { table, op, checks, view_checks, generated, returning } = plan;
+        if !generated.is_empty() || !view_checks.is_empty() || has_deferrable_key(table) {
             return None;
         }
         let key_of = |source: &TargetSource| match source {
@@ -132,7 +132,9 @@ impl SingleRow {
             {
                 Action::Insert { values: rows[0].clone(), checks: checks.clone() }
             }
-            WriteOp::Insert(_) | WriteOp::Update(_) | WriteOp::Delete(_) => return None,
+            WriteOp::Insert(_) | WriteOp::Update(_) | WriteOp::Delete(_) | WriteOp::Merge(_) => {
+                return None;
+            }
         };
         let output = returning.as_ref().map(|returning| returning.exprs.clone());
         Some(Self { table: table.clone(), action, output, columns: Vec::new() })
@@ -284,4 +286,9 @@ impl Execution<'_> {
         let entries = self.code.indexes.iter().map(|index| index.entry(row, key, self.eval));
         entries.filter_map(Result::transpose).collect::<Result<_, _>>().ok()
     }
+}
+
+/// The entries of such a constraint's index may be in either of two places (`deferred_unique.rs`).
+fn has_deferrable_key(table: &catalog::TableDescriptor) -> bool {
+    table.constraints.iter().any(|constraint| constraint.deferrable && constraint.index().is_some())
 }

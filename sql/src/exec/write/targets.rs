@@ -31,7 +31,7 @@ use datum::Datum;
 use expr::Expr;
 use planner::optimize::Plans;
 use planner::plan::{Rel, SourceId, SourceRows};
-use planner::{Access, TargetSource, WriteOp, WritePlan};
+use planner::{Access, MergeAction, TargetSource, WriteOp, WritePlan};
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -48,6 +48,8 @@ pub(super) struct Target {
     pub lineage: Lineage,
     /// Columns of other tables that came with it.
     pub extra: Row,
+    /// Somebody has committed this version since the snapshot.
+    pub has_changed: bool,
 }
 
 /// What is asked again of rows that have changed since the snapshot.
@@ -98,23 +100,11 @@ pub(super) async fn find<'p>(
 ) -> SqlResult<Targets<'p>> {
     let (set, mode) = match &plan.op {
         WriteOp::Update(update) => (&update.set[..], update.lock_mode()),
-        WriteOp::Insert(_) | WriteOp::Delete(_) => (&[][..], LockMode::Exclusive),
+        WriteOp::Insert(_) | WriteOp::Delete(_) | WriteOp::Merge(_) => {
+            (&[][..], LockMode::Exclusive)
+        }
     };
-    let mut targets = Targets {
-        found: Vec::new().into_iter(),
-        scan: None,
-        partners: HashMap::new(),
-        question: Question::Condition(None),
-        pinned: false,
-        displacing: HashSet::new(),
-        may_move: moves_rows(plan),
-        moved_to: HashSet::new(),
-        code: code.clone(),
-        ctx: ctx.clone(),
-        mode,
-        key_changes: None,
-        kept: Kept::new(),
-    };
+    let mut targets = of_keys(plan, Vec::new(), mode, code, ctx);
     if mode == LockMode::Exclusive && !set.is_empty() {
         targets.key_changes = KeyChanges::of(set, code);
     }
@@ -160,6 +150,31 @@ pub(super) async fn find<'p>(
     Ok(targets)
 }
 
+/// The rows with these keys, whatever has become of them since the snapshot.
+pub(super) fn of_keys<'p>(
+    plan: &WritePlan,
+    keys: Vec<Key>,
+    mode: LockMode,
+    code: &Arc<TableCode>,
+    ctx: &Arc<ExecContext>,
+) -> Targets<'p> {
+    Targets {
+        found: keys.into_iter().map(|key| (key, Row::new())).collect::<Vec<_>>().into_iter(),
+        scan: None,
+        partners: HashMap::new(),
+        question: Question::Condition(None),
+        pinned: false,
+        displacing: HashSet::new(),
+        may_move: moves_rows(plan),
+        moved_to: HashSet::new(),
+        code: code.clone(),
+        ctx: ctx.clone(),
+        mode,
+        key_changes: None,
+        kept: Kept::new(),
+    }
+}
+
 /// The access and the filter of a `Keys` source: the binder's, unless statistics may know better.
 pub(crate) fn access_of<'p>(
     table: &Arc<TableDescriptor>,
@@ -178,9 +193,15 @@ pub(crate) fn access_of<'p>(
 
 /// Whether a column of the primary key gets a value.
 fn moves_rows(plan: &WritePlan) -> bool {
-    let WriteOp::Update(update) = &plan.op else { return false };
     let is_of_key = |(at, _): &(usize, Expr)| plan.table.row_key_ordinals().contains(at);
-    update.changes_key && update.set.iter().any(is_of_key) || plan.generated.iter().any(is_of_key)
+    let assigns_key = match &plan.op {
+        WriteOp::Update(update) => update.changes_key && update.set.iter().any(is_of_key),
+        WriteOp::Merge(merge) => merge.actions.iter().any(
+            |action| matches!(action, MergeAction::Update { set, .. } if set.iter().any(is_of_key)),
+        ),
+        WriteOp::Insert(_) | WriteOp::Delete(_) => return false,
+    };
+    assigns_key || plan.generated.iter().any(is_of_key)
 }
 
 /// The rows of the snapshot that an access finds and a condition lets pass.
@@ -236,7 +257,7 @@ impl<'p> Scan<'p> {
     }
 }
 
-fn row_key(code: &TableCode, key: &[Datum]) -> SqlResult<Key> {
+pub(super) fn row_key(code: &TableCode, key: &[Datum]) -> SqlResult<Key> {
     if !code.row_keys.is_hidden() {
         return Ok(code.row_keys.of_values(key)?);
     }
@@ -421,7 +442,7 @@ impl Targets<'_> {
             let has_changed = committed_at > ctx.snapshot;
             let extra = match self.question {
                 Question::Query { .. } if has_changed => {
-                    changed.push(Target { key, old, lineage, extra: row });
+                    changed.push(Target { key, old, lineage, extra: row, has_changed });
                     continue;
                 }
                 Question::Condition(condition)
@@ -433,7 +454,7 @@ impl Targets<'_> {
                 Question::Query { key_width, .. } => row.split_off(key_width),
                 Question::Condition(_) => row,
             };
-            targets.push(Target { key, old, lineage, extra });
+            targets.push(Target { key, old, lineage, extra, has_changed });
         }
         if !changed.is_empty() {
             passed_over.extend(changed.iter().map(|target| target.key.clone()));
@@ -483,7 +504,7 @@ impl Targets<'_> {
         let seen = self.ctx.txn.multi_get(&keys, ReadAt::Snapshot).await?;
         let mut versions: HashMap<Key, (Row, Row, Lineage)> = HashMap::with_capacity(changed.len());
         let mut answers = Vec::with_capacity(changed.len());
-        for (Target { key, old: newest, lineage, extra: answer }, seen) in
+        for (Target { key, old: newest, lineage, extra: answer, .. }, seen) in
             changed.into_iter().zip(seen)
         {
             if let Some(seen) = seen {
@@ -521,7 +542,7 @@ impl Targets<'_> {
                 // Beside several it is changed once.
                 if let Some((_, newest, lineage)) = versions.remove(&key) {
                     let extra = answer.split_off(key_width);
-                    targets.push(Target { key, old: newest, lineage, extra });
+                    targets.push(Target { key, old: newest, lineage, extra, has_changed: true });
                 }
             }
         }

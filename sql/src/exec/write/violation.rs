@@ -78,6 +78,17 @@ pub(super) fn check(code: &TableCode, name: &str, row: &[Datum], types: &TypeCon
     .with_constraint(name)
 }
 
+pub(super) fn check_option(
+    code: &TableCode,
+    view: &str,
+    row: &[Datum],
+    types: &TypeContext,
+) -> SqlError {
+    SqlError::new("44000", format!("new row violates check option for view \"{view}\""))
+        .with_detail(failing_row(code, row, types))
+        .showing(&code.table, 0..code.width())
+}
+
 pub(super) fn duplicate_row_key(code: &TableCode, row: &[Datum], types: &TypeContext) -> SqlError {
     duplicate(code, row_key_name(code), &code.table.row_key_ordinals(), row, types)
 }

@@ -89,7 +89,9 @@ impl<'a> Writer<'a> {
         rules: &Rules<'_>,
         effects: &mut Effects,
     ) -> SqlResult<Vec<Row>> {
-        self.insert_placed(self.place(rows, rules).await?, effects).await
+        let mut placed = self.place(rows, rules).await?;
+        self.defer_all(&mut placed)?;
+        self.insert_placed(placed, effects).await
     }
 
     async fn insert_placed(
@@ -125,7 +127,8 @@ impl<'a> Writer<'a> {
         effects: &mut Effects,
         unconfirmed: &mut KeyLines,
     ) -> SqlResult<()> {
-        let placed = self.place(rows, rules).await?;
+        let mut placed = self.place(rows, rules).await?;
+        self.defer_all(&mut placed)?;
         let hidden = self.code.row_keys.is_hidden();
         let mut new = Vec::with_capacity(placed.len());
         for (at, place) in placed.iter().enumerate() {
@@ -244,7 +247,7 @@ impl<'a> Writer<'a> {
             let mut changes_key = key.is_some();
             let mut entries = Vec::new();
             for (at, index) in self.code.indexes.iter().enumerate() {
-                let before = self.entry(index, &change.old, &change.key)?;
+                let mut before = self.entry(index, &change.old, &change.key)?;
                 let mut after =
                     self.entry(index, &change.new, key.as_ref().unwrap_or(&change.key))?;
                 if before == after && !leaves_all {
@@ -253,6 +256,10 @@ impl<'a> Writer<'a> {
                 let is_unique = before.iter().chain(&after).any(|entry| entry.exclusive);
                 // No foreign key refers to a partial index: its entries' own locks are enough.
                 changes_key |= is_unique && index.predicate.is_none();
+                if index.is_deferrable && before != after {
+                    Box::pin(self.locate(index, &mut before)).await?;
+                    self.defer(index, &mut after)?;
+                }
                 if let Some(postponed) = postponed.as_mut().filter(|_| index.is_deferrable)
                     && unique_key(&after).is_some_and(|new| unique_key(&before) != Some(new))
                 {
@@ -334,7 +341,11 @@ impl<'a> Writer<'a> {
         for (key, row) in &rows {
             removed.push(key.clone());
             for index in &self.code.indexes {
-                if let Some(entry) = self.entry(index, row, key)? {
+                let mut entry = self.entry(index, row, key)?;
+                if index.is_deferrable {
+                    Box::pin(self.locate(index, &mut entry)).await?;
+                }
+                if let Some(entry) = entry {
                     if entry.exclusive {
                         to_lock.push(entry.key.clone());
                     }

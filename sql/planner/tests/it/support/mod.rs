@@ -104,6 +104,7 @@ fn shape(plan: &Plan) -> String {
         Plan::Oltp(oltp) => access(&oltp.access),
         Plan::Query(_) => "relational".to_string(),
         Plan::Write(write) => match &write.op {
+            planner::WriteOp::Merge(_) => "merge".to_string(),
             planner::WriteOp::Insert(_) => "insert".to_string(),
             planner::WriteOp::Update(op) => format!("update {}", source(&op.source)),
             planner::WriteOp::Delete(op) => format!("delete {}", source(&op.source)),

@@ -1,0 +1,145 @@
+//! INSERT ... ON CONFLICT: its arbiters and its action.
+
+use super::Binder;
+use super::scope::{Clause, Scope};
+use super::updatable::Target;
+use crate::access::implies;
+use crate::ast::{
+    Assignment, ConflictTarget, Expr as Ast, Ident, Insert, OnConflictClause, TableAlias,
+};
+use crate::error::{PlanError, Result};
+use crate::plan::{ConflictAction, OnConflict};
+use catalog::{IndexDescriptor, IndexId, Privileges, TableDescriptor};
+use expr::Expr;
+
+impl Binder<'_> {
+    /// `scope`: the target's columns.
+    pub(super) fn on_conflict(
+        &mut self,
+        insert: &Insert,
+        clause: &OnConflictClause,
+        target: &Target,
+        mut scope: Scope,
+    ) -> Result<OnConflict> {
+        let table = &*target.table;
+        let arbiters = match &clause.target {
+            Some(ConflictTarget::Constraint(name)) => Some(vec![self.named_arbiter(name, target)?]),
+            Some(ConflictTarget::Columns { columns, filter }) => {
+                Some(self.inferred_arbiters(columns, filter.as_ref(), table, scope.clone())?)
+            }
+            None => None,
+        };
+        let Some((set, filter)) = &clause.update else {
+            return Ok(OnConflict { arbiters, action: ConflictAction::Nothing });
+        };
+        if arbiters.is_none() {
+            let message =
+                "ON CONFLICT DO UPDATE requires inference specification or constraint name";
+            return Err(self
+                .error("42601", message, clause.pos)
+                .hint("For example, ON CONFLICT (column_name)."));
+        }
+        let name = Ident { name: "excluded".to_owned(), pos: clause.pos };
+        let alias = TableAlias { name, columns: Vec::new() };
+        let excluded = self.target_scope(target, &insert.table, Some(&alias))?;
+        scope.append(excluded, table.columns.len());
+        scope.star.truncate(target.width());
+        self.push_level(scope, Clause::UpdateSet);
+        let bound = self.conflict_update(set, filter.as_ref(), target);
+        let level = self.pop_level();
+        let (set, filter) = bound?;
+        if !level.subqueries.is_empty() {
+            return Err(PlanError::unsupported("a subquery in ON CONFLICT DO UPDATE"));
+        }
+        let assigned: Vec<usize> = set.iter().map(|(o, _)| *o).collect();
+        let changes_key = super::update::changes_key(table, &assigned);
+        let mut touched = assigned;
+        touched.extend(self.generated(table, Some(&touched))?.iter().map(|(o, _)| *o));
+        let checks = self.checks(table, Some(&touched))?;
+        let action = ConflictAction::Update { set, filter, changes_key, checks };
+        Ok(OnConflict { arbiters, action })
+    }
+
+    fn conflict_update(
+        &mut self,
+        set: &[Assignment],
+        filter: Option<&Ast>,
+        target: &Target,
+    ) -> Result<(Vec<(usize, Expr)>, Option<Expr>)> {
+        let set = self.assignments(set, target, 0)?;
+        let filter = filter.map(|f| self.condition(f, "argument of WHERE")).transpose()?;
+        Ok((set, filter))
+    }
+
+    fn named_arbiter(&mut self, name: &Ident, target: &Target) -> Result<IndexId> {
+        let table = &*target.table;
+        let Some(constraint) = table.constraint_named(&name.name).filter(|_| !target.is_view())
+        else {
+            let (constraint, relation) = (&name.name, target.name());
+            let message =
+                format!("constraint \"{constraint}\" for table \"{relation}\" does not exist");
+            return Err(self.error("42704", message, name.pos));
+        };
+        let Some(index) = constraint.index().and_then(|oid| table.index(oid)) else {
+            let message = "constraint in ON CONFLICT clause has no associated index";
+            return Err(self.error("42809", message, name.pos));
+        };
+        self.need_each(Privileges::SELECT, table.oid, &table.index_ordinals(index));
+        Ok(index.id)
+    }
+
+    /// The unique indexes on exactly `columns`; a partial one only if `filter` implies its predicate.
+    fn inferred_arbiters(
+        &mut self,
+        columns: &[Ast],
+        filter: Option<&Ast>,
+        table: &TableDescriptor,
+        scope: Scope,
+    ) -> Result<Vec<IndexId>> {
+        self.push_level(scope, Clause::IndexPredicate);
+        let wanted = self.exprs(columns);
+        let known = filter.map(|ast| self.condition(ast, "argument of WHERE")).transpose();
+        let level = self.pop_level();
+        let (wanted, known) = (wanted?, known?.map(Expr::into_conjuncts).unwrap_or_default());
+        if let Some(subquery) = level.subqueries.first() {
+            return Err(self.error(
+                "0A000",
+                "cannot use subquery in index predicate",
+                subquery.pos,
+            ));
+        }
+        let mut found = Vec::new();
+        for index in table.unique_indexes() {
+            let keys = self.index_keys(table, index)?;
+            if !keys.iter().all(|key| wanted.contains(key))
+                || !wanted.iter().all(|key| keys.contains(key))
+            {
+                continue;
+            }
+            let predicate =
+                index.predicate.as_ref().map(|sql| self.index_expr(sql, table)).transpose()?;
+            if predicate.is_none_or(|predicate| implies(&known, &predicate)) {
+                found.push(index.id);
+            }
+        }
+        if found.is_empty() {
+            let message =
+                "there is no unique or exclusion constraint matching the ON CONFLICT specification";
+            return Err(PlanError::new("42P10", message));
+        }
+        Ok(found)
+    }
+
+    fn index_keys(
+        &mut self,
+        table: &TableDescriptor,
+        index: &IndexDescriptor,
+    ) -> Result<Vec<Expr>> {
+        let column = |ordinal: usize| Ok(Expr::column(ordinal, table.columns[ordinal].ty.clone()));
+        table.index_ordinals(index).into_iter().map(column).collect()
+    }
+
+    fn index_expr(&mut self, sql: &str, table: &TableDescriptor) -> Result<Expr> {
+        self.stored_expr(sql, Self::row_scope(table, &table.name, 0), Clause::IndexPredicate)
+    }
+}

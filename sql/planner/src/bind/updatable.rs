@@ -1,0 +1,398 @@
+//! The relation that a statement writes to: a table, or a simple view of one.
+//!
+//! A write to a view is a write to its table under other names. The view's columns become
+//! expressions over the table's row, and its WHERE is added to the statement's:
+//!
+//! ```text
+//! CREATE VIEW v AS SELECT id, n AS m, n * 2 AS twice FROM t WHERE n > 0
+//! UPDATE v SET m = twice WHERE id = 1   ─▶   UPDATE t SET n = n * 2 WHERE n > 0 AND id = 1
+//! ```
+//!
+//! The role needs its privileges on the view, and the view's owner the same on what is below it.
+//! <https://www.postgresql.org/docs/15/sql-createview.html#SQL-CREATEVIEW-UPDATABLE-VIEWS>
+
+use super::Binder;
+use super::from::show_known;
+use super::scope::{Clause, Level, Scope, placeholders};
+use super::select::Output;
+use super::subquery::PendingSubquery;
+use crate::access::key_column;
+use crate::ast::{FromItem, Ident, ObjectName, Query, Select, SetExpr, Stmt, TableAlias};
+use crate::authorize::Requirement;
+use crate::error::{PlanError, Result};
+use crate::plan::{Check, Field, Rel, RelNode};
+use catalog::{ColumnId, Oid, Privileges, Relation, TableDescriptor, ViewDescriptor};
+use expr::Expr;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+const NOT_ONE_RELATION: &str =
+    "Views that do not select from a single table or view are not automatically updatable.";
+
+/// A SELECT with the one relation that it reads, or why a query is not that simple.
+type Simple<'q> =
+    std::result::Result<(&'q Select, &'q ObjectName, Option<&'q TableAlias>), &'static str>;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Command {
+    Insert,
+    Update,
+    Delete,
+}
+
+pub(super) struct Target {
+    pub table: Arc<TableDescriptor>,
+    command: Command,
+    /// From the one that reads the table to the one that the statement names.
+    views: Vec<View>,
+    /// Those in the conditions of `views`. They come first at the level that finds the rows.
+    pub subqueries: Vec<PendingSubquery>,
+}
+
+struct View {
+    descriptor: Arc<ViewDescriptor>,
+    /// Over the table's row.
+    columns: Vec<Output>,
+    /// For each of `columns`, which column of the relation below it is, if it is one.
+    sources: Vec<Option<usize>>,
+    /// Positions in `columns` of those with a subquery, which are NULL there.
+    unreadable: Vec<usize>,
+    condition: Option<Expr>,
+    /// Privileges for reading the relation below. They are needed only if the statement reads the view.
+    reads: BTreeSet<Requirement>,
+}
+
+impl Target {
+    pub fn of_table(table: Arc<TableDescriptor>, command: Command) -> Self {
+        Self { table, command, views: Vec::new(), subqueries: Vec::new() }
+    }
+
+    pub fn is_view(&self) -> bool {
+        !self.views.is_empty()
+    }
+
+    /// Of the relation that the statement names, as are the next three.
+    pub fn name(&self) -> &str {
+        self.views.last().map_or(&self.table.name, |view| &view.descriptor.name)
+    }
+
+    pub fn oid(&self) -> Oid {
+        self.views.last().map_or(self.table.oid, |view| view.descriptor.oid)
+    }
+
+    pub fn width(&self) -> usize {
+        self.views.last().map_or(self.table.columns.len(), |view| view.columns.len())
+    }
+
+    pub fn column_name(&self, column: usize) -> &str {
+        match self.views.last() {
+            Some(view) => &view.columns[column].name,
+            None => &self.table.columns[column].name,
+        }
+    }
+
+    /// The table's column behind one of the named relation.
+    ///
+    /// # Errors
+    /// 0A000 for a column that a view computes.
+    pub fn ordinal(&self, column: usize) -> Result<usize> {
+        self.views.iter().rev().try_fold(column, |column, view| {
+            view.sources[column].ok_or_else(|| {
+                let (name, view) = (&view.columns[column].name, &view.descriptor.name);
+                let message =
+                    format!("cannot {} column \"{name}\" of view \"{view}\"", self.command.verb());
+                PlanError::new("0A000", message).detail(
+                    "View columns that are not columns of their base relation are not updatable.",
+                )
+            })
+        })
+    }
+
+    /// The condition for the rows to change: those of the views, then the statement's `own`.
+    pub fn restrict(&self, own: Option<Expr>) -> Option<Expr> {
+        self.views.iter().rev().fold(own, |above, view| {
+            let Some(condition) = view.condition.clone() else { return above };
+            let mut terms = above.map(Expr::into_conjuncts).unwrap_or_default();
+            if view.descriptor.options.security_barrier {
+                let guarded = terms.iter_mut().filter(|term| !is_leakproof(term));
+                guarded.for_each(|term| *term = only_if(&condition, term));
+            }
+            Some(Expr::conjunction([condition.into_conjuncts(), terms].concat()))
+        })
+    }
+
+    /// The conditions that new rows must meet WITH CHECK OPTION, named after their views.
+    ///
+    /// # Errors
+    /// 0A000 for one with a subquery.
+    pub fn checks(&self) -> Result<Vec<Check>> {
+        let (mut checks, mut is_cascaded) = (Vec::new(), false);
+        for View { descriptor, condition, .. } in self.views.iter().rev() {
+            let option: Option<bool> = None; // CHECKOPTION
+            is_cascaded |= option == Some(true);
+            let Some(expr) = condition.clone().filter(|_| is_cascaded || option.is_some()) else {
+                continue;
+            };
+            if !placeholders(&expr).is_empty() {
+                return Err(PlanError::unsupported("a subquery in a view WITH CHECK OPTION"));
+            }
+            checks.insert(0, Check { name: descriptor.name.clone(), expr });
+        }
+        Ok(checks)
+    }
+}
+
+impl Binder<'_> {
+    /// # Errors
+    /// 55000 for a view that is not updatable, and those of [`Binder::target`].
+    pub(super) fn write_target(&mut self, name: &ObjectName, command: Command) -> Result<Target> {
+        let Relation::View(view) = self.relation(name)? else {
+            return Ok(Target::of_table(self.target(name)?, command));
+        };
+        let statement = crate::parse_one(&view.definition)?;
+        let Stmt::Query(query) = &*statement.ast else {
+            return Err(PlanError::new("XX000", format!("view \"{}\" is not a query", view.name)));
+        };
+        self.note_use(view.oid, None);
+        let around = self.view.replace(view.clone());
+        let target =
+            self.apart(Some(view.search_path.clone()), |b| b.view_target(view, query, command));
+        self.view = around;
+        target
+    }
+
+    /// Why a view of this query would not be updatable, in PostgreSQL's words.
+    pub(crate) fn why_not_updatable(&mut self, query: &Query) -> Result<Option<&'static str>> {
+        let select = match self.simple_select(query)? {
+            Ok((select, ..)) => select,
+            Err(why) => return Ok(Some(why)),
+        };
+        let scope = self.from(&select.from)?.scope;
+        let (columns, level) = self.view_columns(select, scope)?;
+        let is_plain = |output: &Output| level.scope.columns.iter().any(|c| c.expr == output.expr);
+        Ok(why_not_rows(&level).or((!columns.iter().any(is_plain))
+            .then_some("Views that have no updatable columns are not automatically updatable.")))
+    }
+
+    /// The names of the target's columns, over the table's row.
+    pub(super) fn target_scope(
+        &mut self,
+        target: &Target,
+        name: &ObjectName,
+        alias: Option<&TableAlias>,
+    ) -> Result<Scope> {
+        let Some(view) = target.views.last() else {
+            return Ok(self.stored(&target.table, name, alias, false)?.scope);
+        };
+        let field = |c: &Output| Field {
+            ctype: c.ctype,
+            ..Field::new(c.name.clone(), c.expr.ty().clone())
+        };
+        let row = Rel::new(
+            RelNode::Values { rows: Vec::new() },
+            view.columns.iter().map(field).collect(),
+        );
+        let mut scope = self.named(row, name, alias)?.scope;
+        for (at, (column, own)) in scope.columns.iter_mut().zip(&view.columns).enumerate() {
+            column.expr = self.resolver.repeat(&own.expr)?;
+            column.origin = Some((view.descriptor.oid, at));
+        }
+        if let Some(around) = &self.view {
+            let id = |at| ColumnId(u16::try_from(at + 1).unwrap_or(u16::MAX));
+            show_known(around, view.descriptor.oid, &mut scope, id);
+        }
+        Ok(scope)
+    }
+
+    /// The position of a column that is assigned, in the relation that the statement names.
+    pub(super) fn written_column(&mut self, target: &Target, name: &Ident) -> Result<usize> {
+        if !target.is_view() {
+            return self.target_column(&target.table, name);
+        }
+        (0..target.width()).find(|at| target.column_name(*at) == name.name).ok_or_else(|| {
+            let (column, view) = (&name.name, target.name());
+            let message = format!("column \"{column}\" of relation \"{view}\" does not exist");
+            self.error("42703", message, name.pos)
+        })
+    }
+
+    /// Notes a privilege that the statement needs on these columns of the target, and on what they show.
+    pub(super) fn need_on_target(
+        &mut self,
+        privilege: Privileges,
+        target: &Target,
+        columns: &[usize],
+    ) {
+        if !target.is_view() {
+            return self.need_each(privilege, target.table.oid, columns);
+        }
+        let (around, mut columns) = (self.view.clone(), columns.to_vec());
+        for view in target.views.iter().rev() {
+            self.need_each(privilege, view.descriptor.oid, &columns);
+            columns = columns.iter().filter_map(|column| view.sources[*column]).collect();
+            self.view = Some(view.descriptor.clone());
+        }
+        self.need_each(privilege, target.table.oid, &columns);
+        self.view = around;
+    }
+
+    /// After all clauses of the statement are bound.
+    ///
+    /// # Errors
+    /// 0A000 if they read a column of a view that has a subquery.
+    pub(super) fn close_target(&mut self, target: &Target) -> Result<()> {
+        let reads = |need: &Requirement| {
+            (need.relation, need.privilege) == (target.oid(), Privileges::SELECT)
+        };
+        let is_read = target.is_view() && self.needed.iter().any(reads);
+        for view in &target.views {
+            if is_read {
+                self.needed.extend(&view.reads);
+            }
+            let used = self.uses.get(&view.descriptor.oid);
+            if view.unreadable.iter().any(|column| used.is_some_and(|used| used.contains(column))) {
+                let what =
+                    "reading a view column that has a subquery while writing through the view";
+                return Err(PlanError::unsupported(what));
+            }
+        }
+        Ok(())
+    }
+
+    fn view_target(
+        &mut self,
+        view: &Arc<ViewDescriptor>,
+        query: &Query,
+        command: Command,
+    ) -> Result<Target> {
+        let (select, name, alias) =
+            self.simple_select(query)?.map_err(|why| command.not_updatable(view, why))?;
+        let mut target = self.write_target(name, command)?;
+        let scope = self.target_scope(&target, name, alias)?;
+        let needed = std::mem::take(&mut self.needed);
+        self.note_read(target.oid(), None);
+        let (mut columns, level) = self.view_columns(select, scope)?;
+        if let Some(why) = why_not_rows(&level) {
+            return Err(command.not_updatable(view, why));
+        }
+        let source = |own: &Output| level.scope.columns.iter().position(|c| c.expr == own.expr);
+        let sources = columns.iter().map(source).collect();
+        let mut unreadable = Vec::new();
+        for (at, (column, named)) in columns.iter_mut().zip(&view.columns).enumerate() {
+            column.name.clone_from(&named.name);
+            if !placeholders(&column.expr).is_empty() {
+                column.expr = Expr::null(column.expr.ty().clone());
+                unreadable.push(at);
+            }
+        }
+        self.push_level(level.scope, Clause::Where);
+        self.level().subqueries = std::mem::take(&mut target.subqueries);
+        let condition = select.filter.as_ref().map(|ast| self.condition(ast, "argument of WHERE"));
+        target.subqueries = self.pop_level().subqueries;
+        let condition = condition.transpose()?;
+        let mut reads = std::mem::replace(&mut self.needed, needed);
+        if !target.subqueries.is_empty() {
+            self.needed.append(&mut reads);
+        }
+        let descriptor = view.clone();
+        target.views.push(View { descriptor, columns, sources, unreadable, condition, reads });
+        Ok(target)
+    }
+
+    fn view_columns(&mut self, select: &Select, scope: Scope) -> Result<(Vec<Output>, Level)> {
+        self.push_level(scope, Clause::Select);
+        self.level().named_windows.clone_from(&select.windows);
+        let columns = self.select_list(&select.items);
+        let level = self.pop_level();
+        let typed =
+            |own: Output| Ok(Output { expr: self.resolver.default_unknown(own.expr)?, ..own });
+        Ok((columns?.into_iter().map(typed).collect::<Result<_>>()?, level))
+    }
+
+    fn simple_select<'q>(&self, query: &'q Query) -> Result<Simple<'q>> {
+        let mut query = query;
+        let select = loop {
+            match &query.body {
+                _ if query.with.is_some() => {
+                    return Ok(Err("Views containing WITH are not automatically updatable."));
+                }
+                _ if query.limit.is_some() || query.offset.is_some() => {
+                    return Ok(Err(
+                        "Views containing LIMIT or OFFSET are not automatically updatable.",
+                    ));
+                }
+                SetExpr::SetOp { .. } => {
+                    return Ok(Err(
+                        "Views containing UNION, INTERSECT, or EXCEPT are not automatically updatable.",
+                    ));
+                }
+                SetExpr::Values(_) => return Ok(Err(NOT_ONE_RELATION)),
+                SetExpr::Nested(inner) => query = inner,
+                SetExpr::Select(select) => break &**select,
+            }
+        };
+        Ok(match select.from.as_slice() {
+            _ if select.distinct.is_some() => {
+                Err("Views containing DISTINCT are not automatically updatable.")
+            }
+            _ if !select.group.is_empty() => {
+                Err("Views containing GROUP BY are not automatically updatable.")
+            }
+            _ if select.having.is_some() => {
+                Err("Views containing HAVING are not automatically updatable.")
+            }
+            [FromItem::Table { sample: Some(_), .. }] => {
+                Err("Views containing TABLESAMPLE are not automatically updatable.")
+            }
+            [FromItem::Table { name, alias, .. }]
+                if matches!(self.relation(name)?, Relation::Table(_) | Relation::View(_)) =>
+            {
+                Ok((select, name, alias.as_ref()))
+            }
+            _ => Err(NOT_ONE_RELATION),
+        })
+    }
+}
+
+impl Command {
+    fn verb(self) -> &'static str {
+        match self {
+            Command::Insert => "insert into",
+            Command::Update => "update",
+            Command::Delete => "delete from",
+        }
+    }
+
+    fn not_updatable(self, view: &ViewDescriptor, why: &str) -> PlanError {
+        PlanError::new("55000", format!("cannot {} view \"{}\"", self.verb(), view.name))
+            .detail(why)
+    }
+}
+
+/// Why the rows of a select list that was bound at `level` are not those of its table.
+fn why_not_rows(level: &Level) -> Option<&'static str> {
+    if !level.aggregates.is_empty() {
+        Some("Views that return aggregate functions are not automatically updatable.")
+    } else if !level.windows.is_empty() {
+        Some("Views that return window functions are not automatically updatable.")
+    } else if !level.sets.is_empty() {
+        Some("Views that return set-returning functions are not automatically updatable.")
+    } else {
+        None
+    }
+}
+
+/// Whether `term` can neither fail nor have an effect, and so cannot reveal a row that a view hides.
+fn is_leakproof(term: &Expr) -> bool {
+    let is_plain = |side: &Expr| {
+        placeholders(side).is_empty()
+            && (key_column(side).is_some() || side.columns().is_empty() && !side.is_volatile())
+    };
+    term.as_comparison().is_some_and(|(_, left, right)| is_plain(left) && is_plain(right))
+}
+
+/// `CASE WHEN condition THEN value END`
+pub(super) fn only_if(condition: &Expr, value: &Expr) -> Expr {
+    let branches = vec![(condition.clone(), value.clone())];
+    Expr::Case { branches, otherwise: None, ty: value.ty().clone() }
+}

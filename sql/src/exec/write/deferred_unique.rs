@@ -1,0 +1,123 @@
+//! UNIQUE constraints that are checked at the end of their transaction.
+//!
+//! A unique index has one place for each value. While its constraint is deferred, a new entry does
+//! not take that place but *waits* under the key that a non-unique index would give it, where the
+//! transaction's own scans find it. COMMIT or SET CONSTRAINTS ... IMMEDIATE moves it to its place:
+//!
+//! ```text
+//! waiting    <value><row key>  ─▶ (empty)        no lock, no conflict
+//! moved      <value>           ─▶ <row key>      waits for other writers of the value; 23505
+//! ```
+//!
+//! No waiting entry is ever committed.
+
+use super::CHUNK_ROWS;
+use super::postponed::Postponed;
+use super::writer::{Placed, Writer};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::context::ExecContext;
+use crate::exec::table_code::IndexCode;
+use catalog::keys::IndexEntry;
+use core_domain::{Key, ReadAt, Value};
+use std::sync::Arc;
+
+impl Writer<'_> {
+    /// The constraint of `index`, if it is deferred now. One that a foreign key refers to never is.
+    pub(super) fn deferred_constraint(&self, index: &IndexCode) -> Option<u32> {
+        if !index.is_deferrable {
+            return None;
+        }
+        let (ctx, table) = (self.ctx, &self.code.table);
+        let constraint = table.constraint_of_index(index.index.oid)?;
+        let mut children = ctx.catalog.referenced_by(table.oid);
+        let is_deferred = ctx.host.deferred().lock().timing.defers(constraint)
+            && !children.any(|(_, _, key)| key.referenced_index == index.index.oid);
+        is_deferred.then_some(constraint.oid)
+    }
+
+    /// Makes `entry`, a new one of `index`, a waiting one if its constraint is deferred.
+    ///
+    /// # Errors
+    /// 53200; 0A000 among provisional writes.
+    pub(super) fn defer(&self, index: &IndexCode, entry: &mut Option<IndexEntry>) -> SqlResult<()> {
+        // Outside a transaction block, the end of the statement is late enough.
+        let constraint = self.deferred_constraint(index).filter(|_| self.ctx.host.in_block());
+        let (Some(constraint), Some(entry @ IndexEntry { exclusive: true, .. })) =
+            (constraint, entry)
+        else {
+            return Ok(());
+        };
+        if self.ctx.is_provisional {
+            return Err(SqlError::unsupported(
+                "a deferred UNIQUE constraint in provisional writes",
+            ));
+        }
+        let placed = std::mem::replace(entry, waiting(entry));
+        self.ctx.host.deferred().lock().put_off_entry(
+            (self.code.table.oid, constraint),
+            entry.key.clone(),
+            placed,
+        )
+    }
+
+    /// [`Writer::defer`] for all entries of new rows.
+    pub(super) fn defer_all(&self, placed: &mut [Placed]) -> SqlResult<()> {
+        for (at, index) in self.code.indexes.iter().enumerate().filter(|(_, i)| i.is_deferrable) {
+            placed.iter_mut().try_for_each(|place| self.defer(index, &mut place.entries[at]))?;
+        }
+        Ok(())
+    }
+
+    /// Makes `entry`, that of an existing row, a waiting one if that is how it is stored.
+    pub(super) async fn locate(
+        &self,
+        index: &IndexCode,
+        entry: &mut Option<IndexEntry>,
+    ) -> SqlResult<()> {
+        let Some(entry) = entry.as_mut().filter(|entry| index.is_deferrable && entry.exclusive)
+        else {
+            return Ok(());
+        };
+        let waiting = waiting(entry);
+        let may_wait = self.ctx.host.deferred().lock().has_entry(&waiting.key);
+        if may_wait && self.ctx.txn.get(&waiting.key, ReadAt::Latest).await?.is_some() {
+            *entry = waiting;
+        }
+        Ok(())
+    }
+}
+
+/// Moves those of `entries` that still wait to their places in an index of `table`.
+///
+/// # Errors
+/// 23505, and what ends a wait.
+pub(crate) async fn check(
+    ctx: &Arc<ExecContext>,
+    table: u32,
+    mut entries: Vec<IndexEntry>,
+) -> SqlResult<()> {
+    let Some(table) = ctx.catalog.table(table) else { return Ok(()) };
+    let writer = Writer::new(ctx, ctx.code(table)?);
+    // The index may have been dropped, or built anew with a rewrite of its table.
+    entries.retain(|entry| writer.code.index_of(&entry.key).is_some());
+    entries.sort_unstable_by(|a, b| a.key.cmp(&b.key));
+    for chunk in entries.chunks(CHUNK_ROWS) {
+        ctx.check_cancel()?;
+        let keys: Vec<Key> = chunk.iter().map(|entry| waiting(entry).key).collect();
+        let found = ctx.txn.multi_get(&keys, ReadAt::Latest).await?;
+        let mut moved = Vec::with_capacity(chunk.len());
+        for ((entry, key), _) in
+            chunk.iter().zip(keys).zip(found).filter(|(_, found)| found.is_some())
+        {
+            ctx.txn.delete(key)?;
+            moved.push(entry.clone());
+        }
+        Postponed::of(moved).put_rest(&writer).await?;
+    }
+    Ok(())
+}
+
+fn waiting(entry: &IndexEntry) -> IndexEntry {
+    let key = [entry.key.as_slice(), &entry.value].concat().into();
+    IndexEntry { key, value: Value::new(), exclusive: false }
+}
