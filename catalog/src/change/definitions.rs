@@ -1,0 +1,52 @@
+//! Keeps stored SQL text true when something that it names is renamed or moved.
+
+use super::CatalogChange;
+use crate::definitions::Definition;
+use crate::{Catalog, CatalogError, Result};
+
+impl CatalogChange {
+    /// `respell` gets each definition of `before`, the catalog that this change started from, and the catalog as it
+    /// is now. It returns the new text of those that name something that has changed.
+    ///
+    /// # Errors
+    /// 0A000 if `binds` refuses a new text: a name in it has become ambiguous, or that of one side of a USING.
+    pub fn respell_definitions(
+        &mut self,
+        before: &Catalog,
+        respell: impl Fn(Definition<'_>, &Catalog) -> Option<String>,
+        binds: impl Fn(Definition<'_>, &Catalog) -> bool,
+    ) -> Result<()> {
+        self.link_types()?;
+        let after = self.catalog.clone();
+        let mut changed = Vec::new();
+        for (oid, place, definition) in before.definitions_of(self.database) {
+            let Some(sql) = respell(definition, &after) else { continue };
+            changed.push((oid, place));
+            if after.table(oid).is_some() {
+                let mut table = self.edit_table(oid)?;
+                table.definition_mut(place).into_iter().for_each(|text| text.clone_from(&sql));
+                self.put_table(table);
+            } else if after.view(oid).is_some() {
+                let view = self.edit_view(oid)?;
+                self.put_view(crate::ViewDescriptor { definition: sql, ..view });
+            } else {
+                let mut ty = self.edit_type(oid)?;
+                ty.definition_mut(place).into_iter().for_each(|text| text.clone_from(&sql));
+                self.put_type(ty);
+            }
+        }
+        let mut all = self.catalog.definitions_of(self.database).into_iter();
+        match all.find(|(oid, place, text)| {
+            changed.contains(&(*oid, *place)) && !binds(*text, &self.catalog)
+        }) {
+            Some((oid, ..)) => {
+                let name =
+                    self.catalog.type_place(self.database, oid).map_or("", |place| place.name);
+                Err(CatalogError::unsupported(format_args!(
+                    "this rename, which would break the definition of \"{name}\","
+                )))
+            }
+            None => Ok(()),
+        }
+    }
+}

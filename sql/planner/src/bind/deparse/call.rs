@@ -1,0 +1,222 @@
+//! Function calls, with the syntax that some have of their own, and windows.
+
+use super::Printer;
+use crate::ast::{Call, Expr as Ast, ExprKind, FrameEdge, OrderItem, Over, WindowSpec};
+use crate::error::Result;
+use crate::plan::{FrameExclude, FrameMode};
+use datum::SqlType;
+use datum::keywords::quote_identifier;
+use expr::{CallOptions, Expr, ResolvedCall};
+
+impl Printer<'_> {
+    pub(super) fn call(&mut self, ast: &Ast, call: &Call) -> Result<String> {
+        let name = call.name.name();
+        let values: Vec<&Ast> = call.args.iter().map(|arg| &arg.value).collect();
+        if call.name.parts.len() == 1
+            && let Some(sql) = self.construct(ast, name, &values)?
+        {
+            return Ok(sql);
+        }
+        let types = self.argument_types(call);
+        // AT TIME ZONE is an operator in all but name.
+        let is_infix = call.special && name == "timezone";
+        let args = values.iter().enumerate().map(|(at, arg)| match is_infix {
+            true => self.operand(arg, types.get(at)),
+            false => Ok(self.converted(arg, types.get(at))?.sql),
+        });
+        let mut args = args.collect::<Result<Vec<String>>>()?;
+        if let Some(sql) = special_syntax(name, &values, &args).filter(|_| call.special) {
+            return Ok(sql);
+        }
+        for (text, arg) in args.iter_mut().zip(&call.args) {
+            if let Some(name) = &arg.name {
+                *text = format!("{} => {text}", quote_identifier(&name.name));
+            }
+        }
+        if let Some(last) = args.last_mut().filter(|_| call.variadic) {
+            last.insert_str(0, "VARIADIC ");
+        }
+        let distinct = if call.distinct { "DISTINCT " } else { "" };
+        let args = if call.star { "*".to_owned() } else { args.join(", ") };
+        let order = if call.order.is_empty() {
+            String::new()
+        } else {
+            format!(" {}", self.order_by(&call.order)?)
+        };
+        let mut sql = format!("{}({distinct}{args}{order})", self.function_name(call));
+        if !call.within_group.is_empty() {
+            sql += &format!(" WITHIN GROUP ({})", self.order_by(&call.within_group)?);
+        }
+        if let Some(filter) = &call.filter {
+            sql += &format!(" FILTER (WHERE {})", self.expr(filter)?.sql);
+        }
+        match &call.over {
+            Some(Over::Named(name)) => sql += &format!(" OVER {}", quote_identifier(&name.name)),
+            Some(Over::Spec(window)) => sql += &format!(" OVER {}", self.window(window)?),
+            None => {}
+        }
+        Ok(sql)
+    }
+
+    fn construct(&mut self, ast: &Ast, name: &str, args: &[&Ast]) -> Result<Option<String>> {
+        let args = match (name, args) {
+            ("nullif", [left, right]) => {
+                self.operands("=", left, right)?.map(|text| text.sql).join(", ")
+            }
+            ("coalesce" | "greatest" | "least" | "grouping", _) => {
+                let to = (name != "grouping").then(|| self.type_of(ast));
+                self.list(args, |p, arg| Ok(p.converted(arg, to.as_ref())?.sql))?
+            }
+            _ => return Ok(None),
+        };
+        Ok(Some(format!("{}({args})", name.to_ascii_uppercase())))
+    }
+
+    fn function_name(&self, call: &Call) -> String {
+        let (name, database) = (call.name.name(), self.names.database);
+        let given = call.name.schema().filter(|schema| *schema != "pg_catalog");
+        // PostgreSQL's own function comes first in every search path.
+        let is_built_in = name == "gen_random_uuid" && given.is_none();
+        let provider = self.catalog.extension_schema_of(database, name).filter(|_| !is_built_in);
+        let is_visible = |schema: &u32| {
+            name != "gen_random_uuid"
+                && self.catalog.search_schemas(database, self.names.search_path).contains(schema)
+        };
+        let schema = match provider {
+            Some(schema) => self.catalog.schema_name(schema).filter(|_| !is_visible(&schema)),
+            None => given,
+        };
+        let schema =
+            schema.map_or_else(String::new, |schema| format!("{}.", quote_identifier(schema)));
+        format!("{schema}{}", quote_identifier(name))
+    }
+
+    /// What the function takes; nothing if the arguments are not in its order.
+    fn argument_types(&self, call: &Call) -> Vec<SqlType> {
+        if call.args.iter().any(|arg| arg.name.is_some()) {
+            return Vec::new();
+        }
+        let given = call
+            .args
+            .iter()
+            .map(|arg| &arg.value)
+            .chain(call.within_group.iter().map(|item| &item.expr));
+        let stand_in = |ast: &Ast| match self.type_of(ast) {
+            SqlType::Unknown => Expr::unknown_null(None),
+            ty => Expr::column(0, ty),
+        };
+        let options = CallOptions {
+            variadic: call.variadic,
+            within_group: call.within_group.len(),
+            ..CallOptions::default()
+        };
+        let bound = match self.resolver.resolve_function(
+            call.name.name(),
+            given.map(stand_in).collect(),
+            &options,
+        ) {
+            Ok(ResolvedCall::Scalar(Expr::Call { func, .. }))
+                if func.def.name == call.name.name() =>
+            {
+                func
+            }
+            Ok(ResolvedCall::Aggregate(call)) => call.bound,
+            Ok(ResolvedCall::Window(call)) => call.bound,
+            Ok(ResolvedCall::Set(call)) => call.bound,
+            Ok(ResolvedCall::Scalar(_)) | Err(_) => return Vec::new(),
+        };
+        bound.arg_types.iter().map(|ty| ty.ty.clone()).collect()
+    }
+
+    fn order_by(&mut self, items: &[OrderItem]) -> Result<String> {
+        let keys = self.list(items, |p, item| Ok(p.expr(&item.expr)?.sql + direction(item)))?;
+        Ok(format!("ORDER BY {keys}"))
+    }
+
+    pub(super) fn window(&mut self, window: &WindowSpec) -> Result<String> {
+        let mut parts = Vec::from_iter(
+            window.base.iter().map(|base| quote_identifier(&base.name).into_owned()),
+        );
+        if !window.partition.is_empty() {
+            parts.push(format!("PARTITION BY {}", self.exprs(&window.partition, None)?));
+        }
+        if !window.order.is_empty() {
+            parts.push(self.order_by(&window.order)?);
+        }
+        if let Some(frame) = &window.frame {
+            let mode = match frame.mode {
+                FrameMode::Rows => "ROWS",
+                FrameMode::Range => "RANGE",
+                FrameMode::Groups => "GROUPS",
+            };
+            let exclude = match frame.exclude {
+                FrameExclude::NoOthers => "",
+                FrameExclude::CurrentRow => " EXCLUDE CURRENT ROW",
+                FrameExclude::Group => " EXCLUDE GROUP",
+                FrameExclude::Ties => " EXCLUDE TIES",
+            };
+            let (start, end) = (self.frame_edge(&frame.start)?, self.frame_edge(&frame.end)?);
+            parts.push(format!("{mode} BETWEEN {start} AND {end}{exclude}"));
+        }
+        Ok(format!("({})", parts.join(" ")))
+    }
+
+    fn frame_edge(&mut self, edge: &FrameEdge) -> Result<String> {
+        Ok(match edge {
+            FrameEdge::UnboundedPreceding => "UNBOUNDED PRECEDING".to_owned(),
+            FrameEdge::Preceding(offset) => format!("{} PRECEDING", self.expr(offset)?.sql),
+            FrameEdge::CurrentRow => "CURRENT ROW".to_owned(),
+            FrameEdge::Following(offset) => format!("{} FOLLOWING", self.expr(offset)?.sql),
+            FrameEdge::UnboundedFollowing => "UNBOUNDED FOLLOWING".to_owned(),
+        })
+    }
+}
+
+pub(super) fn direction(item: &OrderItem) -> &'static str {
+    match (item.descending, item.nulls_first.unwrap_or(item.descending)) {
+        (false, false) => "",
+        (false, true) => " NULLS FIRST",
+        (true, true) => " DESC",
+        (true, false) => " DESC NULLS LAST",
+    }
+}
+
+/// `None` for the calls that read the same as those of any function.
+fn special_syntax(name: &str, values: &[&Ast], args: &[String]) -> Option<String> {
+    let upper = name.to_ascii_uppercase();
+    Some(match (name, args) {
+        (_, []) => upper,
+        ("current_time" | "current_timestamp" | "localtime" | "localtimestamp", [digits]) => {
+            format!("{upper}({digits})")
+        }
+        ("extract", [_, source]) => match &values[0].kind {
+            ExprKind::Str(field) if field.chars().all(|c| c.is_ascii_lowercase()) => {
+                format!("EXTRACT({field} FROM {source})")
+            }
+            _ => return None,
+        },
+        ("timezone", [zone, time]) => format!("({time} AT TIME ZONE {zone})"),
+        ("overlaps", [a, b, c, d]) => format!("(({a}, {b}) OVERLAPS ({c}, {d}))"),
+        ("position", [text, part]) => format!("POSITION(({part}) IN ({text}))"),
+        ("substring", [text, from]) => format!("SUBSTRING({text} FROM {from})"),
+        ("substring", [text, from, length]) => {
+            format!("SUBSTRING({text} FROM {from} FOR {length})")
+        }
+        ("overlay", [text, new, from]) => format!("OVERLAY({text} PLACING {new} FROM {from})"),
+        ("overlay", [text, new, from, length]) => {
+            format!("OVERLAY({text} PLACING {new} FROM {from} FOR {length})")
+        }
+        ("btrim" | "ltrim" | "rtrim", [text, characters @ ..]) => {
+            let side = match name {
+                "ltrim" => "LEADING",
+                "rtrim" => "TRAILING",
+                _ => "BOTH",
+            };
+            format!(
+                "TRIM({side} {}FROM {text})",
+                characters.first().map_or_else(String::new, |set| format!("{set} "))
+            )
+        }
+        _ => return None,
+    })
+}

@@ -1,0 +1,178 @@
+//! Constants, casts, and the conversions that operators and functions ask of their operands.
+
+use super::expr::{Parent, Shape, Text};
+use super::{Printer, Style};
+use crate::ast::{Expr as Ast, ExprKind, TypeName};
+use crate::error::{PlanError, Result};
+use datum::{Category, ColumnType, Datum, SqlType, TypeContext, codec};
+
+impl Printer<'_> {
+    /// The type that the binder found, before any conversion.
+    pub(super) fn type_of(&self, ast: &Ast) -> SqlType {
+        match (self.notes.of(ast), &ast.kind) {
+            (Some(note), _) => note.ty.ty.clone(),
+            (None, ExprKind::Row(_)) => SqlType::Record,
+            (None, _) => SqlType::Unknown,
+        }
+    }
+
+    pub(super) fn type_named(&self, name: &TypeName) -> Result<ColumnType> {
+        let noted = self.notes.types.get(&name.pos).cloned();
+        noted.ok_or_else(|| PlanError::new("XX000", format!("type {} was not bound", name.name)))
+    }
+
+    pub(super) fn type_name(&self, ty: &ColumnType) -> String {
+        self.names.type_name(self.catalog, ty)
+    }
+
+    /// A whole default or check. PostgreSQL hides the conversion to the column's type.
+    pub(super) fn assigned(&mut self, ast: &Ast, to: Option<&ColumnType>) -> Result<String> {
+        let is_literal = matches!(ast.kind, ExprKind::Str(_) | ExprKind::Null);
+        match (&ast.kind, to) {
+            // The column's fields say what the numbers of an interval mean.
+            (ExprKind::Str(text), Some(to)) if to.ty == SqlType::Interval => {
+                Ok(self.literal(text, &ColumnType::new(SqlType::Interval, to.typmod), false))
+            }
+            _ => Ok(self.converted(ast, to.map(|to| &to.ty).filter(|_| is_literal))?.sql),
+        }
+    }
+
+    /// `ast` as an operand of type `to`.
+    pub(super) fn converted(&mut self, ast: &Ast, to: Option<&SqlType>) -> Result<Text> {
+        let Some(to) = to.filter(|to| **to != SqlType::Unknown && **to != SqlType::Record) else {
+            return self.expr(ast);
+        };
+        let (from, target) = (self.type_of(ast), ColumnType::plain(to.clone()));
+        let is_domain = self.notes.of(ast).is_some_and(|note| note.ty.own_domain().is_some());
+        match &ast.kind {
+            ExprKind::Str(text) => Ok(Text::atom(self.literal(text, &target, false))),
+            _ if self.style == Style::Stored => self.expr(ast),
+            ExprKind::Null => Ok(Text::atom(format!("NULL::{}", self.type_name(&target)))),
+            _ if from == SqlType::Unknown || (from == *to && !is_domain) => self.expr(ast),
+            _ => {
+                let inner = self.expr(ast)?;
+                Ok(self.cast_of(inner, &target))
+            }
+        }
+    }
+
+    pub(super) fn cast_of(&self, inner: Text, to: &ColumnType) -> Text {
+        let inner = match self.style {
+            Style::Pretty => self.within(inner, Parent::Cast),
+            Style::Stored | Style::Shown => format!("({})", inner.sql),
+        };
+        Text::atom(format!("{inner}::{}", self.type_name(to)))
+    }
+
+    pub(super) fn cast(&mut self, arg: &Ast, ty: &TypeName) -> Result<Text> {
+        let to = self.type_named(ty)?;
+        let is_stored = self.style == Style::Stored;
+        match &arg.kind {
+            ExprKind::Str(text) => Ok(self.typed_literal(text, &to)),
+            ExprKind::Null => Ok(Text::atom(format!("NULL::{}", self.type_name(&to)))),
+            ExprKind::Array(elements) if to.ty.is_array() => {
+                let is_plain = to.typmod < 0 && to.domain.is_none();
+                let is_nested = |element: &Ast| self.type_of(element).is_array();
+                let element = to.ty.element_type().filter(|_| !elements.iter().any(is_nested));
+                let list =
+                    self.list(elements, |p, own| Ok(p.converted(own, element.as_ref())?.sql))?;
+                Ok(Text::atom(
+                    match is_stored || !is_plain || element.is_none() || elements.is_empty() {
+                        true => format!("ARRAY[{list}]::{}", self.type_name(&to)),
+                        false => format!("ARRAY[{list}]"),
+                    },
+                ))
+            }
+            ExprKind::Row(fields) if let Some(composite) = to.ty.composite() => {
+                let types = composite
+                    .fields
+                    .iter()
+                    .map(|field| Some(&field.ty))
+                    .chain(std::iter::repeat(None));
+                let list = self.list(fields.iter().zip(types), |p, (field, to)| {
+                    Ok(p.converted(field, to)?.sql)
+                })?;
+                Ok(Text::atom(format!("ROW({list})::{}", self.type_name(&to))))
+            }
+            _ => {
+                let inner = self.expr(arg)?;
+                let changes_nothing = self.notes.of(arg).is_some_and(|note| note.ty == to);
+                Ok(if changes_nothing && !is_stored { inner } else { self.cast_of(inner, &to) })
+            }
+        }
+    }
+
+    /// `'text'::ty`.
+    pub(super) fn typed_literal(&self, text: &str, to: &ColumnType) -> Text {
+        if to.domain.is_none() {
+            return Text::atom(self.literal(text, to, true));
+        }
+        let base = self.literal(text, &ColumnType::new(to.ty.clone(), to.typmod), true);
+        self.cast_of(Text { sql: base, shape: Shape::Atom }, to)
+    }
+
+    /// A quoted literal that is read as a `to`. It stays as it was written if it is none.
+    fn literal(&self, text: &str, to: &ColumnType, is_cast: bool) -> String {
+        let input =
+            if to.ty == SqlType::Interval { to.clone() } else { ColumnType::plain(to.ty.clone()) };
+        let value = ::expr::cast::parse_input(&input, text, self.resolver.ctx).ok();
+        let output = value.and_then(|value| self.output(&value, &to.ty));
+        let Some(output) = output else {
+            return if is_cast { self.labelled(text, to) } else { quoted(text) };
+        };
+        let element = to.ty.element_type();
+        let needs_type = to.ty == SqlType::Regclass
+            || element.as_ref().unwrap_or(&to.ty).category() == Category::DateTime;
+        match self.style {
+            Style::Stored if is_cast || needs_type => self.labelled(&output, to),
+            Style::Stored => quoted(&output),
+            Style::Shown | Style::Pretty => self.constant(&output, to),
+        }
+    }
+
+    /// A value's text, the same under any settings.
+    pub(super) fn output(&self, value: &Datum, ty: &SqlType) -> Option<String> {
+        let types = TypeContext::default();
+        match (ty, value) {
+            (SqlType::Regclass, Datum::Oid(oid)) => self.names.relation(self.catalog, *oid),
+            (SqlType::Regtype, Datum::Oid(oid)) => {
+                Some(self.names.format_type(self.catalog, *oid, None))
+            }
+            (SqlType::Regnamespace, Datum::Oid(oid)) => Some(
+                datum::keywords::quote_identifier(self.catalog.schema_name(*oid)?).into_owned(),
+            ),
+            _ if ty.element_type().as_ref().unwrap_or(ty).is_oid_like() => None,
+            // Labels may have other names by now, but their keys are the same.
+            _ if ColumnType::plain(ty.clone()).defined_oid().is_some() => {
+                let (now, mut bytes) = (self.catalog.column_type(ty.oid())?.ty, Vec::new());
+                codec::write_datum(value, &mut bytes);
+                Some(datum::text::to_string(&codec::read_datum(&now, &bytes).ok()?, &now, &types))
+            }
+            _ => Some(datum::text::to_string(value, ty, &types)),
+        }
+    }
+
+    /// With a cast, unless the bare spelling reads back with the same type.
+    pub(super) fn constant(&self, text: &str, ty: &ColumnType) -> String {
+        let is_unsigned = text.starts_with(|c: char| c.is_ascii_digit());
+        match ty.ty {
+            SqlType::Bool => (text == "t").to_string(),
+            SqlType::Int4 if is_unsigned => text.to_owned(),
+            SqlType::Numeric if is_unsigned && text.contains('.') && ty.typmod < 0 => {
+                text.to_owned()
+            }
+            SqlType::Numeric if is_unsigned && text.contains('.') => {
+                format!("{text}::{}", ty.name())
+            }
+            _ => self.labelled(text, ty),
+        }
+    }
+
+    fn labelled(&self, text: &str, ty: &ColumnType) -> String {
+        format!("{}::{}", quoted(text), self.type_name(ty))
+    }
+}
+
+pub(super) fn quoted(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "''"))
+}

@@ -1,0 +1,303 @@
+//! Prints defaults, checks and queries from their syntax trees and from what the binder found out about them.
+//!
+//! ```text
+//! typed    CHECK (state IN ('new', 'paid') AND total > 0)
+//! stored   ((state IN ('new', 'paid')) AND (total > 0))
+//! shown    (((state)::text = ANY ((ARRAY['new'::character varying, ...])::text[])) AND (total > (0)::numeric))
+//! ```
+//!
+//! The stored form binds as the typed one did, but under any search path, time zone and date style, and with `*` and
+//! NATURAL spelled out. The shown form is PostgreSQL's, which tools compare and parse. After a rename, stored text is
+//! bound in the old catalog and printed with the names of the new one.
+//!
+//! ```text
+//! notes.rs  what the binder records      expr.rs     operators and other constructs
+//! call.rs   functions and windows        literal.rs  constants and casts
+//! query.rs  SELECT, WITH and set operations          from.rs  FROM
+//! ```
+
+mod call;
+mod expr;
+mod from;
+mod literal;
+mod notes;
+mod query;
+
+pub(super) use notes::Notes;
+
+use super::scope::{Clause, Scope};
+use super::table::{NamedType, named_scope};
+use super::{BindFacts, Binder};
+use crate::BindContext;
+use crate::ast::{Expr as Ast, Query, Stmt};
+use crate::error::{PlanError, Result};
+use crate::parse::{parse_expr, parse_one};
+use ::expr::{EvalContext, ParamTypes, Resolver};
+use catalog::definitions::{Context, Definition};
+use catalog::deparse::Names;
+use catalog::{Catalog, Oid, Rights, ViewDescriptor};
+use datum::{ColumnType, TypeContext};
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+/// Stands for a line break of the layout until the end, when the blanks before it are dropped. SQL text has none.
+const BREAK: char = '\0';
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Style {
+    Stored,
+    Shown,
+    /// Shown, with only the parentheses that PostgreSQL keeps when it is asked for `pretty`.
+    Pretty,
+}
+
+/// What is printed.
+#[derive(Clone, Copy)]
+pub(super) enum Tree<'t> {
+    /// With the type that it is assigned to, if any.
+    Expr(&'t Ast, Option<&'t ColumnType>),
+    /// A domain's check.
+    OverValue(&'t Ast),
+    /// With the names that a view gives its columns, if they are to be shown.
+    Query(&'t Query, &'t [&'t str]),
+}
+
+struct Printer<'a> {
+    notes: &'a Notes,
+    resolver: &'a Resolver<'a>,
+    /// The catalog that the tree was bound in.
+    bound_in: &'a Catalog,
+    /// The catalog whose names are printed.
+    catalog: &'a Catalog,
+    names: Names<'a>,
+    style: Style,
+    tree: Tree<'a>,
+    indent: usize,
+    /// Each name in FROM, with its relation unless it is an alias or has several.
+    taken: HashMap<String, Option<Oid>>,
+    aliases: HashSet<String>,
+}
+
+impl Printer<'_> {
+    fn print(mut self) -> Result<String> {
+        let text = match self.tree {
+            Tree::Expr(ast, to) => self.assigned(ast, to)?,
+            Tree::OverValue(ast) => self.assigned(ast, None)?,
+            Tree::Query(query, names) => {
+                // The first pass collects the names in FROM, which relations without an alias must keep clear of.
+                self.query(query, names)?;
+                self.query(query, names)?.0
+            }
+        };
+        let lines: Vec<&str> = text.split(BREAK).map(|line| line.trim_end_matches(' ')).collect();
+        let text = lines.join("\n");
+        Ok(if self.style == Style::Stored { text.trim_start().to_owned() } else { text })
+    }
+
+    /// A new line, indented by `more` relative to the current level.
+    fn line(&self, more: isize) -> String {
+        format!("{BREAK}{}", " ".repeat(self.indent.saturating_add_signed(more)))
+    }
+
+    fn indented<T>(&mut self, by: usize, inner: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.indent += by;
+        let result = self.deeper(inner);
+        self.indent -= by;
+        result
+    }
+
+    fn deeper<T>(&mut self, inner: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.resolver.ctx.charge(super::STEP_UNITS)?;
+        stacker::maybe_grow(256 << 10, 4 << 20, || inner(self))
+    }
+
+    /// `a, b, c`.
+    fn list<I: IntoIterator>(
+        &mut self,
+        items: I,
+        mut each: impl FnMut(&mut Self, I::Item) -> Result<String>,
+    ) -> Result<String> {
+        let texts: Result<Vec<String>> = items.into_iter().map(|item| each(self, item)).collect();
+        Ok(texts?.join(", "))
+    }
+}
+
+impl Binder<'_> {
+    /// Runs `bind` and returns what it recorded on the way.
+    pub(super) fn noting<T>(
+        &mut self,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<(T, Notes)> {
+        let around = self.notes.replace(Some(Notes::default()));
+        let bound = bind(self);
+        let notes = self.notes.replace(around).unwrap_or_default();
+        Ok((bound?, notes))
+    }
+
+    /// The stored form of a tree that was bound under [`noting`](Self::noting).
+    pub(super) fn stored_form(&self, tree: Tree<'_>, notes: &Notes) -> Result<String> {
+        let (catalog, names) = (self.context.catalog, Names::qualifying(self.context.database));
+        self.print(tree, notes, catalog, names, Style::Stored)
+    }
+
+    fn print(
+        &self,
+        tree: Tree<'_>,
+        notes: &Notes,
+        catalog: &Catalog,
+        names: Names<'_>,
+        style: Style,
+    ) -> Result<String> {
+        // Its literals must not count as the statement's.
+        let params = ParamTypes::default();
+        let resolver = &Resolver::new(self.resolver.ctx, &params);
+        let (bound_in, taken, aliases) = (self.context.catalog, HashMap::new(), HashSet::new());
+        Printer {
+            notes,
+            resolver,
+            bound_in,
+            catalog,
+            names,
+            style,
+            tree,
+            indent: 0,
+            taken,
+            aliases,
+        }
+        .print()
+    }
+}
+
+/// A binder for stored text, outside any statement.
+fn with_binder<T>(
+    catalog: &Catalog,
+    database: Oid,
+    view: Option<Arc<ViewDescriptor>>,
+    sql: &str,
+    bind: impl FnOnce(&mut Binder<'_>) -> Result<T>,
+) -> Result<T> {
+    let (public, types) = (["public".to_owned()], TypeContext::default());
+    let context = BindContext {
+        catalog,
+        database,
+        search_path: view.as_ref().map_or(&public[..], |view| &view.search_path[..]),
+        param_types: &[],
+        types: &types,
+        user: "",
+        session_user: "",
+        rights: &Rights::unrestricted(catalog::bootstrap::BOOTSTRAP_ROLE),
+        interrupt: &|| Ok(()),
+    };
+    let (facts, params) = (
+        BindFacts { context: &context, is_stored_text: AtomicBool::new(true) },
+        ParamTypes::default(),
+    );
+    let eval = EvalContext::new(&types, &facts);
+    let mut binder = Binder::new(&facts, sql, Resolver::new(&eval, &params));
+    binder.view.clone_from(&view);
+    bind(&mut binder)
+}
+
+/// Binds stored text, and lets `print` have it.
+fn with_bound<T>(
+    catalog: &Catalog,
+    database: Oid,
+    definition: Definition<'_>,
+    print: impl FnOnce(&Binder<'_>, Tree<'_>, &Notes) -> Result<T>,
+) -> Result<T> {
+    let view = match definition.context {
+        Context::Query(relation) => catalog.as_view(relation),
+        Context::Default(_) | Context::Row(_) | Context::Value(_) => None,
+    };
+    with_binder(catalog, database, view, definition.sql, |binder| {
+        bind_and_print(binder, definition, print)
+    })
+}
+
+fn bind_and_print<T>(
+    binder: &mut Binder<'_>,
+    definition: Definition<'_>,
+    print: impl FnOnce(&Binder<'_>, Tree<'_>, &Notes) -> Result<T>,
+) -> Result<T> {
+    let scope = match definition.context {
+        Context::Query(_) => {
+            let statement = parse_one(definition.sql)?;
+            let (Stmt::Query(query), Some(view)) = (&*statement.ast, binder.view.clone()) else {
+                return Err(PlanError::new("XX000", "a view's definition is not a query"));
+            };
+            let (_, notes) = binder.noting(|b| b.top_query(query))?;
+            let names: Vec<&str> = view.columns.iter().map(|column| column.name.as_str()).collect();
+            return print(binder, Tree::Query(query, &names), &notes);
+        }
+        Context::Default(_) | Context::Row(None) => Scope::default(),
+        Context::Row(Some(table)) => Binder::row_scope(table, &table.name, 0),
+        Context::Value(ty) => named_scope("", &[NamedType::value(ty)]),
+    };
+    let ast = parse_expr(definition.sql)?;
+    binder.push_level(scope, Clause::Check);
+    let (_, notes) = binder.noting(|b| b.expr(&ast))?;
+    let tree = match definition.context {
+        Context::Default(ty) => Tree::Expr(&ast, Some(ty)),
+        Context::Value(_) => Tree::OverValue(&ast),
+        Context::Row(_) | Context::Query(_) => Tree::Expr(&ast, None),
+    };
+    print(binder, tree, &notes)
+}
+
+/// A [`catalog::definitions::Printer`].
+pub fn print_definition(
+    catalog: &Catalog,
+    names: Names<'_>,
+    definition: Definition<'_>,
+    is_pretty: bool,
+) -> Option<String> {
+    let style = if is_pretty { Style::Pretty } else { Style::Shown };
+    let print = |binder: &Binder<'_>, tree: Tree<'_>, notes: &Notes| {
+        binder.print(tree, notes, catalog, names, style)
+    };
+    with_bound(catalog, names.database, definition, print).ok()
+}
+
+/// A definition of `before` with the names of `after`. `None` if it names nothing that has changed.
+pub fn respell_definition(
+    before: &Catalog,
+    after: &Catalog,
+    database: Oid,
+    definition: Definition<'_>,
+) -> Option<String> {
+    let names = Names::qualifying(database);
+    let print = |binder: &Binder<'_>, tree: Tree<'_>, notes: &Notes| {
+        let tree = match tree {
+            Tree::Query(query, _) => Tree::Query(query, &[]),
+            other => other,
+        };
+        let old = binder.print(tree, notes, before, names, Style::Stored)?;
+        let new = binder.print(tree, notes, after, names, Style::Stored)?;
+        Ok((new != old).then_some(new))
+    };
+    with_bound(before, database, definition, print).ok()?
+}
+
+/// A check of a domain, over column zero.
+///
+/// # Errors
+/// Those of binding its text.
+pub fn domain_check(catalog: &Catalog, domain: Oid, check: Oid) -> Result<::expr::Expr> {
+    let found = catalog.domain_check(check).filter(|(ty, _)| ty.oid == domain);
+    let found = found.and_then(|(ty, check)| Some((ty.database, &ty.domain()?.base, &check.sql)));
+    let (database, base, sql) =
+        found.ok_or_else(|| PlanError::new("XX000", "a domain's check is missing"))?;
+    let bind = |binder: &mut Binder<'_>| binder.over_value(sql, base);
+    with_binder(catalog, database, None, sql, bind)
+}
+
+/// # Errors
+/// Those of binding the text.
+pub fn check_definition(
+    catalog: &Catalog,
+    database: Oid,
+    definition: Definition<'_>,
+) -> Result<()> {
+    with_bound(catalog, database, definition, |_, _, _| Ok(()))
+}

@@ -1,0 +1,379 @@
+//! Queries, in PostgreSQL's layout.
+
+use super::call::direction;
+use super::{BREAK, Printer, Style};
+use crate::ast::{
+    CteBody, Distinct, Expr as Ast, ExprKind, GroupItem, Query, Select, SelectItem, SetExpr, With,
+};
+use crate::bind::call::column_name;
+use crate::bind::locking::words;
+use crate::error::{PlanError, Result};
+use crate::plan::{RowLockWait, SetOperator};
+use datum::SqlType;
+use datum::keywords::quote_identifier;
+
+/// What each level of queries is indented by.
+const LEVEL: usize = 8;
+
+/// A column of a query's result.
+pub(super) struct Output {
+    /// As the query itself calls it.
+    name: String,
+    /// `None` where ORDER BY and GROUP BY must name it by its position.
+    sql: Option<String>,
+}
+
+impl Printer<'_> {
+    /// `names` replace those of the result's columns.
+    pub(super) fn query(&mut self, query: &Query, names: &[&str]) -> Result<(String, Vec<Output>)> {
+        self.query_within(query, names, Some(&SqlType::Text))
+    }
+
+    /// `literals` is the type of bare literals in the select list, unless a set operation decides it.
+    fn query_within(
+        &mut self,
+        query: &Query,
+        names: &[&str],
+        literals: Option<&SqlType>,
+    ) -> Result<(String, Vec<Output>)> {
+        let mut sql = query.with.as_ref().map_or(Ok(String::new()), |with| self.with(with))?;
+        let (body, outputs) = self.body(&query.body, names, literals)?;
+        sql += &body;
+        let rest = self.indented(LEVEL, |p| {
+            let mut sql = String::new();
+            if !query.order.is_empty() {
+                let keys = p.list(&query.order, |p, item| {
+                    Ok(p.key(&item.expr, &outputs)? + direction(item))
+                })?;
+                sql += &format!("{}ORDER BY {keys}", p.line(-6));
+            }
+            if let Some(offset) = &query.offset {
+                sql += &format!("{}OFFSET {}", p.line(-7), p.expr(offset)?.sql);
+            }
+            match &query.limit {
+                Some(count) if query.with_ties => {
+                    sql += &format!(
+                        "{}FETCH FIRST ({}) ROWS WITH TIES",
+                        p.line(-7),
+                        p.expr(count)?.sql
+                    )
+                }
+                Some(count) => sql += &format!("{}LIMIT {}", p.line(-7), p.expr(count)?.sql),
+                None => {}
+            }
+            for clause in &query.locking {
+                let of = p.list(&clause.of, |p, name| Ok(p.locked_name(name.name())))?;
+                let wait = match clause.wait {
+                    RowLockWait::Wait => "",
+                    RowLockWait::NoWait => " NOWAIT",
+                    RowLockWait::SkipLocked => " SKIP LOCKED",
+                };
+                sql += &format!(
+                    "{}{}{}{of}{wait}",
+                    p.line(-7),
+                    words(clause),
+                    if of.is_empty() { "" } else { " OF " }
+                );
+            }
+            Ok(sql)
+        })?;
+        Ok((sql + &rest, outputs))
+    }
+
+    fn with(&mut self, with: &With) -> Result<String> {
+        let ctes = self.indented(LEVEL, |p| {
+            p.list(&with.ctes, |p, cte| {
+                let CteBody::Query(query) = &cte.body else {
+                    return Err(PlanError::new(
+                        "0A000",
+                        "views must not contain data-modifying statements in WITH",
+                    ));
+                };
+                let materialized = cte
+                    .materialized
+                    .map_or("", |is| if is { "MATERIALIZED " } else { "NOT MATERIALIZED " });
+                let name = p.with_columns(&cte.name, &cte.columns);
+                Ok(format!(
+                    "{name} AS {materialized}({0}{1}{0})",
+                    p.line(0),
+                    p.query(query, &[])?.0
+                ))
+            })
+        })?;
+        Ok(format!(
+            " WITH {}{ctes}{}",
+            if with.recursive { "RECURSIVE " } else { "" },
+            self.line(0)
+        ))
+    }
+
+    fn body(
+        &mut self,
+        body: &SetExpr,
+        names: &[&str],
+        literals: Option<&SqlType>,
+    ) -> Result<(String, Vec<Output>)> {
+        match body {
+            SetExpr::Select(select) => self.indented(LEVEL, |p| p.select(select, names, literals)),
+            SetExpr::Values(rows) => self.values(rows, names),
+            SetExpr::Nested(query) => {
+                let (sql, outputs) = self.deeper(|p| p.query_within(query, names, literals))?;
+                Ok((format!("({sql})"), by_position(outputs)))
+            }
+            SetExpr::SetOp { op, all, left, right, .. } => {
+                let mut side = |side: &SetExpr, names: &[&str], is_left: bool| {
+                    let (sql, outputs) = self.deeper(|p| p.body(side, names, None))?;
+                    let is_clear = match side {
+                        SetExpr::SetOp { op: own, all: own_all, .. } => {
+                            is_left && own == op && own_all == all
+                        }
+                        _ => true,
+                    };
+                    Ok::<_, PlanError>((if is_clear { sql } else { format!("({sql})") }, outputs))
+                };
+                let ((left, outputs), (right, _)) =
+                    (side(left, names, true)?, side(right, names, false)?);
+                let word = match op {
+                    SetOperator::Union => "UNION",
+                    SetOperator::Intersect => "INTERSECT",
+                    SetOperator::Except => "EXCEPT",
+                };
+                let all = if *all { " ALL" } else { "" };
+                Ok((format!("{left}{0}{word}{all}{0}{right}", self.line(0)), by_position(outputs)))
+            }
+        }
+    }
+
+    fn values(&mut self, rows: &[Vec<Ast>], names: &[&str]) -> Result<(String, Vec<Output>)> {
+        let width = rows.first().map_or(0, Vec::len);
+        let common = |column: usize| {
+            let types: Vec<_> = rows.iter().map(|row| self.type_of(&row[column]).into()).collect();
+            let is_typed = rows.iter().any(|row| self.type_of(&row[column]) != SqlType::Unknown);
+            Some(self.resolver.common_type_of("VALUES", &types).ok().filter(|_| is_typed)?.ty)
+        };
+        let types: Vec<Option<SqlType>> = (0..width).map(common).collect();
+        let sql = self.list(rows, |p, row| {
+            let row =
+                row.iter().zip(&types).map(|(ast, to)| Ok(p.converted(ast, to.as_ref())?.sql));
+            Ok(format!("({})", row.collect::<Result<Vec<_>>>()?.join(",")))
+        })?;
+        let outputs: Vec<_> =
+            (1..=width).map(|n| Output { name: format!("column{n}"), sql: None }).collect();
+        if outputs.iter().zip(names).all(|(output, name)| output.name == *name) {
+            return Ok((format!(" VALUES {sql}"), outputs));
+        }
+        let named = outputs
+            .iter()
+            .zip(names)
+            .map(|(output, name)| format!("{} AS {}", output.name, quote_identifier(name)));
+        Ok((
+            format!(
+                " SELECT {} FROM (VALUES {sql}) \"*VALUES*\"",
+                Vec::from_iter(named).join(", ")
+            ),
+            outputs,
+        ))
+    }
+
+    fn select(
+        &mut self,
+        select: &Select,
+        names: &[&str],
+        literals: Option<&SqlType>,
+    ) -> Result<(String, Vec<Output>)> {
+        let (items, outputs) = self.select_list(&select.items, names, literals)?;
+        let mut sql = match &select.distinct {
+            None => " SELECT".to_owned(),
+            Some(Distinct::All) => " SELECT DISTINCT".to_owned(),
+            Some(Distinct::On(keys)) => {
+                format!(" SELECT DISTINCT ON ({})", self.list(keys, |p, key| p.key(key, &outputs))?)
+            }
+        };
+        for (at, item) in items.iter().enumerate() {
+            let separator = if at > 0 { "," } else { "" };
+            let space =
+                if at == 0 || item.starts_with(BREAK) { " ".to_owned() } else { self.line(-4) };
+            sql += &format!("{separator}{space}{item}");
+        }
+        for (at, item) in select.from.iter().enumerate() {
+            let start = if at == 0 {
+                format!("{}FROM ", self.line(-5))
+            } else {
+                format!(",{}", self.line(-4))
+            };
+            sql += &(start + &self.source(item)?);
+        }
+        if let Some(filter) = &select.filter {
+            sql += &format!(
+                "{}WHERE {}",
+                self.line(-6),
+                self.converted(filter, Some(&SqlType::Bool))?.sql
+            );
+        }
+        if !select.group.is_empty() {
+            let keys = self.list(&select.group, |p, item| p.group_item(item, &outputs))?;
+            sql += &format!(
+                "{}GROUP BY {}{keys}",
+                self.line(-6),
+                if select.group_distinct { "DISTINCT " } else { "" }
+            );
+        }
+        if let Some(having) = &select.having {
+            sql += &format!(
+                "{}HAVING {}",
+                self.line(-7),
+                self.converted(having, Some(&SqlType::Bool))?.sql
+            );
+        }
+        if !select.windows.is_empty() {
+            let windows = self.list(&select.windows, |p, (name, window)| {
+                Ok(format!("{} AS {}", quote_identifier(&name.name), p.window(window)?))
+            })?;
+            sql += &format!("{}WINDOW {windows}", self.line(-6));
+        }
+        Ok((sql, outputs))
+    }
+
+    /// The items as they are printed, and the columns that they give.
+    fn select_list(
+        &mut self,
+        items: &[SelectItem],
+        names: &[&str],
+        literals: Option<&SqlType>,
+    ) -> Result<(Vec<String>, Vec<Output>)> {
+        let (mut texts, mut outputs) = (Vec::new(), Vec::new());
+        // A `*` that stays has an unknown number of columns, so later ones have no known position.
+        let mut names = names;
+        for item in items {
+            let Some(columns) = self.columns_of(item, literals)? else {
+                texts.push(self.unexpanded(item)?);
+                names = &[];
+                continue;
+            };
+            for (output, sql, own_name) in columns {
+                let name = names.get(outputs.len()).copied().unwrap_or(&output.name);
+                let is_nameless =
+                    name == "?column?" && names.is_empty() && self.style != Style::Stored;
+                texts.push(match is_nameless || own_name.as_deref() == Some(name) {
+                    true => sql,
+                    false => format!("{sql} AS {}", quote_identifier(name)),
+                });
+                outputs.push(output);
+            }
+        }
+        Ok((texts, outputs))
+    }
+
+    /// Each column of an item: with its text, and the name that this text has by itself if it is a column.
+    fn columns_of(
+        &mut self,
+        item: &SelectItem,
+        literals: Option<&SqlType>,
+    ) -> Result<Option<Vec<(Output, String, Option<String>)>>> {
+        let column = |name: &str, sql: String, own: Option<&str>| {
+            (Output { name: name.to_owned(), sql: Some(sql.clone()) }, sql, own.map(str::to_owned))
+        };
+        Ok(match item {
+            SelectItem::Star { pos, .. } => self.notes.stars.get(pos).map(|sources| {
+                sources
+                    .iter()
+                    .map(|own| column(&own.name, self.column(own), Some(self.column_name(own))))
+                    .collect()
+            }),
+            SelectItem::Expr { expr: Ast { kind: ExprKind::FieldStar(record), .. }, .. } => {
+                let (ty, sql) = (self.type_of(record), self.expr(record)?.sql);
+                let field = |name: &str| {
+                    format!("({sql}).{}", quote_identifier(&self.field_name(record, name)))
+                };
+                ty.composite().map(|composite| {
+                    composite.names.iter().map(|name| column(name, field(name), None)).collect()
+                })
+            }
+            SelectItem::Expr { expr, alias } => {
+                let is_literal = matches!(expr.kind, ExprKind::Str(_) | ExprKind::Null);
+                let sql = self.converted(expr, literals.filter(|_| is_literal))?.sql;
+                let name =
+                    alias.as_ref().map_or_else(|| column_name(expr), |alias| alias.name.clone());
+                let note = self.notes.of(expr);
+                let source = note.and_then(|note| note.column.as_ref());
+                let (mut output, sql, own) =
+                    column(&name, sql, source.map(|source| self.column_name(source)));
+                // A constant would be read as a position, and a subquery as one of its own.
+                if source.is_none()
+                    && (self.style == Style::Stored || note.is_none_or(|note| !note.reads_columns))
+                {
+                    output.sql = None;
+                }
+                Some(vec![(output, sql, own)])
+            }
+        })
+    }
+
+    fn unexpanded(&mut self, item: &SelectItem) -> Result<String> {
+        match item {
+            SelectItem::Star { qualifier, .. } => Ok(qualifier.last().map_or_else(
+                || "*".to_owned(),
+                |table| format!("{}.*", self.locked_name(&table.name)),
+            )),
+            SelectItem::Expr { expr, .. } => Ok(self.expr(expr)?.sql),
+        }
+    }
+
+    /// An item of ORDER BY, GROUP BY or DISTINCT ON. The binder has noted only those that are no output column.
+    fn key(&mut self, ast: &Ast, outputs: &[Output]) -> Result<String> {
+        let position = match &ast.kind {
+            ExprKind::Int(digits) if self.style == Style::Stored => return Ok(digits.clone()),
+            ExprKind::Int(digits) => return Ok(self.numbered(digits, outputs)),
+            ExprKind::Column(parts) if self.notes.of(ast).is_none() => match parts.as_slice() {
+                [name] => outputs.iter().position(|output| output.name == name.name),
+                _ => None,
+            },
+            _ => None,
+        };
+        if let Some(at) = position.filter(|_| !self.notes.has_open_star) {
+            return Ok(outputs[at].sql.clone().unwrap_or_else(|| (at + 1).to_string()));
+        }
+        let sql = self.expr(ast)?.sql;
+        Ok(if sql.bytes().all(|byte| byte.is_ascii_digit()) {
+            format!("{sql}::integer")
+        } else {
+            sql
+        })
+    }
+
+    fn numbered(&self, digits: &str, outputs: &[Output]) -> String {
+        let output =
+            digits.parse::<usize>().ok().and_then(|number| outputs.get(number.checked_sub(1)?));
+        let sql =
+            output.filter(|_| !self.notes.has_open_star).and_then(|output| output.sql.clone());
+        sql.unwrap_or_else(|| digits.to_owned())
+    }
+
+    fn group_item(&mut self, item: &GroupItem, outputs: &[Output]) -> Result<String> {
+        let keys = |p: &mut Self, keys: &[Ast]| p.list(keys, |p, key| p.key(key, outputs));
+        let groups = |p: &mut Self, groups: &[Vec<Ast>]| {
+            p.list(groups, |p, group| {
+                Ok(if group.len() == 1 {
+                    keys(p, group)?
+                } else {
+                    format!("({})", keys(p, group)?)
+                })
+            })
+        };
+        Ok(match item {
+            GroupItem::Expr(ast) => self.key(ast, outputs)?,
+            GroupItem::Empty => "()".to_owned(),
+            GroupItem::Rollup(list) => format!("ROLLUP({})", groups(self, list)?),
+            GroupItem::Cube(list) => format!("CUBE({})", groups(self, list)?),
+            GroupItem::Sets(sets) => format!(
+                "GROUPING SETS ({})",
+                self.list(sets, |p, set| p.deeper(|p| p.group_item(set, outputs)))?
+            ),
+            GroupItem::List(list) => format!("({})", keys(self, list)?),
+        })
+    }
+}
+
+fn by_position(outputs: Vec<Output>) -> Vec<Output> {
+    outputs.into_iter().map(|output| Output { sql: None, ..output }).collect()
+}
