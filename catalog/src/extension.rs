@@ -1,0 +1,124 @@
+//! Extensions. All of them are built in; CREATE EXTENSION makes their types and functions visible in one schema.
+
+use crate::{Catalog, Oid};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// An extension that a database has created.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExtensionDescriptor {
+    pub oid: Oid,
+    pub database: Oid,
+    pub schema: Oid,
+    pub name: String,
+    pub owner: Oid,
+}
+
+/// An extension that the server has.
+#[derive(Debug)]
+pub struct Extension {
+    pub name: &'static str,
+    pub version: &'static str,
+    pub comment: &'static str,
+    /// Its OID, if every database has it in `pg_catalog` from the start.
+    pub preinstalled: Option<Oid>,
+    types: &'static [&'static str],
+    functions: &'static [&'static str],
+}
+
+pub static EXTENSIONS: [Extension; 5] = [
+    Extension {
+        name: "citext",
+        version: "1.6",
+        comment: "data type for case-insensitive character strings",
+        preinstalled: None,
+        types: &["citext"],
+        functions: &[],
+    },
+    Extension {
+        name: "pg_stat_statements",
+        version: "1.10",
+        comment: "track planning and execution statistics of all SQL statements executed",
+        preinstalled: Some(13_950),
+        types: &[],
+        functions: &[],
+    },
+    Extension {
+        name: "pgcrypto",
+        version: "1.3",
+        comment: "cryptographic functions",
+        preinstalled: None,
+        types: &[],
+        functions: &["crypt", "digest", "gen_random_bytes", "gen_random_uuid", "gen_salt", "hmac"],
+    },
+    Extension {
+        name: "plpgsql",
+        version: "1.0",
+        comment: "PL/pgSQL procedural language",
+        preinstalled: Some(13_559),
+        types: &[],
+        functions: &[],
+    },
+    Extension {
+        name: "uuid-ossp",
+        version: "1.1",
+        comment: "generate universally unique identifiers (UUIDs)",
+        preinstalled: None,
+        types: &[],
+        functions: &[
+            "uuid_generate_v1",
+            "uuid_generate_v1mc",
+            "uuid_generate_v3",
+            "uuid_generate_v4",
+            "uuid_generate_v5",
+            "uuid_nil",
+            "uuid_ns_dns",
+            "uuid_ns_oid",
+            "uuid_ns_url",
+            "uuid_ns_x500",
+        ],
+    },
+];
+
+impl Extension {
+    pub fn named(name: &str) -> Option<&'static Self> {
+        EXTENSIONS.iter().find(|extension| extension.name == name)
+    }
+
+    pub fn with_type(name: &str) -> Option<&'static Self> {
+        EXTENSIONS.iter().find(|extension| extension.types.contains(&name))
+    }
+
+    pub fn with_function(name: &str) -> Option<&'static Self> {
+        EXTENSIONS.iter().find(|extension| extension.functions.contains(&name))
+    }
+
+    /// Whether an extension's function is also in `pg_catalog`.
+    pub fn is_also_built_in(function: &str) -> bool {
+        matches!(function, "gen_random_uuid" | "uuid_generate_v4")
+    }
+
+    /// The names of its types and functions.
+    pub(crate) fn members(&self) -> impl Iterator<Item = &'static str> {
+        self.types.iter().chain(self.functions).copied()
+    }
+}
+
+impl Catalog {
+    pub fn extension(&self, oid: Oid) -> Option<&Arc<ExtensionDescriptor>> {
+        self.extensions.get(&oid)
+    }
+
+    pub fn extensions_of(&self, database: Oid) -> impl Iterator<Item = &Arc<ExtensionDescriptor>> {
+        self.extensions.values().filter(move |extension| extension.database == database)
+    }
+
+    pub fn extension_named(&self, database: Oid, name: &str) -> Option<&Arc<ExtensionDescriptor>> {
+        self.extensions_of(database).find(|extension| extension.name == name)
+    }
+
+    /// The schema in which an extension of this database provides the function.
+    pub fn extension_schema_of(&self, database: Oid, function: &str) -> Option<Oid> {
+        Some(self.extension_named(database, Extension::with_function(function)?.name)?.schema)
+    }
+}

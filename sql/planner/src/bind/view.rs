@@ -1,0 +1,135 @@
+//! CREATE VIEW, CREATE MATERIALIZED VIEW and REFRESH.
+
+use super::Binder;
+use super::alter::ddl;
+use super::deparse::Tree;
+use crate::ast::{Ident, ObjectName, Pos, Query, Stmt};
+use crate::error::{PlanError, Result};
+use crate::plan::{DdlPlan, Plan, Planned, Rel};
+use catalog::{ColumnId, Dependency, NewView, Relation, ViewColumn};
+
+impl Binder<'_> {
+    pub(super) fn new_view(
+        &mut self,
+        name: &ObjectName,
+        columns: &[Ident],
+        query: &Query,
+        definition: &(String, Pos),
+    ) -> Result<NewView> {
+        let schema = self.creation_schema(name)?;
+        let (rel, definition) = self.view_query(query, definition)?;
+        if columns.len() > rel.width() {
+            let message = "CREATE VIEW specifies more column names than columns";
+            return Err(self.error("42601", message, columns[rel.width()].pos));
+        }
+        let mut view_columns: Vec<ViewColumn> = Vec::new();
+        for (i, field) in rel.fields.iter().enumerate() {
+            let name = columns.get(i).map_or_else(|| field.name.clone(), |n| n.name.clone());
+            if view_columns.iter().any(|c| c.name == name) {
+                let message = format!("column \"{name}\" specified more than once");
+                return Err(PlanError::new("42701", message));
+            }
+            view_columns.push(ViewColumn { name, ty: field.ty.clone() });
+        }
+        Ok(NewView {
+            schema,
+            name: name.name().to_string(),
+            columns: view_columns,
+            definition,
+            dependencies: self.dependencies(),
+            or_replace: false,
+            options: Default::default(),
+        })
+    }
+
+    /// The bound query, and its text as the catalog keeps it.
+    pub(super) fn view_query(
+        &mut self,
+        query: &Query,
+        (typed, pos): &(String, Pos),
+    ) -> Result<(Rel, String)> {
+        let (rel, notes) = self.noting(|b| b.top_query(query))?;
+        if !self.resolver.params.snapshot().is_empty() {
+            return Err(PlanError::new("42P02", "there is no parameter $1"));
+        }
+        let sql = self.stored_form(Tree::Query(query, &[]), &notes)?;
+        // With all its parentheses it may be nested too deeply to be read back.
+        let sql = if crate::parse_one(&sql).is_ok() { sql } else { self.settled(typed, *pos)? };
+        Ok((rel, sql))
+    }
+
+    /// The relations and columns that the statement has used so far.
+    pub(super) fn dependencies(&self) -> Vec<Dependency> {
+        let dependency = |used: crate::plan::RelationUse| {
+            let table = self.context.catalog.table(used.relation);
+            let columns = used.columns.iter().filter_map(|o| match table {
+                Some(table) => table.columns.get(*o).map(|c| c.id),
+                None => Some(ColumnId(*o as u16 + 1)),
+            });
+            Dependency { relation: used.relation, columns: columns.collect() }
+        };
+        self.uses().into_iter().map(dependency).collect()
+    }
+
+    /// The query runs with the privileges of the view's owner.
+    pub(super) fn refresh(
+        &mut self,
+        name: &ObjectName,
+        concurrently: bool,
+        with_data: bool,
+    ) -> Result<Planned> {
+        let view = match self.relation(name)? {
+            Relation::Table(table) => self.context.catalog.as_view(table.oid),
+            _ => None,
+        };
+        let view = view.ok_or_else(|| {
+            PlanError::new("0A000", format!("\"{}\" is not a materialized view", name.name()))
+        })?;
+        if concurrently && !with_data {
+            return Err(PlanError::syntax(
+                "CONCURRENTLY and WITH NO DATA options cannot be used together",
+            ));
+        }
+        if concurrently {
+            self.ignore("CONCURRENTLY", "readers wait until the refresh has committed");
+        }
+        let statement = crate::parse_one(&view.definition)?;
+        let Stmt::Query(query) = &*statement.ast else {
+            return Err(PlanError::new("XX000", format!("view \"{}\" is not a query", view.name)));
+        };
+        self.view = Some(view.clone());
+        let rel = self.apart(Some(view.search_path.clone()), |b| b.top_query(query))?;
+        self.view = None;
+        let query = with_data.then(|| Box::new(self.query_planned(rel)));
+        Ok(ddl(DdlPlan::Refresh { table: view.oid, query }, "REFRESH MATERIALIZED VIEW"))
+    }
+
+    /// # Errors
+    /// 55000 if the plan reads a materialized view that was left without data.
+    pub(super) fn refuse_unpopulated(&self, plan: &Plan) -> Result<()> {
+        let reads = match plan {
+            Plan::Ddl(ddl) => {
+                matches!(
+                    **ddl,
+                    DdlPlan::CreateTableAs { with_data: true, .. }
+                        | DdlPlan::Refresh { query: Some(_), .. }
+                )
+            }
+            Plan::Utility(_) => false,
+            _ => true,
+        };
+        let mut tables =
+            self.uses.keys().filter(|_| reads).filter_map(|oid| self.context.catalog.table(*oid));
+        match tables
+            .find(|table| table.materialized.as_ref().is_some_and(|view| !view.is_populated))
+        {
+            Some(table) => {
+                let message =
+                    format!("materialized view \"{}\" has not been populated", table.name);
+                Err(PlanError::new("55000", message)
+                    .hint("Use the REFRESH MATERIALIZED VIEW command."))
+            }
+            None => Ok(()),
+        }
+    }
+}
