@@ -3,11 +3,11 @@
 //! Pure functions of a catalog and of [`Names`], which says from where names are seen: a relation
 //! that the search path finds is written without its schema, as PostgreSQL does.
 //!
-//! What this does not do: parse. CHECK conditions, defaults and view bodies come back as the text
-//! that was stored, not in PostgreSQL's canonical spelling.
+//! Expressions and queries go through the session's [`Printer`]. Without one, they come back as they are stored.
 
 use crate::Oid;
-use crate::change::name::{quoted_qualified, spelled_sequences};
+use crate::definitions::{Context, Definition, Printer};
+use crate::extension::Extension;
 use crate::snapshot::Catalog;
 use crate::table::{
     ConstraintDescriptor, ConstraintKind, ForeignKey, ForeignKeyAction, ForeignKeyMatch,
@@ -17,19 +17,93 @@ use crate::virtual_tables::{class, types, view_of_rule};
 use crate::{ColumnId, Relation};
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, SqlType};
-use std::borrow::Cow;
 
 /// Where a session stands.
 #[derive(Clone, Copy, Debug)]
 pub struct Names<'a> {
     pub database: Oid,
     pub search_path: &'a [String],
+    pub printer: Option<Printer>,
 }
 
-impl Names<'_> {
+impl<'a> Names<'a> {
+    pub fn new(database: Oid, search_path: &'a [String]) -> Self {
+        Self { database, search_path, printer: None }
+    }
+
+    /// Names that hold under any search path.
+    pub fn qualifying(database: Oid) -> Self {
+        Self::new(database, &[])
+    }
+
+    pub fn print(&self, catalog: &Catalog, definition: Definition<'_>, pretty: bool) -> String {
+        let printed = self.printer.and_then(|print| print(catalog, *self, definition, pretty));
+        printed.unwrap_or_else(|| definition.sql.to_owned())
+    }
+
+    /// pg_get_expr: a check, a generation expression, or an index's predicate or expression.
+    pub fn over_row(
+        &self,
+        catalog: &Catalog,
+        table: Option<&TableDescriptor>,
+        sql: &str,
+        pretty: bool,
+    ) -> String {
+        self.print(catalog, Definition { sql, context: Context::Row(table) }, pretty)
+    }
+
+    /// A column's default.
+    pub fn default(&self, catalog: &Catalog, sql: &str, ty: &ColumnType) -> String {
+        self.print(catalog, Definition { sql, context: Context::Default(ty) }, false)
+    }
+
+    /// As SQL spells it, with its schema unless the search path finds it.
+    pub fn type_name(&self, catalog: &Catalog, ty: &ColumnType) -> String {
+        let element =
+            ty.ty.element_type().filter(|_| ty.ty.is_array() && ty.own_domain().is_none());
+        let oid = ty.defined_oid().unwrap_or_else(|| element.as_ref().unwrap_or(&ty.ty).oid());
+        let Some(place) = catalog.type_place(self.database, oid) else { return ty.name() };
+        let brackets = if element.is_some() { "[]" } else { "" };
+        match catalog.resolve_type(self.database, self.search_path, None, place.name) {
+            Some(found) if found.oid() == oid => {
+                format!("{}{brackets}", quote_identifier(place.name))
+            }
+            _ => format!("{}{brackets}", qualified(catalog, place.schema, place.name)),
+        }
+    }
+
+    /// [`format_type`] for all types.
+    pub fn format_type(&self, catalog: &Catalog, oid: Oid, typmod: Option<i32>) -> String {
+        self.placed_type(catalog, oid).unwrap_or_else(|| format_type(oid, typmod))
+    }
+
+    /// The name of a type that is in no system schema.
+    pub fn placed_type(&self, catalog: &Catalog, oid: Oid) -> Option<String> {
+        let ty = catalog.column_type(oid)?;
+        let is_placed =
+            ty.defined_oid().is_some() || Extension::with_type(ty.ty.sql_name()).is_some();
+        is_placed.then(|| self.type_name(catalog, &ty))
+    }
+
+    /// pg_type_is_visible.
+    pub fn finds_type(&self, catalog: &Catalog, oid: Oid) -> Option<bool> {
+        let Some(ty) = catalog.column_type(oid) else { return types::by_oid(oid).map(|_| true) };
+        let element = ty.element().filter(|_| ty.own_domain().is_none()).unwrap_or(ty);
+        let Some(place) = catalog.type_place(self.database, element.oid()) else {
+            return Some(true);
+        };
+        Some(
+            catalog.resolve_type(self.database, self.search_path, None, place.name)
+                == Some(element),
+        )
+    }
+
     /// The relation's name, qualified unless the search path finds it. `regclass` output.
     pub fn relation(&self, catalog: &Catalog, oid: Oid) -> Option<String> {
-        let relation = catalog.relation_by_oid(oid)?;
+        let Some(relation) = catalog.relation_by_oid(oid) else {
+            // pg_class lists a composite type under its own OID.
+            return catalog.defined_type(oid).and_then(|_| self.placed_type(catalog, oid));
+        };
         let name = quote_identifier(relation.name());
         if catalog.is_visible(self.database, self.search_path, oid) {
             return Some(name.into_owned());
@@ -46,15 +120,25 @@ pub fn qualified(catalog: &Catalog, schema: Oid, name: &str) -> String {
 }
 
 /// pg_get_indexdef(oid): `CREATE UNIQUE INDEX i ON public.t USING btree (a, b DESC)`.
-pub fn index_definition(catalog: &Catalog, oid: Oid) -> Option<String> {
+pub fn index_definition(
+    catalog: &Catalog,
+    names: Names<'_>,
+    oid: Oid,
+    pretty: bool,
+) -> Option<String> {
     let (table, index) = catalog.index(oid)?;
+    let of = if pretty {
+        names.relation(catalog, table.oid)?
+    } else {
+        qualified(catalog, table.schema, &table.name)
+    };
     let unique = if index.unique { "UNIQUE " } else { "" };
     let mut text = format!(
         "CREATE {unique}INDEX {} ON {} USING {} ({})",
         quote_identifier(&index.name),
-        qualified(catalog, table.schema, &table.name),
+        of,
         index.method,
-        index_columns(table, index)
+        index_columns(index, index_keys(catalog, names, table, index, pretty))
     );
     if !index.include.is_empty() {
         text.push_str(&format!(" INCLUDE ({})", column_list(table, &index.include)));
@@ -63,31 +147,65 @@ pub fn index_definition(catalog: &Catalog, oid: Oid) -> Option<String> {
         text.push_str(" NULLS NOT DISTINCT");
     }
     if let Some(predicate) = &index.predicate {
-        text.push_str(&format!(" WHERE {}", parenthesised(predicate)));
+        text.push_str(&format!(
+            " WHERE {}",
+            names.over_row(catalog, Some(table), predicate, pretty)
+        ));
     }
     Some(text)
 }
 
 /// pg_get_indexdef(oid, n, pretty): the n-th column, counted from one.
-pub fn index_column_definition(catalog: &Catalog, oid: Oid, n: usize) -> Option<String> {
+pub fn index_column_definition(
+    catalog: &Catalog,
+    names: Names<'_>,
+    oid: Oid,
+    n: usize,
+    pretty: bool,
+) -> Option<String> {
     let (table, index) = catalog.index(oid)?;
-    let columns = index.columns.iter().map(|c| c.column).chain(index.include.iter().copied());
-    let column = columns.into_iter().nth(n.checked_sub(1)?)?;
-    Some(quote_identifier(&table.column(column)?.name).into_owned())
+    let included = index.include.iter().map(|id| column_list(table, &[*id]));
+    index_keys(catalog, names, table, index, pretty)
+        .into_iter()
+        .chain(included)
+        .nth(n.checked_sub(1)?)
 }
 
-fn index_columns(table: &TableDescriptor, index: &IndexDescriptor) -> String {
-    let one = |column: &IndexColumn| {
-        let name = table.column(column.column).map_or("", |c| c.name.as_str());
+/// An expression has parentheses of its own, unless it looks like a function call.
+fn index_keys(
+    catalog: &Catalog,
+    names: Names<'_>,
+    table: &TableDescriptor,
+    index: &IndexDescriptor,
+    pretty: bool,
+) -> Vec<String> {
+    let mut expressions = index.expressions.iter().map(|key| {
+        let sql = names.over_row(catalog, Some(table), &key.sql, pretty);
+        let arguments = sql.trim_start_matches(|c: char| c.is_alphanumeric() || "_.\"".contains(c));
+        let is_call =
+            arguments.len() < sql.len() && is_wrapped(arguments) && !sql.starts_with("ROW(");
+        if is_call { sql } else { format!("({sql})") }
+    });
+    let key = |key: &IndexColumn| match key.column {
+        ColumnId::EXPRESSION => expressions.next().unwrap_or_default(),
+        id => column_list(table, &[id]),
+    };
+    index.columns.iter().map(key).collect()
+}
+
+fn index_columns(index: &IndexDescriptor, keys: Vec<String>) -> String {
+    let one = |(at, (column, key)): (usize, (&IndexColumn, String))| {
+        let class = index.operator_classes.iter().find(|(own, _)| *own == at);
+        let class = class.map_or_else(String::new, |(_, name)| format!(" {name}"));
         let direction = match (column.descending, column.nulls_first) {
             (false, false) => "",
             (false, true) => " NULLS FIRST",
             (true, true) => " DESC",
             (true, false) => " DESC NULLS LAST",
         };
-        format!("{}{direction}", quote_identifier(name))
+        format!("{key}{class}{direction}")
     };
-    index.columns.iter().map(one).collect::<Vec<_>>().join(", ")
+    index.columns.iter().zip(keys).enumerate().map(one).collect::<Vec<_>>().join(", ")
 }
 
 fn column_list(table: &TableDescriptor, columns: &[crate::ColumnId]) -> String {
@@ -104,6 +222,12 @@ pub fn constraint_definition(
     oid: Oid,
     pretty: bool,
 ) -> Option<String> {
+    if let Some((ty, check)) = catalog.domain_check(oid) {
+        let definition =
+            Definition { sql: &check.sql, context: Context::Value(&ty.domain()?.base) };
+        let validity = if check.validated { "" } else { " NOT VALID" };
+        return Some(format!("CHECK ({}){validity}", names.print(catalog, definition, pretty)));
+    }
     let (table, constraint) = catalog.constraint(oid)?;
     constraint_text(catalog, names, table, constraint, pretty)
 }
@@ -125,8 +249,9 @@ pub(crate) fn constraint_text(
                 if index.nulls_not_distinct { "UNIQUE NULLS NOT DISTINCT" } else { "UNIQUE" };
             key_text(word, table, index)
         }
-        ConstraintKind::Check(check) if pretty => format!("CHECK ({})", unwrapped(&check.sql)),
-        ConstraintKind::Check(check) => format!("CHECK ({})", parenthesised(&check.sql)),
+        ConstraintKind::Check(check) => {
+            format!("CHECK ({})", names.over_row(catalog, Some(table), &check.sql, pretty))
+        }
         ConstraintKind::ForeignKey(key) => foreign_key_text(catalog, names, table, key)?,
     };
     if constraint.deferrable {
@@ -174,33 +299,58 @@ fn foreign_key_text(
     Some(text)
 }
 
-/// pg_get_expr on a stored default, check or generation expression: sequences that the search path
-/// finds lose their schema.
-pub fn expression(catalog: &Catalog, names: Names<'_>, sql: &str) -> String {
-    if !sql.contains("regclass") {
-        return sql.to_owned();
-    }
-    spelled_sequences(sql, |literal| {
-        let oid = catalog
-            .sequences_of(names.database)
-            .map(|s| s.oid)
-            .find(|oid| quoted_qualified(catalog, *oid) == literal)?;
-        let name = names.relation(catalog, oid)?;
-        Some(format!("'{}'", name.replace('\'', "''")))
-    })
+/// pg_get_expr. `stored` is from `pg_attrdef`, `pg_constraint`, `pg_index` or `pg_type`.
+pub fn expression(
+    catalog: &Catalog,
+    names: Names<'_>,
+    stored: &str,
+    relation: Oid,
+    pretty: bool,
+) -> String {
+    let table = catalog.table(relation).map(|table| &**table);
+    let keys = table.iter().flat_map(|table| &table.indexes).map(|index| &index.expressions);
+    // `pg_index.indexprs` is a list.
+    let mut lists = keys.map(|keys| Vec::from_iter(keys.iter().map(|key| key.sql.as_str())));
+    let list = lists
+        .find(|list| list.len() > 1 && list.join(", ") == stored)
+        .unwrap_or_else(|| vec![stored]);
+    Vec::from_iter(list.into_iter().map(|sql| names.over_row(catalog, table, sql, pretty)))
+        .join(", ")
 }
 
-/// pg_get_viewdef.
-pub fn view_definition(catalog: &Catalog, oid: Oid) -> Option<String> {
-    let view = catalog.view(oid)?;
-    Some(format!(" {};", view.definition.trim().trim_end_matches(';')))
+/// A default as `pg_attrdef.adbin` has it. `pg_get_expr` is not told the column, so a bare literal gets its type.
+pub(crate) fn typed_default(catalog: &Catalog, database: Oid, default: Definition<'_>) -> String {
+    let Definition { sql, context: Context::Default(ty) } = default else {
+        return default.sql.to_owned();
+    };
+    let inside = sql.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\''));
+    let is_literal = inside.is_some_and(|text| !text.replace("''", "").contains('\''));
+    if !is_literal && !sql.eq_ignore_ascii_case("null") {
+        return sql.to_owned();
+    }
+    let typmod = if ty.ty == SqlType::Interval { ty.typmod } else { -1 };
+    format!(
+        "{sql}::{}",
+        Names::qualifying(database).type_name(catalog, &ColumnType::new(ty.ty.clone(), typmod))
+    )
+}
+
+/// pg_get_viewdef, also of a materialized view.
+pub fn view_definition(
+    catalog: &Catalog,
+    names: Names<'_>,
+    oid: Oid,
+    pretty: bool,
+) -> Option<String> {
+    let query = names.print(catalog, catalog.query_of(oid)?, pretty);
+    Some(format!(" {};", query.trim().trim_end_matches(';')))
 }
 
 /// pg_get_ruledef(oid): views are the only relations with a rule.
-pub fn rule_definition(catalog: &Catalog, oid: Oid) -> Option<String> {
-    let view = catalog.view(view_of_rule(oid))?;
+pub fn rule_definition(catalog: &Catalog, names: Names<'_>, oid: Oid) -> Option<String> {
+    let view = catalog.as_view(view_of_rule(oid))?;
     let name = qualified(catalog, view.schema, &view.name);
-    let query = view_definition(catalog, view.oid)?;
+    let query = view_definition(catalog, names, view.oid, false)?;
     Some(format!("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {name} DO INSTEAD {query}"))
 }
 
@@ -238,7 +388,10 @@ pub fn describe_object(
         class::NAMESPACE => catalog.schema_name(oid).map(|name| format!("schema {name}")),
         class::DATABASE => catalog.database(oid).map(|found| format!("database {}", found.name)),
         class::AUTHID => catalog.role(oid).map(|role| format!("role {}", role.name)),
-        class::TYPE => SqlType::from_oid(oid).map(|ty| format!("type {ty}")),
+        class::TYPE => {
+            catalog.column_type(oid).map(|ty| format!("type {}", names.type_name(catalog, &ty)))
+        }
+        class::EXTENSION => catalog.extension(oid).map(|own| format!("extension {}", own.name)),
         other => {
             let what = format_args!("pg_describe_object() for the catalog with OID {other}");
             return Err(crate::CatalogError::unsupported(what));
@@ -264,17 +417,6 @@ pub fn format_type(oid: Oid, typmod: Option<i32>) -> String {
         None => types::by_oid(oid)
             .map_or_else(|| "???".to_owned(), |t| quote_identifier(t.name).into_owned()),
     }
-}
-
-/// `(sql)`, unless it is in parentheses as a whole already.
-fn parenthesised(sql: &str) -> Cow<'_, str> {
-    let sql = sql.trim();
-    if is_wrapped(sql) { Cow::Borrowed(sql) } else { Cow::Owned(format!("({sql})")) }
-}
-
-fn unwrapped(sql: &str) -> &str {
-    let sql = sql.trim();
-    if is_wrapped(sql) { sql[1..sql.len() - 1].trim() } else { sql }
 }
 
 fn is_wrapped(sql: &str) -> bool {

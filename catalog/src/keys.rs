@@ -23,7 +23,7 @@
 
 use crate::error::CatalogError;
 use crate::relation::SequenceDescriptor;
-use crate::table::{ColumnDescriptor, IndexDescriptor, ROWS_INDEX, TableDescriptor};
+use crate::table::{IndexDescriptor, ROWS_INDEX, TableDescriptor};
 use crate::{Catalog, Oid, Result};
 use bytes::Bytes;
 use core_domain::key::TABLE_KEY_HEADER;
@@ -131,10 +131,14 @@ impl RowKeys {
 
 impl IndexKeys {
     pub fn new(table: &TableDescriptor, index: &IndexDescriptor) -> Self {
+        let first_expression = table.first_expression();
         let columns = index.columns.iter().zip(table.index_ordinals(index));
         let columns = columns.map(|(column, ordinal)| KeyColumn {
             ordinal,
-            ty: table.columns[ordinal].ty.clone(),
+            ty: match ordinal.checked_sub(first_expression) {
+                Some(at) => index.expressions[at].ty.clone(),
+                None => table.columns[ordinal].ty.clone(),
+            },
             descending: column.descending,
             nulls_first: column.nulls_first,
         });
@@ -162,7 +166,7 @@ impl IndexKeys {
         buf
     }
 
-    /// The entry for a row, given all its columns and its key.
+    /// The entry for a row, given its key and all its columns, with those of `TableDescriptor::with_keys_of`.
     ///
     /// # Errors
     /// Values that a key cannot hold.
@@ -374,11 +378,6 @@ pub fn readable(key: &Key, catalog: &Catalog) -> String {
         text.push_str(&format!("/{}", rest.escape_ascii()));
     }
     text
-}
-
-/// Whether a column of this type can be part of a key.
-pub fn is_indexable(column: &ColumnDescriptor) -> bool {
-    memcmp::is_indexable(&column.ty.ty)
 }
 
 /// Where a sequence's state is.

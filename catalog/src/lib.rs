@@ -4,6 +4,8 @@
 //! database.rs     DatabaseDescriptor, SchemaDescriptor, RoleDescriptor, settings, comments
 //! table.rs        TableDescriptor: columns, indexes, constraints
 //! relation.rs     SequenceDescriptor, ViewDescriptor, Relation (what a name in FROM may mean)
+//! types/          enums, domains, composite types and row types        extension.rs  extensions
+//! definitions.rs  the SQL text that descriptors keep
 //! snapshot.rs     Catalog: one immutable version of everything, with its look-ups
 //! bootstrap.rs    what a new cluster contains
 //! persistence.rs  /system/catalog/... keys and their values
@@ -30,8 +32,10 @@ pub mod bootstrap;
 pub mod change;
 pub mod conflict;
 pub mod database;
+pub mod definitions;
 pub mod deparse;
 pub mod error;
+pub mod extension;
 pub mod keys;
 mod options;
 pub mod persistence;
@@ -41,6 +45,7 @@ pub mod rows;
 pub mod snapshot;
 pub mod statistics;
 pub mod table;
+pub mod types;
 pub mod virtual_tables;
 
 pub use change::{
@@ -56,13 +61,14 @@ pub use error::CatalogError;
 pub use options::{check_option_value, has_effect};
 pub use privileges::{Privileges, Rights, Securable, SecurableKind};
 pub use relation::{
-    Dependency, Relation, SequenceDescriptor, ViewColumn, ViewDescriptor, ViewOptions,
+    CheckOption, Dependency, Materialized, Relation, SequenceDescriptor, ViewColumn,
+    ViewDescriptor, ViewOptions,
 };
 pub use snapshot::Catalog;
 pub use table::{
     CheckConstraint, ColumnDescriptor, ColumnId, ConstraintDescriptor, ConstraintKind, ForeignKey,
-    ForeignKeyAction, ForeignKeyMatch, Generated, Identity, IndexColumn, IndexDescriptor, IndexId,
-    IndexState, RowKey, TableDescriptor,
+    ForeignKeyAction, ForeignKeyMatch, Generated, Identity, IndexColumn, IndexDescriptor,
+    IndexExpression, IndexId, IndexState, RowKey, TableDescriptor,
 };
 pub use virtual_tables::{SystemSchema, VirtualColumn, VirtualContext, VirtualTable};
 

@@ -9,6 +9,8 @@
 //! /system/catalog/table/<oid>             TableDescriptor, its indexes and constraints
 //! /system/catalog/view/<oid>              ViewDescriptor
 //! /system/catalog/sequence/<oid>          SequenceDescriptor (values: keys::sequence_key)
+//! /system/catalog/type/<oid>              TypeDescriptor
+//! /system/catalog/extension/<oid>         ExtensionDescriptor
 //! /system/catalog/comment/<class>/<oid>/<sub>    text
 //! /system/catalog/setting/<database>/<role>      list of (name, value)
 //! /system/catalog/acl/<class>/<oid>/<column>     Acl
@@ -24,10 +26,12 @@ mod version1;
 
 use crate::database::{CommentKey, DatabaseDescriptor, RoleDescriptor, SchemaDescriptor};
 use crate::error::CatalogError;
+use crate::extension::ExtensionDescriptor;
 use crate::privileges::{DefaultAcl, Securable, predefined};
 use crate::relation::{SequenceDescriptor, ViewDescriptor};
 use crate::snapshot::{Catalog, SettingScope};
 use crate::table::TableDescriptor;
+use crate::types::link::link;
 use crate::{Oid, Result};
 use core_domain::key::CATALOG_PATH;
 use core_domain::{Key, Span, Value, record};
@@ -43,6 +47,8 @@ pub(crate) enum ObjectKey {
     Table(Oid),
     View(Oid),
     Sequence(Oid),
+    Type(Oid),
+    Extension(Oid),
     Comment(CommentKey),
     Setting(SettingScope),
     Acl(Securable),
@@ -98,6 +104,7 @@ impl Catalog {
             load_one(&mut catalog, &key, &value)?;
         }
         predefined::add_missing(&mut catalog);
+        link(&mut catalog, &|_| true, 0)?;
         Ok((!empty).then_some(catalog))
     }
 }
@@ -128,6 +135,11 @@ fn load_one(catalog: &mut Catalog, key: &Key, value: &[u8]) -> Result<()> {
         ("table", [_]) => catalog.put_table(decode::<TableDescriptor>(key, value)?),
         ("view", [_]) => catalog.put_view(decode::<ViewDescriptor>(key, value)?),
         ("sequence", [_]) => catalog.put_sequence(decode::<SequenceDescriptor>(key, value)?),
+        ("type", [_]) => catalog.put_type(decode(key, value)?),
+        ("extension", [_]) => {
+            let extension: ExtensionDescriptor = decode(key, value)?;
+            Arc::make_mut(&mut catalog.extensions).insert(extension.oid, Arc::new(extension));
+        }
         ("comment", &[class, object, sub]) => {
             let key_of = CommentKey { class: class as Oid, object: object as Oid, sub: sub as i32 };
             Arc::make_mut(&mut catalog.comments).insert(key_of, decode(key, value)?);
@@ -159,6 +171,8 @@ impl ObjectKey {
             ObjectKey::Table(oid) => format!("table/{oid:010}"),
             ObjectKey::View(oid) => format!("view/{oid:010}"),
             ObjectKey::Sequence(oid) => format!("sequence/{oid:010}"),
+            ObjectKey::Type(oid) => format!("type/{oid:010}"),
+            ObjectKey::Extension(oid) => format!("extension/{oid:010}"),
             ObjectKey::Comment(CommentKey { class, object, sub }) => {
                 format!("comment/{class:010}/{object:010}/{sub:010}")
             }
@@ -181,6 +195,8 @@ impl ObjectKey {
             ObjectKey::Table(oid) => catalog.tables.get(&oid).map(|t| encode(&**t)),
             ObjectKey::View(oid) => catalog.views.get(&oid).map(|v| encode(&**v)),
             ObjectKey::Sequence(oid) => catalog.sequences.get(&oid).map(|s| encode(&**s)),
+            ObjectKey::Type(oid) => catalog.types.get(&oid).map(|t| encode(&**t)),
+            ObjectKey::Extension(oid) => catalog.extensions.get(&oid).map(|e| encode(&**e)),
             ObjectKey::Comment(key) => catalog.comments.get(&key).map(encode),
             ObjectKey::Setting(scope) => catalog.settings.get(&scope).map(encode),
             ObjectKey::Acl(object) => catalog.acls.get(&object).map(encode),
@@ -210,6 +226,8 @@ pub(crate) fn objects(catalog: &Catalog) -> impl Iterator<Item = ObjectKey> {
         .chain(catalog.tables.keys().map(|o| ObjectKey::Table(*o)))
         .chain(catalog.views.keys().map(|o| ObjectKey::View(*o)))
         .chain(catalog.sequences.keys().map(|o| ObjectKey::Sequence(*o)))
+        .chain(catalog.types.keys().map(|o| ObjectKey::Type(*o)))
+        .chain(catalog.extensions.keys().map(|o| ObjectKey::Extension(*o)))
         .chain(catalog.comments.keys().map(|k| ObjectKey::Comment(*k)))
         .chain(catalog.settings.keys().map(|s| ObjectKey::Setting(*s)))
         .chain(catalog.acls.keys().map(|o| ObjectKey::Acl(*o)))

@@ -58,6 +58,33 @@ pub struct ViewOptions {
     pub security_barrier: bool,
     /// Its relations are read with the privileges of the querying role, not of the view's owner.
     pub security_invoker: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check_option: Option<CheckOption>,
+}
+
+/// Rows that are written through a view must be visible in it; with `Cascaded` also in the views below it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CheckOption {
+    Local,
+    Cascaded,
+}
+
+impl CheckOption {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Local => "local",
+            Self::Cascaded => "cascaded",
+        }
+    }
+}
+
+/// What makes a table a materialized view. The fields are those of a view.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Materialized {
+    pub definition: String,
+    pub search_path: Vec<String>,
+    pub dependencies: Vec<Dependency>,
+    pub is_populated: bool,
 }
 
 impl ViewOptions {
@@ -74,6 +101,7 @@ impl ViewOptions {
         all.into_iter()
             .filter(|(_, is_on)| *is_on)
             .map(|(name, _)| format!("{name}=true"))
+            .chain(self.check_option.map(|option| format!("check_option={}", option.name())))
             .collect()
     }
 }
@@ -157,6 +185,7 @@ impl Relation<'_> {
     /// The word PostgreSQL's messages use.
     pub fn kind(&self) -> &'static str {
         match self {
+            Relation::Table(t) if t.materialized.is_some() => "materialized view",
             Relation::Table(_) => "table",
             Relation::View(_) => "view",
             Relation::Sequence(_) => "sequence",
@@ -169,6 +198,7 @@ impl Relation<'_> {
     /// pg_class.relkind.
     pub fn relkind(&self) -> u8 {
         match self {
+            Relation::Table(t) if t.materialized.is_some() => b'm',
             Relation::Table(_) => b'r',
             Relation::View(_) => b'v',
             Relation::Sequence(_) => b'S',

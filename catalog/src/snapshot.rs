@@ -16,12 +16,14 @@ use crate::database::{
     CommentKey, DatabaseDescriptor, RoleDescriptor, RoleMembership, SchemaDescriptor,
 };
 use crate::error::CatalogError;
+use crate::extension::ExtensionDescriptor;
 use crate::privileges::{Acl, DefaultAcl, Securable};
 use crate::relation::{Relation, SequenceDescriptor, ViewDescriptor};
 use crate::table::{
     ConstraintDescriptor, ConstraintKind, ForeignKey, IndexDescriptor, IndexId, IndexState,
     TableDescriptor,
 };
+use crate::types::TypeDescriptor;
 use crate::virtual_tables::{self, SystemSchema};
 use crate::{Oid, Result};
 use core_domain::TableId;
@@ -47,8 +49,11 @@ pub struct Catalog {
     pub(crate) settings: Arc<BTreeMap<SettingScope, Vec<(String, String)>>>,
     pub(crate) acls: Arc<BTreeMap<Securable, Acl>>,
     pub(crate) default_acls: Arc<BTreeMap<Oid, DefaultAcl>>,
+    pub(crate) types: Arc<BTreeMap<Oid, Arc<TypeDescriptor>>>,
+    pub(crate) extensions: Arc<BTreeMap<Oid, Arc<ExtensionDescriptor>>>,
     // Everything below follows from the above.
     names: Arc<HashMap<Oid, BTreeMap<String, Entry>>>,
+    pub(crate) type_names: Arc<HashMap<Oid, BTreeMap<String, Oid>>>,
     /// Index OID to table OID.
     index_tables: Arc<HashMap<Oid, Oid>>,
     /// Referenced table to the (table, constraint) pairs that point at it.
@@ -313,6 +318,16 @@ impl Catalog {
     }
 
     // ---- the rest ----
+
+    /// The comment that PostgreSQL gives a new database's first schema, unless the schema has another.
+    pub fn initial_comment(&self, database: Oid) -> Option<(CommentKey, &'static str)> {
+        let schema = self
+            .schemas_of(database)
+            .find(|schema| crate::privileges::is_initial_schema(schema))?;
+        let key =
+            CommentKey { class: virtual_tables::class::NAMESPACE, object: schema.oid, sub: 0 };
+        self.comment(key).is_none().then_some((key, "standard public schema"))
+    }
 
     pub fn comment(&self, key: CommentKey) -> Option<&str> {
         self.comments.get(&key).map(String::as_str)

@@ -57,7 +57,9 @@ impl Analysis {
     pub fn valid_for(&self, table: &TableDescriptor) -> Arc<TableStatistics> {
         let columns = self.statistics.columns.iter().zip(&self.types);
         let is_valid = |(column, ty): &(&ColumnStatistics, &ColumnType)| {
-            table.column(column.column).is_some_and(|now| now.ty == **ty)
+            table
+                .column(column.column)
+                .is_some_and(|now| (&now.ty.ty, now.ty.typmod) == (&ty.ty, ty.typmod))
         };
         if columns.clone().all(|column| is_valid(&column)) {
             return self.statistics.clone();

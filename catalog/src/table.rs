@@ -8,6 +8,7 @@ use crate::Oid;
 use core_domain::TableId;
 use datum::{ColumnType, SqlType};
 use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 
 /// A column's number for life, counted from one: pg_attribute.attnum. Never reused in its table.
 #[derive(
@@ -45,6 +46,9 @@ pub struct TableDescriptor {
     /// New hidden row ids must be at least this. A restored table has ids from another cluster's counter.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub row_id_min: i64,
+    /// Of a materialized view, whose rows only REFRESH writes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub materialized: Option<crate::Materialized>,
 }
 
 fn is_zero(number: &i64) -> bool {
@@ -109,6 +113,28 @@ pub struct IndexDescriptor {
     /// The access method asked for; everything is an ordered index here.
     pub method: String,
     pub state: IndexState,
+    /// One for each of `columns` that is [`ColumnId::EXPRESSION`], in their order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub expressions: Vec<IndexExpression>,
+    /// Those that are not their type's default, by position in `columns`. All order as the default one does.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub operator_classes: Vec<(usize, String)>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IndexExpression {
+    /// SQL text over the table's columns.
+    pub sql: String,
+    #[serde(with = "column_type_serde")]
+    pub ty: ColumnType,
+    /// What `pg_attribute` calls it.
+    pub name: String,
+    pub columns: Vec<ColumnId>,
+}
+
+impl ColumnId {
+    /// In an index, stands for the next of its expressions.
+    pub const EXPRESSION: Self = Self(0);
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -241,7 +267,7 @@ impl TableDescriptor {
 
     /// Ordinals of the columns that a foreign key may refer to: who changes one of them changes the row's keys.
     pub fn key_ordinals(&self) -> Vec<usize> {
-        let whole = self.unique_indexes().filter(|index| index.predicate.is_none());
+        let whole = self.unique_indexes().filter(|index| index.is_plain());
         let unique = whole.flat_map(|index| self.index_ordinals(index));
         self.row_key_ordinals().into_iter().chain(unique).collect()
     }
@@ -275,8 +301,70 @@ impl TableDescriptor {
         primary.chain(self.indexes.iter().filter(|i| i.unique && !i.primary))
     }
 
+    /// Expressions are numbered from [`first_expression`](Self::first_expression) on.
     pub fn index_ordinals(&self, index: &IndexDescriptor) -> Vec<usize> {
-        self.ordinals(index.columns.iter().map(|c| c.column))
+        let mut expressions = self.first_expression()..;
+        let ordinal = |key: &IndexColumn| self.ordinal(key.column).or_else(|| expressions.next());
+        index.columns.iter().filter_map(ordinal).collect()
+    }
+
+    /// The ordinal after that of the hidden row id.
+    pub fn first_expression(&self) -> usize {
+        self.columns.len() + 1
+    }
+
+    /// The table with a column for the hidden row id and one for each expression of `index`, named by its text.
+    /// In it, that index is on plain columns.
+    pub fn with_keys_of(&self, index: &IndexDescriptor) -> Cow<'_, Self> {
+        if index.expressions.is_empty() {
+            return Cow::Borrowed(self);
+        }
+        let mut table = self.clone();
+        let row_id = (String::new(), ColumnType::plain(SqlType::Int8));
+        let keys = index.expressions.iter().map(|key| (key.sql.clone(), key.ty.clone()));
+        // The highest ids, which no table reaches.
+        let ids = u16::MAX - index.expressions.len() as u16..=u16::MAX;
+        table.columns.extend(std::iter::once(row_id).chain(keys).zip(ids.clone()).map(
+            |((name, ty), id)| ColumnDescriptor {
+                id: ColumnId(id),
+                name,
+                ty,
+                not_null: false,
+                default: None,
+                missing: None,
+                generated: None,
+                identity: None,
+                default_sequences: Vec::new(),
+                collation: None,
+            },
+        ));
+        for own in table.indexes.iter_mut().filter(|own| own.id == index.id) {
+            let keys = own.columns.iter_mut().filter(|key| key.column == ColumnId::EXPRESSION);
+            keys.zip(ids.clone().skip(1)).for_each(|(key, id)| key.column = ColumnId(id));
+            own.expressions.clear();
+        }
+        Cow::Owned(table)
+    }
+
+    /// The name and the type of each key of an index.
+    pub fn index_keys<'a>(&'a self, index: &'a IndexDescriptor) -> Vec<(&'a str, &'a ColumnType)> {
+        let key = |ordinal: usize| match ordinal.checked_sub(self.first_expression()) {
+            Some(at) => (index.expressions[at].name.as_str(), &index.expressions[at].ty),
+            None => (self.columns[ordinal].name.as_str(), &self.columns[ordinal].ty),
+        };
+        self.index_ordinals(index).into_iter().map(key).collect()
+    }
+
+    /// The types of its columns and of its indexes' expressions.
+    pub(crate) fn types(&self) -> impl Iterator<Item = &ColumnType> {
+        let keys = self.indexes.iter().flat_map(|index| &index.expressions).map(|key| &key.ty);
+        self.columns.iter().map(|column| &column.ty).chain(keys)
+    }
+
+    pub(crate) fn types_mut(&mut self) -> impl Iterator<Item = &mut ColumnType> {
+        let keys =
+            self.indexes.iter_mut().flat_map(|index| &mut index.expressions).map(|key| &mut key.ty);
+        self.columns.iter_mut().map(|column| &mut column.ty).chain(keys)
     }
 
     pub fn index(&self, oid: Oid) -> Option<&IndexDescriptor> {
@@ -320,6 +408,20 @@ impl TableDescriptor {
     }
 }
 
+impl IndexDescriptor {
+    /// It has an entry for every row, made of columns alone.
+    pub fn is_plain(&self) -> bool {
+        self.predicate.is_none() && self.expressions.is_empty()
+    }
+
+    /// The columns that its keys are, or are computed from.
+    pub fn key_columns(&self) -> impl Iterator<Item = ColumnId> {
+        let plain =
+            self.columns.iter().map(|key| key.column).filter(|id| *id != ColumnId::EXPRESSION);
+        plain.chain(self.expressions.iter().flat_map(|key| key.columns.iter().copied()))
+    }
+}
+
 impl ConstraintDescriptor {
     /// The index behind a PRIMARY KEY or UNIQUE constraint.
     pub fn index(&self) -> Option<Oid> {
@@ -359,11 +461,14 @@ pub(crate) mod column_type_serde {
     use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 
     pub fn serialize<S: Serializer>(ty: &ColumnType, to: S) -> Result<S::Ok, S::Error> {
-        (ty.ty.oid(), ty.typmod).serialize(to)
+        (ty.oid(), ty.declared_typmod()).serialize(to)
     }
 
     pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<ColumnType, D::Error> {
         let (oid, typmod) = <(u32, i32)>::deserialize(from)?;
+        if oid >= crate::FIRST_NORMAL_OID {
+            return Ok(crate::types::link::unlinked(oid));
+        }
         let ty = SqlType::from_oid(oid)
             .ok_or_else(|| D::Error::custom(format_args!("unknown type OID {oid}")))?;
         Ok(ColumnType::new(ty, typmod))

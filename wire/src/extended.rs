@@ -12,6 +12,7 @@ use crate::channel::Frame;
 use crate::connection::{Connection, Ended};
 use crate::failure::Failure;
 use crate::rows;
+use datum::SqlType;
 use frontend::{Bind, Formats, Message, Target};
 use sql::session::portal::{Portal, Run};
 use sql::{Answer, Measurement, Outcome, Prepared, SqlError, Start, TransactionStatus};
@@ -47,7 +48,10 @@ impl Connection {
             return None;
         }
         let answered = match frontend::decode(frame.tag, &frame.body).ok()? {
-            Message::Bind(bind) => self.bind(&bind),
+            Message::Bind(bind) => match self.bind(&bind) {
+                Err(_) if self.has_defined_types(&bind) => return None,
+                bound => bound,
+            },
             Message::Describe { target, name } => self.describe(target, name),
             Message::Execute { portal, rows_max: ..=0 } => self.execute_point(portal)?,
             _ => return None,
@@ -107,7 +111,17 @@ impl Connection {
                 let types: Vec<u32> = types.iter().collect();
                 self.parse(name, sql, &types).await
             }
-            Message::Bind(bind) => self.bind(&bind).inspect_err(|_| self.session.fail()),
+            Message::Bind(bind) => {
+                let mut bound = self.bind(&bind);
+                // Another node may just have added the label that a parameter has.
+                if bound.is_err()
+                    && self.has_defined_types(&bind)
+                    && self.session.refresh_catalog().await.is_ok()
+                {
+                    bound = self.bind(&bind);
+                }
+                bound.inspect_err(|_| self.session.fail())
+            }
             Message::Describe { target, name } => {
                 self.describe(target, name).inspect_err(|_| self.session.fail())
             }
@@ -169,12 +183,19 @@ impl Connection {
             .ok_or_else(|| SqlError::new("26000", "unnamed prepared statement does not exist"))
     }
 
+    fn has_defined_types(&self, bind: &Bind<'_>) -> bool {
+        let is_defined =
+            |ty: &SqlType| ty.element_type().as_ref().unwrap_or(ty).defined().is_some();
+        self.statement(bind.statement)
+            .is_ok_and(|prepared| prepared.param_types.iter().any(is_defined))
+    }
+
     fn bind(&mut self, bind: &Bind<'_>) -> Result<(), Failure> {
         self.session.follow_system_settings();
         let prepared = self.statement(bind.statement)?;
         self.session.refuse_if_failed(&prepared)?;
-        let types = &prepared.param_types;
-        let values = rows::parameters(bind, types, &self.session)?;
+        let types = self.session.current_types(&prepared.param_types);
+        let values = rows::parameters(bind, &types, &self.session)?;
         if bind.result_formats.count() > 1 {
             let columns = self.session.columns_of(&prepared);
             check_result_formats(columns.map_or(0, |columns| columns.len()), bind.result_formats)?;

@@ -206,9 +206,11 @@ fn text_parameter(
             // Zero bytes cannot be stored: the client could never be told where the value ends.
             if text.contains('\0') { Err(not_utf8(&[0])) } else { Ok(Datum::text(text)) }
         }
-        SqlType::Regclass | SqlType::Regproc | SqlType::Regnamespace | SqlType::Regrole => {
-            session.reg_value(ty, text)
-        }
+        SqlType::Regclass
+        | SqlType::Regtype
+        | SqlType::Regproc
+        | SqlType::Regnamespace
+        | SqlType::Regrole => session.reg_value(ty, text),
         ty => {
             datum::text::parse(&ColumnType::new(ty.clone(), -1), text, context).map_err(sql_error)
         }

@@ -1,11 +1,11 @@
 //! ALTER TABLE on one column.
 
 use super::definition::{AutoIncrement, NewColumn, SequenceOptions};
-use super::name::rename_in_sql;
 use super::{CatalogChange, Validation};
 use crate::conflict::rename_merge;
 use crate::error::CatalogError;
-use crate::table::{ColumnDescriptor, ColumnId, ConstraintKind, Identity, TableDescriptor};
+use crate::table::{ColumnDescriptor, ColumnId, Identity, TableDescriptor};
+use crate::types::contains_type;
 use crate::{Oid, Result};
 use datum::{ColumnType, SqlType};
 
@@ -17,7 +17,8 @@ impl CatalogChange {
         let constant = new.missing.as_ref().is_some_and(|d| !d.is_null());
         let computed = new.auto.is_some()
             || new.generated.is_some()
-            || (new.default.is_some() && new.missing.is_none());
+            || (new.default.is_some() && new.missing.is_none())
+            || self.has_domain_rules(&new.ty);
         let not_null = new.not_null;
         let column = self.append_column(table, new)?;
         if computed {
@@ -30,6 +31,15 @@ impl CatalogChange {
         Ok(column)
     }
 
+    /// Whether a domain forbids or replaces the NULL that old rows have in a new column, or must test its default.
+    fn has_domain_rules(&self, ty: &ColumnType) -> bool {
+        let mut domains =
+            self.catalog.types_of(self.database).filter(|own| contains_type(ty, own.oid));
+        domains.any(|own| {
+            own.domain().is_some_and(|d| d.not_null || d.default.is_some() || !d.checks.is_empty())
+        })
+    }
+
     /// `None` is the default one. No index changes, since all collations order alike.
     pub fn set_collation(&mut self, table: Oid, column: &str, name: Option<String>) -> Result<()> {
         self.edit_column(table, column, |column, _| {
@@ -39,41 +49,20 @@ impl CatalogChange {
         Ok(())
     }
 
+    /// Of a table or a view. Stored SQL text is left to [`respell_definitions`](Self::respell_definitions).
     pub fn rename_column(&mut self, table: Oid, from: &str, to: &str) -> Result<()> {
+        if self.catalog.view(table).is_some() {
+            return self.rename_view_column(table, from, to);
+        }
         let mut edited = self.edit_table(table)?;
         let id = find(&edited, from)?.id;
         if edited.column_named(to).is_some() {
             let what = format!("column \"{to}\" of relation \"{}\" already exists", edited.name);
             return Err(CatalogError::new("42701", what));
         }
-        let uses = |v: &std::sync::Arc<crate::ViewDescriptor>| {
-            v.dependencies.iter().any(|d| d.relation == table && d.columns.contains(&id))
-        };
-        if let Some(view) = self.catalog.views.values().find(|v| uses(v)) {
-            return Err(CatalogError::unsupported(format_args!(
-                "renaming column \"{from}\", which view \"{}\" uses,",
-                view.name
-            )));
-        }
-        let name = edited.name.clone();
         rename_merge(&mut edited, from, Some(to));
-        for column in &mut edited.columns {
-            if column.id == id {
-                column.name = to.to_owned();
-            }
-            if let Some(generated) = &mut column.generated {
-                generated.sql = rename_in_sql(&generated.sql, &name, from, to);
-            }
-        }
-        for constraint in &mut edited.constraints {
-            if let ConstraintKind::Check(check) = &mut constraint.kind {
-                check.sql = rename_in_sql(&check.sql, &name, from, to);
-            }
-        }
-        for index in &mut edited.indexes {
-            if let Some(predicate) = &mut index.predicate {
-                *predicate = rename_in_sql(predicate, &name, from, to);
-            }
+        for column in edited.columns.iter_mut().filter(|column| column.id == id) {
+            column.name = to.to_owned();
         }
         self.put_table(edited);
         Ok(())
@@ -167,11 +156,22 @@ impl CatalogChange {
             let sequence = identity.sequence;
             self.alter_sequence(sequence, Some(ty.ty.clone()), &SequenceOptions::default())?;
         }
-        for view in self.catalog.views.values() {
-            if view.dependencies.iter().any(|d| d.relation == table && d.columns.contains(&id)) {
+        self.refuse_if_stored(table)?;
+        for index in &edited.indexes {
+            if index.columns.iter().any(|key| key.column == id) {
+                super::table::check_indexable(&ty)?;
+            }
+        }
+        for (view, dependencies) in self.catalog.readers() {
+            if let Some(view) = self.catalog.relation_by_oid(view)
+                && dependencies.iter().any(|d| d.relation == table && d.columns.contains(&id))
+            {
                 let what = "cannot alter type of a column used by a view or rule";
-                let detail =
-                    format!("rule _RETURN on view {} depends on column \"{column}\"", view.name);
+                let detail = format!(
+                    "rule _RETURN on {} {} depends on column \"{column}\"",
+                    view.kind(),
+                    view.name()
+                );
                 return Err(CatalogError::new("0A000", what).detail(detail));
             }
         }
@@ -337,6 +337,9 @@ fn reads_as(old: &ColumnType, new: &ColumnType) -> bool {
         return true;
     }
     let widened = new.typmod == -1 || (old.typmod >= 0 && new.typmod >= old.typmod);
+    if new.domain.is_some() {
+        return false;
+    }
     if text(&old.ty) && text(&new.ty) {
         return widened;
     }

@@ -30,7 +30,9 @@ impl CatalogChange {
         key: NewKeyConstraint,
         placement: PrimaryKeyPlacement,
     ) -> Result<Oid> {
-        self.attach_primary_key(table, key, placement)
+        let constraint = self.attach_primary_key(table, key, placement)?;
+        crate::options::check(&self.edit_table(table)?)?;
+        Ok(constraint)
     }
 
     pub(super) fn attach_primary_key(
@@ -106,6 +108,14 @@ impl CatalogChange {
             let what = format!("\"{was}\" is not a unique index");
             return Err(CatalogError::new("42809", what));
         }
+        if !found.expressions.is_empty() {
+            let detail = "Cannot create a primary key or unique constraint using such an index.";
+            return Err(CatalogError::new(
+                "42809",
+                format!("index \"{was}\" contains expressions"),
+            )
+            .detail(detail));
+        }
         let columns: Vec<ColumnId> = found.columns.iter().map(|c| c.column).collect();
         let name = name.unwrap_or_else(|| was.clone());
         if name != was {
@@ -175,6 +185,32 @@ impl CatalogChange {
             self.put_table(edited);
             self.update.validations.push(Validation::Constraint { table, constraint });
         }
+        Ok(())
+    }
+
+    /// ALTER CONSTRAINT.
+    ///
+    /// # Errors
+    /// 42704 if there is no such constraint, 42809 if it is no foreign key.
+    pub fn set_deferral(
+        &mut self,
+        table: Oid,
+        name: &str,
+        deferrable: bool,
+        initially_deferred: bool,
+    ) -> Result<()> {
+        let mut edited = self.edit_table(table)?;
+        let relation = edited.name.clone();
+        let constraint = edited.constraints.iter_mut().find(|c| c.name == name);
+        let constraint = constraint.ok_or_else(|| CatalogError::no_constraint(name, &relation))?;
+        if !matches!(constraint.kind, ConstraintKind::ForeignKey(_)) {
+            let what = format!(
+                "constraint \"{name}\" of relation \"{relation}\" is not a foreign key constraint"
+            );
+            return Err(CatalogError::new("42809", what));
+        }
+        (constraint.deferrable, constraint.initially_deferred) = (deferrable, initially_deferred);
+        self.put_table(edited);
         Ok(())
     }
 
@@ -288,5 +324,7 @@ fn key_index(
         predicate: None,
         method: "btree".to_owned(),
         state: IndexState::Public,
+        expressions: Vec::new(),
+        operator_classes: Vec::new(),
     }
 }

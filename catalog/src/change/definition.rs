@@ -18,6 +18,7 @@ pub struct NewTable {
     /// `referenced_table` zero means the table being created.
     pub foreign_keys: Vec<NewForeignKey>,
     pub options: Vec<(String, String)>,
+    pub materialized: Option<crate::Materialized>,
 }
 
 #[derive(Clone, Debug)]
@@ -110,9 +111,13 @@ pub struct NewIndex {
     pub method: String,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct NewIndexColumn {
+    /// Of the column, or for an expression the name to give it.
     pub name: String,
+    /// SQL text, its type, and the columns that it uses.
+    pub expression: Option<(String, ColumnType, Vec<String>)>,
+    pub operator_class: Option<String>,
     pub descending: bool,
     /// None: PostgreSQL's default, which is `descending`.
     pub nulls_first: Option<bool>,

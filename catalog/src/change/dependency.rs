@@ -5,14 +5,17 @@
 //! points at it). `dependents` knows the edges; everything else is a walk over them, as in
 //! PostgreSQL's dependency.c.
 
-use super::CatalogChange;
 use super::name::mentions_column;
+use super::type_users::{extension_users, type_users};
+use super::{CatalogChange, TypeChange};
 use crate::conflict::rename_merge;
 use crate::database::CommentKey;
+use crate::deparse::Names;
 use crate::error::CatalogError;
 use crate::persistence::ObjectKey;
 use crate::snapshot::Catalog;
 use crate::table::{ColumnId, ConstraintKind, ROWS_INDEX, TableDescriptor};
+use crate::types::TypeKind;
 use crate::virtual_tables::class;
 use crate::{Oid, Relation, Result, Securable};
 use core_domain::{Key, Span};
@@ -40,7 +43,7 @@ pub enum DropKind {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Object {
+pub(super) enum Object {
     Schema(Oid),
     /// Table, view or sequence.
     Relation(Oid),
@@ -49,10 +52,16 @@ enum Object {
     /// A column's DEFAULT.
     Default(Oid, ColumnId),
     Constraint(Oid, Oid),
+    Type(Oid),
+    /// Of a composite type, by position.
+    Attribute(Oid, usize),
+    /// The domain and its check.
+    DomainCheck(Oid, Oid),
+    Extension(Oid),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Edge {
+pub(super) enum Edge {
     Auto,
     Normal,
 }
@@ -70,6 +79,7 @@ impl DropKind {
 
     fn fits(self, relation: &Relation<'_>) -> bool {
         match relation {
+            Relation::Table(t) if t.materialized.is_some() => self == DropKind::MaterializedView,
             Relation::Table(_) => self == DropKind::Table,
             Relation::View(_) => self == DropKind::View,
             Relation::Sequence(_) => self == DropKind::Sequence,
@@ -175,10 +185,16 @@ impl CatalogChange {
         self.drop_objects(&targets, behavior)
     }
 
-    /// Drops the schemas and relations among `objects` as one statement.
+    pub fn drop_extensions(&mut self, oids: &[Oid], behavior: DropBehavior) -> Result<()> {
+        let targets: Vec<Object> = oids.iter().map(|o| Object::Extension(*o)).collect();
+        self.drop_objects(&targets, behavior)
+    }
+
+    /// Drops the schemas and relations among `objects`, and the types and extensions of `owners`, as one statement.
     pub(super) fn drop_securables(
         &mut self,
         objects: &[Securable],
+        owners: &[Oid],
         behavior: DropBehavior,
     ) -> Result<()> {
         let targets = objects.iter().filter_map(|object| match *object {
@@ -186,7 +202,13 @@ impl CatalogChange {
             Securable::Relation(oid) => Some(Object::Relation(oid)),
             Securable::Database(_) | Securable::Column(..) => None,
         });
-        self.drop_objects(&targets.collect::<Vec<_>>(), behavior)
+        let types = self.catalog.types_of(self.database).filter(|ty| owners.contains(&ty.owner));
+        let extensions =
+            self.catalog.extensions_of(self.database).filter(|own| owners.contains(&own.owner));
+        let targets = targets.chain(types.map(|ty| Object::Type(ty.oid)));
+        let targets: Vec<_> =
+            targets.chain(extensions.map(|own| Object::Extension(own.oid))).collect();
+        self.drop_objects(&targets, behavior)
     }
 
     /// ALTER TABLE ... DROP COLUMN. If rows were keyed by it, `rewrites` has the table.
@@ -233,7 +255,11 @@ impl CatalogChange {
         }
     }
 
-    fn drop_objects(&mut self, targets: &[Object], behavior: DropBehavior) -> Result<()> {
+    pub(super) fn drop_objects(
+        &mut self,
+        targets: &[Object],
+        behavior: DropBehavior,
+    ) -> Result<()> {
         let plan = self.plan_drop(targets);
         if !plan.reported.is_empty() {
             let lines = plan.reported.len();
@@ -269,10 +295,18 @@ impl CatalogChange {
             };
             self.notices_push("00000", message, detail);
         }
-        for object in plan.order {
-            self.remove(object)?;
+        // Parts of composite types and row types last, when the columns that stored them may be gone; and from the end,
+        // so that positions hold.
+        let (mut parts, others): (Vec<_>, Vec<_>) =
+            plan.order.into_iter().partition(|object| matches!(object, Object::Attribute(..)));
+        parts.sort_unstable_by(|a, b| b.cmp(a));
+        for object in others.iter().chain(&parts) {
+            self.remove(*object)?;
         }
-        Ok(())
+        others.iter().try_for_each(|object| match object {
+            Object::Column(table, _) => self.refuse_if_stored(*table),
+            _ => Ok(()),
+        })
     }
 
     /// Everything that goes, dependents first, and of that what the user did not ask for, each
@@ -313,7 +347,14 @@ impl CatalogChange {
             Object::Column(table, _) | Object::Default(table, _) | Object::Constraint(table, _) => {
                 !found.contains_key(&Object::Relation(*table))
             }
-            Object::Schema(_) | Object::Relation(_) | Object::Index(_) => true,
+            Object::Attribute(ty, _) | Object::DomainCheck(ty, _) => {
+                !found.contains_key(&Object::Type(*ty))
+            }
+            Object::Schema(_)
+            | Object::Relation(_)
+            | Object::Index(_)
+            | Object::Type(_)
+            | Object::Extension(_) => true,
         });
         order.reverse();
         DropPlan { order, reported: reasons }
@@ -328,6 +369,24 @@ impl CatalogChange {
                 self.drop_acls(Securable::Schema(oid));
             }
             Object::Relation(oid) => self.remove_relation(oid),
+            Object::Type(oid) => self.remove_type(oid),
+            Object::Extension(oid) => self.remove_extension(oid),
+            Object::Attribute(oid, _) | Object::DomainCheck(oid, _)
+                if self.catalog.defined_type(oid).is_none() => {}
+            Object::Attribute(oid, at) => {
+                let mut ty = self.edit_type(oid)?;
+                if let TypeKind::Composite(attributes) = &mut ty.kind {
+                    self.remove_attribute(oid, attributes, at)?;
+                }
+                self.put_type(ty);
+            }
+            Object::DomainCheck(oid, check) => {
+                let name = self
+                    .catalog
+                    .domain_check(check)
+                    .map_or_else(String::new, |(_, own)| own.name.clone());
+                self.alter_type(oid, &TypeChange::DropCheck { name, if_exists: false })?;
+            }
             Object::Index(oid) => {
                 if let Some((table, _)) = self.catalog.index(oid) {
                     let mut table = self.edit_table(table.oid)?;
@@ -432,6 +491,25 @@ impl CatalogChange {
                 Some(r) => format!("{} {}", r.kind(), self.shown(r.schema(), r.name())),
                 None => format!("relation {oid}"),
             },
+            Object::Type(oid) => format!("type {}", self.shown_type(oid)),
+            Object::Attribute(oid, at) => {
+                let name =
+                    self.catalog.defined_type(oid).map_or("", |ty| &ty.attributes()[at].name);
+                format!(
+                    "column {} of composite type {}",
+                    quote_identifier(name),
+                    self.shown_type(oid)
+                )
+            }
+            Object::DomainCheck(_, check) => {
+                format!(
+                    "constraint {}",
+                    self.catalog.domain_check(check).map_or("", |(_, own)| &own.name)
+                )
+            }
+            Object::Extension(oid) => {
+                format!("extension {}", self.catalog.extension(oid).map_or("", |own| &own.name))
+            }
             Object::Column(oid, id) => {
                 format!("column {} of table {}", column(oid, id), table(oid))
             }
@@ -444,6 +522,10 @@ impl CatalogChange {
                 format!("constraint {} on table {}", quote_identifier(name), table(oid))
             }
         }
+    }
+
+    pub(super) fn shown_type(&self, oid: Oid) -> String {
+        Names::new(self.database, &self.search_path).format_type(&self.catalog, oid, None)
     }
 
     /// A relation's name, qualified if the search path does not find it.
@@ -468,7 +550,15 @@ fn dependents(catalog: &Catalog, object: Object) -> Vec<(Object, Edge)> {
     let mut out = Vec::new();
     let mut add = |object, edge| out.push((object, edge));
     match object {
+        Object::Type(oid) => type_users(catalog, oid, &mut add),
+        Object::Extension(oid) => extension_users(catalog, oid, &mut add),
         Object::Schema(schema) => {
+            for extension in catalog.extensions.values().filter(|own| own.schema == schema) {
+                add(Object::Extension(extension.oid), Edge::Normal);
+            }
+            for ty in catalog.types.values().filter(|own| own.schema == schema) {
+                add(Object::Type(ty.oid), Edge::Normal);
+            }
             for relation in catalog.relations_in(schema) {
                 if !matches!(relation, Relation::Index(..)) {
                     // An owned sequence goes with its table, silently.
@@ -487,11 +577,12 @@ fn dependents(catalog: &Catalog, object: Object) -> Vec<(Object, Edge)> {
                     add(Object::Constraint(holder.oid, constraint.oid), Edge::Normal);
                 }
             }
-            for view in catalog.views.values() {
-                if view.dependencies.iter().any(|d| d.relation == oid) {
-                    add(Object::Relation(view.oid), Edge::Normal);
+            for (view, dependencies) in catalog.readers() {
+                if dependencies.iter().any(|d| d.relation == oid) {
+                    add(Object::Relation(view), Edge::Normal);
                 }
             }
+            type_users(catalog, oid, &mut add);
             if catalog.sequence(oid).is_some() {
                 for table in catalog.tables.values() {
                     for column in &table.columns {
@@ -514,7 +605,7 @@ fn dependents(catalog: &Catalog, object: Object) -> Vec<(Object, Edge)> {
                 index_users(catalog, oid, index, &mut add);
             }
         }
-        Object::Default(..) => {}
+        Object::Default(..) | Object::Attribute(..) | Object::DomainCheck(..) => {}
     }
     out
 }
@@ -538,7 +629,7 @@ fn column_dependents(
         let in_predicate = |sql: &String| {
             table.column(id).is_some_and(|c| mentions_column(sql, &table.name, &c.name))
         };
-        let uses = index.columns.iter().any(|c| c.column == id)
+        let uses = index.key_columns().any(|column| column == id)
             || index.include.contains(&id)
             || index.predicate.as_ref().is_some_and(in_predicate);
         if uses && table.constraint_of_index(index.oid).is_none() {
@@ -574,9 +665,9 @@ fn column_dependents(
             add(Object::Column(oid, column.id), Edge::Normal);
         }
     }
-    for view in catalog.views.values() {
-        if view.dependencies.iter().any(|d| d.relation == oid && d.columns.contains(&id)) {
-            add(Object::Relation(view.oid), Edge::Normal);
+    for (view, dependencies) in catalog.readers() {
+        if dependencies.iter().any(|d| d.relation == oid && d.columns.contains(&id)) {
+            add(Object::Relation(view), Edge::Normal);
         }
     }
 }

@@ -19,7 +19,9 @@
 mod column;
 mod constraint;
 mod definition;
+mod definitions;
 mod dependency;
+mod extension;
 mod foreign_key;
 mod grant;
 pub(crate) mod name;
@@ -29,6 +31,8 @@ pub mod restore;
 mod role;
 mod sequence;
 mod table;
+mod type_users;
+mod types;
 mod view;
 
 pub use constraint::PrimaryKeyPlacement;
@@ -38,13 +42,14 @@ pub use definition::{
 };
 pub use dependency::{DropBehavior, DropKind, relation_comment};
 pub use grant::Grant;
+pub use types::{NewType, NewTypeKind, TypeChange};
 
 use crate::conflict::RESOLUTION;
 use crate::database::CommentKey;
 use crate::persistence::{self, ObjectKey};
 use crate::relation::{SequenceDescriptor, ViewDescriptor};
 use crate::snapshot::Catalog;
-use crate::table::{ColumnId, IndexId, TableDescriptor};
+use crate::table::{ColumnId, IndexId, RowKey, TableDescriptor};
 use crate::{CatalogError, Oid, Result};
 use core_domain::{Key, Span, TableId, Value};
 use std::collections::BTreeSet;
@@ -113,6 +118,13 @@ pub enum Validation {
     Constraint {
         table: Oid,
         constraint: Oid,
+    },
+    /// A column's values against one check of their domain, or else against its NOT NULL.
+    Domain {
+        table: Oid,
+        column: ColumnId,
+        domain: Oid,
+        check: Option<Oid>,
     },
 }
 
@@ -214,7 +226,9 @@ impl CatalogChange {
 
     /// Gives the table new storage and asks for its rows to be copied there.
     fn rewrite(&mut self, table: &mut TableDescriptor) -> Result<()> {
-        if table.options.iter().any(|(name, _)| name == RESOLUTION) {
+        let was_keyed =
+            self.catalog.table(table.oid).is_some_and(|old| old.row_key() != RowKey::Hidden);
+        if was_keyed && table.options.iter().any(|(name, _)| name == RESOLUTION) {
             // Provisional writes on their way have rows of the present form.
             let what = "rewriting a table with conflict_resolution (RESET it first)";
             return Err(CatalogError::unsupported(what));

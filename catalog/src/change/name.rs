@@ -72,10 +72,9 @@ pub(super) fn joined<'a>(columns: impl IntoIterator<Item = &'a str>) -> String {
     clip(&name, NAME_BYTES_MAX).to_owned()
 }
 
-/// Replaces the identifier `from` by `to` in SQL text over one table's columns: a CHECK or a
-/// generation expression after RENAME COLUMN. Strings, function names and `x.from` with another
+/// Replaces the identifier `from` by `to` in SQL text over one table's columns. Strings, function names and `x.from` with another
 /// `x` than the table stay.
-pub(super) fn rename_in_sql(sql: &str, table: &str, from: &str, to: &str) -> String {
+fn rename_in_sql(sql: &str, table: &str, from: &str, to: &str) -> String {
     let tokens: Vec<Token<'_>> = Tokens { rest: sql }.collect();
     let significant = |at: usize| !matches!(tokens[at], Token::Space(_));
     let mut out = String::with_capacity(sql.len() + to.len());
@@ -145,6 +144,18 @@ pub(super) fn mentions_column(sql: &str, table: &str, column: &str) -> bool {
     rename_in_sql(sql, table, column, "") != sql
 }
 
+/// Whether stored SQL text names `schema.name`. It names every type, and every function of an extension, in this way.
+pub(crate) fn mentions(sql: &str, schema: &str, name: &str) -> bool {
+    if !sql.contains(&*quote_identifier(name)) {
+        return false;
+    }
+    let tokens: Vec<Token<'_>> = Tokens { rest: sql }.collect();
+    let is = |token: &Token<'_>, wanted: &str| token.identifier().as_deref() == Some(wanted);
+    tokens
+        .windows(3)
+        .any(|three| is(&three[0], schema) && three[1].text() == "." && is(&three[2], name))
+}
+
 /// Finds `nextval('...')` in a default, resolves the names, and answers the text with qualified
 /// names (so that it means the same under every search path) and the sequences' OIDs.
 pub(super) fn bind_sequences(
@@ -183,25 +194,6 @@ pub(crate) fn quoted_qualified(catalog: &Catalog, sequence: Oid) -> String {
     let Some(sequence) = catalog.sequence(sequence) else { return "''".to_owned() };
     let name = qualified(catalog, sequence.schema, &sequence.name);
     format!("'{}'", name.replace('\'', "''"))
-}
-
-/// Rewrites the literals in `'...'::regclass` for which `spell` has something better.
-pub(crate) fn spelled_sequences(sql: &str, spell: impl Fn(&str) -> Option<String>) -> String {
-    let tokens: Vec<Token<'_>> = Tokens { rest: sql }.collect();
-    let mut out = String::with_capacity(sql.len());
-    for (at, token) in tokens.iter().enumerate() {
-        let cast = tokens[at + 1..].iter().take(3).map(Token::text).collect::<String>();
-        let spelled = match token {
-            Token::String(literal) if cast == "::regclass" => spell(literal),
-            Token::Word(_)
-            | Token::Quoted(_)
-            | Token::String(_)
-            | Token::Space(_)
-            | Token::Other(_) => None,
-        };
-        out.push_str(spelled.as_deref().unwrap_or(token.text()));
-    }
-    out
 }
 
 fn resolve_sequence(

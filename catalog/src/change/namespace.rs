@@ -52,6 +52,12 @@ impl CatalogChange {
         for relation in relations.collect::<Vec<Oid>>() {
             self.remove_relation(relation);
         }
+        for ty in self.catalog.types_of(oid).map(|t| t.oid).collect::<Vec<Oid>>() {
+            self.remove_type(ty);
+        }
+        for extension in self.catalog.extensions_of(oid).map(|e| e.oid).collect::<Vec<Oid>>() {
+            self.remove_extension(extension);
+        }
         for schema in self.catalog.schemas_of(oid).map(|s| s.oid).collect::<Vec<Oid>>() {
             Arc::make_mut(&mut self.catalog.schemas).remove(&schema);
             self.touched.insert(ObjectKey::Schema(schema));
@@ -116,10 +122,6 @@ impl CatalogChange {
         let schema = schema.ok_or_else(|| CatalogError::no_schema(&oid.to_string()))?;
         let mut schema = SchemaDescriptor::clone(schema);
         self.expect_free_schema(to)?;
-        let viewed: Vec<Oid> = self.catalog.relations_in(oid).map(|r| r.oid()).collect();
-        for relation in viewed {
-            self.refuse_if_viewed(relation, &format!("renaming schema \"{}\"", schema.name))?;
-        }
         let sequences = self.catalog.sequences.values().filter(|s| s.schema == oid);
         let sequences: Vec<Oid> = sequences.map(|s| s.oid).collect();
         let old: Vec<String> =

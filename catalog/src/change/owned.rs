@@ -2,8 +2,9 @@
 //!
 //! Both commands reach the session's database, and databases themselves.
 
-use super::{CatalogChange, DropBehavior};
+use super::{CatalogChange, DropBehavior, TypeChange};
 use crate::bootstrap::BOOTSTRAP_ROLE;
+use crate::extension::ExtensionDescriptor;
 use crate::privileges::{DefaultAcl, Securable, SecurableKind, predefined};
 use crate::{CatalogError, Oid, Result};
 
@@ -20,6 +21,16 @@ impl CatalogChange {
                 Securable::Relation(oid) | Securable::Column(oid, _) => self.set_owner(oid, to)?,
             }
         }
+        let before = self.catalog.clone();
+        for ty in before.types_of(self.database).filter(|ty| ty.owner == role) {
+            self.alter_type(ty.oid, &TypeChange::Owner(to))?;
+        }
+        for extension in before.extensions_of(self.database).filter(|own| own.owner == role) {
+            self.put_extension(ExtensionDescriptor {
+                owner: to,
+                ..ExtensionDescriptor::clone(extension)
+            });
+        }
         Ok(())
     }
 
@@ -35,7 +46,7 @@ impl CatalogChange {
             owned
                 .extend(self.owned_by(role).into_iter().filter(|object| self.is_in_reach(*object)));
         }
-        self.drop_securables(&owned, behavior)
+        self.drop_securables(&owned, roles, behavior)
     }
 
     /// The lines of DROP ROLE's error detail; none if the role can go.
@@ -50,6 +61,15 @@ impl CatalogChange {
             .map(|(how, object)| format!("{how} {}", self.name_of(object)))
             .collect();
         let mut elsewhere = elsewhere.len();
+        let types = self.catalog.types.values().filter(|ty| ty.owner == role);
+        let types =
+            types.map(|ty| (ty.database, format!("owner of type {}", self.shown_type(ty.oid))));
+        let extensions = self.catalog.extensions.values().filter(|own| own.owner == role);
+        for (database, line) in types
+            .chain(extensions.map(|own| (own.database, format!("owner of extension {}", own.name))))
+        {
+            if database == self.database { lines.push(line) } else { elsewhere += 1 }
+        }
         for default in
             self.catalog.default_acls().filter(|own| own.role == role || own.acl.mentions(role))
         {

@@ -3,15 +3,16 @@
 use super::definition::{AutoIncrement, NewColumn, NewIndex, NewSequence, NewTable};
 use super::name::{bind_sequences, free_name, joined};
 use super::{CatalogChange, PrimaryKeyPlacement};
+use crate::conflict::RESOLUTION;
 use crate::error::CatalogError;
 use crate::options;
 use crate::table::{
-    ColumnDescriptor, ColumnId, Generated, Identity, IndexColumn, IndexDescriptor, IndexId,
-    IndexState, ROWS_INDEX, TableDescriptor,
+    ColumnDescriptor, ColumnId, Generated, Identity, IndexDescriptor, IndexExpression, IndexId,
+    IndexState, ROWS_INDEX, RowKey, TableDescriptor,
 };
 use crate::{Oid, Relation, Result, Securable};
 use core_domain::{Key, Span};
-use datum::SqlType;
+use datum::{ColumnType, SqlType};
 
 const COLUMNS_MAX: usize = 1600;
 const INDEX_COLUMNS_MAX: usize = 32;
@@ -26,6 +27,7 @@ impl CatalogChange {
     pub fn create_table(&mut self, new: NewTable) -> Result<Oid> {
         self.expect_schema(new.schema, &new.name)?;
         self.expect_free_name(new.schema, &new.name)?;
+        self.expect_free_type_name(new.schema, &new.name)?;
         let before = (self.update.new_indexes.len(), self.update.validations.len());
         let oid = self.allocate_oid();
         let id = self.allocate_storage(self.database)?;
@@ -44,6 +46,7 @@ impl CatalogChange {
             options: new.options,
             version: 0,
             row_id_min: 0,
+            materialized: new.materialized,
         });
         self.apply_default_acl(Securable::Relation(oid), new.schema);
         let mut names = std::collections::HashSet::new();
@@ -76,7 +79,7 @@ impl CatalogChange {
         }
         self.update.new_indexes.truncate(before.0);
         self.update.validations.truncate(before.1);
-        options::check(&self.edit_table(oid)?)?;
+        self.check_options(&self.edit_table(oid)?)?;
         Ok(oid)
     }
 
@@ -196,8 +199,21 @@ impl CatalogChange {
         if method != "btree" {
             return Err(CatalogError::unsupported(format_args!("access method \"{method}\"")));
         }
-        let mut columns = Vec::new();
-        for column in &new.columns {
+        let (mut columns, mut expressions, mut operator_classes) =
+            (Vec::new(), Vec::new(), Vec::new());
+        for (at, column) in new.columns.iter().enumerate() {
+            operator_classes.extend(column.operator_class.clone().map(|class| (at, class)));
+            if let Some((sql, ty, uses)) = &column.expression {
+                let (sql, ty, name) = (sql.clone(), ty.clone(), column.name.clone());
+                expressions.push(IndexExpression {
+                    sql,
+                    ty,
+                    name,
+                    columns: column_ids(&table, uses)?,
+                });
+                columns.push(column.place(ColumnId::EXPRESSION));
+                continue;
+            }
             let found = table.column_named(&column.name);
             let (_, found) = found.ok_or_else(|| {
                 CatalogError::new("42703", format!("column \"{}\" does not exist", column.name))
@@ -234,6 +250,8 @@ impl CatalogChange {
             predicate: new.predicate,
             method: method.to_owned(),
             state: IndexState::Public,
+            expressions,
+            operator_classes,
         };
         self.attach_index(table.oid, index).map(|(oid, _)| oid)
     }
@@ -249,9 +267,7 @@ impl CatalogChange {
             let what = format!("cannot use more than {INDEX_COLUMNS_MAX} columns in an index");
             return Err(CatalogError::new("54011", what));
         }
-        for column in &index.columns {
-            check_indexable(&table, column)?;
-        }
+        table.index_keys(&index).into_iter().try_for_each(|(_, ty)| check_indexable(ty))?;
         index.oid = self.allocate_oid();
         if index.id == 0 {
             index.id = table.next_index;
@@ -321,17 +337,16 @@ impl CatalogChange {
         let relation = relation.ok_or_else(|| CatalogError::no_relation(&oid.to_string()))?;
         self.expect_schema(relation.schema(), to)?;
         self.expect_free_name(relation.schema(), to)?;
+        if matches!(relation, Relation::Table(_) | Relation::View(_)) {
+            self.expect_free_type_name(relation.schema(), to)?;
+        }
         match relation {
-            Relation::Table(table) => {
-                let name = table.name.clone();
-                self.refuse_if_viewed(oid, &format!("renaming table \"{name}\""))?;
+            Relation::Table(_) => {
                 let mut table = self.edit_table(oid)?;
                 super::name::rename_table(&mut table, to);
                 self.put_table(table);
             }
-            Relation::View(view) => {
-                let name = view.name.clone();
-                self.refuse_if_viewed(oid, &format!("renaming view \"{name}\""))?;
+            Relation::View(_) => {
                 let mut view = self.edit_view(oid)?;
                 self.catalog.remove_view(oid);
                 view.name = to.to_owned();
@@ -376,7 +391,7 @@ impl CatalogChange {
         }
         match relation {
             Relation::Table(_) => {
-                self.refuse_if_viewed(oid, &format!("moving table \"{name}\""))?;
+                self.expect_free_type_name(schema, &name)?;
                 let mut table = self.edit_table(oid)?;
                 for index in &table.indexes {
                     self.expect_free_name(schema, &index.name)?;
@@ -389,7 +404,7 @@ impl CatalogChange {
                 }
             }
             Relation::View(_) => {
-                self.refuse_if_viewed(oid, &format!("moving view \"{name}\""))?;
+                self.expect_free_type_name(schema, &name)?;
                 let mut view = self.edit_view(oid)?;
                 view.schema = schema;
                 self.put_view(view);
@@ -447,23 +462,32 @@ impl CatalogChange {
                 table.options.push((name.clone(), value.clone()));
             }
         }
-        options::check(&table)?;
+        self.check_options(&table)?;
         self.put_table(table);
         Ok(())
     }
 
-    /// View bodies are text, so what they name cannot change its name under them yet.
-    pub(super) fn refuse_if_viewed(&self, relation: Oid, what: &str) -> Result<()> {
-        let uses = |v: &&std::sync::Arc<crate::ViewDescriptor>| {
-            v.dependencies.iter().any(|d| d.relation == relation)
-        };
-        match self.catalog.views.values().find(uses) {
-            Some(view) => Err(CatalogError::unsupported(format_args!(
-                "{what}, which view \"{}\" uses,",
-                view.name
-            ))),
-            None => Ok(()),
+    fn check_options(&mut self, table: &TableDescriptor) -> Result<()> {
+        options::check(table)?;
+        if table.row_key() == RowKey::Hidden
+            && table.options.iter().any(|(name, _)| name == RESOLUTION)
+        {
+            let message = format!(
+                "{RESOLUTION} has no effect until table \"{}\" has a primary key",
+                table.name
+            );
+            self.notices_push("01000", message, None);
         }
+        Ok(())
+    }
+
+    /// REFRESH MATERIALIZED VIEW: new storage, which the caller fills if `is_populated`.
+    pub fn refresh(&mut self, view: Oid, is_populated: bool) -> Result<()> {
+        self.truncate(&[view], false, false)?;
+        let mut table = self.edit_table(view)?;
+        table.materialized.iter_mut().for_each(|view| view.is_populated = is_populated);
+        self.put_table(table);
+        Ok(())
     }
 }
 
@@ -480,20 +504,19 @@ pub(super) fn column_ids(table: &TableDescriptor, names: &[String]) -> Result<Ve
     names.iter().map(find).collect()
 }
 
-fn check_indexable(table: &TableDescriptor, index: &IndexColumn) -> Result<()> {
-    let Some(column) = table.column(index.column) else { return Ok(()) };
-    let base = column.ty.ty.element_type().unwrap_or_else(|| column.ty.ty.clone());
+pub(super) fn check_indexable(ty: &ColumnType) -> Result<()> {
+    let base = ty.ty.element_type().unwrap_or_else(|| ty.ty.clone());
     if matches!(base, SqlType::Json | SqlType::Xid) {
         let what = format!(
             "data type {} has no default operator class for access method \"btree\"",
-            column.ty.ty.name()
+            ty.ty.name()
         );
         let hint = "You must specify an operator class for the index or define a default operator \
                     class for the data type.";
         return Err(CatalogError::new("42704", what).hint(hint));
     }
-    if !crate::keys::is_indexable(column) {
-        let what = format_args!("an index on a column of type {}", column.ty.ty.name());
+    if !datum::memcmp::is_indexable(&ty.ty) {
+        let what = format_args!("an index on a column of type {}", ty.ty.name());
         return Err(CatalogError::unsupported(what));
     }
     Ok(())

@@ -35,7 +35,10 @@ impl CatalogChange {
             options: new.options,
         };
         match &existing {
-            None => view.oid = self.allocate_oid(),
+            None => {
+                self.expect_free_type_name(view.schema, &view.name)?;
+                view.oid = self.allocate_oid();
+            }
             Some(old) => {
                 check_replacement(old, &view)?;
                 view.oid = old.oid;
@@ -49,6 +52,21 @@ impl CatalogChange {
             self.apply_default_acl(Securable::Relation(oid), new.schema);
         }
         Ok(oid)
+    }
+
+    /// # Errors
+    /// 42703 if the view has no column `from`, 42701 if it has one called `to`.
+    pub(super) fn rename_view_column(&mut self, oid: Oid, from: &str, to: &str) -> Result<()> {
+        let mut view = self.edit_view(oid)?;
+        let position = |name: &str| view.columns.iter().position(|column| column.name == name);
+        let at = position(from).ok_or_else(|| CatalogError::no_column(from, &view.name))?;
+        if position(to).is_some() {
+            let what = format!("column \"{to}\" of relation \"{}\" already exists", view.name);
+            return Err(CatalogError::new("42701", what));
+        }
+        to.clone_into(&mut view.columns[at].name);
+        self.put_view(view);
+        Ok(())
     }
 }
 

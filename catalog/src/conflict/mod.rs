@@ -150,8 +150,8 @@ impl Resolution {
         }
         let Some(strategy) = strategy else { return Ok(None) };
         if table.row_key() == RowKey::Hidden {
-            let message = "conflict_resolution needs a primary key";
-            return Err(CatalogError::new("42P16", message));
+            // A dump adds the primary key after the rows.
+            return Ok(None);
         }
         Ok(Some(Self { strategy, merges }))
     }

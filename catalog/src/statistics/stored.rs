@@ -15,7 +15,7 @@ use crate::error::CatalogError;
 use crate::table::{ColumnId, column_type_serde};
 use bytes::Bytes;
 use core_domain::{Key, Span, TableId, Timestamp, Value, record};
-use datum::{ColumnType, Datum, codec};
+use datum::{ColumnType, Datum, SqlType, codec};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -50,7 +50,12 @@ pub fn encode(analysis: &Analysis) -> [(Key, Value); 2] {
     let columns = analysis.statistics.columns.iter().zip(&analysis.types);
     let columns = columns.map(|(column, ty)| Column {
         id: column.column,
-        ty: ty.clone(),
+        ty: if is_defined(ty) {
+            SqlType::Unknown.into()
+        } else {
+            ColumnType::new(ty.ty.clone(), ty.typmod)
+        },
+        defined: is_defined(ty).then(|| inline(&ty.ty)),
         null_fraction: column.null_fraction,
         distinct: column.distinct,
         bytes: column.bytes,
@@ -86,7 +91,7 @@ pub fn decode(table: TableId, value: &[u8]) -> Result<Analysis> {
         is_complete: stored.is_complete,
         last_manual: stored.last_manual,
         last_automatic: stored.last_automatic,
-        types: stored.columns.into_iter().map(|column| column.ty).collect(),
+        types: stored.columns.iter().map(Column::ty).collect::<Result<_>>()?,
         statistics: Arc::new(TableStatistics { rows: stored.rows, columns }),
     })
 }
@@ -107,6 +112,9 @@ struct Column {
     id: ColumnId,
     #[serde(with = "column_type_serde")]
     ty: ColumnType,
+    /// Takes the place of `ty` for enums and composite types: `codec::write_type`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    defined: Option<Bytes>,
     null_fraction: f64,
     distinct: f64,
     bytes: f64,
@@ -115,9 +123,17 @@ struct Column {
 }
 
 impl Column {
+    fn ty(&self) -> Result<ColumnType> {
+        let Some(bytes) = &self.defined else { return Ok(self.ty.clone()) };
+        let ty = codec::read_type(&mut &bytes[..])
+            .ok_or_else(|| CatalogError::corrupt("statistics: a type"))?;
+        Ok(ty.into())
+    }
+
     fn statistics(&self) -> Result<ColumnStatistics> {
+        let ty = self.ty()?;
         let read = |bytes: &Bytes| {
-            codec::read_datum(&self.ty.ty, bytes)
+            codec::read_datum(&ty.ty, bytes)
                 .map_err(|error| CatalogError::corrupt(format_args!("statistics: {error}")))
         };
         let common = self.common.iter().map(|(value, share)| Ok((read(value)?, *share)));
@@ -135,5 +151,15 @@ impl Column {
 fn payload(value: &Datum) -> Bytes {
     let mut bytes = Vec::new();
     codec::write_datum(value, &mut bytes);
+    bytes.into()
+}
+
+fn is_defined(ty: &ColumnType) -> bool {
+    ColumnType::plain(ty.ty.clone()).defined_oid().is_some()
+}
+
+fn inline(ty: &SqlType) -> Bytes {
+    let mut bytes = Vec::new();
+    codec::write_type(ty, &mut bytes);
     bytes.into()
 }

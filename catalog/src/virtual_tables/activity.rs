@@ -6,7 +6,6 @@
 use super::relations::stored;
 use super::row::{Row, time};
 use super::{Rows, VirtualContext, VirtualTable};
-use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::snapshot::Catalog;
 use crate::{Oid, Relation};
 use core_domain::Timestamp;
@@ -158,7 +157,6 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
         | "pg_statio_user_indexes" => indexes,
         "pg_stat_statements" => statements,
         "pg_stat_statements_info" => statements_info,
-        "pg_extension" | "pg_available_extensions" => extensions,
         _ => return None,
     })
 }
@@ -305,26 +303,6 @@ fn statements(table: &VirtualTable, _: &Catalog, context: &VirtualContext) -> Ve
 fn statements_info(table: &VirtualTable, _: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
     let StatementsInfo { evictions, reset_at, .. } = context.statements;
     vec![Row::new(table).put("dealloc", evictions).put("stats_reset", time(Some(reset_at))).done()]
-}
-
-/// pg_stat_statements is built in. Its OID is below those of users' objects, so pg_dump leaves it out.
-fn extensions(table: &VirtualTable, _: &Catalog, _: &VirtualContext) -> Vec<Vec<Datum>> {
-    const OID: Oid = 13_950;
-    const VERSION: &str = "1.10";
-    let row = match table.name {
-        "pg_extension" => Row::new(table)
-            .put("oid", OID)
-            .put("extname", "pg_stat_statements")
-            .put("extowner", BOOTSTRAP_ROLE)
-            .put("extnamespace", super::SystemSchema::PgCatalog.oid())
-            .put("extrelocatable", false)
-            .put("extversion", VERSION),
-        _ => Row::new(table)
-            .put("name", "pg_stat_statements")
-            .all(&["default_version", "installed_version"], VERSION)
-            .put("comment", "statistics of the statements of all nodes"),
-    };
-    vec![row.done()]
 }
 
 pub(super) fn last_trace(

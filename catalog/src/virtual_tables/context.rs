@@ -17,6 +17,7 @@ pub struct VirtualContext {
     /// Those of the session's current role.
     pub rights: Rights,
     pub search_path: Vec<String>,
+    pub printer: Option<crate::definitions::Printer>,
     /// The start of the transaction, in microseconds since 1970.
     pub now: i64,
     /// The start of the node, in the same unit.
@@ -48,7 +49,7 @@ pub struct VirtualContext {
 
 impl VirtualContext {
     pub fn names(&self) -> Names<'_> {
-        Names { database: self.database, search_path: &self.search_path }
+        Names { database: self.database, search_path: &self.search_path, printer: self.printer }
     }
 }
 

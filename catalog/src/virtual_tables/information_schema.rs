@@ -18,6 +18,7 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "tables" => tables,
         "columns" => columns,
+        "domains" => domains,
         "schemata" => schemata,
         "table_constraints" => table_constraints,
         "key_column_usage" => key_column_usage,
@@ -62,6 +63,7 @@ fn tables(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> 
     let system = super::listed().map(|t| row(t.schema.name(), t.name, t.is_view, false));
     let stored = catalog
         .tables_of(context.database)
+        .filter(|t| t.materialized.is_none())
         .map(|t| row(schema(catalog, t.schema), &t.name, false, true));
     let views = catalog
         .views_of(context.database)
@@ -103,7 +105,7 @@ fn columns(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) ->
             rows.push(column_row(table, catalog, context, &database, &column));
         }
     }
-    for stored in catalog.tables_of(context.database) {
+    for stored in catalog.tables_of(context.database).filter(|t| t.materialized.is_none()) {
         for c in stored.columns.iter().filter(|c| is_accessible(stored.oid, c.id)) {
             let column = Column {
                 schema: schema(catalog, stored.schema),
@@ -143,37 +145,32 @@ fn column_row(
     column: &Column<'_>,
 ) -> Vec<Datum> {
     let (ty, stored) = (column.ty, column.stored);
-    let data_type = if ty.ty.is_array() { "ARRAY".to_owned() } else { ty.ty.name() };
-    let precision = numeric_precision(ty);
-    let text = |sql: &String| deparse::expression(catalog, context.names(), sql);
+    let text = |sql: &String| context.names().default(catalog, sql, ty);
+    let domain = ty.own_domain().and_then(|own| catalog.defined_type(own.oid));
+    let is_not_null = stored.is_some_and(|c| c.not_null)
+        || domain.and_then(|own| own.domain()).is_some_and(|own| own.not_null);
+    let of_table = catalog
+        .schema_oid(context.database, column.schema)
+        .and_then(|own| catalog.relation(own, column.relation));
+    let of_table = of_table.and_then(|own| catalog.table(own.oid())).map(|own| &**own);
     let identity = stored.and_then(|c| c.identity);
     let sequence = identity.and_then(|i| catalog.sequence(i.sequence));
     let of = |f: fn(&SequenceDescriptor) -> i64| sequence.map(|s| f(s).to_string());
-    let row = Row::new(table)
+    let row = described(table, catalog, context, ty.own_domain().map_or(ty, |own| &own.base))
+        .put("domain_catalog", domain.map(|_| database))
+        .put("domain_schema", domain.map(|own| schema(catalog, own.schema)))
+        .put("domain_name", domain.map(|own| &own.name))
         .put("table_catalog", database)
         .put("table_schema", column.schema)
         .put("table_name", column.relation)
         .put("column_name", column.name)
         .put("ordinal_position", column.position)
         .put("column_default", stored.and_then(|c| c.default.as_ref()).map(text))
-        .put("is_nullable", yes_no(!stored.is_some_and(|c| c.not_null)))
-        .put("data_type", data_type)
-        .put(
-            "character_maximum_length",
-            ty.length().filter(|_| !ty.ty.is_array()).map(|n| n as i32),
-        )
-        .put("character_octet_length", octets(ty))
-        .put("numeric_precision", precision.map(|(p, _, _)| p))
-        .put("numeric_precision_radix", numeric_radix(ty))
-        .put("numeric_scale", precision.map(|(_, _, s)| s))
-        .put("datetime_precision", datetime_precision(ty));
+        .put("is_nullable", yes_no(!is_not_null));
     let collation = stored.and_then(|c| c.collation.as_deref()).filter(|name| *name != "default");
     row.put("collation_catalog", collation.map(|_| database))
         .put("collation_schema", collation.map(|_| SystemSchema::PgCatalog.name()))
         .put("collation_name", collation)
-        .put("udt_catalog", database)
-        .put("udt_schema", SystemSchema::PgCatalog.name())
-        .put("udt_name", ty.ty.catalog_name())
         .put("dtd_identifier", column.position.to_string())
         .put("is_self_referencing", "NO")
         .put("is_identity", yes_no(identity.is_some()))
@@ -192,10 +189,63 @@ fn column_row(
         )
         .put(
             "generation_expression",
-            stored.and_then(|c| c.generated.as_ref()).map(|g| format!("({})", g.sql)),
+            stored
+                .and_then(|c| c.generated.as_ref())
+                .map(|g| context.names().over_row(catalog, of_table, &g.sql, false)),
         )
         .put("is_updatable", yes_no(column.updatable))
         .done()
+}
+
+/// A row with the columns that describe a type.
+fn described<'a>(
+    table: &'a VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+    ty: &ColumnType,
+) -> Row<'a> {
+    let element = ty.element().filter(|_| ty.ty.is_array() && ty.own_domain().is_none());
+    let place = catalog.type_place(context.database, element.as_ref().unwrap_or(ty).oid());
+    let (data_type, prefix) = match (&element, place) {
+        (Some(_), _) => ("ARRAY".to_owned(), "_"),
+        (None, Some(_)) => ("USER-DEFINED".to_owned(), ""),
+        (None, None) => (ty.ty.name(), ""),
+    };
+    let precision = numeric_precision(ty);
+    Row::new(table)
+        .put("data_type", data_type)
+        .put(
+            "character_maximum_length",
+            ty.length().filter(|_| !ty.ty.is_array()).map(|n| n as i32),
+        )
+        .put("character_octet_length", octets(ty))
+        .put("numeric_precision", precision.map(|(p, _, _)| p))
+        .put("numeric_precision_radix", numeric_radix(ty))
+        .put("numeric_scale", precision.map(|(_, _, s)| s))
+        .put("datetime_precision", datetime_precision(ty))
+        .put("udt_catalog", database(catalog, context))
+        .put(
+            "udt_schema",
+            place.map_or(SystemSchema::PgCatalog.name(), |place| schema(catalog, place.schema)),
+        )
+        .put(
+            "udt_name",
+            place.map_or_else(|| ty.ty.catalog_name(), |place| format!("{prefix}{}", place.name)),
+        )
+}
+
+fn domains(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
+    let rows = catalog.types_of(context.database).filter_map(|ty| {
+        let domain = ty.domain()?;
+        let default =
+            domain.default.as_ref().map(|sql| context.names().default(catalog, sql, &domain.base));
+        let row = described(table, catalog, context, &domain.base)
+            .put("domain_catalog", database(catalog, context))
+            .put("domain_schema", schema(catalog, ty.schema))
+            .put("domain_name", &ty.name);
+        Some(row.put("domain_default", default).put("dtd_identifier", "1").done())
+    });
+    rows.collect()
 }
 
 /// Four bytes for each character, or the largest value there is.
@@ -335,7 +385,11 @@ fn check_constraints(
     let mut rows = Vec::new();
     for of in catalog.tables_of(context.database) {
         for (constraint, check) in of.checks() {
-            rows.push(row(of, &constraint.name, format!("(({}))", check.sql)));
+            rows.push(row(
+                of,
+                &constraint.name,
+                format!("({})", context.names().over_row(catalog, Some(of), &check.sql, false)),
+            ));
         }
         for column in of.columns.iter().filter(|c| c.not_null) {
             let clause = format!("{} IS NOT NULL", column.name);
@@ -485,8 +539,15 @@ fn views(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> V
             .put("table_catalog", &database)
             .put("table_schema", schema(catalog, v.schema))
             .put("table_name", &v.name)
-            .put("view_definition", deparse::view_definition(catalog, v.oid).filter(|_| is_owner))
-            .put("check_option", "NONE")
+            .put(
+                "view_definition",
+                deparse::view_definition(catalog, context.names(), v.oid, false)
+                    .filter(|_| is_owner),
+            )
+            .put(
+                "check_option",
+                v.options.check_option.map_or("none", |own| own.name()).to_uppercase(),
+            )
             .all(&updates, "NO")
             .all(&triggers, "NO")
             .done()

@@ -11,6 +11,7 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "pg_tables" => pg_tables,
         "pg_views" => pg_views,
+        "pg_matviews" => pg_matviews,
         "pg_indexes" => pg_indexes,
         "pg_sequences" => pg_sequences,
         "pg_timezone_names" => pg_timezone_names,
@@ -34,13 +35,14 @@ fn pg_tables(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) 
     let system = super::listed().filter(|t| !t.is_view);
     let system = system
         .map(|t| row(t.schema.name(), t.name, catalog.role_name(BOOTSTRAP_ROLE), false, false));
-    let stored = catalog.tables_of(context.database).map(|t| {
-        let schema = catalog.schema_name(t.schema).unwrap_or_default();
-        // PostgreSQL enforces foreign keys by triggers, on both tables.
-        let foreign =
-            t.foreign_keys().next().is_some() || catalog.referenced_by(t.oid).next().is_some();
-        row(schema, &t.name, catalog.role_name(t.owner), !t.indexes.is_empty(), foreign)
-    });
+    let stored =
+        catalog.tables_of(context.database).filter(|t| t.materialized.is_none()).map(|t| {
+            let schema = catalog.schema_name(t.schema).unwrap_or_default();
+            // PostgreSQL enforces foreign keys by triggers, on both tables.
+            let foreign =
+                t.foreign_keys().next().is_some() || catalog.referenced_by(t.oid).next().is_some();
+            row(schema, &t.name, catalog.role_name(t.owner), !t.indexes.is_empty(), foreign)
+        });
     system.chain(stored).collect()
 }
 
@@ -58,10 +60,28 @@ fn pg_views(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
             .put("schemaname", catalog.schema_name(v.schema))
             .put("viewname", &v.name)
             .put("viewowner", catalog.role_name(v.owner))
-            .put("definition", deparse::view_definition(catalog, v.oid))
+            .put("definition", deparse::view_definition(catalog, context.names(), v.oid, false))
             .done()
     });
     system.chain(stored).collect()
+}
+
+fn pg_matviews(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let rows = catalog.tables_of(context.database).filter_map(|view| {
+        let row = Row::new(table)
+            .put("ispopulated", view.materialized.as_ref()?.is_populated)
+            .put("schemaname", catalog.schema_name(view.schema))
+            .put("matviewname", &view.name)
+            .put("matviewowner", catalog.role_name(view.owner))
+            .put("hasindexes", !view.indexes.is_empty())
+            .put("definition", deparse::view_definition(catalog, context.names(), view.oid, false));
+        Some(row.done())
+    });
+    rows.collect()
 }
 
 fn pg_indexes(
@@ -76,7 +96,10 @@ fn pg_indexes(
                 .put("schemaname", catalog.schema_name(of.schema))
                 .put("tablename", &of.name)
                 .put("indexname", &index.name)
-                .put("indexdef", deparse::index_definition(catalog, index.oid));
+                .put(
+                    "indexdef",
+                    deparse::index_definition(catalog, context.names(), index.oid, false),
+                );
             rows.push(row.done());
         }
     }

@@ -10,6 +10,8 @@
 //! context.rs              what rows need to know beyond the catalog: sessions, settings, functions
 //! row.rs                  builds a row by column names
 //! types.rs                pg_type
+//! defined_types.rs        the types that the catalog defines, pg_enum
+//! extensions.rs           pg_extension and what is available        depend.rs  pg_depend
 //! relations.rs            pg_class, pg_attribute, pg_attrdef, pg_index, pg_constraint, ...
 //! cluster.rs              pg_database, pg_roles, ..., pg_settings, pg_stat_activity, shanghai.*
 //! activity.rs             pg_stat_statements, pg_stat_database, pg_stat_*_tables, shanghai.last_trace
@@ -24,6 +26,9 @@
 mod activity;
 mod cluster;
 mod context;
+mod defined_types;
+mod depend;
+mod extensions;
 mod information_schema;
 mod listings;
 mod operations;
@@ -42,7 +47,9 @@ pub use context::{
     ProvisionalInfo, RangeInfo, SessionInfo, SettingInfo, VirtualContext,
 };
 pub use operations::{JobInfo, RangeCheckInfo};
-pub use programs::{array_functions, collation_oid, operator_class_accepts};
+pub use programs::{
+    array_functions, collation_oid, is_default_operator_class, operator_class_accepts,
+};
 pub(crate) use relations::view_of_rule;
 
 use crate::Oid;
@@ -68,6 +75,7 @@ pub mod class {
     pub const CONSTRAINT: Oid = 2606;
     pub const NAMESPACE: Oid = 2615;
     pub const REWRITE: Oid = 2618;
+    pub const EXTENSION: Oid = 3079;
 }
 
 /// The schemas that exist in every database and hold nothing stored.
@@ -121,12 +129,16 @@ impl SystemSchema {
 }
 
 /// Relations that are empty although what they describe exists.
-const UNFILLED: [&str; 28] = [
+const UNFILLED: [&str; 33] = [
+    "attributes",
     "collation_character_set_applicability",
     "collations",
     "column_column_usage",
+    "column_domain_usage",
     "column_udt_usage",
     "data_type_privileges",
+    "domain_constraints",
+    "domain_udt_usage",
     "element_types",
     "parameters",
     "pg_amop",
@@ -149,6 +161,7 @@ const UNFILLED: [&str; 28] = [
     "role_udt_grants",
     "routine_privileges",
     "udt_privileges",
+    "user_defined_types",
     "view_column_usage",
 ];
 
@@ -260,6 +273,8 @@ fn rows_of(schema: SystemSchema, name: &str) -> Rows {
             .or_else(|| cluster::rows_of(name))
             .or_else(|| activity::rows_of(name))
             .or_else(|| programs::rows_of(name))
+            .or_else(|| defined_types::rows_of(name))
+            .or_else(|| extensions::rows_of(name))
             .or_else(|| listings::rows_of(name))
             .or_else(|| privileges::rows_of(name))
             .or_else(|| (name == "pg_stats").then_some(statistics::pg_stats as Rows))

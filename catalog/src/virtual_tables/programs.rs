@@ -10,10 +10,11 @@ use datum::{Datum, SqlType};
 
 /// OID of the access method that every index has.
 pub(super) const BTREE: Oid = 403;
+const ANYENUM: Oid = 3500;
 const INTERNAL_LANGUAGE: Oid = 12;
 
 /// (OID, name, family, input type OID, default) of btree operator classes; PostgreSQL's numbers.
-const BTREE_CLASSES: [(Oid, &str, Oid, Oid, bool); 27] = [
+const BTREE_CLASSES: [(Oid, &str, Oid, Oid, bool); 28] = [
     (1978, "int4_ops", 1976, 23, true),
     (1979, "int2_ops", 1976, 21, true),
     (1981, "oid_ops", 1989, 26, true),
@@ -40,6 +41,7 @@ const BTREE_CLASSES: [(Oid, &str, Oid, Oid, bool); 27] = [
     (10041, "timetz_ops", 2000, 1266, true),
     (10044, "varchar_ops", 1994, 25, false),
     (10065, "uuid_ops", 2968, 2950, true),
+    (10069, "enum_ops", 3522, ANYENUM, true),
     (10088, "jsonb_ops", 4033, 3802, true),
 ];
 
@@ -82,17 +84,29 @@ pub fn operator_class_accepts(name: &str, ty: &SqlType) -> Option<bool> {
     let (_, _, _, input, _) = BTREE_CLASSES.iter().find(|(_, own, ..)| *own == name)?;
     let is_text = |ty: &SqlType| matches!(ty, SqlType::Text | SqlType::Varchar);
     Some(match SqlType::from_oid(*input) {
+        None if *input == ANYENUM => ty.is_enum(),
         None => ty.is_array(),
         Some(SqlType::Text | SqlType::Bpchar) if is_text(ty) => true,
         Some(SqlType::Oid) => ty.is_oid_like() || *ty == SqlType::Int4,
+        Some(SqlType::Record) => ty.is_record(),
         Some(input) => input == *ty,
     })
+}
+
+pub(super) fn btree_class_named(name: &str) -> Option<Oid> {
+    BTREE_CLASSES.iter().find(|(_, own, ..)| *own == name).map(|(oid, ..)| *oid)
+}
+
+pub fn is_default_operator_class(name: &str, ty: &SqlType) -> bool {
+    btree_class_named(name) == Some(btree_class(ty))
 }
 
 /// The operator class that an index column of this type has.
 pub(super) fn btree_class(ty: &SqlType) -> Oid {
     let wanted = match ty {
         SqlType::Array(_) => 2277,
+        SqlType::Defined(_) if ty.is_enum() => ANYENUM,
+        SqlType::Defined(_) => SqlType::Record.oid(),
         SqlType::Varchar => SqlType::Text.oid(),
         other => other.oid(),
     };

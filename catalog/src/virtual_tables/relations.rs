@@ -1,16 +1,18 @@
 //! What is stored in this database: pg_class, pg_attribute, pg_attrdef, pg_index, pg_constraint,
-//! pg_namespace, pg_sequence, pg_depend, pg_rewrite, pg_description.
+//! pg_namespace, pg_sequence, pg_rewrite, pg_description.
 
 use super::privileges::acl_column;
 use super::row::Row;
-use super::{Rows, SystemSchema, VirtualContext, VirtualTable, class, programs, types};
+use super::{Rows, SystemSchema, VirtualContext, VirtualTable, class, programs};
 use crate::bootstrap::BOOTSTRAP_ROLE;
+use crate::definitions::{Context, Definition};
 use crate::deparse;
 use crate::snapshot::Catalog;
 use crate::table::{
-    ColumnDescriptor, ColumnId, ConstraintDescriptor, ConstraintKind, ForeignKeyMatch,
-    IndexDescriptor, IndexState, TableDescriptor,
+    ColumnId, ConstraintDescriptor, ConstraintKind, ForeignKeyMatch, IndexDescriptor, IndexState,
+    TableDescriptor,
 };
+use crate::types::TypeKind;
 use crate::{Oid, Relation, Securable};
 use datum::{ArrayDim, ArrayValue, ColumnType, Datum, SqlType};
 use std::sync::Arc;
@@ -24,7 +26,7 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
         "pg_constraint" => pg_constraint,
         "pg_namespace" => pg_namespace,
         "pg_sequence" => pg_sequence,
-        "pg_depend" => pg_depend,
+        "pg_depend" => super::depend::pg_depend,
         "pg_rewrite" => pg_rewrite,
         "pg_description" => pg_description,
         "pg_shdescription" => pg_shdescription,
@@ -54,12 +56,12 @@ fn everything<'a>(
 }
 
 /// pg_attrdef has OIDs of its own; ours follow from the column. Far from what we hand out.
-fn default_oid(table: Oid, column: ColumnId) -> Oid {
+pub(super) fn default_oid(table: Oid, column: ColumnId) -> Oid {
     0x4000_0000u32.wrapping_add(table.wrapping_mul(2048)).wrapping_add(u32::from(column.0))
 }
 
 /// The same for a view's rule.
-fn rule_oid(view: Oid) -> Oid {
+pub(super) fn rule_oid(view: Oid) -> Oid {
     0x3000_0000u32.wrapping_add(view)
 }
 
@@ -108,38 +110,59 @@ fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
         };
         let options = (!options.is_empty())
             .then(|| Datum::array(SqlType::Text, options.into_iter().map(Datum::from).collect()));
-        Row::new(table)
-            .put("oid", oid)
+        let has_row_type = matches!(relation, Relation::Table(_) | Relation::View(_));
+        class_row(table, oid, kind)
             .put("relname", relation.name())
             .put("relnamespace", relation.schema())
-            .put("reltype", 0u32)
-            .put("reloftype", 0u32)
+            .put("reltype", if has_row_type { oid } else { 0 })
             .put("relowner", owner)
             .put("relam", method)
             .put("relfilenode", storage)
-            .put("reltablespace", 0u32)
-            .put("relpages", i32::from(kind == b'S'))
             .put("reltuples", tuples)
-            .put("relallvisible", 0i32)
-            .put("reltoastrelid", 0u32)
             .put("relhasindex", stored.is_some_and(|t| !t.indexes.is_empty()))
-            .put("relisshared", false)
-            .put("relpersistence", b'p')
-            .put("relkind", kind)
             .put("relnatts", natts)
             .put("relchecks", stored.map_or(0, |t| t.checks().count() as i16))
-            .put("relhasrules", kind == b'v')
             .put("relhastriggers", foreign)
-            .all(&["relhassubclass", "relrowsecurity", "relforcerowsecurity"], false)
-            .put("relispopulated", true)
-            .put("relreplident", if kind == b'r' { b'd' } else { b'n' })
-            .put("relispartition", false)
-            .all(&["relrewrite", "relfrozenxid", "relminmxid"], 0u32)
+            .put(
+                "relispopulated",
+                stored.and_then(|t| t.materialized.as_ref()).is_none_or(|view| view.is_populated),
+            )
             .put("relacl", acl_column(Securable::Relation(oid), catalog))
             .put("reloptions", options)
             .done()
     };
-    everything(catalog, context).map(row).collect()
+    let composites =
+        catalog.types_of(context.database).filter(|ty| matches!(ty.kind, TypeKind::Composite(_)));
+    let composites = composites.map(|ty| {
+        let row =
+            class_row(table, ty.oid, b'c').put("relname", &ty.name).put("relnamespace", ty.schema);
+        row.put("reltype", ty.oid)
+            .put("relowner", ty.owner)
+            .put("relnatts", ty.attributes().len() as i16)
+            .done()
+    });
+    everything(catalog, context).map(row).chain(composites).collect()
+}
+
+/// What follows from the kind of relation, or is the same for all without storage.
+fn class_row(table: &VirtualTable, oid: Oid, kind: u8) -> Row<'_> {
+    Row::new(table)
+        .put("oid", oid)
+        .all(&["reloftype", "relam", "relfilenode", "reltablespace"], 0u32)
+        .put("relpages", i32::from(kind == b'S'))
+        .put("reltuples", -1f32)
+        .put("relallvisible", 0i32)
+        .put("reltoastrelid", 0u32)
+        .all(&["relhasindex", "relisshared"], false)
+        .put("relpersistence", b'p')
+        .put("relkind", kind)
+        .put("relchecks", 0i16)
+        .put("relhasrules", matches!(kind, b'v' | b'm'))
+        .all(&["relhastriggers", "relhassubclass", "relrowsecurity", "relforcerowsecurity"], false)
+        .put("relispopulated", true)
+        .put("relreplident", if matches!(kind, b'r' | b'm') { b'd' } else { b'n' })
+        .put("relispartition", false)
+        .all(&["relrewrite", "relfrozenxid", "relminmxid"], 0u32)
 }
 
 /// What pg_attribute shows of a column, wherever it comes from.
@@ -174,20 +197,20 @@ impl<'a> Attribute<'a> {
     }
 
     fn row(self, table: &VirtualTable, catalog: &Catalog) -> Vec<Datum> {
-        let ty = types::by_oid(self.ty.ty.oid());
+        let (by_value, align, storage) = super::defined_types::layout(self.ty);
         Row::new(table)
             .put("attrelid", self.relation)
             .put("attname", self.name)
-            .put("atttypid", self.ty.ty.oid())
+            .put("atttypid", self.ty.oid())
             .put("attstattarget", -1i32)
             .put("attlen", self.ty.ty.typlen())
             .put("attnum", self.number)
-            .put("attndims", i32::from(self.ty.ty.is_array()))
+            .put("attndims", i32::from(self.ty.ty.is_array() && self.ty.own_domain().is_none()))
             .put("attcacheoff", -1i32)
-            .put("atttypmod", self.ty.typmod)
-            .put("attbyval", ty.is_some_and(|t| t.by_value))
-            .put("attalign", ty.map_or(b'i', |t| t.align))
-            .put("attstorage", ty.map_or(b'x', |t| t.storage))
+            .put("atttypmod", self.ty.declared_typmod())
+            .put("attbyval", by_value)
+            .put("attalign", align)
+            .put("attstorage", storage)
             .put("attcompression", 0u8)
             .put("attnotnull", self.not_null)
             .put("atthasdef", self.has_default)
@@ -239,12 +262,16 @@ fn pg_attribute(
                 }
             }
             Relation::Index(stored, index) => {
-                let ids = index.columns.iter().map(|c| c.column).chain(index.include.clone());
-                for (at, column) in ids.filter_map(|id| stored.column(id)).enumerate() {
-                    rows.push(
-                        Attribute::plain(oid, &column.name, at + 1, &column.ty).row(table, catalog),
-                    );
-                }
+                let included = index.include.iter().filter_map(|id| stored.column(*id));
+                let columns = stored
+                    .index_keys(index)
+                    .into_iter()
+                    .chain(included.map(|c| (c.name.as_str(), &c.ty)));
+                rows.extend(
+                    columns.zip(1..).map(|((name, ty), n)| {
+                        Attribute::plain(oid, name, n, ty).row(table, catalog)
+                    }),
+                );
             }
             Relation::Sequence(_) => {
                 let columns = [
@@ -266,6 +293,14 @@ fn pg_attribute(
             }
         }
     }
+    for ty in catalog.types_of(context.database) {
+        let attributes = ty.attributes().iter().zip(1..);
+        rows.extend(
+            attributes.map(|(own, n)| {
+                Attribute::plain(ty.oid, &own.name, n, &own.ty).row(table, catalog)
+            }),
+        );
+    }
     rows
 }
 
@@ -282,11 +317,12 @@ fn pg_attrdef(
                 (None, Some(generated)) => &generated.sql,
                 (None, None) => continue,
             };
+            let definition = Definition { sql, context: Context::Default(&column.ty) };
             let row = Row::new(table)
                 .put("oid", default_oid(stored.oid, column.id))
                 .put("adrelid", stored.oid)
                 .put("adnum", column.id.0 as i16)
-                .put("adbin", deparse::expression(catalog, context.names(), sql));
+                .put("adbin", deparse::typed_default(catalog, context.database, definition));
             rows.push(row.done());
         }
     }
@@ -310,10 +346,17 @@ fn index_row(
 ) -> Vec<Datum> {
     let keys = index.columns.iter().map(|c| c.column).chain(index.include.iter().copied());
     let keys: Vec<Datum> = keys.map(|c| Datum::Int2(c.0 as i16)).collect();
-    let of_column = |f: &dyn Fn(&ColumnDescriptor) -> Oid| {
-        let columns = index.columns.iter().filter_map(|c| stored.column(c.column));
-        vector(SqlType::Oid, columns.map(|c| Datum::Oid(f(c))).collect())
-    };
+    let types = stored.index_keys(index);
+    let collations = index.columns.iter().zip(&types).map(|(key, (_, ty))| {
+        let declared = stored.column(key.column).and_then(|column| column.collation.as_deref());
+        Datum::Oid(programs::column_collation(&ty.ty, declared))
+    });
+    let classes = types.iter().enumerate().map(|(at, (_, ty))| {
+        let declared = index.operator_classes.iter().find(|(own, _)| *own == at);
+        let declared = declared.and_then(|(_, name)| programs::btree_class_named(name));
+        Datum::Oid(declared.unwrap_or_else(|| programs::btree_class(&ty.ty)))
+    });
+    let expressions: Vec<&str> = index.expressions.iter().map(|key| key.sql.as_str()).collect();
     let options = index
         .columns
         .iter()
@@ -337,12 +380,10 @@ fn index_row(
         .put("indislive", true)
         .put("indisreplident", false)
         .put("indkey", vector(SqlType::Int2, keys))
-        .put(
-            "indcollation",
-            of_column(&|c| programs::column_collation(&c.ty.ty, c.collation.as_deref())),
-        )
-        .put("indclass", of_column(&|c| programs::btree_class(&c.ty.ty)))
+        .put("indcollation", vector(SqlType::Oid, collations.collect()))
+        .put("indclass", vector(SqlType::Oid, classes.collect()))
         .put("indoption", vector(SqlType::Int2, options.collect()))
+        .put("indexprs", (!expressions.is_empty()).then(|| expressions.join(", ")))
         .put("indpred", index.predicate.as_deref())
         .done()
 }
@@ -364,6 +405,24 @@ fn pg_constraint(
         for constraint in &stored.constraints {
             rows.push(constraint_row(table, stored, constraint));
         }
+    }
+    for ty in catalog.types_of(context.database) {
+        rows.extend(ty.domain().iter().flat_map(|domain| &domain.checks).map(|check| {
+            Row::new(table)
+                .put("oid", check.oid)
+                .put("conname", &check.name)
+                .put("connamespace", ty.schema)
+                .put("contype", b'c')
+                .all(&["condeferrable", "condeferred", "connoinherit"], false)
+                .put("convalidated", check.validated)
+                .put("contypid", ty.oid)
+                .all(&["conrelid", "conindid", "conparentid", "confrelid"], 0u32)
+                .all(&["confupdtype", "confdeltype", "confmatchtype"], b' ')
+                .put("conislocal", true)
+                .put("coninhcount", 0i32)
+                .put("conbin", &check.sql)
+                .done()
+        }));
     }
     rows
 }
@@ -473,72 +532,13 @@ fn pg_sequence(
     rows.collect()
 }
 
-/// (class, object, column), what it depends on, and how.
-type Depends = ((Oid, Oid, i32), (Oid, Oid, i32), u8);
-
-fn pg_depend(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
-    let mut edges: Vec<Depends> = Vec::new();
-    for stored in catalog.tables_of(context.database) {
-        let column = |id: ColumnId| (class::RELATION, stored.oid, i32::from(id.0));
-        for c in &stored.columns {
-            for sequence in &c.default_sequences {
-                let default = (class::ATTRDEF, default_oid(stored.oid, c.id), 0);
-                edges.push((default, (class::RELATION, *sequence, 0), b'n'));
-            }
-        }
-        for constraint in &stored.constraints {
-            let this = (class::CONSTRAINT, constraint.oid, 0);
-            if let Some(index) = constraint.index() {
-                edges.push(((class::RELATION, index, 0), this, b'i'));
-            }
-            edges.extend(
-                constrained(stored, constraint).into_iter().map(|id| (this, column(id), b'a')),
-            );
-        }
-        for index in &stored.indexes {
-            if stored.constraint_of_index(index.oid).is_none() {
-                let this = (class::RELATION, index.oid, 0);
-                edges.extend(index.columns.iter().map(|c| (this, column(c.column), b'a')));
-            }
-        }
-    }
-    for sequence in catalog.sequences_of(context.database) {
-        let Some((owner, id)) = sequence.owned_by else { continue };
-        let identity = catalog.table(owner).and_then(|t| t.column(id)?.identity);
-        let how = if identity.is_some_and(|i| i.sequence == sequence.oid) { b'i' } else { b'a' };
-        let on = (class::RELATION, owner, i32::from(id.0));
-        edges.push(((class::RELATION, sequence.oid, 0), on, how));
-    }
-    for view in catalog.views_of(context.database) {
-        let rule = (class::REWRITE, rule_oid(view.oid), 0);
-        edges.push((rule, (class::RELATION, view.oid, 0), b'i'));
-        for dependency in &view.dependencies {
-            let of = dependency.relation;
-            let columns = dependency.columns.iter().map(|c| i32::from(c.0));
-            let columns = if dependency.columns.is_empty() { vec![0] } else { columns.collect() };
-            edges.extend(columns.into_iter().map(|c| (rule, (class::RELATION, of, c), b'n')));
-        }
-    }
-    let row = |((classid, objid, objsubid), (refclass, refobj, refsub), how): Depends| {
-        Row::new(table)
-            .put("classid", classid)
-            .put("objid", objid)
-            .put("objsubid", objsubid)
-            .put("refclassid", refclass)
-            .put("refobjid", refobj)
-            .put("refobjsubid", refsub)
-            .put("deptype", how)
-            .done()
-    };
-    edges.into_iter().map(row).collect()
-}
-
 fn pg_rewrite(
     table: &VirtualTable,
     catalog: &Catalog,
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
-    let rows = catalog.views_of(context.database).map(|view| {
+    let views = catalog.readers().filter_map(|(oid, _)| catalog.as_view(oid));
+    let rows = views.filter(|view| view.database == context.database).map(|view| {
         Row::new(table)
             .put("oid", rule_oid(view.oid))
             .put("rulename", "_RETURN")
@@ -571,6 +571,8 @@ fn pg_description(
             .done()
     };
     let comments = catalog.comments().filter(|(key, _)| !is_shared(key.class));
+    let initial = catalog.initial_comment(context.database);
+    let comments = comments.chain(initial.iter().map(|(key, text)| (key, *text)));
     let comments = comments.map(|(key, text)| row(key.class, key.object, key.sub, text));
     let functions = context.functions.iter();
     let functions =

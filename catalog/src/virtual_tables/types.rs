@@ -8,6 +8,7 @@ use super::row::Row;
 use super::{SystemSchema, VirtualContext, VirtualTable};
 use crate::Oid;
 use crate::bootstrap::BOOTSTRAP_ROLE;
+use crate::extension::Extension;
 use crate::snapshot::Catalog;
 use datum::Datum;
 use std::sync::LazyLock;
@@ -27,6 +28,13 @@ pub struct BuiltinType {
     pub align: u8,
     pub storage: u8,
     words: [&'static str; 19],
+}
+
+impl BuiltinType {
+    /// Input, output, receive and send.
+    pub(super) fn io_functions(&self) -> [Oid; 4] {
+        [9, 10, 11, 12].map(|at| number(self.words[at]))
+    }
 }
 
 static TYPES: LazyLock<Vec<BuiltinType>> =
@@ -75,15 +83,19 @@ fn byte(word: &str) -> u8 {
 
 pub(super) fn rows(
     table: &VirtualTable,
-    _catalog: &Catalog,
-    _context: &VirtualContext,
+    catalog: &Catalog,
+    context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
     let row = |ty: &BuiltinType| {
+        let schema = match Extension::with_type(ty.name.trim_start_matches('_')) {
+            Some(extension) => catalog.extension_named(context.database, extension.name)?.schema,
+            None => SystemSchema::PgCatalog.oid(),
+        };
         let w = &ty.words;
-        Row::new(table)
+        let row = Row::new(table)
             .put("oid", ty.oid)
             .put("typname", ty.name)
-            .put("typnamespace", SystemSchema::PgCatalog.oid())
+            .put("typnamespace", schema)
             .put("typowner", BOOTSTRAP_ROLE)
             .put("typlen", ty.len)
             .put("typbyval", ty.by_value)
@@ -109,8 +121,12 @@ pub(super) fn rows(
             .put("typbasetype", 0u32)
             .put("typtypmod", -1i32)
             .put("typndims", 0i32)
-            .put("typcollation", ty.collation)
-            .done()
+            .put("typcollation", ty.collation);
+        Some(row.done())
     };
-    TYPES.iter().map(row).collect()
+    TYPES
+        .iter()
+        .filter_map(row)
+        .chain(super::defined_types::types(table, catalog, context))
+        .collect()
 }

@@ -310,6 +310,9 @@ fn display_name(name: &str) -> String {
 }
 
 pub(crate) fn type_oid(name: &str, ctx: &EvalContext<'_>) -> Option<u32> {
+    if let Some(oid) = ctx.facts.type_oid(name) {
+        return Some(oid);
+    }
     let lower = name.trim().to_ascii_lowercase();
     let plain = lower.strip_prefix("pg_catalog.").unwrap_or(&lower);
     // A modifier is allowed and ignored: 'numeric(10,2)'::regtype.
@@ -321,10 +324,11 @@ pub(crate) fn type_oid(name: &str, ctx: &EvalContext<'_>) -> Option<u32> {
     };
     let unquoted =
         if stripped == "\"char\"" { stripped.as_str() } else { stripped.trim_matches('"') };
+    // The types of extensions are found in their schemas alone.
     SqlType::from_name(unquoted)
+        .filter(|ty| ty.sql_name() != "citext")
         .map(|ty| ty.oid())
         .or_else(|| pseudo_type_oid(unquoted))
-        .or_else(|| ctx.facts.type_oid(name.trim()))
 }
 
 fn pseudo_type_oid(name: &str) -> Option<u32> {
@@ -343,7 +347,7 @@ pub(crate) fn reg_name(ty: &SqlType, oid: u32, ctx: &EvalContext<'_>) -> Option<
     match ty {
         SqlType::Regclass => ctx.facts.relation_name(oid),
         SqlType::Regtype => {
-            SqlType::from_oid(oid).map(|ty| ty.name()).or_else(|| ctx.facts.type_name(oid))
+            ctx.facts.type_name(oid).or_else(|| SqlType::from_oid(oid).map(|ty| ty.name()))
         }
         SqlType::Regproc => crate::registry::all_functions()
             .iter()

@@ -124,7 +124,9 @@ impl Printer<'_> {
                 out.list(pairs.iter().map(|pair| &pair.right), ", ").text("))")
             }
             Expr::Field { record, index, .. } => {
+                let declared = record.sql_type().composite().and_then(|own| own.names.get(*index));
                 let name = match record.shape() {
+                    _ if let Some(name) = declared => quote_identifier(name).into_owned(),
                     Some(shape) => quote_identifier(&shape.name(*index)).into_owned(),
                     None => format!("f{}", index + 1),
                 };

@@ -149,23 +149,28 @@ pub trait SessionFacts: Send + Sync {
     fn role_name(&self, _oid: u32) -> Option<String> {
         None
     }
-    /// User-defined types (row types of tables); built-in ones are answered without asking.
+    /// Any type that the session's search path finds.
     fn type_oid(&self, _name: &str) -> Option<u32> {
         None
     }
+    /// Only of types that are in no system schema.
     fn type_name(&self, _oid: u32) -> Option<String> {
         None
     }
 
     /// `pg_get_indexdef(oid, column, pretty)`; column 0 is the whole statement.
-    fn index_definition(&self, _index: u32, _column: i32) -> Option<String> {
+    fn index_definition(&self, _index: u32, _column: i32, _pretty: bool) -> Option<String> {
         None
     }
-    fn constraint_definition(&self, _constraint: u32) -> Option<String> {
+    fn constraint_definition(&self, _constraint: u32, _pretty: bool) -> Option<String> {
         None
     }
-    fn view_definition(&self, _view: u32) -> Option<String> {
+    fn view_definition(&self, _view: u32, _pretty: bool) -> Option<String> {
         None
+    }
+    /// `pg_get_expr`.
+    fn expression(&self, stored: &str, _relation: u32, _pretty: bool) -> String {
+        stored.to_owned()
     }
     /// `obj_description(oid, catalog)`; the catalog is empty when it was not given.
     fn object_description(&self, _object: u32, _catalog: &str) -> Option<String> {

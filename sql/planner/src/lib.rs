@@ -27,7 +27,8 @@ mod parse;
 pub mod plan;
 mod position;
 
-pub use bind::{bind, constant};
+pub use bind::deparse::{check_definition, domain_check, print_definition, respell_definition};
+pub use bind::{bind, constant, type_named};
 pub use error::{PlanError, Result};
 pub use parse::lexer::{Tok, Token, tokenize};
 pub use parse::{Fingerprint, parse, parse_interruptible, parse_one};

@@ -7,13 +7,12 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::displaced::{self, Shown};
 use crate::exec::hits::{Hit, Hits};
-use crate::exec::oltp::passes;
 use crate::exec::outcome::Row;
 use crate::exec::prefetch::Prefetched;
 use crate::exec::relational::Kept;
 use crate::exec::rows::profile::ReadCounts;
 use crate::exec::stored_filter::StoredFilter;
-use crate::exec::table_code::{IndexCode, TableCode};
+use crate::exec::table_code::TableCode;
 use catalog::table::ROWS_INDEX;
 use core_domain::{Key, KvResult, PackedRows, Pushdown, ReadAt, ScanOptions, Span, Value};
 use datum::Datum;
@@ -307,9 +306,11 @@ impl Cursor {
 
     /// Whether the access would find this row (all columns) under this key: asked of the newest
     /// version of a row that an index has found.
-    pub fn admits(&self, key: &Key, row: &[Datum]) -> SqlResult<bool> {
+    pub fn admits(&self, key: &Key, row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<bool> {
         let Some(index) = self.index else { return Ok(true) };
-        let entry = self.code.indexes[index].keys.entry(row, key)?.key;
+        let Some(entry) = self.code.indexes[index].entry(row, key, eval)?.map(|own| own.key) else {
+            return Ok(false);
+        };
         let after = self.asked.partition_point(|span| span.start <= entry);
         Ok(self.asked[..after].last().is_some_and(|span| span.contains(&entry)))
     }
@@ -559,14 +560,13 @@ impl Cursor {
         index: usize,
         entries: PackedRows,
     ) -> SqlResult<Hits> {
-        let IndexCode { keys: index, predicate, .. } = &self.code.indexes[index];
+        let index = &self.code.indexes[index];
         let mut rows = Vec::new();
         for (entry, value) in entries.unpack() {
-            let key = index.row_key(&entry, &value)?;
+            let key = index.keys.row_key(&entry, &value)?;
             let Some(stored) = ctx.txn.get(&key, self.read_at).await? else { continue };
             let row = self.code.decode_all(&stored)?;
-            let is_in = passes(predicate.as_ref(), &row, &ctx.eval())?;
-            if is_in && index.entry(&row, &key)?.key == entry {
+            if index.entry(&row, &key, &ctx.eval())?.is_some_and(|own| own.key == entry) {
                 rows.push((key, stored));
             }
         }

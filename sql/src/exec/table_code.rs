@@ -17,6 +17,7 @@ use expr::{EvalContext, Expr};
 use hashbrown::HashMap;
 use parking_lot::RwLock;
 use planner::{Check, InsertSource, OltpPlan, Plan, WriteOp};
+use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 
 pub(crate) struct TableCode {
@@ -40,12 +41,17 @@ pub(crate) struct IndexCode {
     pub ordinals: Vec<usize>,
     /// WHERE of a partial index, over the row.
     pub predicate: Option<Expr>,
+    /// Of its keys, over the row.
+    pub expressions: Vec<Expr>,
+    /// Where `keys` expects their values.
+    first_expression: usize,
     /// It is that of a UNIQUE … DEFERRABLE.
     pub is_deferrable: bool,
     pub usage: Arc<Counters>,
 }
 
 /// The expressions behind a table's text, over its row.
+#[derive(Default)]
 pub(crate) struct TableParts {
     /// Per ordinal; NULL where there is no default.
     pub defaults: Vec<Expr>,
@@ -73,6 +79,8 @@ impl TableCode {
                 ordinals: table.index_ordinals(index),
                 index: index.clone(),
                 predicate,
+                expressions: bind_keys(table, index, &schema_name, catalog)?,
+                first_expression: table.first_expression(),
                 usage: Arc::default(),
             });
         }
@@ -169,6 +177,9 @@ impl TableCode {
         if let Some(parts) = self.parts.get() {
             return Ok(parts.clone());
         }
+        if self.table.materialized.is_some() {
+            return Ok(Arc::default());
+        }
         let sql = format!("INSERT INTO {} DEFAULT VALUES", self.quoted_name());
         let planned = plan_text(&sql, catalog, self.table.database)?;
         let Plan::Write(write) = planned.plan else {
@@ -208,7 +219,31 @@ impl IndexCode {
         {
             return Ok(None);
         }
-        Ok(Some(self.keys.entry(row, key)?))
+        Ok(Some(self.keys.entry(&self.with_keys(row, eval)?, key)?))
+    }
+
+    /// The row as `TableDescriptor::with_keys_of` has it: with the values of the index's expressions.
+    pub fn with_keys<'r>(
+        &self,
+        row: &'r [Datum],
+        eval: &EvalContext<'_>,
+    ) -> SqlResult<Cow<'r, [Datum]>> {
+        if self.expressions.is_empty() {
+            return Ok(Cow::Borrowed(row));
+        }
+        let mut wider = row.to_vec();
+        wider.resize(self.first_expression, Datum::Null);
+        for expression in &self.expressions {
+            wider.push(expression.eval(row, eval)?);
+        }
+        Ok(Cow::Owned(wider))
+    }
+
+    /// The ordinals of the columns that its entries depend on.
+    pub fn columns(&self) -> impl Iterator<Item = usize> {
+        let plain =
+            self.ordinals.iter().copied().filter(|ordinal| *ordinal < self.first_expression);
+        plain.chain(self.predicate.iter().chain(&self.expressions).flat_map(Expr::columns))
     }
 
     /// Whether readers may use it; writers maintain it in any case.
@@ -219,6 +254,25 @@ impl IndexCode {
 
 fn quoted_name(schema: &str, table: &str) -> String {
     format!("{}.{}", quote_identifier(schema), quote_identifier(table))
+}
+
+/// # Errors
+/// 0A000 if a change of a column has given an expression another type than its entries have.
+fn bind_keys(
+    table: &TableDescriptor,
+    index: &IndexDescriptor,
+    schema: &str,
+    catalog: &Catalog,
+) -> SqlResult<Vec<Expr>> {
+    let bind =
+        |key: &catalog::IndexExpression| match bind_over_row(table, schema, catalog, &key.sql)? {
+            bound if *bound.sql_type() == key.ty.ty => Ok(bound),
+            _ => Err(SqlError::unsupported(format!(
+                "changing the type of an expression in index \"{}\"",
+                index.name
+            ))),
+        };
+    index.expressions.iter().map(bind).collect()
 }
 
 /// An expression over the table's whole row, from its text.

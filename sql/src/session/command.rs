@@ -269,7 +269,7 @@ impl Session {
             false => None,
         };
         let mut params = Vec::with_capacity(plan.args.len());
-        for (arg, ty) in plan.args.iter().zip(&prepared.param_types) {
+        for (arg, ty) in plan.args.iter().zip(&*self.current_types(&prepared.param_types)) {
             params.push(self.argument(arg, ty, facts.as_ref())?);
         }
         Ok(params)

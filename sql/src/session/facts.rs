@@ -105,7 +105,11 @@ impl Facts {
 
     /// How this session spells names of relations.
     fn spelling(&self) -> deparse::Names<'_> {
-        deparse::Names { database: self.database, search_path: &self.authority.schemas }
+        deparse::Names {
+            database: self.database,
+            search_path: &self.authority.schemas,
+            printer: Some(planner::print_definition),
+        }
     }
 }
 
@@ -365,19 +369,31 @@ impl SessionFacts for Facts {
         self.catalog.role(oid).map(|role| role.name.clone())
     }
 
-    fn index_definition(&self, index: u32, column: i32) -> Option<String> {
-        match column {
-            0 => deparse::index_definition(&self.catalog, index),
-            n => deparse::index_column_definition(&self.catalog, index, usize::try_from(n).ok()?),
+    fn type_oid(&self, name: &str) -> Option<u32> {
+        planner::type_named(&self.catalog, self.database, &self.authority.schemas, name)
+    }
+
+    fn type_name(&self, oid: u32) -> Option<String> {
+        self.spelling().placed_type(&self.catalog, oid)
+    }
+
+    fn index_definition(&self, index: u32, column: i32, pretty: bool) -> Option<String> {
+        match usize::try_from(column).ok()? {
+            0 => deparse::index_definition(&self.catalog, self.spelling(), index, pretty),
+            n => deparse::index_column_definition(&self.catalog, self.spelling(), index, n, pretty),
         }
     }
 
-    fn constraint_definition(&self, constraint: u32) -> Option<String> {
-        deparse::constraint_definition(&self.catalog, self.spelling(), constraint, false)
+    fn constraint_definition(&self, constraint: u32, pretty: bool) -> Option<String> {
+        deparse::constraint_definition(&self.catalog, self.spelling(), constraint, pretty)
     }
 
-    fn view_definition(&self, view: u32) -> Option<String> {
-        deparse::view_definition(&self.catalog, view)
+    fn view_definition(&self, view: u32, pretty: bool) -> Option<String> {
+        deparse::view_definition(&self.catalog, self.spelling(), view, pretty)
+    }
+
+    fn expression(&self, stored: &str, relation: u32, pretty: bool) -> String {
+        deparse::expression(&self.catalog, self.spelling(), stored, relation, pretty)
     }
 
     fn object_description(&self, object: u32, catalog: &str) -> Option<String> {
@@ -385,7 +401,9 @@ impl SessionFacts for Facts {
             "" => None,
             name => Some(self.relation_oid(&format!("pg_catalog.{name}"))?),
         };
-        let found = self.catalog.comments().find(|(key, _)| {
+        let initial = self.catalog.initial_comment(self.database);
+        let mut all = self.catalog.comments().chain(initial.iter().map(|(key, text)| (key, *text)));
+        let found = all.find(|(key, _)| {
             key.object == object && key.sub == 0 && class.is_none_or(|class| class == key.class)
         });
         found.map(|(_, text)| text.to_owned())
@@ -404,11 +422,15 @@ impl SessionFacts for Facts {
     fn is_visible(&self, kind: ObjectKind, oid: u32) -> Option<bool> {
         match kind {
             ObjectKind::Table | ObjectKind::Sequence => {
+                if self.catalog.defined_type(oid).is_some() {
+                    return self.spelling().finds_type(&self.catalog, oid);
+                }
                 self.catalog.relation_by_oid(oid)?;
                 Some(self.catalog.is_visible(self.database, &self.authority.schemas, oid))
             }
+            ObjectKind::Type => self.spelling().finds_type(&self.catalog, oid),
             // What is built in lies in pg_catalog, which is always searched.
-            ObjectKind::Function | ObjectKind::Type => self.has_oid(kind, oid).then_some(true),
+            ObjectKind::Function => self.has_oid(kind, oid).then_some(true),
             ObjectKind::Operator | ObjectKind::OperatorClass | ObjectKind::Collation => {
                 (1..catalog::FIRST_NORMAL_OID).contains(&oid).then_some(true)
             }
@@ -425,7 +447,7 @@ impl SessionFacts for Facts {
     }
 
     fn rule_definition(&self, rule: u32) -> Option<String> {
-        deparse::rule_definition(&self.catalog, rule)
+        deparse::rule_definition(&self.catalog, self.spelling(), rule)
     }
 
     fn describe_object(

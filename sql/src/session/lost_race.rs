@@ -136,6 +136,7 @@ fn row_text(table: &Arc<TableDescriptor>, key: &Key, types: &TypeContext) -> Opt
         IndexKeys::new(table, table.secondary_indexes().find(|known| known.id == index)?)
     };
     let values = keys.decode(key).ok()?;
+    let table = table.with_keys_of(table.index_by_id(index)?);
     let columns: Vec<_> = keys.ordinals().map(|ordinal| &table.columns[ordinal]).collect();
     let names: Vec<&str> = columns.iter().map(|column| column.name.as_str()).collect();
     let text = |value: &Datum, column: &catalog::ColumnDescriptor| match value {

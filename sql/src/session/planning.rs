@@ -18,6 +18,7 @@ use core_domain::ConsistencyLevel;
 use datum::keywords::quote_identifier;
 use datum::{Datum, SqlType};
 use planner::{Plan, Planned};
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -93,16 +94,15 @@ impl Session {
         {
             return;
         }
-        // Only a constant can imply the predicate of a partial index.
+        // Only a constant can imply the predicate of a partial index, or match an indexed expression.
         let tables = plan.planned.uses.iter().filter_map(|used| plan.catalog.table(used.relation));
         let mut indexes = tables.flat_map(|table| table.secondary_indexes());
         let is_by_key = matches!(&plan.planned.plan, Plan::Oltp(_)) || plan.point_write.is_some();
         if !is_by_key
             && indexes.any(|index| {
-                index
-                    .predicate
-                    .as_ref()
-                    .is_some_and(|text| text.contains(|c: char| c.is_ascii_digit()))
+                let mut texts =
+                    index.predicate.iter().chain(index.expressions.iter().map(|key| &key.sql));
+                texts.any(|text| text.contains(|c: char| c.is_ascii_digit()))
             })
         {
             return;
@@ -174,9 +174,10 @@ impl Session {
         for &oid in oids {
             types.push(match oid {
                 0 => SqlType::Unknown,
-                oid => SqlType::from_oid(oid).ok_or_else(|| {
-                    SqlError::new("42704", format!("type with OID {oid} does not exist"))
-                })?,
+                oid => match SqlType::from_oid(oid) {
+                    Some(ty) => ty,
+                    None => Box::pin(self.defined_type(oid)).await?,
+                },
             });
         }
         let key = self.cache_key(sql.into(), &types);
@@ -206,6 +207,45 @@ impl Session {
             self.server.plans.put(key, prepared.clone());
         }
         Ok(prepared)
+    }
+
+    async fn defined_type(&self, oid: u32) -> SqlResult<SqlType> {
+        if self.catalog().await?.column_type(oid).is_none() {
+            self.refresh_catalog().await?;
+        }
+        let ty = self.catalog().await?.column_type(oid);
+        Ok(ty
+            .ok_or_else(|| SqlError::new("42704", format!("type with OID {oid} does not exist")))?
+            .ty)
+    }
+
+    /// Looks for a newer catalog, for a value that the known one does not accept.
+    ///
+    /// # Errors
+    /// The catalog's range is unavailable.
+    pub async fn refresh_catalog(&self) -> SqlResult<()> {
+        self.newer_catalog().await.map(drop)
+    }
+
+    async fn newer_catalog(&self) -> SqlResult<Option<Arc<Catalog>>> {
+        let cache = &self.server.catalog;
+        Ok(match self.effective.consistency {
+            ConsistencyLevel::Strong | ConsistencyLevel::Causal => Some(cache.refresh().await?),
+            // An eventual session does not depend on leaders, so it falls back on what this node knows.
+            ConsistencyLevel::Eventual => cache.refresh_or_recall(NAMES_PATIENCE).await,
+        })
+    }
+
+    /// A statement's parameter types with the labels and fields that they have now.
+    pub fn current_types<'t>(&self, types: &'t [SqlType]) -> Cow<'t, [SqlType]> {
+        let is_defined = types.iter().any(|ty| ty.oid() >= catalog::FIRST_NORMAL_OID);
+        match is_defined
+            .then(|| self.txn.catalog.clone().or_else(|| self.server.catalog.known()))
+            .flatten()
+        {
+            Some(catalog) => types.iter().map(|ty| catalog.current_type(ty)).collect(),
+            None => Cow::Borrowed(types),
+        }
     }
 
     pub(super) async fn plan_cached(
@@ -315,15 +355,8 @@ impl Session {
         let catalog = self.catalog().await?;
         match self.bind_on(&catalog, parsed, types) {
             Ok(planned) => Ok(self.versioned(&catalog, planned)),
-            Err(error) if self.txn.catalog.is_none() && is_missing_name(error.sqlstate) => {
-                let cache = &self.server.catalog;
-                let newer = match self.effective.consistency {
-                    ConsistencyLevel::Strong | ConsistencyLevel::Causal => {
-                        Some(cache.refresh().await?)
-                    }
-                    // Who can do without leaders goes by what is known here.
-                    ConsistencyLevel::Eventual => cache.refresh_or_recall(NAMES_PATIENCE).await,
-                };
+            Err(error) if self.txn.catalog.is_none() && may_be_stale(&error) => {
+                let newer = self.newer_catalog().await?;
                 let newer = newer.filter(|newer| newer.version() != catalog.version());
                 let Some(newer) = newer else { return Err(error.into()) };
                 let planned = self.bind_on(&newer, parsed, types)?;
@@ -445,8 +478,12 @@ pub(super) fn describe(columns: &[planner::OutColumn]) -> Arc<[ColumnDesc]> {
 }
 
 /// Errors that a newer catalog may cure.
-fn is_missing_name(sqlstate: &str) -> bool {
-    matches!(sqlstate, "42P01" | "42703" | "3F000" | "42704" | "3D000" | "42883" | "42501")
+fn may_be_stale(error: &planner::PlanError) -> bool {
+    matches!(
+        error.sqlstate,
+        "42P01" | "42703" | "3F000" | "42704" | "3D000" | "42883" | "42501" | "55000"
+    ) || (error.sqlstate == "22P02"
+        && (error.message.contains(" enum ") || error.message.contains(" record ")))
 }
 
 /// The name behind the OID of a reg* value.
@@ -461,11 +498,14 @@ pub(super) fn reg_name(session: &Session, ty: &SqlType, oid: u32) -> Option<Stri
     match ty {
         SqlType::Regclass => {
             let search_path = &session.effective.schemas;
-            Names { database: session.database.oid, search_path }.relation(&catalog, oid)
+            Names::new(session.database.oid, search_path).relation(&catalog, oid)
         }
         SqlType::Regnamespace => catalog.schema_name(oid).map(|n| quote_identifier(n).to_string()),
         SqlType::Regrole => catalog.role(oid).map(|r| quote_identifier(&r.name).to_string()),
-        SqlType::Regtype => SqlType::from_oid(oid).map(|ty| ty.name()),
+        SqlType::Regtype => {
+            let names = Names::new(session.database.oid, &session.effective.schemas);
+            names.placed_type(&catalog, oid).or_else(|| SqlType::from_oid(oid).map(|ty| ty.name()))
+        }
         SqlType::Regproc => {
             let mut all = expr::registry::all_functions().into_iter();
             all.find(|f| f.0.oid == oid).map(|f| f.0.name.to_owned())

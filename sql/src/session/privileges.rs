@@ -7,7 +7,6 @@ use crate::error::{SqlError, SqlResult};
 use crate::settings::Actor;
 use catalog::virtual_tables::types;
 use catalog::{Oid, Privileges, Relation, Rights, Securable};
-use datum::SqlType;
 use expr::SessionFacts;
 use expr::session_facts::{ObjectKind, ObjectName};
 
@@ -165,7 +164,9 @@ impl Facts {
             ObjectKind::Schema => self.catalog.schema_name(oid).is_some(),
             ObjectKind::Database => self.catalog.database(oid).is_some(),
             ObjectKind::Function => crate::session::virtual_context::has_function(oid),
-            ObjectKind::Type => types::by_oid(oid).is_some(),
+            ObjectKind::Type => {
+                types::by_oid(oid).is_some() || self.catalog.column_type(oid).is_some()
+            }
             ObjectKind::Language => LANGUAGES.iter().any(|(own, _)| *own == oid),
             ObjectKind::Tablespace => TABLESPACES.iter().any(|(own, _)| *own == oid),
             _ => self.catalog.relation_by_oid(oid).is_some(),
@@ -186,7 +187,7 @@ impl Facts {
             ObjectKind::Function => {
                 (expr::registry::functions(bare).first().map(|def| def.oid), "42883", "function")
             }
-            ObjectKind::Type => (SqlType::from_name(bare).map(|ty| ty.oid()), "42704", "type"),
+            ObjectKind::Type => (self.type_oid(name), "42704", "type"),
             ObjectKind::Language => (among(&LANGUAGES), "42704", "language"),
             ObjectKind::Tablespace => (among(&TABLESPACES), "42704", "tablespace"),
             _ => {

@@ -46,7 +46,15 @@ pub(super) async fn execute(
                 true => ddl::fill_table(table, query, &changed, ctx).await?,
                 false => 0,
             };
-            Ok(format!("SELECT {rows}"))
+            Ok(if planned.tag.0 == "CREATE MATERIALIZED VIEW" {
+                planned.tag.0.to_owned()
+            } else {
+                format!("SELECT {rows}")
+            })
+        }
+        DdlPlan::Refresh { table, query: Some(query) } => {
+            ddl::fill_table(*table, query, &changed, ctx).await?;
+            Ok(planned.tag.0.to_owned())
         }
         DdlPlan::CreateSchema { name, elements, owner, if_not_exists } => {
             if *if_not_exists

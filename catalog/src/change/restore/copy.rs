@@ -13,12 +13,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub(super) struct Copier<'a> {
-    change: &'a mut CatalogChange,
-    source: &'a Catalog,
+    pub(super) change: &'a mut CatalogChange,
+    pub(super) source: &'a Catalog,
     /// The OID of each copy, by that of its original.
-    copies: BTreeMap<Oid, Oid>,
+    pub(super) copies: BTreeMap<Oid, Oid>,
     /// Sequences of the backup whose place an existing one takes.
-    substitutes: BTreeMap<Oid, Oid>,
+    pub(super) substitutes: BTreeMap<Oid, Oid>,
     missing_roles: BTreeSet<String>,
 }
 
@@ -63,15 +63,16 @@ impl<'a> Copier<'a> {
             self.change.put_schema(copy);
         }
         self.allocate_tables(&tables);
+        for view in source.views_of(old) {
+            self.allocate(view.oid);
+        }
+        self.all_types(old);
         for sequence in source.sequences_of(old) {
             self.sequence(sequence, self.copies[&sequence.schema], sequence.name.clone());
         }
         for table in tables {
             let schema = self.copies[&table.schema];
             self.table(TableDescriptor { database: oid, schema, ..table });
-        }
-        for view in source.views_of(old) {
-            self.allocate(view.oid);
         }
         source.views_of(old).for_each(|view| self.view(view));
         self.database_defaults(old, oid);
@@ -88,6 +89,7 @@ impl<'a> Copier<'a> {
         self.allocate_tables(&tables);
         let mut taken = BTreeSet::new();
         for table in &mut tables {
+            self.types_for(table)?;
             table.schema = match new_name.and_then(|name| name.schema.as_ref()) {
                 Some(name) => self
                     .change
@@ -102,6 +104,7 @@ impl<'a> Copier<'a> {
             self.change
                 .expect_free_name(table.schema, &table.name)
                 .map_err(|error| error.hint("Add AS and another name."))?;
+            self.change.expect_free_type_name(table.schema, &table.name)?;
             if !taken.insert((table.schema, table.name.clone())) {
                 return Err(CatalogError::duplicate_relation(&table.name));
             }
@@ -174,7 +177,7 @@ impl<'a> Copier<'a> {
     }
 
     /// The schema with the name that `old` has in the backup. It is created if need be.
-    fn schema_like(&mut self, old: Oid) -> Result<Oid> {
+    pub(super) fn schema_like(&mut self, old: Oid) -> Result<Oid> {
         let schema =
             self.source.schema(old).ok_or_else(|| CatalogError::no_schema(&old.to_string()))?;
         if let Some(existing) = self.change.catalog.schema_named(self.change.database, &schema.name)
@@ -187,7 +190,7 @@ impl<'a> Copier<'a> {
         Ok(oid)
     }
 
-    fn allocate(&mut self, old: Oid) -> Oid {
+    pub(super) fn allocate(&mut self, old: Oid) -> Oid {
         *self.copies.entry(old).or_insert_with(|| self.change.allocate_oid())
     }
 
@@ -202,7 +205,7 @@ impl<'a> Copier<'a> {
     }
 
     /// System relations keep their OIDs.
-    fn current(&self, old: Oid) -> Oid {
+    pub(super) fn current(&self, old: Oid) -> Oid {
         self.copies.get(&old).or(self.substitutes.get(&old)).copied().unwrap_or(old)
     }
 
@@ -216,7 +219,7 @@ impl<'a> Copier<'a> {
         found
     }
 
-    fn owner(&mut self, old: Oid) -> Oid {
+    pub(super) fn owner(&mut self, old: Oid) -> Oid {
         self.role(old).unwrap_or(self.change.role)
     }
 
@@ -244,6 +247,10 @@ impl<'a> Copier<'a> {
     fn table(&mut self, mut table: TableDescriptor) {
         (table.oid, table.owner) = (self.current(table.oid), self.owner(table.owner));
         table.indexes.iter_mut().for_each(|index| index.oid = self.current(index.oid));
+        table.types_mut().for_each(|ty| *ty = self.retyped(ty));
+        for dependency in table.materialized.iter_mut().flat_map(|view| &mut view.dependencies) {
+            dependency.relation = self.current(dependency.relation);
+        }
         for column in &mut table.columns {
             column
                 .identity
@@ -281,6 +288,7 @@ impl<'a> Copier<'a> {
         [view.oid, view.database, view.schema] =
             [view.oid, view.database, view.schema].map(|oid| self.current(oid));
         view.owner = self.owner(view.owner);
+        view.columns.iter_mut().for_each(|column| column.ty = self.retyped(&column.ty));
         view.dependencies
             .iter_mut()
             .for_each(|dependency| dependency.relation = self.current(dependency.relation));

@@ -8,6 +8,7 @@
 //! A cluster keeps its OIDs. A database or a table is copied under new ones (`copy.rs`), since its original may still exist.
 
 mod copy;
+mod types;
 
 use super::CatalogChange;
 use crate::bootstrap::BOOTSTRAP_ROLE;
@@ -90,7 +91,9 @@ impl<'a> Source<'a> {
                 for TableName { database: within, schema, name } in names {
                     let within = database(within)?;
                     match catalog.resolve(within.oid, search_path, schema.as_deref(), name) {
-                        Some(Relation::Table(table)) => tables.push(table),
+                        Some(Relation::Table(table)) if table.materialized.is_none() => {
+                            tables.push(table)
+                        }
                         Some(_) => {
                             return Err(CatalogError::new(
                                 "42809",
@@ -189,7 +192,7 @@ impl CatalogChange {
             ..TableDescriptor::clone(table)
         };
         let tables: Vec<TableDescriptor> = source.tables.iter().map(placed).collect();
-        match source.selection {
+        let sequences = match source.selection {
             Selection::Cluster => self.restore_cluster(source, reservation, tables),
             Selection::Database { name, new_name } => {
                 let old = source.databases[0];
@@ -204,7 +207,9 @@ impl CatalogChange {
             Selection::Tables { new_name, .. } => {
                 copy::Copier::new(self, source.catalog).tables(tables, new_name.as_ref())
             }
-        }
+        }?;
+        self.link_types()?;
+        Ok(sequences)
     }
 
     fn restore_cluster(
@@ -252,7 +257,10 @@ fn first_user_object(catalog: &Catalog) -> Option<String> {
     let views = catalog.views.values().map(|view| ("view", view.oid, &view.name));
     let sequences =
         catalog.sequences.values().map(|sequence| ("sequence", sequence.oid, &sequence.name));
-    let mut all = databases.chain(roles).chain(schemas).chain(tables).chain(views).chain(sequences);
+    let types = catalog.types.values().map(|ty| ("type", ty.oid, &ty.name));
+    let extensions = catalog.extensions.values().map(|own| ("extension", own.oid, &own.name));
+    let all = databases.chain(roles).chain(schemas).chain(tables).chain(views).chain(sequences);
+    let mut all = all.chain(types).chain(extensions);
     all.find(|(_, oid, _)| *oid >= FIRST_NORMAL_OID)
         .map(|(kind, _, name)| format!("{kind} \"{name}\""))
 }

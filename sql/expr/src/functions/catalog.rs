@@ -18,20 +18,26 @@ pub(super) fn register(r: &mut Registry) {
     r.volatility(Volatility::Immutable);
 }
 
+/// The last argument asks for few parentheses; a line width does so too.
+fn is_pretty(args: &[Datum]) -> bool {
+    matches!(args, [_, .., Datum::Bool(true)] | [_, Datum::Int4(_)])
+}
+
 fn register_definitions(r: &mut Registry) {
-    // Expressions are stored as SQL text.
     for signature in ["pg_get_expr(text, oid) text", "pg_get_expr(text, oid, bool) text"] {
-        r.strict(signature, |args, _| Ok(args[0].clone()));
+        r.strict(signature, |args, call| {
+            Ok(call.ctx.facts.expression(text(args, 0)?, oid(args, 1)?, is_pretty(args)).into())
+        });
     }
     for signature in ["pg_get_indexdef(oid) text", "pg_get_indexdef(oid, int4, bool) text"] {
         r.strict(signature, |args, call| {
             let column = args.get(1).and_then(Datum::as_i64).unwrap_or(0) as i32;
-            Ok(call.ctx.facts.index_definition(oid(args, 0)?, column).into())
+            Ok(call.ctx.facts.index_definition(oid(args, 0)?, column, is_pretty(args)).into())
         });
     }
     for signature in ["pg_get_constraintdef(oid) text", "pg_get_constraintdef(oid, bool) text"] {
         r.strict(signature, |args, call| {
-            Ok(call.ctx.facts.constraint_definition(oid(args, 0)?).into())
+            Ok(call.ctx.facts.constraint_definition(oid(args, 0)?, is_pretty(args)).into())
         });
     }
     for signature in [
@@ -39,12 +45,14 @@ fn register_definitions(r: &mut Registry) {
         "pg_get_viewdef(oid, bool) text",
         "pg_get_viewdef(oid, int4) text",
     ] {
-        r.strict(signature, |args, call| Ok(call.ctx.facts.view_definition(oid(args, 0)?).into()));
+        r.strict(signature, |args, call| {
+            Ok(call.ctx.facts.view_definition(oid(args, 0)?, is_pretty(args)).into())
+        });
     }
     for signature in ["pg_get_viewdef(text) text", "pg_get_viewdef(text, bool) text"] {
         r.strict(signature, |args, call| {
             let view = relation(text(args, 0)?, call)?;
-            Ok(call.ctx.facts.view_definition(view).into())
+            Ok(call.ctx.facts.view_definition(view, is_pretty(args)).into())
         });
     }
     // No objects of these kinds exist.
@@ -156,18 +164,16 @@ fn register_names(r: &mut Registry) {
             return Ok(Datum::Null);
         }
         let wanted = oid(args, 0)?;
+        if let Some(name) = call.ctx.facts.type_name(wanted) {
+            return Ok(name.into());
+        }
         let typmod = args[1].as_i64().unwrap_or(-1) as i32;
         Ok(match SqlType::from_oid(wanted) {
             // char without a length is bpchar, not char(1).
             Some(SqlType::Bpchar) if typmod < 0 && !args[1].is_null() => Datum::text("bpchar"),
             Some(ty) => ColumnType::new(ty, typmod).to_string().into(),
             None if wanted == 0 => Datum::text("-"),
-            None => call
-                .ctx
-                .facts
-                .type_name(wanted)
-                .or_else(|| pseudo_type_name(wanted).map(str::to_owned))
-                .map_or_else(|| Datum::text("???"), Datum::from),
+            None => Datum::text(pseudo_type_name(wanted).unwrap_or("???")),
         })
     });
     r.strict("pg_get_userbyid(oid) name", |args, call| {

@@ -4,6 +4,7 @@
 //! terms.rs        what the conditions say about one column
 //! path.rs         every way to a table's rows that these terms open
 //! implication.rs  whether the conditions imply a partial index's predicate
+//! expressions.rs  where conditions contain an indexed expression
 //! spans.rs        a path's spans of keys, once its values are known
 //! oltp.rs         statements over one table that need no optimizer
 //! simplify.rs     EXISTS and IN become semi and anti joins
@@ -11,6 +12,7 @@
 //!
 //! `optimize` estimates the paths and picks one.
 
+mod expressions;
 mod implication;
 mod oltp;
 pub(crate) mod path;
@@ -18,6 +20,7 @@ mod simplify;
 pub mod spans;
 pub(crate) mod terms;
 
+pub(crate) use expressions::is_same;
 pub(crate) use implication::implies;
 pub use oltp::oltp_plan;
 pub use simplify::simplify;

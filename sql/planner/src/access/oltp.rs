@@ -178,7 +178,7 @@ fn table_plan(rel: &Rel, parts: &Parts<'_>, table: &Arc<TableDescriptor>) -> Opt
     let conjuncts = parts.filter.cloned().map(Expr::into_conjuncts).unwrap_or_default();
     let choice = access_without_statistics(table, conjuncts, &order);
     let is_sorted = choice.sorted == order.len();
-    let has_partial_index = table.secondary_indexes().any(|index| index.predicate.is_some());
+    let has_partial_index = table.secondary_indexes().any(|index| !index.is_plain());
     // Rows are locked in the order in which they are found, so a locking statement keeps one access.
     let is_contested =
         choice.is_contested || (!choice.access.is_point() && parts.filter.is_some_and(has_switch));

@@ -3,6 +3,7 @@
 //! `[#0 = $1, #2 > 5]` on a table with the primary key (#0) has the path `PkGet { key: [$1] }`, which guarantees the
 //! first conjunct. Columns are numbered as in `terms`.
 
+use super::expressions::replace_indexed;
 use super::implication::implies;
 use super::terms::{FOREIGN, Term, encode_alike, terms};
 use crate::plan::{Access, KeyBound, KeyPart, KeyRange, SortKey};
@@ -37,6 +38,8 @@ pub(crate) struct Request<'a> {
     pub columns: Option<&'a [usize]>,
     /// The predicate of a partial index; `None` if it is not known, and the index cannot be used.
     pub predicate_of: &'a dyn Fn(&IndexDescriptor) -> Option<Expr>,
+    /// The same for the expressions of an index.
+    pub expressions_of: &'a dyn Fn(&IndexDescriptor) -> Option<Vec<Expr>>,
 }
 
 impl Path {
@@ -77,12 +80,28 @@ impl Request<'_> {
                     Some(_) | None => continue,
                 },
             };
-            let path = self.through(index, predicate);
+            let Some(path) = self.through_secondary(index, predicate) else { continue };
             if !path.used.is_empty() || path.sorted > 0 || path.predicate.is_some() {
                 paths.push(path);
             }
         }
         paths
+    }
+
+    fn through_secondary(&self, index: &IndexDescriptor, predicate: Option<Expr>) -> Option<Path> {
+        if index.expressions.is_empty() {
+            return Some(self.through(index, predicate));
+        }
+        let (indexed, first) = ((self.expressions_of)(index)?, self.table.first_expression());
+        let (mut conjuncts, mut order) = (self.conjuncts.to_vec(), self.order.to_vec());
+        for expr in conjuncts.iter_mut().chain(order.iter_mut().map(|key| &mut key.expr)) {
+            replace_indexed(expr, &indexed, first);
+        }
+        let table = self.table.with_keys_of(index);
+        // Entries never stand in for rows, since what is read of them is not rewritten.
+        let widened =
+            Request { table: &table, conjuncts: &conjuncts, order: &order, columns: None, ..*self };
+        Some(widened.through(table.index_by_id(index.id)?, predicate))
     }
 
     fn through(&self, index: &IndexDescriptor, predicate: Option<Expr>) -> Path {

@@ -228,7 +228,7 @@ impl Terms {
 pub fn key_column(expr: &Expr) -> Option<usize> {
     match expr {
         Expr::Column { index, .. } => Some(*index),
-        Expr::Cast { cast, arg, .. } if cast.to.typmod < 0 => {
+        Expr::Cast { cast, arg, .. } if cast.to.typmod < 0 && !cast.checks_domain() => {
             let keeps_values = matches!(
                 (arg.sql_type(), &cast.to.ty),
                 (SqlType::Int2, SqlType::Int4)
@@ -239,7 +239,7 @@ pub fn key_column(expr: &Expr) -> Option<usize> {
                         SqlType::Text | SqlType::Varchar
                     )
             );
-            keeps_values.then(|| key_column(arg)).flatten()
+            (keeps_values || arg.sql_type() == &cast.to.ty).then(|| key_column(arg)).flatten()
         }
         _ => None,
     }

@@ -104,6 +104,8 @@ pub struct CreateTableAsStmt {
 #[derive(Clone, Debug)]
 pub enum CreateAsSource {
     Query(Box<Query>),
+    /// The query of a materialized view, its text, and where that begins.
+    Materialized(Box<Query>, (String, Pos)),
 }
 
 #[derive(Clone, Debug)]
@@ -131,6 +133,11 @@ pub enum AlterTableAction {
         cascade: bool,
     },
     ValidateConstraint(Ident),
+    AlterConstraint {
+        name: Ident,
+        deferrable: bool,
+        initially_deferred: bool,
+    },
     RenameConstraint {
         from: Ident,
         to: Ident,
@@ -198,7 +205,7 @@ pub struct CreateIndexStmt {
 
 #[derive(Clone, Debug)]
 pub struct IndexElement {
-    pub expr: Expr,
+    pub key: StoredText,
     /// The operator class.
     pub class: Option<ObjectName>,
     pub descending: bool,

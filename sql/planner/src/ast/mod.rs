@@ -6,11 +6,13 @@ mod ddl;
 mod expr;
 mod query;
 mod statement;
+mod types;
 
 pub use ddl::*;
 pub use expr::*;
 pub use query::*;
 pub use statement::*;
+pub use types::*;
 
 pub type Pos = u32;
 

@@ -85,7 +85,13 @@ pub enum Stmt {
     },
     Checkpoint,
     /// Of the one that is built in.
-    CreateExtension,
+    Type(Box<super::TypeStmt>),
+    Extension(super::ExtensionStmt),
+    Refresh {
+        name: ObjectName,
+        concurrently: bool,
+        with_data: bool,
+    },
     Reindex {
         kind: Option<ObjectKind>,
         name: Option<ObjectName>,
@@ -307,6 +313,9 @@ pub enum CommentOn {
     Column(ObjectName),
     Constraint { name: Ident, table: ObjectName },
     Role(Ident),
+    Type { name: ObjectName, is_domain: bool },
+    DomainConstraint { name: Ident, domain: ObjectName },
+    Extension(Ident),
     Other(String),
 }
 

@@ -6,7 +6,7 @@ use crate::plan::{
     AlterDatabase, AlterRelation, AlterSchema, AlterTable, CommentTarget, DdlPlan, NewConstraint,
     ObjectKind,
 };
-use catalog::change::AutoIncrement;
+use catalog::change::{AutoIncrement, TypeChange};
 use catalog::{
     CatalogError, NewColumn, NewForeignKey, NewTable, Oid, Privileges, Rights, Securable,
 };
@@ -56,6 +56,26 @@ impl Authorizer<'_> {
                     Some(old) => self.require_owner(Securable::Relation(old.oid())),
                     None => Ok(()),
                 }
+            }
+            DdlPlan::Refresh { table, query } => {
+                self.require_owner(Securable::Relation(*table))?;
+                if query.is_some() { self.rows() } else { Ok(()) }
+            }
+            DdlPlan::CreateType(new) => self.create_in(new.schema),
+            DdlPlan::AlterType { ty, changes } => self.alter_type(*ty, changes),
+            DdlPlan::DropTypes { types, .. } => types.iter().try_for_each(|ty| {
+                let schema = self.catalog.defined_type(*ty).map_or(0, |ty| ty.schema);
+                if self.rights.owns(Securable::Schema(schema), self.catalog) {
+                    Ok(())
+                } else {
+                    self.require_type_owner(*ty)
+                }
+            }),
+            DdlPlan::CreateExtension { .. } => {
+                self.require(Privileges::CREATE, Securable::Database(self.database))
+            }
+            DdlPlan::DropExtensions { extensions, .. } => {
+                extensions.iter().try_for_each(|extension| self.require_extension_owner(*extension))
             }
             DdlPlan::AlterRelation { relation, action } => self.alter_relation(*relation, action),
             DdlPlan::Drop { kind, objects, .. } => objects.iter().try_for_each(|oid| match kind {
@@ -177,8 +197,43 @@ impl Authorizer<'_> {
         {
             return Ok(());
         }
+        self.may_own_in(to, self.schema_of(relation))
+    }
+
+    fn alter_type(&self, oid: Oid, changes: &[TypeChange]) -> Result<()> {
+        self.require_type_owner(oid)?;
+        let Some(ty) = self.catalog.defined_type(oid) else { return Ok(()) };
+        changes.iter().try_for_each(|change| match change {
+            TypeChange::SetSchema(schema) => self.create_in(*schema),
+            TypeChange::Owner(to) if !self.rights.is_unrestricted() && *to != ty.owner => {
+                self.may_own_in(*to, ty.schema)
+            }
+            _ => Ok(()),
+        })
+    }
+
+    fn require_type_owner(&self, oid: Oid) -> Result<()> {
+        match self.catalog.defined_type(oid) {
+            Some(ty) if !self.rights.inherits(ty.owner) => {
+                Err(denied(format!("must be owner of type {}", ty.name)))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn require_extension_owner(&self, oid: Oid) -> Result<()> {
+        match self.catalog.extension(oid) {
+            Some(own) if !self.rights.inherits(own.owner) => {
+                Err(denied(format!("must be owner of extension {}", own.name)))
+            }
+            Some(_) => Ok(()),
+            None => Ok(self.rights.require_superuser("change a built-in extension")?),
+        }
+    }
+
+    fn may_own_in(&self, to: Oid, schema: Oid) -> Result<()> {
         self.require_member(to)?;
-        let schema = Securable::Schema(self.schema_of(relation));
+        let schema = Securable::Schema(schema);
         Ok(Rights::of(to, self.database, self.catalog).require(
             Privileges::CREATE,
             schema,
@@ -227,11 +282,22 @@ impl Authorizer<'_> {
 
     fn comment(&self, target: &CommentTarget) -> Result<()> {
         self.require_owner(match *target {
+            CommentTarget::Type(ty) | CommentTarget::Column { relation: ty, .. }
+                if self.catalog.defined_type(ty).is_some() =>
+            {
+                return self.require_type_owner(ty);
+            }
+            CommentTarget::Constraint(oid)
+                if let Some((ty, _)) = self.catalog.domain_check(oid) =>
+            {
+                return self.require_type_owner(ty.oid);
+            }
+            CommentTarget::Extension(oid) => return self.require_extension_owner(oid),
             CommentTarget::Database(oid) => Securable::Database(oid),
             CommentTarget::Schema(oid) => Securable::Schema(oid),
-            CommentTarget::Relation(relation) | CommentTarget::Column { relation, .. } => {
-                Securable::Relation(relation)
-            }
+            CommentTarget::Relation(relation)
+            | CommentTarget::Type(relation)
+            | CommentTarget::Column { relation, .. } => Securable::Relation(relation),
             CommentTarget::Constraint(oid) => Securable::Relation(
                 self.catalog.constraint(oid).map_or(oid, |(table, _)| table.oid),
             ),

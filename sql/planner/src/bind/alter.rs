@@ -20,6 +20,15 @@ use std::sync::Arc;
 impl Binder<'_> {
     pub(crate) fn alter_table(&mut self, stmt: &AlterTableStmt) -> Result<Planned> {
         let table = match self.find_relation(&stmt.name)? {
+            Some(Relation::Table(view))
+                if view.materialized.is_some()
+                    && !stmt
+                        .actions
+                        .iter()
+                        .all(|action| matches!(action, AlterTableAction::Owner(_))) =>
+            {
+                return Err(PlanError::unsupported("this ALTER TABLE of a materialized view"));
+            }
             Some(Relation::Table(table)) => table.clone(),
             Some(Relation::View(view)) => {
                 let [AlterTableAction::Owner(role)] = stmt.actions.as_slice() else {
@@ -122,13 +131,21 @@ impl Binder<'_> {
                 cascade: *cascade,
             },
             A::ValidateConstraint(name) => AlterTable::ValidateConstraint(name.name.clone()),
+            A::AlterConstraint { name, deferrable, initially_deferred } => {
+                AlterTable::AlterConstraint {
+                    name: name.name.clone(),
+                    deferrable: *deferrable,
+                    initially_deferred: *initially_deferred,
+                }
+            }
             A::RenameConstraint { from, to } => {
                 AlterTable::RenameConstraint { from: from.name.clone(), to: to.name.clone() }
             }
             A::SetDefault { column, default } => {
                 let ty = self.row_column(row, column, table)?.ty.clone();
-                let default = default.as_ref().map(|text| self.default(text, &column.name, &ty));
-                let default = default.transpose()?;
+                let default =
+                    default.as_ref().map(|text| self.column_default(text, &column.name, &ty));
+                let default = default.transpose()?.flatten();
                 AlterTable::SetDefault { column: column.name.clone(), default }
             }
             A::SetNotNull { column, not_null } => {
@@ -251,6 +268,7 @@ impl Binder<'_> {
         let tag = match kind {
             ObjectKind::Table => "ALTER TABLE",
             ObjectKind::View => "ALTER VIEW",
+            ObjectKind::MaterializedView => "ALTER MATERIALIZED VIEW",
             ObjectKind::Index => "ALTER INDEX",
             ObjectKind::Sequence => "ALTER SEQUENCE",
             ObjectKind::Schema => "ALTER SCHEMA",
@@ -261,21 +279,9 @@ impl Binder<'_> {
             }
             return Err(PlanError::new("42P01", format!("relation \"{name}\" does not exist")));
         };
-        let fits = match kind {
-            // ALTER TABLE renames anything, as in PostgreSQL.
-            ObjectKind::Table | ObjectKind::Schema => true,
-            ObjectKind::View => relation.kind() == "view",
-            ObjectKind::Index => relation.kind() == "index",
-            ObjectKind::Sequence => relation.kind() == "sequence",
-        };
-        if !fits {
-            let word = match kind {
-                ObjectKind::View => "a view",
-                ObjectKind::Index => "an index",
-                ObjectKind::Sequence => "a sequence",
-                ObjectKind::Table | ObjectKind::Schema => "a table",
-            };
-            return Err(PlanError::new("42809", format!("\"{}\" is not {word}", name.name())));
+        // ALTER TABLE renames anything, as in PostgreSQL.
+        if kind != ObjectKind::Table {
+            super::ddl::expect_kind(&relation, kind)?;
         }
         let relation = relation.oid();
         let action = match action {

@@ -7,6 +7,7 @@ use super::subquery::RIGHT_BASE;
 use crate::ast::{Arg, Call, Expr as Ast, ExprKind, OrderItem, Pos};
 use crate::error::{PlanError, Result};
 use crate::plan::{AggregateCall, SetCall, SortKey};
+use catalog::extension::Extension;
 use datum::{ColumnType, SqlType};
 use expr::{CallOptions, Expr, FunctionKind, ResolvedCall, Resolver};
 
@@ -154,6 +155,20 @@ impl Binder<'_> {
     }
 
     fn check_function_schema(&self, call: &Call, pos: Pos) -> Result<()> {
+        match self.finds_extension_function(&call.name) {
+            Some(true) => return Ok(()),
+            Some(false) => {
+                let extension =
+                    Extension::with_function(call.name.name()).map_or("", |own| own.name);
+                let hint = format!(
+                    "It comes with CREATE EXTENSION \"{extension}\", in that extension's schema."
+                );
+                return Err(self
+                    .error("42883", format!("function {} does not exist", call.name), pos)
+                    .hint(hint));
+            }
+            None => {}
+        }
         match call.name.schema() {
             None | Some("pg_catalog") => Ok(()),
             Some("shanghai") if OWN_FUNCTIONS.contains(&call.name.name()) => Ok(()),

@@ -3,7 +3,7 @@
 use super::Binder;
 use super::scope::{Clause, Scope};
 use super::updatable::Target;
-use crate::access::implies;
+use crate::access::{implies, is_same};
 use crate::ast::{
     Assignment, ConflictTarget, Expr as Ast, Ident, Insert, OnConflictClause, TableAlias,
 };
@@ -111,9 +111,10 @@ impl Binder<'_> {
         let mut found = Vec::new();
         for index in table.unique_indexes() {
             let keys = self.index_keys(table, index)?;
-            if !keys.iter().all(|key| wanted.contains(key))
-                || !wanted.iter().all(|key| keys.contains(key))
-            {
+            let has_all = |these: &[Expr], those: &[Expr]| {
+                those.iter().all(|a| these.iter().any(|b| is_same(a, b)))
+            };
+            if !has_all(&wanted, &keys) || !has_all(&keys, &wanted) {
                 continue;
             }
             let predicate =
@@ -135,7 +136,10 @@ impl Binder<'_> {
         table: &TableDescriptor,
         index: &IndexDescriptor,
     ) -> Result<Vec<Expr>> {
-        let column = |ordinal: usize| Ok(Expr::column(ordinal, table.columns[ordinal].ty.clone()));
+        let column = |ordinal: usize| match ordinal.checked_sub(table.first_expression()) {
+            Some(at) => self.index_expr(&index.expressions[at].sql, table),
+            None => Ok(Expr::column(ordinal, table.columns[ordinal].ty.clone())),
+        };
         table.index_ordinals(index).into_iter().map(column).collect()
     }
 

@@ -1,15 +1,14 @@
-//! The other schema statements: schemas, sequences, views, DROP, COMMENT.
+//! The other schema statements: schemas, sequences, DROP, COMMENT.
 
 use super::Binder;
 use super::alter::ddl;
 use crate::ast::{
-    CommentOn, CreateSequenceStmt, Ident, ObjectName, Pos, Query, RoleSpec, SequenceOption, Stmt,
-    TypeName,
+    CommentOn, CreateSequenceStmt, Ident, ObjectName, RoleSpec, SequenceOption, Stmt, TypeName,
 };
 use crate::error::{PlanError, Result};
 use crate::plan::{CommentTarget, DdlPlan, ObjectKind, Planned};
 use catalog::change::SequenceOptions;
-use catalog::{Dependency, NewSequence, NewView, Oid, Relation, ViewColumn};
+use catalog::{NewSequence, NewView, Oid, Relation};
 use datum::SqlType;
 
 impl Binder<'_> {
@@ -43,10 +42,22 @@ impl Binder<'_> {
                 definition,
                 options,
             } => {
-                let view = self.new_view(name, *or_replace, columns, query, definition)?;
-                let view = NewView { options: *options, ..view };
+                let view = self.new_view(name, columns, query, definition)?;
+                if options.check_option.is_some()
+                    && let Some(why) = self.why_not_updatable(query)?
+                {
+                    let message =
+                        "WITH CHECK OPTION is supported only on automatically updatable views";
+                    return Err(PlanError::new("0A000", message).hint(why));
+                }
+                let view = NewView { options: *options, or_replace: *or_replace, ..view };
                 Ok(ddl(DdlPlan::CreateView { view, temporary: *temporary }, "CREATE VIEW"))
             }
+            Stmt::Refresh { name, concurrently, with_data } => {
+                self.refresh(name, *concurrently, *with_data)
+            }
+            Stmt::Type(stmt) => self.type_statement(stmt),
+            Stmt::Extension(stmt) => self.extension_statement(stmt),
             Stmt::AlterObject { kind, name, if_exists, action } => {
                 self.alter_object(*kind, name, *if_exists, action)
             }
@@ -157,57 +168,6 @@ impl Binder<'_> {
         Ok((table.oid, column.name.clone()))
     }
 
-    // ---- views ----
-
-    fn new_view(
-        &mut self,
-        name: &ObjectName,
-        or_replace: bool,
-        columns: &[Ident],
-        query: &Query,
-        (definition, pos): &(String, Pos),
-    ) -> Result<NewView> {
-        let schema = self.creation_schema(name)?;
-        let rel = self.top_query(query)?;
-        if !self.resolver.params.snapshot().is_empty() {
-            return Err(PlanError::new("42P02", "there is no parameter $1"));
-        }
-        if columns.len() > rel.width() {
-            let message = "CREATE VIEW specifies more column names than columns";
-            return Err(self.error("42601", message, columns[rel.width()].pos));
-        }
-        let mut view_columns: Vec<ViewColumn> = Vec::new();
-        for (i, field) in rel.fields.iter().enumerate() {
-            let name = columns.get(i).map_or_else(|| field.name.clone(), |n| n.name.clone());
-            if view_columns.iter().any(|c| c.name == name) {
-                let message = format!("column \"{name}\" specified more than once");
-                return Err(PlanError::new("42701", message));
-            }
-            view_columns.push(ViewColumn { name, ty: field.ty.clone() });
-        }
-        let dependencies = self
-            .uses()
-            .into_iter()
-            .map(|used| {
-                let table = self.context.catalog.table(used.relation);
-                let columns = used.columns.iter().filter_map(|o| match table {
-                    Some(table) => table.columns.get(*o).map(|c| c.id),
-                    None => Some(catalog::ColumnId(*o as u16 + 1)),
-                });
-                Dependency { relation: used.relation, columns: columns.collect() }
-            })
-            .collect();
-        Ok(NewView {
-            schema,
-            name: name.name().to_string(),
-            columns: view_columns,
-            definition: self.settled(definition, *pos)?,
-            dependencies,
-            or_replace,
-            options: Default::default(),
-        })
-    }
-
     // ---- DROP ----
 
     fn drop(
@@ -217,12 +177,14 @@ impl Binder<'_> {
         if_exists: bool,
         cascade: bool,
     ) -> Result<Planned> {
-        let (word, tag) = match kind {
-            ObjectKind::Table => ("table", "DROP TABLE"),
-            ObjectKind::View => ("view", "DROP VIEW"),
-            ObjectKind::Index => ("index", "DROP INDEX"),
-            ObjectKind::Sequence => ("sequence", "DROP SEQUENCE"),
-            ObjectKind::Schema => ("schema", "DROP SCHEMA"),
+        let word = kind.word();
+        let tag = match kind {
+            ObjectKind::Table => "DROP TABLE",
+            ObjectKind::View => "DROP VIEW",
+            ObjectKind::MaterializedView => "DROP MATERIALIZED VIEW",
+            ObjectKind::Index => "DROP INDEX",
+            ObjectKind::Sequence => "DROP SEQUENCE",
+            ObjectKind::Schema => "DROP SCHEMA",
         };
         let mut objects = Vec::new();
         let mut missing = Vec::new();
@@ -235,7 +197,7 @@ impl Binder<'_> {
                     let sqlstate = match kind {
                         ObjectKind::Schema => "3F000",
                         ObjectKind::Index => "42704",
-                        ObjectKind::Table | ObjectKind::View | ObjectKind::Sequence => "42P01",
+                        _ => "42P01",
                     };
                     return Err(PlanError::new(
                         sqlstate,
@@ -272,17 +234,7 @@ impl Binder<'_> {
             CommentOn::Role(name) => CommentTarget::Role(self.role(&RoleSpec::Name(name.clone()))?),
             CommentOn::Relation(kind, name) => {
                 let relation = self.relation(name)?;
-                let word = match kind {
-                    ObjectKind::Table | ObjectKind::Schema => "table",
-                    ObjectKind::View => "view",
-                    ObjectKind::Index => "index",
-                    ObjectKind::Sequence => "sequence",
-                };
-                if relation.kind() != word {
-                    let an = if word == "index" { "an" } else { "a" };
-                    let message = format!("\"{}\" is not {an} {word}", name.name());
-                    return Err(PlanError::new("42809", message));
-                }
+                expect_kind(&relation, *kind)?;
                 CommentTarget::Relation(relation.oid())
             }
             CommentOn::Column(name) => {
@@ -291,6 +243,15 @@ impl Binder<'_> {
                     return Err(PlanError::new("42601", "column name must be qualified"));
                 };
                 let table = ObjectName { parts: table.to_vec() };
+                let composite = self
+                    .find_type(&table)?
+                    .and_then(|ty| self.context.catalog.defined_type(ty.oid()));
+                if let Some(ty) = composite.filter(|ty| !ty.attributes().is_empty()) {
+                    let at = ty.attributes().iter().position(|own| own.name == column.name);
+                    let at =
+                        at.ok_or_else(|| catalog::CatalogError::no_column(&column.name, &ty.name))?;
+                    return Ok(CommentTarget::Column { relation: ty.oid, attnum: at as i16 + 1 });
+                }
                 let relation = self.relation(&table)?;
                 let attnum = match &relation {
                     Relation::Table(t) => t.column_named(&column.name).map(|(_, c)| c.id.0 as i16),
@@ -322,9 +283,39 @@ impl Binder<'_> {
                     }
                 }
             }
+            CommentOn::Type { name, is_domain } => {
+                CommentTarget::Type(self.defined_type(name, *is_domain)?.oid)
+            }
+            CommentOn::DomainConstraint { name, domain } => {
+                let mut checks = self
+                    .defined_type(domain, true)?
+                    .domain()
+                    .into_iter()
+                    .flat_map(|own| &own.checks);
+                let message =
+                    format!("constraint \"{}\" for domain {domain} does not exist", name.name);
+                let check = checks
+                    .find(|check| check.name == name.name)
+                    .ok_or_else(|| PlanError::new("42704", message))?;
+                CommentTarget::Constraint(check.oid)
+            }
+            CommentOn::Extension(name) => CommentTarget::Extension(self.extension(name)?),
             CommentOn::Other(what) => {
                 return Err(PlanError::unsupported(format!("COMMENT ON {what}")));
             }
         })
     }
+}
+
+/// # Errors
+/// 42809 if the relation is of another kind.
+pub(super) fn expect_kind(relation: &Relation<'_>, kind: ObjectKind) -> Result<()> {
+    if relation.kind() == kind.word() {
+        return Ok(());
+    }
+    let article = if kind == ObjectKind::Index { "an" } else { "a" };
+    Err(PlanError::new(
+        "42809",
+        format!("\"{}\" is not {article} {}", relation.name(), kind.word()),
+    ))
 }

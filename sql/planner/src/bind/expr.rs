@@ -19,6 +19,7 @@ impl Binder<'_> {
             collation.apply(func);
         }
         self.collation = self.collation.merge(collation.of_result(expr.sql_type()));
+        self.note_expr(ast, &expr);
         Ok(expr)
     }
 
@@ -124,7 +125,11 @@ impl Binder<'_> {
                     Ok(self.resolver.any_all(&op.name, left, array, *all, at)?)
                 }
             },
-            ExprKind::Cast(arg, ty) => self.cast(arg, ty, at),
+            ExprKind::Cast(arg, ty) => {
+                let target = self.ty(ty)?;
+                let cast = self.cast(arg, target.clone(), at)?;
+                self.as_domain(cast, &target)
+            }
             ExprKind::TypedLiteral(ty, text) => {
                 // Only in N'text' are the type and the text one token.
                 match self.national {
@@ -133,7 +138,8 @@ impl Binder<'_> {
                     National::Unmet | National::Typed => self.national = National::Typed,
                 }
                 let ty = self.ty(ty)?;
-                Ok(self.resolver.cast(Expr::unknown(text.as_str(), at), &ty, at)?)
+                let cast = self.resolver.cast(Expr::unknown(text.as_str(), at), &ty, at)?;
+                self.as_domain(cast, &ty)
             }
             ExprKind::Case { operand, whens, otherwise } => {
                 let operand = operand.as_deref().map(|e| self.expr(e)).transpose()?;
@@ -293,8 +299,7 @@ impl Binder<'_> {
         Ok(self.resolver.resolve_operator(symbol, Some(arg), pattern, Position(at))?)
     }
 
-    fn cast(&mut self, arg: &Ast, ty: &crate::ast::TypeName, at: Option<u32>) -> Result<Expr> {
-        let target = self.ty(ty)?;
+    fn cast(&mut self, arg: &Ast, target: ColumnType, at: Option<u32>) -> Result<Expr> {
         if let ExprKind::Array(elements) = &arg.kind {
             if elements.is_empty() && target.ty.is_array() {
                 return Ok(self.resolver.empty_array(target));

@@ -2,18 +2,24 @@
 
 use super::Binder;
 use super::alter::ddl;
+use super::call::column_name;
+use super::deparse::Tree;
 use super::scope::Clause;
 use super::table::{names, row_of};
-use crate::ast::{CreateIndexStmt, ExprKind, ObjectName};
+use crate::ast::{CreateIndexStmt, ExprKind, IndexElement, ObjectName};
 use crate::error::{PlanError, Result};
 use crate::plan::{DdlPlan, Planned};
-use catalog::virtual_tables::operator_class_accepts;
-use catalog::{NewIndex, NewIndexColumn};
+use catalog::virtual_tables::{is_default_operator_class, operator_class_accepts};
+use catalog::{NewIndex, NewIndexColumn, Relation, TableDescriptor};
 use datum::SqlType;
+use expr::Volatility;
 
 impl Binder<'_> {
     pub(crate) fn create_index(&mut self, stmt: &CreateIndexStmt) -> Result<Planned> {
-        let table = self.target(&stmt.table)?;
+        let table = match self.relation(&stmt.table)? {
+            Relation::Table(table) => table.clone(),
+            _ => self.target(&stmt.table)?,
+        };
         let method = stmt.method.as_ref().map_or("btree", |m| m.name.as_str());
         if !matches!(method, "btree" | "hash" | "brin") {
             let known = matches!(method, "gin" | "gist" | "spgist");
@@ -25,39 +31,8 @@ impl Binder<'_> {
             };
             return Err(error);
         }
-        let mut columns = Vec::new();
-        for element in &stmt.columns {
-            let ExprKind::Column(parts) = &element.expr.kind else {
-                return Err(PlanError::unsupported("an index on an expression")
-                    .at(self.at(element.expr.pos)));
-            };
-            let [name] = parts.as_slice() else {
-                return Err(self.error("42601", "an index column has one name", element.expr.pos));
-            };
-            let Some((_, column)) = table.column_named(&name.name) else {
-                return Err(PlanError::new(
-                    "42703",
-                    format!("column \"{}\" does not exist", name.name),
-                ));
-            };
-            // The catalog refuses the other methods.
-            if let Some(class) = element.class.as_ref().filter(|_| method == "btree") {
-                check_operator_class(class, method, &column.ty.ty)?;
-            }
-            let orderless = matches!(column.ty.ty, SqlType::Json | SqlType::Xid);
-            if orderless {
-                let message = format!(
-                    "data type {} has no default operator class for access method \"{method}\"",
-                    column.ty.ty.name()
-                );
-                return Err(PlanError::new("42704", message));
-            }
-            columns.push(NewIndexColumn {
-                name: name.name.clone(),
-                descending: element.descending,
-                nulls_first: element.nulls_first,
-            });
-        }
+        let columns = stmt.columns.iter().map(|element| self.index_key(element, &table, method));
+        let columns = columns.collect::<Result<Vec<_>>>()?;
         for name in &stmt.include {
             if table.column_named(&name.name).is_none() {
                 return Err(PlanError::new(
@@ -89,6 +64,51 @@ impl Binder<'_> {
             concurrently: stmt.concurrently,
         };
         Ok(ddl(plan, "CREATE INDEX"))
+    }
+
+    fn index_key(
+        &mut self,
+        element: &IndexElement,
+        table: &TableDescriptor,
+        method: &str,
+    ) -> Result<NewIndexColumn> {
+        let (ast, descending, nulls_first) =
+            (&element.key.expr, element.descending, element.nulls_first);
+        let mut key = NewIndexColumn { descending, nulls_first, ..NewIndexColumn::default() };
+        let ty = match &ast.kind {
+            ExprKind::Column(parts) if parts.len() == 1 => {
+                key.name.clone_from(&parts[0].name);
+                let missing =
+                    || PlanError::new("42703", format!("column \"{}\" does not exist", key.name));
+                table.column_named(&key.name).ok_or_else(missing)?.1.ty.ty.clone()
+            }
+            _ => {
+                let row = row_of(table);
+                let (bound, notes) =
+                    self.noting(|b| b.row_expr(ast, &table.name, &row, Clause::IndexPredicate))?;
+                if bound.volatility() != Volatility::Immutable {
+                    return Err(PlanError::new(
+                        "42P17",
+                        "functions in index expression must be marked IMMUTABLE",
+                    ));
+                }
+                let uses = bound.columns().into_iter().map(|at| row[at].name.clone()).collect();
+                let ty = self.resolver.default_unknown(bound)?.sql_type().clone();
+                let sql = self.stored_text(Tree::Expr(ast, None), &notes, &element.key)?;
+                key.name = Some(column_name(ast))
+                    .filter(|name| name != "?column?")
+                    .unwrap_or_else(|| "expr".to_owned());
+                key.expression = Some((sql, ty.clone().into(), uses));
+                ty
+            }
+        };
+        // The catalog refuses the other methods.
+        if let Some(class) = element.class.as_ref().filter(|_| method == "btree") {
+            check_operator_class(class, method, &ty)?;
+            key.operator_class =
+                Some(class.name().to_owned()).filter(|name| !is_default_operator_class(name, &ty));
+        }
+        Ok(key)
     }
 }
 

@@ -90,6 +90,9 @@ impl Binder<'_> {
         let mut right_scope = Scope::default();
         right_scope.append(right.scope, 0);
         let merged = self.merged_columns(&scope, &right_scope, condition)?;
+        self.note(|notes| {
+            _ = notes.merged.insert(pos, merged.iter().map(|m| m.name.clone()).collect())
+        });
         for m in &merged {
             let sides = [scope.columns[m.left].origin, right_scope.columns[m.right].origin];
             for (relation, ordinal) in sides.into_iter().flatten() {

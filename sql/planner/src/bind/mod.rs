@@ -13,6 +13,8 @@
 //! merge.rs, conflict.rs  MERGE, ON CONFLICT     updatable.rs  writes through views
 //! copy.rs, session.rs, split.rs    the other statements
 //! table.rs, alter.rs, ddl.rs, index.rs, database.rs, role.rs, grant.rs  schema changes
+//! view.rs, defined_types.rs, extension.rs  more of them            domains.rs  the constraints of domains
+//! deparse/    definitions as text
 //! ```
 //!
 //! One idea carries the rest: while the expressions of a query level are bound, an aggregate, a window call, a
@@ -28,7 +30,11 @@ mod copy;
 mod cte;
 mod database;
 mod ddl;
+mod defined_types;
+pub(crate) mod deparse;
+mod domains;
 mod expr;
+mod extension;
 mod from;
 mod grant;
 mod group;
@@ -53,6 +59,7 @@ mod target;
 mod types;
 mod updatable;
 mod update;
+mod view;
 mod window;
 
 use crate::ast::{Locking, ObjectName, Pos, Stmt};
@@ -68,6 +75,7 @@ use cte::CteBinding;
 use datum::{ColumnType, Datum, SqlType};
 pub(crate) use from::one_row;
 use scope::{Level, Witnesses};
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -117,8 +125,8 @@ fn bind_once(
     let declared = context
         .param_types
         .iter()
-        .map(|ty| (*ty != SqlType::Unknown).then(|| ty.clone()))
-        .collect();
+        .map(|ty| (*ty != SqlType::Unknown).then(|| context.catalog.current_type(ty)));
+    let declared = declared.collect();
     let params = ParamTypes::new(declared);
     let facts = BindFacts { context, is_stored_text: AtomicBool::default() };
     let eval = EvalContext::new(context.types, &facts);
@@ -143,6 +151,7 @@ fn bind_once(
     if context.rights.is_enforced() {
         authorize(&planned.plan, &binder.needed, context)?;
     }
+    binder.refuse_unpopulated(&planned.plan)?;
     planned.ignored = std::mem::take(&mut binder.ignored);
     let values = match (binder.values.is_empty(), binder.free_param == free) {
         (false, _) => ValuesFirst::Forgotten,
@@ -172,6 +181,18 @@ pub fn constant(ty: &SqlType, text: &str, context: &BindContext<'_>) -> Result<D
     let facts = BindFacts { context, is_stored_text: AtomicBool::default() };
     let eval = EvalContext::new(context.types, &facts);
     Ok(::expr::cast::parse_input(&ColumnType::plain(ty.clone()), text, &eval)?)
+}
+
+/// The OID of the type that `text` names, as for `regtype`.
+pub fn type_named(
+    catalog: &catalog::Catalog,
+    database: Oid,
+    search_path: &[String],
+    text: &str,
+) -> Option<Oid> {
+    let name = crate::parse::parse_type_name(text)?;
+    let ty = catalog.resolve_type(database, search_path, name.name.schema(), name.name.name())?;
+    Some(if name.array { ty.array() } else { ty }.oid())
 }
 
 /// Whether the statement is one that may read the past.
@@ -224,6 +245,8 @@ pub(crate) struct Binder<'a> {
     national: National,
     /// For `Planned::ignored`.
     ignored: Vec<String>,
+    /// While text is bound that is to be printed.
+    notes: RefCell<Option<deparse::Notes>>,
 }
 
 /// The cost of binding one node, in the units of `expr::work`.
@@ -262,6 +285,7 @@ impl<'a> Binder<'a> {
             witnesses: Witnesses::Omitted,
             national: National::Unmet,
             ignored: Vec::new(),
+            notes: RefCell::default(),
         }
     }
 
@@ -307,17 +331,34 @@ impl<'a> Binder<'a> {
 
     pub(crate) fn find_relation(&self, name: &ObjectName) -> Result<Option<Relation<'a>>> {
         self.check_database(name)?;
-        let catalog = self.context.catalog;
         // The names in a view were looked up by its creator.
-        if self.view.is_none()
-            && let Some(schema) =
-                name.schema().and_then(|name| catalog.schema_oid(self.context.database, name))
-        {
-            let usable =
-                self.context.rights.require(Privileges::USAGE, Securable::Schema(schema), catalog);
-            usable.map_err(|error| PlanError::from(error).at(self.at(name.pos())))?;
+        if self.view.is_none() {
+            self.check_usage(name)?;
         }
-        Ok(catalog.resolve(self.context.database, &self.search_path, name.schema(), name.name()))
+        let found = self.context.catalog.resolve(
+            self.context.database,
+            &self.search_path,
+            name.schema(),
+            name.name(),
+        );
+        self.note(|notes| {
+            notes.relations.extend(found.as_ref().map(|own| (name.pos(), own.oid())))
+        });
+        Ok(found)
+    }
+
+    /// # Errors
+    /// 42501 if the name has a schema that the role may not use.
+    fn check_usage(&self, name: &ObjectName) -> Result<()> {
+        let catalog = self.context.catalog;
+        let Some(schema) =
+            name.schema().and_then(|name| catalog.schema_oid(self.context.database, name))
+        else {
+            return Ok(());
+        };
+        let usable =
+            self.context.rights.require(Privileges::USAGE, Securable::Schema(schema), catalog);
+        usable.map_err(|error| PlanError::from(error).at(self.at(name.pos())))
     }
 
     pub(crate) fn check_database(&self, name: &ObjectName) -> Result<()> {
@@ -447,7 +488,7 @@ impl<'a> Binder<'a> {
             return Err(PlanError::new("54001", "stack depth limit exceeded"));
         }
         self.view_depth += 1;
-        let text = self.text.take();
+        let (text, notes) = (self.text.take(), self.notes.take());
         let levels = std::mem::take(&mut self.levels);
         let ctes = std::mem::take(&mut self.ctes);
         // What such text depends on was settled when it was stored: it does not keep this plan from
@@ -465,6 +506,7 @@ impl<'a> Binder<'a> {
         self.ctes = ctes;
         self.levels = levels;
         self.text = text;
+        self.notes.replace(notes);
         self.view_depth -= 1;
         result
     }
@@ -558,6 +600,16 @@ impl SessionFacts for BindFacts<'_> {
 
     fn relation_name(&self, oid: u32) -> Option<String> {
         Some(self.context.catalog.relation_by_oid(oid)?.name().to_string())
+    }
+
+    fn type_oid(&self, name: &str) -> Option<u32> {
+        let BindContext { catalog, database, search_path, .. } = self.context;
+        type_named(catalog, *database, search_path, name)
+    }
+
+    fn type_name(&self, oid: u32) -> Option<String> {
+        let BindContext { catalog, database, search_path, .. } = self.context;
+        catalog::deparse::Names::new(*database, search_path).placed_type(catalog, oid)
     }
 
     fn namespace_oid(&self, name: &str) -> Option<u32> {

@@ -273,6 +273,7 @@ impl Binder<'_> {
             });
             found.ok_or_else(|| self.no_table(qualifier))?
         };
+        self.note_star(pos, level, &columns);
         for column in columns {
             let name = self.levels[level].scope.columns[column].name.clone();
             let ctype = self.levels[level].scope.columns[column].ctype;
@@ -285,6 +286,9 @@ impl Binder<'_> {
     fn field_star(&mut self, inner: &Ast, pos: Pos, outputs: &mut Vec<Output>) -> Result<()> {
         let record = self.expr(inner)?;
         let ctype = Ctype::default();
+        if record.sql_type().composite().is_none() {
+            self.note(super::deparse::Notes::add_open_star);
+        }
         if let Expr::Row { fields, shape } = record {
             let output = |(index, expr)| Output { expr, name: shape.name(index).into(), ctype };
             outputs.extend(fields.into_iter().enumerate().map(output));

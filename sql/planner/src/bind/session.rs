@@ -118,7 +118,6 @@ impl Binder<'_> {
                 (UtilityPlan::Analyze { tables, verbose: *verbose }, "ANALYZE")
             }
             Stmt::Checkpoint => (UtilityPlan::Checkpoint, "CHECKPOINT"),
-            Stmt::CreateExtension => (UtilityPlan::CreateExtension, "CREATE EXTENSION"),
             Stmt::Reindex { kind, name } => {
                 (UtilityPlan::Reindex(self.reindexed(*kind, name.as_ref())?), "REINDEX")
             }

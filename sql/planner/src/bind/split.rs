@@ -71,8 +71,8 @@ impl Binder<'_> {
         index: &IndexDescriptor,
         rows: &[Vec<Ast>],
     ) -> Result<Vec<Key>> {
-        let encoder = IndexKeys::new(table, index);
-        let ordinals = table.index_ordinals(index);
+        let (encoder, ordinals) = (IndexKeys::new(table, index), table.index_ordinals(index));
+        let table = &*table.with_keys_of(index);
         let mut keys = Vec::with_capacity(rows.len());
         for row in rows {
             if let Some(extra) = row.get(ordinals.len()) {

@@ -1,5 +1,6 @@
 //! CREATE TABLE, CREATE TABLE AS, and the columns and constraints that ALTER TABLE adds.
 
+use super::deparse::{Notes, Tree};
 use super::scope::{Clause, Scope, ScopeColumn, ScopeTable};
 use super::{Binder, planned};
 use crate::ast::{
@@ -12,8 +13,8 @@ use crate::parse::lexer::{Tok, tokenize};
 use crate::plan::{DdlPlan, NewConstraint, Plan, Planned, Tag};
 use catalog::change::{AutoIncrement, SequenceOptions};
 use catalog::{
-    ConstraintKind, IndexDescriptor, NewCheck, NewColumn, NewForeignKey, NewIndex, NewIndexColumn,
-    NewKeyConstraint, NewTable, Oid, Relation, TableDescriptor,
+    ConstraintKind, IndexDescriptor, Materialized, NewCheck, NewColumn, NewForeignKey, NewIndex,
+    NewIndexColumn, NewKeyConstraint, NewTable, Oid, Relation, TableDescriptor,
 };
 use datum::{ColumnType, SqlType};
 use expr::{Ctype, Expr};
@@ -31,6 +32,11 @@ impl NamedType {
     pub(crate) fn declared(clause: &ColumnClause, ty: ColumnType) -> Self {
         let ctype = Ctype::of_collation(clause.collation.as_ref().map(ObjectName::name));
         Self { name: clause.name.name.clone(), ty, ctype }
+    }
+
+    /// What the check of a domain sees.
+    pub(crate) fn value(ty: &ColumnType) -> Self {
+        Self { name: "value".to_owned(), ty: ty.clone(), ctype: Ctype::default() }
     }
 }
 
@@ -216,7 +222,7 @@ impl Binder<'_> {
                         );
                         return Err(self.error("42601", message, clause.name.pos));
                     }
-                    column.default = Some(self.default(text, &column.name, &ty)?);
+                    column.default = self.column_default(text, &column.name, &ty)?;
                 }
                 ColumnConstraint::Identity { always, options } => {
                     if !matches!(ty.ty, SqlType::Int2 | SqlType::Int4 | SqlType::Int8) {
@@ -243,6 +249,19 @@ impl Binder<'_> {
         Ok((column, constraints))
     }
 
+    /// `None` for a NULL that changes nothing, which PostgreSQL does not keep.
+    pub(crate) fn column_default(
+        &mut self,
+        text: &StoredText,
+        column: &str,
+        ty: &ColumnType,
+    ) -> Result<Option<String>> {
+        let is_nothing = matches!(text.expr.kind, crate::ast::ExprKind::Null)
+            && ty.typmod < 0
+            && ty.domain.is_none();
+        (!is_nothing).then(|| self.default(text, column, ty)).transpose()
+    }
+
     /// Binds a DEFAULT to see that it is right: its text.
     pub(crate) fn default(
         &mut self,
@@ -256,10 +275,10 @@ impl Binder<'_> {
                 let message = "cannot use column reference in DEFAULT expression";
                 Err(self.error("0A000", message, text.expr.pos))
             }
-            _ => self.expr(&text.expr),
+            _ => self.noting(|b| b.expr(&text.expr)),
         };
         let level = self.pop_level();
-        let bound = bound?;
+        let (bound, notes) = bound?;
         if !level.subqueries.is_empty() {
             let message = "cannot use subquery in DEFAULT expression";
             return Err(self.error("0A000", message, text.expr.pos));
@@ -276,7 +295,23 @@ impl Binder<'_> {
                 .hint("You will need to rewrite or cast the expression."));
         }
         self.resolver.coerce(bound, ty, expr::CoercionContext::Assignment)?;
-        self.settled(&text.sql, text.pos)
+        self.stored_text(Tree::Expr(&text.expr, Some(ty)), &notes, text)
+    }
+
+    /// An expression as the catalog keeps it.
+    pub(super) fn stored_text(
+        &self,
+        tree: Tree<'_>,
+        notes: &Notes,
+        typed: &StoredText,
+    ) -> Result<String> {
+        let sql = self.stored_form(tree, notes)?;
+        // With all its parentheses it may be nested too deeply to be read back.
+        if crate::parse::parse_expr(&sql).is_ok() {
+            Ok(sql)
+        } else {
+            self.settled(&typed.sql, typed.pos)
+        }
     }
 
     /// `sql`, which begins at `pos` and was bound, so written that all sessions read its dates and times as this one
@@ -306,7 +341,7 @@ impl Binder<'_> {
         row: &[NamedType],
         clause: Clause,
     ) -> Result<(String, Vec<String>)> {
-        let bound = self.row_expr(&text.expr, table, row, clause)?;
+        let (bound, notes) = self.noting(|b| b.row_expr(&text.expr, table, row, clause))?;
         let is_immutable = bound.volatility() == expr::Volatility::Immutable;
         if clause == Clause::IndexPredicate && !is_immutable {
             let message = "functions in index predicate must be marked IMMUTABLE";
@@ -321,7 +356,7 @@ impl Binder<'_> {
             return Err(PlanError::new("42P17", "generation expression is not immutable"));
         }
         let columns = bound.columns().into_iter().map(|i| row[i].name.clone()).collect();
-        Ok((self.settled(&text.sql, text.pos)?, columns))
+        Ok((self.stored_text(Tree::Expr(&text.expr, None), &notes, text)?, columns))
     }
 
     pub(crate) fn row_expr(
@@ -560,13 +595,24 @@ impl Binder<'_> {
         }
         let is_plain = |index: &&IndexDescriptor| source.constraint_of_index(index.oid).is_none();
         for index in source.indexes.iter().filter(|index| has("indexes") && is_plain(index)) {
-            let columns = index.columns.iter().filter_map(|place| {
-                Some(NewIndexColumn {
-                    name: source.column(place.column)?.name.clone(),
-                    descending: place.descending,
-                    nulls_first: Some(place.nulls_first),
-                })
-            });
+            let mut expressions = index.expressions.iter();
+            let columns = index.columns.iter().zip(source.index_keys(index)).enumerate().map(
+                |(at, (place, (name, _)))| {
+                    let key = (place.column == catalog::ColumnId::EXPRESSION)
+                        .then(|| expressions.next())
+                        .flatten();
+                    let class = index.operator_classes.iter().find(|(own, _)| *own == at);
+                    NewIndexColumn {
+                        name: name.to_owned(),
+                        expression: key.map(|key| {
+                            (key.sql.clone(), key.ty.clone(), column_names(&key.columns))
+                        }),
+                        operator_class: class.map(|(_, name)| name.clone()),
+                        descending: place.descending,
+                        nulls_first: Some(place.nulls_first),
+                    }
+                },
+            );
             new.indexes.push(NewIndex {
                 table: 0,
                 name: None,
@@ -585,8 +631,24 @@ impl Binder<'_> {
 
     pub(crate) fn create_table_as(&mut self, stmt: &CreateTableAsStmt) -> Result<Planned> {
         let schema = self.creation_schema(&stmt.name)?;
-        let CreateAsSource::Query(query) = &stmt.query;
-        let rel = self.top_query(query)?;
+        let (rel, materialized) = match &stmt.query {
+            CreateAsSource::Query(query) => (self.top_query(query)?, None),
+            CreateAsSource::Materialized(query, text) => {
+                let (rel, definition) = self.view_query(query, text)?;
+                let (search_path, dependencies) = (self.search_path.clone(), self.dependencies());
+                (
+                    rel,
+                    Some(Materialized {
+                        definition,
+                        search_path,
+                        dependencies,
+                        is_populated: stmt.with_data,
+                    }),
+                )
+            }
+        };
+        let empty_tag =
+            if materialized.is_some() { "CREATE MATERIALIZED VIEW" } else { "CREATE TABLE AS" };
         if stmt.columns.len() > rel.width() {
             let message = "too many column names were specified";
             return Err(self.error("42601", message, stmt.columns[rel.width()].pos));
@@ -595,6 +657,7 @@ impl Binder<'_> {
             schema,
             name: stmt.name.name().to_string(),
             options: stmt.options.clone(),
+            materialized,
             ..NewTable::default()
         };
         for (i, field) in rel.fields.iter().enumerate() {
@@ -619,7 +682,7 @@ impl Binder<'_> {
             query,
             with_data: stmt.with_data,
         };
-        let tag = if stmt.with_data { "SELECT" } else { "CREATE TABLE AS" };
+        let tag = if stmt.with_data { "SELECT" } else { empty_tag };
         Ok(planned(Plan::Ddl(Box::new(plan)), Tag(tag)))
     }
 
@@ -665,7 +728,7 @@ pub(crate) fn row_of(table: &TableDescriptor) -> Vec<NamedType> {
     table.columns.iter().map(named).collect()
 }
 
-fn named_scope(table: &str, row: &[NamedType]) -> Scope {
+pub(super) fn named_scope(table: &str, row: &[NamedType]) -> Scope {
     let columns: Vec<ScopeColumn> = row
         .iter()
         .enumerate()

@@ -40,6 +40,13 @@ impl Binder<'_> {
     pub(crate) fn target(&mut self, name: &ObjectName) -> Result<Arc<TableDescriptor>> {
         let pos = name.pos();
         let table = match self.relation(name)? {
+            Relation::Table(view) if view.materialized.is_some() => {
+                return Err(self.error(
+                    "42809",
+                    format!("cannot change materialized view \"{}\"", view.name),
+                    pos,
+                ));
+            }
             Relation::Table(table) => table.clone(),
             Relation::View(view) => {
                 return Err(self.error("42809", format!("\"{}\" is not a table", view.name), pos));
@@ -83,7 +90,7 @@ impl Binder<'_> {
             let message = format!(
                 "column \"{}\" is of type {} but expression is of type {}",
                 column.name,
-                column.ty.ty.name(),
+                if column.ty.domain.is_some() { column.ty.name() } else { column.ty.ty.name() },
                 from.name()
             );
             return Err(self
@@ -142,7 +149,8 @@ impl Binder<'_> {
             let next = self.resolver.resolve_scalar("nextval", vec![sequence], None)?;
             return self.assign(next, column, 0);
         }
-        let Some(sql) = &column.default else { return Ok(Expr::null(column.ty.clone())) };
+        let default = column.default.as_deref().or_else(|| self.domain_default(&column.ty));
+        let Some(sql) = default else { return Ok(Expr::null(column.ty.clone())) };
         let expr = self.stored_expr(sql, Scope::default(), Clause::Default)?;
         self.apart(None, |b| b.assign(expr, column, 0))
     }
@@ -166,7 +174,7 @@ impl Binder<'_> {
         table: &TableDescriptor,
         assigned: Option<&[usize]>,
     ) -> Result<Vec<Check>> {
-        let mut checks = Vec::new();
+        let mut checks = self.domain_checks(table, assigned)?;
         for (constraint, check) in table.checks() {
             let reads = table.ordinals(check.columns.iter().copied());
             let touched = match assigned {

@@ -1,10 +1,11 @@
 //! Type names to types, with their modifiers checked.
 
 use super::Binder;
-use crate::ast::TypeName;
+use crate::ast::{ObjectName, TypeName};
 use crate::error::{PlanError, Result};
 use catalog::Relation;
 use datum::{ColumnType, SqlType};
+use std::sync::atomic::Ordering;
 
 /// `INTERVAL_FULL_RANGE` and `INTERVAL_FULL_PRECISION` of the typmod of interval.
 const INTERVAL_FULL_RANGE: i32 = 0x7fff;
@@ -17,28 +18,39 @@ impl Binder<'_> {
         if name.set_of {
             return Err(self.error("42601", "SETOF is allowed in function results only", name.pos));
         }
-        let schema = name.name.schema();
-        if schema.is_some_and(|s| {
-            s != "pg_catalog" && self.context.catalog.schema_oid(self.context.database, s).is_none()
-        }) {
-            let message = format!("schema \"{}\" does not exist", schema.unwrap_or_default());
-            return Err(self.error("3F000", message, name.pos));
-        }
-        let word = name.name.name();
-        // `"char"` and char are different types: the keyword became bpchar in the parser.
-        let found = match word {
-            "char" => Some(SqlType::Char),
-            // As the functions about transactions take and give their ids here.
-            "xid8" => Some(SqlType::Int8),
-            _ => SqlType::from_name(word),
-        };
-        let Some(ty) = found else { return Err(self.no_type(name)) };
-        if matches!(ty, SqlType::Unknown) && schema.is_none() && !name.modifiers.is_empty() {
+        let Some(ty) = self.find_type(&name.name)? else { return Err(self.no_type(name)) };
+        if matches!(ty.ty, SqlType::Unknown) && !name.modifiers.is_empty() {
             return Err(self.no_type(name));
         }
-        let typmod = self.typmod(&ty, name)?;
-        let ty = if name.array { SqlType::array_of(ty) } else { ty };
-        Ok(ColumnType::new(ty, typmod))
+        let ty = match ty.domain {
+            // Like any other type without a modifier.
+            Some(_) => self.typmod(&SqlType::Bool, name).map(|_| ty)?,
+            None => ColumnType { typmod: self.typmod(&ty.ty, name)?, ..ty },
+        };
+        if name.array && ty.own_domain().is_some() && ty.ty.is_array() {
+            return Err(
+                PlanError::unsupported("an array of a domain over an array").at(self.at(name.pos))
+            );
+        }
+        let ty = if name.array { ty.array() } else { ty };
+        self.note(|notes| _ = notes.types.insert(name.pos, ty.clone()));
+        Ok(ty)
+    }
+
+    /// # Errors
+    /// 3F000 for a schema that does not exist, 42501 for one that the role may not use.
+    pub(super) fn find_type(&self, name: &ObjectName) -> Result<Option<ColumnType>> {
+        self.check_database(name)?;
+        name.schema().map(|schema| self.schema(schema, name.pos())).transpose()?;
+        if !self.facts.is_stored_text.load(Ordering::Relaxed) {
+            self.check_usage(name)?;
+        }
+        Ok(self.context.catalog.resolve_type(
+            self.context.database,
+            &self.search_path,
+            name.schema(),
+            name.name(),
+        ))
     }
 
     fn no_type(&self, name: &TypeName) -> PlanError {
@@ -79,14 +91,13 @@ impl Binder<'_> {
             "cid",
             "jsonpath",
             "hstore",
-            "citext",
             "refcursor",
         ];
         if known.contains(&word) {
             return PlanError::unsupported(format!("type {word}")).at(self.at(name.pos));
         }
-        if let Ok(Some(Relation::Table(_) | Relation::View(_))) = self.find_relation(&name.name) {
-            return PlanError::unsupported("a table's row type").at(self.at(name.pos));
+        if let Ok(Some(Relation::Virtual(_))) = self.find_relation(&name.name) {
+            return PlanError::unsupported("the row type of a system table").at(self.at(name.pos));
         }
         self.error("42704", format!("type \"{}\" does not exist", name.name), name.pos)
     }

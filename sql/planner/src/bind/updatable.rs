@@ -128,8 +128,8 @@ impl Target {
     pub fn checks(&self) -> Result<Vec<Check>> {
         let (mut checks, mut is_cascaded) = (Vec::new(), false);
         for View { descriptor, condition, .. } in self.views.iter().rev() {
-            let option: Option<bool> = None; // CHECKOPTION
-            is_cascaded |= option == Some(true);
+            let option = descriptor.options.check_option;
+            is_cascaded |= option == Some(catalog::CheckOption::Cascaded);
             let Some(expr) = condition.clone().filter(|_| is_cascaded || option.is_some()) else {
                 continue;
             };

@@ -505,7 +505,7 @@ impl Importer<'_> {
             | SqlType::Record
             | SqlType::Array(_)
             | SqlType::Timetz => true,
-            other => other.is_text_like(),
+            other => other.is_text_like() || other.is_record(),
         };
         let is_foldable = match &*expr {
             Expr::Call { func, args, .. } => {

@@ -58,6 +58,15 @@ pub trait Tables {
 
     /// The predicate of a partial index, over the table's row.
     fn index_predicate(&self, table: &Arc<TableDescriptor>, index: IndexId) -> Option<Expr>;
+
+    /// The same for the expressions among an index's keys.
+    fn index_expressions(
+        &self,
+        _table: &Arc<TableDescriptor>,
+        _index: IndexId,
+    ) -> Option<Vec<Expr>> {
+        None
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -192,7 +201,10 @@ pub fn choose_access(
     let request = read::Request { needs_rows: true, ..read::Request::new(&scan, wanted) };
     let best = read::best(&estimator, &request);
     let may_be_partial = table.secondary_indexes().any(|index| index.predicate.is_some());
-    let has_rivals = best.rivals > 0 || (may_be_partial && !scan.conjuncts.is_empty());
+    let may_be_computed = table.secondary_indexes().any(|index| !index.expressions.is_empty());
+    let has_rivals = best.rivals > 0
+        || ((may_be_partial || may_be_computed) && !scan.conjuncts.is_empty())
+        || (may_be_computed && !order.is_empty());
     Choice {
         filter: best.filter(&scan),
         estimate: best.estimate,

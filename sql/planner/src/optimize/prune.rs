@@ -141,7 +141,7 @@ impl Pruner<'_> {
         let table = &self.columns.tables[scan.table];
         let mut whole = table.unique_indexes().filter(|index| {
             let is_deferrable = table.constraint_of_index(index.oid).is_some_and(|c| c.deferrable);
-            index.state == IndexState::Public && index.predicate.is_none() && !is_deferrable
+            index.state == IndexState::Public && index.is_plain() && !is_deferrable
         });
         !member.on.iter().chain(&scan.conjuncts).any(Expr::is_volatile)
             && whole.any(|index| table.index_ordinals(index).iter().all(is_given))

@@ -110,6 +110,8 @@ fn paths(estimator: &Estimator<'_>, request: &Request<'_>) -> Vec<(Path, Estimat
     let order: Vec<SortKey> = request.wanted.order.iter().map(key).collect();
     let predicate_of =
         |index: &IndexDescriptor| estimator.env.tables.index_predicate(table, index.id);
+    let expressions_of =
+        |index: &IndexDescriptor| estimator.env.tables.index_expressions(table, index.id);
     let columns = (!request.needs_rows).then_some(&scan.output[..]);
     let found = path::Request {
         table,
@@ -117,6 +119,7 @@ fn paths(estimator: &Estimator<'_>, request: &Request<'_>) -> Vec<(Path, Estimat
         order: &order,
         columns,
         predicate_of: &predicate_of,
+        expressions_of: &expressions_of,
     };
     let priced = found.paths().into_iter().map(|path| {
         let used = path.used.iter().map(|at| request.conjunct(*at));
@@ -143,8 +146,9 @@ pub(super) fn estimate_access(estimator: &Estimator<'_>, scan: &Scan, access: &A
     let table = estimator.table(scan);
     let of_range = |range: &KeyRange, covering: bool| {
         let ordinals = table.index_by_id(range.index).map(|index| table.index_ordinals(index));
-        let mut columns =
-            ordinals.into_iter().flatten().map(|ordinal| estimator.columns.expr(ordinal));
+        let ordinals =
+            ordinals.into_iter().flatten().take_while(|ordinal| *ordinal < table.columns.len());
+        let mut columns = ordinals.map(|ordinal| estimator.columns.expr(ordinal));
         let (mut conjuncts, mut values) = (Vec::new(), 1.0);
         for (part, column) in range.prefix.iter().zip(columns.by_ref()) {
             match part {

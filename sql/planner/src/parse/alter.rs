@@ -4,8 +4,8 @@ use super::cursor::Parser;
 use super::lexer::Tok;
 use super::options::{KEY_ORDER, SAME_STATISTICS};
 use crate::ast::{
-    AlterDatabaseAction, AlterObjectAction, AlterTableAction, AlterTableStmt, Ident, ObjectName,
-    OptionValue, SplitPoints, Stmt,
+    AlterDatabaseAction, AlterObjectAction, AlterTableAction, AlterTableStmt, ConstraintClause,
+    ConstraintClauseKind, Ident, ObjectName, OptionValue, SplitPoints, Stmt,
 };
 use crate::error::Result;
 use crate::plan::{ObjectKind, SettingValue};
@@ -26,9 +26,12 @@ impl Parser<'_> {
             "system" => self.alter_system(),
             "range" => self.alter_range(),
             "default" => self.alter_default_privileges(),
-            "materialized" => self.unsupported("ALTER MATERIALIZED VIEW"),
-            "type" => self.unsupported("ALTER TYPE"),
-            "domain" => self.unsupported("ALTER DOMAIN"),
+            "materialized" => {
+                self.advance();
+                self.alter_object(ObjectKind::MaterializedView)
+            }
+            "type" => self.alter_type(false),
+            "domain" => self.alter_type(true),
             "function" => self.unsupported("ALTER FUNCTION"),
             "procedure" => self.unsupported("ALTER PROCEDURE"),
             "extension" => self.unsupported("ALTER EXTENSION"),
@@ -124,7 +127,12 @@ impl Parser<'_> {
         }
         if self.accept_word("alter") {
             if self.accept_word("constraint") {
-                return self.skip_action(A::Unsupported("ALTER CONSTRAINT"));
+                let name = self.name()?;
+                // Only its attributes are wanted.
+                let kind = ConstraintClauseKind::UsingIndex { index: name.clone(), primary: false };
+                let ConstraintClause { deferrable, initially_deferred, .. } =
+                    self.constraint_attributes(None, kind)?;
+                return Ok(A::AlterConstraint { name, deferrable, initially_deferred });
             }
             self.accept_word("column");
             let column = self.name()?;
@@ -320,6 +328,9 @@ impl Parser<'_> {
         match kind {
             ObjectKind::Index if self.at_word("split") => self.split(kind, name, if_exists),
             ObjectKind::Index => self.unsupported("this form of ALTER INDEX"),
+            ObjectKind::MaterializedView => {
+                self.unsupported("this form of ALTER MATERIALIZED VIEW")
+            }
             _ => self.unsupported("this form of ALTER VIEW"),
         }
     }

@@ -9,7 +9,7 @@ use crate::ast::{
 };
 use crate::error::Result;
 use crate::plan::ObjectKind;
-use catalog::{ForeignKeyAction, ForeignKeyMatch};
+use catalog::{CheckOption, ForeignKeyAction, ForeignKeyMatch};
 
 static LIKE_OPTIONS: [&str; 9] = [
     "comments",
@@ -47,13 +47,13 @@ impl Parser<'_> {
             "role" | "user" | "group" => self.create_role(),
             "access" => self.unsupported("CREATE ACCESS METHOD"),
             "recursive" => self.unsupported("CREATE RECURSIVE VIEW"),
-            "materialized" => self.unsupported("CREATE MATERIALIZED VIEW"),
+            "materialized" => self.create_materialized_view(),
             "function" => self.unsupported("CREATE FUNCTION"),
             "procedure" => self.unsupported("CREATE PROCEDURE"),
             "trigger" | "constraint" => self.unsupported("CREATE TRIGGER"),
             "event" => self.unsupported("CREATE EVENT TRIGGER"),
-            "type" => self.unsupported("CREATE TYPE"),
-            "domain" => self.unsupported("CREATE DOMAIN"),
+            "type" => self.create_type(),
+            "domain" => self.create_domain(),
             "extension" => self.create_extension(),
             "aggregate" => self.unsupported("CREATE AGGREGATE"),
             "operator" => self.unsupported("CREATE OPERATOR"),
@@ -114,11 +114,7 @@ impl Parser<'_> {
         }
         if self.accept_word("as") {
             let query = CreateAsSource::Query(Box::new(self.query_or_execute()?));
-            let mut with_data = true;
-            if self.accept_word("with") {
-                with_data = !self.accept_word("no");
-                self.expect_word("data")?;
-            }
+            let with_data = self.data_clause()?;
             return Ok(Stmt::CreateTableAs(Box::new(CreateTableAsStmt {
                 name,
                 if_not_exists,
@@ -138,6 +134,50 @@ impl Parser<'_> {
             elements,
             options,
         })))
+    }
+
+    /// `WITH [NO] DATA`, if it comes next.
+    fn data_clause(&mut self) -> Result<bool> {
+        if !self.accept_word("with") {
+            return Ok(true);
+        }
+        let with_data = !self.accept_word("no");
+        self.expect_word("data").map(|()| with_data)
+    }
+
+    fn create_materialized_view(&mut self) -> Result<Stmt> {
+        self.expect_words(&["materialized", "view"])?;
+        let (if_not_exists, name, columns) =
+            (self.if_not_exists(), self.object_name()?, self.optional_name_list()?);
+        if self.accept_word("using") {
+            self.table_access_method()?;
+        }
+        let options = if self.accept_word("with") { self.table_options()? } else { Vec::new() };
+        if self.accept_word("tablespace") {
+            self.tablespace()?;
+        }
+        self.expect_word("as")?;
+        let (start, pos) = (self.at, self.pos());
+        let query = CreateAsSource::Materialized(
+            Box::new(self.query()?),
+            (self.text_since(start).to_owned(), pos),
+        );
+        let (temporary, with_data) = (false, self.data_clause()?);
+        Ok(Stmt::CreateTableAs(Box::new(CreateTableAsStmt {
+            name,
+            if_not_exists,
+            temporary,
+            columns,
+            options,
+            query,
+            with_data,
+        })))
+    }
+
+    pub(super) fn refresh(&mut self) -> Result<Stmt> {
+        self.expect_words(&["refresh", "materialized", "view"])?;
+        let (concurrently, name) = (self.accept_word("concurrently"), self.object_name()?);
+        Ok(Stmt::Refresh { name, concurrently, with_data: self.data_clause()? })
     }
 
     fn query_or_execute(&mut self) -> Result<crate::ast::Query> {
@@ -189,6 +229,10 @@ impl Parser<'_> {
 
     pub(super) fn column_clause(&mut self) -> Result<ColumnClause> {
         let name = self.name()?;
+        self.column_clause_named(name)
+    }
+
+    pub(super) fn column_clause_named(&mut self, name: Ident) -> Result<ColumnClause> {
         let ty = self.type_name()?;
         let mut clause = ColumnClause { name, ty, collation: None, constraints: Vec::new() };
         loop {
@@ -362,7 +406,7 @@ impl Parser<'_> {
         }
     }
 
-    fn constraint_attributes(
+    pub(super) fn constraint_attributes(
         &mut self,
         name: Option<Ident>,
         kind: ConstraintClauseKind,
@@ -441,14 +485,17 @@ impl Parser<'_> {
         self.expect_word("view")?;
         let name = self.object_name()?;
         let columns = self.optional_name_list()?;
-        let options =
+        let mut options =
             if self.accept_word("with") { self.view_parameters()? } else { Default::default() };
         self.expect_word("as")?;
         let (start, pos) = (self.at, self.pos());
         let query = Box::new(self.query()?);
         let definition = (self.text_since(start).to_string(), pos);
-        if self.at_words(&["with", "check", "option"]) || self.at_word("with") {
-            return self.unsupported("WITH CHECK OPTION");
+        if self.accept_word("with") {
+            let is_local = self.accept_one_of(&["cascaded", "local"]) == Some(1);
+            self.expect_words(&["check", "option"])?;
+            options.check_option =
+                Some(if is_local { CheckOption::Local } else { CheckOption::Cascaded });
         }
         Ok(Stmt::CreateView { name, or_replace, temporary, columns, query, definition, options })
     }
@@ -564,7 +611,7 @@ impl Parser<'_> {
     }
 
     fn index_element(&mut self) -> Result<IndexElement> {
-        let expr = self.expr()?;
+        let key = self.stored(Self::expr)?;
         let has_class = matches!(self.peek(), Tok::Word(_) | Tok::Quoted(_))
             && !self.at_one_of(&["asc", "desc", "nulls"]);
         let class = has_class.then(|| self.object_name()).transpose()?;
@@ -579,7 +626,7 @@ impl Parser<'_> {
             },
             false => None,
         };
-        Ok(IndexElement { expr, class, descending, nulls_first })
+        Ok(IndexElement { key, class, descending, nulls_first })
     }
 
     // ---- databases and schemas ----
@@ -634,33 +681,6 @@ impl Parser<'_> {
         Ok(Stmt::CreateSchema { name, authorization, if_not_exists, elements })
     }
 
-    /// The only extension is built in.
-    fn create_extension(&mut self) -> Result<Stmt> {
-        self.expect_word("extension")?;
-        self.if_not_exists();
-        if !matches!(self.peek(), Tok::Word(name) | Tok::Quoted(name) if name == "pg_stat_statements")
-        {
-            return self.unsupported("CREATE EXTENSION");
-        }
-        self.advance();
-        self.accept_word("with");
-        while let Some(option) = self.accept_one_of(&["schema", "version", "cascade"]) {
-            match option {
-                0 => {
-                    if self.name()?.name != "pg_catalog" {
-                        let why =
-                            "pg_stat_statements is in pg_catalog, which every search path has";
-                        self.ignored.push(crate::ignored_text("SCHEMA", why));
-                    }
-                }
-                1 if matches!(self.peek(), Tok::Str(_)) => self.advance(),
-                1 => drop(self.name()?),
-                _ => {}
-            }
-        }
-        Ok(Stmt::CreateExtension)
-    }
-
     // ---- DROP, COMMENT ----
 
     pub(super) fn drop(&mut self) -> Result<Stmt> {
@@ -687,12 +707,18 @@ impl Parser<'_> {
             let names = self.list(|p| p.role_spec())?;
             return Ok(Stmt::DropRole { names, if_exists });
         }
+        match self.accept_one_of(&["type", "domain", "extension"]) {
+            Some(2) => return self.drop_extensions(),
+            Some(which) => return self.drop_types(which == 1),
+            None => {}
+        }
         let kind = match self.accept_one_of(&["table", "view", "index", "sequence", "schema"]) {
             Some(0) => ObjectKind::Table,
             Some(1) => ObjectKind::View,
             Some(2) => ObjectKind::Index,
             Some(3) => ObjectKind::Sequence,
             Some(_) => ObjectKind::Schema,
+            None if self.accept_words(&["materialized", "view"]) => ObjectKind::MaterializedView,
             None => return self.drop_other(),
         };
         if kind == ObjectKind::Index {
@@ -709,10 +735,6 @@ impl Parser<'_> {
             ("function", "DROP FUNCTION"),
             ("procedure", "DROP PROCEDURE"),
             ("trigger", "DROP TRIGGER"),
-            ("type", "DROP TYPE"),
-            ("domain", "DROP DOMAIN"),
-            ("extension", "DROP EXTENSION"),
-            ("materialized", "DROP MATERIALIZED VIEW"),
             ("aggregate", "DROP AGGREGATE"),
             ("operator", "DROP OPERATOR"),
             ("policy", "DROP POLICY"),
@@ -748,6 +770,12 @@ impl Parser<'_> {
             let kind =
                 [ObjectKind::Table, ObjectKind::View, ObjectKind::Index, ObjectKind::Sequence];
             CommentOn::Relation(kind[which], self.object_name()?)
+        } else if self.accept_words(&["materialized", "view"]) {
+            CommentOn::Relation(ObjectKind::MaterializedView, self.object_name()?)
+        } else if let Some(which) = self.accept_one_of(&["type", "domain"]) {
+            CommentOn::Type { name: self.object_name()?, is_domain: which == 1 }
+        } else if self.accept_word("extension") {
+            CommentOn::Extension(self.name()?)
         } else if self.accept_word("column") {
             CommentOn::Column(self.object_name()?)
         } else if self.accept_word("database") {
@@ -759,10 +787,13 @@ impl Parser<'_> {
         } else if self.accept_word("constraint") {
             let name = self.name()?;
             self.expect_word("on")?;
-            if !self.word_at(1, "is") && self.peek_at(1) != &Tok::Dot {
-                self.refuse(&["domain"], "COMMENT ON CONSTRAINT of a domain")?;
+            match !self.word_at(1, "is")
+                && self.peek_at(1) != &Tok::Dot
+                && self.accept_word("domain")
+            {
+                true => CommentOn::DomainConstraint { name, domain: self.object_name()? },
+                false => CommentOn::Constraint { name, table: self.object_name()? },
             }
-            CommentOn::Constraint { name, table: self.object_name()? }
         } else {
             let what = self.label()?.name.to_uppercase();
             while !self.at_word("is") && !matches!(self.peek(), Tok::End | Tok::Semicolon) {

@@ -21,6 +21,7 @@ mod alter;
 mod call;
 mod create;
 mod cursor;
+mod defined_types;
 mod dml;
 mod escapes;
 mod expr;
@@ -103,6 +104,13 @@ pub fn parse_expr(sql: &str) -> Result<crate::ast::Expr> {
         Tok::End => Ok(expr),
         _ => Err(parser.unexpected()),
     }
+}
+
+/// A type's name alone, as `regtype` takes it.
+pub(crate) fn parse_type_name(text: &str) -> Option<crate::ast::TypeName> {
+    let tokens = tokenize(text).ok()?;
+    let mut parser = Parser::new(text, &tokens, &|| Ok(()));
+    parser.type_name().ok().filter(|_| parser.peek() == &Tok::End)
 }
 
 /// The parts of `schema."Name"`, folded as in a statement; `None` if it is not a name.

@@ -4,6 +4,7 @@
 use super::cursor::Parser;
 use super::lexer::Tok;
 use crate::error::{PlanError, Result};
+use catalog::CheckOption;
 
 /// <https://www.postgresql.org/docs/15/sql-createindex.html#SQL-CREATEINDEX-STORAGE-PARAMETERS>
 const INDEX_PARAMETERS: [&str; 7] = [
@@ -94,7 +95,13 @@ impl Parser<'_> {
             match name.as_str() {
                 "security_barrier" => options.security_barrier = !is_off(&value),
                 "security_invoker" => options.security_invoker = !is_off(&value),
-                _ => self.ignore(format_args!("view option \"{name}\""), "views are read-only"),
+                _ => {
+                    let mut all = [CheckOption::Local, CheckOption::Cascaded].into_iter();
+                    let message = format!("invalid value for enum option \"{name}\": {value}");
+                    let option = all.find(|option| value.eq_ignore_ascii_case(option.name()));
+                    options.check_option =
+                        Some(option.ok_or_else(|| PlanError::new("22023", message))?);
+                }
             }
         }
         Ok(options)

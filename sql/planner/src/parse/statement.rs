@@ -56,7 +56,7 @@ impl Parser<'_> {
             "load" => self.unsupported("LOAD"),
             "merge" => Ok(Stmt::Merge(Box::new(self.merge(None)?))),
             "reassign" => self.reassign_owned(),
-            "refresh" => self.unsupported("REFRESH MATERIALIZED VIEW"),
+            "refresh" => self.refresh(),
             "security" => self.unsupported("SECURITY LABEL"),
             _ => Err(self.unexpected()),
         }

@@ -6,7 +6,8 @@
 //! binds again if its version moved.
 
 use super::{Planned, SettingValue};
-use catalog::change::{AutoIncrement, SequenceOptions};
+use catalog::change::{AutoIncrement, NewType, SequenceOptions, TypeChange};
+use catalog::extension::Extension;
 use catalog::{
     Grant, NewCheck, NewColumn, NewForeignKey, NewIndex, NewKeyConstraint, NewSequence, NewTable,
     NewView, Oid, Privileges, Securable, SecurableKind,
@@ -79,6 +80,31 @@ pub enum DdlPlan {
     CreateView {
         view: NewView,
         temporary: bool,
+    },
+    /// REFRESH MATERIALIZED VIEW; without a query WITH NO DATA.
+    Refresh {
+        table: Oid,
+        query: Option<Box<Planned>>,
+    },
+    CreateType(NewType),
+    AlterType {
+        ty: Oid,
+        changes: Vec<TypeChange>,
+    },
+    /// `missing` has a message for each that IF EXISTS did not find.
+    DropTypes {
+        types: Vec<Oid>,
+        missing: Vec<String>,
+        cascade: bool,
+    },
+    CreateExtension {
+        extension: &'static Extension,
+        schema: Oid,
+    },
+    DropExtensions {
+        extensions: Vec<Oid>,
+        missing: Vec<String>,
+        cascade: bool,
     },
     /// ALTER TABLE/INDEX/VIEW/SEQUENCE ... RENAME TO, SET SCHEMA, OWNER TO.
     AlterRelation {
@@ -166,9 +192,35 @@ pub enum DdlPlan {
 pub enum ObjectKind {
     Table,
     View,
+    MaterializedView,
     Index,
     Sequence,
     Schema,
+}
+
+impl ObjectKind {
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Table => "table",
+            Self::View => "view",
+            Self::MaterializedView => "materialized view",
+            Self::Index => "index",
+            Self::Sequence => "sequence",
+            Self::Schema => "schema",
+        }
+    }
+}
+
+impl DdlPlan {
+    /// Whether stored SQL text may name what it renames or moves.
+    pub fn renames(&self) -> bool {
+        match self {
+            Self::AlterRelation { action, .. } => !matches!(action, AlterRelation::Owner(_)),
+            Self::AlterSchema { action, .. } => matches!(action, AlterSchema::Rename(_)),
+            Self::AlterType { changes, .. } => changes.iter().any(TypeChange::renames),
+            _ => false,
+        }
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -213,6 +265,11 @@ pub enum AlterTable {
         cascade: bool,
     },
     ValidateConstraint(String),
+    AlterConstraint {
+        name: String,
+        deferrable: bool,
+        initially_deferred: bool,
+    },
     RenameConstraint {
         from: String,
         to: String,
@@ -317,4 +374,6 @@ pub enum CommentTarget {
     /// A constraint's own OID.
     Constraint(Oid),
     Role(Oid),
+    Type(Oid),
+    Extension(Oid),
 }

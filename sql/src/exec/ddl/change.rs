@@ -72,6 +72,7 @@ pub(crate) fn tables_of(plan: &DdlPlan, catalog: &Catalog) -> Vec<(u32, TableLoc
         DdlPlan::Truncate { tables, .. } => {
             tables.iter().map(|table| (*table, TableLockMode::AccessExclusive)).collect()
         }
+        DdlPlan::Refresh { table, .. } => vec![(*table, TableLockMode::AccessExclusive)],
         DdlPlan::Drop { objects, .. } => tables_behind(objects),
         DdlPlan::AlterRelation { relation, .. } => tables_behind(&[*relation]),
         _ => Vec::new(),
@@ -167,6 +168,22 @@ pub(super) fn apply(
             refuse_temporary(*temporary, "temporary views")?;
             change.create_view(view.clone())?;
         }
+        DdlPlan::Refresh { table, query } => change.refresh(*table, query.is_some())?,
+        DdlPlan::CreateType(new) => _ = change.create_type(new.clone())?,
+        DdlPlan::AlterType { ty, changes } => {
+            changes.iter().try_for_each(|own| change.alter_type(*ty, own))?
+        }
+        DdlPlan::DropTypes { types, missing, cascade } => {
+            missing.iter().for_each(|message| change.notice(format!("{message}, skipping")));
+            change.drop_types(types, behavior(*cascade))?;
+        }
+        DdlPlan::CreateExtension { extension, schema } => {
+            change.create_extension(extension, *schema)?
+        }
+        DdlPlan::DropExtensions { extensions, missing, cascade } => {
+            missing.iter().for_each(|message| change.notice(format!("{message}, skipping")));
+            change.drop_extensions(extensions, behavior(*cascade))?;
+        }
         DdlPlan::AlterRelation { relation, action } => match action {
             AlterRelation::Rename(to) => change.rename_relation(*relation, to)?,
             AlterRelation::RenameColumn { from, to } => {
@@ -206,21 +223,13 @@ pub(super) fn apply(
         DdlPlan::DropOwned { roles, cascade } => change.drop_owned(roles, behavior(*cascade))?,
         DdlPlan::Drop { kind, objects, missing, cascade } => {
             for name in missing {
-                let word = match kind {
-                    ObjectKind::Table => "table",
-                    ObjectKind::View => "view",
-                    ObjectKind::Index => "index",
-                    ObjectKind::Sequence => "sequence",
-                    ObjectKind::Schema => "schema",
-                };
+                let word = kind.word();
                 change.notice(format!("{word} \"{name}\" does not exist, skipping"));
             }
             let behavior = behavior(*cascade);
             match kind {
                 ObjectKind::Schema => change.drop_schemas(objects, behavior)?,
-                ObjectKind::Table | ObjectKind::View | ObjectKind::Index | ObjectKind::Sequence => {
-                    change.drop_relations(objects, behavior)?
-                }
+                _ => change.drop_relations(objects, behavior)?,
             }
         }
         DdlPlan::Truncate { tables, restart_identity, cascade } => {
@@ -369,6 +378,9 @@ fn alter_table(
             change.drop_constraint(table, name, *if_exists, behavior(*cascade))?;
         }
         AlterTable::ValidateConstraint(name) => change.validate_constraint(table, name)?,
+        AlterTable::AlterConstraint { name, deferrable, initially_deferred } => {
+            change.set_deferral(table, name, *deferrable, *initially_deferred)?;
+        }
         AlterTable::RenameConstraint { from, to } => {
             change.rename_constraint(table, from, to)?;
         }
@@ -482,6 +494,8 @@ fn comment_key(target: &CommentTarget) -> CommentKey {
         CommentTarget::Schema(oid) => (2615, *oid, 0),
         CommentTarget::Constraint(oid) => (2606, *oid, 0),
         CommentTarget::Role(oid) => (1260, *oid, 0),
+        CommentTarget::Type(oid) => (1247, *oid, 0),
+        CommentTarget::Extension(oid) => (3079, *oid, 0),
     };
     CommentKey { class, object, sub }
 }

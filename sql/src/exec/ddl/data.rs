@@ -63,7 +63,8 @@ pub(super) async fn rewrite(
     let parts = code.parts(&ctx.catalog)?;
     // Those that held before.
     let holds = |check: &&Check| {
-        code.table.constraint_named(&check.name).is_some_and(|constraint| constraint.validated)
+        // Those of domains have no name.
+        code.table.constraint_named(&check.name).is_none_or(|constraint| constraint.validated)
     };
     let checks: Vec<&Check> = parts.checks.iter().filter(holds).collect();
     // Per new column: where its value comes from.
@@ -149,6 +150,11 @@ pub(super) async fn validate(validation: &Validation, ctx: &Arc<ExecContext>) ->
             }
             Ok(())
         }
+        Validation::Domain { table, column, domain, check } => {
+            let code = code_of(table, ctx)?;
+            let Some(ordinal) = code.table.ordinal(column) else { return Ok(()) };
+            validate_domain(&code, ordinal, domain, check, ctx).await
+        }
         Validation::Constraint { table, constraint } => {
             let code = code_of(table, ctx)?;
             let Some(found) = code.table.constraint(constraint).cloned() else { return Ok(()) };
@@ -159,6 +165,43 @@ pub(super) async fn validate(validation: &Validation, ctx: &Arc<ExecContext>) ->
             }
         }
     }
+}
+
+/// Tests a column against one check of its domain, or else against NOT NULL.
+async fn validate_domain(
+    code: &Arc<TableCode>,
+    ordinal: usize,
+    domain: u32,
+    check: Option<u32>,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<()> {
+    let (table, column) = (&code.table.name, &code.table.columns[ordinal].name);
+    let (sqlstate, what) = if check.is_some() {
+        ("23514", "values that violate the new constraint")
+    } else {
+        ("23502", "null values")
+    };
+    let check =
+        check.map(|check| planner::domain_check(&ctx.catalog, domain, check)).transpose()?;
+    let mut cursor = Cursor::by_key_prefix(code, &[], ReadAt::Latest)?;
+    while let Some(page) = cursor.next(ctx, &[ordinal], usize::MAX).await? {
+        ctx.check_cancel()?;
+        let eval = ctx.eval();
+        for found in &page {
+            let value = &found.row[ordinal..=ordinal];
+            let is_valid = match &check {
+                Some(check) => check.eval(value, &eval)?.as_bool() != Some(false),
+                None => !value[0].is_null(),
+            };
+            if !is_valid {
+                let message = format!("column \"{column}\" of table \"{table}\" contains {what}");
+                return Err(SqlError::new(sqlstate, message)
+                    .with_table(&code.schema_name, table)
+                    .with_column(column));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// VALIDATE CONSTRAINT has writers beside it: a row that moves while the table is read must not be missed.

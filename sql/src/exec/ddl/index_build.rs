@@ -17,7 +17,6 @@ use catalog::IndexId;
 use core_domain::key::TABLE_KEY_HEADER;
 use core_domain::{Key, PackedRows, ReadAt, Span, Value};
 use datum::Datum;
-use expr::Expr;
 use parking_lot::Mutex;
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -98,8 +97,7 @@ pub(super) async fn fill_index(
 impl Build {
     async fn read_part(self: Arc<Self>) -> SqlResult<Part> {
         let (ctx, code, index) = (&self.ctx, &self.code, self.code.index(self.index)?);
-        let mut wanted: Vec<usize> =
-            index.keys.ordinals().chain(index.predicate.iter().flat_map(Expr::columns)).collect();
+        let mut wanted: Vec<usize> = index.columns().collect();
         wanted.sort_unstable();
         wanted.dedup();
         let (mut part, mut row) = (Part::default(), vec![Datum::Null; code.width()]);

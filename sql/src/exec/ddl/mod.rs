@@ -62,6 +62,17 @@ impl SchemaChange {
     pub fn new(plan: &DdlPlan, ctx: &ExecContext) -> SqlResult<Self> {
         let mut change = ctx.catalog.change(ctx.database, change::owner_of(ctx), &ctx.schemas);
         let more = change::apply(plan, &mut change, ctx)?;
+        if plan.renames() {
+            let (before, database) = (&*ctx.catalog, ctx.database);
+            change.respell_definitions(
+                before,
+                |definition, after| {
+                    planner::respell_definition(before, after, database, definition)
+                },
+                |definition, after| planner::check_definition(after, database, definition).is_ok(),
+            )?;
+        }
+        change.link_types()?;
         Ok(Self { update: change.finish(), more })
     }
 

@@ -223,7 +223,12 @@ fn range_conditions(
     own: &[Arc<str>],
     printer: Printer<'_>,
 ) -> Vec<String> {
-    let keys: Vec<&str> = key_ordinals(table, range.index).iter().map(|at| &*own[*at]).collect();
+    let expressions = table.index_by_id(range.index).map_or(&[][..], |index| &index.expressions);
+    let name = |at: usize| match at.checked_sub(table.first_expression()) {
+        Some(at) => expressions[at].sql.as_str(),
+        None => &*own[at],
+    };
+    let keys: Vec<&str> = key_ordinals(table, range.index).into_iter().map(name).collect();
     let mut terms = Vec::new();
     for (part, key) in range.prefix.iter().zip(&keys) {
         terms.push(match part {

@@ -355,7 +355,7 @@ async fn lock(
         }
         let row = code.decode_all(&value)?;
         // The access's own conditions are not in `filter`.
-        if cursor.admits(&found.key, &row)? && passes(plan.filter.as_ref(), &row, &eval)? {
+        if cursor.admits(&found.key, &row, &eval)? && passes(plan.filter.as_ref(), &row, &eval)? {
             kept.push(Found::new(found.key, row));
         }
     }

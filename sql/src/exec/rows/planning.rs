@@ -22,6 +22,10 @@ impl Tables for ExecContext {
     fn index_predicate(&self, table: &Arc<TableDescriptor>, index: IndexId) -> Option<Expr> {
         self.code(table).ok()?.index(index).ok()?.predicate.clone()
     }
+
+    fn index_expressions(&self, table: &Arc<TableDescriptor>, index: IndexId) -> Option<Vec<Expr>> {
+        Some(self.code(table).ok()?.index(index).ok()?.expressions.clone())
+    }
 }
 
 fn in_environment<T>(ctx: &ExecContext, work: impl FnOnce(Environment<'_>) -> T) -> T {

@@ -205,7 +205,7 @@ impl Execution<'_> {
         let (key, stored) = self.lock(key, LockMode::NoKeyExclusive)?;
         let is_assigned = |ordinal: usize| set.iter().any(|(at, _)| *at == ordinal);
         let indexes = self.code.indexes.iter().filter(|index| {
-            index.predicate.is_some() || index.ordinals.iter().copied().any(is_assigned)
+            !index.index.is_plain() || index.ordinals.iter().copied().any(is_assigned)
         });
         let old = match indexes.clone().next() {
             Some(_) => self.code.decode_all(&stored).ok()?,

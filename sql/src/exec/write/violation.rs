@@ -7,6 +7,8 @@ use catalog::keys::IndexKeys;
 use catalog::{ForeignKey, TableDescriptor};
 use core_domain::Key;
 use datum::{Datum, TypeContext};
+use expr::{EvalContext, NoSession};
+use std::borrow::Cow;
 
 /// Characters of one value that "Failing row contains" shows.
 const VALUE_CHARS_MAX: usize = 64;
@@ -90,7 +92,8 @@ pub(super) fn check_option(
 }
 
 pub(super) fn duplicate_row_key(code: &TableCode, row: &[Datum], types: &TypeContext) -> SqlError {
-    duplicate(code, row_key_name(code), &code.table.row_key_ordinals(), row, types)
+    let ordinals = code.table.row_key_ordinals();
+    duplicate(code, row_key_name(code), key_text(&code.table, &ordinals, row, types), ordinals)
 }
 
 pub(super) fn duplicate_entry(
@@ -99,7 +102,35 @@ pub(super) fn duplicate_entry(
     row: &[Datum],
     types: &TypeContext,
 ) -> SqlError {
-    duplicate(code, code.constraint_name(&index.index), &index.ordinals, row, types)
+    match index.with_keys(row, &EvalContext::new(types, &NoSession)) {
+        Ok(row) => duplicate_with_keys(code, index, &row, types),
+        Err(error) => error,
+    }
+}
+
+/// The same where only the entry's key is at hand.
+pub(super) fn duplicate_of_key(
+    code: &TableCode,
+    index: &IndexCode,
+    key: &Key,
+    types: &TypeContext,
+) -> SqlResult<SqlError> {
+    Ok(duplicate_with_keys(code, index, &columns_of(code, &index.keys, key)?, types))
+}
+
+fn duplicate_with_keys(
+    code: &TableCode,
+    index: &IndexCode,
+    row: &[Datum],
+    types: &TypeContext,
+) -> SqlError {
+    let text = key_text(&code.table.with_keys_of(&index.index), &index.ordinals, row, types);
+    duplicate(
+        code,
+        code.constraint_name(&index.index),
+        text,
+        code.table.ordinals(index.index.key_columns()),
+    )
 }
 
 /// A duplicate met while rows are keyed anew, or an index is built: something is under `key` already.
@@ -114,8 +145,10 @@ pub(crate) fn duplicate_in_new(
         None => (row_key_name(code), code.table.row_key_ordinals(), code.row_keys.keys()),
     };
     let row = columns_of(code, keys, key)?;
+    let table =
+        index.map_or(Cow::Borrowed(&*code.table), |index| code.table.with_keys_of(&index.index));
     Ok(SqlError::new("23505", format!("could not create unique index \"{name}\""))
-        .with_detail(format!("{} is duplicated.", key_text(&code.table, &ordinals, &row, types)))
+        .with_detail(format!("{} is duplicated.", key_text(&table, &ordinals, &row, types)))
         .with_table(&code.schema_name, &code.table.name)
         .with_constraint(name))
 }
@@ -129,23 +162,18 @@ fn row_key_name(code: &TableCode) -> &str {
 
 /// A row of which only what `key` tells is there.
 pub(super) fn columns_of(code: &TableCode, keys: &IndexKeys, key: &Key) -> SqlResult<Row> {
-    let mut row = vec![Datum::Null; code.width()];
+    let mut row =
+        vec![Datum::Null; keys.ordinals().fold(code.width(), |width, at| width.max(at + 1))];
     for (ordinal, value) in keys.ordinals().zip(keys.decode(key)?) {
         row[ordinal] = value;
     }
     Ok(row)
 }
 
-fn duplicate(
-    code: &TableCode,
-    name: &str,
-    ordinals: &[usize],
-    row: &[Datum],
-    types: &TypeContext,
-) -> SqlError {
+fn duplicate(code: &TableCode, name: &str, key: String, shown: Vec<usize>) -> SqlError {
     SqlError::new("23505", format!("duplicate key value violates unique constraint \"{name}\""))
-        .with_detail(format!("{} already exists.", key_text(&code.table, ordinals, row, types)))
-        .showing(&code.table, ordinals.iter().copied())
+        .with_detail(format!("{key} already exists."))
+        .showing(&code.table, shown)
         .with_table(&code.schema_name, &code.table.name)
         .with_constraint(name)
 }

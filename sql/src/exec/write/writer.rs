@@ -187,7 +187,7 @@ impl<'a> Writer<'a> {
                     |place: &&Placed| place.entries[at].as_ref().is_some_and(|e| e.key == *key);
                 let row = match placed.iter().find(of) {
                     Some(place) => place.row.clone(),
-                    None => columns_of(&index.keys)?,
+                    None => return violation::duplicate_of_key(&self.code, index, key, types),
                 };
                 return Ok(violation::duplicate_entry(&self.code, index, &row, types));
             }
@@ -255,7 +255,7 @@ impl<'a> Writer<'a> {
                 }
                 let is_unique = before.iter().chain(&after).any(|entry| entry.exclusive);
                 // No foreign key refers to a partial index: its entries' own locks are enough.
-                changes_key |= is_unique && index.predicate.is_none();
+                changes_key |= is_unique && index.index.is_plain();
                 if index.is_deferrable && before != after {
                     Box::pin(self.locate(index, &mut before)).await?;
                     self.defer(index, &mut after)?;

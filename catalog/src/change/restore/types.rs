@@ -1,0 +1,144 @@
+//! The types and extensions that restored tables need.
+
+use super::copy::Copier;
+use crate::change::name::mentions;
+use crate::extension::{Extension, ExtensionDescriptor};
+use crate::types::link::unlinked;
+use crate::types::{TypeDescriptor, TypeKind};
+use crate::{CatalogError, Oid, Result, TableDescriptor};
+use datum::ColumnType;
+use datum::defined::ARRAY_OID_OFFSET;
+
+impl Copier<'_> {
+    /// For a whole database, whose schemas and relations have their new OIDs.
+    pub(super) fn all_types(&mut self, database: Oid) {
+        let source = self.source;
+        source.types_of(database).for_each(|ty| _ = self.allocate(ty.oid));
+        source.types_of(database).for_each(|ty| self.copy_type(ty, self.current(ty.schema)));
+        for extension in source.extensions_of(database) {
+            self.copy_extension(extension, self.current(extension.schema));
+        }
+    }
+
+    /// For a single table: existing types of the same name are used, missing ones are copied.
+    ///
+    /// # Errors
+    /// 42710 if an existing type would read the stored values differently.
+    pub(super) fn types_for(&mut self, table: &TableDescriptor) -> Result<()> {
+        let types: Vec<_> = table.types().collect();
+        let texts: Vec<_> = table.definitions().into_iter().map(|(_, text)| text.sql).collect();
+        self.provide(table.database, &types, &texts)
+    }
+
+    fn provide(&mut self, database: Oid, types: &[&ColumnType], texts: &[&str]) -> Result<()> {
+        let source = self.source;
+        let is_named = |schema: Oid, name: &str| {
+            let schema = source.schema_name(schema).unwrap_or_default();
+            texts.iter().any(|sql| mentions(sql, schema, name))
+        };
+        for old in source.extensions_of(database) {
+            let mut members = Extension::named(&old.name).into_iter().flat_map(Extension::members);
+            let is_used = |name: &str| {
+                is_named(old.schema, name) || types.iter().any(|ty| ty.ty.sql_name() == name)
+            };
+            let here = self.change.database;
+            if members.any(is_used)
+                && self.change.catalog.extension_named(here, &old.name).is_none()
+            {
+                let schema = self.schema_like(old.schema)?;
+                self.copy_extension(old, schema);
+            }
+        }
+        let named = source.types_of(database).filter(|ty| is_named(ty.schema, &ty.name));
+        let used = types.iter().filter_map(|ty| ty.defined_oid());
+        used.chain(named.map(|ty| ty.oid)).try_for_each(|old| self.provide_type(old))
+    }
+
+    fn provide_type(&mut self, old: Oid) -> Result<()> {
+        if self.copies.contains_key(&old) || self.substitutes.contains_key(&old) {
+            return Ok(());
+        }
+        let Some(ty) = self.source.defined_type(old) else {
+            return Err(CatalogError::unsupported(
+                "restoring a column of another table's row type",
+            ));
+        };
+        let schema = self.schema_like(ty.schema)?;
+        let existing = self.change.catalog.type_in(schema, &ty.name);
+        match existing {
+            Some(existing) => _ = self.substitutes.insert(old, existing),
+            None => _ = self.allocate(old),
+        }
+        let texts: Vec<_> = ty.definitions().into_iter().map(|(_, text)| text.sql).collect();
+        self.provide(ty.database, &ty.parts().collect::<Vec<_>>(), &texts)?;
+        match existing.map(|oid| self.change.catalog.defined_type(oid)) {
+            None => self.copy_type(ty, schema),
+            Some(Some(existing)) if self.reads_values_of(existing, ty) => {}
+            Some(_) => {
+                let message =
+                    format!("type \"{}\" exists, and differs from that in the backup", ty.name);
+                return Err(
+                    CatalogError::new("42710", message).hint("Use RESTORE DATABASE with AS.")
+                );
+            }
+        }
+        Ok(())
+    }
+
+    fn reads_values_of(&self, existing: &TypeDescriptor, old: &TypeDescriptor) -> bool {
+        let is_same = |new: &ColumnType, old: &ColumnType| {
+            let old = self.retyped(old);
+            (new.oid(), new.declared_typmod()) == (old.oid(), old.declared_typmod())
+        };
+        match (&existing.kind, &old.kind) {
+            (TypeKind::Enum(new), TypeKind::Enum(old)) => old.iter().all(|old| {
+                new.iter()
+                    .any(|new| new.key == old.key && (new.name == old.name || new.oid == old.oid))
+            }),
+            (TypeKind::Composite(new), TypeKind::Composite(old)) => {
+                let mut pairs = new.iter().zip(old);
+                new.len() >= old.len()
+                    && pairs.all(|(a, b)| a.name == b.name && is_same(&a.ty, &b.ty))
+            }
+            (TypeKind::Domain(new), TypeKind::Domain(old)) => {
+                let held = |sql: &str| old.checks.iter().any(|own| own.validated && own.sql == sql);
+                is_same(&new.base, &old.base)
+                    && (old.not_null || !new.not_null)
+                    && new.checks.iter().all(|check| !check.validated || held(&check.sql))
+            }
+            _ => false,
+        }
+    }
+
+    /// The type that stands for `old` here, still to be linked.
+    pub(super) fn retyped(&self, old: &ColumnType) -> ColumnType {
+        let Some(oid) = old.defined_oid() else { return old.clone() };
+        unlinked(self.current(oid) + if old.oid() == oid { 0 } else { ARRAY_OID_OFFSET })
+    }
+
+    fn copy_type(&mut self, old: &TypeDescriptor, schema: Oid) {
+        let (oid, database, owner) =
+            (self.allocate(old.oid), self.database_of(schema), self.owner(old.owner));
+        let mut ty = TypeDescriptor { oid, database, schema, owner, linked: None, ..old.clone() };
+        ty.parts_mut().into_iter().for_each(|part| *part = self.retyped(part));
+        match &mut ty.kind {
+            TypeKind::Enum(labels) => labels.iter_mut().for_each(|l| l.oid = self.allocate(l.oid)),
+            TypeKind::Domain(domain) => {
+                domain.checks.iter_mut().for_each(|c| c.oid = self.allocate(c.oid))
+            }
+            TypeKind::Composite(_) => {}
+        }
+        self.change.put_type(ty);
+    }
+
+    fn copy_extension(&mut self, old: &ExtensionDescriptor, schema: Oid) {
+        let (oid, database, owner) =
+            (self.allocate(old.oid), self.database_of(schema), self.owner(old.owner));
+        let name = old.name.clone();
+        self.change.put_extension(ExtensionDescriptor { oid, database, schema, name, owner });
+    }
+
+    fn database_of(&self, schema: Oid) -> Oid {
+        self.change.catalog.schema(schema).map_or(self.change.database, |schema| schema.database)
+    }
+}

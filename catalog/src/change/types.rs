@@ -1,0 +1,444 @@
+//! CREATE and ALTER of enums, domains and composite types.
+
+use super::name::free_name;
+use super::{CatalogChange, DropBehavior, NewCheck, Validation};
+use crate::persistence::ObjectKey;
+use crate::types::link::link;
+use crate::types::{DomainCheck, DomainDescriptor, Label, TypeDescriptor, TypeKind, contains_type};
+use crate::virtual_tables::class;
+use crate::{CatalogError, ColumnDescriptor, Oid, Result, TableDescriptor, ViewColumn};
+use datum::ColumnType;
+use datum::defined::EnumLabel;
+use datum::text::NAME_BYTES_MAX;
+use std::collections::HashSet;
+
+const ATTRIBUTES_MAX: usize = 1600;
+/// Every statement that reads a label looks through them.
+const LABELS_MAX: usize = 10_000;
+
+#[derive(Clone, Debug)]
+pub struct NewType {
+    pub schema: Oid,
+    pub name: String,
+    pub kind: NewTypeKind,
+}
+
+#[derive(Clone, Debug)]
+pub enum NewTypeKind {
+    Enum(Vec<String>),
+    Composite(Vec<ViewColumn>),
+    Domain { base: ColumnType, not_null: bool, default: Option<String>, checks: Vec<NewCheck> },
+}
+
+#[derive(Clone, Debug)]
+pub enum TypeChange {
+    Rename(String),
+    SetSchema(Oid),
+    Owner(Oid),
+    /// `beside`: an existing label, and whether the new one comes after it.
+    AddLabel {
+        name: String,
+        beside: Option<(String, bool)>,
+        if_not_exists: bool,
+    },
+    RenameLabel {
+        from: String,
+        to: String,
+    },
+    AddAttribute(ViewColumn),
+    DropAttribute {
+        name: String,
+        if_exists: bool,
+    },
+    RetypeAttribute(ViewColumn),
+    RenameAttribute {
+        from: String,
+        to: String,
+    },
+    SetDefault(Option<String>),
+    SetNotNull(bool),
+    AddCheck(NewCheck),
+    DropCheck {
+        name: String,
+        if_exists: bool,
+    },
+    RenameCheck {
+        from: String,
+        to: String,
+    },
+    ValidateCheck(String),
+}
+
+impl TypeChange {
+    /// Whether stored SQL text may name what it changes.
+    pub fn renames(&self) -> bool {
+        matches!(
+            self,
+            Self::Rename(_)
+                | Self::SetSchema(_)
+                | Self::RenameLabel { .. }
+                | Self::RenameAttribute { .. }
+        )
+    }
+}
+
+impl CatalogChange {
+    /// # Errors
+    /// 42710 for a name that is taken, and as [`alter_type`](Self::alter_type) for the parts.
+    pub fn create_type(&mut self, new: NewType) -> Result<Oid> {
+        self.expect_schema(new.schema, &new.name)?;
+        self.expect_free_type_name(new.schema, &new.name)?;
+        let (kind, changes): (_, Vec<_>) = match new.kind {
+            NewTypeKind::Enum(labels) => {
+                let add = |name| TypeChange::AddLabel { name, beside: None, if_not_exists: false };
+                (TypeKind::Enum(Vec::new()), labels.into_iter().map(add).collect())
+            }
+            NewTypeKind::Composite(attributes) => {
+                self.expect_free_name(new.schema, &new.name)?;
+                let changes = attributes.into_iter().map(TypeChange::AddAttribute);
+                (TypeKind::Composite(Vec::new()), changes.collect())
+            }
+            NewTypeKind::Domain { base, not_null, default, checks } => {
+                let domain = DomainDescriptor { base, not_null, default, checks: Vec::new() };
+                (TypeKind::Domain(domain), checks.into_iter().map(TypeChange::AddCheck).collect())
+            }
+        };
+        let (oid, database, owner) = (self.allocate_oid(), self.database, self.role);
+        let (schema, name) = (new.schema, new.name);
+        let mut ty = TypeDescriptor { oid, database, schema, name, owner, kind, linked: None };
+        changes.iter().try_for_each(|change| self.change_type(&mut ty, change))?;
+        self.put_type(ty);
+        Ok(oid)
+    }
+
+    /// # Errors
+    /// 42809 for a change that is for another kind of type; otherwise as PostgreSQL.
+    pub fn alter_type(&mut self, oid: Oid, change: &TypeChange) -> Result<()> {
+        let mut ty = self.edit_type(oid)?;
+        self.change_type(&mut ty, change)?;
+        self.put_type(ty);
+        Ok(())
+    }
+
+    fn change_type(&mut self, ty: &mut TypeDescriptor, change: &TypeChange) -> Result<()> {
+        use TypeChange as C;
+        let (oid, name) = (ty.oid, ty.name.clone());
+        let is_not = |kind: &str| CatalogError::new("42809", format!("{name} is not {kind}"));
+        match (change, &mut ty.kind) {
+            (C::Rename(to), _) => {
+                self.expect_free_type_name(ty.schema, to)?;
+                ty.name.clone_from(to);
+            }
+            (C::SetSchema(schema), _) if *schema == ty.schema => {}
+            (C::SetSchema(schema), _) => {
+                self.expect_schema(*schema, &name)?;
+                self.expect_free_type_name(*schema, &name)?;
+                ty.schema = *schema;
+            }
+            (C::Owner(role), _) => ty.owner = *role,
+            (C::AddLabel { .. } | C::RenameLabel { .. }, TypeKind::Enum(labels)) => {
+                self.change_labels(labels, change)?;
+            }
+            (C::AddLabel { .. } | C::RenameLabel { .. }, _) => return Err(is_not("an enum")),
+            (
+                C::AddAttribute(_)
+                | C::DropAttribute { .. }
+                | C::RetypeAttribute(_)
+                | C::RenameAttribute { .. },
+                kind,
+            ) => match kind {
+                TypeKind::Composite(attributes) => {
+                    self.change_attributes(oid, &name, attributes, change)?
+                }
+                _ => return Err(is_not("a composite type")),
+            },
+            (_, TypeKind::Domain(domain)) => self.change_domain(oid, &name, domain, change)?,
+            _ => return Err(is_not("a domain")),
+        }
+        Ok(())
+    }
+
+    fn change_labels(&mut self, labels: &mut Vec<Label>, change: &TypeChange) -> Result<()> {
+        let position = |labels: &[Label], name: &str| {
+            labels.iter().position(|label| label.name == name).ok_or_else(|| {
+                CatalogError::new("22023", format!("\"{name}\" is not an existing enum label"))
+            })
+        };
+        match change {
+            TypeChange::AddLabel { name, if_not_exists: true, .. }
+                if position(labels, name).is_ok() =>
+            {
+                self.notice(format!("enum label \"{name}\" already exists, skipping"));
+            }
+            TypeChange::AddLabel { name, beside, .. } => {
+                check_new_label(labels, name)?;
+                if labels.len() >= LABELS_MAX {
+                    let message = format!("enums can have at most {LABELS_MAX} labels");
+                    return Err(CatalogError::new("54000", message));
+                }
+                let at = match beside {
+                    Some((other, is_after)) => position(labels, other)? + usize::from(*is_after),
+                    None => labels.len(),
+                };
+                let key = |at: usize| labels.get(at).map(|label| label.key.as_slice());
+                let key = EnumLabel::key_between(at.checked_sub(1).and_then(key), key(at));
+                labels.insert(at, Label { oid: self.allocate_oid(), name: name.clone(), key });
+            }
+            TypeChange::RenameLabel { from, to } => {
+                let at = position(labels, from)?;
+                check_new_label(labels, to)?;
+                labels[at].name.clone_from(to);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn change_attributes(
+        &mut self,
+        oid: Oid,
+        ty: &str,
+        attributes: &mut Vec<ViewColumn>,
+        change: &TypeChange,
+    ) -> Result<()> {
+        let position = |attributes: &[ViewColumn], name: &str| {
+            let at = attributes.iter().position(|attribute| attribute.name == name);
+            at.ok_or_else(|| CatalogError::no_column(name, ty))
+        };
+        let expect_free = |attributes: &[ViewColumn], name: &str| match position(attributes, name) {
+            Ok(_) => {
+                let message = format!("column \"{name}\" of relation \"{ty}\" already exists");
+                Err(CatalogError::new("42701", message))
+            }
+            Err(_) => Ok(()),
+        };
+        match change {
+            TypeChange::AddAttribute(new) => {
+                expect_free(attributes, &new.name)?;
+                if attributes.len() >= ATTRIBUTES_MAX {
+                    let message = format!("tables can have at most {ATTRIBUTES_MAX} columns");
+                    return Err(CatalogError::new("54011", message));
+                }
+                attributes.push(new.clone());
+            }
+            TypeChange::DropAttribute { name, if_exists } => match position(attributes, name) {
+                Err(error) if *if_exists => self.notice(format!("{}, skipping", error.message)),
+                at => self.remove_attribute(oid, attributes, at?)?,
+            },
+            TypeChange::RetypeAttribute(new) => {
+                let at = position(attributes, &new.name)?;
+                self.refuse_if_stored(oid)?;
+                attributes[at].ty = new.ty.clone();
+            }
+            TypeChange::RenameAttribute { from, to } => {
+                let at = position(attributes, from)?;
+                expect_free(attributes, to)?;
+                attributes[at].name.clone_from(to);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Later attributes move up, and their comments with them.
+    pub(super) fn remove_attribute(
+        &mut self,
+        oid: Oid,
+        attributes: &mut Vec<ViewColumn>,
+        at: usize,
+    ) -> Result<()> {
+        self.refuse_if_stored(oid)?;
+        let key = |at: usize| crate::CommentKey {
+            class: class::RELATION,
+            object: oid,
+            sub: at as i32 + 1,
+        };
+        for at in at..attributes.len() {
+            self.set_comment(key(at), self.catalog.comment(key(at + 1)).map(str::to_owned));
+        }
+        attributes.remove(at);
+        Ok(())
+    }
+
+    fn change_domain(
+        &mut self,
+        oid: Oid,
+        ty: &str,
+        domain: &mut DomainDescriptor,
+        change: &TypeChange,
+    ) -> Result<()> {
+        let checks = &mut domain.checks;
+        let position = |checks: &[DomainCheck], name: &str| {
+            checks.iter().position(|check| check.name == name).ok_or_else(|| {
+                let message = format!("constraint \"{name}\" of domain \"{ty}\" does not exist");
+                CatalogError::new("42704", message)
+            })
+        };
+        let expect_free = |checks: &[DomainCheck], name: &str| match position(checks, name) {
+            Ok(_) => {
+                let message = format!("constraint \"{name}\" for domain \"{ty}\" already exists");
+                Err(CatalogError::new("42710", message))
+            }
+            Err(_) => Ok(()),
+        };
+        match change {
+            TypeChange::SetDefault(default) => domain.default.clone_from(default),
+            TypeChange::SetNotNull(not_null) => {
+                if *not_null && !domain.not_null {
+                    self.validate_domain(oid, None)?;
+                }
+                domain.not_null = *not_null;
+            }
+            TypeChange::AddCheck(new) => {
+                let unused = || free_name(ty, "", "check", |name| position(checks, name).is_ok());
+                let name = new.name.clone().unwrap_or_else(unused);
+                expect_free(checks, &name)?;
+                let (sql, validated) = (new.sql.clone(), !new.not_valid);
+                let check = DomainCheck { oid: self.allocate_oid(), name, sql, validated };
+                if validated {
+                    self.validate_domain(oid, Some(check.oid))?;
+                }
+                checks.push(check);
+            }
+            TypeChange::DropCheck { name, if_exists } => match position(checks, name) {
+                Err(error) if *if_exists => self.notice(format!("{}, skipping", error.message)),
+                at => self.drop_comments(class::CONSTRAINT, checks.remove(at?).oid, None),
+            },
+            TypeChange::RenameCheck { from, to } => {
+                let at = position(checks, from)?;
+                expect_free(checks, to)?;
+                checks[at].name.clone_from(to);
+            }
+            TypeChange::ValidateCheck(name) => {
+                let at = position(checks, name)?;
+                checks[at].validated = true;
+                self.validate_domain(oid, Some(checks[at].oid))?;
+            }
+            _ => {}
+        }
+        checks.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(())
+    }
+
+    /// Has every column of the domain tested against one check, or against NOT NULL.
+    fn validate_domain(&mut self, domain: Oid, check: Option<Oid>) -> Result<()> {
+        let mut validations = Vec::new();
+        for (table, column) in self.columns_containing(domain) {
+            let mut bases =
+                std::iter::successors(column.ty.own_domain(), |own| own.base.own_domain());
+            if !bases.any(|own| own.oid == domain) {
+                return Err(self.used_by(domain, table, column));
+            }
+            validations.push(Validation::Domain {
+                table: table.oid,
+                column: column.id,
+                domain,
+                check,
+            });
+        }
+        self.update.validations.append(&mut validations);
+        Ok(())
+    }
+
+    fn columns_containing(
+        &self,
+        ty: Oid,
+    ) -> impl Iterator<Item = (&TableDescriptor, &ColumnDescriptor)> {
+        let tables = self.catalog.tables_of(self.database);
+        let columns = tables.flat_map(|table| table.columns.iter().map(move |c| (&**table, c)));
+        columns.filter(move |(_, column)| contains_type(&column.ty, ty))
+    }
+
+    /// Stored composite values have their fields by position, so a field can be added but not dropped or retyped.
+    pub(super) fn refuse_if_stored(&self, ty: Oid) -> Result<()> {
+        match self.columns_containing(ty).next() {
+            Some((table, column)) => Err(self.used_by(ty, table, column)),
+            None => Ok(()),
+        }
+    }
+
+    fn used_by(&self, ty: Oid, table: &TableDescriptor, column: &ColumnDescriptor) -> CatalogError {
+        let name = self.catalog.type_place(self.database, ty).map_or("", |place| place.name);
+        let column = format!("column \"{}.{}\"", table.name, column.name);
+        let message = match self.catalog.table(ty) {
+            Some(_) => format!("cannot alter table \"{name}\" because {column} uses its row type"),
+            None => format!("cannot alter type \"{name}\" because {column} uses it"),
+        };
+        CatalogError::new("0A000", message)
+    }
+
+    /// DROP TYPE and DROP DOMAIN.
+    ///
+    /// # Errors
+    /// 2BP01 for a row type, an array type, a built-in type, and one that other objects depend on.
+    pub fn drop_types(&mut self, oids: &[Oid], behavior: DropBehavior) -> Result<()> {
+        if let Some(oid) = oids.iter().find(|oid| self.catalog.defined_type(**oid).is_none()) {
+            let name = self.catalog.column_type(*oid).map_or_else(String::new, |ty| ty.name());
+            let reason = match (self.catalog.relation_by_oid(*oid), name.strip_suffix("[]")) {
+                (Some(relation), _) => format!("{} {name} requires it", relation.kind()),
+                (None, Some(element)) => format!("type {element} requires it"),
+                (None, None) => "it is required by the database system".to_owned(),
+            };
+            return Err(CatalogError::new(
+                "2BP01",
+                format!("cannot drop type {name} because {reason}"),
+            ));
+        }
+        let targets: Vec<_> =
+            oids.iter().map(|oid| super::dependency::Object::Type(*oid)).collect();
+        self.drop_objects(&targets, behavior)
+    }
+
+    /// Gives columns the new definitions of the types that this change has touched. Call it before `finish`.
+    ///
+    /// # Errors
+    /// 42P16 for a type that contains itself, 54001 for one that is too complex.
+    pub fn link_types(&mut self) -> Result<()> {
+        let changed = self.touched.iter().filter_map(|key| match key {
+            ObjectKey::Type(oid) | ObjectKey::Table(oid) | ObjectKey::View(oid) => Some(*oid),
+            _ => None,
+        });
+        let changed: HashSet<Oid> = changed.collect();
+        let replaced = link(&mut self.catalog, &|oid| changed.contains(&oid), 1)?;
+        self.touched.extend(replaced);
+        Ok(())
+    }
+
+    pub(super) fn expect_free_type_name(&self, schema: Oid, name: &str) -> Result<()> {
+        match self.catalog.type_in(schema, name) {
+            Some(_) => Err(CatalogError::new("42710", format!("type \"{name}\" already exists"))),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn edit_type(&self, oid: Oid) -> Result<TypeDescriptor> {
+        let missing = || CatalogError::new("42704", format!("type with OID {oid} does not exist"));
+        Ok(TypeDescriptor::clone(self.catalog.defined_type(oid).ok_or_else(missing)?))
+    }
+
+    pub(super) fn put_type(&mut self, ty: TypeDescriptor) {
+        self.touched.insert(ObjectKey::Type(ty.oid));
+        self.catalog.put_type(ty);
+    }
+
+    pub(super) fn remove_type(&mut self, oid: Oid) {
+        let Some(ty) = self.catalog.remove_type(oid) else { return };
+        self.touched.insert(ObjectKey::Type(oid));
+        self.drop_comments(class::TYPE, oid, None);
+        self.drop_comments(class::RELATION, oid, None);
+        for check in ty.domain().iter().flat_map(|domain| &domain.checks) {
+            self.drop_comments(class::CONSTRAINT, check.oid, None);
+        }
+    }
+}
+
+fn check_new_label(labels: &[Label], name: &str) -> Result<()> {
+    if name.len() > NAME_BYTES_MAX {
+        let error = CatalogError::new("42602", format!("invalid enum label \"{name}\""));
+        return Err(error.detail(format!("Labels must be {NAME_BYTES_MAX} bytes or less.")));
+    }
+    match labels.iter().any(|label| label.name == name) {
+        true => Err(CatalogError::new("42710", format!("enum label \"{name}\" already exists"))),
+        false => Ok(()),
+    }
+}

@@ -1,0 +1,162 @@
+//! Gives every column the current definition of its type.
+
+use super::{TypeDescriptor, TypeKind, composite, defined};
+use crate::persistence::ObjectKey;
+use crate::{Catalog, CatalogError, Oid, Result, TableDescriptor, ViewDescriptor};
+use datum::defined::{ARRAY_OID_OFFSET, DefinedKind, EnumLabel};
+use datum::{ColumnType, Domain};
+use std::collections::HashMap;
+use std::sync::Arc;
+
+/// Types within types. Values are read and written by recursion.
+const DEPTH_MAX: usize = 32;
+/// The fields of a type with all of its composite fields spelled out.
+const FIELDS_MAX: usize = 100_000;
+
+/// Stands for the defined type, or its array, with this OID until it is linked.
+pub(crate) fn unlinked(oid: Oid) -> ColumnType {
+    let ty = defined(oid % ARRAY_OID_OFFSET, "", DefinedKind::Enum(Vec::new()));
+    if oid >= ARRAY_OID_OFFSET { ty.array() } else { ty }
+}
+
+fn is_linked(ty: &ColumnType) -> bool {
+    ty.domain.is_some() || !ty.ty.sql_name().is_empty()
+}
+
+/// Renews what is made of the types for which `is_changed` holds. Returns the tables and views that it replaced, with
+/// their versions raised by `version_step`.
+///
+/// # Errors
+/// 42P16 for a type that contains itself, 54001 for one that is too complex, XX001 for one that is missing.
+pub(crate) fn link(
+    catalog: &mut Catalog,
+    is_changed: &dyn Fn(Oid) -> bool,
+    version_step: u64,
+) -> Result<Vec<ObjectKey>> {
+    let before = catalog.clone();
+    let mut linker =
+        Linker { catalog: &before, is_changed, done: HashMap::new(), open: Vec::new() };
+    let mut replaced = Vec::new();
+    for old in before.types.values() {
+        let own = linker.by_oid(old.oid)?;
+        if own.is_new {
+            let mut ty = TypeDescriptor { linked: Some(own.ty), ..TypeDescriptor::clone(old) };
+            linker.renew(ty.parts_mut())?;
+            catalog.put_type(ty);
+        }
+    }
+    for old in before.tables.values() {
+        if linker.any_new(old.types())? {
+            // A table must not contain its own rows.
+            linker.by_oid(old.oid)?;
+            let mut table = TableDescriptor::clone(old);
+            linker.renew(table.types_mut())?;
+            table.version += version_step;
+            replaced.push(ObjectKey::Table(table.oid));
+            catalog.put_table(table);
+        }
+    }
+    for old in before.views.values() {
+        if linker.any_new(old.columns.iter().map(|column| &column.ty))? {
+            let mut view = ViewDescriptor::clone(old);
+            linker.renew(view.columns.iter_mut().map(|column| &mut column.ty))?;
+            view.version += version_step;
+            replaced.push(ObjectKey::View(view.oid));
+            catalog.put_view(view);
+        }
+    }
+    Ok(replaced)
+}
+
+struct Linker<'a> {
+    catalog: &'a Catalog,
+    is_changed: &'a dyn Fn(Oid) -> bool,
+    done: HashMap<Oid, Linked>,
+    /// The types that are being built, outermost first.
+    open: Vec<Oid>,
+}
+
+#[derive(Clone)]
+struct Linked {
+    ty: ColumnType,
+    /// It, or a part of it, has changed.
+    is_new: bool,
+    depth: usize,
+    fields: usize,
+}
+
+impl Linker<'_> {
+    fn any_new<'t>(&mut self, types: impl Iterator<Item = &'t ColumnType>) -> Result<bool> {
+        for ty in types {
+            let Some(oid) = ty.defined_oid() else { continue };
+            if self.by_oid(oid)?.is_new || !is_linked(ty) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn renew<'t>(&mut self, types: impl IntoIterator<Item = &'t mut ColumnType>) -> Result<()> {
+        types.into_iter().try_for_each(|ty| self.current(ty).map(|linked| *ty = linked.ty))
+    }
+
+    fn current(&mut self, ty: &ColumnType) -> Result<Linked> {
+        let Some(oid) = ty.defined_oid() else {
+            return Ok(Linked { ty: ty.clone(), is_new: false, depth: 0, fields: 1 });
+        };
+        let own = self.by_oid(oid)?;
+        Ok(if ty.oid() == oid { own } else { Linked { ty: own.ty.array(), ..own } })
+    }
+
+    fn by_oid(&mut self, oid: Oid) -> Result<Linked> {
+        if let Some(done) = self.done.get(&oid) {
+            return Ok(done.clone());
+        }
+        let catalog = self.catalog;
+        let stored = catalog.defined_type(oid);
+        let (name, parts): (&str, Vec<(&str, &ColumnType)>) = match stored {
+            Some(ty) => {
+                let names = ty.attributes().iter().map(|attribute| attribute.name.as_str());
+                (&ty.name, names.chain([""]).zip(ty.parts()).collect())
+            }
+            None => catalog
+                .row_columns(oid)
+                .ok_or_else(|| CatalogError::corrupt(format_args!("type {oid} is missing")))?,
+        };
+        let too_complex = || CatalogError::new("54001", format!("type {name} is too complex"));
+        if self.open.contains(&oid) {
+            let message = format!("composite type {name} cannot be made a member of itself");
+            return Err(CatalogError::new("42P16", message));
+        }
+        if self.open.len() > DEPTH_MAX {
+            return Err(too_complex());
+        }
+        self.open.push(oid);
+        let inner = parts.iter().map(|(_, ty)| self.current(ty)).collect::<Result<Vec<_>>>()?;
+        self.open.pop();
+        let depth = 1 + inner.iter().map(|part| part.depth).max().unwrap_or(0);
+        let fields = 1 + inner.iter().map(|part| part.fields).sum::<usize>();
+        if depth > DEPTH_MAX || fields > FIELDS_MAX {
+            return Err(too_complex());
+        }
+        let is_new = (self.is_changed)(oid) || inner.iter().any(|part| part.is_new);
+        let ty = match stored.map(|ty| (&ty.kind, &ty.linked)) {
+            Some((_, Some(linked))) if !is_new => linked.clone(),
+            Some((TypeKind::Enum(labels), _)) => {
+                let label =
+                    |l: &super::Label| EnumLabel { name: (*l.name).into(), key: l.key.clone() };
+                defined(oid, name, DefinedKind::Enum(labels.iter().map(label).collect()))
+            }
+            Some((TypeKind::Domain(_), _)) => {
+                let (name, base) = (name.to_owned(), inner[0].ty.clone());
+                ColumnType::of_domain(Arc::new(Domain { oid, name, base }))
+            }
+            Some((TypeKind::Composite(_), _)) | None => {
+                composite(oid, name, parts.iter().zip(inner).map(|(part, own)| (part.0, own.ty)))
+            }
+        };
+        let linked = Linked { ty, is_new, depth, fields };
+        self.done.insert(oid, linked.clone());
+        Ok(linked)
+    }
+}

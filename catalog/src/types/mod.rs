@@ -1,0 +1,271 @@
+//! Types that the catalog defines: enums, domains, composite types, and the row type of each table and view.
+//!
+//! A stored column names its type by OID. In memory it carries the whole definition, which `link.rs` puts there after
+//! a load and after each change. A row type has the OID of its relation.
+
+pub(crate) mod link;
+
+use crate::extension::Extension;
+use crate::relation::ViewColumn;
+use crate::table::column_type_serde;
+use crate::virtual_tables::SystemSchema;
+use crate::{Catalog, Oid, Relation};
+use datum::defined::{ARRAY_OID_OFFSET, Composite, DefinedKind};
+use datum::{ColumnType, DefinedType, SqlType};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TypeDescriptor {
+    pub oid: Oid,
+    pub database: Oid,
+    pub schema: Oid,
+    pub name: String,
+    pub owner: Oid,
+    pub kind: TypeKind,
+    /// The type as columns and expressions carry it. `None` until it is linked.
+    #[serde(skip)]
+    pub(crate) linked: Option<ColumnType>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TypeKind {
+    /// In the order of their keys.
+    Enum(Vec<Label>),
+    Composite(Vec<ViewColumn>),
+    Domain(DomainDescriptor),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Label {
+    pub oid: Oid,
+    pub name: String,
+    /// What rows and indexes store: see `datum::defined`.
+    pub key: Vec<u8>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DomainDescriptor {
+    #[serde(with = "column_type_serde")]
+    pub base: ColumnType,
+    pub not_null: bool,
+    /// SQL text.
+    pub default: Option<String>,
+    /// In the order of their names, in which they are tested.
+    pub checks: Vec<DomainCheck>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DomainCheck {
+    pub oid: Oid,
+    pub name: String,
+    /// SQL text over `VALUE`.
+    pub sql: String,
+    pub validated: bool,
+}
+
+impl TypeDescriptor {
+    pub fn domain(&self) -> Option<&DomainDescriptor> {
+        match &self.kind {
+            TypeKind::Domain(domain) => Some(domain),
+            TypeKind::Enum(_) | TypeKind::Composite(_) => None,
+        }
+    }
+
+    /// Empty unless it is a composite type.
+    pub fn attributes(&self) -> &[ViewColumn] {
+        match &self.kind {
+            TypeKind::Composite(attributes) => attributes,
+            TypeKind::Enum(_) | TypeKind::Domain(_) => &[],
+        }
+    }
+
+    /// Empty unless it is an enum.
+    pub fn labels(&self) -> &[Label] {
+        match &self.kind {
+            TypeKind::Enum(labels) => labels,
+            TypeKind::Composite(_) | TypeKind::Domain(_) => &[],
+        }
+    }
+
+    /// The types that it is made of.
+    pub(crate) fn parts(&self) -> impl Iterator<Item = &ColumnType> {
+        let attributes = self.attributes().iter().map(|attribute| &attribute.ty);
+        attributes.chain(self.domain().map(|domain| &domain.base))
+    }
+
+    pub(crate) fn parts_mut(&mut self) -> Vec<&mut ColumnType> {
+        match &mut self.kind {
+            TypeKind::Enum(_) => Vec::new(),
+            TypeKind::Composite(attributes) => attributes.iter_mut().map(|a| &mut a.ty).collect(),
+            TypeKind::Domain(domain) => vec![&mut domain.base],
+        }
+    }
+}
+
+/// Where a type that is not built in lives.
+#[derive(Clone, Copy, Debug)]
+pub struct TypePlace<'a> {
+    pub schema: Oid,
+    pub name: &'a str,
+    pub owner: Oid,
+}
+
+impl Catalog {
+    /// An enum, domain or composite type, but no row type.
+    pub fn defined_type(&self, oid: Oid) -> Option<&Arc<TypeDescriptor>> {
+        self.types.get(&oid)
+    }
+
+    pub fn types_of(&self, database: Oid) -> impl Iterator<Item = &Arc<TypeDescriptor>> {
+        self.types.values().filter(move |ty| ty.database == database)
+    }
+
+    pub fn domain_check(&self, oid: Oid) -> Option<(&Arc<TypeDescriptor>, &DomainCheck)> {
+        self.types
+            .values()
+            .find_map(|ty| Some((ty, ty.domain()?.checks.iter().find(|check| check.oid == oid)?)))
+    }
+
+    /// Any type by the OID that `pg_type` gives it.
+    pub fn column_type(&self, oid: Oid) -> Option<ColumnType> {
+        if let Some(element) = oid.checked_sub(ARRAY_OID_OFFSET) {
+            return self.column_type(element).filter(|ty| !ty.ty.is_array()).map(ColumnType::array);
+        }
+        if let Some(defined) = self.types.get(&oid) {
+            return defined.linked.clone();
+        }
+        match self.row_columns(oid) {
+            Some((name, columns)) => {
+                Some(composite(oid, name, columns.into_iter().map(|(name, ty)| (name, ty.clone()))))
+            }
+            None => SqlType::from_oid(oid).map(ColumnType::plain),
+        }
+    }
+
+    /// `ty` with the definition that it has now.
+    pub fn current_type(&self, ty: &SqlType) -> SqlType {
+        let is_defined = ty.oid() >= crate::FIRST_NORMAL_OID;
+        is_defined
+            .then(|| self.column_type(ty.oid()))
+            .flatten()
+            .map_or_else(|| ty.clone(), |now| now.ty)
+    }
+
+    /// The name and the columns of a table or view.
+    pub(crate) fn row_columns(&self, oid: Oid) -> Option<(&str, Vec<(&str, &ColumnType)>)> {
+        if let Some(table) = self.table(oid) {
+            return Some((&table.name, table.columns.iter().map(|c| (&*c.name, &c.ty)).collect()));
+        }
+        let view = self.view(oid)?;
+        Some((&view.name, view.columns.iter().map(|c| (&*c.name, &c.ty)).collect()))
+    }
+
+    /// `None` for arrays, and for the built-in types that no extension provides.
+    pub fn type_place(&self, database: Oid, oid: Oid) -> Option<TypePlace<'_>> {
+        if let Some(ty) = self.types.get(&oid) {
+            return Some(TypePlace { schema: ty.schema, name: &ty.name, owner: ty.owner });
+        }
+        if let Some(table) = self.table(oid) {
+            return Some(TypePlace { schema: table.schema, name: &table.name, owner: table.owner });
+        }
+        if let Some(view) = self.view(oid) {
+            return Some(TypePlace { schema: view.schema, name: &view.name, owner: view.owner });
+        }
+        let name = crate::virtual_tables::types::by_oid(oid)?.name;
+        let installed = self.extension_named(database, Extension::with_type(name)?.name)?;
+        Some(TypePlace { schema: installed.schema, name, owner: installed.owner })
+    }
+
+    /// The OID of the type with this name in a stored schema.
+    pub fn type_in(&self, schema: Oid, name: &str) -> Option<Oid> {
+        if let Some(oid) = self.type_names.get(&schema).and_then(|names| names.get(name)) {
+            return Some(*oid);
+        }
+        if let Some(row @ (Relation::Table(_) | Relation::View(_))) = self.relation(schema, name) {
+            return Some(row.oid());
+        }
+        let extension = Extension::with_type(name)?.name;
+        let installed = self.extension_named(self.schema(schema)?.database, extension)?;
+        SqlType::from_name(name).map(|ty| ty.oid()).filter(|_| installed.schema == schema)
+    }
+
+    /// What a type's name means in a session. `name` is as in `pg_type`, so `_a` is the array of `a`.
+    pub fn resolve_type(
+        &self,
+        database: Oid,
+        search_path: &[String],
+        schema: Option<&str>,
+        name: &str,
+    ) -> Option<ColumnType> {
+        let plain = |schema: Oid, name: &str| match SystemSchema::by_oid(schema) {
+            Some(SystemSchema::PgCatalog) => built_in(name),
+            Some(_) => None,
+            None => self.column_type(self.type_in(schema, name)?),
+        };
+        let within = |schema: Oid| {
+            let array = || plain(schema, name.strip_prefix('_')?).map(ColumnType::array);
+            plain(schema, name).or_else(array)
+        };
+        match schema {
+            Some(schema) => within(self.schema_oid(database, schema)?),
+            None => self.search_schemas(database, search_path).into_iter().find_map(within),
+        }
+    }
+
+    pub(crate) fn put_type(&mut self, ty: TypeDescriptor) {
+        self.remove_type(ty.oid);
+        let names = Arc::make_mut(&mut self.type_names).entry(ty.schema).or_default();
+        names.insert(ty.name.clone(), ty.oid);
+        Arc::make_mut(&mut self.types).insert(ty.oid, Arc::new(ty));
+    }
+
+    pub(crate) fn remove_type(&mut self, oid: Oid) -> Option<Arc<TypeDescriptor>> {
+        self.types.get(&oid)?;
+        let ty = Arc::make_mut(&mut self.types).remove(&oid)?;
+        let all = Arc::make_mut(&mut self.type_names);
+        all.entry(ty.schema).or_default().remove(&ty.name);
+        all.retain(|_, names| !names.is_empty());
+        Some(ty)
+    }
+}
+
+fn built_in(name: &str) -> Option<ColumnType> {
+    let ty = match name {
+        // The keyword `char` has become bpchar in the parser.
+        "char" => SqlType::Char,
+        // As the functions about transactions take and give their ids here.
+        "xid8" => SqlType::Int8,
+        _ if Extension::with_type(name.trim_start_matches('_')).is_some() => return None,
+        _ => SqlType::from_name(name)?,
+    };
+    Some(ColumnType::plain(ty))
+}
+
+fn composite<'a>(
+    oid: Oid,
+    name: &str,
+    fields: impl Iterator<Item = (&'a str, ColumnType)>,
+) -> ColumnType {
+    let kind = DefinedKind::Composite(Composite::new(fields.map(|(name, ty)| (name.into(), ty))));
+    defined(oid, name, kind)
+}
+
+fn defined(oid: Oid, name: &str, kind: DefinedKind) -> ColumnType {
+    ColumnType::plain(SqlType::Defined(Arc::new(DefinedType { oid, name: name.to_owned(), kind })))
+}
+
+/// Whether values of `ty` are, or have inside them, values of the defined type `oid`.
+pub fn contains_type(ty: &ColumnType, oid: Oid) -> bool {
+    if ty.defined_oid() == Some(oid) {
+        return true;
+    }
+    match (&ty.domain, ty.element()) {
+        (Some(domain), _) => contains_type(&domain.base, oid),
+        (None, Some(element)) => contains_type(&element, oid),
+        (None, None) => {
+            let mut fields = ty.ty.composite().into_iter().flat_map(|composite| &composite.fields);
+            fields.any(|field| contains_type(field, oid))
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! Statements about types, domains and extensions, as written.
+
+use super::{ColumnClause, ConstraintClause, Ident, ObjectName, RoleSpec, StoredText, TypeName};
+
+#[derive(Clone, Debug)]
+pub enum TypeStmt {
+    CreateEnum {
+        name: ObjectName,
+        labels: Vec<String>,
+    },
+    CreateComposite {
+        name: ObjectName,
+        attributes: Vec<ColumnClause>,
+    },
+    /// A domain is declared as a column is.
+    CreateDomain {
+        name: ObjectName,
+        clause: ColumnClause,
+    },
+    Alter {
+        name: ObjectName,
+        is_domain: bool,
+        actions: Vec<AlterTypeAction>,
+    },
+    Drop {
+        names: Vec<TypeName>,
+        is_domain: bool,
+        if_exists: bool,
+        cascade: bool,
+    },
+}
+
+#[derive(Clone, Debug)]
+pub enum AlterTypeAction {
+    /// One that has nothing to bind.
+    Plain(catalog::change::TypeChange),
+    SetSchema(Ident),
+    Owner(RoleSpec),
+    AddAttribute(ColumnClause),
+    RetypeAttribute(ColumnClause),
+    SetDefault(StoredText),
+    AddCheck(ConstraintClause),
+}
+
+#[derive(Clone, Debug)]
+pub enum ExtensionStmt {
+    Create { name: Ident, if_not_exists: bool, schema: Option<Ident>, version: Option<String> },
+    Drop { names: Vec<Ident>, if_exists: bool, cascade: bool },
+}

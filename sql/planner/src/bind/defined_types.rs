@@ -1,0 +1,205 @@
+//! CREATE, ALTER and DROP of enums, domains and composite types.
+
+use super::Binder;
+use super::alter::ddl;
+use super::deparse::Tree;
+use super::scope::Clause;
+use super::table::NamedType;
+use crate::ast::{
+    AlterTypeAction, ColumnClause, ColumnConstraint, ConstraintClause, ConstraintClauseKind,
+    ObjectName, TypeName, TypeStmt,
+};
+use crate::error::{PlanError, Result};
+use crate::plan::{DdlPlan, Planned};
+use catalog::change::{NewType, NewTypeKind, TypeChange};
+use catalog::types::TypeDescriptor;
+use catalog::{NewCheck, ViewColumn};
+use datum::{ColumnType, SqlType};
+use std::sync::Arc;
+
+impl<'a> Binder<'a> {
+    pub(super) fn type_statement(&mut self, stmt: &TypeStmt) -> Result<Planned> {
+        let (name, kind, tag) = match stmt {
+            TypeStmt::CreateEnum { name, labels } => {
+                (name, NewTypeKind::Enum(labels.clone()), "CREATE TYPE")
+            }
+            TypeStmt::CreateComposite { name, attributes } => {
+                let attributes = attributes.iter().map(|clause| self.attribute(clause));
+                (name, NewTypeKind::Composite(attributes.collect::<Result<_>>()?), "CREATE TYPE")
+            }
+            TypeStmt::CreateDomain { name, clause } => {
+                (name, self.new_domain(clause)?, "CREATE DOMAIN")
+            }
+            TypeStmt::Alter { name, is_domain, actions } => {
+                let ty = self.defined_type(name, *is_domain)?;
+                let changes = actions.iter().map(|action| self.type_change(ty, action));
+                let plan =
+                    DdlPlan::AlterType { ty: ty.oid, changes: changes.collect::<Result<_>>()? };
+                return Ok(ddl(plan, if *is_domain { "ALTER DOMAIN" } else { "ALTER TYPE" }));
+            }
+            TypeStmt::Drop { names, is_domain, if_exists, cascade } => {
+                return self.drop_types(names, *is_domain, *if_exists, *cascade);
+            }
+        };
+        let new =
+            NewType { schema: self.creation_schema(name)?, name: name.name().to_owned(), kind };
+        Ok(ddl(DdlPlan::CreateType(new), tag))
+    }
+
+    /// # Errors
+    /// 42704 if there is no such type, 42809 if it is built in, a row type, or no domain where one is wanted.
+    pub(super) fn defined_type(
+        &self,
+        name: &ObjectName,
+        is_domain: bool,
+    ) -> Result<&'a Arc<TypeDescriptor>> {
+        let missing = || PlanError::new("42704", format!("type \"{name}\" does not exist"));
+        let (ty, catalog) = (self.find_type(name)?.ok_or_else(missing)?, self.context.catalog);
+        match catalog.defined_type(ty.oid()) {
+            Some(found) if !is_domain || found.domain().is_some() => Ok(found),
+            _ if is_domain => Err(PlanError::new("42809", format!("{ty} is not a domain"))),
+            _ if catalog.relation_by_oid(ty.oid()).is_some() && ty.defined_oid().is_some() => {
+                Err(PlanError::new("42809", format!("{ty} is a table's row type"))
+                    .hint("Use ALTER TABLE instead."))
+            }
+            _ => Err(PlanError::new(
+                "42809",
+                format!("{ty} is not an enum, a domain or a composite type"),
+            )),
+        }
+    }
+
+    fn attribute(&self, clause: &ColumnClause) -> Result<ViewColumn> {
+        let ty = self.ty(&clause.ty)?;
+        if is_pseudo(&ty) {
+            let message = format!("column \"{}\" has pseudo-type {ty}", clause.name.name);
+            return Err(PlanError::new("42P16", message));
+        }
+        self.refuse_collation(clause, &ty, "COLLATE in a composite type")?;
+        Ok(ViewColumn { name: clause.name.name.clone(), ty })
+    }
+
+    fn refuse_collation(&self, clause: &ColumnClause, ty: &ColumnType, what: &str) -> Result<()> {
+        let Some(collation) = &clause.collation else { return Ok(()) };
+        self.check_collation(collation, &ty.ty, collation.pos())?;
+        if collation.name() == "default" { Ok(()) } else { Err(PlanError::unsupported(what)) }
+    }
+
+    fn new_domain(&mut self, clause: &ColumnClause) -> Result<NewTypeKind> {
+        let base = self.ty(&clause.ty)?;
+        if is_pseudo(&base) {
+            return Err(PlanError::new(
+                "42804",
+                format!("\"{base}\" is not a valid base type for a domain"),
+            ));
+        }
+        self.refuse_collation(clause, &base, "COLLATE in a domain")?;
+        let (mut not_null, mut default, mut checks) = (None, None, Vec::new());
+        for constraint in &clause.constraints {
+            match constraint {
+                ColumnConstraint::NotNull | ColumnConstraint::Null => {
+                    let is = matches!(constraint, ColumnConstraint::NotNull);
+                    if *not_null.get_or_insert(is) != is {
+                        return Err(PlanError::syntax("conflicting NULL/NOT NULL constraints"));
+                    }
+                }
+                ColumnConstraint::Default(_) if default.is_some() => {
+                    return Err(PlanError::syntax("multiple default expressions"));
+                }
+                ColumnConstraint::Default(text) => {
+                    default = Some(self.default(text, &clause.name.name, &base)?)
+                }
+                ColumnConstraint::Table(check) => checks.push(self.domain_check(check, &base)?),
+                ColumnConstraint::Identity { .. } | ColumnConstraint::Generated(_) => {
+                    return Err(PlanError::new(
+                        "0A000",
+                        "specifying GENERATED not supported for domains",
+                    ));
+                }
+            }
+        }
+        // A domain over a domain starts with that one's default.
+        let default = default.or_else(|| self.domain_default(&base).map(str::to_owned));
+        Ok(NewTypeKind::Domain { base, not_null: not_null == Some(true), default, checks })
+    }
+
+    fn domain_check(&mut self, clause: &ConstraintClause, base: &ColumnType) -> Result<NewCheck> {
+        let refusal = |kind: &str| {
+            Err(PlanError::syntax(format!("{kind} constraints not possible for domains")))
+        };
+        let text = match &clause.kind {
+            ConstraintClauseKind::Check(text) => text,
+            ConstraintClauseKind::PrimaryKey { .. } => return refusal("primary key"),
+            ConstraintClauseKind::ForeignKey { .. } => return refusal("foreign key"),
+            ConstraintClauseKind::Unique { .. } | ConstraintClauseKind::UsingIndex { .. } => {
+                return refusal("unique");
+            }
+        };
+        let row = [NamedType::value(base)];
+        let (bound, notes) = self.noting(|b| b.row_expr(&text.expr, "", &row, Clause::Check))?;
+        self.resolver.coerce_to_boolean(bound, "argument of CHECK")?;
+        let sql = self.stored_text(Tree::OverValue(&text.expr), &notes, text)?;
+        let name = clause.name.as_ref().map(|name| name.name.clone());
+        Ok(NewCheck { name, sql, columns: Vec::new(), not_valid: clause.not_valid })
+    }
+
+    fn type_change(&mut self, ty: &TypeDescriptor, action: &AlterTypeAction) -> Result<TypeChange> {
+        let not_a_domain = || PlanError::new("42809", format!("{} is not a domain", ty.name));
+        let base = || ty.domain().map(|domain| &domain.base).ok_or_else(not_a_domain);
+        Ok(match action {
+            AlterTypeAction::Plain(change) => change.clone(),
+            AlterTypeAction::SetSchema(schema) => {
+                TypeChange::SetSchema(self.schema(&schema.name, schema.pos)?)
+            }
+            AlterTypeAction::Owner(role) => TypeChange::Owner(self.role(role)?),
+            AlterTypeAction::AddAttribute(clause) => {
+                TypeChange::AddAttribute(self.attribute(clause)?)
+            }
+            AlterTypeAction::RetypeAttribute(clause) => {
+                TypeChange::RetypeAttribute(self.attribute(clause)?)
+            }
+            AlterTypeAction::SetDefault(text) => {
+                TypeChange::SetDefault(Some(self.default(text, &ty.name, base()?)?))
+            }
+            AlterTypeAction::AddCheck(clause) => {
+                TypeChange::AddCheck(self.domain_check(clause, base()?)?)
+            }
+        })
+    }
+
+    fn drop_types(
+        &self,
+        names: &[TypeName],
+        is_domain: bool,
+        if_exists: bool,
+        cascade: bool,
+    ) -> Result<Planned> {
+        let (mut types, mut missing) = (Vec::new(), Vec::new());
+        for name in names {
+            match self.ty(name) {
+                Ok(ty) if is_domain && ty.own_domain().is_none() => {
+                    return Err(PlanError::new(
+                        "42809",
+                        format!("\"{}\" is not a domain", name.name),
+                    ));
+                }
+                Ok(ty) => types.push(ty.oid()),
+                Err(error) if if_exists && matches!(error.sqlstate, "42704" | "3F000") => {
+                    missing.push(error.message)
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(ddl(
+            DdlPlan::DropTypes { types, missing, cascade },
+            if is_domain { "DROP DOMAIN" } else { "DROP TYPE" },
+        ))
+    }
+}
+
+fn is_pseudo(ty: &ColumnType) -> bool {
+    matches!(
+        ty.ty.element_type().as_ref().unwrap_or(&ty.ty),
+        SqlType::Unknown | SqlType::Record | SqlType::Void
+    )
+}
