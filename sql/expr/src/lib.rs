@@ -56,7 +56,6 @@ pub use context::{EvalContext, OwnedContext};
 pub use ctype::Ctype;
 pub use error::{EvalResult, ExprError, Result};
 pub use evaluate::number_key;
-pub use functions::crypto::extension_of;
 pub use functions::sets::Integers;
 pub use registry::{
     AggregateDef, ArgPattern, BoundFunction, FuncRef, FunctionDef, FunctionKind, Invocation,

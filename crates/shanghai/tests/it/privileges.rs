@@ -19,13 +19,15 @@ const SCHEMA: &str = "
     CREATE TABLE s.t (id int PRIMARY KEY, a int, b int);
     CREATE TABLE s.numbered (id serial, n int GENERATED ALWAYS AS IDENTITY);
     CREATE TABLE s.child (id int REFERENCES s.t ON DELETE CASCADE);
+    CREATE TABLE s.later (u int UNIQUE INITIALLY DEFERRED); INSERT INTO s.later VALUES (1), (2);
+    GRANT UPDATE ON s.later TO PUBLIC;
     CREATE VIEW s.v AS SELECT id, a FROM s.t;
     CREATE VIEW s.invoked WITH (security_invoker) AS SELECT id, a FROM s.t;
     INSERT INTO s.t VALUES (1, 1, 1), (2, 2, 2);
     GRANT USAGE ON SCHEMA s TO readers; GRANT SELECT ON s.t TO readers";
 
 /// Each is given to a role of its own, `$r`, that has USAGE on the schema.
-const GRANTS: [&str; 25] = [
+const GRANTS: [&str; 27] = [
     "",
     "GRANT ALL ON ALL TABLES IN SCHEMA s TO $r; REVOKE USAGE ON SCHEMA s FROM $r",
     "GRANT ALL ON ALL TABLES IN SCHEMA s TO $r",
@@ -41,6 +43,8 @@ const GRANTS: [&str; 25] = [
     "GRANT CREATE ON SCHEMA s TO $r",
     "GRANT CREATE ON SCHEMA s TO $r; GRANT REFERENCES (id), SELECT ON s.t TO $r",
     "GRANT SELECT ON s.v, s.invoked TO $r",
+    "GRANT INSERT (id), UPDATE (a) ON s.v TO $r",
+    "GRANT ALL ON s.v, s.invoked TO $r; GRANT INSERT, UPDATE (a) ON s.t TO $r",
     "GRANT USAGE ON ALL SEQUENCES IN SCHEMA s TO $r; GRANT INSERT ON s.numbered TO $r",
     "GRANT UPDATE ON SEQUENCE s.numbered_id_seq TO $r",
     "GRANT readers TO $r WITH ADMIN OPTION",
@@ -72,7 +76,7 @@ const QUERIES: [&str; 14] = [
 ];
 
 /// They can be repeated without a rollback.
-const WRITES: [&str; 13] = [
+const WRITES: [&str; 20] = [
     "INSERT INTO s.t (id, a) VALUES ($1, 1)",
     "INSERT INTO s.t VALUES ($1, 1, 1) ON CONFLICT DO NOTHING",
     "INSERT INTO s.t (id) VALUES ($1) ON CONFLICT (id) DO UPDATE SET a = 1",
@@ -86,9 +90,17 @@ const WRITES: [&str; 13] = [
     "UPDATE s.t SET a = 1 WHERE id = $1 RETURNING b",
     "DELETE FROM s.t WHERE id = 8 + $1",
     "WITH gone AS (DELETE FROM s.t WHERE false) SELECT 1",
+    "INSERT INTO s.v (id) VALUES ($1) ON CONFLICT DO NOTHING",
+    "UPDATE s.v SET a = 1",
+    "DELETE FROM s.v WHERE id = 8 + $1",
+    "UPDATE s.invoked SET a = 1",
+    "UPDATE s.invoked SET a = 1 WHERE id = $1",
+    "MERGE INTO s.t USING (SELECT 1) o ON id = $1 WHEN MATCHED THEN UPDATE SET a = 1 WHEN NOT MATCHED THEN INSERT (id) VALUES (1)",
+    "MERGE INTO s.t USING (SELECT 1) o ON id = 8 + $1 WHEN MATCHED THEN DELETE",
 ];
 
-const COMMANDS: [&str; 35] = [
+const COMMANDS: [&str; 36] = [
+    "UPDATE s.later SET u = 1; SET CONSTRAINTS ALL IMMEDIATE",
     "DELETE FROM s.t",
     "COPY s.t TO STDOUT",
     "COPY s.t (a) TO STDOUT",

@@ -2,7 +2,7 @@
 //! replaced. Only the planner calls these functions.
 //! <https://www.postgresql.org/docs/15/arrays.html#ARRAYS-MODIFYING>
 
-use crate::args::{array, boolean, int4, mismatch};
+use crate::args::{array, boolean, int4};
 use crate::error::{EvalResult, ExprError, Result, check_bytes, check_items};
 use crate::evaluate::DIMENSIONS_MAX;
 use crate::operators::{own, path_of};
@@ -27,6 +27,7 @@ pub(super) fn register(r: &mut Registry) {
 type Bounds = RangeInclusive<i64>;
 
 fn element(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
+    check_place(args, call)?;
     let old = array_or_empty(args, call)?;
     let subscripts = array(args, 1)?.items.iter().map(|at| subscript(at).map(|at| at..=at));
     let part = subscripts.collect::<Result<Vec<_>>>()?;
@@ -37,6 +38,7 @@ fn element(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
 }
 
 fn slice(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
+    check_place(args, call)?;
     let old = array_or_empty(args, call)?;
     let written = array(args, 1)?.items.iter().zip(&array(args, 2)?.items);
     let written = written.map(|(bound, is_written)| {
@@ -105,11 +107,21 @@ fn replaced(
     Ok(Datum::Array(Arc::new(array)))
 }
 
+/// The arguments between the old value and the new part say where that goes. None is NULL.
+fn check_place(args: &[Datum], call: &Invocation<'_>) -> Result<()> {
+    if args[1..args.len() - 1].iter().any(Datum::is_null) { Err(misused(call)) } else { Ok(()) }
+}
+
+/// For arguments that the planner never passes.
+fn misused(call: &Invocation<'_>) -> ExprError {
+    ExprError::invalid_parameter(format!("invalid arguments to {}", call.bound.def.name))
+}
+
 fn array_or_empty(args: &[Datum], call: &Invocation<'_>) -> Result<ArrayValue> {
     match (&args[0], call.result_type().element_type()) {
         (Datum::Array(array), _) => Ok(ArrayValue::clone(array)),
         (Datum::Null, Some(element)) => Ok(ArrayValue::empty(element)),
-        _ => mismatch(args),
+        _ => Err(misused(call)),
     }
 }
 
@@ -150,6 +162,7 @@ fn subscript_error(message: &str) -> ExprError {
 }
 
 fn jsonb(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
+    check_place(args, call)?;
     check_items(args)?;
     let path: Option<Vec<Arc<str>>> = path_of(args, 1)?.into_iter().collect();
     let null = || ExprError::new("22004", "jsonb subscript in assignment must not be null");
@@ -226,14 +239,15 @@ impl JsonbPath<'_> {
 }
 
 fn field(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
+    check_place(args, call)?;
     let defined = call.result_type().defined();
     let Some((defined, composite)) = defined.and_then(|own| Some((own, own.composite()?))) else {
-        return mismatch(args);
+        return Err(misused(call));
     };
     let is_fitting =
         |at: &usize| composite.fields.get(*at).is_some_and(|own| own.ty == *call.arg_type(2));
     let Some(at) = usize::try_from(int4(args, 1)?).ok().filter(is_fitting) else {
-        return mismatch(args);
+        return Err(misused(call));
     };
     let mut fields = match &args[0] {
         Datum::Record(record) => record.fields.clone(),

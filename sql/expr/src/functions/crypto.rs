@@ -18,17 +18,6 @@ const RANDOM_BYTES_MAX: usize = 1024;
 /// From 1582-10-15 to 1970-01-01, in the 100 ns ticks of a version 1 UUID.
 const TICKS_BEFORE_1970: u64 = 0x01b2_1dd2_1381_4000;
 
-/// The extension that a function belongs to; `None` if it is PostgreSQL's own.
-pub fn extension_of(function: &str) -> Option<&'static str> {
-    match function {
-        "digest" | "hmac" | "crypt" | "gen_salt" | "gen_random_bytes" => Some("pgcrypto"),
-        "uuid_nil" | "uuid_ns_dns" | "uuid_ns_url" | "uuid_ns_oid" | "uuid_ns_x500"
-        | "uuid_generate_v1" | "uuid_generate_v1mc" | "uuid_generate_v3" | "uuid_generate_v4"
-        | "uuid_generate_v5" => Some("uuid-ossp"),
-        _ => None,
-    }
-}
-
 pub(super) fn register(r: &mut Registry) {
     r.strict("digest(text, text) bytea", hash);
     r.strict("digest(bytea, text) bytea", hash);

@@ -5,7 +5,7 @@ mod assignment;
 mod bytes;
 mod catalog;
 mod crypt;
-pub(crate) mod crypto;
+mod crypto;
 mod degrees;
 mod encodings;
 mod format;

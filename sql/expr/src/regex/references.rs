@@ -147,7 +147,12 @@ impl Verifier<'_> {
             return Ok(false);
         }
         if all.is_empty() {
-            return Ok(min == 0 || self.verify(child, all.clone())?);
+            // One empty repetition sets the groups in it, so it is preferred to none.
+            let is_wanted = min > 0 || !child.prefers_shortest();
+            let repeats_once = is_wanted
+                && !self.ends(child, all.clone())?.is_empty()
+                && self.verify(child, all.clone())?;
+            return Ok(repeats_once || min == 0);
         }
         let (min, max) = (min as usize, max.map(|max| max as usize));
         // Without an upper bound, all counts from `min` on have the same future.

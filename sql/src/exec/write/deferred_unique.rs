@@ -40,8 +40,9 @@ impl Writer<'_> {
     /// # Errors
     /// 53200; 0A000 among provisional writes.
     pub(super) fn defer(&self, index: &IndexCode, entry: &mut Option<IndexEntry>) -> SqlResult<()> {
-        // Outside a transaction block, the end of the statement is late enough.
-        let constraint = self.deferred_constraint(index).filter(|_| self.ctx.host.in_block());
+        // A statement that is the only write of its transaction checks at its own end.
+        let others_write = || self.ctx.host.in_block() || self.ctx.unseen.is_some();
+        let constraint = self.deferred_constraint(index).filter(|_| others_write());
         let (Some(constraint), Some(entry @ IndexEntry { exclusive: true, .. })) =
             (constraint, entry)
         else {
