@@ -37,10 +37,16 @@ impl Binder<'_> {
     pub(crate) fn merge_statement(&mut self, merge: &Merge) -> Result<Planned> {
         check_clauses(merge)?;
         let open = merge.with.as_ref().map(|with| self.open_with(with)).transpose()?;
-        if let Relation::View(view) = self.relation(&merge.table)? {
-            let message = format!("cannot execute MERGE on relation \"{}\"", view.name);
+        let relation = self.relation(&merge.table)?;
+        let kind = match relation {
+            Relation::View(_) => Some("views"),
+            Relation::Table(table) if table.materialized.is_some() => Some("materialized views"),
+            _ => None,
+        };
+        if let Some(kind) = kind {
+            let message = format!("cannot execute MERGE on relation \"{}\"", relation.name());
             return Err(PlanError::new("0A000", message)
-                .detail("This operation is not supported for views."));
+                .detail(format!("This operation is not supported for {kind}.")));
         }
         let target = Target::of_table(self.target(&merge.table)?, Command::Update);
         let [source, target_id] = [self.fresh_source(), self.fresh_source()];

@@ -344,9 +344,7 @@ impl Binder<'_> {
             [FromItem::Table { sample: Some(_), .. }] => {
                 Err("Views containing TABLESAMPLE are not automatically updatable.")
             }
-            [FromItem::Table { name, alias, .. }]
-                if matches!(self.relation(name)?, Relation::Table(_) | Relation::View(_)) =>
-            {
+            [FromItem::Table { name, alias, .. }] if can_be_written(&self.relation(name)?) => {
                 Ok((select, name, alias.as_ref()))
             }
             _ => Err(NOT_ONE_RELATION),
@@ -366,6 +364,13 @@ impl Command {
     fn not_updatable(self, view: &ViewDescriptor, why: &str) -> PlanError {
         PlanError::new("55000", format!("cannot {} view \"{}\"", self.verb(), view.name))
             .detail(why)
+    }
+}
+
+fn can_be_written(relation: &Relation<'_>) -> bool {
+    match relation {
+        Relation::Table(table) => table.materialized.is_none(),
+        other => matches!(other, Relation::View(_)),
     }
 }
 
