@@ -412,6 +412,7 @@ pub fn format_type(oid: Oid, typmod: Option<i32>) -> String {
     match SqlType::from_oid(oid) {
         // Without any modifier in sight, char(n) is spelled out.
         Some(SqlType::Bpchar) if typmod.is_none() => "character".to_owned(),
+        Some(SqlType::Bit) if typmod.is_none() => "bit".to_owned(),
         Some(ty) => ColumnType::new(ty, typmod.unwrap_or(-1)).name(),
         None if oid == 0 => "-".to_owned(),
         None => types::by_oid(oid)

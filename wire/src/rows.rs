@@ -138,6 +138,23 @@ impl Outgoing {
                     None => self.integer(i64::from(*oid)),
                 }
             }
+            Datum::Array(array) if ty.element_type().is_some_and(|element| element.is_reg()) => {
+                let element = ty.element_type().unwrap_or(SqlType::Oid);
+                let name = |item: &Datum| match item {
+                    Datum::Oid(oid) => {
+                        session.reg_name(&element, *oid).unwrap_or_else(|| oid.to_string()).into()
+                    }
+                    _ => Datum::Null,
+                };
+                let items = array.items.iter().map(name).collect();
+                let names =
+                    datum::ArrayValue { element: SqlType::Text, dims: array.dims.clone(), items };
+                self.text_value(
+                    &Datum::Array(names.into()),
+                    &SqlType::array_of(SqlType::Text),
+                    session,
+                );
+            }
             other => {
                 self.scratch.clear();
                 datum::text::format(other, ty, session.type_context(), &mut self.scratch);
@@ -209,6 +226,7 @@ fn text_parameter(
         SqlType::Regclass
         | SqlType::Regtype
         | SqlType::Regproc
+        | SqlType::Regprocedure
         | SqlType::Regnamespace
         | SqlType::Regrole => session.reg_value(ty, text),
         ty => {

@@ -506,7 +506,7 @@ pub(super) fn column_ids(table: &TableDescriptor, names: &[String]) -> Result<Ve
 
 pub(super) fn check_indexable(ty: &ColumnType) -> Result<()> {
     let base = ty.ty.element_type().unwrap_or_else(|| ty.ty.clone());
-    if matches!(base, SqlType::Json | SqlType::Xid) {
+    if !base.has_equality() || base == SqlType::Xid {
         let what = format!(
             "data type {} has no default operator class for access method \"btree\"",
             ty.ty.name()

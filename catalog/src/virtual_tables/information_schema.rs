@@ -216,7 +216,7 @@ fn described<'a>(
         .put("data_type", data_type)
         .put(
             "character_maximum_length",
-            ty.length().filter(|_| !ty.ty.is_array()).map(|n| n as i32),
+            ty.length().or(ty.bit_length()).filter(|_| !ty.ty.is_array()).map(|n| n as i32),
         )
         .put("character_octet_length", octets(ty))
         .put("numeric_precision", precision.map(|(p, _, _)| p))

@@ -47,9 +47,7 @@ pub use context::{
     ProvisionalInfo, RangeInfo, SessionInfo, SettingInfo, VirtualContext,
 };
 pub use operations::{JobInfo, RangeCheckInfo};
-pub use programs::{
-    array_functions, collation_oid, is_default_operator_class, operator_class_accepts,
-};
+pub use programs::{collation_oid, is_default_operator_class, operator_class_accepts};
 pub(crate) use relations::view_of_rule;
 
 use crate::Oid;

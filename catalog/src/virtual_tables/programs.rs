@@ -14,7 +14,7 @@ const ANYENUM: Oid = 3500;
 const INTERNAL_LANGUAGE: Oid = 12;
 
 /// (OID, name, family, input type OID, default) of btree operator classes; PostgreSQL's numbers.
-const BTREE_CLASSES: [(Oid, &str, Oid, Oid, bool); 28] = [
+const BTREE_CLASSES: &[(Oid, &str, Oid, Oid, bool)] = &[
     (1978, "int4_ops", 1976, 23, true),
     (1979, "int2_ops", 1976, 21, true),
     (1981, "oid_ops", 1989, 26, true),
@@ -28,20 +28,28 @@ const BTREE_CLASSES: [(Oid, &str, Oid, Oid, bool); 28] = [
     (4217, "text_pattern_ops", 2095, 25, false),
     (4218, "varchar_pattern_ops", 2095, 25, false),
     (4219, "bpchar_pattern_ops", 2097, 1042, false),
+    (8906, "citext_ops", 8907, 8900, true),
     (10000, "array_ops", 397, 2277, true),
+    (10002, "bit_ops", 423, 1560, true),
     (10003, "bool_ops", 424, 16, true),
     (10004, "bpchar_ops", 426, 1042, true),
     (10006, "bytea_ops", 428, 17, true),
     (10007, "char_ops", 429, 18, true),
+    (10009, "cidr_ops", 1974, 869, false),
     (10012, "float4_ops", 1970, 700, true),
+    (10015, "inet_ops", 1974, 869, true),
     (10022, "interval_ops", 1982, 1186, true),
+    (10024, "macaddr_ops", 1984, 829, true),
     (10028, "name_ops", 1994, 19, true),
     (10034, "record_ops", 2994, 2249, true),
     (10038, "time_ops", 1996, 1083, true),
     (10041, "timetz_ops", 2000, 1266, true),
+    (10043, "varbit_ops", 2002, 1562, true),
     (10044, "varchar_ops", 1994, 25, false),
+    (10047, "money_ops", 2099, 790, true),
     (10065, "uuid_ops", 2968, 2950, true),
     (10069, "enum_ops", 3522, ANYENUM, true),
+    (10076, "range_ops", 3901, 3831, true),
     (10088, "jsonb_ops", 4033, 3802, true),
 ];
 
@@ -58,6 +66,7 @@ const COLLATIONS: [(Oid, &str, u8, Option<&str>); 6] = [
 pub(super) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "pg_proc" => pg_proc,
+        "pg_range" => super::types::pg_range,
         "pg_aggregate" => pg_aggregate,
         "pg_am" => pg_am,
         "pg_opclass" => pg_opclass,
@@ -85,8 +94,10 @@ pub fn operator_class_accepts(name: &str, ty: &SqlType) -> Option<bool> {
     let is_text = |ty: &SqlType| matches!(ty, SqlType::Text | SqlType::Varchar);
     Some(match SqlType::from_oid(*input) {
         None if *input == ANYENUM => ty.is_enum(),
+        None if name == "range_ops" => matches!(ty, SqlType::Range(_)),
         None => ty.is_array(),
         Some(SqlType::Text | SqlType::Bpchar) if is_text(ty) => true,
+        Some(SqlType::Inet) => matches!(ty, SqlType::Inet | SqlType::Cidr),
         Some(SqlType::Oid) => ty.is_oid_like() || *ty == SqlType::Int4,
         Some(SqlType::Record) => ty.is_record(),
         Some(input) => input == *ty,
@@ -107,6 +118,8 @@ pub(super) fn btree_class(ty: &SqlType) -> Oid {
         SqlType::Array(_) => 2277,
         SqlType::Defined(_) if ty.is_enum() => ANYENUM,
         SqlType::Defined(_) => SqlType::Record.oid(),
+        SqlType::Range(_) => 3831,
+        SqlType::Cidr => SqlType::Inet.oid(),
         SqlType::Varchar => SqlType::Text.oid(),
         other => other.oid(),
     };
@@ -142,31 +155,7 @@ fn pg_proc(table: &VirtualTable, _catalog: &Catalog, context: &VirtualContext) -
             .put("prosrc", &f.name)
             .done()
     };
-    context.functions.iter().chain(&array_functions()).map(row).collect()
-}
-
-/// What pg_type names for arrays: Npgsql tells by `array_recv` that a type is one.
-pub fn array_functions() -> [FunctionInfo; 4] {
-    const ANYARRAY: Oid = 2277;
-    const CSTRING: Oid = 2275;
-    const INTERNAL: Oid = 2281;
-    let function = |oid: Oid, name: &str, arguments: &[Oid], returns: Oid| FunctionInfo {
-        oid,
-        name: name.to_owned(),
-        kind: b'f',
-        arguments: arguments.to_vec(),
-        returns,
-        strict: true,
-        volatility: b's',
-        ..FunctionInfo::default()
-    };
-    let element = [SqlType::Oid.oid(), SqlType::Int4.oid()];
-    [
-        function(750, "array_in", &[CSTRING, element[0], element[1]], ANYARRAY),
-        function(751, "array_out", &[ANYARRAY], CSTRING),
-        function(2400, "array_recv", &[INTERNAL, element[0], element[1]], ANYARRAY),
-        function(2401, "array_send", &[ANYARRAY], SqlType::Bytea.oid()),
-    ]
+    context.functions.iter().map(row).collect()
 }
 
 fn pg_aggregate(

@@ -1,4 +1,4 @@
-//! pg_type: the built-in types, from `types.txt`.
+//! pg_type and pg_range: the built-in types, from `types.txt`.
 //!
 //! One line per type: oid name len byval type category preferred elem array input output receive
 //! send modin modout align storage collation subscript. The numbers are PostgreSQL's, which
@@ -18,7 +18,7 @@ pub struct BuiltinType {
     pub oid: Oid,
     pub name: &'static str,
     pub len: i16,
-    /// `b` base, `p` pseudo.
+    /// `b` base, `r` range, `p` pseudo.
     pub kind: u8,
     pub element: Oid,
     pub array: Oid,
@@ -129,4 +129,33 @@ pub(super) fn rows(
         .filter_map(row)
         .chain(super::defined_types::types(table, catalog, context))
         .collect()
+}
+
+/// The range type, its element type, the element's operator class, and the canonical and difference functions.
+const RANGES: [[Oid; 5]; 6] = [
+    [3904, 23, 1978, 3914, 3922],
+    [3906, 1700, 3125, 0, 3924],
+    [3908, 1114, 3128, 0, 3929],
+    [3910, 1184, 3127, 0, 3930],
+    [3912, 1082, 3122, 3915, 3925],
+    [3926, 20, 3124, 3928, 3923],
+];
+
+pub(super) fn pg_range(
+    table: &VirtualTable,
+    _catalog: &Catalog,
+    _context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let row = |[range, element, class, canonical, difference]: [Oid; 5]| {
+        Row::new(table)
+            .put("rngtypid", range)
+            .put("rngsubtype", element)
+            .put("rngmultitypid", 0u32)
+            .put("rngcollation", 0u32)
+            .put("rngsubopc", class)
+            .put("rngcanonical", canonical)
+            .put("rngsubdiff", difference)
+            .done()
+    };
+    RANGES.into_iter().map(row).collect()
 }

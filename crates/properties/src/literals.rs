@@ -17,7 +17,7 @@ pub const TARGET: Target = Target { name: "literals", check, seeds, dictionary }
 const DIGITS_MAX: u64 = 2_000;
 
 /// Literals by the name of their type, `|` between them.
-const SAMPLES: [(&str, &str); 17] = [
+const SAMPLES: [(&str, &str); 26] = [
     ("bool", "t|off| YES "),
     ("int2", "-32768| +7"),
     ("int4", "2147483647|0"),
@@ -41,6 +41,18 @@ const SAMPLES: [(&str, &str); 17] = [
     (
         "interval",
         "1 year 2 mons -3 days +04:05:06.7|P1Y2M3DT4H5M6.5S|P0001-02-03T04:05:06|1-2 3 4:05|@ 1.5 weeks ago|-178000000 years",
+    ),
+    ("inet", "10.1.2.3/8|::ffff:1.2.3.4|1:0:0:2::3/64"),
+    ("cidr", "192.168.1|0x0a/8|2001:db8::/32"),
+    ("macaddr", "08:00:2b:01:02:03|0800.2b01.0203"),
+    ("varbit", "|b10110|x1F"),
+    ("money", "-$1,234.567|(92233720368547758.08)"),
+    ("int4range", "empty|(1,2147483646]|[,\"3\")"),
+    ("daterange", "[2024-02-29,infinity]|(\"0044-03-15 BC\",)"),
+    ("citext", "Émile"),
+    (
+        "jsonpath",
+        r#"strict $.a[1 to last].**{2} ? (@ > -$x && !(@."\u00e9" like_regex "a" flag "i"))|($ * 2 + 1).abs()"#,
     ),
     ("uuid", "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11|{A0EEBC999C0B4EF8BB6D6BB9BD380A11}"),
     (

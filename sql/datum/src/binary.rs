@@ -9,7 +9,11 @@
 //! | time; timetz | µs i64; and seconds **west** i32 |
 //! | timestamp, timestamptz | µs since **2000**-01-01 i64 |
 //! | interval | µs i64, days i32, months i32 |
-//! | jsonb | version 1, then text |
+//! | jsonb, jsonpath | version 1, then text |
+//! | inet, cidr | as in [`Inet::write`] |
+//! | macaddr; money | 6; cents i64 |
+//! | bit, bit varying | the number of bits i32, then the bits from the highest of each byte |
+//! | range | flags u8, then per bound that exists length i32 and bytes |
 //! | array | ndim i32, has-null i32, element oid, (length, lower bound) i32 each, then per item length i32 and bytes |
 //! | enum | its label |
 //! | record | fields i32, then per field oid, length i32, bytes |
@@ -22,8 +26,8 @@ use num_traits::{Signed, ToPrimitive, Zero};
 use crate::defined::inline;
 use crate::numeric::pow10;
 use crate::{
-    ArrayDim, ArrayValue, ColumnType, Datum, DatumError, Interval, Numeric, Result, SqlType,
-    TypeContext, json, sqlstate, typmod,
+    ArrayDim, ArrayValue, BitString, ColumnType, Datum, DatumError, Inet, Interval, JsonPath,
+    Numeric, Range, Result, SqlType, TypeContext, json, sqlstate, typmod,
 };
 
 /// Days from 1970-01-01 to 2000-01-01.
@@ -42,11 +46,11 @@ pub fn encode(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) {
         Datum::Bool(v) => out.push(u8::from(*v)),
         Datum::Int2(v) => out.extend_from_slice(&v.to_be_bytes()),
         Datum::Int4(v) => out.extend_from_slice(&v.to_be_bytes()),
-        Datum::Int8(v) => out.extend_from_slice(&v.to_be_bytes()),
+        Datum::Int8(v) | Datum::Money(v) => out.extend_from_slice(&v.to_be_bytes()),
         Datum::Float4(v) => out.extend_from_slice(&v.to_be_bytes()),
         Datum::Float8(v) => out.extend_from_slice(&v.to_be_bytes()),
         Datum::Numeric(v) => encode_numeric(v, out),
-        Datum::Text(v) | Datum::Json(v) => out.extend_from_slice(v.as_bytes()),
+        Datum::Text(v) | Datum::Json(v) | Datum::Citext(v) => out.extend_from_slice(v.as_bytes()),
         Datum::Bytea(v) => out.extend_from_slice(v),
         Datum::Date(v) => {
             let wire = if *v == i32::MAX || *v == i32::MIN { *v } else { *v - EPOCH_DAYS };
@@ -72,6 +76,17 @@ pub fn encode(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) {
             json::format(v, &mut text);
             out.push(1);
             out.extend_from_slice(text.as_bytes());
+        }
+        Datum::Jsonpath(v) => {
+            out.push(1);
+            out.extend_from_slice(v.to_string().as_bytes());
+        }
+        Datum::Inet(v) => v.write(*ty == SqlType::Cidr, out),
+        Datum::Macaddr(v) => out.extend_from_slice(v),
+        Datum::Bits(v) => v.write(out),
+        Datum::Range(v) => {
+            out.push(v.flags());
+            v.values().for_each(|bound| encode_with_length(bound, &v.ty().element(), out));
         }
         Datum::Oid(v) => out.extend_from_slice(&v.to_be_bytes()),
         Datum::Char(v) => out.push(*v),
@@ -208,6 +223,16 @@ impl<'a> Reader<'a> {
         text_of(std::mem::take(&mut self.rest))
     }
 
+    /// The text after a version byte, which must be 1.
+    fn versioned_text(&mut self, ty: &SqlType) -> Result<&'a str> {
+        match self.array()? {
+            [1] => self.text(),
+            [version] => {
+                Err(DatumError::new("XX000", format!("unsupported {ty} version number {version}")))
+            }
+        }
+    }
+
     /// The payload after a length; `None` for -1.
     fn sized(&mut self) -> Result<Option<&'a [u8]>> {
         match self.i32()? {
@@ -281,21 +306,30 @@ fn read(ty: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
             json::validate(text)?;
             Datum::Json(Arc::from(text))
         }
-        SqlType::Jsonb => {
-            let version = r.array::<1>()?[0];
-            if version != 1 {
-                return Err(DatumError::new(
-                    "XX000",
-                    format!("unsupported jsonb version number {version}"),
-                ));
-            }
-            Datum::Jsonb(Arc::new(json::parse(r.text()?)?))
+        SqlType::Jsonb => Datum::Jsonb(Arc::new(json::parse(r.versioned_text(ty)?)?)),
+        SqlType::Jsonpath => JsonPath::parse(r.versioned_text(ty)?)?.into(),
+        SqlType::Inet | SqlType::Cidr => {
+            Inet::read(std::mem::take(&mut r.rest), *ty == SqlType::Cidr)?.into()
         }
+        SqlType::Macaddr => Datum::Macaddr(r.array()?),
+        SqlType::Bit | SqlType::Varbit => {
+            BitString::read(std::mem::take(&mut r.rest)).ok_or_else(bad_format)?.into()
+        }
+        SqlType::Money => Datum::Money(r.i64()?),
+        SqlType::Range(range) => {
+            let ([flags], element) = (r.array()?, ColumnType::plain(range.element()));
+            Range::from_flags(*range, flags, || {
+                decode(&element, r.sized()?.ok_or_else(bad_format)?)
+            })?
+            .into()
+        }
+        SqlType::Citext => Datum::Citext(r.text()?.into()),
         SqlType::Oid
         | SqlType::Xid
         | SqlType::Regclass
         | SqlType::Regtype
         | SqlType::Regproc
+        | SqlType::Regprocedure
         | SqlType::Regnamespace
         | SqlType::Regrole => Datum::Oid(u32::from_be_bytes(r.array()?)),
         SqlType::Int2Vector => read_vector(&SqlType::Int2, r)?,
@@ -538,6 +572,10 @@ mod tests {
             (SqlType::Json, "{\"a\" : 1}"),
             (SqlType::Jsonb, "{\"a\": 1}"),
             (SqlType::Oid, "4294967295"),
+            (SqlType::Jsonpath, "strict $.\"a\"[*]"),
+            (SqlType::Citext, "Ab"),
+            (SqlType::Macaddr, "08:00:2b:01:02:03"),
+            (SqlType::Inet, "::1/64"),
             (array(SqlType::Int4), "{{1,2},{3,NULL}}"),
             (array(SqlType::Text), "{}"),
             (SqlType::Int2Vector, "1 2 3"),
@@ -549,6 +587,13 @@ mod tests {
     #[test]
     fn the_bytes_are_postgresqls() {
         assert_eq!(round_trip(SqlType::Date, "2000-01-02"), [0, 0, 0, 1]);
+        assert_eq!(round_trip(SqlType::Cidr, "10.0.0.0/8"), [2, 8, 1, 4, 10, 0, 0, 0]);
+        assert_eq!(round_trip(SqlType::Varbit, "101"), [0, 0, 0, 3, 0xa0]);
+        assert_eq!(round_trip(SqlType::Money, "$2.56"), [0, 0, 0, 0, 0, 0, 1, 0]);
+        assert_eq!(
+            round_trip(SqlType::Range(crate::RangeType::Int4), "[7,)"),
+            [18, 0, 0, 0, 4, 0, 0, 0, 7]
+        );
         assert_eq!(
             round_trip(SqlType::Timestamp, "2000-01-01 00:00:00.000002"),
             [0, 0, 0, 0, 0, 0, 0, 2]

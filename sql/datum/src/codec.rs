@@ -4,10 +4,13 @@
 //! | type | bytes |
 //! |---|---|
 //! | bool, "char" | 1 |
-//! | integers, oid, date, time, timestamp(tz) | little endian two's complement, only as many bytes as needed: 0 is none |
+//! | integers, oid, money, date, time, timestamp(tz) | little endian two's complement, only as many bytes as needed: 0 is none |
 //! | float4, float8 | 4, 8, little endian |
 //! | numeric | scale u8 (252: a u16 follows; 253, 254, 255: -infinity, infinity, NaN), then the mantissa as an integer |
-//! | text, json, bytea, uuid | as they are |
+//! | text, citext, json, jsonpath, bytea, uuid, macaddr | as they are |
+//! | inet, cidr | family (2 or 3), prefix length, 0, the number of octets, the octets |
+//! | bit, bit varying | the number of bits u32 big endian, then the bits from the highest of each byte |
+//! | range | flags u8 as on the wire, then the bounds that exist as items |
 //! | timetz | offset i32, then µs as an integer |
 //! | interval | months i32, days i32, then µs as an integer |
 //! | jsonb | tag byte, then by tag: [`mod@jsonb_tag`] |
@@ -22,7 +25,10 @@ use std::sync::Arc;
 
 use num_bigint::BigInt;
 
-use crate::{ArrayDim, ArrayValue, Datum, DatumError, Interval, Jsonb, Numeric, Result, SqlType};
+use crate::{
+    ArrayDim, ArrayValue, BitString, Datum, DatumError, Inet, Interval, JsonPath, Jsonb, Numeric,
+    Range, Result, SqlType,
+};
 
 pub use crate::defined::inline::{read_type, write_type};
 
@@ -56,12 +62,12 @@ pub fn write_datum(datum: &Datum, out: &mut Vec<u8>) {
         Datum::Bool(v) => out.push(u8::from(*v)),
         Datum::Int2(v) => push_int(i64::from(*v), out),
         Datum::Int4(v) => push_int(i64::from(*v), out),
-        Datum::Int8(v) => push_int(*v, out),
+        Datum::Int8(v) | Datum::Money(v) => push_int(*v, out),
         Datum::Oid(v) => push_int(i64::from(*v), out),
         Datum::Float4(v) => out.extend_from_slice(&v.to_le_bytes()),
         Datum::Float8(v) => out.extend_from_slice(&v.to_le_bytes()),
         Datum::Numeric(v) => push_numeric(v, out),
-        Datum::Text(v) | Datum::Json(v) => out.extend_from_slice(v.as_bytes()),
+        Datum::Text(v) | Datum::Json(v) | Datum::Citext(v) => out.extend_from_slice(v.as_bytes()),
         Datum::Bytea(v) => out.extend_from_slice(v),
         Datum::Date(v) => push_int(i64::from(*v), out),
         Datum::Time(v) | Datum::Timestamp(v) | Datum::Timestamptz(v) => push_int(*v, out),
@@ -76,6 +82,14 @@ pub fn write_datum(datum: &Datum, out: &mut Vec<u8>) {
         }
         Datum::Uuid(v) => out.extend_from_slice(v),
         Datum::Jsonb(v) => push_jsonb(v, out),
+        Datum::Jsonpath(v) => out.extend_from_slice(v.source().as_bytes()),
+        Datum::Inet(v) => v.write(false, out),
+        Datum::Macaddr(v) => out.extend_from_slice(v),
+        Datum::Bits(v) => v.write(out),
+        Datum::Range(v) => {
+            out.push(v.flags());
+            v.values().for_each(|bound| push_item(bound, out));
+        }
         Datum::Char(v) => out.push(*v),
         Datum::Array(v) => {
             out.push(v.dims.len() as u8);
@@ -247,11 +261,23 @@ pub fn read_datum(ty: &SqlType, input: &[u8]) -> Result<Datum> {
             let value = read_jsonb(&mut rest).ok_or_else(damaged)?;
             Datum::Jsonb(Arc::new(value))
         }
+        SqlType::Jsonpath => JsonPath::parse(text()?).map_err(|_| damaged())?.into(),
+        SqlType::Inet | SqlType::Cidr => Inet::read(input, false).map_err(|_| damaged())?.into(),
+        SqlType::Macaddr => Datum::Macaddr(input.try_into().map_err(|_| damaged())?),
+        SqlType::Bit | SqlType::Varbit => BitString::read(input).ok_or_else(damaged)?.into(),
+        SqlType::Money => Datum::Money(int()?),
+        SqlType::Range(range) => {
+            let (flags, mut rest) = input.split_first().ok_or_else(damaged)?;
+            let bound = || read_item(&range.element(), &mut rest)?.ok_or_else(damaged);
+            Range::from_flags(*range, *flags, bound).map_err(|_| damaged())?.into()
+        }
+        SqlType::Citext => Datum::Citext(text()?.into()),
         SqlType::Oid
         | SqlType::Xid
         | SqlType::Regclass
         | SqlType::Regtype
         | SqlType::Regproc
+        | SqlType::Regprocedure
         | SqlType::Regnamespace
         | SqlType::Regrole => Datum::Oid(u32::try_from(int()?).map_err(|_| damaged())?),
         SqlType::Int2Vector => read_array(&SqlType::Int2, input)?.ok_or_else(damaged)?,
@@ -456,6 +482,13 @@ mod tests {
             (SqlType::Timetz, "00:00:00.000001+01", "100e000001"),
             (SqlType::Interval, "1 mon 2 days", "0100000002000000"),
             (SqlType::Oid, "4294967295", "ffffffff00"),
+            (SqlType::Cidr, "10.0.0.0/8", "02080004 0a000000"),
+            (SqlType::Macaddr, "08:00:2b:01:02:03", "08002b010203"),
+            (SqlType::Varbit, "101", "00000003 a0"),
+            (SqlType::Money, "$2.56", "0001"),
+            (SqlType::Range(crate::RangeType::Int4), "[0,7)", "02 01 0207"),
+            (SqlType::Citext, "Ab", "4162"),
+            (SqlType::Jsonpath, "$", "24"),
             (SqlType::Jsonb, "{\"a\": [1, null, true, \"x\"]}", "06010161050403020001000204 0178"),
             (SqlType::array_of(SqlType::Int4), "{7,NULL,0}", "0103000000010000000207 0001"),
             (SqlType::array_of(SqlType::Text), "{}", "00"),

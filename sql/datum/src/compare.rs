@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 use std::mem::discriminant;
 
-use crate::{ArrayValue, Datum, Jsonb, SqlType};
+use crate::{ArrayValue, Datum, Jsonb, SqlType, citext};
 
 /// Trailing blanks do not count in `char(n)`; all else is [`Datum::compare`].
 pub fn compare_as(ty: &SqlType, a: &Datum, b: &Datum) -> Ordering {
@@ -71,6 +71,13 @@ impl Datum {
             (Datum::Interval(a), Datum::Interval(b)) => a.cmp(b),
             (Datum::Uuid(a), Datum::Uuid(b)) => a.cmp(b),
             (Datum::Jsonb(a), Datum::Jsonb(b)) => a.cmp(b),
+            (Datum::Inet(a), Datum::Inet(b)) => a.cmp(b),
+            (Datum::Macaddr(a), Datum::Macaddr(b)) => a.cmp(b),
+            (Datum::Bits(a), Datum::Bits(b)) => a.cmp(b),
+            (Datum::Money(a), Datum::Money(b)) => a.cmp(b),
+            (Datum::Range(a), Datum::Range(b)) => a.cmp(b),
+            (Datum::Citext(a), Datum::Citext(b)) => citext::compare(a, b),
+            (Datum::Jsonpath(a), Datum::Jsonpath(b)) => a.to_string().cmp(&b.to_string()),
             (Datum::Oid(a), Datum::Oid(b)) => a.cmp(b),
             (Datum::Char(a), Datum::Char(b)) => a.cmp(b),
             (Datum::Array(a), Datum::Array(b)) => compare_arrays(a, b),
@@ -123,6 +130,13 @@ fn tag(datum: &Datum) -> u8 {
         Datum::Array(_) => 17,
         Datum::Record(_) => 18,
         Datum::Enum(_) => 19,
+        Datum::Jsonpath(_) => 20,
+        Datum::Inet(_) => 21,
+        Datum::Macaddr(_) => 22,
+        Datum::Bits(_) => 23,
+        Datum::Money(_) => 24,
+        Datum::Range(_) => 25,
+        Datum::Citext(_) => 26,
     }
 }
 
@@ -167,6 +181,13 @@ impl Hash for Datum {
             Datum::Interval(v) => v.hash(state),
             Datum::Uuid(v) => v.hash(state),
             Datum::Jsonb(v) => v.hash(state),
+            Datum::Inet(v) => v.hash(state),
+            Datum::Macaddr(v) => v.hash(state),
+            Datum::Bits(v) => v.hash(state),
+            Datum::Money(v) => v.hash(state),
+            Datum::Range(v) => v.hash(state),
+            Datum::Citext(v) => citext::fold(v).hash(state),
+            Datum::Jsonpath(v) => v.to_string().hash(state),
             Datum::Char(v) => v.hash(state),
             Datum::Array(v) => (&v.items, &v.dims).hash(state),
             Datum::Record(v) => v.fields.hash(state),

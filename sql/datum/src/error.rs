@@ -8,6 +8,8 @@ pub type Result<T, E = DatumError> = std::result::Result<T, E>;
 pub mod sqlstate {
     pub const FEATURE_NOT_SUPPORTED: &str = "0A000";
     pub const ARRAY_SUBSCRIPT_ERROR: &str = "2202E";
+    pub const DATA_EXCEPTION: &str = "22000";
+    pub const STRING_DATA_LENGTH_MISMATCH: &str = "22026";
     pub const STRING_DATA_RIGHT_TRUNCATION: &str = "22001";
     pub const NUMERIC_VALUE_OUT_OF_RANGE: &str = "22003";
     pub const INVALID_DATETIME_FORMAT: &str = "22007";
@@ -23,6 +25,7 @@ pub mod sqlstate {
     pub const INVALID_BINARY_REPRESENTATION: &str = "22P03";
     pub const UNTRANSLATABLE_CHARACTER: &str = "22P05";
     pub const PROTOCOL_VIOLATION: &str = "08P01";
+    pub const SYNTAX_ERROR: &str = "42601";
     pub const DATATYPE_MISMATCH: &str = "42804";
     pub const UNDEFINED_OBJECT: &str = "42704";
     pub const PROGRAM_LIMIT_EXCEEDED: &str = "54000";

@@ -15,10 +15,13 @@
 //! `keywords`: which words need quotes), functions by name, sessions, clocks. All time-dependent input (`'now'`) reads `TypeContext::now`.
 //!
 //! Conventions: `Text`, `Varchar`, `Bpchar`, `Name`, `Unknown` all carry `Datum::Text`; `Oid`, `Xid` and `Reg*` carry
-//! `Datum::Oid`; `Int2Vector` and `OidVector` carry `Datum::Array`. Dates are days and timestamps microseconds since
+//! `Datum::Oid`; `Int2Vector` and `OidVector` carry `Datum::Array`; `Inet` and `Cidr` carry `Datum::Inet`; `Bit` and
+//! `Varbit` carry `Datum::Bits`. Dates are days and timestamps microseconds since
 //! 1970-01-01; `i32`/`i64` `MIN`/`MAX` are -infinity/infinity. Every message and SQLSTATE is PostgreSQL 15's.
 
 pub mod binary;
+mod bit_string;
+mod citext;
 pub mod codec;
 mod compare;
 mod context;
@@ -30,15 +33,21 @@ pub mod float;
 mod interval;
 pub mod json;
 mod jsonb;
+pub mod jsonpath;
 pub mod keywords;
+mod macaddr;
 pub mod memcmp;
+mod money;
+mod network;
 pub mod numeric;
+mod range;
 pub mod text;
 mod types;
 pub mod typmod;
 mod value;
 mod zone;
 
+pub use bit_string::BitString;
 pub use compare::{compare_as, eq_as, hash_as, key};
 pub use context::{ByteaOutput, DateOrder, DateStyle, DateStyleFormat, IntervalStyle, TypeContext};
 pub use defined::{DefinedType, Domain};
@@ -46,7 +55,10 @@ pub use encoding::Encoding;
 pub use error::{DatumError, Result, sqlstate};
 pub use interval::Interval;
 pub use jsonb::{Jsonb, JsonbObject};
+pub use jsonpath::JsonPath;
+pub use network::Inet;
 pub use numeric::Numeric;
+pub use range::{Cut, Range, RangeType};
 pub use types::{Category, ColumnType, SqlType};
 pub use value::{ArrayDim, ArrayValue, Datum, RecordValue};
 pub use zone::{TimeZone, ZoneInstant};

@@ -8,12 +8,16 @@
 //! | type | payload |
 //! |---|---|
 //! | bool, "char" | 1 byte |
-//! | int2/4/8, date, time, timestamp(tz) | big endian, sign bit flipped |
+//! | int2/4/8, money, date, time, timestamp(tz) | big endian, sign bit flipped |
 //! | oid | big endian |
 //! | float4/8 | big endian bits; positive: sign flipped, negative: all flipped; one NaN above all, one zero |
 //! | numeric | class (01 -inf, 02 negative, 03 zero, 04 positive, 05 inf, 06 NaN); then for finite non-zero: decimal exponent of the first digit + 2^23 in 3 bytes, pairs of digits + 1, 00; inverted if negative |
 //! | text, bytea | bytes with 00 written 00 ff, then 00 01 |
-//! | uuid | 16 bytes |
+//! | citext | as text, in lower case |
+//! | uuid, macaddr | 16 bytes, 6 bytes |
+//! | inet, cidr | 04 or 06, the network's octets, the prefix length, the address's octets |
+//! | bit, bit varying | the bits as bytea, then their number as u32 |
+//! | range, jsonb | see the modules `range` and `jsonb` |
 //! | interval | its span in µs (30 days a month) as i128, sign flipped |
 //! | timetz | UTC µs as i64, seconds west as i32, signs flipped |
 //! | enum | its label's key, as bytea |
@@ -23,6 +27,7 @@
 //! Equal values have equal bytes, so that unique indexes work: `char(n)` loses its trailing blanks, numeric its display
 //! scale, interval its units. [`is_lossless`] says which types come back exactly.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use num_bigint::BigInt;
@@ -30,9 +35,12 @@ use num_bigint::BigInt;
 use crate::interval::MICROS_PER_DAY;
 use crate::numeric::pow10;
 use crate::{
-    ArrayDim, ArrayValue, ColumnType, Datum, DatumError, Interval, Numeric, Result, SqlType,
-    sqlstate, typmod,
+    ArrayDim, ArrayValue, BitString, ColumnType, Datum, DatumError, Inet, Interval, Numeric,
+    Result, SqlType, citext, sqlstate, typmod,
 };
+
+mod jsonb;
+mod range;
 
 const NULL_FIRST: u8 = 0;
 const VALUE: u8 = 1;
@@ -53,7 +61,7 @@ const ARRAY_NULL: u8 = 3;
 const COMPOSITE_END: u8 = 4;
 
 /// Appends one value. `ty` is the key column's type, which the datum must be of (integers of other widths are
-/// converted). Fails for types that have no order here (json, jsonb, records).
+/// converted). Fails for types that have no order here (json, jsonpath, records).
 pub fn encode(
     datum: &Datum,
     ty: &SqlType,
@@ -100,7 +108,7 @@ pub fn skip(ty: &SqlType, desc: bool, nulls_first: bool, input: &mut &[u8]) -> R
 /// Whether a type can be a key column at all.
 pub fn is_indexable(ty: &SqlType) -> bool {
     match ty {
-        SqlType::Json | SqlType::Jsonb | SqlType::Void | SqlType::Record | SqlType::Unknown => {
+        SqlType::Json | SqlType::Jsonpath | SqlType::Void | SqlType::Record | SqlType::Unknown => {
             false
         }
         SqlType::Array(element) => is_indexable(element),
@@ -114,7 +122,12 @@ pub fn is_indexable(ty: &SqlType) -> bool {
 /// Whether decoding gives back exactly what was encoded. If not, the row value must hold the column too.
 pub fn is_lossless(ty: &ColumnType) -> bool {
     match &ty.ty {
-        SqlType::Float4 | SqlType::Float8 | SqlType::Interval => false,
+        SqlType::Float4
+        | SqlType::Float8
+        | SqlType::Interval
+        | SqlType::Jsonb
+        | SqlType::Citext => false,
+        SqlType::Range(range) => is_lossless(&range.element().into()),
         SqlType::Numeric => ty.numeric_precision_scale().is_some(),
         SqlType::Bpchar => ty.length().is_some(),
         SqlType::Array(_) => ty.element().is_some_and(|element| is_lossless(&element)),
@@ -161,7 +174,9 @@ fn encode_value(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) -> Result<()> {
         (_, Datum::Char(v)) => out.push(*v),
         (_, Datum::Oid(v)) => out.extend_from_slice(&v.to_be_bytes()),
         (_, Datum::Date(v)) => out.extend_from_slice(&(v ^ i32::MIN).to_be_bytes()),
-        (_, Datum::Time(v) | Datum::Timestamp(v) | Datum::Timestamptz(v)) => push_i64(*v, out),
+        (_, Datum::Time(v) | Datum::Timestamp(v) | Datum::Timestamptz(v) | Datum::Money(v)) => {
+            push_i64(*v, out)
+        }
         (SqlType::Float4, Datum::Float4(v)) => {
             let bits = if v.is_nan() { f32::NAN } else { v + 0.0 }.to_bits();
             let mask = if bits >> 31 == 1 { u32::MAX } else { 1 << 31 };
@@ -177,6 +192,15 @@ fn encode_value(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) -> Result<()> {
         (_, Datum::Text(v)) => push_bytes(v.as_bytes(), out),
         (_, Datum::Bytea(v)) => push_bytes(v, out),
         (_, Datum::Uuid(v)) => out.extend_from_slice(v),
+        (_, Datum::Macaddr(v)) => out.extend_from_slice(v),
+        (_, Datum::Inet(v)) => encode_inet(*v, out),
+        (_, Datum::Bits(v)) => {
+            push_bytes(v.bytes(), out);
+            out.extend(v.length_bytes());
+        }
+        (_, Datum::Citext(v)) => push_bytes(citext::fold(v).as_bytes(), out),
+        (_, Datum::Range(v)) => range::encode(v, out)?,
+        (_, Datum::Jsonb(v)) => jsonb::encode(v, out),
         (_, Datum::Interval(v)) => {
             out.extend_from_slice(&(v.span_micros() ^ i128::MIN).to_be_bytes());
         }
@@ -230,6 +254,14 @@ fn push_bytes(bytes: &[u8], out: &mut Vec<u8>) {
         }
     }
     out.extend_from_slice(&[0, 1]);
+}
+
+fn encode_inet(inet: Inet, out: &mut Vec<u8>) {
+    let (version, unused_octets) = if inet.address().is_ipv4() { (4, 12) } else { (6, 0) };
+    out.push(version);
+    out.extend(&inet.network().number().to_be_bytes()[unused_octets..]);
+    out.push(inet.prefix());
+    out.extend(&inet.number().to_be_bytes()[unused_octets..]);
 }
 
 fn encode_numeric(n: &Numeric, out: &mut Vec<u8>) {
@@ -323,6 +355,7 @@ fn decode_value(ty: &SqlType, r: &mut Reader<'_>) -> Option<Datum> {
         | SqlType::Regclass
         | SqlType::Regtype
         | SqlType::Regproc
+        | SqlType::Regprocedure
         | SqlType::Regnamespace
         | SqlType::Regrole => Datum::Oid(u32::from_be_bytes(r.array()?)),
         SqlType::Float4 => {
@@ -348,6 +381,16 @@ fn decode_value(ty: &SqlType, r: &mut Reader<'_>) -> Option<Datum> {
             Datum::Timetz { micros: utc.checked_add(i64::from(offset) * 1_000_000)?, offset }
         }
         SqlType::Uuid => Datum::Uuid(r.array()?),
+        SqlType::Macaddr => Datum::Macaddr(r.array()?),
+        SqlType::Inet | SqlType::Cidr => decode_inet(r)?.into(),
+        SqlType::Bit | SqlType::Varbit => {
+            let bytes = r.bytes()?;
+            BitString::read(&[&r.array::<4>()?[..], &bytes].concat())?.into()
+        }
+        SqlType::Money => Datum::Money(r.i64()?),
+        SqlType::Citext => Datum::Citext(String::from_utf8(r.bytes()?).ok()?.into()),
+        SqlType::Range(ty) => range::decode(*ty, r)?.into(),
+        SqlType::Jsonb => Datum::Jsonb(Arc::new(jsonb::decode(r)?)),
         SqlType::Interval => {
             Datum::Interval(interval_of_span(i128::from_be_bytes(r.array()?) ^ i128::MIN)?)
         }
@@ -358,7 +401,7 @@ fn decode_value(ty: &SqlType, r: &mut Reader<'_>) -> Option<Datum> {
             Some(composite) => defined.record(decode_fields(&composite.fields, r)?),
             None => defined.value_with_key(&r.bytes()?).ok()?,
         },
-        SqlType::Json | SqlType::Jsonb | SqlType::Void | SqlType::Unknown | SqlType::Record => {
+        SqlType::Json | SqlType::Jsonpath | SqlType::Void | SqlType::Unknown | SqlType::Record => {
             return None;
         }
     })
@@ -406,6 +449,17 @@ fn decode_fields(types: &[ColumnType], r: &mut Reader<'_>) -> Option<Vec<Datum>>
             _ => return None,
         }
     }
+}
+
+fn decode_inet(r: &mut Reader<'_>) -> Option<Inet> {
+    let version = r.byte()?;
+    let address = |r: &mut Reader<'_>| match version {
+        4 => r.array::<4>().map(IpAddr::from),
+        6 => r.array::<16>().map(IpAddr::from),
+        _ => None,
+    };
+    let (_network, prefix) = (address(r)?, r.byte()?);
+    Inet::new(address(r)?, prefix)
 }
 
 fn decode_numeric(r: &mut Reader<'_>) -> Option<Numeric> {

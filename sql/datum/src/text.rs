@@ -6,8 +6,8 @@ use std::sync::Arc;
 use crate::datetime;
 use crate::defined::composite;
 use crate::{
-    ByteaOutput, ColumnType, Datum, DatumError, Interval, Numeric, Result, SqlType, TypeContext,
-    float, json, sqlstate, typmod,
+    BitString, ByteaOutput, ColumnType, Datum, DatumError, Inet, Interval, JsonPath, Numeric,
+    Range, Result, SqlType, TypeContext, float, json, macaddr, money, sqlstate, typmod,
 };
 
 mod array;
@@ -63,15 +63,25 @@ fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
             Datum::Json(Arc::from(input))
         }
         SqlType::Jsonb => Datum::Jsonb(Arc::new(json::parse(input)?)),
+        SqlType::Jsonpath => JsonPath::parse(input)?.into(),
+        SqlType::Inet => Inet::parse(input)?.into(),
+        SqlType::Cidr => Inet::parse_cidr(input)?.into(),
+        SqlType::Macaddr => Datum::Macaddr(macaddr::parse(input)?),
+        SqlType::Bit | SqlType::Varbit => BitString::parse(input)?.into(),
+        SqlType::Money => Datum::Money(money::parse(input)?),
+        SqlType::Range(range) => Range::parse(*range, input, ctx)?.into(),
+        SqlType::Citext => Datum::Citext(input.into()),
         SqlType::Oid | SqlType::Xid => Datum::Oid(parse_oid(input, ty.sql_name())?),
         SqlType::Regtype => Datum::Oid(parse_regtype(input)?),
         // Names of relations, functions, schemas and roles are looked up by those who know the catalog.
-        SqlType::Regclass | SqlType::Regproc | SqlType::Regnamespace | SqlType::Regrole => {
-            Datum::Oid(match input.trim() {
-                "-" => 0,
-                _ => parse_oid(input, ty.sql_name())?,
-            })
-        }
+        SqlType::Regclass
+        | SqlType::Regproc
+        | SqlType::Regprocedure
+        | SqlType::Regnamespace
+        | SqlType::Regrole => Datum::Oid(match input.trim() {
+            "-" => 0,
+            _ => parse_oid(input, ty.sql_name())?,
+        }),
         SqlType::Int2Vector => array::parse_vector(&SqlType::Int2, input, ctx)?,
         SqlType::OidVector => array::parse_vector(&SqlType::Oid, input, ctx)?,
         SqlType::Defined(defined) => match defined.composite() {
@@ -103,7 +113,7 @@ pub fn format(datum: &Datum, ty: &SqlType, ctx: &TypeContext, out: &mut String) 
         Datum::Numeric(v) => {
             let _ = write!(out, "{v}");
         }
-        Datum::Text(v) | Datum::Json(v) => out.push_str(v),
+        Datum::Text(v) | Datum::Json(v) | Datum::Citext(v) => out.push_str(v),
         Datum::Bytea(v) => format_bytea(v, ctx.bytea_output, out),
         Datum::Date(v) => datetime::format_date(*v, ctx, out),
         Datum::Time(v) => datetime::format_time(*v, out),
@@ -113,9 +123,16 @@ pub fn format(datum: &Datum, ty: &SqlType, ctx: &TypeContext, out: &mut String) 
         Datum::Interval(v) => format_interval(*v, ctx, out),
         Datum::Uuid(v) => format_uuid(v, out),
         Datum::Jsonb(v) => json::format(v, out),
+        Datum::Jsonpath(v) => out.push_str(&v.to_string()),
+        Datum::Inet(v) if *ty == SqlType::Cidr => out.push_str(&v.with_prefix_text()),
+        Datum::Inet(v) => out.push_str(&v.to_string()),
+        Datum::Macaddr(v) => macaddr::format(*v, out),
+        Datum::Bits(v) => out.push_str(&v.to_string()),
+        Datum::Money(v) => money::format(*v, out),
+        Datum::Range(v) => v.format(ctx, out),
         Datum::Oid(v) => match (ty, SqlType::from_oid(*v)) {
             (SqlType::Regtype, Some(named)) => out.push_str(&named.name()),
-            (SqlType::Regclass | SqlType::Regproc | SqlType::Regtype, _) if *v == 0 => {
+            _ if *v == 0 && ty.is_reg() => {
                 out.push('-');
             }
             _ => push_int(i64::from(*v), out),
@@ -143,7 +160,7 @@ fn format_interval(v: Interval, ctx: &TypeContext, out: &mut String) {
 }
 
 /// The blanks that C's `isspace` skips.
-fn trim(input: &str) -> &str {
+pub(crate) fn trim(input: &str) -> &str {
     input.trim_matches(|c: char| c.is_ascii_whitespace() || c == '\x0b')
 }
 

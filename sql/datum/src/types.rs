@@ -1,5 +1,6 @@
 //! SQL types, their oids and names. `ColumnType` adds the type modifier: `varchar(10)`, `numeric(12,2)`.
 
+use crate::RangeType;
 use crate::defined::{ARRAY_OID_OFFSET, DefinedType, Domain};
 use crate::keywords::quote_identifier;
 use std::sync::Arc;
@@ -29,10 +30,21 @@ pub enum SqlType {
     Uuid,
     Json,
     Jsonb,
+    Jsonpath,
+    Inet,
+    Cidr,
+    Macaddr,
+    Bit,
+    Varbit,
+    Money,
+    Range(RangeType),
+    /// Text that compares without regard to case. In PostgreSQL it comes from an extension.
+    Citext,
     Oid,
     Regclass,
     Regtype,
     Regproc,
+    Regprocedure,
     Regnamespace,
     Regrole,
     Xid,
@@ -62,6 +74,9 @@ pub struct ColumnType {
 pub enum Category {
     Array,
     Boolean,
+    BitString,
+    Network,
+    Range,
     Composite,
     DateTime,
     Enum,
@@ -79,6 +94,9 @@ impl Category {
         match self {
             Self::Array => 'A',
             Self::Boolean => 'B',
+            Self::BitString => 'V',
+            Self::Network => 'I',
+            Self::Range => 'R',
             Self::Composite => 'C',
             Self::DateTime => 'D',
             Self::Enum => 'E',
@@ -95,7 +113,7 @@ impl Category {
 
 impl SqlType {
     /// Every built-in type that is not an array.
-    pub const SCALARS: [SqlType; 34] = [
+    pub const SCALARS: [SqlType; 49] = [
         SqlType::Bool,
         SqlType::Int2,
         SqlType::Int4,
@@ -130,6 +148,21 @@ impl SqlType {
         SqlType::Void,
         SqlType::Unknown,
         SqlType::Record,
+        SqlType::Inet,
+        SqlType::Cidr,
+        SqlType::Macaddr,
+        SqlType::Bit,
+        SqlType::Varbit,
+        SqlType::Money,
+        SqlType::Jsonpath,
+        SqlType::Regprocedure,
+        SqlType::Citext,
+        SqlType::Range(RangeType::Int4),
+        SqlType::Range(RangeType::Int8),
+        SqlType::Range(RangeType::Numeric),
+        SqlType::Range(RangeType::Timestamp),
+        SqlType::Range(RangeType::Timestamptz),
+        SqlType::Range(RangeType::Date),
     ];
 
     pub fn array_of(element: SqlType) -> SqlType {
@@ -172,16 +205,28 @@ impl SqlType {
 
     /// Carried by `Datum::Oid`.
     pub fn is_oid_like(&self) -> bool {
+        matches!(self, SqlType::Oid | SqlType::Xid) || self.is_reg()
+    }
+
+    /// An oid that is read and printed as the name of an object.
+    pub fn is_reg(&self) -> bool {
         matches!(
             self,
-            SqlType::Oid
-                | SqlType::Xid
-                | SqlType::Regclass
+            SqlType::Regclass
                 | SqlType::Regtype
                 | SqlType::Regproc
+                | SqlType::Regprocedure
                 | SqlType::Regnamespace
                 | SqlType::Regrole
         )
+    }
+
+    /// Whether values can be compared with `=`, and so be grouped.
+    pub fn has_equality(&self) -> bool {
+        match self {
+            SqlType::Array(element) => element.has_equality(),
+            other => !matches!(other, SqlType::Json | SqlType::Jsonpath),
+        }
     }
 
     pub fn is_integer(&self) -> bool {
@@ -236,6 +281,17 @@ impl SqlType {
             SqlType::Jsonb => (3802, 3807),
             SqlType::Regnamespace => (4089, 4090),
             SqlType::Regrole => (4096, 4097),
+            SqlType::Inet => (869, 1041),
+            SqlType::Cidr => (650, 651),
+            SqlType::Macaddr => (829, 1040),
+            SqlType::Bit => (1560, 1561),
+            SqlType::Varbit => (1562, 1563),
+            SqlType::Money => (790, 791),
+            SqlType::Jsonpath => (4072, 4073),
+            SqlType::Regprocedure => (2202, 2207),
+            // An extension has no fixed oids. PostgreSQL leaves these two unused.
+            SqlType::Citext => (8900, 8901),
+            SqlType::Range(range) => range.oids(),
             SqlType::Defined(defined) => (defined.oid, defined.oid + ARRAY_OID_OFFSET),
             SqlType::Array(element) => (element.array_oid(), 0),
         }
@@ -277,6 +333,7 @@ impl SqlType {
             SqlType::Float8 => "double precision",
             SqlType::Varchar => "character varying",
             SqlType::Bpchar => "character",
+            SqlType::Varbit => "bit varying",
             SqlType::Char => "\"char\"",
             SqlType::Time => "time without time zone",
             SqlType::Timetz => "time with time zone",
@@ -331,6 +388,16 @@ impl SqlType {
             SqlType::Void => "void",
             SqlType::Unknown => "unknown",
             SqlType::Record => "record",
+            SqlType::Inet => "inet",
+            SqlType::Cidr => "cidr",
+            SqlType::Macaddr => "macaddr",
+            SqlType::Bit => "bit",
+            SqlType::Varbit => "varbit",
+            SqlType::Money => "money",
+            SqlType::Jsonpath => "jsonpath",
+            SqlType::Regprocedure => "regprocedure",
+            SqlType::Citext => "citext",
+            SqlType::Range(range) => range.name(),
             SqlType::Defined(defined) => &defined.name,
             SqlType::Array(element) => element.scalar_catalog_name(),
         }
@@ -370,6 +437,8 @@ impl SqlType {
             | SqlType::Time
             | SqlType::Timestamp
             | SqlType::Timestamptz => 8,
+            SqlType::Macaddr => 6,
+            SqlType::Money => 8,
             SqlType::Timetz => 12,
             SqlType::Interval | SqlType::Uuid => 16,
             SqlType::Name => 64,
@@ -393,8 +462,17 @@ impl SqlType {
             | SqlType::Regtype
             | SqlType::Regproc
             | SqlType::Regnamespace
-            | SqlType::Regrole => Category::Numeric,
-            SqlType::Text | SqlType::Varchar | SqlType::Bpchar | SqlType::Name => Category::String,
+            | SqlType::Regrole
+            | SqlType::Regprocedure
+            | SqlType::Money => Category::Numeric,
+            SqlType::Inet | SqlType::Cidr => Category::Network,
+            SqlType::Bit | SqlType::Varbit => Category::BitString,
+            SqlType::Range(_) => Category::Range,
+            SqlType::Text
+            | SqlType::Varchar
+            | SqlType::Bpchar
+            | SqlType::Name
+            | SqlType::Citext => Category::String,
             SqlType::Char => Category::Internal,
             SqlType::Date
             | SqlType::Time
@@ -402,9 +480,13 @@ impl SqlType {
             | SqlType::Timestamp
             | SqlType::Timestamptz => Category::DateTime,
             SqlType::Interval => Category::Timespan,
-            SqlType::Bytea | SqlType::Uuid | SqlType::Json | SqlType::Jsonb | SqlType::Xid => {
-                Category::UserDefined
-            }
+            SqlType::Bytea
+            | SqlType::Uuid
+            | SqlType::Json
+            | SqlType::Jsonb
+            | SqlType::Jsonpath
+            | SqlType::Macaddr
+            | SqlType::Xid => Category::UserDefined,
             SqlType::Int2Vector | SqlType::OidVector | SqlType::Array(_) => Category::Array,
             SqlType::Void | SqlType::Record => Category::Pseudo,
             SqlType::Unknown => Category::Unknown,
@@ -423,6 +505,8 @@ impl SqlType {
                 | SqlType::Text
                 | SqlType::Timestamptz
                 | SqlType::Interval
+                | SqlType::Inet
+                | SqlType::Varbit
         )
     }
 }
@@ -469,6 +553,12 @@ impl ColumnType {
             }
             _ => None,
         }
+    }
+
+    /// n of `bit(n)` or `bit varying(n)`.
+    pub fn bit_length(&self) -> Option<usize> {
+        let is_bits = matches!(self.base(), SqlType::Bit | SqlType::Varbit);
+        usize::try_from(self.typmod).ok().filter(|_| is_bits)
     }
 
     /// (precision, scale) of `numeric(p,s)`.
@@ -524,11 +614,12 @@ impl ColumnType {
         if let Some((precision, scale)) = self.numeric_precision_scale() {
             return format!("numeric({precision},{scale})");
         }
-        if let Some(n) = self.length() {
+        if let Some(n) = self.length().or(self.bit_length()) {
             return format!("{}({n})", self.ty.sql_name());
         }
         match &self.ty {
-            // Without a length `character` would mean char(1).
+            // Without a length `character` would mean char(1), and `bit` bit(1).
+            SqlType::Bit => "\"bit\"".to_owned(),
             SqlType::Bpchar => "bpchar".to_owned(),
             SqlType::Interval if self.typmod >= 0 => crate::typmod::interval_name(self.typmod),
             ty => match self.seconds_precision() {

@@ -28,6 +28,7 @@ pub fn apply(datum: Datum, ty: &ColumnType, explicit: bool) -> Result<Datum> {
             }
             _ => Ok(Datum::Text(text)),
         },
+        Datum::Bits(bits) => Ok(bits.fit(ty, explicit)?.into()),
         Datum::Time(micros) => Ok(Datum::Time(round_micros(micros, ty))),
         Datum::Timetz { micros, offset } => {
             Ok(Datum::Timetz { micros: round_micros(micros, ty), offset })

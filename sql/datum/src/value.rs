@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::defined::{DefinedType, EnumValue};
-use crate::{Interval, Jsonb, Numeric, SqlType};
+use crate::{BitString, Inet, Interval, JsonPath, Jsonb, Numeric, Range, SqlType};
 
 #[derive(Debug, Clone, Default)]
 pub enum Datum {
@@ -37,6 +37,16 @@ pub enum Datum {
     /// Valid JSON, in the user's own spelling.
     Json(Arc<str>),
     Jsonb(Arc<Jsonb>),
+    Jsonpath(Arc<JsonPath>),
+    /// inet and cidr.
+    Inet(Inet),
+    Macaddr([u8; 6]),
+    /// bit and bit varying.
+    Bits(Arc<BitString>),
+    /// Cents.
+    Money(i64),
+    Range(Arc<Range>),
+    Citext(Arc<str>),
     /// oid, xid, reg*.
     Oid(u32),
     /// `"char"`.
@@ -157,7 +167,7 @@ impl Datum {
 
     pub fn as_str(&self) -> Option<&str> {
         match self {
-            Datum::Text(s) | Datum::Json(s) => Some(s),
+            Datum::Text(s) | Datum::Json(s) | Datum::Citext(s) => Some(s),
             _ => None,
         }
     }
@@ -225,6 +235,13 @@ impl Datum {
             Datum::Uuid(_) => SqlType::Uuid,
             Datum::Json(_) => SqlType::Json,
             Datum::Jsonb(_) => SqlType::Jsonb,
+            Datum::Jsonpath(_) => SqlType::Jsonpath,
+            Datum::Inet(_) => SqlType::Inet,
+            Datum::Macaddr(_) => SqlType::Macaddr,
+            Datum::Bits(_) => SqlType::Varbit,
+            Datum::Money(_) => SqlType::Money,
+            Datum::Citext(_) => SqlType::Citext,
+            Datum::Range(range) => SqlType::Range(range.ty()),
             Datum::Oid(_) => SqlType::Oid,
             Datum::Char(_) => SqlType::Char,
             Datum::Array(a) => SqlType::array_of(a.element.clone()),
@@ -236,10 +253,13 @@ impl Datum {
     /// Heap and inline bytes, roughly; for memory accounting and row size limits.
     pub fn size_bytes(&self) -> usize {
         let heap = match self {
-            Datum::Text(s) | Datum::Json(s) => s.len() + 16,
+            Datum::Text(s) | Datum::Json(s) | Datum::Citext(s) => s.len() + 16,
             Datum::Bytea(b) => b.len() + 16,
             Datum::Numeric(n) => n.heap_bytes(),
             Datum::Jsonb(j) => j.size_bytes(),
+            Datum::Jsonpath(path) => 96 + 16 * path.source().len(),
+            Datum::Bits(bits) => 48 + bits.bytes().len(),
+            Datum::Range(range) => 48 + range.values().map(Datum::size_bytes).sum::<usize>(),
             Datum::Array(a) => 64 + a.items.iter().map(Datum::size_bytes).sum::<usize>(),
             Datum::Record(r) => 48 + r.fields.iter().map(Datum::size_bytes).sum::<usize>(),
             _ => 0,
@@ -260,7 +280,25 @@ macro_rules! datum_from {
 
 datum_from! {
     bool => Bool, i16 => Int2, i32 => Int4, i64 => Int8, f32 => Float4, f64 => Float8,
-    Numeric => Numeric, Interval => Interval, u32 => Oid, Arc<str> => Text,
+    Numeric => Numeric, Interval => Interval, u32 => Oid, Arc<str> => Text, Inet => Inet,
+}
+
+impl From<BitString> for Datum {
+    fn from(value: BitString) -> Datum {
+        Datum::Bits(Arc::new(value))
+    }
+}
+
+impl From<Range> for Datum {
+    fn from(value: Range) -> Datum {
+        Datum::Range(Arc::new(value))
+    }
+}
+
+impl From<JsonPath> for Datum {
+    fn from(value: JsonPath) -> Datum {
+        Datum::Jsonpath(Arc::new(value))
+    }
 }
 
 impl From<&str> for Datum {

@@ -2,7 +2,9 @@
 //! and says so.
 
 use crate::error::{ExprError, Result};
-use datum::{ArrayValue, Datum, Interval, Jsonb, Numeric, SqlType};
+use datum::{
+    ArrayValue, BitString, Datum, Inet, Interval, JsonPath, Jsonb, Numeric, Range, SqlType,
+};
 use std::sync::Arc;
 
 pub(crate) fn mismatch<T>(args: &[Datum]) -> Result<T> {
@@ -24,42 +26,32 @@ macro_rules! take {
 take! {
     boolean: bool = Bool, int4: i32 = Int4, int8: i64 = Int8, float8: f64 = Float8,
     date: i32 = Date, time: i64 = Time, timestamp: i64 = Timestamp, timestamptz: i64 = Timestamptz,
-    interval: Interval = Interval, oid: u32 = Oid,
+    interval: Interval = Interval, oid: u32 = Oid, inet: Inet = Inet, macaddr: [u8; 6] = Macaddr,
+    money: i64 = Money,
 }
 
 pub(crate) fn text(args: &[Datum], index: usize) -> Result<&str> {
     match args.get(index) {
-        Some(Datum::Text(value) | Datum::Json(value)) => Ok(value),
+        Some(Datum::Text(value) | Datum::Json(value) | Datum::Citext(value)) => Ok(value),
         _ => mismatch(args),
     }
 }
 
-pub(crate) fn bytes(args: &[Datum], index: usize) -> Result<&[u8]> {
-    match args.get(index) {
-        Some(Datum::Bytea(value)) => Ok(value),
-        _ => mismatch(args),
-    }
+macro_rules! borrow {
+    ($($name:ident: $ty:ty = $variant:ident),* $(,)?) => {
+        $(pub(crate) fn $name(args: &[Datum], index: usize) -> Result<&$ty> {
+            match args.get(index) {
+                Some(Datum::$variant(value)) => Ok(value),
+                _ => mismatch(args),
+            }
+        })*
+    };
 }
 
-pub(crate) fn numeric(args: &[Datum], index: usize) -> Result<&Numeric> {
-    match args.get(index) {
-        Some(Datum::Numeric(value)) => Ok(value),
-        _ => mismatch(args),
-    }
-}
-
-pub(crate) fn jsonb(args: &[Datum], index: usize) -> Result<&Arc<Jsonb>> {
-    match args.get(index) {
-        Some(Datum::Jsonb(value)) => Ok(value),
-        _ => mismatch(args),
-    }
-}
-
-pub(crate) fn array(args: &[Datum], index: usize) -> Result<&Arc<ArrayValue>> {
-    match args.get(index) {
-        Some(Datum::Array(value)) => Ok(value),
-        _ => mismatch(args),
-    }
+borrow! {
+    bytes: [u8] = Bytea, numeric: Numeric = Numeric, jsonb: Arc<Jsonb> = Jsonb,
+    array: Arc<ArrayValue> = Array, bits: BitString = Bits, range: Range = Range,
+    jsonpath: JsonPath = Jsonpath,
 }
 
 /// An optional argument, where present.

@@ -5,8 +5,9 @@ use crate::defined::{TypeConstraints, convert_record};
 use crate::error::{EvalResult, ExprError, Result};
 use crate::registry::Volatility;
 use crate::resolve::CoercionContext;
+use crate::routines;
 use datum::datetime::{self, MICROS_PER_DAY as DAY};
-use datum::{ArrayValue, Category, ColumnType, Datum, Numeric, SqlType};
+use datum::{ArrayValue, BitString, Category, ColumnType, Datum, Numeric, SqlType};
 use std::sync::Arc;
 
 /// A cast between concrete types, as it sits in an expression.
@@ -39,20 +40,19 @@ pub fn allowed(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
         (Int2, Int4 | Int8 | Numeric | Float4 | Float8) => Some(Implicit),
         (Int4, Int8 | Numeric | Float4 | Float8) => Some(Implicit),
         (Int8, Numeric | Float4 | Float8) => Some(Implicit),
-        (Int2 | Int4 | Int8, Oid | Regclass | Regtype | Regproc | Regnamespace | Regrole) => {
-            Some(Implicit)
-        }
+        (Int2 | Int4 | Int8 | Oid, to) if *to == Oid || to.is_reg() => Some(Implicit),
         (Int4, Int2) | (Int8, Int2 | Int4) => Some(Assignment),
         (Int4, Bool | Char) | (Bool, Int4) | (Char, Int4) => Some(Explicit),
         (Numeric, Float4 | Float8) | (Float4, Float8) => Some(Implicit),
         (Numeric, Int2 | Int4 | Int8) => Some(Assignment),
         (Float4, Int2 | Int4 | Int8 | Numeric) => Some(Assignment),
         (Float8, Int2 | Int4 | Int8 | Numeric | Float4) => Some(Assignment),
-        (Oid, Regclass | Regtype | Regproc | Regnamespace | Regrole) => Some(Implicit),
-        (Regclass | Regtype | Regproc | Regnamespace | Regrole, Oid) => Some(Implicit),
-        (Oid | Regclass | Regtype | Regproc | Regnamespace | Regrole, Int4 | Int8) => {
-            Some(Assignment)
-        }
+        (from, Oid) if from.is_reg() => Some(Implicit),
+        (from, Int4 | Int8) if *from == Oid || from.is_reg() => Some(Assignment),
+        (Regproc, Regprocedure) | (Regprocedure, Regproc) => Some(Implicit),
+        (Cidr, Inet) | (Bit, Varbit) | (Varbit, Bit) | (Citext, Text | Varchar) => Some(Implicit),
+        (Inet, Cidr) | (Int4 | Int8 | Numeric, Money) | (Money, Numeric) => Some(Assignment),
+        (Int4 | Int8, Bit) | (Bit, Int4 | Int8) => Some(Explicit),
         (Text, Bpchar | Varchar | Name) | (Varchar, Text | Bpchar | Name) => Some(Implicit),
         (Bpchar, Text | Varchar | Name) | (Name, Text) | (Char, Text) => Some(Implicit),
         (Text | Varchar | Bpchar, Char) => Some(Assignment),
@@ -66,8 +66,8 @@ pub fn allowed(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
         (Interval | Timetz, Time) => Some(Assignment),
         (Json, Jsonb) | (Jsonb, Json) => Some(Assignment),
         (Jsonb, Bool | Numeric | Int2 | Int4 | Int8 | Float4 | Float8) => Some(Explicit),
-        (Int2Vector, Array(element)) if **element == Int2 => Some(Implicit),
-        (OidVector, Array(element)) if **element == Oid => Some(Implicit),
+        (Int2Vector, Array(element)) => allowed(&Int2, element),
+        (OidVector, Array(element)) => allowed(&Oid, element),
         (Record, other) | (other, Record) if other.is_record() => Some(Implicit),
         (Array(from), Array(to)) => allowed(from, to),
         _ => None,
@@ -77,7 +77,6 @@ pub fn allowed(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
 
 /// I/O conversions: anything to a string type on assignment, a string type to anything explicitly.
 fn by_text(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
-    let is_string = |ty: &SqlType| ty.category() == Category::String;
     if *to == SqlType::Void || *from == SqlType::Void {
         return None;
     }
@@ -90,12 +89,19 @@ fn by_text(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
     }
 }
 
+fn is_string(ty: &SqlType) -> bool {
+    ty.category() == Category::String
+}
+
 /// Both types are carried by the same values, without change (type modifiers aside).
 pub fn is_relabel(from: &SqlType, to: &SqlType) -> bool {
     use SqlType::*;
     match (from, to) {
         _ if from == to => true,
         (Text | Varchar | Name, Text | Varchar) | (Text | Varchar, Bpchar) => true,
+        (Cidr, Inet) | (Bit, Varbit) | (Varbit, Bit) => true,
+        // An array prints by the element type in its value, and a cidr prints unlike an inet.
+        (Array(from), Array(_)) if **from == Cidr => false,
         (Xid, _) | (_, Xid) => false,
         (Int2Vector, Array(element)) => **element == Int2,
         (OidVector, Array(element)) => **element == Oid,
@@ -166,7 +172,7 @@ impl BoundCast {
         let value = if self.from.ty == self.to.ty {
             value
         } else {
-            convert(value, &self.from.ty, &self.to.ty, ctx)?
+            convert(value, &self.from.ty, &self.to, ctx)?
         };
         if self.to.typmod < 0 || value.is_null() {
             return Ok(value);
@@ -177,28 +183,28 @@ impl BoundCast {
     pub fn volatility(&self) -> Volatility {
         use SqlType::*;
         let depends = |ty: &SqlType| {
-            matches!(
-                ty.element_type().as_ref().unwrap_or(ty),
-                Date | Time
-                    | Timetz
-                    | Timestamp
-                    | Timestamptz
-                    | Interval
-                    | Bytea
-                    | Record
-                    | Defined(_)
-                    | Float4
-                    | Float8
-                    | Regclass
-                    | Regtype
-                    | Regproc
-                    | Regnamespace
-                    | Regrole
-            )
+            let element = ty.element_type();
+            let ty = element.as_ref().unwrap_or(ty);
+            ty.is_reg()
+                || matches!(
+                    ty,
+                    Date | Time
+                        | Timetz
+                        | Timestamp
+                        | Timestamptz
+                        | Interval
+                        | Bytea
+                        | Record
+                        | Defined(_)
+                        | Float4
+                        | Float8
+                        | Money
+                        | Range(_)
+                )
         };
         match (&self.from.ty, &self.to.ty) {
             (from, to) if from == to || is_relabel(from, to) => Volatility::Immutable,
-            (from, to) if from.is_text_like() || to.is_text_like() => {
+            (from, to) if is_string(from) || is_string(to) => {
                 if depends(from) || depends(to) {
                     Volatility::Stable
                 } else {
@@ -215,7 +221,12 @@ impl BoundCast {
 pub fn parse_input(ty: &ColumnType, text: &str, ctx: &EvalContext<'_>) -> EvalResult {
     use SqlType::*;
     match ty.ty {
-        Regclass | Regtype | Regproc | Regnamespace | Regrole => parse_reg(&ty.ty, text, ctx),
+        _ if ty.ty.is_reg() => parse_reg(&ty.ty, text, ctx),
+        Jsonpath => {
+            let path = datum::JsonPath::parse(text)?;
+            crate::jsonpath::check_patterns(&path, ctx)?;
+            Ok(path.into())
+        }
         Record => Err(ExprError::unsupported("input of anonymous composite types")),
         _ => Ok(datum::text::parse(ty, text, ctx.types)?),
     }
@@ -231,16 +242,12 @@ pub fn output_text(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>) -> String
 pub fn write_output(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>, out: &mut String) {
     use SqlType::*;
     match (ty, value) {
-        (Regclass | Regtype | Regproc | Regnamespace | Regrole, Datum::Oid(oid)) => {
-            match reg_name(ty, *oid, ctx) {
-                Some(name) => out.push_str(&name),
-                None if *oid == 0 => out.push('-'),
-                None => out.push_str(&oid.to_string()),
-            }
-        }
-        (Array(element), Datum::Array(array))
-            if element.is_oid_like() && **element != Oid && **element != Xid =>
-        {
+        (_, Datum::Oid(oid)) if ty.is_reg() => match reg_name(ty, *oid, ctx) {
+            Some(name) => out.push_str(&name),
+            None if *oid == 0 => out.push('-'),
+            None => out.push_str(&oid.to_string()),
+        },
+        (Array(element), Datum::Array(array)) if element.is_reg() => {
             let names = array
                 .items
                 .iter()
@@ -279,12 +286,7 @@ fn parse_reg(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> EvalResult {
         }),
         SqlType::Regtype => type_oid(name, ctx)
             .ok_or_else(|| ExprError::new("42704", format!("type \"{name}\" does not exist"))),
-        SqlType::Regproc => crate::registry::functions(
-            name.trim_start_matches("pg_catalog.").to_ascii_lowercase().as_str(),
-        )
-        .first()
-        .map(|def| def.oid)
-        .ok_or_else(|| ExprError::new("42883", format!("function \"{name}\" does not exist"))),
+        SqlType::Regproc | SqlType::Regprocedure => routines::parse(ty, name, ctx),
         SqlType::Regnamespace => ctx.facts.namespace_oid(&unquoted()).ok_or_else(|| {
             ExprError::new("3F000", format!("schema \"{}\" does not exist", unquoted()))
         }),
@@ -296,7 +298,7 @@ fn parse_reg(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> EvalResult {
 }
 
 /// `"A".b` as the message shows it: `A.b`.
-fn display_name(name: &str) -> String {
+pub(crate) fn display_name(name: &str) -> String {
     let mut out = String::new();
     let mut quoted = false;
     for c in name.chars() {
@@ -328,40 +330,30 @@ pub(crate) fn type_oid(name: &str, ctx: &EvalContext<'_>) -> Option<u32> {
     SqlType::from_name(unquoted)
         .filter(|ty| ty.sql_name() != "citext")
         .map(|ty| ty.oid())
-        .or_else(|| pseudo_type_oid(unquoted))
-}
-
-fn pseudo_type_oid(name: &str) -> Option<u32> {
-    Some(match name {
-        "any" => 2276,
-        "anyarray" => 2277,
-        "anyelement" => 2283,
-        "trigger" => 2279,
-        "cstring" => 2275,
-        "internal" => 2281,
-        _ => return None,
-    })
+        .or_else(|| routines::pseudo_type_oid(unquoted))
 }
 
 pub(crate) fn reg_name(ty: &SqlType, oid: u32, ctx: &EvalContext<'_>) -> Option<String> {
     match ty {
         SqlType::Regclass => ctx.facts.relation_name(oid),
-        SqlType::Regtype => {
-            ctx.facts.type_name(oid).or_else(|| SqlType::from_oid(oid).map(|ty| ty.name()))
-        }
-        SqlType::Regproc => crate::registry::all_functions()
-            .iter()
-            .find(|def| def.oid == oid)
-            .map(|def| def.name.to_owned()),
+        SqlType::Regtype => ctx.facts.type_name(oid).or_else(|| routines::type_name(oid)),
+        SqlType::Regproc | SqlType::Regprocedure => routines::name(ty, oid),
         SqlType::Regnamespace => ctx.facts.namespace_name(oid),
         SqlType::Regrole => ctx.facts.role_name(oid),
         _ => None,
     }
 }
 
-fn convert(value: Datum, from: &SqlType, to: &SqlType, ctx: &EvalContext<'_>) -> EvalResult {
+/// Leaves the type modifier to the caller, except that an integer needs it to become bits.
+fn convert(value: Datum, from: &SqlType, target: &ColumnType, ctx: &EvalContext<'_>) -> EvalResult {
+    let to = &target.ty;
     if let (Datum::Array(array), SqlType::Array(element)) = (&value, to) {
-        return convert_array(array, from, element, ctx);
+        return convert_array(
+            array,
+            from,
+            &ColumnType::new((**element).clone(), target.typmod),
+            ctx,
+        );
     }
     if let (Datum::Record(record), true) = (&value, to.is_record()) {
         return convert_record(record, to, ctx);
@@ -369,9 +361,12 @@ fn convert(value: Datum, from: &SqlType, to: &SqlType, ctx: &EvalContext<'_>) ->
     match to {
         SqlType::Int2 | SqlType::Int4 | SqlType::Int8 => to_integer(&value, from, to, ctx),
         SqlType::Float4 | SqlType::Float8 | SqlType::Numeric => to_real(&value, from, to, ctx),
-        SqlType::Text | SqlType::Varchar | SqlType::Bpchar | SqlType::Name | SqlType::Char => {
-            to_string_type(value, from, to, ctx)
-        }
+        SqlType::Text
+        | SqlType::Varchar
+        | SqlType::Bpchar
+        | SqlType::Name
+        | SqlType::Char
+        | SqlType::Citext => to_string_type(value, from, to, ctx),
         SqlType::Date
         | SqlType::Time
         | SqlType::Timetz
@@ -398,6 +393,20 @@ fn convert(value: Datum, from: &SqlType, to: &SqlType, ctx: &EvalContext<'_>) ->
             Datum::Json(text) => Ok(Datum::Jsonb(Arc::new(datum::json::parse(text)?))),
             value => read_text(value, from, to, ctx),
         },
+        SqlType::Inet | SqlType::Cidr => match value {
+            Datum::Inet(inet) if *to == SqlType::Cidr => Ok(inet.network().into()),
+            Datum::Inet(_) => Ok(value),
+            _ => read_text(&value, from, to, ctx),
+        },
+        SqlType::Bit | SqlType::Varbit => match (&value, value.as_i64()) {
+            (Datum::Bits(_), _) => Ok(value),
+            (_, Some(v)) => Ok(BitString::from_integer(v, target.bit_length().unwrap_or(1)).into()),
+            _ => read_text(&value, from, to, ctx),
+        },
+        SqlType::Money => match value.as_numeric().cloned().or(value.as_i64().map(Numeric::from)) {
+            Some(amount) => Ok(Datum::Money(amount.mul(&Numeric::new(100, 0))?.to_i64()?)),
+            None => read_text(&value, from, to, ctx),
+        },
         to if to.is_oid_like() => match (&value, value.as_i64()) {
             (Datum::Oid(_), _) => Ok(value),
             // Negative int4 wrap around, as in PostgreSQL; int8 must fit.
@@ -415,7 +424,7 @@ fn convert(value: Datum, from: &SqlType, to: &SqlType, ctx: &EvalContext<'_>) ->
 fn convert_array(
     array: &ArrayValue,
     from: &SqlType,
-    element: &SqlType,
+    element: &ColumnType,
     ctx: &EvalContext<'_>,
 ) -> EvalResult {
     let from = from.element_type().unwrap_or(SqlType::Text);
@@ -424,12 +433,12 @@ fn convert_array(
         .iter()
         .map(|item| match item {
             Datum::Null => Ok(Datum::Null),
-            item if from == *element => Ok(item.clone()),
+            item if from == element.ty => Ok(item.clone()),
             item => convert(item.clone(), &from, element, ctx),
         })
         .collect::<Result<Vec<_>>>()?;
     Ok(Datum::Array(Arc::new(ArrayValue {
-        element: element.clone(),
+        element: element.ty.clone(),
         dims: array.dims.clone(),
         items,
     })))
@@ -441,6 +450,7 @@ fn to_integer(value: &Datum, from: &SqlType, to: &SqlType, ctx: &EvalContext<'_>
         Datum::Char(v) => i64::from(*v as i8),
         // oid to int4 keeps the bits.
         Datum::Oid(v) if *to == SqlType::Int4 => i64::from(*v as i32),
+        Datum::Bits(bits) => return bits_to_integer(bits, to),
         Datum::Float4(v) => return round_float(f64::from(*v), to),
         Datum::Float8(v) => return round_float(*v, to),
         Datum::Numeric(v) => return numeric_to_integer(v, to),
@@ -454,6 +464,16 @@ fn to_integer(value: &Datum, from: &SqlType, to: &SqlType, ctx: &EvalContext<'_>
         },
     };
     integer(wide, to)
+}
+
+/// A string as wide as the integer gives its sign bit too.
+fn bits_to_integer(bits: &BitString, to: &SqlType) -> EvalResult {
+    let number = || bits.bits().fold(0, |number, bit| number << 1 | i64::from(bit));
+    match (to, bits.len()) {
+        (SqlType::Int4, ..=32) => Ok(Datum::Int4(number() as i32)),
+        (SqlType::Int8, ..=64) => Ok(Datum::Int8(number())),
+        _ => Err(ExprError::out_of_range(&to.name())),
+    }
 }
 
 /// An integer in the width of `to`.
@@ -519,6 +539,7 @@ fn to_real(value: &Datum, from: &SqlType, to: &SqlType, ctx: &EvalContext<'_>) -
         }),
         _ => Datum::Numeric(match value {
             Datum::Numeric(v) => v.clone(),
+            Datum::Money(cents) => Numeric::new(i128::from(*cents), 2),
             Datum::Float8(v) => Numeric::from_f64(*v),
             Datum::Float4(v) => Numeric::from_f32(*v),
             value => match value.as_i64() {
@@ -550,7 +571,8 @@ fn to_string_type(value: Datum, from: &SqlType, to: &SqlType, ctx: &EvalContext<
         (Datum::Text(text), SqlType::Bpchar) if *to != SqlType::Bpchar => {
             Arc::from(text.trim_end_matches(' '))
         }
-        (Datum::Text(text), _) => text,
+        (Datum::Text(text) | Datum::Citext(text), _) => text,
+        (Datum::Inet(inet), _) if *to != SqlType::Name => inet.with_prefix_text().into(),
         // The cast spells it out; the output function is one letter.
         (Datum::Bool(v), _) => Arc::from(if v { "true" } else { "false" }),
         (Datum::Int4(v), _) if *to == SqlType::Char => {
@@ -563,6 +585,7 @@ fn to_string_type(value: Datum, from: &SqlType, to: &SqlType, ctx: &EvalContext<
     };
     Ok(match to {
         SqlType::Char => Datum::Char(text.as_bytes().first().copied().unwrap_or(0)),
+        SqlType::Citext => Datum::Citext(text),
         SqlType::Name if text.len() > NAME_BYTES_MAX => {
             let mut end = NAME_BYTES_MAX;
             while !text.is_char_boundary(end) {

@@ -21,6 +21,7 @@
 //! work.rs         cancellation of long loops       same.rs        when two expressions are the same
 //! defined/        enums, composite types and domains
 //! value_set.rs    long IN lists as hash sets       print.rs       Expr as SQL text
+//! jsonpath/       SQL/JSON paths over jsonb        routines.rs    functions by oid and name: regproc
 //! ```
 //!
 //! Absences: expr knows no tables, no rows on disk, no sessions (it asks `SessionFacts`), no async, no parser.
@@ -37,12 +38,14 @@ mod evaluate;
 mod functions;
 mod json_build;
 mod json_text;
+mod jsonpath;
 mod like;
 mod operators;
 pub mod print;
 mod regex;
 pub mod registry;
 pub mod resolve;
+pub mod routines;
 mod same;
 pub mod session_facts;
 pub mod tree;

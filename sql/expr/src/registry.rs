@@ -63,6 +63,8 @@ pub enum ArgPattern {
     AnyArray,
     AnyNonArray,
     AnyEnum,
+    /// A range over the type of `AnyElement`.
+    AnyRange,
     /// As `AnyElement`, but arguments are brought to their common type.
     AnyCompatible,
     AnyCompatibleArray,
@@ -82,6 +84,7 @@ impl fmt::Display for ArgPattern {
             Self::AnyElement => f.write_str("anyelement"),
             Self::AnyArray => f.write_str("anyarray"),
             Self::AnyNonArray => f.write_str("anynonarray"),
+            Self::AnyRange => f.write_str("anyrange"),
             Self::AnyEnum => f.write_str("anyenum"),
             Self::AnyCompatible => f.write_str("anycompatible"),
             Self::AnyCompatibleArray => f.write_str("anycompatiblearray"),
@@ -473,6 +476,7 @@ fn pattern(name: &str) -> ArgPattern {
         "anyelement" => ArgPattern::AnyElement,
         "anyarray" => ArgPattern::AnyArray,
         "anynonarray" => ArgPattern::AnyNonArray,
+        "anyrange" => ArgPattern::AnyRange,
         "anyenum" => ArgPattern::AnyEnum,
         "anycompatible" => ArgPattern::AnyCompatible,
         "anycompatiblearray" => ArgPattern::AnyCompatibleArray,

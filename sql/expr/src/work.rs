@@ -83,7 +83,8 @@ impl EvalContext<'_> {
 #[inline]
 fn weight(value: &Datum) -> usize {
     match value {
-        Datum::Text(text) | Datum::Json(text) => text.len(),
+        Datum::Text(text) | Datum::Json(text) | Datum::Citext(text) => text.len(),
+        Datum::Bits(bits) => bits.len(),
         Datum::Bytea(bytes) => bytes.len(),
         // Multiplication, division and printing grow faster than the digits.
         Datum::Numeric(_) => (value.size_bytes() - size_of::<Datum>()) * STEP,

@@ -36,10 +36,9 @@ impl Source {
 /// Whether a value depends only on parameters, the row, and the transaction's time and formats.
 pub(crate) fn is_self_contained(value: &Expr) -> bool {
     let asks_session = |ty: &ColumnType| {
-        use SqlType::{Record, Regclass, Regnamespace, Regproc, Regrole, Regtype};
         let element = ty.ty.element_type();
         let ty = element.as_ref().unwrap_or(&ty.ty);
-        matches!(ty, Regclass | Regtype | Regproc | Regnamespace | Regrole | Record)
+        ty.is_reg() || *ty == SqlType::Record
     };
     let is_immutable = |func: &BoundFunction| func.def.volatility == Volatility::Immutable;
     !value.any(&mut |part| match part {

@@ -504,12 +504,9 @@ pub(super) fn reg_name(session: &Session, ty: &SqlType, oid: u32) -> Option<Stri
         SqlType::Regrole => catalog.role(oid).map(|r| quote_identifier(&r.name).to_string()),
         SqlType::Regtype => {
             let names = Names::new(session.database.oid, &session.effective.schemas);
-            names.placed_type(&catalog, oid).or_else(|| SqlType::from_oid(oid).map(|ty| ty.name()))
+            names.placed_type(&catalog, oid).or_else(|| expr::routines::type_name(oid))
         }
-        SqlType::Regproc => {
-            let mut all = expr::registry::all_functions().into_iter();
-            all.find(|f| f.0.oid == oid).map(|f| f.0.name.to_owned())
-        }
+        SqlType::Regproc | SqlType::Regprocedure => expr::routines::name(ty, oid),
         _ => None,
     }
 }

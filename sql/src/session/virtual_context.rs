@@ -183,8 +183,7 @@ impl Facts {
 
 /// Whether pg_proc has a row with this oid.
 pub(crate) fn has_function(oid: u32) -> bool {
-    let of_arrays = catalog::virtual_tables::array_functions();
-    functions().iter().chain(&of_arrays).any(|function| function.oid == oid)
+    functions().iter().any(|function| function.oid == oid)
 }
 
 /// The function registry as pg_proc lists it.
@@ -193,7 +192,8 @@ fn functions() -> Arc<[FunctionInfo]> {
     FUNCTIONS
         .get_or_init(|| {
             let all = expr::registry::all_functions().into_iter();
-            all.filter(|f| !f.0.is_operator).map(function).collect()
+            let callable = all.filter(|f| !f.0.is_operator).map(function);
+            callable.chain(expr::routines::type_functions().map(type_function)).collect()
         })
         .clone()
 }
@@ -208,8 +208,8 @@ fn function(function: FuncRef) -> FunctionInfo {
             FunctionKind::Aggregate(_) => b'a',
             FunctionKind::Window(_) => b'w',
         },
-        arguments: def.args.iter().map(type_oid).collect(),
-        returns: type_oid(&def.returns),
+        arguments: def.args.iter().map(ArgPattern::oid).collect(),
+        returns: def.returns.oid(),
         returns_set: def.returns_set(),
         strict: def.strict,
         volatility: match def.volatility {
@@ -218,7 +218,7 @@ fn function(function: FuncRef) -> FunctionInfo {
             Volatility::Volatile => b'v',
         },
         variadic: match def.args.last() {
-            Some(last) if def.variadic => type_oid(last),
+            Some(last) if def.variadic => last.oid(),
             _ => 0,
         },
         defaults: def.defaults.len() as i16,
@@ -230,16 +230,15 @@ fn function(function: FuncRef) -> FunctionInfo {
     }
 }
 
-/// PostgreSQL's OIDs of the polymorphic types.
-fn type_oid(pattern: &ArgPattern) -> u32 {
-    match pattern {
-        ArgPattern::Exact(ty) => ty.oid(),
-        ArgPattern::Any => 2276,
-        ArgPattern::AnyElement => 2283,
-        ArgPattern::AnyArray => 2277,
-        ArgPattern::AnyNonArray => 2776,
-        ArgPattern::AnyEnum => 3500,
-        ArgPattern::AnyCompatible => 5077,
-        ArgPattern::AnyCompatibleArray => 5078,
+fn type_function(routine: expr::routines::Routine) -> FunctionInfo {
+    FunctionInfo {
+        oid: routine.oid,
+        name: routine.name.to_owned(),
+        kind: b'f',
+        arguments: routine.arguments,
+        returns: routine.returns,
+        strict: true,
+        volatility: b's',
+        ..FunctionInfo::default()
     }
 }

@@ -1,6 +1,6 @@
 use super::*;
 use crate::text::push_hex;
-use crate::{TypeContext, compare_as, text};
+use crate::{RangeType, TypeContext, compare_as, text};
 
 fn parse(ty: &ColumnType, value: &str) -> Datum {
     match value {
@@ -107,6 +107,34 @@ fn bytes_order_as_the_values_do() {
         ),
         (SqlType::Oid, &["0", "1", "2147483648", "4294967295"]),
         (
+            SqlType::Inet,
+            &["0/0", "9.9.9.9", "10.0.0.1/8", "10.9.9.9/8", "10.0.0.0/9", "::/0", "::1"],
+        ),
+        (SqlType::Macaddr, &["0000.0000.00ff", "0100.0000.0000"]),
+        (SqlType::Varbit, &["", "0", "00000000", "000000000", "000000001", "01", "1", "10"]),
+        (SqlType::Money, &["-1", "0", "0.01"]),
+        (SqlType::Citext, &["_", "a", "A", "B", "é", "É"]),
+        (
+            SqlType::Range(RangeType::Numeric),
+            &["empty", "(,1)", "(,)", "[1,2)", "[1.0,2]", "[1,)", "(1,2)"],
+        ),
+        (
+            SqlType::Jsonb,
+            &[
+                "[]",
+                "null",
+                "\"a\"",
+                "1",
+                "1.0",
+                "false",
+                "[null]",
+                "[[]]",
+                "[0,0]",
+                "{}",
+                "{\"a\":1}",
+            ],
+        ),
+        (
             SqlType::array_of(SqlType::Int4),
             &["{}", "{1}", "{1,1}", "{1,2}", "{{1,2}}", "{1,NULL}", "{2}", "{NULL}"],
         ),
@@ -166,6 +194,11 @@ fn key_bytes_are_golden() {
     assert_eq!(hex(SqlType::Numeric, "0.00", false), "0103");
     assert_eq!(hex(SqlType::Float8, "-1", false), "01400fffffffffffff");
     assert_eq!(hex(SqlType::Date, "1970-01-01", false), "0180000000");
+    assert_eq!(hex(SqlType::Inet, "10.0.0.1/8", false), "01040a000000080a000001");
+    assert_eq!(hex(SqlType::Varbit, "101", false), "01a0000100000003");
+    assert_eq!(hex(SqlType::Citext, "Ab", false), "0161620001");
+    assert_eq!(hex(SqlType::Range(RangeType::Int4), "[1,)", false), "0102800000010003");
+    assert_eq!(hex(SqlType::Jsonb, "{\"a\": [0]}", false), "01070000000161000106000000010303");
 }
 
 #[test]

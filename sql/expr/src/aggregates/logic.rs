@@ -1,9 +1,11 @@
-//! min, max, bool_and, bool_or, bit_and, bit_or, bit_xor: aggregates that keep one value.
+//! min, max, bool_and, bool_or, bit_and, bit_or, bit_xor and the other aggregates that keep one value.
 
 use super::sum::unordered;
 use super::{Accumulator, New, first};
+use crate::args::{boolean, mismatch};
 use crate::context::EvalContext;
 use crate::error::{EvalResult, Result};
+use crate::functions::{bit_strings, money, ranges};
 use crate::registry::Registry;
 use datum::{Datum, SqlType};
 
@@ -12,19 +14,26 @@ pub(super) fn register(r: &mut Registry) {
         unordered(r.aggregate(signature, *new));
     }
     for signature in ["bool_and(bool) bool", "every(bool) bool"] {
-        unordered(r.aggregate(signature, |_| fold(|a, b| bools(a, b, |a, b| a && b))));
+        unordered(r.aggregate(signature, |_| fold(|pair| bools(pair, |a, b| a && b))));
     }
-    unordered(r.aggregate("bool_or(bool) bool", |_| fold(|a, b| bools(a, b, |a, b| a || b))));
+    unordered(r.aggregate("bool_or(bool) bool", |_| fold(|pair| bools(pair, |a, b| a || b))));
     for signature in ["bit_and(int2) int2", "bit_and(int4) int4", "bit_and(int8) int8"] {
-        unordered(r.aggregate(signature, |_| fold(|a, b| bits(a, b, |a, b| a & b))));
+        unordered(r.aggregate(signature, |_| fold(|pair| bits(pair, |a, b| a & b))));
     }
     for signature in ["bit_or(int2) int2", "bit_or(int4) int4", "bit_or(int8) int8"] {
-        unordered(r.aggregate(signature, |_| fold(|a, b| bits(a, b, |a, b| a | b))));
+        unordered(r.aggregate(signature, |_| fold(|pair| bits(pair, |a, b| a | b))));
     }
     for signature in ["bit_xor(int2) int2", "bit_xor(int4) int4", "bit_xor(int8) int8"] {
-        unordered(r.aggregate(signature, |_| fold(|a, b| bits(a, b, |a, b| a ^ b))));
+        unordered(r.aggregate(signature, |_| fold(|pair| bits(pair, |a, b| a ^ b))));
     }
-    r.aggregate("any_value(anyelement) anyelement", |_| fold(|kept, _| kept.clone()));
+    unordered(r.aggregate("bit_and(bit) bit", |_| fold(bit_strings::and)));
+    unordered(r.aggregate("bit_or(bit) bit", |_| fold(bit_strings::or)));
+    unordered(r.aggregate("bit_xor(bit) bit", |_| fold(bit_strings::xor)));
+    unordered(r.aggregate("sum(money) money", |_| fold(money::add)));
+    unordered(
+        r.aggregate("range_intersect_agg(anyrange) anyrange", |_| fold(ranges::intersection)),
+    );
+    r.aggregate("any_value(anyelement) anyelement", |_| fold(|pair| Ok(pair[0].clone())));
 }
 
 const MIN: New = |bound| {
@@ -53,6 +62,9 @@ const EXTREMES: &[(&str, New)] = &[
     ("min(timestamptz) timestamptz", MIN),
     ("min(interval) interval", MIN),
     ("min(oid) oid", MIN),
+    ("min(inet) inet", MIN),
+    ("min(money) money", MIN),
+    ("min(citext) citext", MIN),
     ("min(anyarray) anyarray", MIN),
     ("min(anyenum) anyenum", MIN),
     ("max(anyenum) anyenum", MAX),
@@ -71,6 +83,9 @@ const EXTREMES: &[(&str, New)] = &[
     ("max(timestamptz) timestamptz", MAX),
     ("max(interval) interval", MAX),
     ("max(oid) oid", MAX),
+    ("max(inet) inet", MAX),
+    ("max(money) money", MAX),
+    ("max(citext) citext", MAX),
     ("max(anyarray) anyarray", MAX),
 ];
 
@@ -126,30 +141,30 @@ struct Fold {
     kept: Datum,
     /// Only the first value can be large: `any_value` keeps it.
     first_bytes: usize,
-    combine: fn(&Datum, &Datum) -> Datum,
+    combine: fn(&[Datum]) -> EvalResult,
 }
 
-fn fold(combine: fn(&Datum, &Datum) -> Datum) -> Box<dyn Accumulator> {
+fn fold(combine: fn(&[Datum]) -> EvalResult) -> Box<dyn Accumulator> {
     Box::new(Fold { kept: Datum::Null, first_bytes: 0, combine })
 }
 
 impl Fold {
-    fn add(&mut self, value: &Datum) {
+    fn add(&mut self, value: &Datum) -> Result<()> {
         if value.is_null() {
-            return;
+            return Ok(());
         }
         if self.kept.is_null() {
             (self.kept, self.first_bytes) = (value.clone(), value.size_bytes());
         } else {
-            self.kept = (self.combine)(&self.kept, value);
+            self.kept = (self.combine)(&[self.kept.clone(), value.clone()])?;
         }
+        Ok(())
     }
 }
 
 impl Accumulator for Fold {
     fn update(&mut self, args: &[Datum], _: &EvalContext<'_>) -> Result<()> {
-        self.add(first(args));
-        Ok(())
+        self.add(first(args))
     }
 
     fn into_state(self: Box<Self>) -> Vec<Datum> {
@@ -157,8 +172,7 @@ impl Accumulator for Fold {
     }
 
     fn merge(&mut self, state: Vec<Datum>) -> Result<()> {
-        self.add(first(&state));
-        Ok(())
+        self.add(first(&state))
     }
 
     fn finish(&self, _: &EvalContext<'_>) -> EvalResult {
@@ -170,22 +184,13 @@ impl Accumulator for Fold {
     }
 }
 
-fn bools(a: &Datum, b: &Datum, combine: fn(bool, bool) -> bool) -> Datum {
-    match (a, b) {
-        (Datum::Bool(a), Datum::Bool(b)) => Datum::Bool(combine(*a, *b)),
-        _ => Datum::Null,
-    }
+fn bools(pair: &[Datum], combine: fn(bool, bool) -> bool) -> EvalResult {
+    Ok(combine(boolean(pair, 0)?, boolean(pair, 1)?).into())
 }
 
-fn bits(a: &Datum, b: &Datum, combine: fn(i64, i64) -> i64) -> Datum {
-    match (a, b) {
-        (Datum::Int2(a), Datum::Int2(b)) => {
-            Datum::Int2(combine(i64::from(*a), i64::from(*b)) as i16)
-        }
-        (Datum::Int4(a), Datum::Int4(b)) => {
-            Datum::Int4(combine(i64::from(*a), i64::from(*b)) as i32)
-        }
-        (Datum::Int8(a), Datum::Int8(b)) => Datum::Int8(combine(*a, *b)),
-        _ => Datum::Null,
+fn bits(pair: &[Datum], combine: fn(i64, i64) -> i64) -> EvalResult {
+    match pair[0].as_i64().zip(pair[1].as_i64()) {
+        Some((a, b)) => crate::cast::integer(combine(a, b), &pair[0].natural_type()),
+        None => mismatch(pair),
     }
 }

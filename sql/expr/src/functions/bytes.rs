@@ -53,6 +53,17 @@ pub(super) fn register(r: &mut Registry) {
         byte.map(|byte| Datum::Int4(i32::from((byte >> (at % 8)) & 1)))
             .ok_or_else(|| index_error(at, value.len() * 8))
     });
+    r.strict("set_bit(bytea, int8, int4) bytea", |args, _| {
+        let (mut value, at) = (bytes(args, 0)?.to_vec(), int8(args, 1)?);
+        let outside = index_error(at, value.len() * 8);
+        let byte = usize::try_from(at).ok().and_then(|at| value.get_mut(at / 8)).ok_or(outside)?;
+        match int4(args, 2)? {
+            0 => *byte &= !(1 << (at % 8)),
+            1 => *byte |= 1 << (at % 8),
+            _ => return Err(ExprError::invalid_parameter("new bit must be 0 or 1")),
+        }
+        Ok(Datum::bytea(value))
+    });
     r.strict("bit_count(bytea) int8", |args, _| {
         Ok(Datum::Int8(bytes(args, 0)?.iter().map(|byte| i64::from(byte.count_ones())).sum()))
     });

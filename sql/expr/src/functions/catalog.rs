@@ -171,9 +171,10 @@ fn register_names(r: &mut Registry) {
         Ok(match SqlType::from_oid(wanted) {
             // char without a length is bpchar, not char(1).
             Some(SqlType::Bpchar) if typmod < 0 && !args[1].is_null() => Datum::text("bpchar"),
+            Some(SqlType::Bit) if args[1].is_null() => Datum::text("bit"),
             Some(ty) => ColumnType::new(ty, typmod).to_string().into(),
             None if wanted == 0 => Datum::text("-"),
-            None => Datum::text(pseudo_type_name(wanted).unwrap_or("???")),
+            None => crate::routines::type_name(wanted).as_deref().unwrap_or("???").into(),
         })
     });
     r.strict("pg_get_userbyid(oid) name", |args, call| {
@@ -185,6 +186,7 @@ fn register_names(r: &mut Registry) {
         "to_regclass(text) regclass",
         "to_regtype(text) regtype",
         "to_regproc(text) regproc",
+        "to_regprocedure(text) regprocedure",
         "to_regnamespace(text) regnamespace",
         "to_regrole(text) regrole",
     ] {
@@ -200,19 +202,6 @@ fn register_names(r: &mut Registry) {
     r.strict("regclass(text) regclass", |args, call| {
         cast::parse_input(&ColumnType::plain(SqlType::Regclass), text(args, 0)?, call.ctx)
     });
-}
-
-fn pseudo_type_name(oid: u32) -> Option<&'static str> {
-    Some(match oid {
-        2276 => "\"any\"",
-        2277 => "anyarray",
-        2283 => "anyelement",
-        2279 => "trigger",
-        2275 => "cstring",
-        2281 => "internal",
-        2249 => "record",
-        _ => return None,
-    })
 }
 
 fn size(args: &[Datum], which: RelationSize, call: &Invocation<'_>) -> EvalResult {

@@ -2,13 +2,13 @@
 
 use super::sets::{check_rows, one_column};
 use super::text::variadic_type;
-use crate::args::{array, boolean, jsonb, mismatch, text};
+use crate::args::{array, boolean, jsonb, text};
 use crate::error::{EvalResult, ExprError, Result, check_bytes};
 use crate::json_build::{key_text, push_string, to_jsonb, write_json, write_separated};
 use crate::json_text;
 use crate::operators::{as_text, own};
 use crate::registry::{Invocation, Registry, Volatility};
-use datum::{ColumnType, Datum, Jsonb, SqlType};
+use datum::{Datum, Jsonb, SqlType};
 use std::sync::Arc;
 
 pub(super) fn register(r: &mut Registry) {
@@ -17,7 +17,6 @@ pub(super) fn register(r: &mut Registry) {
     r.volatility(Volatility::Immutable);
     register_looks(r);
     register_sets(r);
-    register_records(r);
 }
 
 /// One value as json or jsonb, whichever the function returns.
@@ -349,66 +348,4 @@ fn cannot_deconstruct(call: &Invocation<'_>, kind: &str) -> ExprError {
 fn no_keys(function: &str, kind: &str) -> ExprError {
     let of = if kind == "array" { "an array" } else { "a scalar" };
     ExprError::invalid_parameter(format!("cannot call {function} on {of}"))
-}
-
-/// `json_to_record(set)`: the columns come from the column definition list.
-fn register_records(r: &mut Registry) {
-    for signature in ["json_to_record(json) record", "jsonb_to_record(jsonb) record"] {
-        r.set(signature, |args, call| Ok(vec![record_row(&whole(args)?, call)?]));
-    }
-    for signature in ["json_to_recordset(json) record", "jsonb_to_recordset(jsonb) record"] {
-        r.set(signature, |args, call| match whole(args)? {
-            Jsonb::Array(items) => items.iter().map(|item| record_row(item, call)).collect(),
-            _ => Err(ExprError::invalid_parameter(format!(
-                "cannot call {} on a non-array",
-                call.bound.def.name
-            ))),
-        });
-    }
-}
-
-fn whole(args: &[Datum]) -> Result<Jsonb> {
-    match &args[0] {
-        Datum::Json(text) => Ok(datum::json::parse(text)?),
-        Datum::Jsonb(json) => Ok((**json).clone()),
-        _ => mismatch(args),
-    }
-}
-
-fn record_row(value: &Jsonb, call: &Invocation<'_>) -> Result<Vec<Datum>> {
-    let Jsonb::Object(object) = value else {
-        return Err(ExprError::invalid_parameter(format!(
-            "cannot call {} on a non-object",
-            call.bound.def.name
-        )));
-    };
-    call.bound.columns.iter().map(|(name, ty)| field_value(object.get(name), ty, call)).collect()
-}
-
-fn field_value(value: Option<&Jsonb>, ty: &ColumnType, call: &Invocation<'_>) -> EvalResult {
-    match (value, &ty.ty) {
-        (None | Some(Jsonb::Null), _) => Ok(Datum::Null),
-        (Some(value), SqlType::Jsonb) => Ok(own(value.clone())),
-        (Some(Jsonb::Array(items)), SqlType::Array(element)) => {
-            let element_type = ColumnType::plain((**element).clone());
-            let items = items
-                .iter()
-                .map(|item| field_value(Some(item), &element_type, call))
-                .collect::<Result<_>>()?;
-            Ok(Datum::array((**element).clone(), items))
-        }
-        (Some(value), SqlType::Json) => {
-            let mut out = String::new();
-            datum::json::format(value, &mut out);
-            Ok(Datum::Json(out.into()))
-        }
-        (value, _) => match as_text(value) {
-            Datum::Text(text) => {
-                let plain = ColumnType::plain(ty.ty.clone());
-                let value = crate::cast::parse_input(&plain, &text, call.ctx)?;
-                Ok(if ty.typmod >= 0 { datum::typmod::apply(value, ty, false)? } else { value })
-            }
-            other => Ok(other),
-        },
-    }
 }

@@ -2,18 +2,25 @@
 
 mod arrays;
 mod assignment;
+pub(crate) mod bit_strings;
 mod bytes;
 mod catalog;
+mod citext;
 mod crypt;
 mod crypto;
 mod degrees;
 mod encodings;
 mod format;
 mod json;
+mod json_records;
 mod jsonb_edit;
+mod jsonpath;
 mod math;
+pub(crate) mod money;
 mod monitoring;
+mod network;
 mod privileges;
+pub(crate) mod ranges;
 mod regex;
 mod sequences;
 mod session;
@@ -23,7 +30,7 @@ mod text;
 mod times;
 mod to_char;
 mod to_number;
-mod to_timestamp;
+pub(crate) mod to_timestamp;
 mod unicode;
 
 use crate::registry::Registry;
@@ -47,6 +54,13 @@ pub(crate) fn register(r: &mut Registry) {
     json::register(r);
     jsonb_edit::register(r);
     sets::register(r);
+    json_records::register(r);
+    jsonpath::register(r);
+    network::register(r);
+    bit_strings::register(r);
+    money::register(r);
+    ranges::register(r);
+    citext::register(r);
     r.reads_session = true;
     session::register(r);
     sequences::register(r);

@@ -4,7 +4,8 @@ use crate::args::{boolean, int4, int8, text};
 use crate::error::{EvalResult, ExprError};
 use crate::registry::{Invocation, Registry, Volatility};
 use crate::session_facts::AdvisoryKey;
-use datum::{Datum, SqlType};
+use datum::{Datum, Inet, SqlType};
+use std::net::IpAddr;
 
 pub(super) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
@@ -92,10 +93,12 @@ fn register_server(r: &mut Registry) {
             Ok(call.ctx.facts.transaction_status(int8(args, 0)?)?.into())
         });
     }
-    // inet has no type here: the address as text.
-    r.strict("inet_client_addr() text", |_, call| Ok(call.ctx.facts.client_address().into()));
-    r.strict("inet_server_addr() text", |_, call| {
-        Ok(call.ctx.facts.server_address().map(|address| address.ip().to_string()).into())
+    r.strict("inet_client_addr() inet", |_, call| {
+        let address = call.ctx.facts.client_address().and_then(|text| text.parse::<IpAddr>().ok());
+        Ok(address.map(Inet::from).into())
+    });
+    r.strict("inet_server_addr() inet", |_, call| {
+        Ok(call.ctx.facts.server_address().map(|address| Inet::from(address.ip())).into())
     });
     r.strict("inet_client_port() int4", |_, call| Ok(call.ctx.facts.client_port().into()));
     r.strict("inet_server_port() int4", |_, call| {

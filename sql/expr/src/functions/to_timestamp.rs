@@ -1,5 +1,9 @@
 //! `to_timestamp(text, text)` and `to_date`: reading by template.
 
+mod standard;
+
+pub(crate) use standard::StandardTemplate;
+
 use super::template::{Piece, is_name, pieces};
 use crate::args::text;
 use crate::cast::local_to_utc;

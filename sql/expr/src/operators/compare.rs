@@ -66,7 +66,7 @@ pub(super) fn register(r: &mut Registry) {
     }
 }
 
-const SAME: [&str; 24] = [
+const SAME: &[&str] = &[
     "bool",
     "int2",
     "int4",
@@ -85,6 +85,13 @@ const SAME: [&str; 24] = [
     "interval",
     "uuid",
     "jsonb",
+    "inet",
+    "macaddr",
+    "bit",
+    "varbit",
+    "money",
+    "citext",
+    "anyrange",
     "oid",
     "\"char\"",
     "anyarray",

@@ -214,12 +214,9 @@ fn depends_on_session(ty: &SqlType, text: &str) -> bool {
         SqlType::Date | SqlType::Timestamp | SqlType::Time => {
             named_time() || !text.trim_start().chars().take(4).all(|c| c.is_ascii_digit())
         }
-        SqlType::Regclass
-        | SqlType::Regtype
-        | SqlType::Regproc
-        | SqlType::Regnamespace
-        | SqlType::Regrole => true,
-        composite if composite.is_record() => true,
-        _ => false,
+        SqlType::Range(range) => text
+            .split(['[', '(', ','])
+            .any(|bound| !bound.is_empty() && depends_on_session(&range.element(), bound)),
+        other => other.is_reg(),
     }
 }

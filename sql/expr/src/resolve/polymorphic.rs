@@ -10,6 +10,8 @@ use datum::SqlType;
 pub(super) struct Binding {
     /// The type of `anyelement`.
     pub element: Option<SqlType>,
+    /// The type of `anyrange`.
+    range: Option<SqlType>,
     /// The common type of `anycompatible`.
     pub compatible: Option<SqlType>,
 }
@@ -35,6 +37,11 @@ pub(super) fn bind(args: &[ArgPattern], types: &[SqlType]) -> Option<Binding> {
                 agree(&mut binding.element, ty)?;
             }
             ArgPattern::AnyEnum => agree(&mut binding.element, ty)?,
+            ArgPattern::AnyRange => {
+                let SqlType::Range(range) = ty else { return None };
+                agree(&mut binding.element, &range.element())?;
+                agree(&mut binding.range, ty)?;
+            }
             ArgPattern::AnyArray => agree(&mut binding.element, &ty.element_type()?)?,
             ArgPattern::AnyCompatible => compatible.push(ty.clone()),
             ArgPattern::AnyCompatibleArray => compatible.push(ty.element_type()?),
@@ -83,6 +90,7 @@ impl Binding {
                 SqlType::Int2Vector | SqlType::OidVector => Some(actual.clone()),
                 _ => self.element.clone().map(SqlType::array_of),
             },
+            ArgPattern::AnyRange => self.range.clone(),
             ArgPattern::AnyCompatible => self.compatible.clone(),
             ArgPattern::AnyCompatibleArray => self.compatible.clone().map(SqlType::array_of),
         }

@@ -5,6 +5,7 @@
 
 use crate::plan::{KeyBound, KeyPart, PatternKind};
 use catalog::TableDescriptor;
+use datum::Category;
 use datum::SqlType;
 use expr::{Comparison, Expr};
 
@@ -275,6 +276,8 @@ pub(crate) fn encode_alike(a: &SqlType, b: &SqlType) -> bool {
     a == b
         || (is_plain_text(a) && is_plain_text(b))
         || (a.is_oid_like() && b.is_oid_like())
+        || (a.category() == b.category()
+            && matches!(a.category(), Category::Network | Category::BitString))
         || (a.is_integer() && b.is_integer())
 }
 

@@ -16,7 +16,7 @@ pub enum ExprKind {
     Decimal(String),
     Str(String),
     /// B'..' and X'..'
-    Bits,
+    Bits(String),
     Param(u32),
     /// `a`, `t.a`, `s.t.a`, also a whole row.
     Column(Vec<Ident>),

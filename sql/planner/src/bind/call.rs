@@ -337,7 +337,7 @@ impl Binder<'_> {
     pub(crate) fn check_sortable(&self, expr: &Expr, pos: Pos) -> Result<()> {
         let ty = expr.sql_type();
         let element = ty.element_type().unwrap_or_else(|| ty.clone());
-        if matches!(element, SqlType::Json | SqlType::Void | SqlType::Xid) {
+        if !element.has_equality() || matches!(element, SqlType::Void | SqlType::Xid) {
             let message = format!("could not identify an ordering operator for type {}", ty.name());
             return Err(self
                 .error("42883", message, pos)

@@ -74,7 +74,8 @@ impl Binder<'_> {
                 format!("collation \"{}\" for encoding \"UTF8\" does not exist", name.name());
             return Err(self.error("42704", message, name.pos()));
         }
-        if !ty.element_type().as_ref().unwrap_or(ty).is_text_like() {
+        let element = ty.element_type().unwrap_or_else(|| ty.clone());
+        if !element.is_text_like() && element != SqlType::Citext {
             let message = format!("collations are not supported by type {}", ty.name());
             return Err(self.error("42804", message, pos));
         }

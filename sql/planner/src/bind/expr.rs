@@ -49,7 +49,11 @@ impl Binder<'_> {
                 Ok(Expr::number(digits).map_err(|e| e.at(at))?)
             }
             ExprKind::Str(text) => Ok(Expr::unknown(text.as_str(), at)),
-            ExprKind::Bits => Err(PlanError::unsupported("type bit").at(at)),
+            ExprKind::Bits(digits) => Ok(self.resolver.coerce(
+                Expr::unknown(digits.as_str(), at),
+                &SqlType::Bit.into(),
+                expr::CoercionContext::Implicit,
+            )?),
             ExprKind::Param(number) => Ok(self.resolver.params.reference(*number as usize, at)?),
             ExprKind::Column(parts) => self.column_or_field(parts, ast.pos),
             ExprKind::Star(parts) => match self.whole_row(parts) {

@@ -1,4 +1,4 @@
-//! FROM: tables, views, CTEs, derived tables, functions.
+//! FROM: tables, views, CTEs, derived tables. Functions are in `from_function`.
 //!
 //! An item that reads its left neighbours (LATERAL; functions always may) is bound with their scope
 //! pushed as a level, and becomes the right side of a lateral Apply. One that turns out not to read
@@ -7,19 +7,13 @@
 use super::Binder;
 use super::cte::CteBinding;
 use super::scope::{Clause, Scope, ScopeColumn, ScopeTable};
-use crate::ast::{
-    Call, ColumnDefItem, Expr as Ast, ExprKind, FromItem, Ident, ObjectName, Pos, Query,
-    SampleClause, TableAlias,
-};
+use crate::ast::{FromItem, Ident, ObjectName, Pos, Query, SampleClause, TableAlias};
 use crate::error::{PlanError, Result};
-use crate::plan::{
-    ApplyKind, Field, JoinKind, Rel, RelNode, Sample, SetCall, TableFunctionCall,
-    TableFunctionSource, VirtualTableRef,
-};
+use crate::plan::{ApplyKind, Field, JoinKind, Rel, RelNode, Sample, VirtualTableRef};
 use catalog::virtual_tables::{self, VirtualTable};
 use catalog::{ColumnId, Oid, Privileges, Relation, RowKey, TableDescriptor, ViewDescriptor};
 use datum::{ColumnType, SqlType};
-use expr::{Ctype, Expr, ResolvedCall};
+use expr::{Ctype, Expr};
 use std::sync::Arc;
 
 /// Tables that one FROM clause may join. Planning takes time with the cube of their number, and no
@@ -32,7 +26,7 @@ pub(crate) struct Source {
     pub scope: Scope,
 }
 
-fn virtual_scan(table: &'static VirtualTable) -> Rel {
+pub(super) fn virtual_scan(table: &'static VirtualTable) -> Rel {
     let field = |(column, number): (&virtual_tables::VirtualColumn, i16)| Field {
         origin: Some((table.oid, number)),
         ..Field::new(column.name, ColumnType::plain(column.ty.clone()))
@@ -443,161 +437,6 @@ impl Binder<'_> {
         source.scope.tables[0].rowless = Some("a WITH query");
         Ok(Some(source))
     }
-
-    // ---- functions ----
-
-    fn function(
-        &mut self,
-        calls: &[(Ast, Vec<ColumnDefItem>)],
-        ordinality: bool,
-        alias: Option<&TableAlias>,
-        definitions: &[ColumnDefItem],
-        pos: Pos,
-    ) -> Result<Source> {
-        if let ([(Ast { kind: ExprKind::Call(call), .. }, _)], false) = (calls, ordinality)
-            && call.args.is_empty()
-            && let Some(table) = call
-                .name
-                .schema()
-                .and_then(|schema| virtual_tables::function(schema, call.name.name()))
-        {
-            return self.named(virtual_scan(table), &call.name, alias);
-        }
-        self.push_level(Scope::default(), Clause::From);
-        let result = self.function_rel(calls, ordinality, definitions);
-        let rel = match result {
-            Ok(rel) => self.with_argument_subqueries(rel),
-            Err(error) => Err(error),
-        };
-        self.pop_level();
-        let (rel, names_alone) = rel?;
-        let scalar = names_alone && !ordinality;
-        let own_name = calls.first().map(|(call, _)| super::call::column_name(call));
-        let own =
-            own_name.map(|name| TableAlias { name: Ident { name, pos }, columns: Vec::new() });
-        // `jsonb_array_elements` has named its column: value, whatever the alias.
-        let unnamed = match (&own, rel.fields.first()) {
-            (Some(own), Some(field)) => field.name == own.name.name,
-            _ => true,
-        };
-        let alias = alias.or(own.as_ref());
-        let mut renamed = alias.cloned();
-        if let Some(renamed) = &mut renamed
-            && names_alone
-            && unnamed
-            && renamed.columns.is_empty()
-        {
-            // `generate_series(1, 3) g`: the column is called g too.
-            renamed.columns.push(renamed.name.clone());
-        }
-        let mut source = self.aliased(rel, renamed.as_ref(), pos)?;
-        if let Some(table) = source.scope.tables.first_mut() {
-            table.scalar = scalar;
-            table.rowless = Some("a function");
-        }
-        Ok(source)
-    }
-
-    fn function_rel(
-        &mut self,
-        calls: &[(Ast, Vec<ColumnDefItem>)],
-        ordinality: bool,
-        definitions: &[ColumnDefItem],
-    ) -> Result<(Rel, bool)> {
-        let mut functions = Vec::new();
-        let mut fields = Vec::new();
-        let mut names_alone = false;
-        for (ast, own) in calls {
-            let own = if own.is_empty() { definitions } else { own };
-            for ast in split_unnest(ast) {
-                let (call, columns, scalar) = self.table_function(&ast, own)?;
-                functions.push(call);
-                fields.extend(columns);
-                names_alone = scalar;
-            }
-        }
-        names_alone &= functions.len() == 1;
-        if ordinality {
-            fields.push(Field::new("ordinality", ColumnType::plain(SqlType::Int8)));
-        }
-        Ok((Rel::new(RelNode::TableFunction { functions, ordinality }, fields), names_alone))
-    }
-
-    /// One function, its columns, and whether its result is one unnamed scalar.
-    fn table_function(
-        &mut self,
-        ast: &Ast,
-        definitions: &[ColumnDefItem],
-    ) -> Result<(TableFunctionCall, Vec<Field>, bool)> {
-        let name = super::call::column_name(ast);
-        let ExprKind::Call(call) = &ast.kind else {
-            let expr = self.typed_expr(ast)?;
-            return Ok(scalar_source(expr, name));
-        };
-        let at = self.at(ast.pos);
-        let function = call.name.name().to_string();
-        let set = match self.resolve_call(call, &function, ast.pos)? {
-            super::call::Bound::Expr(expr)
-            | super::call::Bound::Resolved(ResolvedCall::Scalar(expr)) => {
-                let expr = self.resolver.default_unknown(expr)?;
-                return Ok(scalar_source(expr, name));
-            }
-            super::call::Bound::Resolved(ResolvedCall::Set(set)) => set,
-            super::call::Bound::Resolved(ResolvedCall::Aggregate(_)) => {
-                return Err(self.refuse("aggregate functions", "42803", Clause::From, ast.pos));
-            }
-            super::call::Bound::Resolved(ResolvedCall::Window(_)) => {
-                return Err(self.refuse("window functions", "42P20", Clause::From, ast.pos));
-            }
-        };
-        let set = if set.needs_column_list() {
-            if definitions.is_empty() {
-                let message =
-                    "a column definition list is required for functions returning \"record\"";
-                return Err(PlanError::new("42601", message).at(at));
-            }
-            let columns: Result<Vec<_>> = definitions
-                .iter()
-                .map(|d| Ok((Arc::from(d.name.name.as_str()), self.ty(&d.ty)?)))
-                .collect();
-            set.with_columns(columns?)
-        } else {
-            set
-        };
-        let columns: Vec<Field> =
-            set.bound.columns.iter().map(|(name, ty)| Field::new(&**name, ty.clone())).collect();
-        let scalar = columns.len() == 1 && definitions.is_empty();
-        let width = columns.len();
-        let ty = super::call::set_type(&set);
-        let source = TableFunctionSource::Set(SetCall { function: set.bound, args: set.args, ty });
-        Ok((TableFunctionCall { source, width }, columns, scalar))
-    }
-
-    /// Subqueries among a function's arguments: computed first, then read as outer columns.
-    fn with_argument_subqueries(&mut self, (mut rel, scalar): (Rel, bool)) -> Result<(Rel, bool)> {
-        if self.level().subqueries.is_empty() {
-            return Ok((rel, scalar));
-        }
-        rel.shift_outer(1);
-        let mut left = one_row();
-        {
-            let mut exprs = rel.exprs_mut();
-            left = self.place_subqueries(left, &mut exprs, &|e| Some(e.clone()))?;
-        }
-        for expr in rel.exprs_mut() {
-            expr.transform(&mut |part| {
-                if let Expr::Column { index, ty } = part {
-                    *part = Expr::OuterColumn { depth: 0, index: *index, ty: ty.clone() };
-                }
-            });
-        }
-        let fields = rel.fields.clone();
-        let start = left.width();
-        let exprs =
-            fields.iter().enumerate().map(|(i, f)| Expr::column(start + i, f.ty.clone())).collect();
-        let input = Box::new(lateral_apply(ApplyKind::Lateral, left, rel));
-        Ok((Rel::new(RelNode::Project { input, exprs }, fields), scalar))
-    }
 }
 
 /// The query with an OFFSET, through which the optimizer moves no condition.
@@ -607,24 +446,6 @@ fn behind_barrier(query: &Query) -> Query {
         query.offset = Some(crate::parse::parse_expr("0").expect("a number is an expression"));
     }
     query
-}
-
-fn scalar_source(expr: Expr, name: String) -> (TableFunctionCall, Vec<Field>, bool) {
-    let field = Field::new(name, expr.ty().clone());
-    (TableFunctionCall { source: TableFunctionSource::Scalar(expr), width: 1 }, vec![field], true)
-}
-
-/// `unnest(a, b)` in FROM is `ROWS FROM (unnest(a), unnest(b))`.
-fn split_unnest(ast: &Ast) -> Vec<Ast> {
-    let ExprKind::Call(call) = &ast.kind else { return vec![ast.clone()] };
-    if call.name.name() != "unnest" || call.args.len() < 2 {
-        return vec![ast.clone()];
-    }
-    let alone = |arg: &crate::ast::Arg| {
-        let call = Call { args: vec![arg.clone()], ..(**call).clone() };
-        Ast { kind: ExprKind::Call(Box::new(call)), pos: ast.pos }
-    };
-    call.args.iter().map(alone).collect()
 }
 
 /// The columns of a table, by ordinal.

@@ -193,8 +193,9 @@ impl Binder<'_> {
             let message = format!("{what} are not allowed in GROUP BY");
             return Err(self.error(sqlstate, message, ast.pos));
         }
-        if *expr.sql_type() == SqlType::Json {
-            let message = "could not identify an equality operator for type json";
+        if !expr.sql_type().has_equality() {
+            let message =
+                format!("could not identify an equality operator for type {}", expr.sql_type());
             return Err(self.error("42883", message, ast.pos));
         }
         Ok((expr, found))

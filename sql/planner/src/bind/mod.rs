@@ -36,6 +36,7 @@ mod domains;
 mod expr;
 mod extension;
 mod from;
+mod from_function;
 mod grant;
 mod group;
 mod index;

@@ -4,7 +4,7 @@ use super::Binder;
 use crate::ast::{ObjectName, TypeName};
 use crate::error::{PlanError, Result};
 use catalog::Relation;
-use datum::{ColumnType, SqlType};
+use datum::{BitString, ColumnType, SqlType};
 use std::sync::atomic::Ordering;
 
 /// `INTERVAL_FULL_RANGE` and `INTERVAL_FULL_PRECISION` of the typmod of interval.
@@ -56,13 +56,7 @@ impl Binder<'_> {
     fn no_type(&self, name: &TypeName) -> PlanError {
         let word = name.name.name();
         let known = [
-            "bit",
-            "varbit",
-            "inet",
-            "cidr",
-            "macaddr",
             "macaddr8",
-            "money",
             "point",
             "line",
             "lseg",
@@ -73,15 +67,14 @@ impl Binder<'_> {
             "xml",
             "tsvector",
             "tsquery",
-            "int4range",
-            "int8range",
-            "numrange",
-            "tsrange",
-            "tstzrange",
-            "daterange",
+            "int4multirange",
+            "int8multirange",
+            "nummultirange",
+            "tsmultirange",
+            "tstzmultirange",
+            "datemultirange",
             "pg_lsn",
             "txid_snapshot",
-            "regprocedure",
             "regoper",
             "regoperator",
             "regconfig",
@@ -89,7 +82,6 @@ impl Binder<'_> {
             "regcollation",
             "tid",
             "cid",
-            "jsonpath",
             "hstore",
             "refcursor",
         ];
@@ -106,15 +98,21 @@ impl Binder<'_> {
         let bad = |message: String| Err(self.error("22023", message, name.pos));
         let given = name.modifiers.as_slice();
         match ty {
-            SqlType::Varchar | SqlType::Bpchar => {
-                let word = if *ty == SqlType::Varchar { "varchar" } else { "char" };
+            SqlType::Varchar | SqlType::Bpchar | SqlType::Bit | SqlType::Varbit => {
+                // The modifier of a string type counts a header of four bytes.
+                let (word, length_max, header) = match ty {
+                    SqlType::Varchar => ("varchar", 10_485_760, 4),
+                    SqlType::Bpchar => ("char", 10_485_760, 4),
+                    SqlType::Bit => ("bit", BitString::LENGTH_MAX as i64, 0),
+                    _ => ("varbit", BitString::LENGTH_MAX as i64, 0),
+                };
                 match given {
                     [] => Ok(-1),
                     [n] if *n < 1 => bad(format!("length for type {word} must be at least 1")),
-                    [n] if *n > 10_485_760 => {
-                        bad(format!("length for type {word} cannot exceed 10485760"))
+                    [n] if *n > length_max => {
+                        bad(format!("length for type {word} cannot exceed {length_max}"))
                     }
-                    [n] => Ok(*n as i32 + 4),
+                    [n] => Ok(*n as i32 + header),
                     _ => bad("invalid type modifier".to_string()),
                 }
             }

@@ -71,7 +71,7 @@ pub(super) fn equality(left: Expr, right: Expr) -> Result<Expr> {
 pub(super) fn is_hashable(a: &Expr, b: &Expr) -> bool {
     let ty = a.sql_type();
     encode_alike(ty, b.sql_type())
-        && (memcmp::is_indexable(ty) || *ty == SqlType::Jsonb)
+        && memcmp::is_indexable(ty)
         && !a.is_volatile()
         && !b.is_volatile()
 }

@@ -504,6 +504,7 @@ impl Importer<'_> {
             | SqlType::Jsonb
             | SqlType::Record
             | SqlType::Array(_)
+            | SqlType::Citext
             | SqlType::Timetz => true,
             other => other.is_text_like() || other.is_record(),
         };

@@ -393,7 +393,7 @@ impl Parser<'_> {
                 ExprKind::TypedLiteral(super::types::national_type(pos), text.clone())
             }
             Tok::Str(text) => ExprKind::Str(text.clone()),
-            Tok::Bits | Tok::HexBits => ExprKind::Bits,
+            Tok::Bits(digits) => ExprKind::Bits(digits.clone()),
             Tok::Param(n) => ExprKind::Param(*n),
             Tok::LParen => return self.in_parentheses(),
             Tok::Quoted(_) => return self.typed_literal()?.map_or_else(|| self.name_or_call(), Ok),
@@ -538,6 +538,7 @@ impl Parser<'_> {
     /// `date '2024-01-01'`, `timestamp(3) with time zone '...'`, `interval '1' day`.
     fn typed_literal(&mut self) -> Result<Option<Expr>> {
         let (Tok::Word(word) | Tok::Quoted(word)) = self.peek() else { return Ok(None) };
+        let word_is_bit = word == "bit";
         let many_worded = matches!(
             word.as_str(),
             "time"
@@ -573,6 +574,10 @@ impl Parser<'_> {
         let text = text.clone();
         let literal_pos = self.pos();
         self.advance();
+        // In a constant, `bit` without a length has any length, not 1.
+        if word_is_bit && self.at == start + 2 {
+            ty.modifiers.clear();
+        }
         if ty.name.name() == "interval" && ty.interval_fields.is_none() {
             let mut modifiers = std::mem::take(&mut ty.modifiers);
             ty.interval_fields = self.interval_fields(&mut modifiers)?;

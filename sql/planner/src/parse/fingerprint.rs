@@ -103,7 +103,7 @@ fn literal_at(tokens: &[Token], at: usize) -> Option<Literal> {
 fn literal_end(tokens: &[Token], at: usize) -> Option<usize> {
     let is_number = |tok: &Tok| matches!(tok, Tok::Int(_) | Tok::Decimal(_) | Tok::Param(_));
     match &tokens.get(at)?.tok {
-        Tok::Str(_) | Tok::Bits | Tok::HexBits => Some(at + 1),
+        Tok::Str(_) | Tok::Bits(_) => Some(at + 1),
         Tok::Op(sign) if sign == "-" && is_number(&tokens.get(at + 1)?.tok) => {
             let expects_operand = match &tokens[at.checked_sub(1)?].tok {
                 Tok::Op(_) | Tok::LParen | Tok::LBracket | Tok::Comma => true,

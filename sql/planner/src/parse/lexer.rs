@@ -19,10 +19,8 @@ pub enum Tok {
     /// A "quoted" identifier.
     Quoted(String),
     Str(String),
-    /// B'101'
-    Bits,
-    /// X'1F'
-    HexBits,
+    /// `B'101'` or `X'1F'`, as the input of the type bit: `b101`, `x1F`.
+    Bits(String),
     /// Digits only.
     Int(String),
     /// With a point or an exponent.
@@ -224,8 +222,7 @@ impl Lexer<'_> {
         word.make_ascii_lowercase();
         match (word.as_bytes(), self.following()) {
             (b"e", [b'\'', ..]) => self.escape_string().map(Tok::Str),
-            (b"b", [b'\'', ..]) => self.quoted().map(|_| Tok::Bits),
-            (b"x", [b'\'', ..]) => self.quoted().map(|_| Tok::HexBits),
+            (b"b" | b"x", [b'\'', ..]) => self.quoted().map(|digits| Tok::Bits(word + &digits)),
             (b"n", [b'\'', ..]) => self.quoted().map(Tok::Str),
             (b"u", [b'&', b'\'', ..]) => self.unicode().map(Tok::Str),
             (b"u", [b'&', b'"', ..]) => self.unicode().map(truncate_identifier).map(Tok::Quoted),

@@ -62,7 +62,11 @@ impl Parser<'_> {
             "bit" => {
                 self.advance();
                 let varying = self.accept_word("varying");
-                return self.with_modifiers(if varying { "varbit" } else { "bit" }, pos);
+                let mut ty = self.with_modifiers(if varying { "varbit" } else { "bit" }, pos)?;
+                if !varying && ty.modifiers.is_empty() {
+                    ty.modifiers.push(1);
+                }
+                return Ok(ty);
             }
             "time" | "timestamp" => return self.time_type(pos),
             "interval" => return self.interval_type(pos),

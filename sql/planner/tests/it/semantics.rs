@@ -4,7 +4,7 @@
 use crate::support::{World, describe};
 
 /// Types that are not there yet, and say so.
-const MISSING: &[&str] = &["select 1::bit, B'101'", "select inet '1.2.3.4'", "select point(1,2)"];
+const MISSING: &[&str] = &["select point(1,2)"];
 
 /// Errors of evaluation, not of binding.
 const AT_RUN_TIME: &[&str] = &[

@@ -12,7 +12,7 @@ fn tokens(sql: &str) -> String {
         Tok::Str(text) => format!("str({text})"),
         Tok::Decimal(text) => format!("decimal({text})"),
         Tok::Param(number) => format!("param({number})"),
-        Tok::Bits | Tok::HexBits => format!("bits({})", &sql[token.start..token.end]),
+        Tok::Bits(_) => format!("bits({})", &sql[token.start..token.end]),
         _ => sql[token.start..token.end].to_owned(),
     });
     shown.collect::<Vec<_>>().join(" ")

@@ -51,7 +51,7 @@ pub(super) fn summarize(column: &Column<'_>, mut sample: ColumnSample) -> Column
         common: Vec::new(),
         histogram: Vec::new(),
     };
-    if present == 0 || !has_equality(column.ty) {
+    if present == 0 || !column.ty.has_equality() {
         return statistics;
     }
     sample.values.sort_unstable_by(|a, b| compare_as(column.ty, a, b));
@@ -83,10 +83,6 @@ pub(super) fn summarize(column: &Column<'_>, mut sample: ColumnSample) -> Column
     let others: Vec<&Datum> = others.flat_map(|(_, group)| *group).collect();
     statistics.histogram = histogram(&others, groups.len() - common.len(), column.list_bytes_max);
     statistics
-}
-
-fn has_equality(ty: &SqlType) -> bool {
-    ty.element_type().as_ref().unwrap_or(ty) != &SqlType::Json
 }
 
 /// The estimator Duj1 of Haas and Stokes, "Estimating the Number of Classes in a Finite Population"

@@ -1,0 +1,16 @@
+//! `citext`: text that keeps its spelling, but compares, hashes and is indexed in lower case.
+
+use std::cmp::Ordering;
+
+/// Each character maps to exactly one, as in `lower` under the default collation.
+fn folded(text: &str) -> impl Iterator<Item = char> {
+    text.chars().map(|c| c.to_lowercase().next().unwrap_or(c))
+}
+
+pub(crate) fn fold(text: &str) -> String {
+    folded(text).collect()
+}
+
+pub(crate) fn compare(a: &str, b: &str) -> Ordering {
+    folded(a).cmp(folded(b))
+}

@@ -1,0 +1,138 @@
+//! Functions by oid and by name: the text forms of `regproc` and `regprocedure`.
+//!
+//! Beside the registry's functions there are those that `pg_type` names, such as `int4in` and
+//! `array_recv`. Drivers recognise kinds of types by them. They are listed in `pg_proc` under
+//! PostgreSQL's oids, but cannot be called.
+
+use crate::cast;
+use crate::context::EvalContext;
+use crate::error::{ExprError, Result};
+use crate::registry::{self, ArgPattern};
+use datum::SqlType;
+use datum::keywords::quote_identifier;
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+/// The pseudo-types that are no [`SqlType`].
+const PSEUDO_TYPES: [(u32, &str); 11] = [
+    (2275, "cstring"),
+    (2276, "\"any\""),
+    (2277, "anyarray"),
+    (2279, "trigger"),
+    (2281, "internal"),
+    (2283, "anyelement"),
+    (2776, "anynonarray"),
+    (3500, "anyenum"),
+    (3831, "anyrange"),
+    (5077, "anycompatible"),
+    (5078, "anycompatiblearray"),
+];
+
+pub struct Routine {
+    pub oid: u32,
+    pub name: &'static str,
+    /// Type oids.
+    pub arguments: Vec<u32>,
+    pub returns: u32,
+}
+
+/// One line for each: oid, name, result type, argument types.
+static TYPE_FUNCTIONS: &str = include_str!("type_functions.txt");
+
+static BY_OID: LazyLock<BTreeMap<u32, Routine>> = LazyLock::new(|| {
+    let callable = registry::all_functions().into_iter().map(|def| Routine {
+        oid: def.oid,
+        name: def.0.name,
+        arguments: def.args.iter().map(ArgPattern::oid).collect(),
+        returns: def.returns.oid(),
+    });
+    callable.chain(type_functions()).map(|routine| (routine.oid, routine)).collect()
+});
+
+/// The input, output and modifier functions of the types.
+pub fn type_functions() -> impl Iterator<Item = Routine> {
+    TYPE_FUNCTIONS.lines().filter_map(|line| {
+        let mut words = line.split(' ');
+        let (oid, name) = (words.next()?.parse().ok()?, words.next()?);
+        let mut types = words.filter_map(|word| word.parse().ok());
+        Some(Routine { oid, name, returns: types.next()?, arguments: types.collect() })
+    })
+}
+
+impl ArgPattern {
+    /// The oid of the type or pseudo-type.
+    pub fn oid(&self) -> u32 {
+        match self {
+            Self::Exact(ty) => ty.oid(),
+            pseudo => pseudo_type_oid(&pseudo.to_string()).unwrap_or(0),
+        }
+    }
+}
+
+pub(crate) fn pseudo_type_oid(name: &str) -> Option<u32> {
+    let is_named = |own: &str| own.trim_matches('"') == name.trim_matches('"');
+    PSEUDO_TYPES.iter().find(|(_, own)| is_named(own)).map(|(oid, _)| *oid)
+}
+
+/// The name of a built-in type or pseudo-type.
+pub fn type_name(oid: u32) -> Option<String> {
+    let pseudo = || PSEUDO_TYPES.iter().find(|(own, _)| *own == oid).map(|(_, name)| *name);
+    SqlType::from_oid(oid).map(|ty| ty.name()).or_else(|| pseudo().map(str::to_owned))
+}
+
+/// How a `regproc` or a `regprocedure` prints. An overloaded name has its schema, as in PostgreSQL.
+pub fn name(ty: &SqlType, oid: u32) -> Option<String> {
+    let routine = BY_OID.get(&oid)?;
+    let name = quote_identifier(routine.name);
+    if *ty == SqlType::Regproc {
+        let is_overloaded = registry::functions(routine.name).len() > 1;
+        return Some(format!("{}{name}", if is_overloaded { "pg_catalog." } else { "" }));
+    }
+    let argument = |oid: &u32| type_name(*oid).unwrap_or_else(|| oid.to_string());
+    let arguments: Vec<String> = routine.arguments.iter().map(argument).collect();
+    Some(format!("{name}({})", arguments.join(",")))
+}
+
+/// The function that a `regproc` or a `regprocedure` names.
+///
+/// # Errors
+/// 42883; 42725 for an overloaded name without arguments; 22P02 or 42704 for invalid arguments.
+pub(crate) fn parse(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> Result<u32> {
+    let (name, arguments) = match (ty, text.split_once('(')) {
+        (SqlType::Regproc, _) => (text, None),
+        (_, Some((name, rest))) => (name, Some(argument_types(rest, ctx)?)),
+        (_, None) => return Err(ExprError::new("22P02", "expected a left parenthesis")),
+    };
+    let name = cast::display_name(name.trim());
+    let name = name.strip_prefix("pg_catalog.").unwrap_or(&name);
+    let mut found = BY_OID.values().filter(|routine| {
+        routine.name == name && arguments.as_ref().is_none_or(|types| *types == routine.arguments)
+    });
+    match (found.next(), found.next()) {
+        (None, _) => Err(ExprError::new("42883", format!("function \"{text}\" does not exist"))),
+        (Some(_), Some(_)) if arguments.is_none() => {
+            Err(ExprError::new("42725", format!("more than one function named \"{text}\"")))
+        }
+        (Some(routine), _) => Ok(routine.oid),
+    }
+}
+
+/// `text` follows the opening parenthesis.
+fn argument_types(text: &str, ctx: &EvalContext<'_>) -> Result<Vec<u32>> {
+    let list = text.strip_suffix(')');
+    let list = list.ok_or_else(|| ExprError::new("22P02", "expected a right parenthesis"))?;
+    if list.trim().is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut is_in_modifier = false;
+    let ends_type = |c: char| {
+        is_in_modifier = c == '(' || (is_in_modifier && c != ')');
+        c == ',' && !is_in_modifier
+    };
+    let oid = |name: &str| {
+        ctx.charge(SqlType::SCALARS.len() * crate::work::STEP)?;
+        cast::type_oid(name, ctx)
+            .ok_or_else(|| ExprError::new("42704", format!("type \"{name}\" does not exist")))
+    };
+    list.split(ends_type).map(str::trim).map(oid).collect()
+}

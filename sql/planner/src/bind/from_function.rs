@@ -1,0 +1,272 @@
+//! Functions in FROM. A result of a composite type becomes one column for each of its fields.
+
+use super::Binder;
+use super::from::{Source, lateral_apply, one_row, virtual_scan};
+use super::scope::{Clause, Scope};
+use crate::ast::{Call, ColumnDefItem, Expr as Ast, ExprKind, Ident, Pos, TableAlias};
+use crate::error::{PlanError, Result};
+use crate::plan::{
+    ApplyKind, Field, Rel, RelNode, SetCall, TableFunctionCall, TableFunctionSource,
+};
+use catalog::virtual_tables;
+use datum::{ColumnType, SqlType};
+use expr::{Expr, ResolvedCall};
+use std::sync::Arc;
+
+/// A column that a function yields.
+struct Output {
+    field: Field,
+    /// The fields of a row, which are shown in its place.
+    parts: Option<Vec<Field>>,
+}
+
+impl Binder<'_> {
+    pub(super) fn function(
+        &mut self,
+        calls: &[(Ast, Vec<ColumnDefItem>)],
+        ordinality: bool,
+        alias: Option<&TableAlias>,
+        definitions: &[ColumnDefItem],
+        pos: Pos,
+    ) -> Result<Source> {
+        if let ([(Ast { kind: ExprKind::Call(call), .. }, _)], false) = (calls, ordinality)
+            && call.args.is_empty()
+            && let Some(table) = call
+                .name
+                .schema()
+                .and_then(|schema| virtual_tables::function(schema, call.name.name()))
+        {
+            return self.named(virtual_scan(table), &call.name, alias);
+        }
+        self.push_level(Scope::default(), Clause::From);
+        let result = self.function_rel(calls, ordinality, definitions);
+        self.pop_level();
+        let (rel, names_alone) = result?;
+        let scalar = names_alone && !ordinality;
+        let own_name = calls.first().map(|(call, _)| super::call::column_name(call));
+        let own =
+            own_name.map(|name| TableAlias { name: Ident { name, pos }, columns: Vec::new() });
+        // `jsonb_array_elements` has named its column: value, whatever the alias.
+        let unnamed = match (&own, rel.fields.first()) {
+            (Some(own), Some(field)) => field.name == own.name.name,
+            _ => true,
+        };
+        let alias = alias.or(own.as_ref());
+        let mut renamed = alias.cloned();
+        if let Some(renamed) = &mut renamed
+            && names_alone
+            && unnamed
+            && renamed.columns.is_empty()
+        {
+            // `generate_series(1, 3) g`: the column is called g too.
+            renamed.columns.push(renamed.name.clone());
+        }
+        let mut source = self.aliased(rel, renamed.as_ref(), pos)?;
+        if let Some(table) = source.scope.tables.first_mut() {
+            table.scalar = scalar;
+            table.rowless = Some("a function");
+        }
+        Ok(source)
+    }
+
+    fn function_rel(
+        &mut self,
+        calls: &[(Ast, Vec<ColumnDefItem>)],
+        ordinality: bool,
+        definitions: &[ColumnDefItem],
+    ) -> Result<(Rel, bool)> {
+        let mut functions = Vec::new();
+        let mut outputs = Vec::new();
+        let mut names_alone = false;
+        for (ast, own) in calls {
+            let own = if own.is_empty() { definitions } else { own };
+            for ast in split_unnest(ast) {
+                let (call, columns, scalar) = self.table_function(&ast, own)?;
+                functions.push(call);
+                outputs.extend(columns);
+                names_alone = scalar;
+            }
+        }
+        names_alone &= functions.len() == 1;
+        if ordinality {
+            let field = Field::new("ordinality", ColumnType::plain(SqlType::Int8));
+            outputs.push(Output { field, parts: None });
+        }
+        let fields = outputs.iter().map(|output| output.field.clone()).collect();
+        let rel = Rel::new(RelNode::TableFunction { functions, ordinality }, fields);
+        Ok((expand_rows(self.with_argument_subqueries(rel)?, outputs), names_alone))
+    }
+
+    /// One function, its columns, and whether its result is one unnamed scalar.
+    fn table_function(
+        &mut self,
+        ast: &Ast,
+        definitions: &[ColumnDefItem],
+    ) -> Result<(TableFunctionCall, Vec<Output>, bool)> {
+        let name = super::call::column_name(ast);
+        let ExprKind::Call(call) = &ast.kind else {
+            let expr = self.typed_expr(ast)?;
+            return Ok(scalar_source(expr, name));
+        };
+        let at = self.at(ast.pos);
+        let function = call.name.name().to_string();
+        let set = match self.resolve_call(call, &function, ast.pos)? {
+            super::call::Bound::Expr(expr)
+            | super::call::Bound::Resolved(ResolvedCall::Scalar(expr)) => {
+                let expr = self.resolver.default_unknown(expr)?;
+                if definitions.is_empty() {
+                    return Ok(scalar_source(expr, name));
+                }
+                return self.record_source(expr, name, definitions, ast.pos);
+            }
+            super::call::Bound::Resolved(ResolvedCall::Set(set)) => set,
+            super::call::Bound::Resolved(ResolvedCall::Aggregate(_)) => {
+                return Err(self.refuse("aggregate functions", "42803", Clause::From, ast.pos));
+            }
+            super::call::Bound::Resolved(ResolvedCall::Window(_)) => {
+                return Err(self.refuse("window functions", "42P20", Clause::From, ast.pos));
+            }
+        };
+        let set = if set.needs_column_list() {
+            if definitions.is_empty() {
+                let message =
+                    "a column definition list is required for functions returning \"record\"";
+                return Err(PlanError::new("42601", message).at(at));
+            }
+            set.with_columns(self.defined_columns(definitions)?)
+        } else {
+            set
+        };
+        let is_one_value = set.bound.columns.len() == 1 && set.bound.ty.ty != SqlType::Record;
+        let output = |(name, ty): &(Arc<str>, ColumnType)| Output {
+            field: Field::new(&**name, ty.clone()),
+            parts: fields_of(&ty.ty).filter(|_| is_one_value),
+        };
+        let columns: Vec<Output> = set.bound.columns.iter().map(output).collect();
+        let scalar = matches!(columns[..], [Output { parts: None, .. }]) && definitions.is_empty();
+        let width = columns.len();
+        let ty = super::call::set_type(&set);
+        let source = TableFunctionSource::Set(SetCall { function: set.bound, args: set.args, ty });
+        Ok((TableFunctionCall { source, width }, columns, scalar))
+    }
+
+    /// A scalar function with a column definition list, which tells `json_populate_record` its fields.
+    fn record_source(
+        &self,
+        mut expr: Expr,
+        name: String,
+        definitions: &[ColumnDefItem],
+        pos: Pos,
+    ) -> Result<(TableFunctionCall, Vec<Output>, bool)> {
+        if *expr.sql_type() != SqlType::Record {
+            let message =
+                "a column definition list is only allowed for functions returning \"record\"";
+            return Err(self.error("42601", message, pos));
+        }
+        let columns = self.defined_columns(definitions)?;
+        let parts = columns.iter().map(|(name, ty)| Field::new(&**name, ty.clone())).collect();
+        match &mut expr {
+            Expr::Call { func, .. } if func.def.name.ends_with("_populate_record") => {
+                Arc::make_mut(func).columns = columns
+            }
+            _ => {
+                return Err(PlanError::unsupported("a column definition list for this function")
+                    .at(self.at(pos)));
+            }
+        }
+        let output = Output { field: Field::new(name, expr.ty().clone()), parts: Some(parts) };
+        Ok((
+            TableFunctionCall { source: TableFunctionSource::Scalar(expr), width: 1 },
+            vec![output],
+            false,
+        ))
+    }
+
+    fn defined_columns(
+        &self,
+        definitions: &[ColumnDefItem],
+    ) -> Result<Vec<(Arc<str>, ColumnType)>> {
+        definitions.iter().map(|d| Ok((Arc::from(d.name.name.as_str()), self.ty(&d.ty)?))).collect()
+    }
+
+    /// Subqueries among a function's arguments: computed first, then read as outer columns.
+    fn with_argument_subqueries(&mut self, mut rel: Rel) -> Result<Rel> {
+        if self.level().subqueries.is_empty() {
+            return Ok(rel);
+        }
+        rel.shift_outer(1);
+        let mut left = one_row();
+        {
+            let mut exprs = rel.exprs_mut();
+            left = self.place_subqueries(left, &mut exprs, &|e| Some(e.clone()))?;
+        }
+        for expr in rel.exprs_mut() {
+            expr.transform(&mut |part| {
+                if let Expr::Column { index, ty } = part {
+                    *part = Expr::OuterColumn { depth: 0, index: *index, ty: ty.clone() };
+                }
+            });
+        }
+        let fields = rel.fields.clone();
+        let start = left.width();
+        let exprs =
+            fields.iter().enumerate().map(|(i, f)| Expr::column(start + i, f.ty.clone())).collect();
+        let input = Box::new(lateral_apply(ApplyKind::Lateral, left, rel));
+        Ok(Rel::new(RelNode::Project { input, exprs }, fields))
+    }
+}
+
+fn scalar_source(expr: Expr, name: String) -> (TableFunctionCall, Vec<Output>, bool) {
+    let output =
+        Output { field: Field::new(name, expr.ty().clone()), parts: fields_of(expr.sql_type()) };
+    let is_scalar = output.parts.is_none();
+    (
+        TableFunctionCall { source: TableFunctionSource::Scalar(expr), width: 1 },
+        vec![output],
+        is_scalar,
+    )
+}
+
+fn fields_of(ty: &SqlType) -> Option<Vec<Field>> {
+    let composite = ty.composite()?;
+    let fields = composite.names.iter().zip(&composite.fields);
+    Some(fields.map(|(name, ty)| Field::new(&**name, ty.clone())).collect())
+}
+
+/// Replaces each column that is a row by its fields.
+fn expand_rows(input: Rel, outputs: Vec<Output>) -> Rel {
+    if outputs.iter().all(|output| output.parts.is_none()) {
+        return input;
+    }
+    let (mut exprs, mut fields) = (Vec::new(), Vec::new());
+    for (at, Output { field, parts }) in outputs.into_iter().enumerate() {
+        let column = Expr::column(at, field.ty.clone());
+        let Some(parts) = parts else {
+            exprs.push(column);
+            fields.push(field);
+            continue;
+        };
+        for (index, part) in parts.into_iter().enumerate() {
+            exprs.push(Expr::Field {
+                record: Box::new(column.clone()),
+                index,
+                ty: part.ty.clone(),
+            });
+            fields.push(part);
+        }
+    }
+    Rel::new(RelNode::Project { input: Box::new(input), exprs }, fields)
+}
+
+/// `unnest(a, b)` in FROM is `ROWS FROM (unnest(a), unnest(b))`.
+fn split_unnest(ast: &Ast) -> Vec<Ast> {
+    let ExprKind::Call(call) = &ast.kind else { return vec![ast.clone()] };
+    if call.name.name() != "unnest" || call.args.len() < 2 {
+        return vec![ast.clone()];
+    }
+    let alone = |arg: &crate::ast::Arg| {
+        let call = Call { args: vec![arg.clone()], ..(**call).clone() };
+        Ast { kind: ExprKind::Call(Box::new(call)), pos: ast.pos }
+    };
+    call.args.iter().map(alone).collect()
+}
