@@ -34,7 +34,7 @@ pub enum Context<'a> {
 pub type Printer = fn(&Catalog, Names<'_>, Definition<'_>, bool) -> Option<String>;
 
 /// Which of an object's definitions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Place {
     Default(ColumnId),
     Generated(ColumnId),

@@ -26,7 +26,8 @@
 //!
 //! Invariants, as absences: nothing here performs I/O, waits, or reads a clock; nothing here
 //! parses SQL text (defaults, checks and view bodies are stored as the text the binder hands
-//! over); a published `Catalog` never changes; OIDs, column ids and table ids are never reused.
+//! over); a published `Catalog` never changes; column ids, table ids and the OIDs of
+//! permanent objects are never reused.
 
 pub mod bootstrap;
 pub mod change;
@@ -45,6 +46,7 @@ pub mod rows;
 pub mod snapshot;
 pub mod statistics;
 pub mod table;
+pub mod temporary;
 pub mod types;
 pub mod virtual_tables;
 

@@ -7,7 +7,7 @@ use datum::{ColumnType, SqlType};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// A sequence's definition. Its current value is data, not catalog: `keys::sequence_key`.
+/// A sequence's definition. Its current value is data, not catalog: [`Self::key`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SequenceDescriptor {
     pub oid: Oid,
@@ -25,9 +25,20 @@ pub struct SequenceDescriptor {
     pub cycle: bool,
     /// OWNED BY: dropped with that column.
     pub owned_by: Option<(Oid, ColumnId)>,
+    /// A temporary sequence keeps its value among the temporary rows.
+    #[serde(skip)]
+    pub storage: Option<core_domain::TableId>,
 }
 
 impl SequenceDescriptor {
+    /// Where its value is stored.
+    pub fn key(&self) -> core_domain::Key {
+        match self.storage {
+            Some(id) => core_domain::Key::index_prefix(id, crate::table::ROWS_INDEX),
+            None => crate::keys::sequence_key(self.oid),
+        }
+    }
+
     pub fn ty(&self) -> SqlType {
         SqlType::from_oid(self.type_oid).unwrap_or(SqlType::Int8)
     }

@@ -23,6 +23,7 @@ use crate::table::{
     ConstraintDescriptor, ConstraintKind, ForeignKey, IndexDescriptor, IndexId, IndexState,
     TableDescriptor,
 };
+use crate::temporary::{Layer, TEMPORARY_SCHEMA, TEMPORARY_SCHEMA_NAME, names_temporary_schema};
 use crate::types::TypeDescriptor;
 use crate::virtual_tables::{self, SystemSchema};
 use crate::{Oid, Result};
@@ -51,6 +52,8 @@ pub struct Catalog {
     pub(crate) default_acls: Arc<BTreeMap<Oid, DefaultAcl>>,
     pub(crate) types: Arc<BTreeMap<Oid, Arc<TypeDescriptor>>>,
     pub(crate) extensions: Arc<BTreeMap<Oid, Arc<ExtensionDescriptor>>>,
+    /// Present if the maps above have a session's temporary objects.
+    pub(crate) layer: Option<Layer>,
     // Everything below follows from the above.
     names: Arc<HashMap<Oid, BTreeMap<String, Entry>>>,
     pub(crate) type_names: Arc<HashMap<Oid, BTreeMap<String, Oid>>>,
@@ -101,6 +104,7 @@ impl Catalog {
     pub fn schema_oid(&self, database: Oid, name: &str) -> Option<Oid> {
         match SystemSchema::named(name) {
             Some(system) => Some(system.oid()),
+            None if names_temporary_schema(name) => Some(TEMPORARY_SCHEMA),
             None => self.schema_named(database, name).map(|s| s.oid),
         }
     }
@@ -109,6 +113,7 @@ impl Catalog {
     pub fn schema_name(&self, oid: Oid) -> Option<&str> {
         match SystemSchema::by_oid(oid) {
             Some(system) => Some(system.name()),
+            None if oid == TEMPORARY_SCHEMA => Some(TEMPORARY_SCHEMA_NAME),
             None => self.schema(oid).map(|s| s.name.as_str()),
         }
     }
@@ -257,10 +262,13 @@ impl Catalog {
         names.filter_map(move |name| self.relation(schema, name))
     }
 
-    /// The schemas that `search_path` stands for, in order: pg_catalog first unless it is named,
-    /// then those of the path that exist. `"$user"` must be replaced by the caller.
+    /// The schemas that `search_path` stands for, in order: the temporary schema and pg_catalog first unless they are
+    /// named, then those of the path that exist. `"$user"` must be replaced by the caller.
     pub fn search_schemas(&self, database: Oid, search_path: &[String]) -> Vec<Oid> {
         let mut schemas = Vec::with_capacity(search_path.len() + 1);
+        if self.layer.is_some() && !search_path.iter().any(|name| names_temporary_schema(name)) {
+            schemas.push(TEMPORARY_SCHEMA);
+        }
         let pg_catalog = SystemSchema::PgCatalog;
         if !search_path.iter().any(|s| s == pg_catalog.name()) {
             schemas.push(pg_catalog.oid());
@@ -307,7 +315,9 @@ impl Catalog {
     pub fn creation_schema(&self, database: Oid, search_path: &[String]) -> Result<Oid> {
         search_path
             .iter()
-            .find_map(|name| self.schema_named(database, name).map(|s| s.oid))
+            .find_map(|name| {
+                self.schema_oid(database, name).filter(|oid| SystemSchema::by_oid(*oid).is_none())
+            })
             .ok_or_else(|| CatalogError::new("3F000", "no schema has been selected to create in"))
     }
 
@@ -354,7 +364,8 @@ impl Catalog {
         Self { version, next_oid, ..Self::default() }
     }
 
-    pub(crate) fn put_table(&mut self, table: TableDescriptor) {
+    pub(crate) fn put_table(&mut self, table: impl Into<Arc<TableDescriptor>>) {
+        let table = table.into();
         self.remove_table(table.oid);
         let names = Arc::make_mut(&mut self.names).entry(table.schema).or_default();
         names.insert(table.name.clone(), Entry::Table(table.oid));
@@ -372,7 +383,7 @@ impl Catalog {
             }
         }
         Arc::make_mut(&mut self.storage).insert(table.id, table.oid);
-        Arc::make_mut(&mut self.tables).insert(table.oid, Arc::new(table));
+        Arc::make_mut(&mut self.tables).insert(table.oid, table);
     }
 
     pub(crate) fn remove_table(&mut self, oid: Oid) -> Option<Arc<TableDescriptor>> {

@@ -19,6 +19,7 @@ pub struct NewTable {
     pub foreign_keys: Vec<NewForeignKey>,
     pub options: Vec<(String, String)>,
     pub materialized: Option<crate::Materialized>,
+    pub on_commit: crate::temporary::OnCommit,
 }
 
 #[derive(Clone, Debug)]

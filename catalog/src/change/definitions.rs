@@ -9,7 +9,7 @@ impl CatalogChange {
     /// is now. It returns the new text of those that name something that has changed.
     ///
     /// # Errors
-    /// 0A000 if `binds` refuses a new text: a name in it has become ambiguous, or that of one side of a USING.
+    /// 0A000 if a definition no longer `binds`: a name in it has become ambiguous, or is gone from one side of a USING.
     pub fn respell_definitions(
         &mut self,
         before: &Catalog,
@@ -18,10 +18,13 @@ impl CatalogChange {
     ) -> Result<()> {
         self.link_types()?;
         let after = self.catalog.clone();
-        let mut changed = Vec::new();
+        let mut sound = std::collections::HashSet::new();
         for (oid, place, definition) in before.definitions_of(self.database) {
+            if self.is_local && !crate::temporary::is_temporary(oid) || !binds(definition, before) {
+                continue;
+            }
+            sound.insert((oid, place));
             let Some(sql) = respell(definition, &after) else { continue };
-            changed.push((oid, place));
             if after.table(oid).is_some() {
                 let mut table = self.edit_table(oid)?;
                 table.definition_mut(place).into_iter().for_each(|text| text.clone_from(&sql));
@@ -37,13 +40,13 @@ impl CatalogChange {
         }
         let mut all = self.catalog.definitions_of(self.database).into_iter();
         match all.find(|(oid, place, text)| {
-            changed.contains(&(*oid, *place)) && !binds(*text, &self.catalog)
+            sound.contains(&(*oid, *place)) && !binds(*text, &self.catalog)
         }) {
             Some((oid, ..)) => {
                 let name =
                     self.catalog.type_place(self.database, oid).map_or("", |place| place.name);
                 Err(CatalogError::unsupported(format_args!(
-                    "this rename, which would break the definition of \"{name}\","
+                    "this change, which would break the definition of \"{name}\","
                 )))
             }
             None => Ok(()),

@@ -13,7 +13,7 @@ impl CatalogChange {
     /// # Errors
     /// 42710 if the schema has a type with the name of one of the extension's.
     pub fn create_extension(&mut self, extension: &Extension, schema: Oid) -> Result<()> {
-        self.expect_schema(schema, extension.name)?;
+        self.expect_permanent_schema(schema, extension.name)?;
         for name in extension.members().filter(|name| Extension::with_type(name).is_some()) {
             self.expect_free_type_name(schema, name)?;
         }

@@ -61,6 +61,9 @@ impl CatalogChange {
         (role, schema, kind): (Oid, Oid, SecurableKind),
         privileges: Privileges,
     ) -> Result<()> {
+        if schema == crate::temporary::TEMPORARY_SCHEMA {
+            return Err(CatalogError::unsupported("default privileges in the temporary schema"));
+        }
         let mut default = self.default_acl(role, schema, kind).cloned().unwrap_or_else(|| {
             let (oid, database) = (self.allocate_oid(), self.database);
             DefaultAcl { oid, database, role, schema, kind, acl: built_in_acl(role, schema, kind) }

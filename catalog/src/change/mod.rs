@@ -31,6 +31,7 @@ pub mod restore;
 mod role;
 mod sequence;
 mod table;
+mod temporary;
 mod type_users;
 mod types;
 mod view;
@@ -64,6 +65,8 @@ pub struct CatalogChange {
     role: Oid,
     search_path: Vec<String>,
     touched: BTreeSet<ObjectKey>,
+    /// It changes temporary objects only.
+    is_local: bool,
     update: CatalogUpdate,
 }
 
@@ -137,6 +140,7 @@ impl Catalog {
             role,
             search_path: search_path.to_vec(),
             touched: BTreeSet::new(),
+            is_local: false,
             update: CatalogUpdate::default(),
         }
     }
@@ -154,12 +158,15 @@ impl CatalogChange {
     }
 
     pub fn finish(mut self) -> CatalogUpdate {
-        self.catalog.version += 1;
-        let mut writes: Vec<(Key, Option<Value>)> = persistence::counters(&self.catalog)
-            .into_iter()
-            .map(|(key, value)| (key, Some(value)))
-            .collect();
-        writes.extend(self.touched.iter().map(|o| (o.key(), o.value(&self.catalog))));
+        self.finish_temporary();
+        let mut writes: Vec<(Key, Option<Value>)> = Vec::new();
+        if !self.is_local {
+            self.catalog.version += 1;
+            writes.extend(
+                persistence::counters(&self.catalog).map(|(key, value)| (key, Some(value))),
+            );
+            writes.extend(self.touched.iter().map(|o| (o.key(), o.value(&self.catalog))));
+        }
         let mut update = self.update;
         // A rewritten table's indexes are rebuilt with it.
         let rewritten: BTreeSet<Oid> = update.rewrites.iter().map(|r| r.table).collect();
@@ -174,13 +181,19 @@ impl CatalogChange {
     }
 
     fn allocate_oid(&mut self) -> Oid {
+        if let Some(oid) = self.temporary_oid() {
+            return oid;
+        }
         let oid = self.catalog.next_oid;
         self.catalog.next_oid += 1;
         oid
     }
 
     /// A storage id in this database's group; numbers come from the OID counter, so never repeat.
-    fn allocate_storage(&mut self, database: Oid) -> Result<TableId> {
+    fn allocate_storage(&mut self, database: Oid, table: Oid) -> Result<TableId> {
+        if let Some(id) = self.temporary_storage(table)? {
+            return Ok(id);
+        }
         let group = self.catalog.database(database).map(|d| d.group);
         let group = group.ok_or_else(|| CatalogError::no_database(&database.to_string()))?;
         Ok(TableId::new(group, self.allocate_oid()))
@@ -234,7 +247,7 @@ impl CatalogChange {
             return Err(CatalogError::unsupported(what));
         }
         let from = table.id;
-        table.id = self.allocate_storage(table.database)?;
+        table.id = self.allocate_storage(table.database, table.oid)?;
         match self.update.rewrites.iter_mut().find(|r| r.table == table.oid) {
             Some(earlier) => earlier.to = table.id,
             None => {
@@ -283,6 +296,10 @@ impl CatalogChange {
         }
         match self.catalog.schema(schema) {
             Some(_) => Ok(()),
+            None if schema == crate::temporary::TEMPORARY_SCHEMA => Err(CatalogError::new(
+                "0A000",
+                "cannot move objects into or out of temporary schemas",
+            )),
             None => Err(CatalogError::no_schema(&schema.to_string())),
         }
     }

@@ -32,6 +32,7 @@ impl CatalogChange {
             cache: 1,
             cycle: false,
             owned_by,
+            storage: self.temporary_storage(oid)?,
         };
         apply_options(&mut sequence, &new.options, true)?;
         self.put_sequence(sequence);

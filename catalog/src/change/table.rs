@@ -30,7 +30,8 @@ impl CatalogChange {
         self.expect_free_type_name(new.schema, &new.name)?;
         let before = (self.update.new_indexes.len(), self.update.validations.len());
         let oid = self.allocate_oid();
-        let id = self.allocate_storage(self.database)?;
+        let id = self.allocate_storage(self.database, oid)?;
+        self.set_on_commit(oid, new.on_commit)?;
         self.put_table(TableDescriptor {
             oid,
             database: self.database,
@@ -320,7 +321,7 @@ impl CatalogChange {
         for oid in all {
             let mut table = self.edit_table(oid)?;
             self.update.dropped_spans.push(Span::prefix(Key::table_prefix(table.id)));
-            table.id = self.allocate_storage(table.database)?;
+            table.id = self.allocate_storage(table.database, table.oid)?;
             self.put_table(table);
             if restart_identity {
                 let owned = self.catalog.sequences_owned_by(oid).map(|s| s.oid);

@@ -71,13 +71,15 @@ pub enum TypeChange {
 
 impl TypeChange {
     /// Whether stored SQL text may name what it changes.
-    pub fn renames(&self) -> bool {
+    pub fn affects_definitions(&self) -> bool {
         matches!(
             self,
             Self::Rename(_)
                 | Self::SetSchema(_)
                 | Self::RenameLabel { .. }
                 | Self::RenameAttribute { .. }
+                | Self::DropAttribute { .. }
+                | Self::RetypeAttribute(_)
         )
     }
 }
@@ -86,7 +88,7 @@ impl CatalogChange {
     /// # Errors
     /// 42710 for a name that is taken, and as [`alter_type`](Self::alter_type) for the parts.
     pub fn create_type(&mut self, new: NewType) -> Result<Oid> {
-        self.expect_schema(new.schema, &new.name)?;
+        self.expect_permanent_schema(new.schema, &new.name)?;
         self.expect_free_type_name(new.schema, &new.name)?;
         let (kind, changes): (_, Vec<_>) = match new.kind {
             NewTypeKind::Enum(labels) => {
@@ -131,7 +133,7 @@ impl CatalogChange {
             }
             (C::SetSchema(schema), _) if *schema == ty.schema => {}
             (C::SetSchema(schema), _) => {
-                self.expect_schema(*schema, &name)?;
+                self.expect_permanent_schema(*schema, &name)?;
                 self.expect_free_type_name(*schema, &name)?;
                 ty.schema = *schema;
             }

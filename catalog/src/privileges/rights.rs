@@ -90,6 +90,7 @@ impl Rights {
         let mut held = catalog.acl(object).privileges_of(roles);
         match object {
             Securable::Database(_) => {}
+            Securable::Schema(crate::temporary::TEMPORARY_SCHEMA) => held |= Privileges::USAGE,
             Securable::Schema(_) if reads || writes => held |= Privileges::USAGE,
             Securable::Schema(_) => {}
             Securable::Relation(_) => {

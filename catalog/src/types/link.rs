@@ -68,6 +68,50 @@ pub(crate) fn link(
     Ok(replaced)
 }
 
+/// Gives temporary relations the types of the shared catalog below them. Returns those whose values no longer fit.
+pub(crate) fn relink_temporary(catalog: &mut Catalog) -> Vec<Oid> {
+    let before = catalog.clone();
+    let mut linker =
+        Linker { catalog: &before, is_changed: &|_| false, done: HashMap::new(), open: Vec::new() };
+    let mut broken = Vec::new();
+    for oid in before.temporary_relations() {
+        let mut renew = |ty: &mut ColumnType| {
+            linker.open.clear();
+            let current =
+                linker.current(ty).ok().filter(|current| reads_values_of(&current.ty, ty));
+            current.map(|current| *ty = current.ty).is_some()
+        };
+        let mut fits = true;
+        if let Some(old) =
+            before.table(oid).filter(|old| old.types().any(|ty| ty.defined_oid().is_some()))
+        {
+            let mut table = TableDescriptor::clone(old);
+            fits = table.types_mut().into_iter().all(&mut renew);
+            catalog.put_table(table);
+        } else if let Some(old) = before.view(oid) {
+            let mut view = ViewDescriptor::clone(old);
+            fits = view.columns.iter_mut().all(|column| renew(&mut column.ty));
+            catalog.put_view(view);
+        }
+        if !fits {
+            broken.push(oid);
+        }
+    }
+    broken
+}
+
+/// Composite values are stored by position, so fields may only have been added.
+fn reads_values_of(new: &ColumnType, old: &ColumnType) -> bool {
+    if let (Some(new), Some(old)) = (new.element(), old.element()) {
+        return reads_values_of(&new, &old);
+    }
+    let (Some(new), Some(old)) = (new.ty.composite(), old.ty.composite()) else {
+        return new.ty.oid() == old.ty.oid();
+    };
+    new.names.starts_with(&old.names)
+        && new.fields.iter().zip(&old.fields).all(|(new, old)| reads_values_of(new, old))
+}
+
 struct Linker<'a> {
     catalog: &'a Catalog,
     is_changed: &'a dyn Fn(Oid) -> bool,

@@ -51,11 +51,16 @@ fn schema(catalog: &Catalog, oid: Oid) -> &str {
 fn tables(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
     let database = database(catalog, context);
     let row = |schema: &str, name: &str, is_view: bool, insertable: bool| {
+        let kind = match is_view {
+            _ if schema == crate::temporary::TEMPORARY_SCHEMA_NAME => "LOCAL TEMPORARY",
+            true => "VIEW",
+            false => "BASE TABLE",
+        };
         Row::new(table)
             .put("table_catalog", &database)
             .put("table_schema", schema)
             .put("table_name", name)
-            .put("table_type", if is_view { "VIEW" } else { "BASE TABLE" })
+            .put("table_type", kind)
             .put("is_insertable_into", yes_no(insertable))
             .put("is_typed", "NO")
             .done()

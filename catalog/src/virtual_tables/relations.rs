@@ -154,7 +154,7 @@ fn class_row(table: &VirtualTable, oid: Oid, kind: u8) -> Row<'_> {
         .put("relallvisible", 0i32)
         .put("reltoastrelid", 0u32)
         .all(&["relhasindex", "relisshared"], false)
-        .put("relpersistence", b'p')
+        .put("relpersistence", if crate::temporary::is_temporary(oid) { b't' } else { b'p' })
         .put("relkind", kind)
         .put("relchecks", 0i16)
         .put("relhasrules", matches!(kind, b'v' | b'm'))

@@ -401,6 +401,7 @@ impl Started {
         transport.register(SQL_SERVICE, Arc::new(SqlService(server.clone())));
         server.drain_hand_off();
         server.start_jobs();
+        server.start_reclaiming();
         store.start_repairs();
         transport.register(CHECK_SERVICE, checker.clone());
         tokio::spawn(checker.check_in_turn(server.system_settings()));

@@ -22,6 +22,10 @@ pub trait SessionFacts: Send + Sync {
     fn current_schemas(&self, _include_implicit: bool) -> Vec<String> {
         vec!["public".to_owned()]
     }
+    /// Its OID, or zero while the session has no temporary relations.
+    fn temporary_schema(&self) -> u32 {
+        0
+    }
     /// `version()`.
     fn version(&self) -> String {
         "PostgreSQL 15.0 (Shanghai)".to_owned()

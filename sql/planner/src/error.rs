@@ -17,6 +17,10 @@ pub struct PlanError {
 }
 
 impl PlanError {
+    pub(crate) fn temporary_in_permanent_schema() -> Self {
+        Self::new("42P16", "cannot create temporary relation in non-temporary schema")
+    }
+
     pub fn new(sqlstate: &'static str, message: impl Into<String>) -> Self {
         Self { sqlstate, message: message.into(), detail: None, hint: None, position: None }
     }

@@ -327,18 +327,22 @@ impl Backup<'_> {
     }
 }
 
-/// All table keys. A full backup leaves out what was dropped before it; an increment needs those tables' last versions.
+/// The keys of all permanent tables. A full backup leaves out what was dropped before it; an increment needs those tables' last versions.
 async fn table_spans(reading: &dyn KvTransaction, link: Link) -> SqlResult<Vec<Span>> {
     let (mut spans, mut start) = (Vec::new(), Key::from(vec![TABLE_PREFIX]));
+    let end = Key::group_start(catalog::temporary::FIRST_TEMPORARY_GROUP);
     let dropped =
         if link.is_full() { store::scan(reading, dropped_rows()).await? } else { Vec::new() };
     for (key, value) in dropped {
         let dropped = dropped_span(&key, &value)?;
+        if dropped.start >= end {
+            break;
+        }
         if start < dropped.start {
             spans.push(Span::new(start.clone(), dropped.start));
         }
         start = start.max(dropped.end);
     }
-    spans.push(Span::new(start, Key::MIN));
+    spans.push(Span::new(start, end));
     Ok(spans)
 }

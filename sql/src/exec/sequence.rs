@@ -9,7 +9,7 @@
 //! its block first.
 
 use crate::error::{SqlError, SqlResult};
-use catalog::keys::{SequenceState, sequence_key};
+use catalog::keys::SequenceState;
 use catalog::{Catalog, SequenceDescriptor};
 use core_domain::{
     Key, KvStore, KvTransaction, LockMode, LockedValue, ReadAt, TxnOptions, WaitPolicy,
@@ -82,7 +82,7 @@ impl Sequences {
         if is_own {
             return next_within(txn, sequence).await;
         }
-        let key = sequence_key(sequence.oid);
+        let key = sequence.key();
         let filling = self.filling(sequence.oid);
         let _one_at_a_time = filling.lock().await;
         if let Some(value) = self.take(sequence) {
@@ -166,7 +166,7 @@ impl Sequences {
         if is_own {
             return set_within(txn, sequence, state).await;
         }
-        let key = sequence_key(sequence.oid);
+        let key = sequence.key();
         let filling = self.filling(sequence.oid);
         let _one_at_a_time = filling.lock().await;
         loop {
@@ -206,7 +206,7 @@ impl Sequences {
         sequence: &Arc<SequenceDescriptor>,
         is_own: bool,
     ) -> SqlResult<SequenceState> {
-        let state = txn.get(&sequence_key(sequence.oid), ReadAt::Latest).await?;
+        let state = txn.get(&sequence.key(), ReadAt::Latest).await?;
         let state = state.map(|value| SequenceState::decode(&value)).transpose()?;
         let stored = state.unwrap_or_else(|| SequenceState::initial(sequence));
         let blocks = self.blocks.lock();
@@ -258,7 +258,7 @@ fn check_bounds(sequence: &SequenceDescriptor, value: i64) -> SqlResult<()> {
 }
 
 async fn next_within(txn: &dyn KvTransaction, sequence: &SequenceDescriptor) -> SqlResult<i64> {
-    let key = sequence_key(sequence.oid);
+    let key = sequence.key();
     let state = locked_state(txn, &key).await?.unwrap_or(SequenceState::initial(sequence));
     let (value, next) = state.next(sequence)?;
     txn.put(key, next.encode())?;
@@ -270,7 +270,7 @@ async fn set_within(
     sequence: &SequenceDescriptor,
     state: SequenceState,
 ) -> SqlResult<()> {
-    let key = sequence_key(sequence.oid);
+    let key = sequence.key();
     locked_state(txn, &key).await?;
     Ok(txn.put(key, state.encode())?)
 }

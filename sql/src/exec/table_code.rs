@@ -297,7 +297,7 @@ fn plan_text(sql: &str, catalog: &Catalog, database: u32) -> SqlResult<planner::
     let [statement] = statements.as_slice() else {
         return Err(SqlError::internal("one statement became several"));
     };
-    let search_path = ["public".to_owned()];
+    let search_path = ["public".to_owned(), catalog::temporary::TEMPORARY_ALIAS.to_owned()];
     let types = TypeContext::default();
     let context = planner::BindContext {
         catalog,
@@ -321,6 +321,12 @@ pub(crate) struct TableCodes {
 }
 
 impl TableCodes {
+    /// Call it for a table or index that is gone.
+    pub fn forget(&self, relation: u32) {
+        self.codes.write().remove(&relation);
+        self.usage.forget(relation);
+    }
+
     /// # Errors
     /// Stored text that no longer binds.
     pub fn get(

@@ -65,6 +65,10 @@ impl Usage {
         self.0.lock().entry(relation).or_default().clone()
     }
 
+    pub fn forget(&self, relation: Oid) {
+        self.0.lock().remove(&relation);
+    }
+
     pub fn report(&self) -> HashMap<Oid, RelationUsage> {
         let all = self.0.lock();
         all.iter().map(|(oid, counters)| (*oid, counters.read(|one| one.load(Relaxed)))).collect()

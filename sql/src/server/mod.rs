@@ -31,6 +31,7 @@ pub(crate) mod plan_cache;
 mod repair;
 pub mod sizes;
 mod statistics;
+mod temporary;
 mod throttle;
 
 use crate::error::{SqlError, SqlResult};
@@ -206,6 +207,7 @@ pub struct Server {
     pub(crate) background_tasks: Mutex<JoinSet<()>>,
     pub(crate) jobs: Jobs,
     pub(crate) sequences: Sequences,
+    pub(crate) temporary: Arc<temporary::TemporaryStorage>,
     pub(crate) table_locks: TableLocks,
     pub(crate) guarantees: Guarantees,
     pub(crate) monitor: Monitor,
@@ -260,6 +262,7 @@ impl Server {
             settings,
             statistics,
             sequences: Sequences::new(kv.clone()),
+            temporary: temporary::TemporaryStorage::new(kv.clone(), config.node),
             table_locks: TableLocks::default(),
             guarantees: Guarantees::default(),
             monitor: Monitor::new(crate::session::now_micros()),

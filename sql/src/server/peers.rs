@@ -322,7 +322,15 @@ impl Server {
     /// Sequences have begun anew. A node that does not answer uses up its block first.
     pub(crate) async fn forget_numbers(&self, sequences: &[u32]) {
         sequences.iter().for_each(|sequence| self.sequences.forget(*sequence));
-        let question = encode(&Question::ForgetNumbers(sequences.to_vec()));
+        let shared: Vec<u32> = sequences
+            .iter()
+            .copied()
+            .filter(|oid| !catalog::temporary::is_temporary(*oid))
+            .collect();
+        if shared.is_empty() {
+            return;
+        }
+        let question = encode(&Question::ForgetNumbers(shared));
         let others = self.other_nodes_heard();
         let told = others.iter().map(|node| self.ask::<bool>(node, question.clone()));
         join_all(told).await;

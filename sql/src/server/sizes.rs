@@ -12,7 +12,7 @@
 
 use crate::error::SqlResult;
 use crate::server::Server;
-use catalog::keys::{IndexKeys, RowKeys, sequence_key};
+use catalog::keys::{IndexKeys, RowKeys};
 use catalog::{IndexDescriptor, Relation, TableDescriptor, persistence};
 use core_domain::{IsolationLevel, KvTransaction, ScanOptions, Span, TxnOptions};
 use expr::session_facts::RelationSize;
@@ -69,7 +69,7 @@ impl<'a> Sizes<'a> {
             }
             (Relation::Index(table, _), _) => self.of_span(RowKeys::new(table).span()).await?.keys,
             (Relation::Sequence(sequence), _) => {
-                self.of_span(Span::point(sequence_key(sequence.oid))).await?.total()
+                self.of_span(Span::point(sequence.key())).await?.total()
             }
         };
         Ok(bytes as i64)

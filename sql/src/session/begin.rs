@@ -21,6 +21,7 @@ use crate::exec::table_code::TableCode;
 use crate::exec::write::provisional::resolves;
 use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::FIRST_NORMAL_OID;
+use catalog::temporary::is_temporary;
 use core_domain::{
     ConsistencyLevel, Key, KvTransaction, ReadAt, ReadWish, ReplicationMode, Span, Timestamp, TxnId,
 };
@@ -175,7 +176,7 @@ impl Session {
             return Ok(plan);
         }
         let mut unseen = Vec::new();
-        for used in &plan.planned.uses {
+        for used in plan.planned.uses.iter().filter(|used| !is_temporary(used.relation)) {
             let (Some(old), Some(new)) =
                 (then.table(used.relation), plan.catalog.table(used.relation))
             else {
@@ -259,6 +260,12 @@ impl Session {
         };
         let keeps_snapshot =
             self.txn.isolation.keeps_snapshot() && self.txn.snapshot_catalog.is_some();
+        // At every level a session reads its temporary tables as it has left them.
+        let may_read_temporary = match self.txn.isolation.keeps_snapshot() {
+            true => !keeps_snapshot && plan.catalog.temporary_version() != 0,
+            false => plan.tables().any(|table| is_temporary(*table)),
+        };
+        let floor = if may_read_temporary { floor.max(self.seen) } else { floor };
         let beside = if keeps_snapshot { Timestamp::ZERO } else { self.core.seen_beside() };
         ReadWish {
             level: self.effective.consistency,

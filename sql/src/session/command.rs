@@ -178,6 +178,7 @@ impl Session {
                     ));
                 }
                 self.prepared.clear();
+                self.discard_temporary();
                 self.cursors.clear();
                 let mut settings = self.core.settings.lock();
                 settings.set_session_user(None, false, false);
@@ -191,7 +192,10 @@ impl Session {
                 *self.core.sequences.lock() = Default::default();
                 "DISCARD SEQUENCES"
             }
-            DiscardTarget::Temp => "DISCARD TEMP",
+            DiscardTarget::Temp => {
+                self.discard_temporary();
+                "DISCARD TEMP"
+            }
         })
     }
 

@@ -282,6 +282,7 @@ impl Session {
             read_only: self.txn.read_only,
             constraints: self.core.deferred.lock().mark(),
             catalog: self.txn.catalog.clone(),
+            temporary: self.txn.temporary.clone(),
             at_commit: self.txn.at_commit.clone(),
         };
         self.txn.savepoints.push(savepoint);
@@ -309,6 +310,7 @@ impl Session {
         let savepoint = &self.txn.savepoints[at];
         self.cursors.retain(|_, cursor| cursor.is_of_before(savepoint.cursors_mark));
         self.txn.catalog.clone_from(&savepoint.catalog);
+        self.txn.temporary.clone_from(&savepoint.temporary);
         self.txn.at_commit.clone_from(&savepoint.at_commit);
         self.core.deferred.lock().rollback_to(&savepoint.constraints);
         self.core.uncommitted.lock().analyses.truncate(savepoint.analyses_mark);
@@ -381,7 +383,7 @@ impl Session {
             self.abort().await;
             return Err(error);
         }
-        if let Err(error) = self.check_deferred(None).await {
+        if let Err(error) = self.check_deferred(None).await.and_then(|()| self.run_on_commit()) {
             self.abort().await;
             return Err(self.explain_conflict(error));
         }
@@ -410,12 +412,18 @@ impl Session {
                     {
                         Box::pin(self.perhaps_announced(announced)).await;
                     }
+                    if matches!(error, KvError::OutcomeUnknown { .. }) && txn.temporary.is_some() {
+                        self.give_up_temporary();
+                    }
                     self.after_rollback();
                     return Err(self.explain_refused_commit(error.into(), txn.isolation));
                 }
             }
         }
         self.hold_cursors();
+        if let Some(temporary) = txn.temporary {
+            self.temporary = temporary;
+        }
         if let Some(catalog) = txn.catalog {
             self.server.catalog.install(catalog, committed_at);
             self.server.statistics.schema_changed();
@@ -491,6 +499,7 @@ impl Session {
     fn end_block(&mut self) {
         *self.core.deferred.lock() = Deferred::default();
         self.open_stream = None;
+        self.free_temporary();
         self.core.in_transaction.store(false, Ordering::Release);
         self.core.txn_id.store(0, Ordering::Relaxed);
         self.renew_effective();

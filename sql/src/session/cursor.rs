@@ -109,10 +109,11 @@ impl Session {
 
     pub(super) async fn fetch(&mut self, plan: &FetchPlan) -> SqlResult<Outcome> {
         let (core, limits) = (self.core.clone(), self.limits());
+        let changed = self.changed_catalog();
         let Some(cursor) = self.cursors.get_mut(&plan.cursor) else {
             return self.fetch_from_portal(plan).await;
         };
-        cursor.tables.refuse_changed(&plan.cursor, self.txn.catalog.as_deref())?;
+        cursor.tables.refuse_changed(&plan.cursor, changed.as_deref())?;
         let kept = Kept::new();
         let (rows, count) = match &mut cursor.found {
             Found::Rows(rows) => {
@@ -172,7 +173,7 @@ impl Session {
             let such = "WHERE CURRENT OF a cursor without FOR UPDATE, or with LIMIT";
             return Err(SqlError::unsupported(such));
         };
-        self.cursors[name].tables.refuse_changed(name, self.txn.catalog.as_deref())?;
+        self.cursors[name].tables.refuse_changed(name, self.changed_catalog().as_deref())?;
         found.current_key(name, &write.table).map(Some)
     }
 

@@ -129,16 +129,18 @@ impl SessionFacts for Facts {
     }
 
     fn current_schemas(&self, include_implicit: bool) -> Vec<String> {
-        let existing = self
-            .authority
-            .schemas
-            .iter()
-            .filter(|name| self.catalog.schema_oid(self.database, name).is_some());
-        let mut names: Vec<String> = existing.cloned().collect();
-        if include_implicit && !names.iter().any(|n| n == "pg_catalog") {
-            names.insert(0, "pg_catalog".to_owned());
-        }
-        names
+        let (catalog, path) = (&self.catalog, &self.authority.schemas);
+        let schemas = match include_implicit {
+            true => catalog.search_schemas(self.database, path),
+            false => {
+                path.iter().filter_map(|name| catalog.schema_oid(self.database, name)).collect()
+            }
+        };
+        schemas.into_iter().filter_map(|oid| catalog.schema_name(oid)).map(str::to_owned).collect()
+    }
+
+    fn temporary_schema(&self) -> u32 {
+        self.catalog.schema(catalog::temporary::TEMPORARY_SCHEMA).map_or(0, |schema| schema.oid)
     }
 
     fn version(&self) -> String {

@@ -142,7 +142,7 @@ impl Session {
     /// The catalog for a check outside a snapshot. The cached one may lack a REVOKE of another node.
     pub(super) async fn catalog_for_checks(&self) -> SqlResult<Arc<Catalog>> {
         match self.txn.catalog.is_none() && self.effective.identity.actor.is_enforced {
-            true => self.server.catalog.for_login().await,
+            true => self.with_temporary(self.server.catalog.for_login().await?),
             false => self.catalog().await,
         }
     }
@@ -150,7 +150,7 @@ impl Session {
     /// Removes the detail of an error if it shows values that the session may not read.
     pub fn redact(&self, error: &mut SqlError) {
         let Some((table, columns)) = error.shown_columns.take() else { return };
-        let catalog = self.txn.catalog.clone().or_else(|| self.server.catalog.known());
+        let catalog = self.known_catalog();
         let may_read = |actor: Actor| {
             !actor.is_enforced
                 || catalog.as_ref().is_some_and(|catalog| {

@@ -24,7 +24,10 @@ const UNKNOWN: TxnId = TxnId(0);
 impl Session {
     /// Whether nothing of the block has happened yet: its first statement may be executed again.
     pub(super) fn is_untouched(&self) -> bool {
-        self.txn.kv.is_none() && self.txn.snapshot_catalog.is_none() && self.txn.catalog.is_none()
+        self.txn.kv.is_none()
+            && self.txn.snapshot_catalog.is_none()
+            && self.txn.catalog.is_none()
+            && self.txn.temporary.is_none()
     }
 
     /// Takes back the block's first statement, and with it its transaction; what BEGIN, SET and
@@ -59,7 +62,7 @@ impl Session {
 
     /// Says what a lost race was about, in the words of tables.
     pub(super) fn explain_conflict(&self, error: SqlError) -> SqlError {
-        match self.txn.snapshot_catalog.clone().or_else(|| self.server.catalog.known()) {
+        match self.txn.snapshot_catalog.clone().or_else(|| self.known_catalog()) {
             Some(catalog) => explain(error, &catalog, &self.effective.types),
             None => error,
         }

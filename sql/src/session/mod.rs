@@ -29,6 +29,7 @@
 //! provisional.rs  writes of eventual sessions, and what their token says of them
 //! copying.rs      COPY's calls from the wire
 //! schema.rs       the locks of a schema change
+//! temporary.rs    temporary tables, views and sequences
 //! host.rs         what execution may ask
 //! facts.rs        what SQL functions may ask
 //! virtual_context.rs  what system relations show beyond the catalog
@@ -73,6 +74,7 @@ mod set_config;
 pub(crate) mod statement;
 mod statistics;
 mod tables;
+mod temporary;
 pub(crate) mod transaction;
 mod unavailable;
 mod virtual_context;
@@ -120,6 +122,9 @@ pub struct Session {
     /// A copy of what the core's settings say, renewed after each statement.
     effective: Arc<Effective>,
     pub(crate) txn: Transaction,
+    /// As last committed.
+    temporary: Option<Arc<temporary::TemporaryObjects>>,
+    footprint: temporary::Footprint,
     /// That of the cluster's settings which the session follows.
     system_version: u64,
     prepared: HashMap<String, named::NamedStatement>,
@@ -168,6 +173,8 @@ impl Session {
             effective,
             system_version,
             txn: Transaction::default(),
+            temporary: None,
+            footprint: temporary::Footprint::default(),
             prepared: HashMap::new(),
             cursors: HashMap::new(),
             portals: HashMap::new(),
@@ -341,6 +348,8 @@ impl Session {
 impl Drop for Session {
     fn drop(&mut self) {
         self.stop_listening();
+        self.temporary = None;
+        self.free_temporary();
         self.server.forget(self.core.pid);
     }
 }

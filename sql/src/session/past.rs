@@ -149,6 +149,9 @@ impl Session {
         txn: &dyn KvTransaction,
         plan: &VersionedPlan,
     ) -> SqlResult<()> {
+        if plan.planned.uses.iter().any(|used| catalog::temporary::is_temporary(used.relation)) {
+            return Err(SqlError::unsupported("AS OF SYSTEM TIME of a temporary relation"));
+        }
         let version = txn.get(&persistence::version_key(), ReadAt::Snapshot).await?;
         let version =
             version.map(|stored| persistence::decode_version(stored.as_ref())).transpose()?;

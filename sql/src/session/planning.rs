@@ -65,7 +65,7 @@ impl Session {
         &mut self,
         sql: &str,
     ) -> SqlResult<Option<(Arc<Prepared>, Vec<Datum>)>> {
-        if self.txn.catalog.is_some() {
+        if self.has_private_catalog() {
             return Ok(None);
         }
         self.follow_system_settings();
@@ -75,7 +75,7 @@ impl Session {
         let Some(Some(prepared)) = self.server.templates.get(&key) else { return Ok(None) };
         let version = self.server.catalog.known_version();
         let current = version.is_some_and(|version| {
-            prepared.plan().is_for(version, self.database.oid, &self.effective)
+            prepared.plan().is_for((version, 0), self.database.oid, &self.effective)
         });
         if !current && !matches!(self.is_current(&prepared).await, Ok(true)) {
             return Ok(None);
@@ -143,7 +143,7 @@ impl Session {
         let planned = self.plan_cached(statement, &[]).await;
         match &planned {
             // Nobody else knows the schema that it was made for.
-            Ok(planned) if self.txn.catalog.is_none() => {
+            Ok(planned) if !self.has_private_catalog() => {
                 self.learn_template(&statement.text, planned);
             }
             Ok(_) => {}
@@ -182,7 +182,7 @@ impl Session {
         }
         let key = self.cache_key(sql.into(), &types);
         if let Some(prepared) = self.server.plans.get(&key)
-            && self.txn.catalog.is_none()
+            && !self.has_private_catalog()
             && self.is_current(&prepared).await?
         {
             return Ok(prepared);
@@ -203,7 +203,7 @@ impl Session {
             parsed: Arc::new(parsed),
         };
         let prepared = self.plan_cached(&statement, &types).await?;
-        if self.txn.catalog.is_none() && prepared.plan().planned.cacheable {
+        if !self.has_private_catalog() && prepared.plan().planned.cacheable {
             self.server.plans.put(key, prepared.clone());
         }
         Ok(prepared)
@@ -239,10 +239,7 @@ impl Session {
     /// A statement's parameter types with the labels and fields that they have now.
     pub fn current_types<'t>(&self, types: &'t [SqlType]) -> Cow<'t, [SqlType]> {
         let is_defined = types.iter().any(|ty| ty.oid() >= catalog::FIRST_NORMAL_OID);
-        match is_defined
-            .then(|| self.txn.catalog.clone().or_else(|| self.server.catalog.known()))
-            .flatten()
-        {
+        match is_defined.then(|| self.known_catalog()).flatten() {
             Some(catalog) => types.iter().map(|ty| catalog.current_type(ty)).collect(),
             None => Cow::Borrowed(types),
         }
@@ -258,7 +255,7 @@ impl Session {
             // Whatever else may be wrong with it.
             return Err(failed_block());
         }
-        let private = self.txn.catalog.is_some();
+        let private = self.has_private_catalog();
         let key = self.cache_key(statement.text.clone(), types);
         if !private
             && let Some(prepared) = self.server.plans.get(&key)
@@ -282,7 +279,7 @@ impl Session {
     /// out of its parameters and columns then only binds those who have been told.
     async fn is_current(&mut self, prepared: &Arc<Prepared>) -> SqlResult<bool> {
         let version = self.catalog().await?.version();
-        Ok(prepared.plan().is_for(version, self.database.oid, &self.effective))
+        Ok(prepared.plan().is_for((version, 0), self.database.oid, &self.effective))
     }
 
     /// The plan as of the current catalog and search path.
@@ -323,7 +320,11 @@ impl Session {
         let private = self.txn.catalog.is_some();
         if !private {
             let catalog = self.catalog().await?;
-            if plan.is_for(catalog.version(), self.database.oid, &self.effective) {
+            if plan.is_for(
+                (catalog.version(), catalog.temporary_version()),
+                self.database.oid,
+                &self.effective,
+            ) {
                 return Ok((plan, true));
             }
         }
@@ -359,6 +360,7 @@ impl Session {
                 let newer = self.newer_catalog().await?;
                 let newer = newer.filter(|newer| newer.version() != catalog.version());
                 let Some(newer) = newer else { return Err(error.into()) };
+                let newer = self.with_temporary(newer)?;
                 let planned = self.bind_on(&newer, parsed, types)?;
                 Ok(self.versioned(&newer, planned))
             }
@@ -409,7 +411,7 @@ impl Session {
     /// # Errors
     /// 42P01 and its kin: there is nothing of that name.
     pub fn reg_value(&self, ty: &SqlType, text: &str) -> SqlResult<Datum> {
-        let Some(catalog) = self.txn.catalog.clone().or_else(|| self.server.catalog.known()) else {
+        let Some(catalog) = self.known_catalog() else {
             return Err(SqlError::internal("names before there is a catalog"));
         };
         Ok(self.binding(&catalog, &[], |context| planner::constant(ty, text, context))?)
@@ -439,10 +441,10 @@ impl Session {
 
     /// The catalog that statements of this session see now.
     pub(crate) async fn catalog(&self) -> SqlResult<Arc<Catalog>> {
-        match &self.txn.catalog {
-            Some(changed) => Ok(changed.clone()),
-            None => self.server.catalog.current().await,
-        }
+        self.with_temporary(match &self.txn.catalog {
+            Some(changed) => changed.clone(),
+            None => self.server.catalog.current().await?,
+        })
     }
 
     fn cache_key(&self, text: Arc<str>, types: &[SqlType]) -> CacheKey {
@@ -488,10 +490,7 @@ fn may_be_stale(error: &planner::PlanError) -> bool {
 
 /// The name behind the OID of a reg* value.
 pub(super) fn reg_name(session: &Session, ty: &SqlType, oid: u32) -> Option<String> {
-    let catalog = match &session.txn.catalog {
-        Some(changed) => changed.clone(),
-        None => session.server.catalog.known()?,
-    };
+    let catalog = session.known_catalog()?;
     if oid == 0 {
         return Some("-".to_owned());
     }

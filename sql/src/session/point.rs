@@ -146,7 +146,7 @@ impl Session {
         if self.txn.block == Block::Implicit
             || in_block != self.txn.kv.is_some()
             || in_block && !self.reads_newest()
-            || self.txn.catalog.is_some()
+            || self.has_private_catalog()
             || params.len() != prepared.param_types.len()
             || self.termination().is_some()
             || self.server.table_locks.any_against_readers()
@@ -157,7 +157,7 @@ impl Session {
             return None;
         }
         let version = self.server.catalog.known_version()?;
-        if !plan.is_for(version, self.database.oid, &self.effective) {
+        if !plan.is_for((version, 0), self.database.oid, &self.effective) {
             return None;
         }
         let code = match point.code.get() {

@@ -83,7 +83,7 @@ impl Session {
             || !self.reads_newest()
             || self.txn.read_only
             || self.txn.as_of.is_some()
-            || self.txn.catalog.is_some()
+            || self.has_private_catalog()
             || self.txn.replication == Some(ReplicationMode::Provisional)
             || is_first && !self.txn.savepoints.is_empty()
             || self.open_stream.is_some()
@@ -133,7 +133,7 @@ impl Session {
         // In this order: whoever changes the schema has it known here before the tables are free.
         let catalog = &self.server.catalog;
         if catalog.is_outdated()
-            || !plan.is_for(catalog.known_version()?, self.database.oid, &self.effective)
+            || !plan.is_for((catalog.known_version()?, 0), self.database.oid, &self.effective)
         {
             return None;
         }

@@ -113,7 +113,7 @@ impl Session {
     /// # Errors
     /// 55006 if it locks rows of a table that the transaction has changed since; the session has noted it.
     pub fn refuse_if_changed(&mut self, name: &str, rows: &RowStream) -> SqlResult<()> {
-        let checked = rows.tables.refuse_changed(name, self.txn.catalog.as_deref());
+        let checked = rows.tables.refuse_changed(name, self.changed_catalog().as_deref());
         self.noting(checked)
     }
 
@@ -143,7 +143,7 @@ impl Session {
         let (fetched, kept) = match &mut portal.run {
             Run::Rows { rows, .. } => {
                 let rows = rows.get_mut();
-                rows.tables.refuse_changed(name, self.txn.catalog.as_deref())?;
+                rows.tables.refuse_changed(name, self.changed_catalog().as_deref())?;
                 self.read(rows, wanted).await?
             }
             Run::Ready(_) | Run::Done => (Vec::new(), Kept::new()),

@@ -61,9 +61,16 @@ pub(crate) struct VersionedPlan {
 }
 
 impl VersionedPlan {
-    pub fn is_for(&self, catalog: u64, database: u32, effective: &Effective) -> bool {
+    /// The versions are those of the shared catalog and of the session's temporary objects.
+    pub fn is_for(
+        &self,
+        (catalog, temporary): (u64, u64),
+        database: u32,
+        effective: &Effective,
+    ) -> bool {
         let (made, search_path) = (&self.made_for, &effective.search_path);
         made.catalog == catalog
+            && self.catalog.temporary_version() == temporary
             && made.actor == effective.identity.actor
             && made.database == database
             && (Arc::ptr_eq(&made.search_path, search_path) || made.search_path == *search_path)

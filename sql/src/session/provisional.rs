@@ -53,7 +53,7 @@ impl Session {
                 let wanted = self.effective.consistency == ConsistencyLevel::Eventual
                     // It promises that nothing it read has changed, which only leaders can tell.
                     && self.txn.isolation != IsolationLevel::Serializable
-                    && self.txn.catalog.is_none()
+                    && self.txn.catalog.is_none() && self.txn.temporary.is_none()
                     && !self.core.pending.lock().has_messages()
                     && takes_hints(&plan.planned, &plan.catalog)?;
                 let mode = match wanted {

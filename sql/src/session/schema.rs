@@ -25,7 +25,11 @@ pub(super) async fn execute(
     for (table, mode) in &named {
         hold_table(session, *table, *mode, ctx).await?;
     }
-    let change = SchemaChange::new(plan, ctx)?;
+    let ids = match plan.is_local() && !matches!(plan, DdlPlan::Drop { .. }) {
+        true => Some(session.server.temporary_ids().await?),
+        false => None,
+    };
+    let change = SchemaChange::new(plan, ids, ctx)?;
     let (changed, created_table) = (change.catalog().clone(), change.created_table());
     // CASCADE may reach tables that the statement does not name.
     let is_named = |oid| named.iter().any(|(table, _)| *table == oid);
@@ -38,10 +42,15 @@ pub(super) async fn execute(
     let work = change.carry_out(ctx).await?;
     ctx.warn_of_ignored(planned);
     session.txn.at_commit.append(work);
-    session.txn.catalog = Some(changed.clone());
+    session.note_change(&ctx.catalog, &changed, plan.is_local());
     match plan {
-        DdlPlan::CreateTableAs { query, with_data, .. } => {
-            let Some(table) = created_table else { return Ok(planned.tag.render(0)) };
+        DdlPlan::CreateTableAs { table, query, with_data, .. } => {
+            let Some(table) = created_table else {
+                let is_view = table.materialized.is_some();
+                return Ok(
+                    if is_view { "CREATE MATERIALIZED VIEW" } else { "CREATE TABLE AS" }.to_owned()
+                );
+            };
             let rows = match with_data {
                 true => ddl::fill_table(table, query, &changed, ctx).await?,
                 false => 0,
@@ -100,6 +109,9 @@ async fn hold_table(
     mode: TableLockMode,
     ctx: &ExecContext,
 ) -> SqlResult<()> {
+    if catalog::temporary::is_temporary(table) {
+        return Ok(());
+    }
     // A fence also refuses transactions that only lock rows, as foreign-key checks do. Wait for the local ones.
     let is_fenced = mode.keeps_writers_out() && !ctx.txn.is_alone().await?;
     let mode = if is_fenced { mode.max(TableLockMode::Exclusive) } else { mode };

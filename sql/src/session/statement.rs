@@ -286,6 +286,7 @@ impl Session {
                         self.core.pending.lock().rollback_to(mark);
                     }
                     self.begin_block_again().await;
+                    self.txn.temporary = None;
                     self.back_off(&error, attempt).await;
                 }
                 other => return other,
@@ -325,11 +326,7 @@ impl Session {
         alone: bool,
     ) -> SqlResult<Outcome> {
         let (plan, ctx) = match &plan.planned.plan {
-            Plan::Ddl(_) => {
-                let plan = Box::pin(self.plan_ddl(prepared)).await?;
-                let ctx = self.begin_statement(&plan, params.clone()).await?;
-                (plan, ctx)
-            }
+            Plan::Ddl(_) => Box::pin(self.begin_ddl(plan, prepared, params)).await?,
             _ => self.hold_and_begin(plan, prepared, params).await?,
         };
         let columns = match self.tells_columns && !Arc::ptr_eq(&plan, &prepared.plan()) {
@@ -345,7 +342,9 @@ impl Session {
                 biased;
                 result = Box::pin(schema::execute(self, statement, &plan.planned, &ctx)) => {
                     let tag = result?;
-                    self.audit_at_commit(statement, prepared);
+                    if !statement.is_local() {
+                        self.audit_at_commit(statement, prepared);
+                    }
                     Ok(Outcome::Complete { tag })
                 }
                 error = limits => Err(error),
@@ -424,6 +423,27 @@ impl Session {
         Ok(outcome)
     }
 
+    /// A change of temporary objects begins like any other statement that writes, without the schema lock.
+    async fn begin_ddl(
+        &mut self,
+        plan: &Arc<VersionedPlan>,
+        prepared: &Arc<Prepared>,
+        params: &Arc<[Datum]>,
+    ) -> SqlResult<(Arc<VersionedPlan>, Arc<ExecContext>)> {
+        let is_local =
+            |plan: &VersionedPlan| matches!(&plan.planned.plan, Plan::Ddl(ddl) if ddl.is_local());
+        if is_local(plan) {
+            let begun = self.hold_and_begin(plan, prepared, params).await?;
+            // On a newer catalog, DROP ... IF EXISTS may have found a permanent table.
+            if is_local(&begun.0) {
+                return Ok(begun);
+            }
+        }
+        let plan = self.plan_ddl(prepared).await?;
+        let ctx = self.begin_statement(&plan, params.clone()).await?;
+        Ok((plan, ctx))
+    }
+
     /// DDL is planned on the newest catalog, which nobody else can change from now on.
     async fn plan_ddl(&mut self, prepared: &Prepared) -> SqlResult<Arc<VersionedPlan>> {
         if self.txn.block == Block::None {
@@ -451,7 +471,7 @@ impl Session {
             version = catalog_cache::lock(&*kv, wait) => version?,
             error = limits.reached(&core) => return Err(error),
         };
-        let catalog = schema::newest(self, &*kv, version).await?;
+        let catalog = self.with_temporary(schema::newest(self, &*kv, version).await?)?;
         let Some(parsed) = &prepared.parsed else {
             return Err(SqlError::internal("DDL without a statement"));
         };

@@ -14,7 +14,9 @@ impl Session {
         for batch in analyses.chunks(PARALLEL_WRITES) {
             let mut writes = Vec::new();
             for preview in batch {
-                writes.push(self.server.statistics.save(preview.analysis().clone()));
+                if !self.has_freed(preview.analysis().table) {
+                    writes.push(self.server.statistics.save(preview.analysis().clone()));
+                }
             }
             if let Err(error) = try_join_all(writes).await {
                 let message = format!("could not store statistics: {}", error.message);

@@ -79,7 +79,7 @@ pub(super) fn shared_tables(plan: &Plan, catalog: &Catalog) -> Box<[Shared]> {
 
 /// The tables that running `planned` reads, those left out that it has `shared`.
 pub(super) fn read_tables(planned: &Planned, shared: &[Shared], catalog: &Catalog) -> Box<[u32]> {
-    if matches!(planned.plan, Plan::Ddl(_)) {
+    if matches!(&planned.plan, Plan::Ddl(ddl) if !ddl.is_local()) {
         return Box::default();
     }
     let used = planned.uses.iter().map(|used| used.relation);

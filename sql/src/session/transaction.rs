@@ -10,6 +10,7 @@
 //! In `None` every statement is its own transaction and may be executed again from its start when
 //! it loses a race. The key-value transaction is begun by the first statement that needs one.
 
+use super::temporary::TemporaryObjects;
 use crate::exec::ddl::AtCommit;
 use crate::exec::displaced::Displaced;
 use crate::exec::write::deferred;
@@ -58,8 +59,10 @@ pub(crate) struct Transaction {
     pub deadline: Option<Instant>,
     /// The session's type context with `now`.
     pub types: Option<Arc<TypeContext>>,
-    /// The catalog, if this transaction has changed it.
+    /// The shared catalog, if this transaction has changed it.
     pub catalog: Option<Arc<Catalog>>,
+    /// The session's temporary objects, if this transaction has changed them.
+    pub temporary: Option<Option<Arc<TemporaryObjects>>>,
     pub at_commit: AtCommit,
     pub guards: Option<TableGuards>,
     /// By LOCK TABLE: its first query cannot begin anew without giving them back.
@@ -84,6 +87,7 @@ pub(crate) struct Savepoint {
     pub read_only: bool,
     pub constraints: deferred::Mark,
     pub catalog: Option<Arc<Catalog>>,
+    pub temporary: Option<Option<Arc<TemporaryObjects>>>,
     pub at_commit: AtCommit,
 }
 

@@ -25,4 +25,5 @@ mod settings_reference;
 mod spilling;
 mod statements;
 mod statistics;
+mod temporary;
 mod transactions;

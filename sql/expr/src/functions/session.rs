@@ -104,7 +104,10 @@ fn register_server(r: &mut Registry) {
     r.strict("inet_server_port() int4", |_, call| {
         Ok(call.ctx.facts.server_address().map(|address| i32::from(address.port())).into())
     });
-    r.strict("pg_my_temp_schema() oid", |_, _| Ok(Datum::Oid(0)));
+    r.strict("pg_my_temp_schema() oid", |_, call| {
+        Ok(Datum::Oid(call.ctx.facts.temporary_schema()))
+    });
+    // A session sees no temporary schema but its own.
     r.strict("pg_is_other_temp_schema(oid) bool", |_, _| Ok(Datum::Bool(false)));
     r.strict("pg_trigger_depth() int4", |_, _| Ok(Datum::Int4(0)));
     r.strict("pg_jit_available() bool", |_, _| Ok(Datum::Bool(false)));

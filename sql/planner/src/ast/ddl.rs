@@ -1,13 +1,14 @@
 //! Schema statements as written.
 
 use super::{Expr, Ident, ObjectName, Pos, Query, RoleSpec, TypeName};
+use catalog::temporary::OnCommit;
 use catalog::{ForeignKeyAction, ForeignKeyMatch};
 
 #[derive(Clone, Debug)]
 pub struct CreateTableStmt {
     pub name: ObjectName,
     pub if_not_exists: bool,
-    pub temporary: bool,
+    pub on_commit: OnCommit,
     pub unlogged: bool,
     pub elements: Vec<TableElement>,
     pub options: Vec<(String, String)>,
@@ -94,7 +95,7 @@ pub enum ConstraintClauseKind {
 pub struct CreateTableAsStmt {
     pub name: ObjectName,
     pub if_not_exists: bool,
-    pub temporary: bool,
+    pub on_commit: OnCommit,
     pub columns: Vec<Ident>,
     pub options: Vec<(String, String)>,
     pub query: CreateAsSource,
@@ -216,7 +217,6 @@ pub struct IndexElement {
 pub struct CreateSequenceStmt {
     pub name: ObjectName,
     pub if_not_exists: bool,
-    pub temporary: bool,
     pub options: Vec<SequenceOption>,
 }
 

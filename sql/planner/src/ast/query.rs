@@ -70,7 +70,6 @@ pub struct Select {
 #[derive(Clone, Debug)]
 pub struct IntoTable {
     pub name: ObjectName,
-    pub temporary: bool,
 }
 
 #[derive(Clone, Debug)]

@@ -139,7 +139,6 @@ pub enum Stmt {
     CreateView {
         name: ObjectName,
         or_replace: bool,
-        temporary: bool,
         columns: Vec<Ident>,
         query: Box<Query>,
         /// Its text, and where that begins.

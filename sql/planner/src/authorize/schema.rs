@@ -306,7 +306,15 @@ impl Authorizer<'_> {
     }
 
     fn create_in(&self, schema: Oid) -> Result<()> {
-        self.require(Privileges::CREATE, Securable::Schema(schema))
+        if !catalog::temporary::is_temporary(schema) {
+            return self.require(Privileges::CREATE, Securable::Schema(schema));
+        }
+        if self.rights.has(Privileges::TEMPORARY, Securable::Database(self.database), self.catalog)
+        {
+            return Ok(());
+        }
+        let (_, name) = self.catalog.describe(Securable::Database(self.database));
+        Err(denied(format!("permission denied to create temporary tables in database \"{name}\"")))
     }
 
     fn create_sequence_for(&self, column: &NewColumn, schema: Oid) -> Result<()> {

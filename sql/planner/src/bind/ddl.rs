@@ -8,6 +8,7 @@ use crate::ast::{
 use crate::error::{PlanError, Result};
 use crate::plan::{CommentTarget, DdlPlan, ObjectKind, Planned};
 use catalog::change::SequenceOptions;
+use catalog::temporary::{TEMPORARY_SCHEMA, is_temporary};
 use catalog::{NewSequence, NewView, Oid, Relation};
 use datum::SqlType;
 
@@ -33,15 +34,7 @@ impl Binder<'_> {
             Stmt::AlterSequence { name, if_exists, options } => {
                 self.alter_sequence(name, *if_exists, options)
             }
-            Stmt::CreateView {
-                name,
-                or_replace,
-                temporary,
-                columns,
-                query,
-                definition,
-                options,
-            } => {
+            Stmt::CreateView { name, or_replace, columns, query, definition, options } => {
                 let view = self.new_view(name, columns, query, definition)?;
                 if options.check_option.is_some()
                     && let Some(why) = self.why_not_updatable(query)?
@@ -50,8 +43,14 @@ impl Binder<'_> {
                         "WITH CHECK OPTION is supported only on automatically updatable views";
                     return Err(PlanError::new("0A000", message).hint(why));
                 }
-                let view = NewView { options: *options, or_replace: *or_replace, ..view };
-                Ok(ddl(DdlPlan::CreateView { view, temporary: *temporary }, "CREATE VIEW"))
+                let becomes_temporary = !is_temporary(view.schema)
+                    && view.dependencies.iter().any(|used| is_temporary(used.relation));
+                if becomes_temporary && name.schema().is_some() {
+                    return Err(PlanError::temporary_in_permanent_schema());
+                }
+                let schema = if becomes_temporary { TEMPORARY_SCHEMA } else { view.schema };
+                let view = NewView { schema, options: *options, or_replace: *or_replace, ..view };
+                Ok(ddl(DdlPlan::CreateView { view, becomes_temporary }, "CREATE VIEW"))
             }
             Stmt::Refresh { name, concurrently, with_data } => {
                 self.refresh(name, *concurrently, *with_data)
@@ -142,11 +141,7 @@ impl Binder<'_> {
             }
         }
         sequence.options = self.identity_options(&rest)?;
-        let plan = DdlPlan::CreateSequence {
-            sequence,
-            if_not_exists: stmt.if_not_exists,
-            temporary: stmt.temporary,
-        };
+        let plan = DdlPlan::CreateSequence { sequence, if_not_exists: stmt.if_not_exists };
         Ok(ddl(plan, "CREATE SEQUENCE"))
     }
 

@@ -273,7 +273,7 @@ impl Binder<'_> {
                 name: m.name.clone(),
                 expr,
                 bare: true,
-                origin: left.origin,
+                origin: if kind == JoinType::Right { right.origin } else { left.origin },
                 ctype: left.ctype,
             });
         }

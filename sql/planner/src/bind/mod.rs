@@ -496,6 +496,16 @@ impl<'a> Binder<'a> {
         // being shared.
         let own = self.resolver.apart();
         let resolver = std::mem::replace(&mut self.resolver, own);
+        // A temporary relation must not take the place of one that the text was written for.
+        let search_path = match self.context.catalog.temporary_version() {
+            0 => search_path,
+            _ => {
+                let mut path = search_path.unwrap_or_else(|| self.search_path.clone());
+                path.retain(|name| !catalog::temporary::names_temporary_schema(name));
+                path.push(catalog::temporary::TEMPORARY_ALIAS.to_owned());
+                Some(path)
+            }
+        };
         let old_path = search_path.map(|path| std::mem::replace(&mut self.search_path, path));
         let was_stored = self.facts.is_stored_text.swap(true, Ordering::Relaxed);
         let result = self.deeper(inner);

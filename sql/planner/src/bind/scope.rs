@@ -505,7 +505,15 @@ impl Binder<'_> {
         }
         let columns = &self.levels[level].scope.columns;
         let names = super::names_of(table.columns.iter().map(|c| columns[*c].name.as_str()));
+        // The table's row type, unless a view sees only the columns that it was created with.
+        let row_type = table.relation.and_then(|oid| self.context.catalog.column_type(oid));
+        let row_type = row_type
+            .filter(|ty| ty.ty.composite().is_some_and(|own| own.fields.len() == fields.len()));
         let row = self.resolver.named_row(fields, names);
+        let typed = row_type.and_then(|ty| {
+            self.resolver.coerce(row.clone(), &ty, expr::CoercionContext::Implicit).ok()
+        });
+        let row = typed.unwrap_or(row);
         let mut witness = match table.presence {
             Presence::Witness(index, ty) => Expr::column(index, ty),
             Presence::Always => return Some(row),

@@ -81,6 +81,7 @@ impl Binder<'_> {
             schema,
             name: stmt.name.name().to_string(),
             options: stmt.options.clone(),
+            on_commit: stmt.on_commit,
             ..NewTable::default()
         };
         let mut row: Vec<NamedType> = Vec::new();
@@ -129,7 +130,6 @@ impl Binder<'_> {
         let plan = DdlPlan::CreateTable {
             table,
             if_not_exists: stmt.if_not_exists,
-            temporary: stmt.temporary,
             unlogged: stmt.unlogged,
         };
         Ok(planned(Plan::Ddl(Box::new(plan)), Tag("CREATE TABLE")))
@@ -492,6 +492,7 @@ impl Binder<'_> {
             _ if catalog.relation(schema, own.name()).is_some() && found.is_some() => false,
             (Some(_), _) => self.creation_schema(name)? == schema,
             (None, None) => true,
+            (None, Some(_)) if catalog::temporary::is_temporary(schema) => true,
             (None, Some(found)) => {
                 let path = catalog.search_schemas(self.context.database, &self.search_path);
                 let mut before = path.iter().take_while(|earlier| **earlier != found.schema());
@@ -657,6 +658,7 @@ impl Binder<'_> {
             schema,
             name: stmt.name.name().to_string(),
             options: stmt.options.clone(),
+            on_commit: stmt.on_commit,
             materialized,
             ..NewTable::default()
         };
@@ -678,7 +680,6 @@ impl Binder<'_> {
         let plan = DdlPlan::CreateTableAs {
             table,
             if_not_exists: stmt.if_not_exists,
-            temporary: stmt.temporary,
             query,
             with_data: stmt.with_data,
         };

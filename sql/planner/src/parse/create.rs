@@ -9,6 +9,7 @@ use crate::ast::{
 };
 use crate::error::Result;
 use crate::plan::ObjectKind;
+use catalog::temporary::{OnCommit, TEMPORARY_ALIAS, names_temporary_schema};
 use catalog::{CheckOption, ForeignKeyAction, ForeignKeyMatch};
 
 static LIKE_OPTIONS: [&str; 9] = [
@@ -79,7 +80,7 @@ impl Parser<'_> {
     fn create_table(&mut self, temporary: bool, unlogged: bool) -> Result<Stmt> {
         self.expect_word("table")?;
         let if_not_exists = self.if_not_exists();
-        let name = self.object_name()?;
+        let name = self.new_relation_name(temporary)?;
         if self.at_words(&["partition", "of"]) {
             return self.unsupported("PARTITION OF");
         }
@@ -106,9 +107,7 @@ impl Parser<'_> {
                 Vec::new()
             }
         };
-        if self.accept_words(&["on", "commit"]) && !self.accept_words(&["preserve", "rows"]) {
-            return self.unsupported("ON COMMIT DROP and DELETE ROWS");
-        }
+        let on_commit = self.on_commit()?;
         if self.accept_word("tablespace") {
             self.tablespace()?;
         }
@@ -118,7 +117,7 @@ impl Parser<'_> {
             return Ok(Stmt::CreateTableAs(Box::new(CreateTableAsStmt {
                 name,
                 if_not_exists,
-                temporary,
+                on_commit,
                 columns,
                 options,
                 query,
@@ -129,11 +128,36 @@ impl Parser<'_> {
         Ok(Stmt::CreateTable(Box::new(CreateTableStmt {
             name,
             if_not_exists,
-            temporary,
+            on_commit,
             unlogged,
             elements,
             options,
         })))
+    }
+
+    /// TEMPORARY means the same as the schema `pg_temp`, so the name gets that schema.
+    pub(super) fn new_relation_name(&mut self, temporary: bool) -> Result<ObjectName> {
+        let mut name = self.object_name()?;
+        match name.schema() {
+            None if temporary => name
+                .parts
+                .insert(0, Ident { name: TEMPORARY_ALIAS.to_owned(), ..name.parts[0].clone() }),
+            Some(schema) if temporary && !names_temporary_schema(schema) => {
+                return Err(crate::error::PlanError::temporary_in_permanent_schema());
+            }
+            _ => {}
+        }
+        Ok(name)
+    }
+
+    fn on_commit(&mut self) -> Result<OnCommit> {
+        if !self.accept_words(&["on", "commit"]) || self.accept_words(&["preserve", "rows"]) {
+            return Ok(OnCommit::PreserveRows);
+        }
+        if self.accept_word("drop") {
+            return Ok(OnCommit::Drop);
+        }
+        self.expect_words(&["delete", "rows"]).map(|()| OnCommit::DeleteRows)
     }
 
     /// `WITH [NO] DATA`, if it comes next.
@@ -162,11 +186,11 @@ impl Parser<'_> {
             Box::new(self.query()?),
             (self.text_since(start).to_owned(), pos),
         );
-        let (temporary, with_data) = (false, self.data_clause()?);
+        let (on_commit, with_data) = (OnCommit::default(), self.data_clause()?);
         Ok(Stmt::CreateTableAs(Box::new(CreateTableAsStmt {
             name,
             if_not_exists,
-            temporary,
+            on_commit,
             columns,
             options,
             query,
@@ -483,7 +507,7 @@ impl Parser<'_> {
 
     fn create_view(&mut self, or_replace: bool, temporary: bool) -> Result<Stmt> {
         self.expect_word("view")?;
-        let name = self.object_name()?;
+        let name = self.new_relation_name(temporary)?;
         let columns = self.optional_name_list()?;
         let mut options =
             if self.accept_word("with") { self.view_parameters()? } else { Default::default() };
@@ -497,20 +521,15 @@ impl Parser<'_> {
             options.check_option =
                 Some(if is_local { CheckOption::Local } else { CheckOption::Cascaded });
         }
-        Ok(Stmt::CreateView { name, or_replace, temporary, columns, query, definition, options })
+        Ok(Stmt::CreateView { name, or_replace, columns, query, definition, options })
     }
 
     fn create_sequence(&mut self, temporary: bool) -> Result<Stmt> {
         self.expect_word("sequence")?;
         let if_not_exists = self.if_not_exists();
-        let name = self.object_name()?;
+        let name = self.new_relation_name(temporary)?;
         let options = self.sequence_options()?;
-        Ok(Stmt::CreateSequence(Box::new(CreateSequenceStmt {
-            name,
-            if_not_exists,
-            temporary,
-            options,
-        })))
+        Ok(Stmt::CreateSequence(Box::new(CreateSequenceStmt { name, if_not_exists, options })))
     }
 
     pub(super) fn parenthesised_sequence_options(&mut self) -> Result<Vec<SequenceOption>> {

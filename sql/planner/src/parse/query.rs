@@ -239,8 +239,8 @@ impl Parser<'_> {
             let temporary = self.accept_one_of(&["temporary", "temp"]).is_some();
             self.unlogged();
             self.accept_word("table");
-            let name = self.object_name()?;
-            select.into = Some(IntoTable { name, temporary });
+            let name = self.new_relation_name(temporary)?;
+            select.into = Some(IntoTable { name });
         }
         if self.accept_word("from") {
             select.from = self.from_list()?;

@@ -121,7 +121,7 @@ fn select_into(mut query: Query) -> Stmt {
     Stmt::CreateTableAs(Box::new(CreateTableAsStmt {
         name,
         if_not_exists: false,
-        temporary: into.temporary,
+        on_commit: Default::default(),
         columns: Vec::new(),
         options: Vec::new(),
         query: CreateAsSource::Query(Box::new(query)),

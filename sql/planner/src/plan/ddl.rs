@@ -8,6 +8,7 @@
 use super::{Planned, SettingValue};
 use catalog::change::{AutoIncrement, NewType, SequenceOptions, TypeChange};
 use catalog::extension::Extension;
+use catalog::temporary::is_temporary;
 use catalog::{
     Grant, NewCheck, NewColumn, NewForeignKey, NewIndex, NewKeyConstraint, NewSequence, NewTable,
     NewView, Oid, Privileges, Securable, SecurableKind,
@@ -47,14 +48,12 @@ pub enum DdlPlan {
     CreateTable {
         table: NewTable,
         if_not_exists: bool,
-        temporary: bool,
         unlogged: bool,
     },
     /// CREATE TABLE AS, SELECT INTO. The table's columns are the query's.
     CreateTableAs {
         table: NewTable,
         if_not_exists: bool,
-        temporary: bool,
         query: Box<Planned>,
         with_data: bool,
     },
@@ -71,7 +70,6 @@ pub enum DdlPlan {
     CreateSequence {
         sequence: NewSequence,
         if_not_exists: bool,
-        temporary: bool,
     },
     AlterSequence {
         sequence: Oid,
@@ -79,7 +77,8 @@ pub enum DdlPlan {
     },
     CreateView {
         view: NewView,
-        temporary: bool,
+        /// It is temporary only because it reads temporary relations.
+        becomes_temporary: bool,
     },
     /// REFRESH MATERIALIZED VIEW; without a query WITH NO DATA.
     Refresh {
@@ -212,12 +211,38 @@ impl ObjectKind {
 }
 
 impl DdlPlan {
+    /// Whether it changes temporary objects only, or nothing. It then needs no schema lock.
+    pub fn is_local(&self) -> bool {
+        let all = |oids: &[Oid]| oids.iter().copied().all(is_temporary);
+        match self {
+            Self::CreateTable { table, .. } | Self::CreateTableAs { table, .. } => {
+                is_temporary(table.schema)
+            }
+            Self::CreateSequence { sequence, .. } => is_temporary(sequence.schema),
+            Self::CreateView { view, .. } => is_temporary(view.schema),
+            Self::CreateIndex { index, .. } => is_temporary(index.table),
+            Self::AlterTable { table: oid, .. }
+            | Self::AlterSequence { sequence: oid, .. }
+            | Self::AlterRelation { relation: oid, .. }
+            | Self::Comment {
+                target:
+                    CommentTarget::Relation(oid)
+                    | CommentTarget::Column { relation: oid, .. }
+                    | CommentTarget::Constraint(oid),
+                ..
+            } => is_temporary(*oid),
+            Self::Drop { kind, objects, .. } => *kind != ObjectKind::Schema && all(objects),
+            Self::Truncate { tables, .. } => all(tables),
+            _ => false,
+        }
+    }
+
     /// Whether stored SQL text may name what it renames or moves.
-    pub fn renames(&self) -> bool {
+    pub fn affects_definitions(&self) -> bool {
         match self {
             Self::AlterRelation { action, .. } => !matches!(action, AlterRelation::Owner(_)),
             Self::AlterSchema { action, .. } => matches!(action, AlterSchema::Rename(_)),
-            Self::AlterType { changes, .. } => changes.iter().any(TypeChange::renames),
+            Self::AlterType { changes, .. } => changes.iter().any(TypeChange::affects_definitions),
             _ => false,
         }
     }

@@ -4,6 +4,7 @@ use super::role;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use catalog::keys::SequenceState;
+use catalog::temporary::TEMPORARY_SCHEMA;
 use catalog::{Catalog, CatalogChange, CommentKey, DropBehavior, PrimaryKeyPlacement, Relation};
 use expr::Expr;
 use planner::{
@@ -126,19 +127,20 @@ pub(super) fn apply(
                 change.create_schema(name, owner.unwrap_or(owner_of(ctx)))?;
             }
         }
+        DdlPlan::AlterSchema { schema: TEMPORARY_SCHEMA, .. } => {
+            return Err(changed_temporary_schema());
+        }
         DdlPlan::AlterSchema { schema, action } => match action {
             AlterSchema::Rename(to) => change.rename_schema(*schema, to)?,
             AlterSchema::Owner(role) => change.set_schema_owner(*schema, *role)?,
         },
-        DdlPlan::CreateTable { table, if_not_exists, temporary, .. } => {
-            refuse_temporary(*temporary, "temporary tables")?;
+        DdlPlan::CreateTable { table, if_not_exists, .. } => {
             if !skip_existing(table.schema, &table.name, *if_not_exists, change) {
                 refuse_deferred(table)?;
                 more.created_table = Some(change.create_table(table.clone())?);
             }
         }
-        DdlPlan::CreateTableAs { table, if_not_exists, temporary, .. } => {
-            refuse_temporary(*temporary, "temporary tables")?;
+        DdlPlan::CreateTableAs { table, if_not_exists, .. } => {
             if !skip_existing(table.schema, &table.name, *if_not_exists, change) {
                 more.created_table = Some(change.create_table(table.clone())?);
             }
@@ -155,8 +157,7 @@ pub(super) fn apply(
                 change.create_index(index.clone())?;
             }
         }
-        DdlPlan::CreateSequence { sequence, if_not_exists, temporary } => {
-            refuse_temporary(*temporary, "temporary sequences")?;
+        DdlPlan::CreateSequence { sequence, if_not_exists } => {
             if !skip_existing(sequence.schema, &sequence.name, *if_not_exists, change) {
                 change.create_sequence(sequence.clone())?;
             }
@@ -164,8 +165,10 @@ pub(super) fn apply(
         DdlPlan::AlterSequence { sequence, change: alter } => {
             alter_sequence(*sequence, alter, change, &mut more)?;
         }
-        DdlPlan::CreateView { view, temporary } => {
-            refuse_temporary(*temporary, "temporary views")?;
+        DdlPlan::CreateView { view, becomes_temporary } => {
+            if *becomes_temporary {
+                change.notice(format!("view \"{}\" will be a temporary view", view.name));
+            }
             change.create_view(view.clone())?;
         }
         DdlPlan::Refresh { table, query } => change.refresh(*table, query.is_some())?,
@@ -228,6 +231,9 @@ pub(super) fn apply(
             }
             let behavior = behavior(*cascade);
             match kind {
+                ObjectKind::Schema if objects.contains(&TEMPORARY_SCHEMA) => {
+                    return Err(changed_temporary_schema());
+                }
                 ObjectKind::Schema => change.drop_schemas(objects, behavior)?,
                 _ => change.drop_relations(objects, behavior)?,
             }
@@ -265,8 +271,9 @@ fn behavior(cascade: bool) -> DropBehavior {
     if cascade { DropBehavior::Cascade } else { DropBehavior::Restrict }
 }
 
-fn refuse_temporary(temporary: bool, what: &str) -> SqlResult<()> {
-    if temporary { Err(SqlError::unsupported(what)) } else { Ok(()) }
+fn changed_temporary_schema() -> SqlError {
+    SqlError::unsupported("altering or dropping the temporary schema")
+        .with_hint("DISCARD TEMP drops all temporary relations.")
 }
 
 fn refuse_deferred(table: &catalog::NewTable) -> SqlResult<()> {

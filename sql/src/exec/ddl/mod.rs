@@ -28,6 +28,7 @@ use crate::exec::outcome::RowStream;
 use crate::exec::table_code::TableCode;
 use crate::exec::write::{CHUNK_ROWS, Effects, Rules, Writer};
 use catalog::keys::{SequenceState, sequence_key};
+use catalog::temporary::{TemporaryIds, is_temporary};
 use catalog::{Catalog, CatalogUpdate, TableDescriptor};
 use core_domain::{AuditKind, LockMode};
 use planner::{DdlPlan, Planned};
@@ -58,11 +59,19 @@ pub(crate) struct SchemaChange {
 }
 
 impl SchemaChange {
-    /// `plan` must have been made on the newest catalog, which is locked.
-    pub fn new(plan: &DdlPlan, ctx: &ExecContext) -> SqlResult<Self> {
+    /// `plan` must have been made on the newest catalog, which is locked unless the plan is local. A local plan that
+    /// creates something needs `ids`.
+    pub fn new(
+        plan: &DdlPlan,
+        ids: Option<Arc<TemporaryIds>>,
+        ctx: &ExecContext,
+    ) -> SqlResult<Self> {
         let mut change = ctx.catalog.change(ctx.database, change::owner_of(ctx), &ctx.schemas);
+        if plan.is_local() {
+            change.keep_in_session(ids);
+        }
         let more = change::apply(plan, &mut change, ctx)?;
-        if plan.renames() {
+        if plan.affects_definitions() {
             let (before, database) = (&*ctx.catalog, ctx.database);
             change.respell_definitions(
                 before,
@@ -73,6 +82,7 @@ impl SchemaChange {
             )?;
         }
         change.link_types()?;
+        change.check_persistence()?;
         Ok(Self { update: change.finish(), more })
     }
 
@@ -91,7 +101,10 @@ impl SchemaChange {
         let is_new = |new: &&Arc<TableDescriptor>| {
             ctx.catalog.table(new.oid).is_none_or(|old| !Arc::ptr_eq(old, new))
         };
-        changed.tables().filter(is_new).try_for_each(|table| check_texts(table, changed))?;
+        let shared = changed.without_temporary();
+        for table in changed.tables().filter(is_new) {
+            check_texts(table, if is_temporary(table.oid) { changed } else { &shared })?;
+        }
         carry_out(self.update, &self.more, ctx).await
     }
 }
@@ -129,7 +142,7 @@ async fn carry_out(
     for oid in &update.new_sequences {
         if let Some(sequence) = new.sequence(*oid) {
             let state = SequenceState::initial(sequence);
-            ctx.txn.put(sequence_key(*oid), state.encode())?;
+            ctx.txn.put(sequence.key(), state.encode())?;
         }
     }
     let mut changed_sequences = [&more.altered_sequences[..], &update.new_sequences].concat();
@@ -164,7 +177,8 @@ async fn write_sequence(
     oid: u32,
     state: Option<SequenceState>,
 ) -> SqlResult<()> {
-    let key = sequence_key(oid);
+    let key =
+        ctx.catalog.sequence(oid).map_or_else(|| sequence_key(oid), |sequence| sequence.key());
     ctx.txn.lock(std::slice::from_ref(&key), LockMode::Exclusive, ctx.wait()).await?;
     match state {
         Some(state) => ctx.txn.put(key, state.encode())?,

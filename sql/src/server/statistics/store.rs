@@ -7,6 +7,7 @@ use super::StatisticsService;
 use crate::error::{SqlError, SqlResult};
 use catalog::Catalog;
 use catalog::statistics::{Analysis, stored};
+use catalog::temporary::is_temporary_storage;
 use core_domain::{
     ConsistencyLevel, DomainEvent, KvTransaction, LockMode, LockedValue, ReadAt, ReadWish,
     ScanOptions, TableId, Timestamp, TxnOptions, WaitPolicy,
@@ -30,6 +31,10 @@ impl StatisticsService {
     /// # Errors
     /// The system range is unavailable or refuses writes.
     pub async fn save(&self, analysis: Arc<Analysis>) -> SqlResult<()> {
+        if is_temporary_storage(analysis.table) {
+            self.cache.install(analysis);
+            return Ok(());
+        }
         let Ok(written) = timeout(WRITE_TIMEOUT, self.write(&analysis)).await else {
             return Err(SqlError::new("58030", "the system range did not answer in time"));
         };
@@ -118,7 +123,9 @@ impl StatisticsService {
     /// The cached statistics whose table was dropped, truncated or rewritten, if `catalog` is new enough.
     fn orphans(&self, catalog: &Catalog) -> Vec<TableId> {
         let mut tables = self.cache.analyzed_tables();
-        tables.retain(|table| catalog.table_by_storage(*table).is_none());
+        tables.retain(|table| {
+            !is_temporary_storage(*table) && catalog.table_by_storage(*table).is_none()
+        });
         tables
     }
 

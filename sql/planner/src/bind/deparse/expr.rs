@@ -159,12 +159,19 @@ impl Printer<'_> {
                             self.type_of(array).element_type().unwrap_or(SqlType::Unknown);
                         let types = self.operand_types(&op.name, &[self.type_of(left), element]);
                         let to = types.get(1).cloned().map(SqlType::array_of);
-                        let (left, array) = (
-                            self.operand(left, types.first())?,
-                            self.converted(array, to.as_ref())?,
-                        );
-                        Ok(self
-                            .shaped(format!("{left} {words} ({})", array.sql), Shape::Quantified))
+                        let ty = ColumnType::plain(self.type_of(array));
+                        let mut uncast = std::iter::successors(Some(&**array), |own| match &own.kind {
+                            ExprKind::Cast(inner, _) => Some(inner),
+                            _ => None,
+                        });
+                        let is_subquery = uncast.any(|own| matches!(own.kind, ExprKind::Scalar(_)));
+                        let left = self.operand(left, types.first())?;
+                        let mut array = self.converted(array, to.as_ref())?.sql;
+                        // Without a cast, a subquery here would stand for its rows.
+                        if is_subquery && array.ends_with(')') {
+                            array = format!("({array})::{}", self.type_name(&ty));
+                        }
+                        Ok(self.shaped(format!("{left} {words} ({array})"), Shape::Quantified))
                     }
                 }
             }

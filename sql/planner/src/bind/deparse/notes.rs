@@ -165,6 +165,14 @@ impl Binder<'_> {
             table.schema.is_none()
                 && inner.any(|other| other.alias == table.alias && other.schema.is_none())
         };
+        // A column that USING has merged is that of one side, except in a full join or after a cast.
+        let scope = &self.levels[level].scope;
+        let own = &scope.columns[column];
+        let is_same = |other: &usize| {
+            scope.columns[*other].name == own.name && scope.columns[*other].expr == own.expr
+        };
+        let table =
+            table.or_else(|| scope.tables.iter().find(|table| table.columns.iter().any(is_same)));
         let qualifier =
             table.filter(|table| !is_shadowed(table)).map(|table| self.qualifier(table));
         let column = &self.levels[level].scope.columns[column];

@@ -331,7 +331,7 @@ impl Printer<'_> {
             _ => None,
         };
         if let Some(at) = position.filter(|_| !self.notes.has_open_star) {
-            return Ok(outputs[at].sql.clone().unwrap_or_else(|| (at + 1).to_string()));
+            return Ok(output_key(at, outputs));
         }
         let sql = self.expr(ast)?.sql;
         Ok(if sql.bytes().all(|byte| byte.is_ascii_digit()) {
@@ -342,11 +342,9 @@ impl Printer<'_> {
     }
 
     fn numbered(&self, digits: &str, outputs: &[Output]) -> String {
-        let output =
-            digits.parse::<usize>().ok().and_then(|number| outputs.get(number.checked_sub(1)?));
-        let sql =
-            output.filter(|_| !self.notes.has_open_star).and_then(|output| output.sql.clone());
-        sql.unwrap_or_else(|| digits.to_owned())
+        let at = digits.parse::<usize>().ok().and_then(|number| number.checked_sub(1));
+        let at = at.filter(|at| *at < outputs.len() && !self.notes.has_open_star);
+        at.map_or_else(|| digits.to_owned(), |at| output_key(at, outputs))
     }
 
     fn group_item(&mut self, item: &GroupItem, outputs: &[Output]) -> Result<String> {
@@ -372,6 +370,12 @@ impl Printer<'_> {
             GroupItem::List(list) => format!("({})", keys(self, list)?),
         })
     }
+}
+
+/// An output column by its expression, or by its position where an earlier one has the same expression.
+fn output_key(at: usize, outputs: &[Output]) -> String {
+    let is_first = outputs[..at].iter().all(|earlier| earlier.sql != outputs[at].sql);
+    outputs[at].sql.clone().filter(|_| is_first).unwrap_or_else(|| (at + 1).to_string())
 }
 
 fn by_position(outputs: Vec<Output>) -> Vec<Output> {

@@ -1,0 +1,181 @@
+//! Temporary tables, views and sequences: a layer that one session lays over the shared catalog.
+//!
+//! The layer is never stored. Its objects are told from shared ones by their OIDs, and their rows by their table group,
+//! which belongs to one run of one node.
+
+use crate::change::DropBehavior;
+use crate::privileges::Securable;
+use crate::types::link::relink_temporary;
+use crate::{Catalog, CatalogError, Oid, Result, SchemaDescriptor};
+use core_domain::TableId;
+use datum::defined::ARRAY_OID_OFFSET;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// Every session's temporary schema has this OID. Those of its objects follow.
+pub const TEMPORARY_SCHEMA: Oid = 1 << 29;
+pub const TEMPORARY_SCHEMA_NAME: &str = "pg_temp_1";
+/// What statements and the search path call the temporary schema.
+pub const TEMPORARY_ALIAS: &str = "pg_temp";
+/// Table groups from here on hold temporary rows.
+pub const FIRST_TEMPORARY_GROUP: u32 = 1 << 31;
+
+pub fn is_temporary(oid: Oid) -> bool {
+    (TEMPORARY_SCHEMA..ARRAY_OID_OFFSET).contains(&oid)
+}
+
+pub fn is_temporary_storage(id: TableId) -> bool {
+    id.group >= FIRST_TEMPORARY_GROUP
+}
+
+pub fn names_temporary_schema(name: &str) -> bool {
+    name == TEMPORARY_ALIAS || name == TEMPORARY_SCHEMA_NAME
+}
+
+/// What a commit does to a temporary table.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum OnCommit {
+    #[default]
+    PreserveRows,
+    DeleteRows,
+    Drop,
+}
+
+/// Numbers for the temporary objects of all sessions of a node.
+#[derive(Debug)]
+pub struct TemporaryIds {
+    group: u32,
+    oids: AtomicU64,
+    tables: AtomicU64,
+    versions: AtomicU64,
+}
+
+impl TemporaryIds {
+    /// No other node, and no other run of this one, may have `group`.
+    pub fn new(group: u32) -> Self {
+        Self { group, oids: 0.into(), tables: 1.into(), versions: 1.into() }
+    }
+
+    /// OIDs wrap around, so the caller skips those that it still uses.
+    pub(crate) fn oid(&self) -> Oid {
+        let count = u64::from(ARRAY_OID_OFFSET - TEMPORARY_SCHEMA - 1);
+        TEMPORARY_SCHEMA + 1 + (self.oids.fetch_add(1, Ordering::Relaxed) % count) as Oid
+    }
+
+    pub(crate) fn storage(&self) -> Result<TableId> {
+        let number = self.tables.fetch_add(1, Ordering::Relaxed).try_into().map_err(|_| {
+            CatalogError::new("54000", "this node has used up its numbers for temporary tables")
+                .hint("Restart the node.")
+        })?;
+        Ok(TableId::new(self.group, number))
+    }
+
+    pub(crate) fn version(&self) -> u64 {
+        self.versions.fetch_add(1, Ordering::Relaxed)
+    }
+}
+
+/// What a catalog knows of its temporary objects besides their descriptors.
+#[derive(Clone, Debug)]
+pub(crate) struct Layer {
+    pub ids: Arc<TemporaryIds>,
+    /// No other state of any session's layer on this node has it.
+    pub version: u64,
+    /// Of the tables that do not preserve their rows.
+    pub on_commit: BTreeMap<Oid, OnCommit>,
+}
+
+impl PartialEq for Layer {
+    fn eq(&self, other: &Self) -> bool {
+        self.version == other.version
+    }
+}
+
+impl Catalog {
+    /// Identifies the state of the temporary objects; zero if there are none.
+    pub fn temporary_version(&self) -> u64 {
+        self.layer.as_ref().map_or(0, |layer| layer.version)
+    }
+
+    pub fn temporary_relations(&self) -> impl Iterator<Item = Oid> {
+        let tables = self.tables.range(TEMPORARY_SCHEMA..).map(|(oid, _)| *oid);
+        let views = self.views.range(TEMPORARY_SCHEMA..).map(|(oid, _)| *oid);
+        tables.chain(views).chain(self.sequences.range(TEMPORARY_SCHEMA..).map(|(oid, _)| *oid))
+    }
+
+    /// Where the rows of temporary tables and the values of temporary sequences are.
+    pub fn temporary_storage(&self) -> impl Iterator<Item = TableId> {
+        let tables = self.tables.range(TEMPORARY_SCHEMA..).map(|(_, table)| table.id);
+        tables.chain(
+            self.sequences.range(TEMPORARY_SCHEMA..).filter_map(|(_, sequence)| sequence.storage),
+        )
+    }
+
+    /// The temporary tables that were created with this ON COMMIT, other than the default.
+    pub fn tables_with(&self, action: OnCommit) -> Vec<Oid> {
+        let all = self.layer.iter().flat_map(|layer| &layer.on_commit);
+        all.filter(|(_, own)| **own == action).map(|(oid, _)| *oid).collect()
+    }
+
+    /// The catalog as other sessions see it.
+    pub fn without_temporary(self: &Arc<Self>) -> Arc<Self> {
+        if self.layer.is_none() {
+            return self.clone();
+        }
+        let mut shared = Self::clone(self);
+        shared.layer = None;
+        for oid in self.temporary_relations() {
+            shared.remove_table(oid);
+            shared.remove_view(oid);
+            shared.remove_sequence(oid);
+        }
+        Arc::make_mut(&mut shared.schemas).remove(&TEMPORARY_SCHEMA);
+        Arc::make_mut(&mut shared.comments).retain(|key, _| !is_temporary(key.object));
+        Arc::make_mut(&mut shared.acls).retain(|object, _| !is_temporary_object(*object));
+        Arc::new(shared)
+    }
+
+    /// This shared catalog with the temporary objects of `other`. Another session may have dropped or reshaped a type
+    /// since: the relations that used it are left out, and their names returned.
+    ///
+    /// # Errors
+    /// XX001 if `other` is not consistent.
+    pub fn with_temporary_of(&self, other: &Self) -> Result<(Arc<Self>, Vec<String>)> {
+        let mut merged = self.clone();
+        let Some(schema) = other.schema(TEMPORARY_SCHEMA) else {
+            return Ok((Arc::new(merged), Vec::new()));
+        };
+        merged.layer.clone_from(&other.layer);
+        Arc::make_mut(&mut merged.schemas).insert(TEMPORARY_SCHEMA, schema.clone());
+        for oid in other.temporary_relations() {
+            other.table(oid).into_iter().for_each(|table| merged.put_table(table.clone()));
+            other.view(oid).into_iter().for_each(|view| merged.put_view((**view).clone()));
+            other
+                .sequence(oid)
+                .into_iter()
+                .for_each(|sequence| merged.put_sequence((**sequence).clone()));
+        }
+        for (key, text) in other.comments.iter().filter(|(key, _)| is_temporary(key.object)) {
+            Arc::make_mut(&mut merged.comments).insert(*key, text.clone());
+        }
+        for (object, acl) in other.acls.iter().filter(|(object, _)| is_temporary_object(**object)) {
+            Arc::make_mut(&mut merged.acls).insert(*object, acl.clone());
+        }
+        let broken = relink_temporary(&mut merged);
+        if broken.is_empty() {
+            return Ok((Arc::new(merged), Vec::new()));
+        }
+        let names = broken.iter().filter_map(|oid| merged.relation_by_oid(*oid));
+        let names = names.map(|relation| relation.name().to_owned()).collect();
+        let SchemaDescriptor { database, owner, .. } = **schema;
+        let mut change = merged.change(database, owner, &[]);
+        change.keep_in_session(None);
+        change.drop_relations(&broken, DropBehavior::Cascade)?;
+        Ok((change.finish().catalog, names))
+    }
+}
+
+pub(crate) fn is_temporary_object(object: Securable) -> bool {
+    is_temporary(object.address().1)
+}

@@ -1,0 +1,153 @@
+//! A session's temporary objects: the catalog that it sees with them, ON COMMIT, and their end.
+
+use super::Session;
+use crate::error::{SqlError, SqlResult};
+use catalog::temporary::OnCommit;
+use catalog::{Catalog, Oid};
+use core_domain::{Key, Span, TableId};
+use parking_lot::Mutex;
+use std::collections::HashSet;
+use std::sync::Arc;
+
+/// One state of a session's temporary objects.
+pub(crate) struct TemporaryObjects {
+    /// The shared catalog that was last asked about, and the same with the objects.
+    merged: Mutex<(Arc<Catalog>, Arc<Catalog>)>,
+}
+
+/// What the node keeps for temporary objects that the session has had, committed or not.
+#[derive(Default)]
+pub(super) struct Footprint {
+    relations: HashSet<Oid>,
+    storage: HashSet<TableId>,
+}
+
+impl Session {
+    fn temporary_objects(&self) -> Option<&Arc<TemporaryObjects>> {
+        self.txn.temporary.as_ref().unwrap_or(&self.temporary).as_ref()
+    }
+
+    /// Whether its plans are of no use to other sessions, and theirs of none to it.
+    pub(super) fn has_private_catalog(&self) -> bool {
+        self.txn.catalog.is_some() || self.temporary_objects().is_some()
+    }
+
+    /// # Errors
+    /// XX001 if the temporary objects are not consistent.
+    pub(super) fn with_temporary(&self, shared: Arc<Catalog>) -> SqlResult<Arc<Catalog>> {
+        let Some(objects) = self.temporary_objects() else { return Ok(shared) };
+        let mut merged = objects.merged.lock();
+        if !Arc::ptr_eq(&merged.0, &shared) {
+            let (catalog, lost) = shared.with_temporary_of(&merged.1)?;
+            for name in lost {
+                let message = format!("temporary relation \"{name}\" was dropped");
+                self.core
+                    .notice(SqlError::warning("01000", message).with_detail(
+                        "Another session has dropped or changed a type that it used.",
+                    ));
+            }
+            *merged = (shared, catalog);
+        }
+        Ok(merged.1.clone())
+    }
+
+    /// The catalog that this session sees, without waiting; `None` before the node has loaded one.
+    pub(super) fn known_catalog(&self) -> Option<Arc<Catalog>> {
+        let shared = self.txn.catalog.clone().or_else(|| self.server.catalog.known())?;
+        self.with_temporary(shared).ok()
+    }
+
+    /// The same if the transaction has changed it.
+    pub(super) fn changed_catalog(&self) -> Option<Arc<Catalog>> {
+        (self.txn.catalog.is_some() || self.txn.temporary.is_some())
+            .then(|| self.known_catalog())?
+    }
+
+    /// The transaction has turned `before` into `after`; with `is_local` only its temporary objects.
+    pub(super) fn note_change(&mut self, before: &Catalog, after: &Arc<Catalog>, is_local: bool) {
+        let shared = after.without_temporary();
+        if !is_local {
+            self.txn.catalog = Some(shared.clone());
+        }
+        if after.temporary_version() == before.temporary_version() {
+            return;
+        }
+        let merged = Mutex::new((shared, after.clone()));
+        self.txn.temporary =
+            Some((after.temporary_version() != 0).then(|| Arc::new(TemporaryObjects { merged })));
+        for oid in after.temporary_relations() {
+            let indexes = after.table(oid).into_iter().flat_map(|table| &table.indexes);
+            self.footprint.relations.extend(indexes.map(|index| index.oid).chain([oid]));
+        }
+        self.footprint.storage.extend(after.temporary_storage());
+    }
+
+    /// Carries out ON COMMIT DROP and ON COMMIT DELETE ROWS, just before the commit.
+    ///
+    /// # Errors
+    /// 0A000 for a foreign key that forbids it.
+    pub(super) fn run_on_commit(&mut self) -> SqlResult<()> {
+        let (Some(objects), Some(kv)) = (self.temporary_objects(), &self.txn.kv) else {
+            return Ok(());
+        };
+        let before = objects.merged.lock().1.clone();
+        if [OnCommit::Drop, OnCommit::DeleteRows]
+            .iter()
+            .all(|action| before.tables_with(*action).is_empty())
+        {
+            return Ok(());
+        }
+        let mut change = before.change(self.database.oid, 0, &[]);
+        change.keep_in_session(None);
+        change
+            .run_on_commit(|table| kv.may_have_written(&Span::prefix(Key::table_prefix(table))))?;
+        self.note_change(&before, &change.finish().catalog, true);
+        Ok(())
+    }
+
+    /// DISCARD TEMP.
+    pub(super) fn discard_temporary(&mut self) {
+        if self.txn.block == super::Block::None {
+            self.temporary = None;
+            self.free_temporary();
+        } else if self.temporary_objects().is_some() {
+            self.txn.temporary = Some(None);
+        }
+    }
+
+    /// After a commit that changed temporary objects and whose outcome is unknown: neither state is sure to fit the rows.
+    pub(super) fn give_up_temporary(&mut self) {
+        self.temporary = None;
+        let message = "all temporary relations of this session were dropped, because the outcome of the commit is unknown";
+        self.core.notice(SqlError::warning("01000", message));
+    }
+
+    /// Whether `table` held rows of a temporary table that is gone.
+    pub(super) fn has_freed(&self, table: TableId) -> bool {
+        catalog::temporary::is_temporary_storage(table) && !self.footprint.storage.contains(&table)
+    }
+
+    /// Between transactions: frees what belongs to no temporary object any more.
+    pub(super) fn free_temporary(&mut self) {
+        if self.footprint.relations.is_empty() {
+            return;
+        }
+        let current = self
+            .temporary
+            .as_ref()
+            .map(|objects| objects.merged.lock().1.clone())
+            .unwrap_or_default();
+        let server = &self.server;
+        for oid in
+            self.footprint.relations.extract_if(|oid| current.relation_by_oid(*oid).is_none())
+        {
+            server.shared.codes.forget(oid);
+            server.sequences.forget(oid);
+        }
+        let used: HashSet<TableId> = current.temporary_storage().collect();
+        for table in self.footprint.storage.extract_if(|table| !used.contains(table)) {
+            server.shared.statistics.remove(table);
+            server.temporary.free(table);
+        }
+    }
+}
