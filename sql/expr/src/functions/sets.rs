@@ -5,7 +5,7 @@ use crate::args::{array, int4, interval, mismatch, numeric, timestamp, timestamp
 use crate::error::{ExprError, Result, check_bytes};
 use crate::registry::{Invocation, Registry, Volatility};
 use crate::work::STEP;
-use datum::datetime;
+use datum::{datetime, keywords};
 use datum::{Datum, Interval, Numeric, SqlType};
 
 type Rows = Result<Vec<Vec<Datum>>>;
@@ -73,14 +73,34 @@ pub(super) fn register(r: &mut Registry) {
     r.set_of("_pg_expandarray(anyarray) record", "x anyelement, n int4", |args, _| {
         let value = array(args, 0)?;
         check_rows(value.len())?;
-        let lower = value.dims.first().map_or(1, |dim| dim.lower);
-        Ok(value
-            .items
-            .iter()
-            .enumerate()
-            .map(|(at, item)| vec![item.clone(), Datum::Int4(at as i32 + lower)])
-            .collect())
+        // `n` counts from 1 whatever the lower bound is. One subscript of a matrix yields NULL.
+        let length = value.dims.first().map_or(0, |dim| dim.length);
+        let element = |item: &Datum| if value.dims.len() == 1 { item.clone() } else { Datum::Null };
+        let numbered = value.items.iter().zip(1..=length);
+        Ok(numbered.map(|(item, n)| vec![element(item), Datum::Int4(n)]).collect())
     });
+    r.set_of(
+        "pg_get_keywords() record",
+        "word text, catcode char, barelabel bool, catdesc text, baredesc text",
+        |_, _| Ok(keywords::all().into_iter().map(keyword_row).collect()),
+    );
+}
+
+fn keyword_row(word: &str) -> Vec<Datum> {
+    let (code, category) = match (keywords::may_be_name(word), keywords::may_be_function(word)) {
+        (true, true) => (b'U', "unreserved"),
+        (true, false) => (b'C', "unreserved (cannot be function or type name)"),
+        (false, true) => (b'T', "reserved (can be function or type name)"),
+        (false, false) => (b'R', "reserved"),
+    };
+    let is_bare_label = keywords::may_be_bare_label(word);
+    vec![
+        Datum::text(word),
+        Datum::Char(code),
+        Datum::Bool(is_bare_label),
+        Datum::text(category),
+        Datum::text(if is_bare_label { "can be bare label" } else { "requires AS" }),
+    ]
 }
 
 fn zero_step() -> ExprError {

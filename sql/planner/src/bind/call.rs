@@ -172,6 +172,7 @@ impl Binder<'_> {
         match call.name.schema() {
             None | Some("pg_catalog") => Ok(()),
             Some("shanghai") if OWN_FUNCTIONS.contains(&call.name.name()) => Ok(()),
+            Some("information_schema") if call.name.name() == "_pg_expandarray" => Ok(()),
             Some(schema) => {
                 self.schema(schema, pos)?;
                 if schema == "information_schema" && call.name.name().starts_with("_pg") {

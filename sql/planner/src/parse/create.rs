@@ -796,7 +796,7 @@ impl Parser<'_> {
         } else if self.accept_word("extension") {
             CommentOn::Extension(self.name()?)
         } else if self.accept_word("column") {
-            CommentOn::Column(self.object_name()?)
+            CommentOn::Column(self.qualified_column()?)
         } else if self.accept_word("database") {
             CommentOn::Database(self.name()?)
         } else if self.accept_word("schema") {

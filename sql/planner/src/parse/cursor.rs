@@ -243,12 +243,21 @@ impl<'a> Parser<'a> {
 
     /// `a.b.c`
     pub(super) fn object_name(&mut self) -> Result<ObjectName> {
+        self.dotted_name(3)
+    }
+
+    /// `database.schema.table.column`
+    pub(super) fn qualified_column(&mut self) -> Result<ObjectName> {
+        self.dotted_name(4)
+    }
+
+    fn dotted_name(&mut self, parts_max: usize) -> Result<ObjectName> {
         let mut parts = vec![self.name()?];
         while self.peek() == &Tok::Dot {
             self.advance();
             parts.push(self.label()?);
         }
-        if parts.len() > 3 {
+        if parts.len() > parts_max {
             let name = ObjectName { parts };
             let message = format!("improper qualified name (too many dotted names): {name}");
             return Err(self.error_at("42601", message, name.pos()));
