@@ -4,6 +4,7 @@
 mod activity;
 mod backups;
 mod chinook;
+mod clients;
 mod cluster;
 mod cluster_settings;
 mod cold_start;

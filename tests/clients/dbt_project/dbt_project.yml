@@ -1,0 +1,6 @@
+name: library
+profile: library
+flags:
+  send_anonymous_usage_stats: false
+models:
+  +persist_docs: { relation: true, columns: true }

@@ -1,0 +1,1 @@
+SELECT status, count(*) AS books FROM {{ ref('book_facts') }} GROUP BY status

@@ -1,0 +1,12 @@
+library:
+  target: test
+  outputs:
+    test:
+      type: postgres
+      host: "{{ env_var('PGHOST') }}"
+      port: "{{ env_var('PGPORT') | int }}"
+      user: "{{ env_var('PGUSER') }}"
+      password: ""
+      dbname: "{{ env_var('PGDATABASE') }}"
+      schema: public
+      threads: 2
