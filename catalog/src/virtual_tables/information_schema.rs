@@ -1,9 +1,13 @@
 //! information_schema: the standard's views.
 
+mod data_types;
+mod usage;
+
 use super::relations::constrained;
 use super::row::Row;
 use super::{Rows, SystemSchema, VirtualContext, VirtualTable, types};
 use crate::bootstrap::BOOTSTRAP_ROLE;
+use crate::definitions::{Context, Definition};
 use crate::deparse;
 use crate::relation::SequenceDescriptor;
 use crate::snapshot::Catalog;
@@ -32,7 +36,7 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
         "routines" => routines,
         "information_schema_catalog_name" => catalog_name,
         "character_sets" => character_sets,
-        _ => return None,
+        _ => return data_types::rows_of(name).or_else(|| usage::rows_of(name)),
     })
 }
 
@@ -90,11 +94,7 @@ struct Column<'a> {
 
 fn columns(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
     let database = database(catalog, context);
-    let is_accessible = |relation: Oid, id: ColumnId| {
-        let column = Securable::Column(relation, id);
-        context.rights.owns(column, catalog)
-            || !context.rights.privileges(column, catalog).is_empty()
-    };
+    let is_accessible = |relation, id| is_accessible(catalog, context, relation, id);
     let mut rows = Vec::new();
     for system in super::listed() {
         for (at, c) in system.columns.iter().enumerate() {
@@ -140,6 +140,11 @@ fn columns(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) ->
         }
     }
     rows
+}
+
+fn is_accessible(catalog: &Catalog, context: &VirtualContext, relation: Oid, id: ColumnId) -> bool {
+    let column = Securable::Column(relation, id);
+    context.rights.owns(column, catalog) || !context.rights.privileges(column, catalog).is_empty()
 }
 
 fn column_row(
@@ -209,16 +214,18 @@ fn described<'a>(
     context: &VirtualContext,
     ty: &ColumnType,
 ) -> Row<'a> {
-    let element = ty.element().filter(|_| ty.ty.is_array() && ty.own_domain().is_none());
-    let place = catalog.type_place(context.database, element.as_ref().unwrap_or(ty).oid());
-    let (data_type, prefix) = match (&element, place) {
-        (Some(_), _) => ("ARRAY".to_owned(), "_"),
-        (None, Some(_)) => ("USER-DEFINED".to_owned(), ""),
-        (None, None) => (ty.ty.name(), ""),
-    };
+    let name = TypeName::of(ty, catalog, context);
+    measured(table, ty)
+        .put("data_type", name.data_type)
+        .put("udt_catalog", database(catalog, context))
+        .put("udt_schema", name.schema)
+        .put("udt_name", name.name)
+}
+
+/// A row with the lengths and precisions of a type.
+fn measured<'a>(table: &'a VirtualTable, ty: &ColumnType) -> Row<'a> {
     let precision = numeric_precision(ty);
     Row::new(table)
-        .put("data_type", data_type)
         .put(
             "character_maximum_length",
             ty.length().or(ty.bit_length()).filter(|_| !ty.ty.is_array()).map(|n| n as i32),
@@ -228,15 +235,37 @@ fn described<'a>(
         .put("numeric_precision_radix", numeric_radix(ty))
         .put("numeric_scale", precision.map(|(_, _, s)| s))
         .put("datetime_precision", datetime_precision(ty))
-        .put("udt_catalog", database(catalog, context))
-        .put(
-            "udt_schema",
-            place.map_or(SystemSchema::PgCatalog.name(), |place| schema(catalog, place.schema)),
-        )
-        .put(
-            "udt_name",
-            place.map_or_else(|| ty.ty.catalog_name(), |place| format!("{prefix}{}", place.name)),
-        )
+        .put("interval_type", interval_type(ty))
+}
+
+/// A type's name in the standard's words, and its schema and name in `pg_type`.
+struct TypeName<'a> {
+    data_type: String,
+    schema: &'a str,
+    name: String,
+}
+
+impl<'a> TypeName<'a> {
+    fn of(ty: &ColumnType, catalog: &'a Catalog, context: &VirtualContext) -> Self {
+        let element = ty.element().filter(|_| ty.ty.is_array() && ty.own_domain().is_none());
+        let place = catalog.type_place(context.database, element.as_ref().unwrap_or(ty).oid());
+        let (data_type, prefix) = match (&element, place) {
+            (Some(_), _) => ("ARRAY".to_owned(), "_"),
+            (None, Some(_)) => ("USER-DEFINED".to_owned(), ""),
+            (None, None) => (ty.ty.name(), ""),
+        };
+        match place {
+            Some(place) => {
+                let name = format!("{prefix}{}", place.name);
+                Self { data_type, schema: schema(catalog, place.schema), name }
+            }
+            None => Self {
+                data_type,
+                schema: SystemSchema::PgCatalog.name(),
+                name: ty.ty.catalog_name(),
+            },
+        }
+    }
 }
 
 fn domains(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
@@ -292,6 +321,12 @@ fn datetime_precision(ty: &ColumnType) -> Option<i32> {
         | SqlType::Interval => Some(ty.seconds_precision().map_or(6, |p| p as i32)),
         _ => None,
     }
+}
+
+/// The fields of an interval, such as `DAY TO SECOND(2)`.
+fn interval_type(ty: &ColumnType) -> Option<String> {
+    let name = (ty.ty == SqlType::Interval).then(|| ty.name())?;
+    name.strip_prefix("interval ").map(str::to_uppercase)
 }
 
 fn schemata(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
@@ -379,10 +414,10 @@ fn check_constraints(
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
     let database = database(catalog, context);
-    let row = |of: &TableDescriptor, name: &str, clause: String| {
+    let row = |of_schema: Oid, name: &str, clause: String| {
         Row::new(table)
             .put("constraint_catalog", &database)
-            .put("constraint_schema", schema(catalog, of.schema))
+            .put("constraint_schema", schema(catalog, of_schema))
             .put("constraint_name", name)
             .put("check_clause", clause)
             .done()
@@ -391,14 +426,24 @@ fn check_constraints(
     for of in catalog.tables_of(context.database) {
         for (constraint, check) in of.checks() {
             rows.push(row(
-                of,
+                of.schema,
                 &constraint.name,
                 format!("({})", context.names().over_row(catalog, Some(of), &check.sql, false)),
             ));
         }
         for column in of.columns.iter().filter(|c| c.not_null) {
             let clause = format!("{} IS NOT NULL", column.name);
-            rows.push(row(of, &not_null_name(of, column), clause));
+            rows.push(row(of.schema, &not_null_name(of, column), clause));
+        }
+    }
+    for ty in catalog.types_of(context.database) {
+        let Some(domain) = ty.domain().filter(|_| context.rights.inherits(ty.owner)) else {
+            continue;
+        };
+        for check in &domain.checks {
+            let definition = Definition { sql: &check.sql, context: Context::Value(&domain.base) };
+            let clause = format!("({})", context.names().print(catalog, definition, false));
+            rows.push(row(ty.schema, &check.name, clause));
         }
     }
     rows
@@ -521,6 +566,9 @@ fn constraint_table_usage(
     let database = database(catalog, context);
     let mut rows = Vec::new();
     for (of, constraint) in constraints(catalog, context) {
+        if matches!(constraint.kind, ConstraintKind::Check(_)) {
+            continue;
+        }
         let Some((used_table, _)) = used(catalog, of, constraint) else { continue };
         let row = Row::new(table)
             .put("table_catalog", &database)

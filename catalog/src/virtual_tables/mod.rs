@@ -127,17 +127,12 @@ impl SystemSchema {
 }
 
 /// Relations that are empty although what they describe exists.
-const UNFILLED: [&str; 33] = [
+const UNFILLED: [&str; 27] = [
     "attributes",
-    "collation_character_set_applicability",
-    "collations",
-    "column_column_usage",
     "column_domain_usage",
-    "column_udt_usage",
     "data_type_privileges",
     "domain_constraints",
     "domain_udt_usage",
-    "element_types",
     "parameters",
     "pg_amop",
     "pg_amproc",
@@ -160,7 +155,6 @@ const UNFILLED: [&str; 33] = [
     "routine_privileges",
     "udt_privileges",
     "user_defined_types",
-    "view_column_usage",
 ];
 
 /// A system relation.

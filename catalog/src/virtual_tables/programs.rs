@@ -76,6 +76,10 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
     })
 }
 
+pub(super) fn collation_names() -> impl Iterator<Item = &'static str> {
+    COLLATIONS.iter().map(|(_, name, ..)| *name)
+}
+
 pub fn collation_oid(name: &str) -> Option<Oid> {
     COLLATIONS.iter().find(|(_, own, ..)| *own == name).map(|(oid, ..)| *oid)
 }

@@ -13,7 +13,19 @@ macro_rules! clients {
     };
 }
 
-clients!(activerecord, adbc, asyncpg, dbt, django, jdbc, kysely, pgcli, sequelize, sqlalchemy, typeorm);
+clients!(
+    activerecord,
+    adbc,
+    asyncpg,
+    dbt,
+    django,
+    jdbc,
+    kysely,
+    pgcli,
+    sequelize,
+    sqlalchemy,
+    typeorm
+);
 
 fn compare(client: &str) {
     let (postgres, node) = (Postgres::start(), node());

@@ -5,8 +5,8 @@ use crate::args::{array, int4, interval, mismatch, numeric, timestamp, timestamp
 use crate::error::{ExprError, Result, check_bytes};
 use crate::registry::{Invocation, Registry, Volatility};
 use crate::work::STEP;
-use datum::{datetime, keywords};
 use datum::{Datum, Interval, Numeric, SqlType};
+use datum::{datetime, keywords};
 
 type Rows = Result<Vec<Vec<Datum>>>;
 

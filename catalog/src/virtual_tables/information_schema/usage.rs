@@ -1,0 +1,103 @@
+//! The standard's views of what uses a type or a column. A role sees the uses of what it owns.
+
+use super::{
+    BOOTSTRAP_ROLE, Catalog, ColumnId, Datum, Row, Rows, Securable, VirtualContext, VirtualTable,
+    database, schema,
+};
+use crate::virtual_tables::lookup;
+
+pub(super) fn rows_of(name: &str) -> Option<Rows> {
+    Some(match name {
+        "column_udt_usage" | "column_domain_usage" => {
+            |table, catalog, context| type_usage(table, "columns", catalog, context)
+        }
+        "domain_udt_usage" => {
+            |table, catalog, context| type_usage(table, "domains", catalog, context)
+        }
+        "column_column_usage" => column_column_usage,
+        "view_column_usage" => view_column_usage,
+        _ => return None,
+    })
+}
+
+/// `table` has some of the columns of the view `source`. Its first three name the type that is used.
+fn type_usage(
+    table: &VirtualTable,
+    source: &str,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let source = lookup("information_schema", source).expect("definitions.txt has the view");
+    let positions: Vec<usize> =
+        table.columns.iter().filter_map(|c| source.column_index(c.name)).collect();
+    let owns_type = |row: &Vec<Datum>| {
+        let Some(name) = row[2].as_str() else { return false };
+        let ty = catalog.resolve_type(context.database, &[], row[1].as_str(), name);
+        let place = ty.and_then(|ty| catalog.type_place(context.database, ty.defined_oid()?));
+        context.rights.inherits(place.map_or(BOOTSTRAP_ROLE, |place| place.owner))
+    };
+    let rows = (source.rows)(source, catalog, context).into_iter();
+    rows.map(|row| positions.iter().map(|at| row[*at].clone()).collect())
+        .filter(owns_type)
+        .collect()
+}
+
+/// The columns that generated columns are computed from.
+fn column_column_usage(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let mut rows = Vec::new();
+    let tables = catalog.tables_of(context.database);
+    for stored in tables.filter(|t| context.rights.owns(Securable::Relation(t.oid), catalog)) {
+        for dependent in &stored.columns {
+            let used = dependent.generated.iter().flat_map(|generated| &generated.uses);
+            rows.extend(used.filter_map(|id| stored.column(*id)).map(|column| {
+                Row::new(table)
+                    .put("table_catalog", database(catalog, context))
+                    .put("table_schema", schema(catalog, stored.schema))
+                    .put("table_name", &stored.name)
+                    .put("column_name", &column.name)
+                    .put("dependent_column", &dependent.name)
+                    .done()
+            }));
+        }
+    }
+    rows
+}
+
+fn view_column_usage(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let database = database(catalog, context);
+    let mut rows = Vec::new();
+    for view in catalog.views_of(context.database) {
+        for dependency in &view.dependencies {
+            let oid = dependency.relation;
+            let is_owner = |_: &_| context.rights.owns(Securable::Relation(oid), catalog);
+            let Some(used) = catalog.relation_by_oid(oid).filter(is_owner) else { continue };
+            let name_of = |id: &ColumnId| match catalog.table(oid) {
+                Some(stored) => {
+                    stored.column(*id).filter(|_| stored.materialized.is_none()).map(|c| &c.name)
+                }
+                None => {
+                    Some(&catalog.view(oid)?.columns.get(usize::from(id.0).checked_sub(1)?)?.name)
+                }
+            };
+            rows.extend(dependency.columns.iter().filter_map(name_of).map(|column| {
+                Row::new(table)
+                    .all(&["view_catalog", "table_catalog"], &database)
+                    .put("view_schema", schema(catalog, view.schema))
+                    .put("view_name", &view.name)
+                    .put("table_schema", schema(catalog, used.schema()))
+                    .put("table_name", used.name())
+                    .put("column_name", column)
+                    .done()
+            }));
+        }
+    }
+    rows
+}
