@@ -134,6 +134,8 @@ fn comparable(ours: &SqlType, theirs: &SqlType) -> bool {
         (Int4 | Int8, Oid) => true,
         (Numeric | Float4 | Float8, Float4 | Float8) => true,
         (Date | Timestamp | Timestamptz, Date | Timestamp | Timestamptz) => true,
+        (SqlType::Inet | SqlType::Cidr, SqlType::Inet | SqlType::Cidr)
+        | (SqlType::Bit | SqlType::Varbit, SqlType::Bit | SqlType::Varbit) => true,
         _ => ours.is_text_like() && theirs.is_text_like(),
     };
     ours == theirs || same_family

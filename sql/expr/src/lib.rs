@@ -68,6 +68,7 @@ pub use resolve::{
     AggregateCall, CallOptions, CoercionContext, ParamTypes, ResolvedCall, Resolver, SetCall,
     WindowCall,
 };
+pub use same::is_identical;
 pub use session_facts::{NoSession, SessionFacts};
 pub use tree::{BoolTest, Comparison, Expr, Position, Subscript};
 pub use window::{Frame, WindowFunction, WindowInput};

@@ -6,7 +6,8 @@
 use crate::tree::Expr;
 use datum::{Datum, codec};
 
-fn is_identical(a: &Datum, b: &Datum) -> bool {
+/// Whether two values are equal and also print alike.
+pub fn is_identical(a: &Datum, b: &Datum) -> bool {
     let bytes = |value: &Datum| {
         let mut bytes = Vec::new();
         codec::write_datum(value, &mut bytes);

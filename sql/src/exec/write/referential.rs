@@ -181,7 +181,7 @@ impl Effects {
         let catalog = &writer.ctx.catalog;
         let matters = catalog.referenced_by(code.table.oid).any(|(_, _, key)| {
             let ordinals = code.table.ordinals(key.referenced_columns.iter().copied());
-            new.is_none_or(|new| !same(&code.table, &ordinals, old, new))
+            new.is_none_or(|new| !keeps_key(key, &code.table, &ordinals, old, new))
         });
         if !matters {
             return Ok(());
@@ -265,7 +265,7 @@ impl Effects {
             return Ok(());
         }
         if let Some(new) = &changed.new
-            && same(&parent.table, &referenced, &changed.old, new)
+            && keeps_key(key, &parent.table, &referenced, &changed.old, new)
         {
             return Ok(());
         }
@@ -599,6 +599,23 @@ impl Children<'_> {
 
 fn same(table: &TableDescriptor, ordinals: &[usize], a: &[Datum], b: &[Datum]) -> bool {
     ordinals.iter().all(|o| is_same(&table.columns[*o].ty.ty, &a[*o], &b[*o]))
+}
+
+/// Whether an update of a referenced row leaves its children alone. A cascade also passes on a change between
+/// equal values, such as `bob` to `Bob` in a citext.
+fn keeps_key(
+    key: &ForeignKey,
+    table: &TableDescriptor,
+    ordinals: &[usize],
+    old: &[Datum],
+    new: &[Datum],
+) -> bool {
+    match key.on_update {
+        ForeignKeyAction::Cascade => {
+            ordinals.iter().all(|o| expr::is_identical(&old[*o], &new[*o]))
+        }
+        _ => same(table, ordinals, old, new),
+    }
 }
 
 /// Equal, or both NULL.
