@@ -34,7 +34,9 @@ impl Binder<'_> {
                     return Err(PlanError::new("42809", message).at(at));
                 }
                 self.refuse_aggregate_syntax(call, &name, pos)?;
-                Ok(expr)
+                let Expr::Call { func, .. } = &expr else { return Ok(expr) };
+                let func = func.clone();
+                self.check_row_from_json(expr, &func)
             }
             Bound::Resolved(ResolvedCall::Aggregate(aggregate)) => {
                 let filter_and_order = self.aggregate_clauses(call)?;
@@ -83,10 +85,11 @@ impl Binder<'_> {
                 if nested.into_iter().any(|p| matches!(p, Placeholder::Set(_))) {
                     return Err(PlanError::unsupported("nested set-returning functions").at(at));
                 }
-                let ty = set_type(&set);
+                let (ty, function) = (set_type(&set), set.bound.clone());
                 let level = self.level();
                 level.sets.push(SetCall { function: set.bound, args: set.args, ty: ty.clone() });
-                Ok(Placeholder::Set(level.sets.len() - 1).expr(ty))
+                let value = Placeholder::Set(level.sets.len() - 1).expr(ty);
+                self.check_row_from_json(value, &function)
             }
         }
     }

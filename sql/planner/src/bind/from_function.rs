@@ -10,7 +10,7 @@ use crate::plan::{
 };
 use catalog::virtual_tables;
 use datum::{ColumnType, SqlType};
-use expr::{Expr, ResolvedCall};
+use expr::{BoundFunction, Expr, ResolvedCall};
 use std::sync::Arc;
 
 /// A column that a function yields.
@@ -93,8 +93,12 @@ impl Binder<'_> {
             outputs.push(Output { field, parts: None });
         }
         let fields = outputs.iter().map(|output| output.field.clone()).collect();
+        let makers =
+            functions.iter().flat_map(|call| std::iter::repeat_n(function_of(call), call.width));
+        let outputs = outputs.into_iter().zip(makers.chain([None])).collect();
         let rel = Rel::new(RelNode::TableFunction { functions, ordinality }, fields);
-        Ok((expand_rows(self.with_argument_subqueries(rel)?, outputs), names_alone))
+        let rel = self.with_argument_subqueries(rel)?;
+        Ok((self.expand_rows(rel, outputs)?, names_alone))
     }
 
     /// One function, its columns, and whether its result is one unnamed scalar.
@@ -189,6 +193,60 @@ impl Binder<'_> {
         definitions.iter().map(|d| Ok((Arc::from(d.name.name.as_str()), self.ty(&d.ty)?))).collect()
     }
 
+    /// Replaces each column that is a row by its fields. `outputs` has each column with the function that yields it.
+    fn expand_rows(
+        &mut self,
+        input: Rel,
+        outputs: Vec<(Output, Option<Arc<BoundFunction>>)>,
+    ) -> Result<Rel> {
+        let (mut exprs, mut fields) = (Vec::new(), Vec::new());
+        for (at, (Output { field, parts }, function)) in outputs.into_iter().enumerate() {
+            let mut checked = |value| match &function {
+                Some(function) => self.check_row_from_json(value, function),
+                None => Ok(value),
+            };
+            let column = checked(Expr::column(at, field.ty.clone()))?;
+            let Some(parts) = parts else {
+                exprs.push(column);
+                fields.push(field);
+                continue;
+            };
+            for (index, part) in parts.into_iter().enumerate() {
+                exprs.push(checked(Expr::Field {
+                    record: Box::new(column.clone()),
+                    index,
+                    ty: part.ty.clone(),
+                })?);
+                fields.push(part);
+            }
+        }
+        if exprs.len() == input.width()
+            && exprs.iter().all(|expr| matches!(expr, Expr::Column { .. }))
+        {
+            return Ok(input);
+        }
+        Ok(Rel::new(RelNode::Project { input: Box::new(input), exprs }, fields))
+    }
+
+    /// Adds the checks of domains to a value that `function` yields, if it is one that fills rows from JSON.
+    pub(super) fn check_row_from_json(
+        &mut self,
+        value: Expr,
+        function: &BoundFunction,
+    ) -> Result<Expr> {
+        let name = function.def.name;
+        if !name.starts_with("json") || !name.trim_end_matches("set").ends_with("_record") {
+            return Ok(value);
+        }
+        // The result of `json_populate_record` is of its first argument's domain.
+        let base = function
+            .arg_types
+            .first()
+            .filter(|base| base.ty == function.ty.ty && base.ty == value.ty().ty);
+        let ty = base.unwrap_or(value.ty()).clone();
+        self.as_domain(value, &ty)
+    }
+
     /// Subqueries among a function's arguments: computed first, then read as outer columns.
     fn with_argument_subqueries(&mut self, mut rel: Rel) -> Result<Rel> {
         if self.level().subqueries.is_empty() {
@@ -233,29 +291,12 @@ fn fields_of(ty: &SqlType) -> Option<Vec<Field>> {
     Some(fields.map(|(name, ty)| Field::new(&**name, ty.clone())).collect())
 }
 
-/// Replaces each column that is a row by its fields.
-fn expand_rows(input: Rel, outputs: Vec<Output>) -> Rel {
-    if outputs.iter().all(|output| output.parts.is_none()) {
-        return input;
+fn function_of(call: &TableFunctionCall) -> Option<Arc<BoundFunction>> {
+    match &call.source {
+        TableFunctionSource::Set(SetCall { function, .. })
+        | TableFunctionSource::Scalar(Expr::Call { func: function, .. }) => Some(function.clone()),
+        _ => None,
     }
-    let (mut exprs, mut fields) = (Vec::new(), Vec::new());
-    for (at, Output { field, parts }) in outputs.into_iter().enumerate() {
-        let column = Expr::column(at, field.ty.clone());
-        let Some(parts) = parts else {
-            exprs.push(column);
-            fields.push(field);
-            continue;
-        };
-        for (index, part) in parts.into_iter().enumerate() {
-            exprs.push(Expr::Field {
-                record: Box::new(column.clone()),
-                index,
-                ty: part.ty.clone(),
-            });
-            fields.push(part);
-        }
-    }
-    Rel::new(RelNode::Project { input: Box::new(input), exprs }, fields)
 }
 
 /// `unnest(a, b)` in FROM is `ROWS FROM (unnest(a), unnest(b))`.
