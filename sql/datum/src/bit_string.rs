@@ -29,7 +29,10 @@ impl BitString {
 
     /// The lowest `length` bits of a number in two's complement.
     pub fn from_integer(number: i64, length: usize) -> Self {
-        (0..length).rev().map(|place| number >> place.min(63) & 1 == 1).collect()
+        let count = length.div_ceil(8);
+        let aligned = i128::from(number) << (count * 8 - length);
+        let byte = |place: usize| (aligned >> (place * 8).min(127)).to_le_bytes()[0];
+        Self::from_bytes((0..count).rev().map(byte).collect(), length)
     }
 
     /// Reads binary digits, with or without a leading `b`, or hexadecimal digits after an `x`.

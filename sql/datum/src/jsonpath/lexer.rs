@@ -13,6 +13,9 @@ pub(super) enum Token {
     End,
 }
 
+/// An exponent lets a few bytes of text stand for a number of many digits.
+const DIGITS_MAX: i64 = 1 << 20;
+
 /// A symbol comes before those that are its prefix.
 const SYMBOLS: [&str; 32] = [
     "&&", "||", "**", "<=", ">=", "==", "<>", "!=", "?", "%", "$", ".", "[", "]", "{", "}", "(",
@@ -31,11 +34,13 @@ pub(super) struct Lexer<'a> {
     rest: &'a str,
     /// The input from the start of the latest token.
     token_start: &'a str,
+    /// Digits before the point in all numbers so far.
+    digits: i64,
 }
 
 impl<'a> Lexer<'a> {
     pub fn new(input: &'a str) -> Self {
-        Self { rest: input, token_start: input }
+        Self { rest: input, token_start: input, digits: 0 }
     }
 
     /// The latest token as it was written.
@@ -130,7 +135,13 @@ impl<'a> Lexer<'a> {
             self.next_char();
             return Err(self.error("trailing junk after numeric literal"));
         }
-        self.token_text().parse().map(Token::Number)
+        let number: Numeric = self.token_text().parse()?;
+        self.digits += number.digits_before_point().max(0);
+        if self.digits > DIGITS_MAX {
+            let message = format!("the numbers in a jsonpath have more than {DIGITS_MAX} digits");
+            return Err(DatumError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+        }
+        Ok(Token::Number(number))
     }
 
     fn quoted(&mut self) -> Result<String> {

@@ -375,3 +375,19 @@ fn regex_flags(letters: &str) -> Result<Box<str>> {
     }
     Ok(KNOWN.chars().filter(|letter| letters.contains(*letter)).collect())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn oversized_paths_are_refused() {
+        let state = |text: String| JsonPath::parse(&text).err().map(|error| error.sqlstate);
+        assert_eq!(state("(".repeat(100_000)), Some("54001"));
+        assert_eq!(state("-".repeat(100_000)), Some("54001"));
+        assert_eq!(state("1 + ".repeat(DEPTH_MAX) + "1"), Some("54001"));
+        assert_eq!(state(" ".repeat(SOURCE_BYTES_MAX) + "1"), Some("54000"));
+        assert_eq!(state(format!("$[{}0]", "1e100000,".repeat(100))), Some("54000"));
+        assert_eq!(state("$ == 1 || ".repeat(10_000) + "$ == 2"), None);
+    }
+}
