@@ -222,6 +222,10 @@ pub fn parse_input(ty: &ColumnType, text: &str, ctx: &EvalContext<'_>) -> EvalRe
     use SqlType::*;
     match ty.ty {
         _ if ty.ty.is_reg() => parse_reg(&ty.ty, text, ctx),
+        Array(ref element) if element.is_reg() => {
+            let names = SqlType::array_of(Text);
+            convert(datum::text::parse(&names.clone().into(), text, ctx.types)?, &names, ty, ctx)
+        }
         Jsonpath => {
             let path = datum::JsonPath::parse(text)?;
             crate::jsonpath::check_patterns(&path, ctx)?;

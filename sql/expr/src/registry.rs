@@ -314,6 +314,7 @@ static TABLE: LazyLock<Table> = LazyLock::new(|| {
     crate::aggregates::register(&mut registry);
     crate::window::register(&mut registry);
     crate::defined::register(&mut registry);
+    crate::routines::register(&mut registry);
     Table { functions: registry.functions, operators: registry.operators }
 });
 
@@ -446,6 +447,18 @@ impl Registry {
         let list = self.operators.entry(name).or_default();
         list.push(def);
         list.last_mut().expect("just pushed")
+    }
+
+    /// Makes the operator `symbol`, which is registered already, callable as a function with the same arguments.
+    pub fn operator_function(&mut self, signature: &'static str, symbol: &str) {
+        let operators = self.operators.get(symbol).cloned().unwrap_or_default();
+        let function = self.define(
+            signature,
+            true,
+            FunctionKind::Scalar(|args, _| crate::args::mismatch(args)),
+        );
+        let operator = operators.into_iter().find(|operator| operator.args == function.args);
+        function.kind = operator.expect("an operator has the function's arguments").kind;
     }
 
     fn blank(&mut self, name: &'static str, strict: bool, kind: FunctionKind) -> FunctionDef {

@@ -7,9 +7,9 @@
 use crate::cast;
 use crate::context::EvalContext;
 use crate::error::{ExprError, Result};
-use crate::registry::{self, ArgPattern};
-use datum::SqlType;
+use crate::registry::{self, ArgPattern, Registry, Volatility};
 use datum::keywords::quote_identifier;
+use datum::{Datum, SqlType};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
@@ -57,6 +57,20 @@ pub fn type_functions() -> impl Iterator<Item = Routine> {
         let mut types = words.filter_map(|word| word.parse().ok());
         Some(Routine { oid, name, returns: types.next()?, arguments: types.collect() })
     })
+}
+
+pub(crate) fn register(r: &mut Registry) {
+    let types = r.strict("oidvectortypes(oidvector) text", |args, call| {
+        let name = |oid: &Datum| cast::output_text(oid, &SqlType::Regtype, call.ctx);
+        Ok(crate::args::array(args, 0)?
+            .items
+            .iter()
+            .map(name)
+            .collect::<Vec<_>>()
+            .join(", ")
+            .into())
+    });
+    (types.volatility, types.reads_session) = (Volatility::Stable, true);
 }
 
 impl ArgPattern {

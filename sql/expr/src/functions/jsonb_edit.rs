@@ -16,7 +16,8 @@ pub(super) fn register(r: &mut Registry) {
         let change = if boolean(args, 3)? { Change::InsertAfter } else { Change::InsertBefore };
         edit(args, change)
     });
-    r.lenient("jsonb_set_lax(jsonb, text[], jsonb, bool=true, text=use_json_null) jsonb", |args, _| {
+    r.lenient("jsonb_set_lax(jsonb_in jsonb, path text[], replacement jsonb, create_if_missing bool=true, \
+         null_value_treatment text=use_json_null) jsonb", |args, _| {
         if args[0].is_null() || args[1].is_null() || args[3].is_null() {
             return Ok(Datum::Null);
         }

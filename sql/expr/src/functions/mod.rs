@@ -19,6 +19,7 @@ mod math;
 pub(crate) mod money;
 mod monitoring;
 mod network;
+mod operator_names;
 mod privileges;
 pub(crate) mod ranges;
 mod regex;
@@ -61,6 +62,7 @@ pub(crate) fn register(r: &mut Registry) {
     money::register(r);
     ranges::register(r);
     citext::register(r);
+    operator_names::register(r);
     r.reads_session = true;
     session::register(r);
     sequences::register(r);
