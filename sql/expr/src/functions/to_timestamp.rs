@@ -128,7 +128,7 @@ fn field<'a>(found: &mut Found, key: &str, rest: &'a str, bounded: bool) -> Resu
     Ok(match key {
         "YYYY" | "IYYY" | "Y,YYY" => {
             let (value, after) = if key == "Y,YYY" {
-                let (high, after) = plain(3)?;
+                let (high, after) = number(rest, key, if bounded { 3 } else { 9 }, true)?;
                 let (low, after) = number(after.trim_start_matches(','), key, 3, true)?;
                 (high * 1000 + low, after)
             } else {
@@ -373,6 +373,9 @@ impl Found {
 
     fn time(&self, input: &str) -> Result<i64> {
         if let Some(seconds) = self.seconds_of_day {
+            if !(0..86_400).contains(&seconds) {
+                return Err(Self::out_of_range(input));
+            }
             return Ok(seconds * MICROS_PER_SECOND + self.micros);
         }
         let hour = match (self.hour, self.hour12, self.pm) {
