@@ -127,7 +127,7 @@ impl SystemSchema {
 }
 
 /// Relations that are empty although what they describe exists.
-const UNFILLED: [&str; 27] = [
+const UNFILLED: [&str; 28] = [
     "attributes",
     "column_domain_usage",
     "data_type_privileges",
@@ -154,6 +154,7 @@ const UNFILLED: [&str; 27] = [
     "role_udt_grants",
     "routine_privileges",
     "udt_privileges",
+    "view_column_usage",
     "user_defined_types",
 ];
 

@@ -1,8 +1,8 @@
 //! The standard's views of what uses a type or a column. A role sees the uses of what it owns.
 
 use super::{
-    BOOTSTRAP_ROLE, Catalog, ColumnId, Datum, Row, Rows, Securable, VirtualContext, VirtualTable,
-    database, schema,
+    BOOTSTRAP_ROLE, Catalog, Datum, Row, Rows, Securable, VirtualContext, VirtualTable, database,
+    schema,
 };
 use crate::virtual_tables::lookup;
 
@@ -15,7 +15,6 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
             |table, catalog, context| type_usage(table, "domains", catalog, context)
         }
         "column_column_usage" => column_column_usage,
-        "view_column_usage" => view_column_usage,
         _ => return None,
     })
 }
@@ -60,41 +59,6 @@ fn column_column_usage(
                     .put("table_name", &stored.name)
                     .put("column_name", &column.name)
                     .put("dependent_column", &dependent.name)
-                    .done()
-            }));
-        }
-    }
-    rows
-}
-
-fn view_column_usage(
-    table: &VirtualTable,
-    catalog: &Catalog,
-    context: &VirtualContext,
-) -> Vec<Vec<Datum>> {
-    let database = database(catalog, context);
-    let mut rows = Vec::new();
-    for view in catalog.views_of(context.database) {
-        for dependency in &view.dependencies {
-            let oid = dependency.relation;
-            let is_owner = |_: &_| context.rights.owns(Securable::Relation(oid), catalog);
-            let Some(used) = catalog.relation_by_oid(oid).filter(is_owner) else { continue };
-            let name_of = |id: &ColumnId| match catalog.table(oid) {
-                Some(stored) => {
-                    stored.column(*id).filter(|_| stored.materialized.is_none()).map(|c| &c.name)
-                }
-                None => {
-                    Some(&catalog.view(oid)?.columns.get(usize::from(id.0).checked_sub(1)?)?.name)
-                }
-            };
-            rows.extend(dependency.columns.iter().filter_map(name_of).map(|column| {
-                Row::new(table)
-                    .all(&["view_catalog", "table_catalog"], &database)
-                    .put("view_schema", schema(catalog, view.schema))
-                    .put("view_name", &view.name)
-                    .put("table_schema", schema(catalog, used.schema()))
-                    .put("table_name", used.name())
-                    .put("column_name", column)
                     .done()
             }));
         }
