@@ -79,6 +79,8 @@ pub(super) fn register(r: &mut Registry) {
         let numbered = value.items.iter().zip(1..=length);
         Ok(numbered.map(|(item, n)| vec![element(item), Datum::Int4(n)]).collect())
     });
+    // See `Resolver::with_shape`.
+    r.strict("record_fields(anyelement) anyelement", |args, _| Ok(args[0].clone()));
     r.set_of(
         "pg_get_keywords() record",
         "word text, catcode char, barelabel bool, catdesc text, baredesc text",

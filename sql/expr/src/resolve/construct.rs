@@ -299,6 +299,15 @@ impl Resolver<'_> {
         Ok(Expr::RowCompare { op, pairs })
     }
 
+    /// The same anonymous record, as an expression that knows its fields.
+    pub fn with_shape(&self, record: Expr, shape: Arc<RecordShape>) -> Result<Expr> {
+        let mut call = self.resolve_scalar("record_fields", vec![record], None)?;
+        if let Expr::Call { func, .. } = &mut call {
+            Arc::make_mut(func).result_shape = Some(shape);
+        }
+        Ok(call)
+    }
+
     /// `(record).field` by name.
     pub fn field(&self, record: Expr, name: &str, position: Option<u32>) -> Result<Expr> {
         let missing = || {

@@ -152,7 +152,9 @@ impl Binder<'_> {
                 let otherwise = otherwise.as_deref().map(|e| self.expr(e)).transpose()?;
                 Ok(self.resolver.case(operand, branches?, otherwise, at)?)
             }
-            ExprKind::Call(call) => self.call(call, ast.pos),
+            ExprKind::Call(call) => {
+                self.call(call, ast.pos).and_then(|call| self.with_fields_of_set(call))
+            }
             ExprKind::Row(fields) => {
                 let fields = self.row_fields(fields)?;
                 Ok(self.resolver.row(fields)?)

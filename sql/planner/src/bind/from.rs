@@ -380,7 +380,9 @@ impl Binder<'_> {
             let columns = scope.star.clone();
             scope.tables.push(ScopeTable::named(alias.name.name.clone(), columns));
         }
-        Ok(Source { rel, scope })
+        let mut source = Source { rel, scope };
+        self.name_record_fields(&mut source)?;
+        Ok(source)
     }
 
     fn derived(

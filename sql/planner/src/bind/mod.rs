@@ -48,6 +48,7 @@ mod locking;
 mod merge;
 mod outer_join;
 mod query;
+mod record_fields;
 mod role;
 mod scope;
 mod select;

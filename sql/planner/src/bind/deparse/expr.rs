@@ -160,10 +160,11 @@ impl Printer<'_> {
                         let types = self.operand_types(&op.name, &[self.type_of(left), element]);
                         let to = types.get(1).cloned().map(SqlType::array_of);
                         let ty = ColumnType::plain(self.type_of(array));
-                        let mut uncast = std::iter::successors(Some(&**array), |own| match &own.kind {
-                            ExprKind::Cast(inner, _) => Some(inner),
-                            _ => None,
-                        });
+                        let mut uncast =
+                            std::iter::successors(Some(&**array), |own| match &own.kind {
+                                ExprKind::Cast(inner, _) => Some(inner),
+                                _ => None,
+                            });
                         let is_subquery = uncast.any(|own| matches!(own.kind, ExprKind::Scalar(_)));
                         let left = self.operand(left, types.first())?;
                         let mut array = self.converted(array, to.as_ref())?.sql;
