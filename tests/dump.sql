@@ -26,6 +26,10 @@ ALTER TABLE sales.orders ADD CONSTRAINT modest CHECK (net < 1000) NOT VALID;
 CREATE INDEX ON sales.orders (customer, net DESC NULLS LAST);
 CREATE UNIQUE INDEX open_ticket ON sales.orders (ticket) INCLUDE (net) WHERE is_open;
 CREATE TABLE notes (note text);
+CREATE COLLATION sales.numbers (provider = icu, locale = 'en-u-kn');
+COMMENT ON COLLATION sales.numbers IS '9 before 10';
+CREATE TABLE files (name text COLLATE sales.numbers PRIMARY KEY, title text COLLATE "de-x-icu");
+CREATE INDEX ON files (title COLLATE sales.numbers DESC);
 CREATE VIEW sales.spent WITH (security_barrier) AS
     SELECT c."E-Mail", sum(o.net) AS total FROM sales.customers c JOIN sales.orders o ON o.customer = c.id GROUP BY 1;
 CREATE VIEW a_few AS SELECT total FROM sales.spent WHERE total > 10;

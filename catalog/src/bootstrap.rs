@@ -37,6 +37,7 @@ pub fn catalog() -> Catalog {
         is_template,
         allow_connections,
         connection_limit: -1,
+        locale: None,
     };
     let databases = [
         database(SHANGHAI_DATABASE, "shanghai", false, true),

@@ -16,6 +16,9 @@ pub struct DatabaseDescriptor {
     pub allow_connections: bool,
     /// -1: no limit.
     pub connection_limit: i32,
+    /// Of its default collation. `None` is C.UTF-8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub locale: Option<crate::collation::Locale>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -143,8 +143,11 @@ impl Catalog {
     pub fn as_view(&self, relation: Oid) -> Option<Arc<ViewDescriptor>> {
         let Some(table) = self.table(relation) else { return self.view(relation).cloned() };
         let view = table.materialized.as_ref()?;
-        let columns =
-            table.columns.iter().map(|c| ViewColumn { name: c.name.clone(), ty: c.ty.clone() });
+        let columns = table.columns.iter().map(|c| ViewColumn {
+            name: c.name.clone(),
+            ty: c.ty.clone(),
+            collation: c.collation,
+        });
         Some(Arc::new(ViewDescriptor {
             oid: table.oid,
             database: table.database,

@@ -138,7 +138,7 @@ pub fn index_definition(
         quote_identifier(&index.name),
         of,
         index.method,
-        index_columns(index, index_keys(catalog, names, table, index, pretty))
+        index_columns(catalog, names, index, index_keys(catalog, names, table, index, pretty))
     );
     if !index.include.is_empty() {
         text.push_str(&format!(" INCLUDE ({})", column_list(table, &index.include)));
@@ -193,8 +193,16 @@ fn index_keys(
     index.columns.iter().map(key).collect()
 }
 
-fn index_columns(index: &IndexDescriptor, keys: Vec<String>) -> String {
+fn index_columns(
+    catalog: &Catalog,
+    names: Names<'_>,
+    index: &IndexDescriptor,
+    keys: Vec<String>,
+) -> String {
     let one = |(at, (column, key)): (usize, (&IndexColumn, String))| {
+        let collation = index.key_collation(at).filter(|own| own.is_declared);
+        let collation = collation.and_then(|own| names.collation(catalog, own.collation?));
+        let collation = collation.map_or_else(String::new, |name| format!(" COLLATE {name}"));
         let class = index.operator_classes.iter().find(|(own, _)| *own == at);
         let class = class.map_or_else(String::new, |(_, name)| format!(" {name}"));
         let direction = match (column.descending, column.nulls_first) {
@@ -203,7 +211,7 @@ fn index_columns(index: &IndexDescriptor, keys: Vec<String>) -> String {
             (true, true) => " DESC",
             (true, false) => " DESC NULLS LAST",
         };
-        format!("{key}{class}{direction}")
+        format!("{key}{collation}{class}{direction}")
     };
     index.columns.iter().zip(keys).enumerate().map(one).collect::<Vec<_>>().join(", ")
 }

@@ -28,7 +28,7 @@ use crate::{Catalog, Oid, Result};
 use bytes::Bytes;
 use core_domain::key::TABLE_KEY_HEADER;
 use core_domain::{Key, Span, Value};
-use datum::{ColumnType, Datum, SqlType, TypeContext, memcmp};
+use datum::{Collator, ColumnType, Datum, SqlType, TypeContext, memcmp};
 use std::ops::Bound;
 
 /// Encodes keys of one index of one table; made once per plan.
@@ -49,6 +49,8 @@ struct KeyColumn {
     ty: ColumnType,
     descending: bool,
     nulls_first: bool,
+    /// Keys hold its sort keys in place of texts.
+    collator: Option<Collator>,
 }
 
 /// Encodes the keys of a table's rows.
@@ -133,7 +135,8 @@ impl IndexKeys {
     pub fn new(table: &TableDescriptor, index: &IndexDescriptor) -> Self {
         let first_expression = table.first_expression();
         let columns = index.columns.iter().zip(table.index_ordinals(index));
-        let columns = columns.map(|(column, ordinal)| KeyColumn {
+        let columns = columns.enumerate().map(|(at, (column, ordinal))| KeyColumn {
+            collator: index.collator(at).cloned(),
             ordinal,
             ty: match ordinal.checked_sub(first_expression) {
                 Some(at) => index.expressions[at].ty.clone(),
@@ -227,10 +230,8 @@ impl IndexKeys {
     /// XX001 for bytes that are no entry of this index.
     pub fn decode(&self, entry: &Key) -> Result<Vec<Datum>> {
         let mut rest = entry.as_slice().get(TABLE_KEY_HEADER..).unwrap_or_default();
-        let decode = |column: &KeyColumn| {
-            memcmp::decode(&column.ty, column.descending, column.nulls_first, &mut rest)
-                .map_err(|e| corrupt_key(entry, &e))
-        };
+        let decode =
+            |column: &KeyColumn| column.decode(&mut rest).map_err(|e| corrupt_key(entry, &e));
         self.columns.iter().map(decode).collect()
     }
 
@@ -240,10 +241,9 @@ impl IndexKeys {
     /// XX001 for bytes that are no entry of this index.
     pub fn decode_into(&self, entry: &[u8], ordinals: &[usize], row: &mut [Datum]) -> Result<()> {
         let mut rest = entry.get(TABLE_KEY_HEADER..).unwrap_or_default();
-        for KeyColumn { ordinal, ty, descending, nulls_first } in &self.columns {
+        for column @ KeyColumn { ordinal, ty, descending, nulls_first, .. } in &self.columns {
             let read = match ordinals.contains(ordinal) {
-                true => memcmp::decode(ty, *descending, *nulls_first, &mut rest)
-                    .map(|own| row[*ordinal] = own),
+                true => column.decode(&mut rest).map(|own| row[*ordinal] = own),
                 false => memcmp::skip(&ty.ty, *descending, *nulls_first, &mut rest),
             };
             read.map_err(|e| corrupt_key(&entry.into(), &e))?;
@@ -324,9 +324,25 @@ impl IndexKeys {
 }
 
 impl KeyColumn {
+    fn decode(&self, input: &mut &[u8]) -> datum::Result<Datum> {
+        if self.collator.is_none() {
+            return memcmp::decode(&self.ty, self.descending, self.nulls_first, input);
+        }
+        let key =
+            memcmp::decode(&self.ty.ty.clone().into(), self.descending, self.nulls_first, input)?;
+        datum::typmod::apply(Collator::value_of(&key), &self.ty, true)
+    }
+
     fn encode(&self, datum: &Datum, buf: &mut Vec<u8>) -> Result<()> {
-        memcmp::encode(datum, &self.ty.ty, self.descending, self.nulls_first, buf)
-            .map_err(|e| CatalogError::new("54000", e.to_string()))
+        let key = self.collator.as_ref().map(|collator| collator.key(&self.ty.ty, datum));
+        memcmp::encode(
+            key.as_ref().unwrap_or(datum),
+            &self.ty.ty,
+            self.descending,
+            self.nulls_first,
+            buf,
+        )
+        .map_err(|e| CatalogError::new("54000", e.to_string()))
     }
 }
 
@@ -363,14 +379,13 @@ pub fn readable(key: &Key, catalog: &Catalog) -> String {
     text.push_str(&format!("/{}", index.name));
     let mut rest = &key.as_slice()[TABLE_KEY_HEADER..];
     for column in IndexKeys::new(table, index).columns {
-        let (ty, desc, first) = (&column.ty, column.descending, column.nulls_first);
         if rest.is_empty() {
             return text;
         }
-        let Ok(value) = memcmp::decode(ty, desc, first, &mut rest) else { break };
+        let Ok(value) = column.decode(&mut rest) else { break };
         let value = match value {
             Datum::Null => "NULL".to_owned(),
-            value => datum::text::to_string(&value, &ty.ty, &TypeContext::default()),
+            value => datum::text::to_string(&value, &column.ty.ty, &TypeContext::default()),
         };
         text.push_str(&format!("/{value}"));
     }

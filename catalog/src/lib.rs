@@ -31,6 +31,7 @@
 
 pub mod bootstrap;
 pub mod change;
+pub mod collation;
 pub mod conflict;
 pub mod database;
 pub mod definitions;

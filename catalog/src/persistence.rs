@@ -11,6 +11,7 @@
 //! /system/catalog/sequence/<oid>          SequenceDescriptor (values: keys::sequence_key)
 //! /system/catalog/type/<oid>              TypeDescriptor
 //! /system/catalog/extension/<oid>         ExtensionDescriptor
+//! /system/catalog/collation/<oid>         CollationDescriptor
 //! /system/catalog/comment/<class>/<oid>/<sub>    text
 //! /system/catalog/setting/<database>/<role>      list of (name, value)
 //! /system/catalog/acl/<class>/<oid>/<column>     Acl
@@ -49,6 +50,7 @@ pub(crate) enum ObjectKey {
     Sequence(Oid),
     Type(Oid),
     Extension(Oid),
+    Collation(Oid),
     Comment(CommentKey),
     Setting(SettingScope),
     Acl(Securable),
@@ -140,6 +142,10 @@ fn load_one(catalog: &mut Catalog, key: &Key, value: &[u8]) -> Result<()> {
             let extension: ExtensionDescriptor = decode(key, value)?;
             Arc::make_mut(&mut catalog.extensions).insert(extension.oid, Arc::new(extension));
         }
+        ("collation", [_]) => {
+            let collation: crate::collation::CollationDescriptor = decode(key, value)?;
+            Arc::make_mut(&mut catalog.collations).insert(collation.oid, Arc::new(collation));
+        }
         ("comment", &[class, object, sub]) => {
             let key_of = CommentKey { class: class as Oid, object: object as Oid, sub: sub as i32 };
             Arc::make_mut(&mut catalog.comments).insert(key_of, decode(key, value)?);
@@ -173,6 +179,7 @@ impl ObjectKey {
             ObjectKey::Sequence(oid) => format!("sequence/{oid:010}"),
             ObjectKey::Type(oid) => format!("type/{oid:010}"),
             ObjectKey::Extension(oid) => format!("extension/{oid:010}"),
+            ObjectKey::Collation(oid) => format!("collation/{oid:010}"),
             ObjectKey::Comment(CommentKey { class, object, sub }) => {
                 format!("comment/{class:010}/{object:010}/{sub:010}")
             }
@@ -197,6 +204,7 @@ impl ObjectKey {
             ObjectKey::Sequence(oid) => catalog.sequences.get(&oid).map(|s| encode(&**s)),
             ObjectKey::Type(oid) => catalog.types.get(&oid).map(|t| encode(&**t)),
             ObjectKey::Extension(oid) => catalog.extensions.get(&oid).map(|e| encode(&**e)),
+            ObjectKey::Collation(oid) => catalog.collations.get(&oid).map(|c| encode(&**c)),
             ObjectKey::Comment(key) => catalog.comments.get(&key).map(encode),
             ObjectKey::Setting(scope) => catalog.settings.get(&scope).map(encode),
             ObjectKey::Acl(object) => catalog.acls.get(&object).map(encode),
@@ -228,6 +236,7 @@ pub(crate) fn objects(catalog: &Catalog) -> impl Iterator<Item = ObjectKey> {
         .chain(catalog.sequences.keys().map(|o| ObjectKey::Sequence(*o)))
         .chain(catalog.types.keys().map(|o| ObjectKey::Type(*o)))
         .chain(catalog.extensions.keys().map(|o| ObjectKey::Extension(*o)))
+        .chain(catalog.collations.keys().map(|o| ObjectKey::Collation(*o)))
         .chain(catalog.comments.keys().map(|k| ObjectKey::Comment(*k)))
         .chain(catalog.settings.keys().map(|s| ObjectKey::Setting(*s)))
         .chain(catalog.acls.keys().map(|o| ObjectKey::Acl(*o)))

@@ -122,6 +122,9 @@ pub struct ViewColumn {
     pub name: String,
     #[serde(with = "column_type_serde")]
     pub ty: ColumnType,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(with = "crate::collation::reference")]
+    pub collation: Option<Oid>,
 }
 
 /// A table, view or sequence that a view reads, and which of its columns.

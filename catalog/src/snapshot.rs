@@ -54,6 +54,7 @@ pub struct Catalog {
     pub(crate) extensions: Arc<BTreeMap<Oid, Arc<ExtensionDescriptor>>>,
     /// Present if the maps above have a session's temporary objects.
     pub(crate) layer: Option<Layer>,
+    pub(crate) collations: Arc<BTreeMap<Oid, Arc<crate::collation::CollationDescriptor>>>,
     // Everything below follows from the above.
     names: Arc<HashMap<Oid, BTreeMap<String, Entry>>>,
     pub(crate) type_names: Arc<HashMap<Oid, BTreeMap<String, Oid>>>,

@@ -5,6 +5,7 @@
 //! `TableDescriptor::columns`. `ordinal` and the `*_ordinals` methods translate.
 
 use crate::Oid;
+use crate::collation::KeyCollation;
 use core_domain::TableId;
 use datum::{ColumnType, SqlType};
 use serde::{Deserialize, Serialize};
@@ -79,7 +80,8 @@ pub struct ColumnDescriptor {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub default_sequences: Vec<Oid>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub collation: Option<String>,
+    #[serde(with = "crate::collation::reference")]
+    pub collation: Option<Oid>,
 }
 
 /// GENERATED ALWAYS AS (sql) STORED.
@@ -116,9 +118,13 @@ pub struct IndexDescriptor {
     /// One for each of `columns` that is [`ColumnId::EXPRESSION`], in their order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub expressions: Vec<IndexExpression>,
-    /// Those that are not their type's default, by position in `columns`. All order as the default one does.
+    /// Those that are not their type's default, by position in `columns`. Those for patterns order text by its
+    /// bytes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub operator_classes: Vec<(usize, String)>,
+    /// Of the keys that are not in the order of bytes, or have another collation than their column.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub collations: Vec<KeyCollation>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -409,6 +415,15 @@ impl TableDescriptor {
 }
 
 impl IndexDescriptor {
+    pub(crate) fn key_collation(&self, at: usize) -> Option<&KeyCollation> {
+        self.collations.iter().find(|own| own.at == at)
+    }
+
+    /// What orders the key at this position; `None`: its bytes.
+    pub fn collator(&self, at: usize) -> Option<&datum::Collator> {
+        self.key_collation(at)?.collator.as_ref()
+    }
+
     /// It has an entry for every row, made of columns alone.
     pub fn is_plain(&self) -> bool {
         self.predicate.is_none() && self.expressions.is_empty()

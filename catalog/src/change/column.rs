@@ -40,15 +40,6 @@ impl CatalogChange {
         })
     }
 
-    /// `None` is the default one. No index changes, since all collations order alike.
-    pub fn set_collation(&mut self, table: Oid, column: &str, name: Option<String>) -> Result<()> {
-        self.edit_column(table, column, |column, _| {
-            column.collation = name;
-            Ok(())
-        })?;
-        Ok(())
-    }
-
     /// Of a table or a view. Stored SQL text is left to [`respell_definitions`](Self::respell_definitions).
     pub fn rename_column(&mut self, table: Oid, from: &str, to: &str) -> Result<()> {
         if self.catalog.view(table).is_some() {

@@ -116,6 +116,14 @@ impl CatalogChange {
             )
             .detail(detail));
         }
+        if let Some(key) = found.collations.iter().find(|key| key.is_declared) {
+            let what = format!(
+                "index \"{was}\" column number {} does not have default sorting behavior",
+                key.at + 1
+            );
+            let detail = "Cannot create a primary key or unique constraint using such an index.";
+            return Err(CatalogError::new("42809", what).detail(detail));
+        }
         let columns: Vec<ColumnId> = found.columns.iter().map(|c| c.column).collect();
         let name = name.unwrap_or_else(|| was.clone());
         if name != was {
@@ -326,5 +334,6 @@ fn key_index(
         state: IndexState::Public,
         expressions: Vec::new(),
         operator_classes: Vec::new(),
+        collations: Vec::new(),
     }
 }

@@ -34,7 +34,7 @@ pub struct NewColumn {
     /// GENERATED ALWAYS AS (sql) STORED, and the columns that it uses.
     pub generated: Option<(String, Vec<String>)>,
     pub auto: Option<AutoIncrement>,
-    pub collation: Option<String>,
+    pub collation: Option<Oid>,
 }
 
 impl NewColumn {
@@ -119,6 +119,8 @@ pub struct NewIndexColumn {
     /// SQL text, its type, and the columns that it uses.
     pub expression: Option<(String, ColumnType, Vec<String>)>,
     pub operator_class: Option<String>,
+    /// If it is declared, or that of an expression; and whether it is declared.
+    pub collation: Option<(Oid, bool)>,
     pub descending: bool,
     /// None: PostgreSQL's default, which is `descending`.
     pub nulls_first: Option<bool>,

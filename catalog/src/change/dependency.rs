@@ -58,6 +58,7 @@ pub(super) enum Object {
     /// The domain and its check.
     DomainCheck(Oid, Oid),
     Extension(Oid),
+    Collation(Oid),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -206,6 +207,9 @@ impl CatalogChange {
         let extensions =
             self.catalog.extensions_of(self.database).filter(|own| owners.contains(&own.owner));
         let targets = targets.chain(types.map(|ty| Object::Type(ty.oid)));
+        let collations =
+            self.catalog.collations_of(self.database).filter(|own| owners.contains(&own.owner));
+        let targets = targets.chain(collations.map(|own| Object::Collation(own.oid)));
         let targets: Vec<_> =
             targets.chain(extensions.map(|own| Object::Extension(own.oid))).collect();
         self.drop_objects(&targets, behavior)
@@ -354,6 +358,7 @@ impl CatalogChange {
             | Object::Relation(_)
             | Object::Index(_)
             | Object::Type(_)
+            | Object::Collation(_)
             | Object::Extension(_) => true,
         });
         order.reverse();
@@ -371,6 +376,7 @@ impl CatalogChange {
             Object::Relation(oid) => self.remove_relation(oid),
             Object::Type(oid) => self.remove_type(oid),
             Object::Extension(oid) => self.remove_extension(oid),
+            Object::Collation(oid) => self.remove_collation(oid),
             Object::Attribute(oid, _) | Object::DomainCheck(oid, _)
                 if self.catalog.defined_type(oid).is_none() => {}
             Object::Attribute(oid, at) => {
@@ -491,6 +497,7 @@ impl CatalogChange {
                 Some(r) => format!("{} {}", r.kind(), self.shown(r.schema(), r.name())),
                 None => format!("relation {oid}"),
             },
+            Object::Collation(oid) => self.shown_collation(oid),
             Object::Type(oid) => format!("type {}", self.shown_type(oid)),
             Object::Attribute(oid, at) => {
                 let name =
@@ -552,7 +559,11 @@ fn dependents(catalog: &Catalog, object: Object) -> Vec<(Object, Edge)> {
     match object {
         Object::Type(oid) => type_users(catalog, oid, &mut add),
         Object::Extension(oid) => extension_users(catalog, oid, &mut add),
+        Object::Collation(oid) => super::collation::collation_users(catalog, oid, &mut add),
         Object::Schema(schema) => {
+            for collation in catalog.collations.values().filter(|own| own.schema == schema) {
+                add(Object::Collation(collation.oid), Edge::Normal);
+            }
             for extension in catalog.extensions.values().filter(|own| own.schema == schema) {
                 add(Object::Extension(extension.oid), Edge::Normal);
             }

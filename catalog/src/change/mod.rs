@@ -16,6 +16,7 @@
 //! What a change never does: touch rows. `CatalogUpdate` says which indexes to fill, which tables
 //! to copy, which constraints to check, and which spans nobody can reach any more.
 
+mod collation;
 mod column;
 mod constraint;
 mod definition;
@@ -36,6 +37,7 @@ mod type_users;
 mod types;
 mod view;
 
+pub use collation::CollationChange;
 pub use constraint::PrimaryKeyPlacement;
 pub use definition::{
     AutoIncrement, NewCheck, NewColumn, NewForeignKey, NewIndex, NewIndexColumn, NewKeyConstraint,

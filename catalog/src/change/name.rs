@@ -156,6 +156,19 @@ pub(crate) fn mentions(sql: &str, schema: &str, name: &str) -> bool {
         .any(|three| is(&three[0], schema) && three[1].text() == "." && is(&three[2], name))
 }
 
+/// Whether stored text has `COLLATE schema.name`.
+pub(crate) fn mentions_collation(sql: &str, schema: &str, name: &str) -> bool {
+    if !sql.contains(&*quote_identifier(name)) {
+        return false;
+    }
+    let tokens = Tokens { rest: sql }.filter(|token| !matches!(token, Token::Space(_)));
+    let words: Vec<_> = tokens.map(|token| token.identifier()).collect();
+    words.windows(4).any(|four| {
+        [&four[0], &four[1], &four[3]].map(Option::as_deref)
+            == [Some("collate"), Some(schema), Some(name)]
+    })
+}
+
 /// Finds `nextval('...')` in a default, resolves the names, and answers the text with qualified
 /// names (so that it means the same under every search path) and the sequences' OIDs.
 pub(super) fn bind_sequences(

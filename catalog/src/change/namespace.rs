@@ -25,6 +25,7 @@ impl CatalogChange {
             is_template: false,
             allow_connections: true,
             connection_limit: -1,
+            locale: None,
         });
         self.put_schema(SchemaDescriptor {
             oid: schema,
@@ -54,6 +55,9 @@ impl CatalogChange {
         }
         for ty in self.catalog.types_of(oid).map(|t| t.oid).collect::<Vec<Oid>>() {
             self.remove_type(ty);
+        }
+        for collation in self.catalog.collations_of(oid).map(|c| c.oid).collect::<Vec<Oid>>() {
+            self.remove_collation(collation);
         }
         for extension in self.catalog.extensions_of(oid).map(|e| e.oid).collect::<Vec<Oid>>() {
             self.remove_extension(extension);

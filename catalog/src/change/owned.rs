@@ -25,6 +25,9 @@ impl CatalogChange {
         for ty in before.types_of(self.database).filter(|ty| ty.owner == role) {
             self.alter_type(ty.oid, &TypeChange::Owner(to))?;
         }
+        for collation in before.collations_of(self.database).filter(|own| own.owner == role) {
+            self.change_collation(&super::CollationChange::Owner(collation.oid, to))?;
+        }
         for extension in before.extensions_of(self.database).filter(|own| own.owner == role) {
             self.put_extension(ExtensionDescriptor {
                 owner: to,
@@ -64,6 +67,11 @@ impl CatalogChange {
         let types = self.catalog.types.values().filter(|ty| ty.owner == role);
         let types =
             types.map(|ty| (ty.database, format!("owner of type {}", self.shown_type(ty.oid))));
+        let collations = self.catalog.collations.values().filter(|own| own.owner == role);
+        let types = types.chain(
+            collations
+                .map(|own| (own.database, format!("owner of {}", self.shown_collation(own.oid)))),
+        );
         let extensions = self.catalog.extensions.values().filter(|own| own.owner == role);
         for (database, line) in types
             .chain(extensions.map(|own| (own.database, format!("owner of extension {}", own.name))))

@@ -3,6 +3,7 @@
 use super::definition::{AutoIncrement, NewColumn, NewIndex, NewSequence, NewTable};
 use super::name::{bind_sequences, free_name, joined};
 use super::{CatalogChange, PrimaryKeyPlacement};
+use crate::collation::KeyCollation;
 use crate::conflict::RESOLUTION;
 use crate::error::CatalogError;
 use crate::options;
@@ -239,8 +240,12 @@ impl CatalogChange {
                 self.free_relation_name(table.schema, &table.name, &parts, "idx")
             }
         };
+        let collations = new.columns.iter().enumerate().filter_map(|(at, key)| {
+            key.collation.map(|(oid, is_declared)| KeyCollation::new(at, Some(oid), is_declared))
+        });
         let index = IndexDescriptor {
             oid: 0,
+            collations: collations.collect(),
             id: 0,
             name,
             unique: new.unique,
@@ -269,6 +274,7 @@ impl CatalogChange {
             return Err(CatalogError::new("54011", what));
         }
         table.index_keys(&index).into_iter().try_for_each(|(_, ty)| check_indexable(ty))?;
+        self.settle_collations(&table, &mut index);
         index.oid = self.allocate_oid();
         if index.id == 0 {
             index.id = table.next_index;

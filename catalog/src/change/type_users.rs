@@ -60,14 +60,19 @@ fn users(
         if !names.iter().any(|name| mentions(definition.sql, &schema.name, name)) {
             continue;
         }
-        add(match (place, catalog.defined_type(oid)) {
-            (Place::Check(check), Some(_)) => Object::DomainCheck(oid, check),
-            (_, Some(_)) => Object::Type(oid),
-            (Place::Default(column), None) => Object::Default(oid, column),
-            (Place::Generated(column), None) => Object::Column(oid, column),
-            (Place::Check(check), None) => Object::Constraint(oid, check),
-            (Place::Predicate(index) | Place::IndexKey(index, _), None) => Object::Index(index),
-            (Place::Query, None) => Object::Relation(oid),
-        });
+        add(definition_owner(catalog, oid, place));
+    }
+}
+
+/// What goes with a definition of the table, view or domain `oid`.
+pub(super) fn definition_owner(catalog: &Catalog, oid: Oid, place: Place) -> Object {
+    match (place, catalog.defined_type(oid)) {
+        (Place::Check(check), Some(_)) => Object::DomainCheck(oid, check),
+        (_, Some(_)) => Object::Type(oid),
+        (Place::Default(column), None) => Object::Default(oid, column),
+        (Place::Generated(column), None) => Object::Column(oid, column),
+        (Place::Check(check), None) => Object::Constraint(oid, check),
+        (Place::Predicate(index) | Place::IndexKey(index, _), None) => Object::Index(index),
+        (Place::Query, None) => Object::Relation(oid),
     }
 }

@@ -27,7 +27,13 @@ pub struct NewType {
 pub enum NewTypeKind {
     Enum(Vec<String>),
     Composite(Vec<ViewColumn>),
-    Domain { base: ColumnType, not_null: bool, default: Option<String>, checks: Vec<NewCheck> },
+    Domain {
+        base: ColumnType,
+        not_null: bool,
+        default: Option<String>,
+        checks: Vec<NewCheck>,
+        collation: Option<Oid>,
+    },
 }
 
 #[derive(Clone, Debug)]
@@ -100,8 +106,9 @@ impl CatalogChange {
                 let changes = attributes.into_iter().map(TypeChange::AddAttribute);
                 (TypeKind::Composite(Vec::new()), changes.collect())
             }
-            NewTypeKind::Domain { base, not_null, default, checks } => {
-                let domain = DomainDescriptor { base, not_null, default, checks: Vec::new() };
+            NewTypeKind::Domain { base, not_null, default, checks, collation } => {
+                let domain =
+                    DomainDescriptor { base, not_null, default, collation, checks: Vec::new() };
                 (TypeKind::Domain(domain), checks.into_iter().map(TypeChange::AddCheck).collect())
             }
         };
@@ -230,7 +237,7 @@ impl CatalogChange {
             TypeChange::RetypeAttribute(new) => {
                 let at = position(attributes, &new.name)?;
                 self.refuse_if_stored(oid)?;
-                attributes[at].ty = new.ty.clone();
+                attributes[at] = new.clone();
             }
             TypeChange::RenameAttribute { from, to } => {
                 let at = position(attributes, from)?;

@@ -82,6 +82,11 @@ fn check_replacement(old: &ViewDescriptor, new: &ViewDescriptor) -> Result<()> {
                 "Use ALTER VIEW ... RENAME COLUMN ... to change name of view column instead.";
             return Err(CatalogError::new("42P16", what).hint(hint));
         }
+        // Views of earlier releases have not recorded theirs.
+        if was.collation.is_some() && was.ty == is.ty && was.collation != is.collation {
+            let what = format!("cannot change collation of view column \"{}\"", was.name);
+            return Err(CatalogError::new("42P16", what));
+        }
         if was.ty != is.ty {
             let what = format!(
                 "cannot change data type of view column \"{}\" from {} to {}",

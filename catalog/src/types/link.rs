@@ -191,9 +191,14 @@ impl Linker<'_> {
                     |l: &super::Label| EnumLabel { name: (*l.name).into(), key: l.key.clone() };
                 defined(oid, name, DefinedKind::Enum(labels.iter().map(label).collect()))
             }
-            Some((TypeKind::Domain(_), _)) => {
+            Some((TypeKind::Domain(domain), _)) => {
                 let (name, base) = (name.to_owned(), inner[0].ty.clone());
-                ColumnType::of_domain(Arc::new(Domain { oid, name, base }))
+                ColumnType::of_domain(Arc::new(Domain {
+                    oid,
+                    name,
+                    base,
+                    collation: domain.collation,
+                }))
             }
             Some((TypeKind::Composite(_), _)) | None => {
                 composite(oid, name, parts.iter().zip(inner).map(|(part, own)| (part.0, own.ty)))

@@ -53,6 +53,9 @@ pub struct DomainDescriptor {
     pub default: Option<String>,
     /// In the order of their names, in which they are tested.
     pub checks: Vec<DomainCheck>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(with = "crate::collation::reference")]
+    pub collation: Option<Oid>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -53,20 +53,23 @@ fn pg_database(
     _context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
     let row = |d: &std::sync::Arc<crate::DatabaseDescriptor>| {
+        let locale = d.locale.clone().unwrap_or_default();
         Row::new(table)
             .put("oid", d.oid)
             .put("datname", &d.name)
             .put("datdba", d.owner)
             .put("encoding", UTF8)
-            .put("datlocprovider", b'c')
+            .put("datlocprovider", locale.provider())
             .put("datistemplate", d.is_template)
             .put("datallowconn", d.allow_connections)
             .put("datconnlimit", d.connection_limit)
             .put("datfrozenxid", 0u32)
             .put("datminmxid", 1u32)
             .put("dattablespace", PG_DEFAULT)
-            .put("datcollate", LOCALE)
-            .put("datctype", LOCALE)
+            .put("datcollate", locale.lc_collate.as_deref().unwrap_or(LOCALE))
+            .put("datctype", locale.lc_ctype.as_deref().unwrap_or(LOCALE))
+            .put("daticulocale", locale.icu.as_deref())
+            .put("datcollversion", locale.version())
             .put("datacl", acl_column(Securable::Database(d.oid), catalog))
             .done()
     };

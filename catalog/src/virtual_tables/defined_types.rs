@@ -1,7 +1,7 @@
 //! Enums, domains, composite types and row types in pg_type, pg_enum and their kin.
 
 use super::row::Row;
-use super::{Rows, VirtualContext, VirtualTable, programs, types};
+use super::{Rows, VirtualContext, VirtualTable, types};
 use crate::definitions::{Context, Definition};
 use crate::types::TypeKind;
 use crate::{Catalog, Oid, deparse};
@@ -120,7 +120,7 @@ fn type_row<'a>(table: &'a VirtualTable, ty: &ColumnType) -> Row<'a> {
         .put("typstorage", storage)
         .put("typtypmod", -1i32)
         .put("typndims", 0i32)
-        .put("typcollation", programs::column_collation(&ty.ty, None))
+        .put("typcollation", crate::collation::column_collation(ty, None).unwrap_or(0))
 }
 
 fn pg_enum(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {

@@ -62,6 +62,7 @@ pub(super) fn pg_depend(
         }
     }
     type_edges(catalog, context.database, &mut edges);
+    collation_edges(catalog, context.database, &mut edges);
     let row = |((classid, objid, objsubid), (refclass, refobj, refsub), how): Depends| {
         Row::new(table)
             .put("classid", classid)
@@ -122,5 +123,41 @@ fn type_edges(catalog: &Catalog, database: Oid, edges: &mut Vec<Depends>) {
         let members =
             members.filter_map(types::by_name).flat_map(|member| [member.oid, member.array]);
         edges.extend(members.map(|oid| (ty(oid), extension, b'e')));
+    }
+}
+
+fn collation_edges(catalog: &Catalog, database: Oid, edges: &mut Vec<Depends>) {
+    let mut users = Vec::new();
+    for own in catalog.collations_of(database) {
+        edges.push(((class::COLLATION, own.oid, 0), (class::NAMESPACE, own.schema, 0), b'n'));
+    }
+    for table in catalog.tables_of(database) {
+        users.extend(
+            table
+                .columns
+                .iter()
+                .map(|c| ((class::RELATION, table.oid, c.id.0.into()), c.collation)),
+        );
+        for index in &table.indexes {
+            users.extend(
+                index.collations.iter().map(|key| ((class::RELATION, index.oid, 0), key.collation)),
+            );
+        }
+    }
+    let views = catalog.views_of(database).map(|view| (view.oid, view.columns.as_slice()));
+    for (oid, columns) in
+        views.chain(catalog.types_of(database).map(|ty| (ty.oid, ty.attributes())))
+    {
+        users
+            .extend(columns.iter().zip(1..).map(|(c, n)| ((class::RELATION, oid, n), c.collation)));
+    }
+    users.extend(
+        catalog
+            .types_of(database)
+            .filter_map(|ty| Some(((class::TYPE, ty.oid, 0), ty.domain()?.collation))),
+    );
+    for (user, collation) in users {
+        let created = collation.filter(|oid| *oid >= crate::FIRST_NORMAL_OID);
+        edges.extend(created.map(|oid| (user, (class::COLLATION, oid, 0), b'n')));
     }
 }

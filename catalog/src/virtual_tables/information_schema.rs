@@ -3,6 +3,7 @@
 mod data_types;
 mod usage;
 
+use super::collations::with_collation;
 use super::relations::constrained;
 use super::row::Row;
 use super::{Rows, SystemSchema, VirtualContext, VirtualTable, types};
@@ -23,6 +24,7 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
         "tables" => tables,
         "columns" => columns,
         "domains" => domains,
+
         "schemata" => schemata,
         "table_constraints" => table_constraints,
         "key_column_usage" => key_column_usage,
@@ -90,6 +92,7 @@ struct Column<'a> {
     updatable: bool,
     /// Of a table's column.
     stored: Option<&'a ColumnDescriptor>,
+    collation: Option<Oid>,
 }
 
 fn columns(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
@@ -106,6 +109,7 @@ fn columns(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) ->
                 ty: &ColumnType::plain(c.ty.clone()),
                 updatable: false,
                 stored: None,
+                collation: None,
             };
             rows.push(column_row(table, catalog, context, &database, &column));
         }
@@ -120,6 +124,7 @@ fn columns(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) ->
                 ty: &c.ty,
                 updatable: true,
                 stored: Some(c),
+                collation: c.collation,
             };
             rows.push(column_row(table, catalog, context, &database, &column));
         }
@@ -135,6 +140,7 @@ fn columns(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) ->
                 ty: &c.ty,
                 updatable: false,
                 stored: None,
+                collation: c.collation,
             };
             rows.push(column_row(table, catalog, context, &database, &column));
         }
@@ -177,10 +183,7 @@ fn column_row(
         .put("ordinal_position", column.position)
         .put("column_default", stored.and_then(|c| c.default.as_ref()).map(text))
         .put("is_nullable", yes_no(!is_not_null));
-    let collation = stored.and_then(|c| c.collation.as_deref()).filter(|name| *name != "default");
-    row.put("collation_catalog", collation.map(|_| database))
-        .put("collation_schema", collation.map(|_| SystemSchema::PgCatalog.name()))
-        .put("collation_name", collation)
+    with_collation(row, catalog, database, column.collation)
         .put("dtd_identifier", column.position.to_string())
         .put("is_self_referencing", "NO")
         .put("is_identity", yes_no(identity.is_some()))
@@ -277,6 +280,7 @@ fn domains(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) ->
             .put("domain_catalog", database(catalog, context))
             .put("domain_schema", schema(catalog, ty.schema))
             .put("domain_name", &ty.name);
+        let row = with_collation(row, catalog, &database(catalog, context), domain.collation);
         Some(row.put("domain_default", default).put("dtd_identifier", "1").done())
     });
     rows.collect()

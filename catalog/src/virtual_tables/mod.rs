@@ -16,7 +16,8 @@
 //! cluster.rs              pg_database, pg_roles, ..., pg_settings, pg_stat_activity, shanghai.*
 //! activity.rs             pg_stat_statements, pg_stat_database, pg_stat_*_tables, shanghai.last_trace
 //! operations.rs           shanghai.jobs, shanghai.check_ranges()
-//! programs.rs             pg_proc, pg_am, pg_opclass, pg_collation, pg_language
+//! programs.rs             pg_proc, pg_am, pg_opclass, pg_language
+//! collations.rs           pg_collation
 //! listings.rs             pg_tables, pg_views, pg_indexes, pg_sequences, pg_timezone_*
 //! statistics.rs           pg_stats
 //! privileges.rs           ACL columns, pg_default_acl, the standard's views of grants
@@ -25,6 +26,7 @@
 
 mod activity;
 mod cluster;
+mod collations;
 mod context;
 mod defined_types;
 mod depend;
@@ -47,7 +49,7 @@ pub use context::{
     ProvisionalInfo, RangeInfo, SessionInfo, SettingInfo, VirtualContext,
 };
 pub use operations::{JobInfo, RangeCheckInfo};
-pub use programs::{collation_oid, is_default_operator_class, operator_class_accepts};
+pub use programs::{is_default_operator_class, operator_class_accepts};
 pub(crate) use relations::view_of_rule;
 
 use crate::Oid;
@@ -74,6 +76,7 @@ pub mod class {
     pub const NAMESPACE: Oid = 2615;
     pub const REWRITE: Oid = 2618;
     pub const EXTENSION: Oid = 3079;
+    pub const COLLATION: Oid = 3456;
 }
 
 /// The schemas that exist in every database and hold nothing stored.

@@ -1,4 +1,4 @@
-//! What comes with the server: pg_proc, pg_am, pg_opclass, pg_collation, pg_language, pg_aggregate.
+//! What comes with the server: pg_proc, pg_am, pg_opclass, pg_language, pg_aggregate.
 
 use super::relations::vector;
 use super::row::Row;
@@ -53,16 +53,6 @@ const BTREE_CLASSES: &[(Oid, &str, Oid, Oid, bool)] = &[
     (10088, "jsonb_ops", 4033, 3802, true),
 ];
 
-/// (OID, name, provider, collate). Everything sorts by bytes; these are the names for it.
-const COLLATIONS: [(Oid, &str, u8, Option<&str>); 6] = [
-    (100, "default", b'd', None),
-    (950, "C", b'c', Some("C")),
-    (951, "POSIX", b'c', Some("POSIX")),
-    (12_547, "ucs_basic", b'c', Some("C")),
-    (12_548, "C.utf8", b'c', Some("C.utf8")),
-    (12_549, "C.UTF-8", b'c', Some("C.UTF-8")),
-];
-
 pub(super) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "pg_proc" => pg_proc,
@@ -70,26 +60,10 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
         "pg_aggregate" => pg_aggregate,
         "pg_am" => pg_am,
         "pg_opclass" => pg_opclass,
-        "pg_collation" => pg_collation,
+        "pg_collation" => super::collations::pg_collation,
         "pg_language" => pg_language,
         _ => return None,
     })
-}
-
-pub(super) fn collation_names() -> impl Iterator<Item = &'static str> {
-    COLLATIONS.iter().map(|(_, name, ..)| *name)
-}
-
-pub fn collation_oid(name: &str) -> Option<Oid> {
-    COLLATIONS.iter().find(|(_, own, ..)| *own == name).map(|(oid, ..)| *oid)
-}
-
-/// The collation of a column of this type that has declared this one; zero if the type has none.
-pub(super) fn column_collation(ty: &SqlType, declared: Option<&str>) -> Oid {
-    match super::types::by_oid(ty.oid()).map_or(0, |ty| ty.collation) {
-        0 => 0,
-        of_type => declared.and_then(collation_oid).unwrap_or(of_type),
-    }
 }
 
 /// Whether an index column of this type may have the operator class; `None`: there is no such class.
@@ -208,27 +182,6 @@ fn pg_opclass(
             .done()
     };
     BTREE_CLASSES.iter().map(row).collect()
-}
-
-fn pg_collation(
-    table: &VirtualTable,
-    _catalog: &Catalog,
-    _context: &VirtualContext,
-) -> Vec<Vec<Datum>> {
-    let row = |(oid, name, provider, locale): &(Oid, &str, u8, Option<&str>)| {
-        Row::new(table)
-            .put("oid", *oid)
-            .put("collname", *name)
-            .put("collnamespace", SystemSchema::PgCatalog.oid())
-            .put("collowner", BOOTSTRAP_ROLE)
-            .put("collprovider", *provider)
-            .put("collisdeterministic", true)
-            .put("collencoding", -1i32)
-            .put("collcollate", *locale)
-            .put("collctype", *locale)
-            .done()
-    };
-    COLLATIONS.iter().map(row).collect()
 }
 
 fn pg_language(

@@ -5,6 +5,7 @@ use super::privileges::acl_column;
 use super::row::Row;
 use super::{Rows, SystemSchema, VirtualContext, VirtualTable, class, programs};
 use crate::bootstrap::BOOTSTRAP_ROLE;
+use crate::collation::column_collation;
 use crate::definitions::{Context, Definition};
 use crate::deparse;
 use crate::snapshot::Catalog;
@@ -176,7 +177,7 @@ struct Attribute<'a> {
     has_missing: bool,
     identity: u8,
     generated: u8,
-    collation: Option<&'a str>,
+    collation: Option<Oid>,
 }
 
 impl<'a> Attribute<'a> {
@@ -220,7 +221,7 @@ impl<'a> Attribute<'a> {
             .put("attisdropped", false)
             .put("attislocal", true)
             .put("attinhcount", 0i32)
-            .put("attcollation", programs::column_collation(&self.ty.ty, self.collation))
+            .put("attcollation", column_collation(self.ty, self.collation).unwrap_or(0))
             .put(
                 "attacl",
                 acl_column(Securable::Column(self.relation, ColumnId(self.number as u16)), catalog),
@@ -249,7 +250,7 @@ fn pg_attribute(
                         None => 0,
                     },
                     generated: if c.generated.is_some() { b's' } else { 0 },
-                    collation: c.collation.as_deref(),
+                    collation: c.collation,
                     ..Attribute::plain(oid, &c.name, usize::from(c.id.0), &c.ty)
                 };
                 attribute.row(table, catalog)
@@ -257,7 +258,11 @@ fn pg_attribute(
             Relation::View(view) => {
                 for (at, column) in view.columns.iter().enumerate() {
                     rows.push(
-                        Attribute::plain(oid, &column.name, at + 1, &column.ty).row(table, catalog),
+                        Attribute {
+                            collation: column.collation,
+                            ..Attribute::plain(oid, &column.name, at + 1, &column.ty)
+                        }
+                        .row(table, catalog),
                     );
                 }
             }
@@ -267,11 +272,13 @@ fn pg_attribute(
                     .index_keys(index)
                     .into_iter()
                     .chain(included.map(|c| (c.name.as_str(), &c.ty)));
-                rows.extend(
-                    columns.zip(1..).map(|((name, ty), n)| {
-                        Attribute::plain(oid, name, n, ty).row(table, catalog)
-                    }),
-                );
+                rows.extend(columns.zip(1..).map(|((name, ty), n)| {
+                    Attribute {
+                        collation: key_collation(stored, index, n - 1),
+                        ..Attribute::plain(oid, name, n, ty)
+                    }
+                    .row(table, catalog)
+                }));
             }
             Relation::Sequence(_) => {
                 let columns = [
@@ -295,11 +302,13 @@ fn pg_attribute(
     }
     for ty in catalog.types_of(context.database) {
         let attributes = ty.attributes().iter().zip(1..);
-        rows.extend(
-            attributes.map(|(own, n)| {
-                Attribute::plain(ty.oid, &own.name, n, &own.ty).row(table, catalog)
-            }),
-        );
+        rows.extend(attributes.map(|(own, n)| {
+            Attribute {
+                collation: own.collation,
+                ..Attribute::plain(ty.oid, &own.name, n, &own.ty)
+            }
+            .row(table, catalog)
+        }));
     }
     rows
 }
@@ -347,9 +356,8 @@ fn index_row(
     let keys = index.columns.iter().map(|c| c.column).chain(index.include.iter().copied());
     let keys: Vec<Datum> = keys.map(|c| Datum::Int2(c.0 as i16)).collect();
     let types = stored.index_keys(index);
-    let collations = index.columns.iter().zip(&types).map(|(key, (_, ty))| {
-        let declared = stored.column(key.column).and_then(|column| column.collation.as_deref());
-        Datum::Oid(programs::column_collation(&ty.ty, declared))
+    let collations = types.iter().enumerate().map(|(at, (_, ty))| {
+        Datum::Oid(column_collation(ty, key_collation(stored, index, at)).unwrap_or(0))
     });
     let classes = types.iter().enumerate().map(|(at, (_, ty))| {
         let declared = index.operator_classes.iter().find(|(own, _)| *own == at);
@@ -386,6 +394,12 @@ fn index_row(
         .put("indexprs", (!expressions.is_empty()).then(|| expressions.join(", ")))
         .put("indpred", index.predicate.as_deref())
         .done()
+}
+
+/// What the key at this position, or its column, has declared.
+fn key_collation(table: &TableDescriptor, index: &IndexDescriptor, at: usize) -> Option<Oid> {
+    let of_column = || table.column(index.columns.get(at)?.column)?.collation;
+    index.key_collation(at).and_then(|own| own.collation).or_else(of_column)
 }
 
 /// An int2vector or oidvector: like an array, but counted from zero.

@@ -511,7 +511,11 @@ fn replacing_a_view_keeps_its_columns() {
         name: "v".to_owned(),
         columns: columns
             .iter()
-            .map(|c| ViewColumn { name: (*c).to_owned(), ty: ColumnType::plain(SqlType::Text) })
+            .map(|c| ViewColumn {
+                name: (*c).to_owned(),
+                collation: None,
+                ty: ColumnType::plain(SqlType::Text),
+            })
             .collect(),
         definition: "SELECT title FROM album".to_owned(),
         dependencies: vec![catalog::Dependency { relation: album, columns: vec![ColumnId(2)] }],

@@ -12,7 +12,7 @@ fn view(name: &str, relation: Oid, columns: Vec<ColumnId>) -> NewView {
     NewView {
         schema: PUBLIC_SCHEMA,
         name: name.to_owned(),
-        columns: vec![ViewColumn { name: "title".to_owned(), ty }],
+        columns: vec![ViewColumn { name: "title".to_owned(), collation: None, ty }],
         definition: "SELECT title FROM album".to_owned(),
         dependencies: vec![Dependency { relation, columns }],
         or_replace: false,

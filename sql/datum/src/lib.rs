@@ -23,6 +23,7 @@ pub mod binary;
 mod bit_string;
 mod citext;
 pub mod codec;
+mod collation;
 mod compare;
 mod context;
 pub mod datetime;
@@ -48,6 +49,7 @@ mod value;
 mod zone;
 
 pub use bit_string::BitString;
+pub use collation::{COLLATION_VERSION, Collator, TextOrder, compare_in};
 pub use compare::{compare_as, eq_as, hash_as, key};
 pub use context::{ByteaOutput, DateOrder, DateStyle, DateStyleFormat, IntervalStyle, TypeContext};
 pub use defined::{DefinedType, Domain};

@@ -1,26 +1,24 @@
 //! Letters and their cases, as a collation sees them.
 //!
-//! All collations order text by its bytes. They differ in what a letter is: "C", "POSIX" and
-//! `ucs_basic` know ASCII only, the default knows Unicode. A character always maps to exactly one,
-//! whatever its neighbours are, as in the C library: `ß` has no upper case, and `Σ` is always `σ`.
+//! "C", "POSIX" and `ucs_basic` know ASCII only, the others know Unicode. In the C library's collations a character
+//! maps to exactly one, whatever its neighbours are: `ß` has no upper case, and `Σ` is always `σ`. In ICU's, `ß` becomes
+//! `SS`, and `Σ` at the end of a word `ς`.
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Ctype {
     #[default]
     Unicode,
     Ascii,
+    Icu,
+    /// As `Icu`, with the dotted and the dotless I of Turkish and Azerbaijani.
+    Turkic,
 }
 
 impl Ctype {
-    /// Of a collation by name; `None` is the default one.
-    pub fn of_collation(name: Option<&str>) -> Self {
-        match name {
-            Some("C" | "POSIX" | "ucs_basic") => Self::Ascii,
-            _ => Self::Unicode,
-        }
-    }
-
     pub(crate) fn lower(self, c: char) -> char {
+        if self == Self::Turkic && c == 'I' {
+            return 'ı';
+        }
         if self == Self::Ascii || c.is_ascii() {
             return c.to_ascii_lowercase();
         }
@@ -29,6 +27,9 @@ impl Ctype {
     }
 
     pub(crate) fn upper(self, c: char) -> char {
+        if self == Self::Turkic && c == 'i' {
+            return 'İ';
+        }
         if self == Self::Ascii || c.is_ascii() {
             return c.to_ascii_uppercase();
         }
@@ -46,16 +47,20 @@ impl Ctype {
     }
 
     pub(crate) fn to_lower(self, text: &str) -> String {
-        match self == Self::Ascii || text.is_ascii() {
-            true => text.to_ascii_lowercase(),
-            false => text.chars().map(|c| self.lower(c)).collect(),
+        match self {
+            Self::Turkic => text.replace('I', "ı").replace('İ', "i").to_lowercase(),
+            _ if self == Self::Ascii || text.is_ascii() => text.to_ascii_lowercase(),
+            Self::Icu => text.to_lowercase(),
+            _ => text.chars().map(|c| self.lower(c)).collect(),
         }
     }
 
     pub(crate) fn to_upper(self, text: &str) -> String {
-        match self == Self::Ascii || text.is_ascii() {
-            true => text.to_ascii_uppercase(),
-            false => text.chars().map(|c| self.upper(c)).collect(),
+        match self {
+            Self::Turkic => text.replace('i', "İ").to_uppercase(),
+            _ if self == Self::Ascii || text.is_ascii() => text.to_ascii_uppercase(),
+            Self::Icu => text.to_uppercase(),
+            _ => text.chars().map(|c| self.upper(c)).collect(),
         }
     }
 
@@ -64,7 +69,7 @@ impl Ctype {
         let mut in_word = false;
         let convert = |c: char| {
             let converted = if in_word { self.lower(c) } else { self.upper(c) };
-            in_word = c.is_alphanumeric() && (self == Self::Unicode || c.is_ascii());
+            in_word = c.is_alphanumeric() && (self != Self::Ascii || c.is_ascii());
             converted
         };
         text.chars().map(convert).collect()

@@ -79,7 +79,9 @@ impl Expr {
                 }
                 Ok(Datum::Null)
             }
-            Self::Extreme { greatest, args, ty } => extreme(*greatest, args, &ty.ty, row, ctx),
+            Self::Extreme { greatest, order, args, ty } => {
+                extreme(*greatest, order.as_ref(), args, &ty.ty, row, ctx)
+            }
             Self::InList { equal, arg, list, set, negated } => {
                 let found = in_list(equal, arg, list, set.as_deref(), row, ctx)?;
                 Ok(if *negated { not(found) } else { found })
@@ -208,6 +210,7 @@ fn is_null(value: &Datum, negated: bool) -> bool {
 
 fn extreme(
     greatest: bool,
+    order: Option<&datum::TextOrder>,
     args: &[Expr],
     ty: &SqlType,
     row: &[Datum],
@@ -219,7 +222,7 @@ fn extreme(
         if value.is_null() {
             continue;
         }
-        let order = datum::compare_as(ty, &value, &best);
+        let order = datum::compare_in(order, ty, &value, &best);
         if best.is_null() || (if greatest { order.is_gt() } else { order.is_lt() }) {
             best = value;
         }

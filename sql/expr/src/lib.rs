@@ -48,6 +48,7 @@ pub mod resolve;
 pub mod routines;
 mod same;
 pub mod session_facts;
+mod sort_key;
 pub mod tree;
 mod value_set;
 pub mod window;

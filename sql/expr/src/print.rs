@@ -75,6 +75,9 @@ impl Printer<'_> {
                 out.text(format!("outer{}.column{}", depth + 1, index + 1))
             }
             Expr::Param { index, .. } => out.text(format!("${}", index + 1)),
+            Expr::Call { .. } if let (value, Some(order)) = expr.sorted_value() => {
+                out.expr(value).text(collate(order))
+            }
             Expr::Call { func, args, .. } => out.call(func, args),
             Expr::Cast { cast, arg, .. } if cast.is_relabel() && !cast.explicit => out.expr(arg),
             Expr::Cast { cast, arg, .. } => {
@@ -194,7 +197,8 @@ impl<'e> Pieces<'e> {
         let name = func.def.name;
         match args {
             [left, right] if func.def.is_operator => {
-                self.text("(").expr(left).text(format!(" {name} ")).expr(right).text(")")
+                self.text("(").expr(left).text(format!(" {name} ")).expr(right);
+                self.text(func.order.as_ref().map(collate).unwrap_or_default()).text(")")
             }
             [arg] if func.def.is_operator => self.text(format!("({name} ")).expr(arg).text(")"),
             [] if KEYWORD_FUNCTIONS.contains(&name) => self.text(name.to_ascii_uppercase()),
@@ -230,6 +234,11 @@ impl<'e> Pieces<'e> {
         }
         self
     }
+}
+
+/// Plans know the locale of a collation, but not its name.
+fn collate(order: &datum::TextOrder) -> String {
+    order.collator().map_or_else(String::new, |own| format!(" COLLATE \"{}-x-icu\"", own.tag()))
 }
 
 fn name_at(names: &[Arc<str>], index: usize) -> String {

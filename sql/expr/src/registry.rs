@@ -229,6 +229,8 @@ pub struct BoundFunction {
     pub arg_types: Vec<ColumnType>,
     /// Which characters are letters, by the collation of the arguments.
     pub ctype: Ctype,
+    /// For a function that orders its arguments, if their collation does not order by bytes.
+    pub order: Option<datum::TextOrder>,
     pub ty: ColumnType,
     pub result_shape: Option<Arc<RecordShape>>,
     /// The call said VARIADIC: the last argument is an array to be expanded.

@@ -47,7 +47,7 @@ impl PartialEq for Expr {
             Case { ty: a b, branches: c d, otherwise: e f }
             Coalesce { ty: a b, args: c d }
             NullIf { equal: a b, ty: c d, left: e f, right: g h }
-            Extreme { greatest: a b, ty: c d, args: e f }
+            Extreme { greatest: a b, ty: c d, args: e f, order: g h }
             InList { equal: a b, negated: c d, arg: e f, list: g h }
             AnyAll { op: a b, all: c d, left: e f, array: g h }
             Array { ty: a b, elements: c d }

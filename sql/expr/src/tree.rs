@@ -81,6 +81,7 @@ pub enum Expr {
     /// GREATEST or LEAST over one type.
     Extreme {
         greatest: bool,
+        order: Option<datum::TextOrder>,
         args: Vec<Expr>,
         ty: ColumnType,
     },
@@ -378,18 +379,11 @@ impl Expr {
         }
     }
 
-    /// `left <op> right` with a plain comparison operator: what access paths are made of.
+    /// `left <op> right` with a plain comparison operator: what access paths are made of. Text is compared by its
+    /// bytes.
     pub fn as_comparison(&self) -> Option<(Comparison, &Expr, &Expr)> {
-        match self {
-            Self::Call { func, args, .. } => {
-                let op = func.def.comparison()?;
-                match args.as_slice() {
-                    [left, right] => Some((op, left, right)),
-                    _ => None,
-                }
-            }
-            _ => None,
-        }
+        let (op, left, right, order) = self.as_collated_comparison()?;
+        order.is_none().then_some((op, left, right))
     }
 
     pub fn as_const(&self) -> Option<&Datum> {

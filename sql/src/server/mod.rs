@@ -356,6 +356,16 @@ impl Server {
         let role = catalog.role_named(&params.user).map(Arc::as_ref);
         let mut settings = Settings::new(&params.user, self.settings.for_login().await);
         role.iter().for_each(|role| settings.know_role(at::SESSION_AUTHORIZATION, role));
+        if let Some(locale) = &database.locale {
+            for (name, value) in
+                [("lc_collate", &locale.lc_collate), ("lc_ctype", &locale.lc_ctype)]
+            {
+                position(name)
+                    .zip(value.as_deref())
+                    .into_iter()
+                    .for_each(|(at, value)| settings.publish(at, value));
+            }
+        }
         if is_system {
             settings.exempt_from_privileges();
         }

@@ -433,7 +433,8 @@ impl SessionFacts for Facts {
             ObjectKind::Type => self.spelling().finds_type(&self.catalog, oid),
             // What is built in lies in pg_catalog, which is always searched.
             ObjectKind::Function => self.has_oid(kind, oid).then_some(true),
-            ObjectKind::Operator | ObjectKind::OperatorClass | ObjectKind::Collation => {
+            ObjectKind::Collation => self.spelling().finds_collation(&self.catalog, oid),
+            ObjectKind::Operator | ObjectKind::OperatorClass => {
                 (1..catalog::FIRST_NORMAL_OID).contains(&oid).then_some(true)
             }
             ObjectKind::Column

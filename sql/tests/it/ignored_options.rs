@@ -7,10 +7,8 @@ async fn an_option_without_effect_is_named_in_one_warning() {
     let mut c = Database::new().connect().await;
     c.run("create table t (id int primary key, s text); comment on column t.s is 'x'").await;
     for (sql, what) in [
-        ("create database d1 lc_collate 'en_US.UTF-8'", "LC_COLLATE \"en_US.UTF-8\""),
-        ("create database d2 lc_ctype 'C'", "LC_CTYPE \"C\""),
-        ("create database d3 locale 'de_DE.UTF-8'", "LOCALE \"de_DE.UTF-8\""),
-        ("create database d4 locale_provider icu", "LOCALE_PROVIDER \"icu\""),
+        ("create database d1 lc_collate 'Klingon'", "LC_COLLATE \"Klingon\""),
+        ("create database d2 collation_version '2.36'", "COLLATION_VERSION \"2.36\""),
         ("create database d5 tablespace fast", "TABLESPACE \"fast\""),
         ("create unlogged table u1 (id int)", "UNLOGGED"),
         ("select 1 as id into unlogged u2", "UNLOGGED"),

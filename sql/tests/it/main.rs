@@ -1,5 +1,6 @@
 //! Statements through sessions. One binary, since each would link DataFusion.
 
+mod collations;
 mod constraints;
 mod copying;
 mod explain;

@@ -66,6 +66,7 @@ impl<'a> Copier<'a> {
         for view in source.views_of(old) {
             self.allocate(view.oid);
         }
+        self.all_collations(old);
         self.all_types(old);
         for sequence in source.sequences_of(old) {
             self.sequence(sequence, self.copies[&sequence.schema], sequence.name.clone());
@@ -89,6 +90,7 @@ impl<'a> Copier<'a> {
         self.allocate_tables(&tables);
         let mut taken = BTreeSet::new();
         for table in &mut tables {
+            self.collations_for(table)?;
             self.types_for(table)?;
             table.schema = match new_name.and_then(|name| name.schema.as_ref()) {
                 Some(name) => self
@@ -248,6 +250,9 @@ impl<'a> Copier<'a> {
         (table.oid, table.owner) = (self.current(table.oid), self.owner(table.owner));
         table.indexes.iter_mut().for_each(|index| index.oid = self.current(index.oid));
         table.types_mut().for_each(|ty| *ty = self.retyped(ty));
+        table.columns.iter_mut().for_each(|column| self.recollate(&mut column.collation));
+        let keys = table.indexes.iter_mut().flat_map(|index| &mut index.collations);
+        keys.for_each(|key| self.recollate(&mut key.collation));
         for dependency in table.materialized.iter_mut().flat_map(|view| &mut view.dependencies) {
             dependency.relation = self.current(dependency.relation);
         }
@@ -289,6 +294,7 @@ impl<'a> Copier<'a> {
             [view.oid, view.database, view.schema].map(|oid| self.current(oid));
         view.owner = self.owner(view.owner);
         view.columns.iter_mut().for_each(|column| column.ty = self.retyped(&column.ty));
+        view.columns.iter_mut().for_each(|column| self.recollate(&mut column.collation));
         view.dependencies
             .iter_mut()
             .for_each(|dependency| dependency.relation = self.current(dependency.relation));

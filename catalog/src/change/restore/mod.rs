@@ -7,6 +7,7 @@
 //!
 //! A cluster keeps its OIDs. A database or a table is copied under new ones (`copy.rs`), since its original may still exist.
 
+mod collations;
 mod copy;
 mod types;
 
@@ -260,7 +261,8 @@ fn first_user_object(catalog: &Catalog) -> Option<String> {
     let types = catalog.types.values().map(|ty| ("type", ty.oid, &ty.name));
     let extensions = catalog.extensions.values().map(|own| ("extension", own.oid, &own.name));
     let all = databases.chain(roles).chain(schemas).chain(tables).chain(views).chain(sequences);
-    let mut all = all.chain(types).chain(extensions);
+    let collations = catalog.collations.values().map(|own| ("collation", own.oid, &own.name));
+    let mut all = all.chain(types).chain(extensions).chain(collations);
     all.find(|(_, oid, _)| *oid >= FIRST_NORMAL_OID)
         .map(|(kind, _, name)| format!("{kind} \"{name}\""))
 }

@@ -70,6 +70,9 @@ impl Copier<'_> {
             None => _ = self.allocate(old),
         }
         let texts: Vec<_> = ty.definitions().into_iter().map(|(_, text)| text.sql).collect();
+        let mut collations: Vec<_> = ty.attributes().iter().map(|own| own.collation).collect();
+        collations.extend(ty.domain().map(|domain| domain.collation));
+        self.provide_collations(ty.database, &collations, &texts)?;
         self.provide(ty.database, &ty.parts().collect::<Vec<_>>(), &texts)?;
         match existing.map(|oid| self.change.catalog.defined_type(oid)) {
             None => self.copy_type(ty, schema),
@@ -103,6 +106,7 @@ impl Copier<'_> {
             (TypeKind::Domain(new), TypeKind::Domain(old)) => {
                 let held = |sql: &str| old.checks.iter().any(|own| own.validated && own.sql == sql);
                 is_same(&new.base, &old.base)
+                    && new.collation == old.collation.map(|oid| self.current(oid))
                     && (old.not_null || !new.not_null)
                     && new.checks.iter().all(|check| !check.validated || held(&check.sql))
             }
@@ -124,9 +128,12 @@ impl Copier<'_> {
         match &mut ty.kind {
             TypeKind::Enum(labels) => labels.iter_mut().for_each(|l| l.oid = self.allocate(l.oid)),
             TypeKind::Domain(domain) => {
+                self.recollate(&mut domain.collation);
                 domain.checks.iter_mut().for_each(|c| c.oid = self.allocate(c.oid))
             }
-            TypeKind::Composite(_) => {}
+            TypeKind::Composite(attributes) => {
+                attributes.iter_mut().for_each(|own| self.recollate(&mut own.collation))
+            }
         }
         self.change.put_type(ty);
     }
@@ -138,7 +145,7 @@ impl Copier<'_> {
         self.change.put_extension(ExtensionDescriptor { oid, database, schema, name, owner });
     }
 
-    fn database_of(&self, schema: Oid) -> Oid {
+    pub(super) fn database_of(&self, schema: Oid) -> Oid {
         self.change.catalog.schema(schema).map_or(self.change.database, |schema| schema.database)
     }
 }

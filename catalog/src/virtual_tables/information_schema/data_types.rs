@@ -1,11 +1,11 @@
 //! The standard's views of composite types, array elements, domain constraints and collations.
 
 use super::{
-    Catalog, ColumnId, ColumnType, Datum, Oid, Row, Rows, SystemSchema, TypeName, VirtualContext,
-    VirtualTable, database, is_accessible, measured, schema, yes_no,
+    Catalog, ColumnId, ColumnType, Datum, Oid, Row, Rows, TypeName, VirtualContext, VirtualTable,
+    database, is_accessible, measured, schema, yes_no,
 };
 use crate::types::TypeKind;
-use crate::virtual_tables::programs::collation_names;
+use crate::virtual_tables::collations::{named, with_collation};
 
 pub(super) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
@@ -61,7 +61,7 @@ fn attributes(
                 .put("attribute_udt_name", name.name)
                 .put("dtd_identifier", position.to_string())
                 .put("is_derived_reference_attribute", "NO");
-            rows.push(row.done());
+            rows.push(with_collation(row, catalog, &database, attribute.collation).done());
         }
     }
     rows
@@ -146,13 +146,8 @@ fn collations(
         "collations" => ("pad_attribute", "NO PAD"),
         _ => ("character_set_name", "UTF8"),
     };
-    let rows = collation_names().map(|name| {
-        Row::new(table)
-            .put("collation_catalog", database(catalog, context))
-            .put("collation_schema", SystemSchema::PgCatalog.name())
-            .put("collation_name", name)
-            .put(column, value)
-            .done()
+    let rows = catalog.all_collations(context.database).map(|own| {
+        named(Row::new(table), catalog, &database(catalog, context), own).put(column, value).done()
     });
     rows.collect()
 }

@@ -19,6 +19,7 @@ pub fn database() -> DatabaseDescriptor {
         is_template: false,
         allow_connections: true,
         connection_limit: -1,
+        locale: None,
     }
 }
 
@@ -74,7 +75,7 @@ pub fn view() -> ViewDescriptor {
         schema: 20_002,
         name: "names".into(),
         owner: 10,
-        columns: vec![ViewColumn { name: "name".into(), ty }],
+        columns: vec![ViewColumn { name: "name".into(), collation: None, ty }],
         definition: "SELECT name FROM orders".into(),
         search_path: vec!["$user".into(), "public".into()],
         dependencies: vec![Dependency { relation: 20_005, columns: vec![ColumnId(300)] }],
@@ -138,7 +139,7 @@ fn full_column() -> ColumnDescriptor {
         generated: Some(Generated { sql: "c1 + 1".into(), uses: vec![ColumnId(1)] }),
         identity: Some(Identity { always: true, sequence: 20_003 }),
         default_sequences: vec![20_003],
-        collation: Some("C".into()),
+        collation: Some(catalog::collation::C_COLLATION),
         ..plain_column(300)
     }
 }

@@ -57,6 +57,8 @@ pub struct Domain {
     /// Without its schema, and unquoted.
     pub name: String,
     pub base: ColumnType,
+    /// The OID of its collation, unless that is the base type's own.
+    pub collation: Option<u32>,
 }
 
 macro_rules! identified_by_oid {

@@ -36,14 +36,8 @@ pub(super) fn register(r: &mut Registry) {
     r.aggregate("any_value(anyelement) anyelement", |_| fold(|pair| Ok(pair[0].clone())));
 }
 
-const MIN: New = |bound| {
-    let ty = bound.arg_types.first().map_or(SqlType::Text, |ty| ty.ty.clone());
-    Box::new(Extreme { best: Datum::Null, best_bytes: 0, ty, greatest: false })
-};
-const MAX: New = |bound| {
-    let ty = bound.arg_types.first().map_or(SqlType::Text, |ty| ty.ty.clone());
-    Box::new(Extreme { best: Datum::Null, best_bytes: 0, ty, greatest: true })
-};
+const MIN: New = |bound| Box::new(Extreme::new(bound, false));
+const MAX: New = |bound| Box::new(Extreme::new(bound, true));
 
 /// As PostgreSQL has them: no bool, uuid, jsonb or bytea in version 15.
 const EXTREMES: &[(&str, New)] = &[
@@ -94,15 +88,21 @@ struct Extreme {
     best_bytes: usize,
     ty: SqlType,
     greatest: bool,
+    order: Option<datum::TextOrder>,
 }
 
 impl Extreme {
+    fn new(bound: &crate::BoundFunction, greatest: bool) -> Self {
+        let ty = bound.arg_types.first().map_or(SqlType::Text, |ty| ty.ty.clone());
+        Self { best: Datum::Null, best_bytes: 0, ty, greatest, order: bound.order.clone() }
+    }
+
     fn add(&mut self, value: &Datum) {
         if value.is_null() {
             return;
         }
         let better = self.best.is_null() || {
-            let order = datum::compare_as(&self.ty, value, &self.best);
+            let order = datum::compare_in(self.order.as_ref(), &self.ty, value, &self.best);
             if self.greatest { order.is_gt() } else { order.is_lt() }
         };
         if better {

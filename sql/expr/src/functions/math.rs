@@ -156,9 +156,12 @@ fn register_integers(r: &mut Registry) {
         let v = |index| numeric(args, index).map(Numeric::to_f64_lossy);
         bucket(v(0)?, v(1)?, v(2)?, int4(args, 3)?)
     });
-    r.strict("width_bucket(anycompatible, anycompatiblearray) int4", |args, _| {
+    r.strict("width_bucket(anycompatible, anycompatiblearray) int4", |args, call| {
+        let (order, ty) = (call.bound.order.as_ref(), call.arg_type(0));
         let bounds = crate::args::array(args, 1)?;
-        let at = bounds.items.partition_point(|bound| *bound <= args[0]);
+        let at = bounds
+            .items
+            .partition_point(|bound| datum::compare_in(order, ty, bound, &args[0]).is_le());
         Ok(Datum::Int4(at as i32))
     });
 }

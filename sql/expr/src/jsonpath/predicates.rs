@@ -129,6 +129,7 @@ pub(crate) fn check_patterns(path: &JsonPath, ctx: &EvalContext<'_>) -> Result<(
     let bound = BoundFunction {
         def: FuncRef(&registry::operators("@?")[0]),
         arg_types: Vec::new(),
+        order: None,
         ctype: crate::Ctype::default(),
         ty: SqlType::Bool.into(),
         result_shape: None,

@@ -109,16 +109,19 @@ fn six_operators(r: &mut Registry, left: &str, right: &str, kernels: &Six) {
     }
 }
 
-fn plain_order(args: &[Datum], _: &Invocation<'_>) -> Result<Ordering> {
+fn plain_order(args: &[Datum], call: &Invocation<'_>) -> Result<Ordering> {
     match args {
-        [left, right] => Ok(left.compare(right)),
+        [left, right] => Ok(match &call.bound.order {
+            None => left.compare(right),
+            order => datum::compare_in(order.as_ref(), call.arg_type(0), left, right),
+        }),
         _ => mismatch(args),
     }
 }
 
 /// Trailing blanks do not count.
-fn padded_order(args: &[Datum], _: &Invocation<'_>) -> Result<Ordering> {
-    Ok(datum::compare_as(&SqlType::Bpchar, &args[0], &args[1]))
+fn padded_order(args: &[Datum], call: &Invocation<'_>) -> Result<Ordering> {
+    Ok(datum::compare_in(call.bound.order.as_ref(), &SqlType::Bpchar, &args[0], &args[1]))
 }
 
 /// Dates and timestamps without zone are taken in the session's zone beside one with.
@@ -139,7 +142,7 @@ fn time_order(args: &[Datum], call: &Invocation<'_>) -> Result<Ordering> {
     Ok(instant(&args[0])?.cmp(&instant(&args[1])?))
 }
 
-fn record_order(args: &[Datum], _: &Invocation<'_>) -> Result<Ordering> {
+fn record_order(args: &[Datum], call: &Invocation<'_>) -> Result<Ordering> {
     let (Datum::Record(left), Datum::Record(right)) = (&args[0], &args[1]) else {
         return mismatch(args);
     };
@@ -148,5 +151,5 @@ fn record_order(args: &[Datum], _: &Invocation<'_>) -> Result<Ordering> {
             "cannot compare record types with different numbers of columns",
         ));
     }
-    Ok(args[0].compare(&args[1]))
+    plain_order(args, call)
 }

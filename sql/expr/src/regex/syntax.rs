@@ -151,7 +151,7 @@ impl<'a> Parser<'a> {
             return None;
         }
         let line = |at_newline, only| if self.flags.newline_anchor { at_newline } else { only };
-        let word = |unicode, ascii| if self.ctype == Ctype::Unicode { unicode } else { ascii };
+        let word = |unicode, ascii| if self.ctype == Ctype::Ascii { ascii } else { unicode };
         let word_start = word(Look::WordStartUnicode, Look::WordStartAscii);
         let word_end = word(Look::WordEndUnicode, Look::WordEndAscii);
         let anchors = [

@@ -113,13 +113,13 @@ impl Resolver<'_> {
     pub fn greatest(&self, args: Vec<Expr>) -> Result<Expr> {
         let (args, ty) = self.unify("GREATEST", args)?;
         self.bind_operator("<", &[ty.ty.clone(), ty.ty.clone()], None)?;
-        Ok(Expr::Extreme { greatest: true, args, ty })
+        Ok(Expr::Extreme { greatest: true, order: None, args, ty })
     }
 
     pub fn least(&self, args: Vec<Expr>) -> Result<Expr> {
         let (args, ty) = self.unify("LEAST", args)?;
         self.bind_operator("<", &[ty.ty.clone(), ty.ty.clone()], None)?;
-        Ok(Expr::Extreme { greatest: false, args, ty })
+        Ok(Expr::Extreme { greatest: false, order: None, args, ty })
     }
 
     pub fn nullif(&self, left: Expr, right: Expr, position: Option<u32>) -> Result<Expr> {

@@ -151,6 +151,7 @@ impl Resolver<'_> {
             arg_types,
             result_shape: shape.filter(|_| ty == SqlType::Record),
             ctype: crate::Ctype::default(),
+            order: None,
             ty: ColumnType::new(ty, typmod),
             variadic_array: options.variadic && def.variadic,
             columns,

@@ -95,6 +95,7 @@ impl Resolver<'_> {
             def: FuncRef(candidate.def),
             arg_types,
             ctype: crate::Ctype::default(),
+            order: None,
             ty: ColumnType::plain(ty),
             result_shape: None,
             variadic_array: false,

@@ -5,7 +5,7 @@
 
 use super::expressions::replace_indexed;
 use super::implication::implies;
-use super::terms::{FOREIGN, Term, encode_alike, terms};
+use super::terms::{FOREIGN, Term, encode_alike, is_ordered_by, terms};
 use crate::plan::{Access, KeyBound, KeyPart, KeyRange, SortKey};
 use catalog::table::ROWS_INDEX;
 use catalog::{IndexDescriptor, IndexState, RowKey, TableDescriptor};
@@ -129,11 +129,24 @@ impl Request<'_> {
             path.guaranteed.extend(is_exact.then_some(conjunct));
         };
         let mut combinations = 1_usize;
+        let collators: Vec<_> = index
+            .collations
+            .last()
+            .into_iter()
+            .flat_map(|last| 0..=last.at)
+            .map(|at| index.collator(at))
+            .collect();
         for (at, ordinal) in ordinals.iter().enumerate() {
             let descending = index.columns[at].descending;
             let alike = index.columns[at + 1..].iter().take_while(|c| c.descending == descending);
             let following = &ordinals[at + 1..][..alike.count()];
-            let found = terms(self.table, *ordinal, following, self.conjuncts);
+            let found = terms(
+                self.table,
+                *ordinal,
+                following,
+                collators.get(at..).unwrap_or_default(),
+                self.conjuncts,
+            );
             if let Some(Term { value, conjunct, is_exact }) = found.part {
                 let more = combinations.saturating_mul(value.count());
                 if combinations == 1 || value.count() == 1 || more <= COMBINATIONS_MAX {
@@ -184,26 +197,33 @@ impl Request<'_> {
         // The entries of a non-unique index end with the row key.
         let suffix = table.index_by_id(ROWS_INDEX).filter(|_| !index.unique);
         let is_fixed = |ordinal: usize| {
-            let part = terms(table, ordinal, &[], self.conjuncts).part;
+            let part = terms(table, ordinal, &[], &[], self.conjuncts).part;
             part.is_some_and(|part| part.value.count() == 1)
         };
         let constrained = range.prefix.len() + usize::from(!range.bounds.is_empty());
         let columns = [Some(index), suffix].into_iter().flatten();
-        let columns = columns.flat_map(|own| own.columns.iter().zip(table.index_ordinals(own)));
+        let columns = columns.flat_map(|own| {
+            let keys =
+                own.columns.iter().enumerate().map(|(at, column)| (column, own.collator(at)));
+            keys.zip(table.index_ordinals(own))
+        });
         let mut columns = columns.enumerate().filter(|(_, (_, ordinal))| !is_fixed(*ordinal));
         let (mut reverse, mut has_nulls) = (None, false);
         let mut next = columns.next();
         for key in self.order {
-            let Expr::Column { index: wanted, .. } = key.expr else { break };
+            let (&Expr::Column { index: wanted, .. }, order) = key.expr.sorted_value() else {
+                break;
+            };
             if wanted >= table.columns.len() {
                 break;
             }
             if !is_fixed(wanted) {
-                let Some((at, (column, ordinal))) = next else { break };
+                let Some((at, ((column, collator), ordinal))) = next else { break };
                 let is_reversed = key.descending != column.descending;
                 let is_nullable = !table.columns[ordinal].not_null && at >= constrained;
                 let nulls_agree = (key.nulls_first != column.nulls_first) == is_reversed;
                 if ordinal != wanted
+                    || !is_ordered_by(collator, order)
                     || (is_nullable && !nulls_agree)
                     || *reverse.get_or_insert(is_reversed) != is_reversed
                 {

@@ -5,8 +5,7 @@
 
 use crate::plan::{KeyBound, KeyPart, PatternKind};
 use catalog::TableDescriptor;
-use datum::Category;
-use datum::SqlType;
+use datum::{Category, Collator, SqlType, TextOrder};
 use expr::{Comparison, Expr};
 
 pub(crate) const FOREIGN: usize = 1 << 24;
@@ -34,13 +33,15 @@ enum Match {
 }
 
 /// The terms for the column `ordinal`. `following`: the index's next columns that have its direction.
+/// `collators`: what orders each of these columns in the index. Only conditions in that order bound it.
 pub(super) fn terms(
     table: &TableDescriptor,
     ordinal: usize,
     following: &[usize],
+    collators: &[Option<&Collator>],
     conjuncts: &[Expr],
 ) -> Terms {
-    let mut finder = Finder { table, ordinal, following, terms: Terms::default() };
+    let mut finder = Finder { table, ordinal, following, collators, terms: Terms::default() };
     for (at, conjunct) in conjuncts.iter().enumerate() {
         finder.add(conjunct, at, true);
     }
@@ -51,6 +52,7 @@ struct Finder<'a> {
     table: &'a TableDescriptor,
     ordinal: usize,
     following: &'a [usize],
+    collators: &'a [Option<&'a Collator>],
     terms: Terms,
 }
 
@@ -90,16 +92,22 @@ impl Finder<'_> {
                 }
             }
             Expr::RowCompare { op, pairs } if *op != Comparison::Ne => {
-                let sides = pairs.iter().map(|pair| (&pair.left, &pair.right));
+                let in_order = pairs.iter().enumerate().take_while(|(at, pair)| {
+                    self.is_in_order(*at, pair.less.as_ref().and_then(|less| less.order.as_ref()))
+                });
+                let sides = pairs[..in_order.count()].iter().map(|pair| (&pair.left, &pair.right));
                 self.add_row(*op, sides.clone(), at);
                 self.add_row(op.swapped(), sides.map(|(left, right)| (right, left)), at);
             }
             _ => {
-                if let Some((op, left, right)) = condition.as_comparison() {
-                    self.add_comparison(op, left, right, at, is_exact);
+                if let Some((op, left, right, order)) = condition.as_collated_comparison() {
+                    if op == Comparison::Eq || self.is_in_order(0, order) {
+                        self.add_comparison(op, left, right, at, is_exact);
+                    }
                 } else if let Some((kind, text, pattern)) = as_pattern(condition)
                     && self.is_column(text)
                     && is_plain_text(self.ty())
+                    && self.is_in_order(0, None)
                     && is_free(pattern)
                 {
                     self.bound(KeyBound::Prefix(kind, pattern.clone()), at, false);
@@ -190,6 +198,11 @@ impl Finder<'_> {
         self.terms.bounds.push(Term { value, conjunct, is_exact });
     }
 
+    /// Whether the index has this order in the column so far after this one.
+    fn is_in_order(&self, after: usize, order: Option<&TextOrder>) -> bool {
+        is_ordered_by(self.collators.get(after).copied().flatten(), order)
+    }
+
     fn is_column(&self, expr: &Expr) -> bool {
         key_column(expr) == Some(self.ordinal)
     }
@@ -223,6 +236,11 @@ impl Terms {
             KeyBound::Row(..) | KeyBound::Prefix(..) | KeyBound::NotNull => None,
         }))
     }
+}
+
+/// Whether keys with this collator are in `order`.
+pub(super) fn is_ordered_by(collator: Option<&Collator>, order: Option<&TextOrder>) -> bool {
+    order.map(TextOrder::collator) == collator.map(Some)
 }
 
 /// The column that `expr` is, also under a cast that keeps every value and their order.

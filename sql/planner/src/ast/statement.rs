@@ -87,6 +87,7 @@ pub enum Stmt {
     /// Of the one that is built in.
     Type(Box<super::TypeStmt>),
     Extension(super::ExtensionStmt),
+    Collation(super::CollationStmt),
     Refresh {
         name: ObjectName,
         concurrently: bool,
@@ -315,6 +316,7 @@ pub enum CommentOn {
     Type { name: ObjectName, is_domain: bool },
     DomainConstraint { name: Ident, domain: ObjectName },
     Extension(Ident),
+    Collation(ObjectName),
     Other(String),
 }
 

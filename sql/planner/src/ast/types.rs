@@ -1,4 +1,4 @@
-//! Statements about types, domains and extensions, as written.
+//! Statements about types, domains, extensions and collations, as written.
 
 use super::{ColumnClause, ConstraintClause, Ident, ObjectName, RoleSpec, StoredText, TypeName};
 
@@ -46,4 +46,31 @@ pub enum AlterTypeAction {
 pub enum ExtensionStmt {
     Create { name: Ident, if_not_exists: bool, schema: Option<Ident>, version: Option<String> },
     Drop { names: Vec<Ident>, if_exists: bool, cascade: bool },
+}
+
+#[derive(Clone, Debug)]
+pub enum CollationStmt {
+    /// A value that is a string or a word is a name of one part. `FROM name` is the option `from`.
+    Create {
+        name: ObjectName,
+        if_not_exists: bool,
+        options: Vec<(Ident, ObjectName)>,
+    },
+    Alter {
+        name: ObjectName,
+        action: CollationAction,
+    },
+    Drop {
+        names: Vec<ObjectName>,
+        if_exists: bool,
+        cascade: bool,
+    },
+}
+
+#[derive(Clone, Debug)]
+pub enum CollationAction {
+    Rename(Ident),
+    SetSchema(Ident),
+    Owner(RoleSpec),
+    RefreshVersion,
 }

@@ -71,6 +71,7 @@ impl Authorizer<'_> {
                     self.require_type_owner(*ty)
                 }
             }),
+            DdlPlan::Collation(change) => self.change_collation(change),
             DdlPlan::CreateExtension { .. } => {
                 self.require(Privileges::CREATE, Securable::Database(self.database))
             }
@@ -221,6 +222,47 @@ impl Authorizer<'_> {
         }
     }
 
+    fn change_collation(&self, change: &catalog::change::CollationChange) -> Result<()> {
+        use catalog::change::CollationChange as C;
+        let schema_of = |oid: Oid| self.catalog.collation(oid).map_or(0, |own| own.schema);
+        match change {
+            C::Create { schema, .. } => self.create_in(*schema),
+            C::RefreshVersion(oid) => self.require_collation_owner(*oid),
+            C::Rename(oid, _) => {
+                self.require_collation_owner(*oid).and_then(|()| self.create_in(schema_of(*oid)))
+            }
+            C::SetSchema(oid, to) => {
+                self.require_collation_owner(*oid).and_then(|()| self.create_in(*to))
+            }
+            C::Owner(oid, to) => {
+                self.require_collation_owner(*oid)?;
+                let stays = self.catalog.collation(*oid).is_some_and(|own| own.owner == *to);
+                if stays || self.rights.is_unrestricted() {
+                    Ok(())
+                } else {
+                    self.may_own_in(*to, schema_of(*oid))
+                }
+            }
+            C::Drop { collations, .. } => {
+                let owns_schema =
+                    |oid: Oid| self.rights.owns(Securable::Schema(schema_of(oid)), self.catalog);
+                collations
+                    .iter()
+                    .filter(|oid| !owns_schema(**oid))
+                    .try_for_each(|oid| self.require_collation_owner(*oid))
+            }
+        }
+    }
+
+    fn require_collation_owner(&self, oid: Oid) -> Result<()> {
+        match self.catalog.collation(oid) {
+            Some(own) if !self.rights.inherits(own.owner) => {
+                Err(denied(format!("must be owner of collation {}", own.name)))
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn require_extension_owner(&self, oid: Oid) -> Result<()> {
         match self.catalog.extension(oid) {
             Some(own) if !self.rights.inherits(own.owner) => {
@@ -292,6 +334,7 @@ impl Authorizer<'_> {
             {
                 return self.require_type_owner(ty.oid);
             }
+            CommentTarget::Collation(oid) => return self.require_collation_owner(oid),
             CommentTarget::Extension(oid) => return self.require_extension_owner(oid),
             CommentTarget::Database(oid) => Securable::Database(oid),
             CommentTarget::Schema(oid) => Securable::Schema(oid),

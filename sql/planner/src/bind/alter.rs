@@ -94,7 +94,7 @@ impl Binder<'_> {
                 }
                 let mut wider = row.clone();
                 let placeholder = datum::ColumnType::plain(datum::SqlType::Unknown);
-                wider.push(NamedType::declared(column, placeholder));
+                wider.push(NamedType::new(&column.name.name, &placeholder, None));
                 let (mut new, _) = {
                     // First for its type alone: its own checks may read it.
                     let bare =
@@ -102,7 +102,7 @@ impl Binder<'_> {
                     self.new_column(&bare, name, &wider)?
                 };
                 if let Some(last) = wider.last_mut() {
-                    last.ty = new.ty.clone();
+                    *last = NamedType::new(&new.name, &new.ty, new.collation);
                 }
                 let constraints;
                 (new, constraints) = self.new_column(column, name, &wider)?;
@@ -159,10 +159,7 @@ impl Binder<'_> {
                 let old = self.row_column(&stored, column, table)?;
                 let at = stored.iter().position(|c| c.name == column.name);
                 let ty = self.ty(ty)?;
-                if let Some(collation) = collation {
-                    self.check_collation(collation, &ty.ty, collation.pos())?;
-                }
-                let collation = collation.as_ref().map(|name| name.name().to_owned());
+                let collation = self.declared_collation(collation.as_ref(), &ty)?;
                 let value = match using {
                     Some(ast) => self.row_expr(ast, &table.name, &stored, Clause::AlterType)?,
                     None => expr::Expr::column(at.unwrap_or(0), old.ty.clone()),
@@ -183,8 +180,7 @@ impl Binder<'_> {
                 }
                 let value = self.resolver.coerce(value, &ty, CoercionContext::Assignment)?;
                 for known in row.iter_mut().filter(|known| known.name == column.name) {
-                    known.ty = ty.clone();
-                    known.ctype = expr::Ctype::of_collation(collation.as_deref());
+                    *known = NamedType::new(&column.name, &ty, collation);
                 }
                 AlterTable::SetType {
                     column: column.name.clone(),

@@ -6,7 +6,7 @@ use super::scope::{Clause, Placeholder, make_outer, placeholders};
 use super::subquery::RIGHT_BASE;
 use crate::ast::{Arg, Call, Expr as Ast, ExprKind, OrderItem, Pos};
 use crate::error::{PlanError, Result};
-use crate::plan::{AggregateCall, SetCall, SortKey};
+use crate::plan::{AggregateCall, Collation, SetCall, SortKey};
 use catalog::extension::Extension;
 use datum::{ColumnType, SqlType};
 use expr::{CallOptions, Expr, FunctionKind, ResolvedCall, Resolver};
@@ -18,10 +18,18 @@ impl Binder<'_> {
     pub(crate) fn call(&mut self, call: &Call, pos: Pos) -> Result<Expr> {
         let bound = self.resolve_call(call, call.name.name(), pos)?;
         // ORDER BY, FILTER and OVER have no say in the collation of the result.
-        Ok(self.collated(|b| b.call_with_clauses(call, bound, pos))?.0)
+        let collation = self.collation.clone();
+        Ok(self.collated(|b| b.call_with_clauses(call, bound, &collation, pos))?.0)
     }
 
-    fn call_with_clauses(&mut self, call: &Call, bound: Bound, pos: Pos) -> Result<Expr> {
+    /// `collation` is that of the arguments.
+    fn call_with_clauses(
+        &mut self,
+        call: &Call,
+        bound: Bound,
+        collation: &Collation,
+        pos: Pos,
+    ) -> Result<Expr> {
         let at = self.at(pos);
         let name = call.name.name().to_string();
         match bound {
@@ -51,7 +59,18 @@ impl Binder<'_> {
                 let direct = if within > 0 { aggregate.args.len() - within } else { direct };
                 let order = match within {
                     0 => order,
-                    _ => within_group_keys(&call.within_group, &aggregate.args[direct..]),
+                    _ => {
+                        let key = |(item, arg): (_, &Expr)| {
+                            Ok(self
+                                .sorting(Some(item), arg.sql_type(), collation)?
+                                .key(arg.clone()))
+                        };
+                        call.within_group
+                            .iter()
+                            .zip(&aggregate.args[direct..])
+                            .map(key)
+                            .collect::<Result<_>>()?
+                    }
                 };
                 let mut aggregate = AggregateCall {
                     ty: aggregate.bound.ty.clone(),
@@ -62,7 +81,8 @@ impl Binder<'_> {
                     order,
                     filter,
                 };
-                self.check_distinct(&mut aggregate, pos)?;
+                self.tell_function(&mut aggregate.function, collation)?;
+                self.check_distinct(&mut aggregate, collation, pos)?;
                 match &call.over {
                     Some(over) => self.window_aggregate(aggregate, over, pos),
                     None => self.aggregate(aggregate, pos),
@@ -113,6 +133,9 @@ impl Binder<'_> {
         {
             return Ok(Bound::Expr(expr));
         }
+        if let ("pg_collation_for", [arg]) = (name, call.args.as_slice()) {
+            return self.collation_for(&arg.value).map(Bound::Expr);
+        }
         let aggregate = Resolver::is_aggregate(name) && call.over.is_none();
         let was = self.level().in_aggregate;
         self.level().in_aggregate |= aggregate;
@@ -121,7 +144,7 @@ impl Binder<'_> {
             call.within_group.iter().map(|item| self.typed_expr(&item.expr)).collect();
         self.level().in_aggregate = was;
         let ((mut args, names), collation) = args?;
-        self.collation = self.collation.merge(collation);
+        self.add_collation(collation.clone());
         let within = within?;
         let options = CallOptions {
             names,
@@ -143,7 +166,7 @@ impl Binder<'_> {
                 if let ResolvedCall::Scalar(Expr::Call { func, .. })
                 | ResolvedCall::Set(expr::SetCall { bound: func, .. }) = &mut resolved
                 {
-                    collation.apply(func);
+                    self.tell_function(func, &collation)?;
                 }
                 Ok(Bound::Resolved(resolved))
             }
@@ -206,7 +229,7 @@ impl Binder<'_> {
         let plain = |b: &mut Self| -> Result<Vec<Expr>> {
             call.args.iter().map(|arg| b.expr(&arg.value)).collect()
         };
-        let expr = match name {
+        let mut expr = match name {
             "coalesce" => {
                 let args = plain(self)?;
                 self.resolver.coalesce(args)?
@@ -229,6 +252,9 @@ impl Binder<'_> {
             "grouping" => self.grouping(&call.args, pos)?,
             _ => return Ok(None),
         };
+        if let Expr::Extreme { .. } = expr {
+            self.apply_collation(&mut expr, &self.collation)?;
+        }
         Ok(Some(expr))
     }
 
@@ -312,14 +338,28 @@ impl Binder<'_> {
     }
 
     /// DISTINCT aggregates sort by their arguments: ORDER BY may only name these.
-    fn check_distinct(&mut self, call: &mut AggregateCall, pos: Pos) -> Result<()> {
+    fn check_distinct(
+        &mut self,
+        call: &mut AggregateCall,
+        collation: &Collation,
+        pos: Pos,
+    ) -> Result<()> {
         if !call.distinct {
             return Ok(());
         }
-        if call.order.iter().any(|key| !call.args.contains(&key.expr)) {
+        if call.order.iter().any(|key| !call.args.contains(key.expr.sorted_value().0)) {
             let message =
                 "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
             return Err(self.error("42P10", message, pos));
+        }
+        // Executors sort the distinct values by their bytes, which shows in what collects them.
+        if let (FunctionKind::Aggregate(def), Some(first)) =
+            (&call.function.def.0.kind, call.args.first())
+            && !def.order_insensitive
+            && call.order.is_empty()
+        {
+            let sorting = self.sorting(None, first.sql_type(), collation)?;
+            call.order.extend((!sorting.is_by_bytes()).then(|| sorting.key(first.clone())));
         }
         Ok(())
     }
@@ -329,9 +369,9 @@ impl Binder<'_> {
         items
             .iter()
             .map(|item| {
-                let expr = self.typed_expr(&item.expr)?;
+                let (expr, collation) = self.collated(|b| b.typed_expr(&item.expr))?;
                 self.check_sortable(&expr, item.expr.pos)?;
-                Ok(sort_key(expr, item))
+                Ok(self.sorting(Some(item), expr.sql_type(), &collation)?.key(expr))
             })
             .collect()
     }
@@ -387,18 +427,6 @@ pub(crate) enum Bound {
     /// COALESCE and its kind.
     Expr(Expr),
     Resolved(ResolvedCall),
-}
-
-pub(crate) fn sort_key(expr: Expr, item: &OrderItem) -> SortKey {
-    SortKey {
-        expr,
-        descending: item.descending,
-        nulls_first: item.nulls_first.unwrap_or(item.descending),
-    }
-}
-
-fn within_group_keys(items: &[OrderItem], args: &[Expr]) -> Vec<SortKey> {
-    items.iter().zip(args).map(|(item, arg)| sort_key(arg.clone(), item)).collect()
 }
 
 /// One column, or a record of several.

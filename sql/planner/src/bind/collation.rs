@@ -1,51 +1,42 @@
-//! The collation of an expression. <https://www.postgresql.org/docs/15/collation.html#COLLATION-CONCEPTS>
+//! The collations of expressions, and what follows from them for functions and sort keys.
 //!
-//! All collations order text by its bytes, so only their idea of letters matters: `upper`, ILIKE and
-//! regular expressions are told it. While an expression is bound, `Binder::collation` collects the
-//! collations of its operands: a COLLATE clause wins over a column's, and that over the default.
+//! While an expression is bound, `Binder::collation` collects the collations of its operands. A function is then told
+//! which characters are letters, and a function that orders its arguments is told their order. Equality never needs a
+//! collation: only equal bytes are equal.
 
 use super::Binder;
-use crate::ast::{ObjectName, Pos};
-use crate::error::Result;
-use datum::SqlType;
+use crate::ast::{Expr as Ast, ObjectName, OrderItem, Pos};
+use crate::error::{PlanError, Result};
+use crate::plan::{Collation, Field, SortKey, innermost};
+use catalog::Oid;
+use catalog::collation::{CollationDescriptor, DEFAULT_COLLATION};
+use catalog::deparse::Names;
+use datum::{ColumnType, SqlType, TextOrder};
 use expr::{BoundFunction, Ctype, Expr};
 use std::sync::Arc;
 
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Collation {
-    pub ctype: Ctype,
-    is_explicit: bool,
+const USE_COLLATE: &str = "Use the COLLATE clause to set the collation explicitly.";
+
+/// How one item of an ORDER BY sorts.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Sorting {
+    descending: bool,
+    nulls_first: bool,
+    order: Option<TextOrder>,
 }
 
-impl Collation {
-    pub(crate) fn implicit(ctype: Ctype) -> Self {
-        Self { ctype, is_explicit: false }
+impl Sorting {
+    pub(crate) fn key(&self, expr: Expr) -> SortKey {
+        let expr = expr.sort_key(self.order.as_ref());
+        SortKey { expr, descending: self.descending, nulls_first: self.nulls_first }
     }
 
-    pub(crate) fn merge(self, other: Self) -> Self {
-        let other_wins = !self.is_explicit && (other.is_explicit || other.ctype == Ctype::Ascii);
-        if other_wins { other } else { self }
-    }
-
-    /// What a result of type `ty` has from operands with this collation.
-    pub(crate) fn of_result(self, ty: &SqlType) -> Self {
-        match ty {
-            SqlType::Array(element) => self.of_result(element),
-            SqlType::Name => self.merge(Self::implicit(Ctype::Ascii)),
-            ty if ty.is_text_like() => self,
-            _ => Self::default(),
-        }
-    }
-
-    /// Tells a function that these are its arguments.
-    pub(crate) fn apply(self, function: &mut Arc<BoundFunction>) {
-        if function.ctype != self.ctype {
-            Arc::make_mut(function).ctype = self.ctype;
-        }
+    pub(crate) fn is_by_bytes(&self) -> bool {
+        self.order.is_none()
     }
 }
 
-impl Binder<'_> {
+impl<'a> Binder<'a> {
     /// What `inner` answers, and the collation of the expressions that it binds.
     pub(crate) fn collated<T>(
         &mut self,
@@ -57,28 +48,337 @@ impl Binder<'_> {
         Ok((result?, own))
     }
 
+    /// Notes that an operand of the current expression has this collation.
+    pub(crate) fn add_collation(&mut self, collation: Collation) {
+        if collation != Collation::Default {
+            self.collation = std::mem::take(&mut self.collation).merge(collation);
+        }
+    }
+
     /// `arg COLLATE name`.
     pub(crate) fn collate(&mut self, arg: Expr, name: &ObjectName, pos: Pos) -> Result<Expr> {
         let arg = self.resolver.default_unknown(arg)?;
-        self.check_collation(name, arg.sql_type(), pos)?;
-        let ctype = Ctype::of_collation(Some(name.name()));
-        self.collation = Collation { ctype, is_explicit: true };
+        let oid = self.collation_for_type(name, arg.sql_type(), pos)?;
+        self.note(|notes| _ = notes.collations.insert(name.pos(), oid));
+        self.collation = Collation::Explicit(oid);
         Ok(arg)
     }
 
-    /// # Errors
-    /// 42704 for a collation that does not order by bytes, 42804 for a type that has none.
-    pub(crate) fn check_collation(&self, name: &ObjectName, ty: &SqlType, pos: Pos) -> Result<()> {
-        if catalog::virtual_tables::collation_oid(name.name()).is_none() {
-            let message =
-                format!("collation \"{}\" for encoding \"UTF8\" does not exist", name.name());
-            return Err(self.error("42704", message, name.pos()));
+    /// `COLLATION FOR (arg)`.
+    pub(crate) fn collation_for(&mut self, arg: &Ast) -> Result<Expr> {
+        let (bound, collation) = self.collated(|b| b.expr(arg))?;
+        self.expect_collatable(bound.sql_type(), arg.pos)?;
+        let is_known = !bound.is_unknown() && !matches!(collation, Collation::Conflict(..));
+        let names = Names::new(self.context.database, &self.search_path);
+        let oid = collation.oid().unwrap_or(DEFAULT_COLLATION);
+        let name = names.collation(self.context.catalog, oid).filter(|_| is_known);
+        Ok(name.map_or_else(|| Expr::null(SqlType::Text), Expr::text))
+    }
+
+    // ---- names ----
+
+    pub(crate) fn find_collation(&self, name: &ObjectName) -> Result<&'a CollationDescriptor> {
+        self.check_database(name)?;
+        let (catalog, database) = (self.context.catalog, self.context.database);
+        let found = match name.schema() {
+            None => catalog.resolve_collation(database, &self.search_path, name.name()),
+            Some(schema) => {
+                if !self.is_stored_text() {
+                    self.check_usage(name)?;
+                }
+                catalog.collation_in(self.schema(schema, name.pos())?, name.name())
+            }
+        };
+        found.ok_or_else(|| {
+            let message = format!("collation \"{name}\" for encoding \"UTF8\" does not exist");
+            self.error("42704", message, name.pos())
+        })
+    }
+
+    /// What a column of type `ty` has that is declared with `COLLATE name`, or without. `None`: the type's own.
+    pub(crate) fn declared_collation(
+        &self,
+        name: Option<&ObjectName>,
+        ty: &ColumnType,
+    ) -> Result<Option<Oid>> {
+        match name {
+            Some(name) => self.collation_for_type(name, &ty.ty, name.pos()).map(Some),
+            None => Ok(ty.domain.as_ref().and_then(|domain| domain.collation)),
         }
-        let element = ty.element_type().unwrap_or_else(|| ty.clone());
-        if !element.is_text_like() && element != SqlType::Citext {
-            let message = format!("collations are not supported by type {}", ty.name());
-            return Err(self.error("42804", message, pos));
+    }
+
+    /// What a column declares that is made from a query's.
+    ///
+    /// # Errors
+    /// 42P22 with `message` if collations conflict in it.
+    pub(crate) fn derived_collation(
+        field: &Field,
+        message: impl FnOnce() -> String,
+    ) -> Result<Option<Oid>> {
+        match field.collation {
+            Collation::Conflict(..) if field.ty.ty.is_collatable() => {
+                Err(PlanError::new("42P22", message()).hint(USE_COLLATE))
+            }
+            Collation::Explicit(oid) | Collation::Implicit(oid) => Ok(Some(oid)),
+            _ => Ok(None),
+        }
+    }
+
+    fn collation_for_type(&self, name: &ObjectName, ty: &SqlType, pos: Pos) -> Result<Oid> {
+        self.expect_collatable(ty, pos)?;
+        Ok(self.find_collation(name)?.oid)
+    }
+
+    fn expect_collatable(&self, ty: &SqlType, pos: Pos) -> Result<()> {
+        if ty.is_collatable() {
+            return Ok(());
+        }
+        Err(self.error("42804", format!("collations are not supported by type {}", ty.name()), pos))
+    }
+
+    // ---- functions and operators ----
+
+    /// Tells the operator or function at the top of `expr` that its operands have this collation.
+    pub(crate) fn apply_collation(&self, expr: &mut Expr, collation: &Collation) -> Result<()> {
+        match expr {
+            Expr::Call { func, .. } | Expr::AnyAll { op: func, .. } => {
+                self.tell_function(func, collation)
+            }
+            Expr::RowCompare { pairs, .. } => {
+                pairs.iter_mut().enumerate().try_for_each(|(at, pair)| {
+                    let function = pair.less.as_mut().unwrap_or(&mut pair.equal);
+                    self.tell_function(function, &self.field_collation(collation, at))
+                })
+            }
+            Expr::Extreme { order, ty, .. } => {
+                *order = self.text_order(collation, &ty.ty)?;
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(crate) fn tell_function(
+        &self,
+        function: &mut Arc<BoundFunction>,
+        collation: &Collation,
+    ) -> Result<()> {
+        let Some(ty) = function.arg_types.iter().map(|ty| &ty.ty).find(|ty| may_hold_text(ty))
+        else {
+            return Ok(());
+        };
+        let (mut order, mut ctype) = (None, Ctype::default());
+        match function.def.name {
+            "<" | "<=" | ">" | ">=" | "min" | "max" | "width_bucket" => {
+                order = self.text_order(collation, ty)?
+            }
+            "=" | "<>" if self.is_harmless(collation) => {}
+            "=" | "<>" => _ = self.single(collation, "string comparison")?,
+            name @ ("lower" | "upper" | "initcap") => {
+                ctype = self.ctype(collation, &format!("{name}() function"))?
+            }
+            "~~*" | "!~~*" => ctype = self.ctype(collation, "ILIKE")?,
+            name if matches!(
+                name,
+                "~" | "~*" | "!~" | "!~*" | "substring" | "substring_similar"
+            ) || name.starts_with("regexp_") =>
+            {
+                // `substring` takes a pattern only in some of its forms.
+                match self.ctype(collation, "regular expression") {
+                    Err(_) if name == "substring" => {}
+                    found => ctype = found?,
+                }
+            }
+            _ => {}
+        }
+        if (&function.order, function.ctype) != (&order, ctype) {
+            let function = Arc::make_mut(function);
+            (function.order, function.ctype) = (order, ctype);
         }
         Ok(())
     }
+
+    /// Of one field of a record that has this collation.
+    pub(crate) fn field_collation(&self, record: &Collation, at: usize) -> Collation {
+        match record {
+            Collation::Record(fields) => fields.get(at).cloned().unwrap_or_default(),
+            Collation::Composite(ty) => {
+                let declared = self.context.catalog.field_collation(ty.oid(), at);
+                let field = ty.composite().and_then(|composite| composite.fields.get(at));
+                field.map_or_else(Collation::default, |field| Collation::of_column(field, declared))
+            }
+            Collation::Conflict(..) => record.clone(),
+            _ => Collation::Default,
+        }
+    }
+
+    fn ctype(&self, collation: &Collation, purpose: &str) -> Result<Ctype> {
+        let oid = self.single(collation, purpose)?;
+        let Some(locale) = self.context.catalog.locale(self.context.database, oid) else {
+            return Ok(Ctype::Unicode);
+        };
+        let language = locale.collator.as_ref().map(datum::Collator::language);
+        Ok(match (&locale.icu, locale.lc_ctype.as_deref()) {
+            (Some(_), _) if matches!(language, Some("tr" | "az")) => Ctype::Turkic,
+            (Some(_), _) => Ctype::Icu,
+            (None, Some("C" | "POSIX")) => Ctype::Ascii,
+            (None, _) => Ctype::Unicode,
+        })
+    }
+
+    // ---- orders ----
+
+    /// How values of this type and collation sort; ascending without an `item`.
+    pub(crate) fn sorting(
+        &self,
+        item: Option<&OrderItem>,
+        ty: &SqlType,
+        collation: &Collation,
+    ) -> Result<Sorting> {
+        if let Some(item) = item {
+            self.refuse_conflict(collation, item.expr.pos)?;
+        }
+        let descending = item.is_some_and(|item| item.descending);
+        let nulls_first = item.and_then(|item| item.nulls_first).unwrap_or(descending);
+        Ok(Sorting { descending, nulls_first, order: self.text_order(collation, ty)? })
+    }
+
+    /// `None` if bytes give the order.
+    pub(crate) fn text_order(
+        &self,
+        collation: &Collation,
+        ty: &SqlType,
+    ) -> Result<Option<TextOrder>> {
+        if !may_hold_text(ty) {
+            return Ok(None);
+        }
+        self.resolver.ctx.charge(expr::work::STEP)?;
+        let fields: Vec<&SqlType> = match collation {
+            Collation::Record(fields) => vec![&SqlType::Record; fields.len()],
+            Collation::Composite(ty) => {
+                ty.composite().iter().flat_map(|own| &own.fields).map(|field| &field.ty).collect()
+            }
+            _ => {
+                let oid = self.single(collation, "string comparison")?;
+                let collator = self.context.catalog.collator(self.context.database, oid);
+                return Ok(collator.cloned().map(TextOrder::All));
+            }
+        };
+        let of_field = |(at, ty)| {
+            stacker::maybe_grow(64 << 10, 1 << 20, || {
+                self.text_order(&self.field_collation(collation, at), ty)
+            })
+        };
+        let orders: Arc<[_]> =
+            fields.into_iter().enumerate().map(of_field).collect::<Result<_>>()?;
+        Ok(orders.iter().any(Option::is_some).then_some(TextOrder::Fields(orders)))
+    }
+
+    // ---- conflicts ----
+
+    /// # Errors
+    /// 42P21 if two COLLATE clauses have met.
+    pub(crate) fn refuse_mismatch(&self, collation: &Collation, pos: Pos) -> Result<()> {
+        match *collation {
+            Collation::Mismatch(a, b) if !self.is_tolerated(collation) => {
+                Err(self.mismatch("explicit", a, b).at(self.at(pos)))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// For what is sorted or grouped.
+    ///
+    /// # Errors
+    /// 42P21 if any two collations have met.
+    pub(crate) fn refuse_conflict(&self, collation: &Collation, pos: Pos) -> Result<()> {
+        match *collation {
+            Collation::Conflict(a, b) if a != b && !self.is_tolerated(collation) => {
+                let hint = "You can choose the collation by applying the COLLATE clause to one or both expressions.";
+                Err(self.mismatch("implicit", a, b).hint(hint).at(self.at(pos)))
+            }
+            _ => self.refuse_mismatch(collation, pos),
+        }
+    }
+
+    /// # Errors
+    /// 42P21 if the recursive term of a query would order a column in another way than the other term does.
+    pub(crate) fn check_recursive_collation(
+        &self,
+        name: &str,
+        at: usize,
+        base: &Field,
+        step: &Field,
+    ) -> Result<()> {
+        let overall = base.collation.clone().merge(step.collation.clone());
+        let order = |collation| self.text_order(collation, &base.ty.ty).ok();
+        if !base.ty.ty.is_collatable() || order(&overall) == order(&base.collation) {
+            return Ok(());
+        }
+        let [base, overall] = [base, step]
+            .map(|own| self.collation_name(own.collation.oid().unwrap_or(DEFAULT_COLLATION)));
+        let message = format!(
+            "recursive query \"{name}\" column {} has collation \"{base}\" in non-recursive term but collation \"{overall}\" overall",
+            at + 1
+        );
+        Err(PlanError::new("42P21", message)
+            .hint("Use the COLLATE clause to set the collation of the non-recursive term."))
+    }
+
+    /// The one collation that `purpose` is to use.
+    fn single(&self, collation: &Collation, purpose: &str) -> Result<Oid> {
+        match *collation {
+            Collation::Conflict(first, _) | Collation::Mismatch(first, _)
+                if self.is_tolerated(collation) =>
+            {
+                Ok(first)
+            }
+            Collation::Mismatch(a, b) => Err(self.mismatch("explicit", a, b)),
+            Collation::Conflict(..) => {
+                let message = format!("could not determine which collation to use for {purpose}");
+                Err(PlanError::new("42P22", message).hint(USE_COLLATE))
+            }
+            // Another session may have dropped the collation of a temporary table's column.
+            Collation::Implicit(oid) if self.context.catalog.collation(oid).is_none() => {
+                Err(PlanError::new("42704", format!("collation with OID {oid} does not exist")))
+            }
+            _ => Ok(collation.oid().unwrap_or(DEFAULT_COLLATION)),
+        }
+    }
+
+    /// Whether it is a conflict between two collations that both order by bytes.
+    fn is_harmless(&self, collation: &Collation) -> bool {
+        let (Collation::Conflict(a, b) | Collation::Mismatch(a, b)) = *collation else {
+            return false;
+        };
+        a != b
+            && [a, b]
+                .iter()
+                .all(|oid| self.context.catalog.collator(self.context.database, *oid).is_none())
+    }
+
+    /// Earlier releases stored views and checks with such conflicts.
+    fn is_tolerated(&self, collation: &Collation) -> bool {
+        self.is_stored_text() && self.is_harmless(collation)
+    }
+
+    fn is_stored_text(&self) -> bool {
+        self.facts.is_stored_text.load(std::sync::atomic::Ordering::Relaxed)
+    }
+
+    fn mismatch(&self, kind: &str, a: Oid, b: Oid) -> PlanError {
+        let (a, b) = (self.collation_name(a), self.collation_name(b));
+        PlanError::new(
+            "42P21",
+            format!("collation mismatch between {kind} collations \"{a}\" and \"{b}\""),
+        )
+    }
+
+    fn collation_name(&self, oid: Oid) -> &str {
+        self.context.catalog.collation(oid).map_or("", |own| &own.name)
+    }
+}
+
+fn may_hold_text(ty: &SqlType) -> bool {
+    ty.is_collatable() || innermost(ty).is_record()
 }

@@ -181,6 +181,9 @@ impl Binder<'_> {
             }
         }
         self.coerce_outputs(&mut step, &types, "UNION")?;
+        for (at, (base, step)) in fields.iter().zip(&step.fields).enumerate() {
+            self.check_recursive_collation(&name, at, base, step)?;
+        }
         let node = RelNode::RecursiveUnion {
             id,
             name,

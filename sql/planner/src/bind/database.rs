@@ -1,10 +1,15 @@
-//! CREATE DATABASE. Every database has the same encoding, locale and storage, and starts empty.
+//! CREATE DATABASE. Every database has the same encoding and storage, and starts empty.
 
 use super::Binder;
 use super::alter::ddl;
+use super::defined_collations::is_icu;
 use crate::ast::{Ident, OptionValue, RoleSpec};
 use crate::error::{PlanError, Result};
 use crate::plan::{DdlPlan, Planned};
+use catalog::collation::Locale;
+
+/// The locale of a database that has none of its own.
+const PLAIN_LOCALE: &str = "C.UTF-8";
 
 impl Binder<'_> {
     pub(crate) fn create_database(
@@ -45,8 +50,8 @@ impl Binder<'_> {
                 "template" => template = value.text(),
                 // Two ways of copying a template, with the same result.
                 "strategy" => {}
-                "lc_collate" | "lc_ctype" | "locale" | "tablespace" | "icu_locale"
-                | "locale_provider" | "collation_version" | "oid" => {
+                "lc_collate" | "lc_ctype" | "locale" | "icu_locale" | "locale_provider" => {}
+                "tablespace" | "collation_version" | "oid" => {
                     if let Some(value) = value.text() {
                         self.fixed_option(&option.name, value);
                     }
@@ -60,6 +65,7 @@ impl Binder<'_> {
         if let Some(template) = template {
             self.check_template(template)?;
         }
+        let locale = self.database_locale(options, template)?;
         let name = name.name.clone();
         let plan = DdlPlan::CreateDatabase {
             name,
@@ -67,24 +73,67 @@ impl Binder<'_> {
             connection_limit,
             is_template,
             allow_connections,
+            locale,
         };
         Ok(ddl(plan, "CREATE DATABASE"))
     }
 
+    /// What the options do not say is as in the template. `None` is [`PLAIN_LOCALE`].
+    fn database_locale(
+        &mut self,
+        options: &[(Ident, OptionValue)],
+        template: Option<&str>,
+    ) -> Result<Option<Locale>> {
+        let given = |name: &str| {
+            options.iter().rfind(|(own, _)| own.name == name).and_then(|(_, value)| value.text())
+        };
+        let template = self.context.catalog.database_named(template.unwrap_or("template1"));
+        let inherited = template.and_then(|own| own.locale.clone()).unwrap_or_default();
+        let mut libc = |option: &str, inherited: Option<String>| {
+            let (option, value) =
+                [option, "locale"].into_iter().find_map(|own| Some((own, given(own)?))).unzip();
+            match (option, value) {
+                (Some(option), Some(value)) if Locale::libc(value, value).is_err() => {
+                    self.ignore(
+                        format_args!("{} \"{value}\"", option.to_ascii_uppercase()),
+                        "there is no such locale, so C.UTF-8 is used",
+                    );
+                    PLAIN_LOCALE.to_owned()
+                }
+                _ => value
+                    .map(str::to_owned)
+                    .or(inherited)
+                    .unwrap_or_else(|| PLAIN_LOCALE.to_owned()),
+            }
+        };
+        let (lc_collate, lc_ctype) =
+            (libc("lc_collate", inherited.lc_collate), libc("lc_ctype", inherited.lc_ctype));
+        let libc = Locale::libc(&lc_collate, &lc_ctype)?;
+        let provider = given("locale_provider").or(inherited.icu.as_ref().map(|_| "icu"));
+        match (is_icu(provider, "locale")?, given("icu_locale")) {
+            (true, name) => {
+                let name = name.or(inherited.icu.as_deref());
+                let icu = Locale::icu(
+                    name.ok_or_else(|| PlanError::new("22023", "ICU locale must be specified"))?,
+                )?;
+                Ok(Some(Locale { lc_collate: libc.lc_collate, lc_ctype: libc.lc_ctype, ..icu }))
+            }
+            (false, Some(_)) => Err(PlanError::new(
+                "42P17",
+                "ICU locale cannot be specified unless locale provider is ICU",
+            )),
+            (false, None) => {
+                Ok((lc_collate != PLAIN_LOCALE || lc_ctype != PLAIN_LOCALE).then_some(libc))
+            }
+        }
+    }
+
     /// Warns unless the option asks for what every database has.
     fn fixed_option(&mut self, option: &str, value: &str) {
-        let plain = value.to_ascii_lowercase().replace('-', "");
         let (holds, why) = match option {
-            "lc_collate" => {
-                (matches!(&*plain, "c" | "posix" | "c.utf8"), "text is ordered by its bytes")
-            }
-            "lc_ctype" => (plain == "c.utf8", "letters and their cases are those of C.UTF-8"),
             "tablespace" => (value == "pg_default", "there are no tablespaces"),
             "oid" => (false, "the catalog assigns OIDs"),
-            _ => (
-                matches!((option, &*plain), ("locale", "c.utf8") | ("locale_provider", "libc")),
-                "every database has the locale C.UTF-8, which orders text by its bytes",
-            ),
+            _ => (value == datum::COLLATION_VERSION, "the collation data is built in"),
         };
         if !holds {
             self.ignore(format_args!("{} \"{value}\"", option.to_ascii_uppercase()), why);
@@ -98,7 +147,9 @@ impl Binder<'_> {
             PlanError::new("3D000", format!("template database \"{name}\" does not exist"))
         })?;
         let mut schemas = catalog.schemas_of(template.oid);
-        match schemas.any(|s| s.name != "public" || catalog.relations_in(s.oid).next().is_some()) {
+        match schemas.any(|s| s.name != "public" || catalog.relations_in(s.oid).next().is_some())
+            || catalog.collations_of(template.oid).next().is_some()
+        {
             true => Err(PlanError::unsupported("copying a TEMPLATE database that is not empty")),
             false => Ok(()),
         }

@@ -56,6 +56,7 @@ impl Binder<'_> {
                 self.refresh(name, *concurrently, *with_data)
             }
             Stmt::Type(stmt) => self.type_statement(stmt),
+            Stmt::Collation(stmt) => self.collation_statement(stmt),
             Stmt::Extension(stmt) => self.extension_statement(stmt),
             Stmt::AlterObject { kind, name, if_exists, action } => {
                 self.alter_object(*kind, name, *if_exists, action)
@@ -294,6 +295,7 @@ impl Binder<'_> {
                     .ok_or_else(|| PlanError::new("42704", message))?;
                 CommentTarget::Constraint(check.oid)
             }
+            CommentOn::Collation(name) => CommentTarget::Collation(self.find_collation(name)?.oid),
             CommentOn::Extension(name) => CommentTarget::Extension(self.extension(name)?),
             CommentOn::Other(what) => {
                 return Err(PlanError::unsupported(format!("COMMENT ON {what}")));

@@ -75,14 +75,8 @@ impl<'a> Binder<'a> {
             let message = format!("column \"{}\" has pseudo-type {ty}", clause.name.name);
             return Err(PlanError::new("42P16", message));
         }
-        self.refuse_collation(clause, &ty, "COLLATE in a composite type")?;
-        Ok(ViewColumn { name: clause.name.name.clone(), ty })
-    }
-
-    fn refuse_collation(&self, clause: &ColumnClause, ty: &ColumnType, what: &str) -> Result<()> {
-        let Some(collation) = &clause.collation else { return Ok(()) };
-        self.check_collation(collation, &ty.ty, collation.pos())?;
-        if collation.name() == "default" { Ok(()) } else { Err(PlanError::unsupported(what)) }
+        let collation = self.declared_collation(clause.collation.as_ref(), &ty)?;
+        Ok(ViewColumn { name: clause.name.name.clone(), ty, collation })
     }
 
     fn new_domain(&mut self, clause: &ColumnClause) -> Result<NewTypeKind> {
@@ -93,7 +87,7 @@ impl<'a> Binder<'a> {
                 format!("\"{base}\" is not a valid base type for a domain"),
             ));
         }
-        self.refuse_collation(clause, &base, "COLLATE in a domain")?;
+        let collation = self.declared_collation(clause.collation.as_ref(), &base)?;
         let (mut not_null, mut default, mut checks) = (None, None, Vec::new());
         for constraint in &clause.constraints {
             match constraint {
@@ -120,7 +114,13 @@ impl<'a> Binder<'a> {
         }
         // A domain over a domain starts with that one's default.
         let default = default.or_else(|| self.domain_default(&base).map(str::to_owned));
-        Ok(NewTypeKind::Domain { base, not_null: not_null == Some(true), default, checks })
+        Ok(NewTypeKind::Domain {
+            base,
+            not_null: not_null == Some(true),
+            default,
+            checks,
+            collation,
+        })
     }
 
     fn domain_check(&mut self, clause: &ConstraintClause, base: &ColumnType) -> Result<NewCheck> {

@@ -6,6 +6,7 @@ use crate::ast::{
     Expr as Ast, ExprKind, LikeKind, Operator, Pos, Quantified, Subscript as AstSubscript,
 };
 use crate::error::{PlanError, Result};
+use crate::plan::Collation;
 use datum::{ColumnType, SqlType};
 use expr::{BoolTest, Comparison, Expr, Position, Subscript};
 
@@ -13,12 +14,12 @@ impl Binder<'_> {
     /// An expression of the current level. A bare literal may stay of type unknown.
     pub(crate) fn expr(&mut self, ast: &Ast) -> Result<Expr> {
         let (mut expr, collation) = self.collated(|b| b.deeper(|b| b.expr_here(ast)))?;
+        self.refuse_mismatch(&collation, ast.pos)?;
         if let ExprKind::Binary(..) | ExprKind::Like { .. } | ExprKind::Quantified { .. } = ast.kind
-            && let Expr::Call { func, .. } | Expr::AnyAll { op: func, .. } = &mut expr
         {
-            collation.apply(func);
+            self.apply_collation(&mut expr, &collation)?;
         }
-        self.collation = self.collation.merge(collation.of_result(expr.sql_type()));
+        self.add_collation(collation.of_result(expr.ty()));
         self.note_expr(ast, &expr);
         Ok(expr)
     }
@@ -61,9 +62,12 @@ impl Binder<'_> {
                 None => Err(self.no_table(parts)),
             },
             ExprKind::Field(inner, name) => {
-                let record = self.expr(inner)?;
-                let at = self.at(name.pos);
-                Ok(self.resolver.field(record, &name.name, at)?)
+                let (record, collation) = self.collated(|b| b.expr(inner))?;
+                let field = self.resolver.field(record, &name.name, self.at(name.pos))?;
+                if let Expr::Field { index, .. } = field {
+                    self.add_collation(self.field_collation(&collation, index));
+                }
+                Ok(field)
             }
             ExprKind::FieldStar(_) => {
                 Err(PlanError::unsupported("row expansion via \"*\" here").at(at))
@@ -132,6 +136,9 @@ impl Binder<'_> {
             ExprKind::Cast(arg, ty) => {
                 let target = self.ty(ty)?;
                 let cast = self.cast(arg, target.clone(), at)?;
+                if target.domain.as_ref().is_some_and(|domain| domain.collation.is_some()) {
+                    self.collation = Collation::of_column(&target, None);
+                }
                 self.as_domain(cast, &target)
             }
             ExprKind::TypedLiteral(ty, text) => {
@@ -146,9 +153,11 @@ impl Binder<'_> {
                 self.as_domain(cast, &ty)
             }
             ExprKind::Case { operand, whens, otherwise } => {
-                let operand = operand.as_deref().map(|e| self.expr(e)).transpose()?;
+                // Only the results have a say in the collation.
+                let tested = |b: &mut Self, ast| Ok::<_, PlanError>(b.collated(|b| b.expr(ast))?.0);
+                let operand = operand.as_deref().map(|e| tested(self, e)).transpose()?;
                 let branches: Result<Vec<_>> =
-                    whens.iter().map(|(w, t)| Ok((self.expr(w)?, self.expr(t)?))).collect();
+                    whens.iter().map(|(w, t)| Ok((tested(self, w)?, self.expr(t)?))).collect();
                 let otherwise = otherwise.as_deref().map(|e| self.expr(e)).transpose()?;
                 Ok(self.resolver.case(operand, branches?, otherwise, at)?)
             }
@@ -182,19 +191,27 @@ impl Binder<'_> {
         self.column(parts)
     }
 
-    fn row_fields(&mut self, fields: &[Ast]) -> Result<Vec<Expr>> {
+    pub(super) fn row_fields(&mut self, fields: &[Ast]) -> Result<Vec<Expr>> {
         let mut bound = Vec::with_capacity(fields.len());
+        let mut collations = Vec::with_capacity(fields.len());
         for field in fields {
             match &field.kind {
                 // ROW(t.*) has the table's columns as fields.
-                ExprKind::Star(parts) => match self.table_fields(parts) {
-                    Some((fields, ..)) => bound.extend(fields),
-                    None => return Err(self.no_table(parts)),
-                },
-                _ => bound.push(self.expr(field)?),
+                ExprKind::Star(parts) => {
+                    let (found, row) = self.collated(|b| Ok(b.table_fields(parts)))?;
+                    let (fields, ..) = found.ok_or_else(|| self.no_table(parts))?;
+                    collations.extend((0..fields.len()).map(|at| self.field_collation(&row, at)));
+                    bound.extend(fields);
+                }
+                _ => {
+                    let (expr, collation) = self.collated(|b| b.expr(field))?;
+                    bound.push(expr);
+                    collations.push(collation);
+                }
             }
             crate::limits::check_columns("ROW expressions", bound.len())?;
         }
+        self.add_collation(Collation::record(collations));
         Ok(bound)
     }
 
@@ -246,22 +263,17 @@ impl Binder<'_> {
         symmetric: bool,
         at: Option<u32>,
     ) -> Result<Expr> {
-        let (arg, low, high) = (self.comparand(arg)?, self.comparand(low)?, self.comparand(high)?);
+        let mut operand = |ast| self.collated(|b| b.comparand(ast));
+        let (arg, low, high) = (operand(arg)?, operand(low)?, operand(high)?);
         let resolver = &self.resolver;
-        let within = |low: &Expr, high: &Expr| -> Result<Expr> {
-            let least = resolver.compare(
-                Comparison::Ge,
-                resolver.repeat(&arg)?,
-                resolver.repeat(low)?,
-                at,
-            )?;
-            let most = resolver.compare(
-                Comparison::Le,
-                resolver.repeat(&arg)?,
-                resolver.repeat(high)?,
-                at,
-            )?;
-            Ok(resolver.and(vec![least, most])?)
+        let compare = |op, (bound, collation): &(Expr, Collation)| -> Result<Expr> {
+            let mut test =
+                resolver.compare(op, resolver.repeat(&arg.0)?, resolver.repeat(bound)?, at)?;
+            self.apply_collation(&mut test, &arg.1.clone().merge(collation.clone()))?;
+            Ok(test)
+        };
+        let within = |low, high| -> Result<Expr> {
+            Ok(resolver.and(vec![compare(Comparison::Ge, low)?, compare(Comparison::Le, high)?])?)
         };
         let mut result = within(&low, &high)?;
         if symmetric {

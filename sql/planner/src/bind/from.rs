@@ -9,11 +9,11 @@ use super::cte::CteBinding;
 use super::scope::{Clause, Scope, ScopeColumn, ScopeTable};
 use crate::ast::{FromItem, Ident, ObjectName, Pos, Query, SampleClause, TableAlias};
 use crate::error::{PlanError, Result};
-use crate::plan::{ApplyKind, Field, JoinKind, Rel, RelNode, Sample, VirtualTableRef};
+use crate::plan::{ApplyKind, Collation, Field, JoinKind, Rel, RelNode, Sample, VirtualTableRef};
 use catalog::virtual_tables::{self, VirtualTable};
 use catalog::{ColumnId, Oid, Privileges, Relation, RowKey, TableDescriptor, ViewDescriptor};
 use datum::{ColumnType, SqlType};
-use expr::{Ctype, Expr};
+use expr::Expr;
 use std::sync::Arc;
 
 /// Tables that one FROM clause may join. Planning takes time with the cube of their number, and no
@@ -372,7 +372,7 @@ impl Binder<'_> {
                 expr: Expr::column(i, field.ty.clone()),
                 bare: true,
                 origin: None,
-                ctype: field.ctype,
+                collation: field.collation.clone(),
             });
         }
         scope.star = (0..scope.columns.len()).collect();
@@ -458,7 +458,7 @@ pub(crate) fn table_fields(table: &TableDescriptor) -> Vec<Field> {
         .map(|c| Field {
             origin: Some((table.oid, c.id.0 as i16)),
             qualifier: Some(table.name.clone()),
-            ctype: Ctype::of_collation(c.collation.as_deref()),
+            collation: Collation::of_column(&c.ty, c.collation),
             ..Field::new(c.name.clone(), c.ty.clone())
         })
         .collect()

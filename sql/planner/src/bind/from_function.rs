@@ -81,7 +81,15 @@ impl Binder<'_> {
         for (ast, own) in calls {
             let own = if own.is_empty() { definitions } else { own };
             for ast in split_unnest(ast) {
-                let (call, columns, scalar) = self.table_function(&ast, own)?;
+                let ((call, mut columns, scalar), collation) =
+                    self.collated(|b| b.table_function(&ast, own))?;
+                if let [Output { field, parts }] = columns.as_mut_slice() {
+                    field.collation = collation.of_result(&field.ty);
+                    for (at, part) in parts.iter_mut().flatten().enumerate() {
+                        part.collation =
+                            self.field_collation(&field.collation, at).of_result(&part.ty);
+                    }
+                }
                 functions.push(call);
                 outputs.extend(columns);
                 names_alone = scalar;

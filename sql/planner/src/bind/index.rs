@@ -8,7 +8,8 @@ use super::scope::Clause;
 use super::table::{names, row_of};
 use crate::ast::{CreateIndexStmt, ExprKind, IndexElement, ObjectName};
 use crate::error::{PlanError, Result};
-use crate::plan::{DdlPlan, Planned};
+use crate::plan::{Collation, DdlPlan, Planned};
+use catalog::collation::DEFAULT_COLLATION;
 use catalog::virtual_tables::{is_default_operator_class, operator_class_accepts};
 use catalog::{NewIndex, NewIndexColumn, Relation, TableDescriptor};
 use datum::SqlType;
@@ -72,20 +73,25 @@ impl Binder<'_> {
         table: &TableDescriptor,
         method: &str,
     ) -> Result<NewIndexColumn> {
-        let (ast, descending, nulls_first) =
-            (&element.key.expr, element.descending, element.nulls_first);
+        let (descending, nulls_first) = (element.descending, element.nulls_first);
+        let (mut ast, mut declared) = (&element.key.expr, None);
+        while let ExprKind::Collate(inner, name) = &ast.kind {
+            (ast, declared) = (inner, declared.or(Some(name)));
+        }
         let mut key = NewIndexColumn { descending, nulls_first, ..NewIndexColumn::default() };
-        let ty = match &ast.kind {
+        let (ty, collation) = match &ast.kind {
             ExprKind::Column(parts) if parts.len() == 1 => {
                 key.name.clone_from(&parts[0].name);
                 let missing =
                     || PlanError::new("42703", format!("column \"{}\" does not exist", key.name));
-                table.column_named(&key.name).ok_or_else(missing)?.1.ty.ty.clone()
+                let (_, column) = table.column_named(&key.name).ok_or_else(missing)?;
+                (column.ty.ty.clone(), Collation::of_column(&column.ty, column.collation))
             }
             _ => {
                 let row = row_of(table);
-                let (bound, notes) =
-                    self.noting(|b| b.row_expr(ast, &table.name, &row, Clause::IndexPredicate))?;
+                let ((bound, collation), notes) = self.noting(|b| {
+                    b.collated(|b| b.row_expr(ast, &table.name, &row, Clause::IndexPredicate))
+                })?;
                 if bound.volatility() != Volatility::Immutable {
                     return Err(PlanError::new(
                         "42P17",
@@ -99,9 +105,17 @@ impl Binder<'_> {
                     .filter(|name| name != "?column?")
                     .unwrap_or_else(|| "expr".to_owned());
                 key.expression = Some((sql, ty.clone().into(), uses));
-                ty
+                (ty, collation)
             }
         };
+        let own = (!matches!(collation, Collation::Conflict(..)))
+            .then(|| collation.oid().unwrap_or(DEFAULT_COLLATION));
+        let Some(oid) = self.declared_collation(declared, &ty.clone().into())?.or(own) else {
+            let message = "could not determine which collation to use for index expression";
+            return Err(PlanError::new("42P22", message)
+                .hint("Use the COLLATE clause to set the collation explicitly."));
+        };
+        key.collation = Some((oid, Some(oid) != own));
         // The catalog refuses the other methods.
         if let Some(class) = element.class.as_ref().filter(|_| method == "btree") {
             check_operator_class(class, method, &ty)?;
@@ -112,7 +126,6 @@ impl Binder<'_> {
     }
 }
 
-/// Each class that exists orders as the default class of its type does, so only the name is checked.
 fn check_operator_class(class: &ObjectName, method: &str, ty: &SqlType) -> Result<()> {
     let is_built_in = class.schema().is_none_or(|schema| schema == "pg_catalog");
     match operator_class_accepts(class.name(), ty).filter(|_| is_built_in) {

@@ -274,7 +274,8 @@ impl Binder<'_> {
                 expr,
                 bare: true,
                 origin: if kind == JoinType::Right { right.origin } else { left.origin },
-                ctype: left.ctype,
+
+                collation: left.collation.implicit().merge(right.collation.implicit()),
             });
         }
         star.append(&mut scope.star);

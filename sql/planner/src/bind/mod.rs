@@ -14,6 +14,7 @@
 //! copy.rs, session.rs, split.rs    the other statements
 //! table.rs, alter.rs, ddl.rs, index.rs, database.rs, role.rs, grant.rs  schema changes
 //! view.rs, defined_types.rs, extension.rs  more of them            domains.rs  the constraints of domains
+//! defined_collations.rs  CREATE COLLATION
 //! deparse/    definitions as text
 //! ```
 //!
@@ -30,6 +31,7 @@ mod copy;
 mod cte;
 mod database;
 mod ddl;
+mod defined_collations;
 mod defined_types;
 pub(crate) mod deparse;
 mod domains;
@@ -242,7 +244,7 @@ pub(crate) struct Binder<'a> {
     values: Vec<Plan>,
     free_param: Option<usize>,
     /// Of the operands that are bound so far of the current expression.
-    collation: collation::Collation,
+    collation: crate::plan::Collation,
     witnesses: Witnesses,
     national: National,
     /// For `Planned::ignored`.

@@ -1,15 +1,14 @@
 //! Queries: set operations, VALUES, and ORDER BY, LIMIT over their results.
 
 use super::Binder;
-use super::call::{column_name, sort_key};
-use super::collation::Collation;
+use super::call::column_name;
 use super::from::{lateral_apply, one_row};
 use super::locking::{not_allowed, words};
 use super::outer_join::picked;
 use super::scope::{Clause, Scope, ScopeColumn};
 use crate::ast::{Expr as Ast, ExprKind, OrderItem, Query, SelectItem, SetExpr};
 use crate::error::{PlanError, Result};
-use crate::plan::{ApplyKind, Field, Rel, RelNode, SetOperator, SortKey};
+use crate::plan::{ApplyKind, Collation, Field, Rel, RelNode, SetOperator, SortKey};
 use datum::{ColumnType, SqlType};
 use expr::Expr;
 
@@ -109,11 +108,18 @@ impl Binder<'_> {
         }
         self.coerce_outputs(&mut left, &types, word)?;
         self.coerce_outputs(&mut right, &types, word)?;
-        let field = |(l, r): (&Field, &Field)| Field {
-            ctype: Collation::implicit(l.ctype).merge(Collation::implicit(r.ctype)).ctype,
-            ..Field::new(l.name.clone(), l.ty.clone())
+        let field = |(l, r): (&Field, &Field)| {
+            let collation = l.collation.clone().merge(r.collation.clone());
+            match (op, all) {
+                (SetOperator::Union, true) => self.refuse_mismatch(&collation, pos)?,
+                _ => self.refuse_conflict(&collation, pos)?,
+            }
+            Ok(Field {
+                collation: collation.of_result(&l.ty).implicit(),
+                ..Field::new(l.name.clone(), l.ty.clone())
+            })
         };
-        let fields = left.fields.iter().zip(&right.fields).map(field).collect();
+        let fields = left.fields.iter().zip(&right.fields).map(field).collect::<Result<_>>()?;
         let (left, right) = (Box::new(left), Box::new(right));
         Ok(Rel::new(RelNode::SetOp { op, all, left, right }, fields))
     }
@@ -191,15 +197,23 @@ impl Binder<'_> {
     fn values_rows(&mut self, rows: &[Vec<Ast>], keep_unknown: bool) -> Result<Rel> {
         let width = rows.first().map_or(0, Vec::len);
         let mut bound = Vec::with_capacity(rows.len());
+        let mut collations = vec![Collation::Default; width];
         for row in rows {
             if row.len() != width {
                 let pos = row.first().map_or(0, |e| e.pos);
                 return Err(self.error("42601", "VALUES lists must all be the same length", pos));
             }
-            bound.push(self.exprs(row)?);
+            let mut exprs = Vec::with_capacity(width);
+            for (ast, so_far) in row.iter().zip(&mut collations) {
+                let (expr, collation) = self.collated(|b| b.expr(ast))?;
+                *so_far = std::mem::take(so_far).merge(collation);
+                self.refuse_mismatch(so_far, ast.pos)?;
+                exprs.push(expr);
+            }
+            bound.push(exprs);
         }
         let mut fields = Vec::with_capacity(width);
-        for column in 0..width {
+        for (column, collation) in collations.into_iter().enumerate() {
             let all: Vec<&Expr> = bound.iter().map(|row| &row[column]).collect();
             let unknown = all.iter().all(|e| e.is_unknown());
             let ty = match (unknown, keep_unknown) {
@@ -214,7 +228,8 @@ impl Binder<'_> {
                     false => self.resolver.coerce_to_common("VALUES", expr, &ty)?,
                 };
             }
-            fields.push(Field::new(format!("column{}", column + 1), ty));
+            let collation = collation.of_result(&ty);
+            fields.push(Field { collation, ..Field::new(format!("column{}", column + 1), ty) });
         }
         if self.level().subqueries.is_empty() {
             return Ok(Rel::new(RelNode::Values { rows: bound }, fields));
@@ -244,8 +259,10 @@ impl Binder<'_> {
     ) -> Result<Vec<SortKey>> {
         let mut keys = Vec::with_capacity(order.len());
         for item in order {
-            let expr = match self.output_column(rel, &item.expr, "ORDER BY")? {
-                Some(column) => Expr::column(column, rel.fields[column].ty.clone()),
+            let (expr, collation) = match self.output_column(rel, &item.expr, "ORDER BY")? {
+                Some(at) => {
+                    (Expr::column(at, rel.fields[at].ty.clone()), rel.fields[at].collation.clone())
+                }
                 None if is_set_op => {
                     let message = "invalid UNION/INTERSECT/EXCEPT ORDER BY clause";
                     return Err(self
@@ -255,7 +272,7 @@ impl Binder<'_> {
                 }
                 None => {
                     self.push_level(output_scope(rel), Clause::Limit);
-                    let bound = self.typed_expr(&item.expr);
+                    let bound = self.collated(|b| b.typed_expr(&item.expr));
                     let level = self.pop_level();
                     if !level.subqueries.is_empty() {
                         return Err(PlanError::unsupported("a subquery in this ORDER BY"));
@@ -264,7 +281,7 @@ impl Binder<'_> {
                 }
             };
             self.check_sortable(&expr, item.expr.pos)?;
-            keys.push(sort_key(expr, item));
+            keys.push(self.sorting(Some(item), expr.sql_type(), &collation)?.key(expr));
         }
         Ok(keys)
     }
@@ -390,7 +407,7 @@ fn output_scope(rel: &Rel) -> Scope {
         expr: Expr::column(i, f.ty.clone()),
         bare: true,
         origin: None,
-        ctype: f.ctype,
+        collation: f.collation.clone(),
     });
     Scope { columns: columns.collect(), ..Scope::default() }
 }

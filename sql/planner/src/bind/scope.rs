@@ -6,15 +6,15 @@
 //! depth `n - 1`, since exactly one Apply lies between two levels.
 
 use super::Binder;
-use super::collation::Collation;
+
 use super::locking::Part;
 use super::subquery::PendingSubquery;
 use crate::ast::{Ident, Pos, WindowSpec};
 use crate::error::Result;
-use crate::plan::{AggregateCall, SetCall, WindowCall};
+use crate::plan::{AggregateCall, Collation, SetCall, WindowCall};
 use catalog::{Oid, TableDescriptor};
 use datum::{ColumnType, SqlType};
-use expr::{Ctype, Expr};
+use expr::Expr;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -39,8 +39,7 @@ pub(crate) struct ScopeColumn {
     pub bare: bool,
     /// Relation and ordinal, for `Planned::uses`.
     pub origin: Option<(Oid, usize)>,
-    /// Of its collation.
-    pub ctype: Ctype,
+    pub collation: Collation,
 }
 
 #[derive(Clone, Debug)]
@@ -137,7 +136,7 @@ impl Scope {
             expr,
             bare: true,
             origin: None,
-            ctype: Ctype::default(),
+            collation: Collation::Default,
         });
     }
 
@@ -486,8 +485,9 @@ impl Binder<'_> {
         let depth = self.levels.len() - 1 - level;
         let found = &self.levels[level].scope.columns[column];
         let mut expr = found.expr.clone();
-        self.collation = self.collation.merge(Collation::implicit(found.ctype));
-        if let Some((relation, ordinal)) = found.origin {
+        let origin = found.origin;
+        self.add_collation(found.collation.implicit());
+        if let Some((relation, ordinal)) = origin {
             self.note_read(relation, Some(ordinal));
         }
         for index in expr.columns() {
@@ -501,6 +501,8 @@ impl Binder<'_> {
     pub(crate) fn whole_row(&mut self, parts: &[Ident]) -> Option<Expr> {
         let (mut fields, level, table) = self.table_fields(parts)?;
         if table.scalar && fields.len() == 1 {
+            self.collation =
+                self.levels[level].scope.columns[table.columns[0]].collation.implicit();
             return fields.pop();
         }
         let columns = &self.levels[level].scope.columns;
@@ -538,7 +540,13 @@ impl Binder<'_> {
         let (level, table) =
             visible.find_map(|(at, level)| Some((at, level.scope.table_named(parts)?.clone())))?;
         let pos = parts.first().map_or(0, |p| p.pos);
+        let around = std::mem::take(&mut self.collation);
         let fields = table.columns.iter().map(|c| self.read(level, *c, pos)).collect();
+        let columns = &self.levels[level].scope.columns;
+        let row = Collation::record(
+            table.columns.iter().map(|c| columns[*c].collation.implicit()).collect(),
+        );
+        self.collation = around.merge(row);
         Some((fields, level, table))
     }
 }

@@ -16,7 +16,8 @@
 //! ```
 
 use super::Binder;
-use super::call::{column_name, sort_key};
+use super::call::column_name;
+use super::collation::Sorting;
 use super::from::{Source, filter};
 use super::group::{Above, Grouping};
 use super::locking::{Handed, locked, not_allowed};
@@ -27,10 +28,11 @@ use crate::ast::{
 };
 use crate::error::{PlanError, Result};
 use crate::plan::{
-    Field, FrameBound, ProjectItem, Rel, RelNode, RowSource, SetCall, SortKey, WindowFunction,
+    Collation, Field, FrameBound, ProjectItem, Rel, RelNode, RowSource, SetCall, SortKey,
+    WindowFunction,
 };
 use datum::ColumnType;
-use expr::{Ctype, Expr};
+use expr::Expr;
 use std::ops::Range;
 
 /// One item of the select list, stars expanded.
@@ -38,8 +40,7 @@ use std::ops::Range;
 pub(crate) struct Output {
     pub expr: Expr,
     pub name: String,
-    /// Of its collation.
-    pub ctype: Ctype,
+    pub collation: Collation,
 }
 
 /// An ORDER BY or DISTINCT ON item.
@@ -149,9 +150,7 @@ impl Binder<'_> {
             self.in_clause(Clause::OrderBy, |b| b.order_keys(order_items, &outputs, &mut extras))?;
         let distinct_on = match &select.distinct {
             Some(Distinct::On(list)) => self.in_clause(Clause::OrderBy, |b| {
-                list.iter()
-                    .map(|ast| b.key(ast, &outputs, &mut extras, "SELECT DISTINCT ON"))
-                    .collect()
+                list.iter().map(|ast| b.sorted_key(ast, None, &outputs, &mut extras)).collect()
             })?,
             Some(Distinct::All) | None => Vec::new(),
         };
@@ -174,7 +173,7 @@ impl Binder<'_> {
         }
         let hands_up = hands_up && merges_rows.is_none();
         let names: Vec<String> = outputs.iter().map(|o| o.name.clone()).collect();
-        let ctypes: Vec<Ctype> = outputs.iter().map(|o| o.ctype).collect();
+        let collations: Vec<Collation> = outputs.iter().map(|o| o.collation.clone()).collect();
         let mut exprs: Vec<Expr> = outputs.into_iter().map(|o| o.expr).collect();
         let visible = exprs.len();
         exprs.extend(extras);
@@ -183,16 +182,16 @@ impl Binder<'_> {
         (rel, sets) = self.compute(rel, grouped.then_some(grouping), &mut having, &mut exprs)?;
         // As in PostgreSQL, set-returning functions wait for DISTINCT ON if there is an ORDER BY
         // and neither of the two needs them.
-        let keys = order.iter().map(|(key, _)| key).chain(&distinct_on);
+        let keys = order.iter().chain(&distinct_on).map(|(key, _)| key);
         let keys: Vec<usize> = keys.map(|key| key.position(visible)).collect();
         let is_ordered = !(sets.is_empty() || distinct_on.is_empty() || order.is_empty())
             && keys.iter().all(|at| placeholders(&exprs[*at]).is_empty());
         if is_ordered {
             rel = compute_keys(rel, &mut exprs, &keys);
-            let column = |key: &Key| exprs[key.position(visible)].clone();
-            let sort = order.iter().map(|(key, item)| sort_key(column(key), item)).collect();
-            rel =
-                self.distinct_on(rel, distinct_on.iter().map(column).collect(), sort, select.pos)?;
+            let sort_key =
+                |(key, sorting): &(Key, Sorting)| sorting.key(exprs[key.position(visible)].clone());
+            let [on, sort] = [&distinct_on, &order].map(|keys| keys.iter().map(sort_key).collect());
+            rel = self.distinct_on(rel, on, sort, select.pos)?;
         }
         if !sets.is_empty() {
             rel = project_set(rel, sets, &mut exprs);
@@ -207,7 +206,7 @@ impl Binder<'_> {
             exprs.extend(joined);
         }
         rel = project(rel, exprs, &names);
-        rel.fields.iter_mut().zip(ctypes).for_each(|(field, ctype)| field.ctype = ctype);
+        rel.fields.iter_mut().zip(collations).for_each(|(field, own)| field.collation = own);
         let sources = match hands_up {
             true => Vec::new(),
             false => locked(clauses, std::mem::take(&mut parts))?,
@@ -249,7 +248,7 @@ impl Binder<'_> {
                         Some(alias) => alias.name.clone(),
                         None => column_name(ast),
                     };
-                    outputs.push(Output { expr, name, ctype: collation.ctype });
+                    outputs.push(Output { expr, name, collation });
                 }
             }
         }
@@ -276,29 +275,33 @@ impl Binder<'_> {
         self.note_star(pos, level, &columns);
         for column in columns {
             let name = self.levels[level].scope.columns[column].name.clone();
-            let ctype = self.levels[level].scope.columns[column].ctype;
-            outputs.push(Output { expr: self.read(level, column, pos), name, ctype });
+            let collation = self.levels[level].scope.columns[column].collation.implicit();
+            outputs.push(Output { expr: self.read(level, column, pos), name, collation });
         }
         Ok(())
     }
 
     /// `(e).*`: one column per field.
     fn field_star(&mut self, inner: &Ast, pos: Pos, outputs: &mut Vec<Output>) -> Result<()> {
-        let record = self.expr(inner)?;
-        let ctype = Ctype::default();
+        let (record, of_record) = self.collated(|b| b.expr(inner))?;
+        let collation = |at| self.field_collation(&of_record, at);
         if record.sql_type().composite().is_none() {
             self.note(super::deparse::Notes::add_open_star);
         }
         if let Expr::Row { fields, shape } = record {
-            let output = |(index, expr)| Output { expr, name: shape.name(index).into(), ctype };
+            let output = |(index, expr)| Output {
+                expr,
+                name: shape.name(index).into(),
+                collation: collation(index),
+            };
             outputs.extend(fields.into_iter().enumerate().map(output));
             return Ok(());
         }
         let at = self.at(pos);
         if let Some(composite) = record.sql_type().composite() {
-            for name in composite.names.iter() {
+            for (index, name) in composite.names.iter().enumerate() {
                 let expr = self.resolver.field(self.resolver.repeat(&record)?, name, at)?;
-                outputs.push(Output { expr, name: name.to_string(), ctype });
+                outputs.push(Output { expr, name: name.to_string(), collation: collation(index) });
             }
             return Ok(());
         }
@@ -310,7 +313,11 @@ impl Binder<'_> {
         for (index, ty) in shape.types.iter().enumerate() {
             let record = Box::new(self.resolver.repeat(&record)?);
             let expr = Expr::Field { record, index, ty: ColumnType::plain(ty.clone()) };
-            outputs.push(Output { expr, name: shape.name(index).into(), ctype });
+            outputs.push(Output {
+                expr,
+                name: shape.name(index).into(),
+                collation: collation(index),
+            });
         }
         Ok(())
     }
@@ -322,19 +329,28 @@ impl Binder<'_> {
         items: &[OrderItem],
         outputs: &[Output],
         extras: &mut Vec<Expr>,
-    ) -> Result<Vec<(Key, OrderItem)>> {
-        items
-            .iter()
-            .map(|item| {
-                let key = self.key(&item.expr, outputs, extras, "ORDER BY")?;
-                let expr = match &key {
-                    Key::Output(i) => &outputs[*i].expr,
-                    Key::Extra(i) => &extras[*i],
-                };
-                self.check_sortable(expr, item.expr.pos)?;
-                Ok((key, item.clone()))
-            })
-            .collect()
+    ) -> Result<Vec<(Key, Sorting)>> {
+        items.iter().map(|item| self.sorted_key(&item.expr, Some(item), outputs, extras)).collect()
+    }
+
+    /// Of an ORDER BY `item`, or else of DISTINCT ON.
+    fn sorted_key(
+        &mut self,
+        ast: &Ast,
+        item: Option<&OrderItem>,
+        outputs: &[Output],
+        extras: &mut Vec<Expr>,
+    ) -> Result<(Key, Sorting)> {
+        let clause = if item.is_some() { "ORDER BY" } else { "SELECT DISTINCT ON" };
+        let (key, collation) = self.key(ast, outputs, extras, clause)?;
+        let expr = match &key {
+            Key::Output(i) => &outputs[*i].expr,
+            Key::Extra(i) => &extras[*i],
+        };
+        if item.is_some() {
+            self.check_sortable(expr, ast.pos)?;
+        }
+        Ok((key, self.sorting(item, expr.sql_type(), &collation)?))
     }
 
     /// An output's name first, then its ordinal, then an expression over the input.
@@ -344,7 +360,7 @@ impl Binder<'_> {
         outputs: &[Output],
         extras: &mut Vec<Expr>,
         clause: &str,
-    ) -> Result<Key> {
+    ) -> Result<(Key, Collation)> {
         if let ExprKind::Column(parts) = &ast.kind
             && let [name] = parts.as_slice()
         {
@@ -354,21 +370,22 @@ impl Binder<'_> {
                     let message = format!("{clause} \"{}\" is ambiguous", name.name);
                     return Err(self.error("42702", message, name.pos));
                 }
-                return Ok(Key::Output(at));
+                return Ok((Key::Output(at), first.collation.clone()));
             }
         }
         if let Some(at) = self.ordinal(ast, outputs.len(), clause)? {
-            return Ok(Key::Output(at));
+            return Ok((Key::Output(at), outputs[at].collation.clone()));
         }
-        let expr = self.typed_expr(ast)?;
+        let (expr, collation) = self.collated(|b| b.typed_expr(ast))?;
         if let Some(at) = outputs.iter().position(|o| o.expr == expr) {
-            return Ok(Key::Output(at));
+            return Ok((Key::Output(at), collation));
         }
         let known = extras.iter().position(|e| *e == expr);
-        Ok(Key::Extra(known.unwrap_or_else(|| {
+        let at = known.unwrap_or_else(|| {
             extras.push(expr);
             extras.len() - 1
-        })))
+        });
+        Ok((Key::Extra(at), collation))
     }
 
     // ---- the computing nodes ----
@@ -445,23 +462,22 @@ impl Binder<'_> {
         select: &Select,
         query: Option<&Query>,
         visible: usize,
-        order: Vec<(Key, OrderItem)>,
-        distinct_on: Vec<Key>,
+        order: Vec<(Key, Sorting)>,
+        distinct_on: Vec<(Key, Sorting)>,
         sources: Vec<RowSource>,
     ) -> Result<Rel> {
-        let column = |rel: &Rel, key: &Key| {
-            let at = key.position(visible);
-            Expr::column(at, rel.fields[at].ty.clone())
-        };
-        let mut keys: Vec<SortKey> =
-            order.iter().map(|(key, item)| sort_key(column(&rel, key), item)).collect();
         let fields = rel.fields.clone();
+        let sort_key = |(key, sorting): &(Key, Sorting)| {
+            let at = key.position(visible);
+            sorting.key(Expr::column(at, fields[at].ty.clone()))
+        };
+        let mut keys: Vec<SortKey> = order.iter().map(sort_key).collect();
         match &select.distinct {
             Some(Distinct::All) => {
                 rel = Rel::new(RelNode::Distinct { input: Box::new(rel) }, fields.clone());
             }
             Some(Distinct::On(_)) => {
-                let on: Vec<Expr> = distinct_on.iter().map(|key| column(&rel, key)).collect();
+                let on = distinct_on.iter().map(sort_key).collect();
                 rel = self.distinct_on(rel, on, std::mem::take(&mut keys), select.pos)?;
             }
             None => {}
@@ -483,18 +499,20 @@ impl Binder<'_> {
     fn distinct_on(
         &self,
         rel: Rel,
-        on: Vec<Expr>,
+        on_keys: Vec<SortKey>,
         mut keys: Vec<SortKey>,
         pos: Pos,
     ) -> Result<Rel> {
-        let leading = keys.iter().take(on.len()).filter(|k| on.contains(&k.expr)).count();
+        let on: Vec<Expr> = on_keys.iter().map(|key| key.expr.sorted_value().0.clone()).collect();
+        let leading =
+            keys.iter().take(on.len()).filter(|k| on.contains(k.expr.sorted_value().0)).count();
         if leading < keys.len().min(on.len()) {
             let message = "SELECT DISTINCT ON expressions must match initial ORDER BY expressions";
             return Err(self.error("42P10", message, pos));
         }
-        for expr in &on {
-            if !keys.iter().any(|k| k.expr == *expr) {
-                keys.push(SortKey { expr: expr.clone(), descending: false, nulls_first: false });
+        for (expr, key) in on.iter().zip(on_keys) {
+            if !keys.iter().any(|k| k.expr.sorted_value().0 == expr) {
+                keys.push(key);
             }
         }
         let fields = rel.fields.clone();

@@ -1,11 +1,11 @@
 //! Subqueries in expressions: bound now, placed as Applies when their level's tree is assembled.
 
 use super::Binder;
-use super::collation::Collation;
+
 use super::scope::{Placeholder, placeholders};
 use crate::ast::{Expr as Ast, ExprKind, Pos, Query};
 use crate::error::{PlanError, Result};
-use crate::plan::{ApplyKind, Field, Rel, RelNode};
+use crate::plan::{ApplyKind, Collation, Field, Rel, RelNode};
 use catalog::IndexState;
 use datum::{ColumnType, SqlType};
 use expr::{BoolTest, Comparison, Expr, Position, Resolver};
@@ -34,7 +34,7 @@ impl Binder<'_> {
             return Err(self.error("42601", "subquery must return only one column", pos));
         }
         let field = right.fields[0].clone();
-        self.collation = Collation::implicit(field.ctype);
+        self.add_collation(field.collation.implicit());
         Ok(self.pend(ApplyKind::Scalar, right, vec![Field::new(field.name, field.ty)], pos))
     }
 
@@ -50,7 +50,7 @@ impl Binder<'_> {
             return Err(self.error("42601", "subquery must return only one column", pos));
         }
         let element = right.fields[0].ty.clone();
-        self.collation = Collation::implicit(right.fields[0].ctype);
+        self.add_collation(right.fields[0].collation.implicit());
         let ty = ColumnType::new(SqlType::array_of(element.ty), element.typmod);
         Ok(self.pend(ApplyKind::Array, right, vec![Field::new("array", ty)], pos))
     }
@@ -66,6 +66,7 @@ impl Binder<'_> {
             };
             return Err(self.error("42601", message, pos));
         }
+        self.add_collation(of_row(&right));
         let fields: Vec<Field> =
             right.fields.iter().map(|f| Field::new(f.name.clone(), f.ty.clone())).collect();
         let types: Vec<ColumnType> = fields.iter().map(|f| f.ty.clone()).collect();
@@ -85,12 +86,10 @@ impl Binder<'_> {
     ) -> Result<Expr> {
         let at = self.at(pos);
         let left = match &left.kind {
-            ExprKind::Row(fields) => {
-                fields.iter().map(|f| self.expr(f)).collect::<Result<Vec<_>>>()?
-            }
+            ExprKind::Row(fields) => self.row_fields(fields)?,
             _ => vec![self.expr(left)?],
         };
-        let (right, _) = self.collated(|b| b.subquery(query))?;
+        let right = self.subquery(query)?;
         // A whole row is compared with one record, or else field by field.
         let is_record = matches!(&*right.fields, [field] if field.ty.ty.is_record());
         let left = match &*left {
@@ -119,9 +118,11 @@ impl Binder<'_> {
         let test = if let ([left], [column]) = (left.as_slice(), columns.as_slice()) {
             let (left, column) = (Some(left.clone()), column.clone());
             let mut test = self.resolver.resolve_operator(op, left, column, Position(at))?;
-            if let Expr::Call { func, .. } = &mut test {
-                self.collation.merge(Collation::implicit(right.fields[0].ctype)).apply(func);
-            }
+            let of_left = match &self.collation {
+                row @ Collation::Record(_) if !is_record => self.field_collation(row, 0),
+                other => other.clone(),
+            };
+            self.apply_collation(&mut test, &of_left.merge(right.fields[0].collation.implicit()))?;
             test
         } else {
             let Some(comparison) = Comparison::from_symbol(op) else {
@@ -131,9 +132,11 @@ impl Binder<'_> {
                     pos,
                 ));
             };
-            let left = self.resolver.untyped_row(left);
-            let right = self.resolver.untyped_row(columns);
-            self.resolver.compare(comparison, left, right, at)?
+            let (left, columns) =
+                (self.resolver.untyped_row(left), self.resolver.untyped_row(columns));
+            let mut test = self.resolver.compare(comparison, left, columns, at)?;
+            self.apply_collation(&mut test, &self.collation.clone().merge(of_row(&right)))?;
+            test
         };
         if *test.sql_type() != SqlType::Bool {
             let message = "op ANY/ALL (array) requires operator to yield boolean";
@@ -148,7 +151,7 @@ impl Binder<'_> {
         if self.levels.is_empty() {
             return Err(PlanError::unsupported("a subquery here"));
         }
-        self.deeper(|b| b.query(query))
+        Ok(self.collated(|b| b.deeper(|b| b.query(query)))?.0)
     }
 
     /// What `predicate`, a WHERE clause, compares the first columns of keys with: subqueries in it that depend on no row
@@ -367,6 +370,10 @@ impl Binder<'_> {
         let node = RelNode::Apply { kind, left: Box::new(rel), right: Box::new(right), guard };
         Ok(Rel::new(node, all))
     }
+}
+
+fn of_row(rel: &Rel) -> Collation {
+    Collation::record(rel.fields.iter().map(|field| field.collation.implicit()).collect())
 }
 
 fn ungrouped(binder: &Binder<'_>, pos: Pos) -> PlanError {

@@ -10,33 +10,35 @@ use crate::ast::{
 };
 use crate::error::{PlanError, Result};
 use crate::parse::lexer::{Tok, tokenize};
-use crate::plan::{DdlPlan, NewConstraint, Plan, Planned, Tag};
+use crate::plan::{Collation, DdlPlan, NewConstraint, Plan, Planned, Tag};
 use catalog::change::{AutoIncrement, SequenceOptions};
 use catalog::{
     ConstraintKind, IndexDescriptor, Materialized, NewCheck, NewColumn, NewForeignKey, NewIndex,
     NewIndexColumn, NewKeyConstraint, NewTable, Oid, Relation, TableDescriptor,
 };
 use datum::{ColumnType, SqlType};
-use expr::{Ctype, Expr};
+use expr::Expr;
 
 /// A column of a table that is being made, as its expressions see it.
 #[derive(Clone, Debug)]
 pub(crate) struct NamedType {
     pub name: String,
     pub ty: ColumnType,
-    /// Of its collation.
-    pub ctype: Ctype,
+    pub collation: Collation,
 }
 
 impl NamedType {
-    pub(crate) fn declared(clause: &ColumnClause, ty: ColumnType) -> Self {
-        let ctype = Ctype::of_collation(clause.collation.as_ref().map(ObjectName::name));
-        Self { name: clause.name.name.clone(), ty, ctype }
+    pub(crate) fn new(name: &str, ty: &ColumnType, declared: Option<Oid>) -> Self {
+        Self {
+            name: name.to_owned(),
+            ty: ty.clone(),
+            collation: Collation::of_column(ty, declared),
+        }
     }
 
-    /// What the check of a domain sees.
+    /// What the check of a domain sees. As in PostgreSQL, it has the collation of the base type, not of the domain.
     pub(crate) fn value(ty: &ColumnType) -> Self {
-        Self { name: "value".to_owned(), ty: ty.clone(), ctype: Ctype::default() }
+        Self::new("value", ty, None)
     }
 }
 
@@ -89,7 +91,8 @@ impl Binder<'_> {
             match element {
                 TableElement::Column(column) => {
                     let ty = self.column_type(&column.ty)?.0;
-                    row.push(NamedType::declared(column, ty));
+                    let collation = self.declared_collation(column.collation.as_ref(), &ty)?;
+                    row.push(NamedType::new(&column.name.name, &ty, collation));
                 }
                 TableElement::Like { table: like, .. } => {
                     row.extend(row_of(&*self.like_source(like)?));
@@ -198,10 +201,7 @@ impl Binder<'_> {
             column.auto = Some(AutoIncrement::Serial);
             column.not_null = true;
         }
-        if let Some(collation) = &clause.collation {
-            self.check_collation(collation, &ty.ty, collation.pos())?;
-            column.collation = Some(collation.name().to_string());
-        }
+        column.collation = self.declared_collation(clause.collation.as_ref(), &ty)?;
         for constraint in &clause.constraints {
             match constraint {
                 ColumnConstraint::NotNull => column.not_null = true,
@@ -536,7 +536,7 @@ impl Binder<'_> {
         for column in &source.columns {
             let mut copy = NewColumn::new(column.name.clone(), column.ty.clone());
             copy.not_null = column.not_null;
-            copy.collation.clone_from(&column.collation);
+            copy.collation = column.collation;
             if has("defaults") {
                 copy.default.clone_from(&column.default);
             }
@@ -609,6 +609,11 @@ impl Binder<'_> {
                             (key.sql.clone(), key.ty.clone(), column_names(&key.columns))
                         }),
                         operator_class: class.map(|(_, name)| name.clone()),
+                        collation: index
+                            .collations
+                            .iter()
+                            .find(|own| own.at == at)
+                            .and_then(|own| Some((own.collation?, own.is_declared))),
                         descending: place.descending,
                         nulls_first: Some(place.nulls_first),
                     }
@@ -673,7 +678,13 @@ impl Binder<'_> {
                 return Err(PlanError::new("42P16", message));
             }
             let mut column = NewColumn::new(name, field.ty.clone());
-            column.collation = (field.ctype == Ctype::Ascii).then(|| "C".to_owned());
+            column.collation = Self::derived_collation(field, || {
+                format!(
+                    "no collation was derived for column \"{}\" with collatable type {}",
+                    column.name,
+                    field.ty.ty.name()
+                )
+            })?;
             table.columns.push(column);
         }
         let query = Box::new(self.query_planned(rel));
@@ -721,12 +732,7 @@ pub(crate) fn names(list: &[Ident]) -> Vec<String> {
 
 /// The row of a stored table, for what ALTER TABLE adds.
 pub(crate) fn row_of(table: &TableDescriptor) -> Vec<NamedType> {
-    let named = |c: &catalog::ColumnDescriptor| NamedType {
-        name: c.name.clone(),
-        ty: c.ty.clone(),
-        ctype: Ctype::of_collation(c.collation.as_deref()),
-    };
-    table.columns.iter().map(named).collect()
+    table.columns.iter().map(|c| NamedType::new(&c.name, &c.ty, c.collation)).collect()
 }
 
 pub(super) fn named_scope(table: &str, row: &[NamedType]) -> Scope {
@@ -738,7 +744,7 @@ pub(super) fn named_scope(table: &str, row: &[NamedType]) -> Scope {
             expr: Expr::column(i, c.ty.clone()),
             bare: true,
             origin: None,
-            ctype: c.ctype,
+            collation: c.collation.clone(),
         })
         .collect();
     let all: Vec<usize> = (0..columns.len()).collect();

@@ -117,7 +117,7 @@ impl Binder<'_> {
                 expr: Expr::column(start + i, c.ty.clone()),
                 bare: true,
                 origin: Some((table.oid, i)),
-                ctype: expr::Ctype::of_collation(c.collation.as_deref()),
+                collation: crate::plan::Collation::of_column(&c.ty, c.collation),
             })
             .collect();
         let all: Vec<usize> = (0..columns.len()).collect();

@@ -185,7 +185,7 @@ impl Binder<'_> {
             return Ok(self.stored(&target.table, name, alias, false)?.scope);
         };
         let field = |c: &Output| Field {
-            ctype: c.ctype,
+            collation: c.collation.clone(),
             ..Field::new(c.name.clone(), c.expr.ty().clone())
         };
         let row = Rel::new(

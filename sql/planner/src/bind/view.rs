@@ -29,7 +29,10 @@ impl Binder<'_> {
                 let message = format!("column \"{name}\" specified more than once");
                 return Err(PlanError::new("42701", message));
             }
-            view_columns.push(ViewColumn { name, ty: field.ty.clone() });
+            let collation = Self::derived_collation(field, || {
+                format!("could not determine which collation to use for view column \"{name}\"")
+            })?;
+            view_columns.push(ViewColumn { name, ty: field.ty.clone(), collation });
         }
         Ok(NewView {
             schema,

@@ -403,8 +403,8 @@ impl Builder<'_> {
             };
             let mut own = scan.clone();
             own.conjuncts.push(Expr::IsNull { arg: Box::new(column.clone()), negated: true });
-            let order =
-                [SortKey { expr: column.clone(), descending: name == "max", nulls_first: false }];
+            let expr = column.clone().sort_key(call.function.order.as_ref());
+            let order = [SortKey { expr, descending: name == "max", nulls_first: false }];
             let best = read::best(
                 &self.estimator,
                 &read::Request::new(&own, Wanted { order: &order, rows: Some(1.0) }),

@@ -46,7 +46,12 @@ pub(super) fn count_with_offset(limit: &Expr, offset: Option<&Expr>) -> Result<E
     let Some(offset) = offset else { return Ok(limit.clone()) };
     let capped = |count: &Expr| {
         let cap = Expr::constant(datum::Datum::Int8(i64::MAX / 2), SqlType::Int8);
-        Expr::Extreme { greatest: false, args: vec![count.clone(), cap], ty: SqlType::Int8.into() }
+        Expr::Extreme {
+            greatest: false,
+            order: None,
+            args: vec![count.clone(), cap],
+            ty: SqlType::Int8.into(),
+        }
     };
     let (types, params) = (TypeContext::default(), ParamTypes::default());
     let eval = EvalContext::new(&types, &NoSession);

@@ -245,11 +245,12 @@ impl<'a> Estimator<'a> {
     }
 
     fn end(&self, condition: &Expr, is_local: &dyn Fn(Col) -> bool) -> Option<End> {
-        let (op, a, b) = match condition {
+        let (op, a, b, order) = match condition {
             Expr::RowCompare { op, pairs } => {
-                pairs.first().map(|pair| (*op, &pair.left, &pair.right))?
+                let pair = pairs.first()?;
+                (*op, &pair.left, &pair.right, pair.less.as_ref()?.order.as_ref())
             }
-            other => other.as_comparison()?,
+            other => other.as_collated_comparison()?,
         };
         let (op, column, value) = match (reads(a, is_local), reads(b, is_local)) {
             (true, false) => (op, a, b),
@@ -264,7 +265,11 @@ impl<'a> Estimator<'a> {
         let col = key_column(column)?;
         let share = self.of_column(col).and_then(|(known, ty)| {
             let value = self.as_stored(self.value(value)?, ty)?;
-            let below = below(known, ty, &value, matches!(op, Comparison::Le | Comparison::Gt))?;
+            let or_equal = matches!(op, Comparison::Le | Comparison::Gt);
+            let below = match order {
+                None => below(known, ty, &value, or_equal)?,
+                Some(order) => below_in(order, known, ty, &value)?,
+            };
             Some(if is_lower { (1.0 - known.null_fraction - below).max(0.0) } else { below })
         });
         Some(End { col, is_lower, share })
@@ -386,4 +391,23 @@ fn position(value: &Datum) -> Option<f64> {
         other => other.as_i64().map(|number| number as f64).or(other.as_f64())?,
     };
     number.is_finite().then_some(number)
+}
+
+/// The share of rows below `value` in a language's order. The histogram is in that of bytes, so its bounds serve as a
+/// sample.
+fn below_in(
+    order: &datum::TextOrder,
+    known: &ColumnStatistics,
+    ty: &SqlType,
+    value: &Datum,
+) -> Option<f64> {
+    if known.common.is_empty() && known.histogram.is_empty() {
+        return None;
+    }
+    let is_below = |other: &Datum| datum::compare_in(Some(order), ty, other, value).is_lt();
+    let rest = 1.0 - known.null_fraction - known.common.iter().map(|(_, share)| share).sum::<f64>();
+    let common = known.common.iter().filter(|(other, _)| is_below(other)).map(|(_, share)| share);
+    let bounds = known.histogram.iter().filter(|bound| is_below(bound)).count();
+    let of_rest = (bounds as f64 + 0.5) / (known.histogram.len() as f64 + 1.0);
+    Some(common.sum::<f64>() + rest.max(0.0) * of_rest)
 }

@@ -47,7 +47,7 @@ impl Parser<'_> {
             "foreign" if self.word_at(1, "data") => self.unsupported("ALTER FOREIGN DATA WRAPPER"),
             "foreign" => self.unsupported("ALTER FOREIGN TABLE"),
             "aggregate" => self.unsupported("ALTER AGGREGATE"),
-            "collation" => self.unsupported("ALTER COLLATION"),
+            "collation" => self.alter_collation(),
             "conversion" => self.unsupported("ALTER CONVERSION"),
             "event" => self.unsupported("ALTER EVENT TRIGGER"),
             "routine" => self.unsupported("ALTER ROUTINE"),

@@ -248,11 +248,8 @@ impl Parser<'_> {
             {
                 return Err(crate::PlanError::unsupported(word.to_uppercase()));
             }
-            "collation" if self.word_at(1, "for") => {
-                return Err(crate::PlanError::unsupported("COLLATION FOR"));
-            }
-            "extract" | "position" | "substring" | "overlay" | "trim" | "treat" | "collation"
-            | "normalize" => {}
+            "collation" if self.word_at(1, "for") => return self.collation_for(pos).map(Some),
+            "extract" | "position" | "substring" | "overlay" | "trim" | "treat" | "normalize" => {}
             _ => return Ok(None),
         }
         if self.peek_at(1) != &Tok::LParen {
@@ -275,15 +272,6 @@ impl Parser<'_> {
             "overlay" => self.overlay(pos).map(Some),
             "normalize" => self.normalize(pos).map(Some),
             "trim" => self.trim(pos).map(Some),
-            "collation" => {
-                self.advance();
-                self.parenthesised(|p| {
-                    p.expect_word("for")?;
-                    let arg = p.parenthesised(|p| p.expr())?;
-                    Ok(p.special_call("pg_collation_for", vec![arg], pos))
-                })
-                .map(Some)
-            }
             _ => Ok(None),
         }
     }
@@ -313,6 +301,12 @@ impl Parser<'_> {
         let (pos, forms) = (self.pos(), ["nfc", "nfd", "nfkc", "nfkd"]);
         let form = forms[self.accept_one_of(&forms)?];
         Some(node(ExprKind::Str(form.to_uppercase()), pos))
+    }
+
+    fn collation_for(&mut self, pos: Pos) -> Result<Expr> {
+        self.expect_words(&["collation", "for"])?;
+        let arg = self.parenthesised(Self::expr)?;
+        Ok(self.special_call("pg_collation_for", vec![arg], pos))
     }
 
     fn extract(&mut self, pos: Pos) -> Result<Expr> {

@@ -59,7 +59,7 @@ impl Parser<'_> {
             "aggregate" => self.unsupported("CREATE AGGREGATE"),
             "operator" => self.unsupported("CREATE OPERATOR"),
             "cast" => self.unsupported("CREATE CAST"),
-            "collation" => self.unsupported("CREATE COLLATION"),
+            "collation" => self.create_collation(),
             "conversion" | "default" => self.unsupported("CREATE CONVERSION"),
             "foreign" => self.unsupported("CREATE FOREIGN TABLE"),
             "server" => self.unsupported("CREATE SERVER"),
@@ -726,7 +726,8 @@ impl Parser<'_> {
             let names = self.list(|p| p.role_spec())?;
             return Ok(Stmt::DropRole { names, if_exists });
         }
-        match self.accept_one_of(&["type", "domain", "extension"]) {
+        match self.accept_one_of(&["type", "domain", "extension", "collation"]) {
+            Some(3) => return self.drop_collations(),
             Some(2) => return self.drop_extensions(),
             Some(which) => return self.drop_types(which == 1),
             None => {}
@@ -762,7 +763,6 @@ impl Parser<'_> {
             ("tablespace", "DROP TABLESPACE"),
             ("access", "DROP ACCESS METHOD"),
             ("cast", "DROP CAST"),
-            ("collation", "DROP COLLATION"),
             ("conversion", "DROP CONVERSION"),
             ("event", "DROP EVENT TRIGGER"),
             ("foreign", "DROP FOREIGN TABLE"),
@@ -795,6 +795,8 @@ impl Parser<'_> {
             CommentOn::Type { name: self.object_name()?, is_domain: which == 1 }
         } else if self.accept_word("extension") {
             CommentOn::Extension(self.name()?)
+        } else if self.accept_word("collation") {
+            CommentOn::Collation(self.object_name()?)
         } else if self.accept_word("column") {
             CommentOn::Column(self.qualified_column()?)
         } else if self.accept_word("database") {

@@ -19,6 +19,7 @@
 
 mod alter;
 mod call;
+mod collations;
 mod create;
 mod cursor;
 mod defined_types;

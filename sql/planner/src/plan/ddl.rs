@@ -6,7 +6,7 @@
 //! binds again if its version moved.
 
 use super::{Planned, SettingValue};
-use catalog::change::{AutoIncrement, NewType, SequenceOptions, TypeChange};
+use catalog::change::{AutoIncrement, CollationChange, NewType, SequenceOptions, TypeChange};
 use catalog::extension::Extension;
 use catalog::temporary::is_temporary;
 use catalog::{
@@ -23,6 +23,7 @@ pub enum DdlPlan {
         connection_limit: Option<i32>,
         is_template: Option<bool>,
         allow_connections: Option<bool>,
+        locale: Option<catalog::collation::Locale>,
     },
     /// `database` is `None` after IF EXISTS found nothing.
     DropDatabase {
@@ -96,6 +97,7 @@ pub enum DdlPlan {
         missing: Vec<String>,
         cascade: bool,
     },
+    Collation(CollationChange),
     CreateExtension {
         extension: &'static Extension,
         schema: Oid,
@@ -243,6 +245,10 @@ impl DdlPlan {
             Self::AlterRelation { action, .. } => !matches!(action, AlterRelation::Owner(_)),
             Self::AlterSchema { action, .. } => matches!(action, AlterSchema::Rename(_)),
             Self::AlterType { changes, .. } => changes.iter().any(TypeChange::affects_definitions),
+            Self::Collation(change) => {
+                matches!(change, CollationChange::Rename(..) | CollationChange::SetSchema(..))
+            }
+
             _ => false,
         }
     }
@@ -312,7 +318,7 @@ pub enum AlterTable {
     SetType {
         column: String,
         ty: ColumnType,
-        collation: Option<String>,
+        collation: Option<Oid>,
         using: expr::Expr,
         explicit_using: bool,
     },
@@ -401,4 +407,5 @@ pub enum CommentTarget {
     Role(Oid),
     Type(Oid),
     Extension(Oid),
+    Collation(Oid),
 }

@@ -31,6 +31,7 @@
 
 mod access;
 mod again;
+mod collation;
 mod copy;
 mod ddl;
 mod oltp;
@@ -42,6 +43,7 @@ mod write;
 
 pub use access::*;
 pub use again::*;
+pub use collation::*;
 pub use copy::*;
 pub use ddl::*;
 pub use oltp::*;

@@ -22,10 +22,10 @@
 //!     Aggregate max(#1) (Filter #0 = outer(0, 0) (Scan u))
 //! ```
 
-use super::RowLock;
+use super::{Collation, RowLock};
 use catalog::{Oid, TableDescriptor, VirtualTable};
 use datum::ColumnType;
-use expr::{BoundFunction, Ctype, Expr};
+use expr::{BoundFunction, Expr};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -52,13 +52,13 @@ pub struct Field {
     pub qualifier: Option<String>,
     /// Table OID and attnum, where it is a table's column unchanged.
     pub origin: Option<(Oid, i16)>,
-    /// Of its collation.
-    pub ctype: Ctype,
+    pub collation: Collation,
 }
 
 impl Field {
     pub fn new(name: impl Into<String>, ty: ColumnType) -> Self {
-        Self { name: name.into(), ty, qualifier: None, origin: None, ctype: Ctype::default() }
+        let collation = Collation::of_column(&ty, None);
+        Self { name: name.into(), ty, qualifier: None, origin: None, collation }
     }
 }
 

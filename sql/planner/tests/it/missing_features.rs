@@ -10,7 +10,10 @@ fn missing_features_are_named() {
         ("create access method m type table handler h", "CREATE ACCESS METHOD"),
         ("create rule r as on delete to t do (notify a; notify b)", "CREATE RULE"),
         ("alter user mapping for public server s options (a 'b')", "ALTER USER MAPPING"),
-        ("alter collation c rename to d", "ALTER COLLATION"),
+        (
+            "create collation c (provider = icu, locale = 'und', deterministic = false)",
+            "a nondeterministic collation",
+        ),
         ("alter foreign data wrapper w rename to v", "ALTER FOREIGN DATA WRAPPER"),
         ("alter foreign table f rename to g", "ALTER FOREIGN TABLE"),
         ("drop user mapping if exists for public server s", "DROP USER MAPPING"),
@@ -38,7 +41,6 @@ fn missing_features_are_named() {
             "an operator class in ON CONFLICT",
         ),
         ("select s is document from t", "IS DOCUMENT"),
-        ("select collation for (s) from t", "COLLATION FOR"),
         ("select s from t order by s using ~<~", "ORDER BY ... USING ~<~"),
         ("select * from xmltable('/a' passing '<a/>' columns b int)", "XMLTABLE"),
     ] {

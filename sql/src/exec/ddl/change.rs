@@ -94,12 +94,14 @@ pub(super) fn apply(
             connection_limit,
             is_template,
             allow_connections,
+            locale,
         } => {
             let owner = owner.unwrap_or(owner_of(ctx));
             let oid = change.create_database(name, owner)?;
             change.alter_database(oid, |database| {
                 database.connection_limit = connection_limit.unwrap_or(-1);
                 database.is_template = is_template.unwrap_or(false);
+                database.locale.clone_from(locale);
                 database.allow_connections = allow_connections.unwrap_or(true);
             })?;
         }
@@ -180,6 +182,7 @@ pub(super) fn apply(
             missing.iter().for_each(|message| change.notice(format!("{message}, skipping")));
             change.drop_types(types, behavior(*cascade))?;
         }
+        DdlPlan::Collation(own) => change.change_collation(own)?,
         DdlPlan::CreateExtension { extension, schema } => {
             change.create_extension(extension, *schema)?
         }
@@ -406,7 +409,7 @@ fn alter_table(
                 .and_then(|table| table.column_named(column))
                 .and_then(|(_, column)| column.default.clone());
             change.set_type(table, column, ty.clone(), default, *explicit_using)?;
-            change.set_collation(table, column, collation.clone())?;
+            change.set_collation(table, column, *collation)?;
             let conversions = more.conversions.entry(table).or_default();
             conversions.push((column.clone(), using.clone()));
         }
@@ -503,6 +506,7 @@ fn comment_key(target: &CommentTarget) -> CommentKey {
         CommentTarget::Role(oid) => (1260, *oid, 0),
         CommentTarget::Type(oid) => (1247, *oid, 0),
         CommentTarget::Extension(oid) => (3079, *oid, 0),
+        CommentTarget::Collation(oid) => (3456, *oid, 0),
     };
     CommentKey { class, object, sub }
 }

@@ -117,7 +117,7 @@ impl Lowering {
         filter: Option<Box<DfExpr>>,
     ) -> Option<DfExpr> {
         use datafusion::functions_aggregate as native;
-        if call.distinct || !call.order.is_empty() {
+        if call.distinct || !call.order.is_empty() || call.function.order.is_some() {
             return None;
         }
         let eval = &self.context.eval;

@@ -206,10 +206,10 @@ impl Printer<'_> {
             ExprKind::Collate(arg, name) => {
                 let to = (self.type_of(arg) == SqlType::Unknown).then_some(SqlType::Text);
                 let arg = self.operand(arg, to.as_ref())?;
-                Ok(self.shaped(
-                    format!("{arg} COLLATE {}", quote_identifier(name.name())),
-                    Shape::Quantified,
-                ))
+                let oid = self.notes.collations.get(&name.pos());
+                let found = oid.and_then(|oid| self.names.collation(self.catalog, *oid));
+                let name = found.unwrap_or_else(|| quote_identifier(name.name()).into_owned());
+                Ok(self.shaped(format!("{arg} COLLATE {name}"), Shape::Quantified))
             }
         }
     }

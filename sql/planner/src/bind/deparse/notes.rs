@@ -14,6 +14,7 @@ use std::mem::{Discriminant, discriminant};
 pub(in crate::bind) struct Notes {
     exprs: HashMap<NodeKey, Note>,
     pub relations: HashMap<Pos, Oid>,
+    pub collations: HashMap<Pos, Oid>,
     pub types: HashMap<Pos, ColumnType>,
     /// The columns behind each `*`. Missing if their names do not tell them apart.
     pub(super) stars: HashMap<Pos, Vec<ColumnSource>>,

@@ -1,0 +1,221 @@
+//! The order of text in a language, by ICU.
+//!
+//! Collations are deterministic: texts that ICU cannot tell apart are ordered by their bytes. So only equal bytes are
+//! equal, and hashing, grouping and equality never need to know a collation.
+//!
+//! Where values are ordered by their bytes, in sorts and in index keys, a text is replaced by its *sort key*. That is a
+//! text too, so the value keeps its type:
+//!
+//! ```text
+//! sort key ::= for each byte b of ICU's key the character b + 1 | U+0001 | the text itself
+//! of citext ::= ICU's key in hexadecimal digits | U+0001 | the text, both of its lower case
+//! ```
+
+mod locale;
+#[cfg(test)]
+mod tests;
+
+use crate::{ArrayValue, Datum, RecordValue, Result, SqlType, citext};
+use icu_collator::CollatorBorrowed;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::cmp::Ordering;
+use std::fmt;
+use std::sync::Arc;
+
+/// The CLDR release behind the sort keys. Indexes store them, so a release of ICU that changes a key needs a new
+/// version here, and a rebuild of the indexes that have recorded this one.
+pub const COLLATION_VERSION: &str = "49.0";
+
+/// Ends ICU's part of a sort key, which has no zero byte.
+const SEPARATOR: char = '\u{1}';
+
+/// Orders texts by the rules of one locale. Equal if their language tags are.
+#[derive(Clone)]
+pub struct Collator(Arc<Rules>);
+
+struct Rules {
+    tag: String,
+    icu: CollatorBorrowed<'static>,
+}
+
+/// How the texts within a value are ordered, where that is not by their bytes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TextOrder {
+    /// Every text, also in arrays and records.
+    All(Collator),
+    /// For records and arrays of them: the order of each field.
+    Fields(Arc<[Option<TextOrder>]>),
+}
+
+impl SqlType {
+    /// Whether it is text, or an array of text, and so has a collation.
+    pub fn is_collatable(&self) -> bool {
+        match self {
+            Self::Array(element) => element.is_collatable(),
+            other => other.is_text_like() || *other == Self::Citext,
+        }
+    }
+}
+
+impl Collator {
+    /// `locale` is a language tag (`de-u-co-phonebk`), or in ICU's older form (`de_DE@collation=phonebook`).
+    ///
+    /// # Errors
+    /// 22023 if it is neither, 0A000 for a keyword that the library lacks.
+    pub fn new(locale: &str) -> Result<Self> {
+        let (tag, icu) = locale::open(locale)?;
+        Ok(Self(Arc::new(Rules { tag, icu })))
+    }
+
+    pub fn tag(&self) -> &str {
+        &self.0.tag
+    }
+
+    pub fn language(&self) -> &str {
+        self.tag().split('-').next().unwrap_or_default()
+    }
+
+    pub fn compare(&self, a: &str, b: &str) -> Ordering {
+        self.0.icu.compare(a, b).then_with(|| a.cmp(b))
+    }
+
+    /// `value` with each text in it replaced by its sort key.
+    pub fn key(&self, ty: &SqlType, value: &Datum) -> Datum {
+        match value {
+            Datum::Text(text) if ty.is_text_like() => {
+                Datum::text(self.text_key(significant(ty, text)))
+            }
+            Datum::Citext(text) => Datum::Citext(self.citext_key(&citext::fold(text)).into()),
+            Datum::Array(array) => map_items(array, |item| self.key(&array.element, item)),
+            Datum::Record(record) => map_fields(record, |_, ty, field| self.key(ty, field)),
+            other => other.clone(),
+        }
+    }
+
+    /// The text, or array of texts, whose [`key`](Self::key) this is. `char(n)` has lost its trailing blanks.
+    pub fn value_of(key: &Datum) -> Datum {
+        let text = |key: &str| Arc::from(key.split_once(SEPARATOR).map_or("", |(_, text)| text));
+        match key {
+            Datum::Text(key) => Datum::Text(text(key)),
+            Datum::Citext(key) => Datum::Citext(text(key)),
+            Datum::Array(array) => map_items(array, Self::value_of),
+            other => other.clone(),
+        }
+    }
+
+    fn weights(&self, text: &str) -> Vec<u8> {
+        let mut weights = Vec::with_capacity(2 * text.len() + 8);
+        let Ok(()) = self.0.icu.write_sort_key_to(text, &mut weights);
+        weights
+    }
+
+    /// In digits, which stay as they are when the key is folded to lower case.
+    fn citext_key(&self, folded: &str) -> String {
+        let digits = self.weights(folded).into_iter().flat_map(|byte| [byte >> 4, byte & 15]);
+        let digits = digits.filter_map(|digit| char::from_digit(digit.into(), 16));
+        digits.chain([SEPARATOR]).chain(folded.chars()).collect()
+    }
+
+    fn text_key(&self, text: &str) -> String {
+        let weights = self.weights(text);
+        let mut key = String::with_capacity(2 * weights.len() + text.len());
+        key.extend(weights.into_iter().filter_map(|byte| char::from_u32(u32::from(byte) + 1)));
+        key.push(SEPARATOR);
+        key.push_str(text);
+        key
+    }
+}
+
+impl TextOrder {
+    /// The collator, if it is the same for the whole value.
+    pub fn collator(&self) -> Option<&Collator> {
+        match self {
+            Self::All(collator) => Some(collator),
+            Self::Fields(_) => None,
+        }
+    }
+
+    /// A value of the same type, such that keys compare by their bytes as the values do in this order.
+    pub fn key(&self, ty: &SqlType, value: &Datum) -> Datum {
+        match (self, value) {
+            (Self::All(collator), _) => collator.key(ty, value),
+            (Self::Fields(_), Datum::Array(array)) => {
+                map_items(array, |item| self.key(&array.element, item))
+            }
+            (Self::Fields(orders), Datum::Record(record)) => {
+                map_fields(record, |at, ty, field| match orders.get(at) {
+                    Some(Some(order)) => order.key(ty, field),
+                    _ => field.clone(),
+                })
+            }
+            (Self::Fields(_), other) => other.clone(),
+        }
+    }
+}
+
+/// [`compare_as`](crate::compare_as), with texts in `order` if there is one.
+pub fn compare_in(order: Option<&TextOrder>, ty: &SqlType, a: &Datum, b: &Datum) -> Ordering {
+    match (order, a, b) {
+        (None, ..) => crate::compare_as(ty, a, b),
+        (Some(TextOrder::All(collator)), Datum::Text(a), Datum::Text(b)) => {
+            collator.compare(significant(ty, a), significant(ty, b))
+        }
+        (Some(order), ..) => order.key(ty, a).compare(&order.key(ty, b)),
+    }
+}
+
+fn significant<'t>(ty: &SqlType, text: &'t str) -> &'t str {
+    if *ty == SqlType::Bpchar { text.trim_end_matches(' ') } else { text }
+}
+
+fn map_items(array: &ArrayValue, map: impl Fn(&Datum) -> Datum) -> Datum {
+    let (element, dims) = (array.element.clone(), array.dims.clone());
+    Datum::Array(Arc::new(ArrayValue {
+        element,
+        dims,
+        items: array.items.iter().map(map).collect(),
+    }))
+}
+
+fn map_fields(record: &RecordValue, map: impl Fn(usize, &SqlType, &Datum) -> Datum) -> Datum {
+    let mut copy = record.clone();
+    for (at, (field, ty)) in copy.fields.iter_mut().zip(record.types.iter()).enumerate() {
+        *field = map(at, ty, field);
+    }
+    Datum::Record(Arc::new(copy))
+}
+
+impl PartialEq for Collator {
+    fn eq(&self, other: &Self) -> bool {
+        self.tag() == other.tag()
+    }
+}
+
+impl Eq for Collator {}
+
+impl fmt::Debug for Collator {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.tag())
+    }
+}
+
+/// Stored as its tag and [`COLLATION_VERSION`].
+impl Serialize for Collator {
+    fn serialize<S: Serializer>(&self, to: S) -> std::result::Result<S::Ok, S::Error> {
+        (self.tag(), COLLATION_VERSION).serialize(to)
+    }
+}
+
+/// Another version is refused: its index entries would be looked for in the wrong places.
+impl<'de> Deserialize<'de> for Collator {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> std::result::Result<Self, D::Error> {
+        use serde::de::Error;
+        let (tag, version) = <(String, String)>::deserialize(from)?;
+        if version != COLLATION_VERSION {
+            return Err(D::Error::custom(format_args!(
+                "collation \"{tag}\" has version {version}, but this program has {COLLATION_VERSION}"
+            )));
+        }
+        Self::new(&tag).map_err(D::Error::custom)
+    }
+}
