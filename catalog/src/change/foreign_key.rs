@@ -93,7 +93,12 @@ fn matching_index<'a>(
         has.sort_unstable();
         has == wanted && index.predicate.is_none()
     };
-    table.unique_indexes().find(fits).ok_or_else(|| {
+    let is_deferred = |index: &IndexDescriptor| table.constraint_of_index(index.oid).is_some_and(|own| own.initially_deferred);
+    table.unique_indexes().filter(fits).find(|index| !is_deferred(index)).ok_or_else(|| {
+        if table.unique_indexes().any(|index| fits(&index)) {
+            let what = format!("cannot use a deferrable unique constraint for referenced table \"{}\"", table.name);
+            return CatalogError::new("55000", what);
+        }
         let what = format!(
             "there is no unique constraint matching given keys for referenced table \"{}\"",
             table.name
