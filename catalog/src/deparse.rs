@@ -93,9 +93,15 @@ impl<'a> Names<'a> {
             return Some(true);
         };
         Some(
-            catalog.resolve_type(self.database, self.search_path, None, place.name)
-                == Some(element),
+            !self.hides(element.oid())
+                && catalog.resolve_type(self.database, self.search_path, None, place.name)
+                    == Some(element),
         )
+    }
+
+    /// Every search path finds a temporary relation, but stored text must name its schema like any other.
+    fn hides(&self, oid: Oid) -> bool {
+        self.search_path.is_empty() && crate::temporary::is_temporary(oid)
     }
 
     /// The relation's name, qualified unless the search path finds it. `regclass` output.
@@ -105,7 +111,7 @@ impl<'a> Names<'a> {
             return catalog.defined_type(oid).and_then(|_| self.placed_type(catalog, oid));
         };
         let name = quote_identifier(relation.name());
-        if catalog.is_visible(self.database, self.search_path, oid) {
+        if !self.hides(oid) && catalog.is_visible(self.database, self.search_path, oid) {
             return Some(name.into_owned());
         }
         let schema = catalog.schema_name(relation.schema())?;
