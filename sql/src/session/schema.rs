@@ -8,9 +8,10 @@ use crate::exec::ddl::{self, SchemaChange};
 use crate::server::audit::audit_kind;
 use crate::server::{Server, catalog_cache};
 use crate::session::prepared::Prepared;
-use catalog::{TableDescriptor, persistence};
+use crate::settings::Effective;
+use catalog::{Catalog, TableDescriptor, persistence};
 use core_domain::{Key, KvTransaction, ReadAt, Span};
-use planner::{DdlPlan, Planned, TableLockMode};
+use planner::{DdlPlan, Plan, Planned, TableLockMode};
 use std::sync::Arc;
 
 /// Executes a plan that was made on the newest catalog, which is locked; answers the tag.
@@ -61,8 +62,8 @@ pub(super) async fn execute(
                 format!("SELECT {rows}")
             })
         }
-        DdlPlan::Refresh { table, query: Some(query) } => {
-            ddl::fill_table(*table, query, &changed, ctx).await?;
+        DdlPlan::Refresh { table, query: Some(_) } => {
+            session.refresh_as_owner(*table, &changed, ctx).await?;
             Ok(planned.tag.0.to_owned())
         }
         DdlPlan::CreateSchema { name, elements, owner, if_not_exists } => {
@@ -85,6 +86,34 @@ pub(super) async fn execute(
 }
 
 impl Session {
+    /// The owner wrote the query, so it must not run with the privileges of the role that refreshes it.
+    async fn refresh_as_owner(
+        &mut self,
+        table: u32,
+        changed: &Arc<Catalog>,
+        ctx: &Arc<ExecContext>,
+    ) -> SqlResult<()> {
+        let view = ctx
+            .catalog
+            .table(table)
+            .ok_or_else(|| SqlError::internal("the materialized view is gone"))?;
+        let name = catalog::deparse::qualified(&ctx.catalog, view.schema, &view.name);
+        let statement = planner::parse_one(&format!("REFRESH MATERIALIZED VIEW {name}"))?;
+        let mut as_owner = Effective::clone(&self.effective);
+        as_owner.identity.actor.role = view.owner;
+        let own = std::mem::replace(&mut self.effective, Arc::new(as_owner));
+        let planned = self.bind_on(&ctx.catalog, &statement, &[]);
+        self.effective = own;
+        let Plan::Ddl(plan) = planned?.plan else {
+            return Err(SqlError::internal("REFRESH is no schema change"));
+        };
+        let DdlPlan::Refresh { query: Some(query), .. } = *plan else {
+            return Err(SqlError::internal("REFRESH has no query"));
+        };
+        let ctx = ctx.acting_for(view.owner);
+        ddl::fill_table(table, &query, changed, &ctx).await.map(drop)
+    }
+
     /// The event has the statement without its literals, so it never shows a password.
     pub(super) fn audit_at_commit(&mut self, plan: &DdlPlan, prepared: &Prepared) {
         let (Some(kind), Some(parsed)) = (audit_kind(plan), &prepared.parsed) else { return };

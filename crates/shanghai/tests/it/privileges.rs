@@ -451,3 +451,28 @@ async fn other_roles_statements_are_for_the_matching_role() {
     assert_denied(&ann, &terminate(superuser.pid));
     assert_eq!(psql(&ann, &terminate(bob.pid)).trim(), "t");
 }
+
+#[test]
+fn refresh_runs_as_the_owner_and_temporary_tables_need_their_privilege() {
+    let node = crate::node();
+    let (superuser, ann) = (node.server(), as_ann(&node));
+    psql(
+        &superuser,
+        "CREATE USER ann; CREATE SCHEMA ann AUTHORIZATION ann; CREATE TABLE secret AS SELECT 1; CREATE SEQUENCE counter",
+    );
+    psql(&superuser, "ALTER SYSTEM SET privileges = 'enforced'");
+    psql(&ann, "CREATE VIEW invoked WITH (security_invoker) AS TABLE secret");
+    let queries = ["TABLE invoked", "SELECT nextval('counter')", "SELECT set_config('search_path', 'ann', false)"];
+    for (number, query) in queries.iter().enumerate() {
+        psql(&ann, &format!("CREATE MATERIALIZED VIEW m{number} AS {query} WITH NO DATA"));
+        let refusal = ask(&superuser, &format!("REFRESH MATERIALIZED VIEW ann.m{number}")).0.unwrap_err();
+        assert!(refusal.contains("42501"), "{refusal}");
+    }
+    psql(&ann, "CREATE MATERIALIZED VIEW me AS SELECT current_user::text WITH NO DATA");
+    psql(&superuser, "REFRESH MATERIALIZED VIEW ann.me");
+    assert_eq!(psql(&ann, "TABLE me").trim(), "ann");
+
+    psql(&ann, "CREATE TEMP TABLE t (a serial); INSERT INTO t DEFAULT VALUES; TABLE pg_temp.t");
+    psql(&superuser, "REVOKE TEMPORARY ON DATABASE shanghai FROM PUBLIC");
+    assert_denied(&ann, "CREATE TEMP TABLE t (a int)");
+}
