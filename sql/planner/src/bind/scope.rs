@@ -507,11 +507,21 @@ impl Binder<'_> {
         }
         let columns = &self.levels[level].scope.columns;
         let names = super::names_of(table.columns.iter().map(|c| columns[*c].name.as_str()));
-        // The table's row type, unless a view sees only the columns that it was created with.
         let row_type = table.relation.and_then(|oid| self.context.catalog.column_type(oid));
-        let row_type = row_type
-            .filter(|ty| ty.ty.composite().is_some_and(|own| own.fields.len() == fields.len()));
-        let row = self.resolver.named_row(fields, names);
+        // A view's text cannot name columns that were added after it, but the table's row has them.
+        if let (Some((stored, _)), Some(first)) = (&table.stored, table.columns.first())
+            && let Some((_, ordinal)) = columns[*first].origin
+            && stored.columns.len() != fields.len()
+        {
+            let pos = parts.first().map_or(0, |part| part.pos);
+            fields = (0..stored.columns.len())
+                .map(|at| self.read(level, first - ordinal + at, pos))
+                .collect();
+        }
+        let row = match &row_type {
+            Some(_) => self.resolver.row(fields).ok()?,
+            None => self.resolver.named_row(fields, names),
+        };
         let typed = row_type.and_then(|ty| {
             self.resolver.coerce(row.clone(), &ty, expr::CoercionContext::Implicit).ok()
         });

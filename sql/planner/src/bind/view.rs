@@ -103,6 +103,16 @@ impl Binder<'_> {
         self.view = Some(view.clone());
         let rel = self.apart(Some(view.search_path.clone()), |b| b.top_query(query))?;
         self.view = None;
+        let types = rel.fields.iter().map(|field| &field.ty.ty);
+        if !types.eq(view.columns.iter().map(|column| &column.ty.ty)) {
+            return Err(PlanError::new(
+                "42804",
+                format!(
+                    "the query of materialized view \"{}\" no longer has the types of its columns",
+                    view.name
+                ),
+            ));
+        }
         let query = with_data.then(|| Box::new(self.query_planned(rel)));
         Ok(ddl(DdlPlan::Refresh { table: view.oid, query }, "REFRESH MATERIALIZED VIEW"))
     }
