@@ -94,10 +94,10 @@ impl Copier<'_> {
             (new.oid(), new.declared_typmod()) == (old.oid(), old.declared_typmod())
         };
         match (&existing.kind, &old.kind) {
-            (TypeKind::Enum(new), TypeKind::Enum(old)) => old.iter().all(|old| {
-                new.iter()
-                    .any(|new| new.key == old.key && (new.name == old.name || new.oid == old.oid))
-            }),
+            // Restored defaults, checks and indexes name the labels as the backup has them.
+            (TypeKind::Enum(new), TypeKind::Enum(old)) => old
+                .iter()
+                .all(|old| new.iter().any(|new| new.key == old.key && new.name == old.name)),
             (TypeKind::Composite(new), TypeKind::Composite(old)) => {
                 let mut pairs = new.iter().zip(old);
                 new.len() >= old.len()

@@ -262,3 +262,22 @@ fn an_increment_holds_only_what_has_changed() {
         "the chains must touch"
     );
 }
+
+#[test]
+fn a_restored_table_shares_its_types_unless_their_labels_have_changed() {
+    let (node, folder) = (node(), Folder::new());
+    let server = node.server();
+    run(
+        &server,
+        "CREATE TYPE mood AS ENUM ('sad', 'glad'); CREATE DOMAIN few AS int CHECK (VALUE < 3);
+         CREATE TABLE t (m mood, n few); CREATE INDEX ON t ((n + 1)) WHERE m = 'sad'; INSERT INTO t VALUES ('sad', 1)",
+    );
+    folder.back_up(&server);
+    run(&server, "ALTER TYPE mood ADD VALUE 'calm' BEFORE 'glad'");
+    folder.run(&server, "RESTORE TABLE t FROM $url AS copy");
+    assert_eq!(run(&server, "SELECT m, n FROM t JOIN copy USING (m, n) WHERE m < 'calm'"), "sad|1");
+    run(&server, "ALTER TYPE mood RENAME VALUE 'sad' TO 'blue'");
+    assert_has(&folder.refusal(&server, "RESTORE TABLE t FROM $url AS later"), &["42710", "mood"]);
+    folder.run(&server, "RESTORE DATABASE shanghai FROM $url AS before");
+    assert_eq!(run(&server.with_database("before"), "SELECT m FROM t WHERE n + 1 = 2 AND m = 'sad'"), "sad");
+}
