@@ -202,7 +202,8 @@ impl BoundCast {
                         | Range(_)
                 )
         };
-        match (&self.from.ty, &self.to.ty) {
+        let elements = self.from.ty.element_type().zip(self.to.ty.element_type());
+        match elements.as_ref().map_or((&self.from.ty, &self.to.ty), |(from, to)| (from, to)) {
             (from, to) if from == to || is_relabel(from, to) => Volatility::Immutable,
             (from, to) if is_string(from) || is_string(to) => {
                 if depends(from) || depends(to) {

@@ -240,6 +240,31 @@ pub struct BoundFunction {
 }
 
 impl BoundFunction {
+    /// A function that prints its arguments is as stable as their output, which settings and enum labels can change.
+    pub fn volatility(&self) -> Volatility {
+        let is_json = match self.def.name {
+            "concat" | "concat_ws" | "format" | "quote_literal" | "quote_nullable"
+            | "array_to_string" => false,
+            "to_json" | "to_jsonb" | "row_to_json" | "array_to_json" | "json_build_array"
+            | "jsonb_build_array" | "json_build_object" | "jsonb_build_object" => true,
+            _ => return self.def.volatility,
+        };
+        let varies = |ty: &ColumnType| match ty.ty.element_type().as_ref().unwrap_or(&ty.ty) {
+            SqlType::Timestamptz
+            | SqlType::Interval
+            | SqlType::Defined(_)
+            | SqlType::Range(_)
+            | SqlType::Bytea => true,
+            SqlType::Date | SqlType::Timestamp => !is_json,
+            _ => false,
+        };
+        if self.arg_types.iter().any(varies) {
+            self.def.volatility.max(Volatility::Stable)
+        } else {
+            self.def.volatility
+        }
+    }
+
     /// Evaluates a scalar function. The one entry for the row path and for DataFusion.
     pub fn call(&self, args: &[Datum], ctx: &EvalContext<'_>) -> EvalResult {
         let FunctionKind::Scalar(kernel) = self.def.0.kind else {

@@ -540,7 +540,7 @@ impl Expr {
         let mut worst = Volatility::Immutable;
         self.any(&mut |expr| {
             let own = match expr {
-                Self::Call { func, .. } => func.def.volatility,
+                Self::Call { func, .. } => func.volatility(),
                 Self::Cast { cast, .. } => cast.volatility(),
                 Self::AnyAll { op, .. } => op.def.volatility,
                 _ => Volatility::Immutable,
