@@ -162,7 +162,7 @@ impl Catalog {
         for (object, acl) in other.acls.iter().filter(|(object, _)| is_temporary_object(**object)) {
             Arc::make_mut(&mut merged.acls).insert(*object, acl.clone());
         }
-        let broken = relink_temporary(&mut merged);
+        let broken = relink_temporary(&mut merged, other);
         if broken.is_empty() {
             return Ok((Arc::new(merged), Vec::new()));
         }

@@ -19,6 +19,7 @@ impl CatalogChange {
             || new.generated.is_some()
             || (new.default.is_some() && new.missing.is_none())
             || self.has_domain_rules(&new.ty);
+        self.refuse_if_indexed_whole(table)?;
         let not_null = new.not_null;
         let column = self.append_column(table, new)?;
         if computed {

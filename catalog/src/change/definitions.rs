@@ -20,7 +20,11 @@ impl CatalogChange {
         let after = self.catalog.clone();
         let mut sound = std::collections::HashSet::new();
         for (oid, place, definition) in before.definitions_of(self.database) {
-            if self.is_local && !crate::temporary::is_temporary(oid) || !binds(definition, before) {
+            let is_gone = after.type_place(self.database, oid).is_none();
+            if is_gone
+                || self.is_local && !crate::temporary::is_temporary(oid)
+                || !binds(definition, before)
+            {
                 continue;
             }
             sound.insert((oid, place));

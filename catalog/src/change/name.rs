@@ -151,9 +151,18 @@ pub(crate) fn mentions(sql: &str, schema: &str, name: &str) -> bool {
     }
     let tokens: Vec<Token<'_>> = Tokens { rest: sql }.collect();
     let is = |token: &Token<'_>, wanted: &str| token.identifier().as_deref() == Some(wanted);
-    tokens
-        .windows(3)
-        .any(|three| is(&three[0], schema) && three[1].text() == "." && is(&three[2], name))
+    // `alias.column` looks the same, but follows no cast and is not called.
+    let is_type_or_call = |at: usize| {
+        at.checked_sub(1).is_some_and(|before| tokens[before].text().ends_with(':'))
+            || tokens.get(at + 3).is_some_and(|next| next.text() == "(")
+    };
+    let mut names = tokens.windows(3).enumerate();
+    names.any(|(at, three)| {
+        is(&three[0], schema)
+            && three[1].text() == "."
+            && is(&three[2], name)
+            && is_type_or_call(at)
+    })
 }
 
 /// Whether stored text has `COLLATE schema.name`.

@@ -114,7 +114,8 @@ impl CatalogChange {
         };
         let (oid, database, owner) = (self.allocate_oid(), self.database, self.role);
         let (schema, name) = (new.schema, new.name);
-        let mut ty = TypeDescriptor { oid, database, schema, name, owner, kind, linked: None };
+        let mut ty =
+            TypeDescriptor { oid, database, schema, name, owner, kind, layout: 0, linked: None };
         changes.iter().try_for_each(|change| self.change_type(&mut ty, change))?;
         self.put_type(ty);
         Ok(oid)
@@ -125,6 +126,10 @@ impl CatalogChange {
     pub fn alter_type(&mut self, oid: Oid, change: &TypeChange) -> Result<()> {
         let mut ty = self.edit_type(oid)?;
         self.change_type(&mut ty, change)?;
+        ty.layout += u32::from(matches!(
+            change,
+            TypeChange::DropAttribute { .. } | TypeChange::RetypeAttribute(_)
+        ));
         self.put_type(ty);
         Ok(())
     }
@@ -228,6 +233,7 @@ impl CatalogChange {
                     let message = format!("tables can have at most {ATTRIBUTES_MAX} columns");
                     return Err(CatalogError::new("54011", message));
                 }
+                self.refuse_if_indexed_whole(oid)?;
                 attributes.push(new.clone());
             }
             TypeChange::DropAttribute { name, if_exists } => match position(attributes, name) {
@@ -362,8 +368,37 @@ impl CatalogChange {
     pub(super) fn refuse_if_stored(&self, ty: Oid) -> Result<()> {
         match self.columns_containing(ty).next() {
             Some((table, column)) => Err(self.used_by(ty, table, column)),
-            None => Ok(()),
+            None => self.refuse_if_indexed_whole(ty),
         }
+    }
+
+    /// An expression over a whole composite value, such as `IS NOT NULL`, changes with the type's fields. Its index would not.
+    pub(super) fn refuse_if_indexed_whole(&self, ty: Oid) -> Result<()> {
+        for table in self.catalog.tables_of(self.database) {
+            let reads_whole = |sql: &String| {
+                table.columns.iter().filter(|column| contains_type(&column.ty, ty)).any(|column| {
+                    let without_fields = sql.replace(
+                        &format!("({}).", datum::keywords::quote_identifier(&column.name)),
+                        "().",
+                    );
+                    super::name::mentions_column(&without_fields, &table.name, &column.name)
+                })
+            };
+            let uses = |index: &&crate::IndexDescriptor| {
+                index.predicate.iter().any(reads_whole)
+                    || index
+                        .expressions
+                        .iter()
+                        .any(|key| contains_type(&key.ty, ty) || reads_whole(&key.sql))
+            };
+            if let Some(index) = table.indexes.iter().find(uses) {
+                return Err(CatalogError::unsupported(format_args!(
+                    "changing the fields of a type whose whole values index \"{}\" computes with",
+                    index.name
+                )));
+            }
+        }
+        Ok(())
     }
 
     fn used_by(&self, ty: Oid, table: &TableDescriptor, column: &ColumnDescriptor) -> CatalogError {

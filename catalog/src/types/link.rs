@@ -69,16 +69,27 @@ pub(crate) fn link(
 }
 
 /// Gives temporary relations the types of the shared catalog below them. Returns those whose values no longer fit.
-pub(crate) fn relink_temporary(catalog: &mut Catalog) -> Vec<Oid> {
+pub(crate) fn relink_temporary(catalog: &mut Catalog, old_catalog: &Catalog) -> Vec<Oid> {
     let before = catalog.clone();
     let mut linker =
         Linker { catalog: &before, is_changed: &|_| false, done: HashMap::new(), open: Vec::new() };
+    let keeps_positions = |oid: Oid| match (before.table(oid), old_catalog.table(oid)) {
+        (Some(new), Some(old)) => {
+            new.columns.iter().zip(&old.columns).all(|(new, old)| new.id == old.id)
+        }
+        _ => {
+            before.defined_type(oid).map(|ty| ty.layout)
+                == old_catalog.defined_type(oid).map(|ty| ty.layout)
+        }
+    };
     let mut broken = Vec::new();
     for oid in before.temporary_relations() {
         let mut renew = |ty: &mut ColumnType| {
             linker.open.clear();
-            let current =
-                linker.current(ty).ok().filter(|current| reads_values_of(&current.ty, ty));
+            let current = linker
+                .current(ty)
+                .ok()
+                .filter(|current| reads_values_of(&current.ty, ty, &keeps_positions));
             current.map(|current| *ty = current.ty).is_some()
         };
         let mut fits = true;
@@ -101,15 +112,22 @@ pub(crate) fn relink_temporary(catalog: &mut Catalog) -> Vec<Oid> {
 }
 
 /// Composite values are stored by position, so fields may only have been added.
-fn reads_values_of(new: &ColumnType, old: &ColumnType) -> bool {
+fn reads_values_of(
+    new: &ColumnType,
+    old: &ColumnType,
+    keeps_positions: &dyn Fn(Oid) -> bool,
+) -> bool {
     if let (Some(new), Some(old)) = (new.element(), old.element()) {
-        return reads_values_of(&new, &old);
+        return reads_values_of(&new, &old, keeps_positions);
     }
-    let (Some(new), Some(old)) = (new.ty.composite(), old.ty.composite()) else {
-        return new.ty.oid() == old.ty.oid();
-    };
-    new.names.starts_with(&old.names)
-        && new.fields.iter().zip(&old.fields).all(|(new, old)| reads_values_of(new, old))
+    let oid = new.ty.oid();
+    oid == old.ty.oid()
+        && new.ty.composite().zip(old.ty.composite()).is_none_or(|(new, old)| {
+            let mut fields = new.fields.iter().zip(&old.fields);
+            keeps_positions(oid)
+                && new.fields.len() >= old.fields.len()
+                && fields.all(|(new, old)| reads_values_of(new, old, keeps_positions))
+        })
 }
 
 struct Linker<'a> {

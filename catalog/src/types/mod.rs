@@ -23,6 +23,9 @@ pub struct TypeDescriptor {
     pub name: String,
     pub owner: Oid,
     pub kind: TypeKind,
+    /// Counts the changes after which a composite type cannot read its earlier values.
+    #[serde(default)]
+    pub(crate) layout: u32,
     /// The type as columns and expressions carry it. `None` until it is linked.
     #[serde(skip)]
     pub(crate) linked: Option<ColumnType>,

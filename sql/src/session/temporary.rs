@@ -46,7 +46,11 @@ impl Session {
                         "Another session has dropped or changed a type that it used.",
                     ));
             }
-            *merged = (shared, catalog);
+            let mut change = catalog.change(self.database.oid, 0, &[]);
+            change.keep_in_session(None);
+            // A definition that another session's rename has broken reports its error when it is used.
+            drop(crate::exec::ddl::respell(&mut change, &merged.1, self.database.oid));
+            *merged = (shared, change.finish().catalog);
         }
         Ok(merged.1.clone())
     }

@@ -25,12 +25,13 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::dispatch::{Produced, run_rows};
 use crate::exec::outcome::RowStream;
-use crate::exec::table_code::TableCode;
+use crate::exec::table_code::{IndexCode, TableCode};
 use crate::exec::write::{CHUNK_ROWS, Effects, Rules, Writer};
 use catalog::keys::{SequenceState, sequence_key};
 use catalog::temporary::{TemporaryIds, is_temporary};
-use catalog::{Catalog, CatalogUpdate, TableDescriptor};
+use catalog::{Catalog, CatalogChange, CatalogUpdate, TableDescriptor};
 use core_domain::{AuditKind, LockMode};
+use expr::Volatility;
 use planner::{DdlPlan, Planned};
 use std::sync::Arc;
 
@@ -72,14 +73,7 @@ impl SchemaChange {
         }
         let more = change::apply(plan, &mut change, ctx)?;
         if plan.affects_definitions() {
-            let (before, database) = (&*ctx.catalog, ctx.database);
-            change.respell_definitions(
-                before,
-                |definition, after| {
-                    planner::respell_definition(before, after, database, definition)
-                },
-                |definition, after| planner::check_definition(after, database, definition).is_ok(),
-            )?;
+            respell(&mut change, &ctx.catalog, ctx.database)?;
         }
         change.link_types()?;
         change.check_persistence()?;
@@ -104,8 +98,47 @@ impl SchemaChange {
         let shared = changed.without_temporary();
         for table in changed.tables().filter(is_new) {
             check_texts(table, if is_temporary(table.oid) { changed } else { &shared })?;
+            if let Some(old) = ctx.catalog.table(table.oid).and_then(|old| ctx.code(old).ok()) {
+                check_immutable(&old, &TableCode::new(table, changed)?)?;
+            }
         }
         carry_out(self.update, &self.more, ctx).await
+    }
+}
+
+/// Prints the definitions anew that name what has been renamed since `before`.
+///
+/// # Errors
+/// 0A000 if one no longer binds. The others are renewed all the same.
+pub(crate) fn respell(
+    change: &mut CatalogChange,
+    before: &Catalog,
+    database: u32,
+) -> SqlResult<()> {
+    Ok(change.respell_definitions(
+        before,
+        |definition, after| planner::respell_definition(before, after, database, definition),
+        |definition, after| planner::check_definition(after, database, definition).is_ok(),
+    )?)
+}
+
+/// # Errors
+/// 42P17 if a column's new type makes an indexed expression or predicate depend on the session.
+fn check_immutable(old: &TableCode, new: &TableCode) -> SqlResult<()> {
+    let is_immutable = |index: &IndexCode| {
+        index
+            .predicate
+            .iter()
+            .chain(&index.expressions)
+            .all(|own| own.volatility() == Volatility::Immutable)
+    };
+    let was_immutable =
+        |oid| old.indexes.iter().any(|own| own.index.oid == oid && is_immutable(own));
+    match new.indexes.iter().any(|own| !is_immutable(own) && was_immutable(own.index.oid)) {
+        true => {
+            Err(SqlError::new("42P17", "functions in index expression must be marked IMMUTABLE"))
+        }
+        false => Ok(()),
     }
 }
 
