@@ -65,6 +65,7 @@ fn register_shape(r: &mut Registry) {
         if let Some(first) = dims.first_mut() {
             first.length -= cut;
         }
+        dims.iter_mut().for_each(|dim| dim.lower = 1);
         let keep: usize = dims.iter().map(|dim| dim.length as usize).product();
         let items = value.items[..if dims.is_empty() { 0 } else { keep }].to_vec();
         if items.is_empty() {

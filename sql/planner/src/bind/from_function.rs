@@ -145,6 +145,9 @@ impl Binder<'_> {
                     "a column definition list is required for functions returning \"record\"";
                 return Err(PlanError::new("42601", message).at(at));
             }
+            if function == "unnest" {
+                return Err(PlanError::unsupported("a column definition list for unnest").at(at));
+            }
             set.with_columns(self.defined_columns(definitions)?)
         } else {
             set

@@ -240,7 +240,7 @@ impl<'a> Framing<'a> {
         match self.call.frame.mode {
             FrameMode::Rows => {
                 let by = offset.as_i64().unwrap_or(0);
-                let at = position as i64 + if preceding { -by } else { by };
+                let at = position as i64 + if preceding { -by } else { by.min(count as i64) };
                 let at = if is_start { at } else { at.saturating_add(1) };
                 Ok(at.clamp(0, count as i64) as usize)
             }
