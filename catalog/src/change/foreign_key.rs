@@ -93,10 +93,15 @@ fn matching_index<'a>(
         has.sort_unstable();
         has == wanted && index.predicate.is_none()
     };
-    let is_deferred = |index: &IndexDescriptor| table.constraint_of_index(index.oid).is_some_and(|own| own.initially_deferred);
+    let is_deferred = |index: &IndexDescriptor| {
+        table.constraint_of_index(index.oid).is_some_and(|own| own.initially_deferred)
+    };
     table.unique_indexes().filter(fits).find(|index| !is_deferred(index)).ok_or_else(|| {
         if table.unique_indexes().any(|index| fits(&index)) {
-            let what = format!("cannot use a deferrable unique constraint for referenced table \"{}\"", table.name);
+            let what = format!(
+                "cannot use a deferrable unique constraint for referenced table \"{}\"",
+                table.name
+            );
             return CatalogError::new("55000", what);
         }
         let what = format!(

@@ -357,7 +357,13 @@ fn an_index_asks_to_be_filled_and_a_dropped_one_to_be_cleared() {
     let made = f.table("album");
     let found = made.index(oid).unwrap();
     assert_eq!(update.new_indexes, [(album, found.id)]);
-    let definition = deparse::index_definition(&f.catalog, deparse::Names::qualifying(SHANGHAI_DATABASE), oid, false).unwrap();
+    let definition = deparse::index_definition(
+        &f.catalog,
+        deparse::Names::qualifying(SHANGHAI_DATABASE),
+        oid,
+        false,
+    )
+    .unwrap();
     assert_eq!(
         definition,
         "CREATE UNIQUE INDEX album_title_idx ON public.album USING btree (title)"
@@ -520,6 +526,12 @@ fn replacing_a_view_keeps_its_columns() {
     assert_eq!(error.message, "cannot change name of view column \"title\" to \"other\"");
     let error = f.refuse(|c| c.create_view(NewView { or_replace: false, ..view(&["title"]) }));
     assert_eq!(error.message, "relation \"v\" already exists");
-    let text = deparse::view_definition(&f.catalog, deparse::Names::qualifying(SHANGHAI_DATABASE), first, false).unwrap();
+    let text = deparse::view_definition(
+        &f.catalog,
+        deparse::Names::qualifying(SHANGHAI_DATABASE),
+        first,
+        false,
+    )
+    .unwrap();
     assert_eq!(text, " SELECT title FROM album;");
 }

@@ -116,7 +116,8 @@ impl Table {
 
     fn table(&mut self, columns: &[(String, String)]) -> Answer {
         self.values.clear();
-        self.descriptor = Some(TableDescriptor { materialized: None,
+        self.descriptor = Some(TableDescriptor {
+            materialized: None,
             oid: 16384,
             database: 6,
             schema: 2200,
@@ -177,7 +178,9 @@ impl Table {
             let descending = direction == "desc";
             parts.push(IndexColumn { column: column.id, descending, nulls_first: descending });
         }
-        Ok(IndexDescriptor { expressions: Vec::new(), operator_classes: Vec::new(),
+        Ok(IndexDescriptor {
+            expressions: Vec::new(),
+            operator_classes: Vec::new(),
             oid: 17000 + id,
             id,
             name: format!("i{id}"),

@@ -95,7 +95,9 @@ pub fn foreign_key(columns: &[&str], referenced: Oid) -> NewForeignKey {
 }
 
 pub fn index(table: Oid, columns: &[&str]) -> NewIndex {
-    let columns = columns.iter().map(|name| NewIndexColumn { expression: None, operator_class: None,
+    let columns = columns.iter().map(|name| NewIndexColumn {
+        expression: None,
+        operator_class: None,
         name: (*name).to_owned(),
         descending: false,
         nulls_first: None,

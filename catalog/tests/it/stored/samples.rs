@@ -51,7 +51,8 @@ pub fn roles() -> [RoleDescriptor; 3] {
 
 pub fn sequence() -> SequenceDescriptor {
     SequenceDescriptor {
-storage: None,        oid: 20_003,
+        storage: None,
+        oid: 20_003,
         database: 20_001,
         schema: 20_002,
         name: "tickets".into(),
@@ -86,7 +87,8 @@ pub fn view() -> ViewDescriptor {
 
 pub fn table() -> TableDescriptor {
     TableDescriptor {
-materialized: None,        oid: 20_005,
+        materialized: None,
+        oid: 20_005,
         database: 20_001,
         schema: 20_002,
         name: "orders".into(),
@@ -146,7 +148,9 @@ fn full_column() -> ColumnDescriptor {
 
 fn index(id: u32, state: IndexState) -> IndexDescriptor {
     IndexDescriptor {
-expressions: Vec::new(), operator_classes: Vec::new(),        oid: 20_020 + id,
+        expressions: Vec::new(),
+        operator_classes: Vec::new(),
+        oid: 20_020 + id,
         id,
         name: format!("index{id}"),
         unique: id < 3,

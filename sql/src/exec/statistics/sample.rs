@@ -252,7 +252,8 @@ mod tests {
             collation: None,
         };
         let table = TableDescriptor {
-materialized: None, oid: 1,
+            materialized: None,
+            oid: 1,
             database: 1,
             schema: 1,
             name: "t".to_owned(),
