@@ -54,10 +54,13 @@ fn recorded_format(node: &NodeProcess) -> Option<u32> {
     Some(text.trim().parse().unwrap())
 }
 
-fn assert_passes_check(server: &Server) {
-    let (output, errors) = psql_file(server, &file("tests/data/check.sql"), &["-At"]);
-    assert_eq!(errors, "");
-    assert_eq!(output, fs::read_to_string(file("tests/data/check.out")).unwrap());
+fn assert_passes_check(server: &Server, format: u32) {
+    let later = (format >= 5).then(|| ("check-5", server.with_database("typed")));
+    for (check, server) in [("check", server.clone())].into_iter().chain(later) {
+        let (output, errors) = psql_file(&server, &file(&format!("tests/data/{check}.sql")), &["-At"]);
+        assert_eq!(errors, "");
+        assert_eq!(output, fs::read_to_string(file(&format!("tests/data/{check}.out"))).unwrap());
+    }
 }
 
 #[test]
@@ -78,13 +81,14 @@ fn every_format_has_a_stored_directory_and_a_row_in_the_manual() {
 #[test]
 fn stored_directories_open_whole_and_survive_ddl_and_restarts() {
     for_each_stored_node(|mut node| {
+        let format = recorded_format(&node).unwrap_or(1);
         // What a crash in the middle of an upgrade leaves.
         fs::write(node.data_dir().join("engine/FORMAT.partial"), "").unwrap();
         start(&mut node);
         assert_eq!(recorded_format(&node), Some(FORMAT));
         node.kill9();
         start(&mut node);
-        assert_passes_check(&node.server());
+        assert_passes_check(&node.server(), format);
 
         let shop = node.server().with_database("shop");
         let run = |sql: &str| psql(&shop, sql).trim().to_owned();
@@ -165,11 +169,12 @@ fn a_stored_role_can_do_what_it_could_until_privileges_are_enforced() {
 #[test]
 fn a_backup_of_each_stored_directory_restores_all_of_it() {
     for_each_stored_node(|mut stored| {
+        let format = recorded_format(&stored).unwrap_or(1);
         start(&mut stored);
         let (folder, fresh) = (crate::backups::Folder::new(), node());
         folder.back_up(&stored.server());
         folder.run(&fresh.server(), "RESTORE CLUSTER FROM $url");
-        assert_passes_check(&fresh.server());
+        assert_passes_check(&fresh.server(), format);
     });
 }
 
@@ -180,6 +185,7 @@ fn stored_backups_restore_whole() {
         entries.filter(|path| path.extension() == Some("gz".as_ref())).collect();
     assert!(!backups.is_empty());
     for backup in backups {
+        let format = backup.file_name().unwrap().to_str().unwrap().trim_matches(|c: char| !c.is_ascii_digit()).parse().unwrap();
         let (directory, fresh) = (tempfile::tempdir().unwrap(), node());
         let mut tar = Command::new("tar");
         assert!(
@@ -194,7 +200,7 @@ fn stored_backups_restore_whole() {
             &fresh.server(),
             &format!("RESTORE CLUSTER FROM 'file://{}/backup'", directory.path().display()),
         );
-        assert_passes_check(&fresh.server());
+        assert_passes_check(&fresh.server(), format);
     }
 }
 
