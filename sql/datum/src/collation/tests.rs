@@ -8,7 +8,18 @@ fn key(locale: &str, text: &str) -> Datum {
 #[test]
 fn sort_keys_are_those_that_indexes_have_stored() {
     assert_eq!(COLLATION_VERSION, "49.0");
-    for (locale, text, stored) in [("en", "a", "PIN")] {
+    for (locale, text, stored) in [
+        ("en", "a", "2c020602060161"),
+        ("en", "Öl 9!", "48420525085b0246c2970902c39d0a01c3966c203921"),
+        ("sv", "Öl", "5fc2800542020702c3870601c3966c"),
+        ("cs", "chata", "3b032c522c02090209016368617461"),
+        ("ru", "Ёж", "29292d0246c2970602c39c0701d081d0b6"),
+        ("zh", "中文", "c29d4dc28b680207020701e4b8ade69687"),
+        ("ja", "カな", "6013310207020701e382abe381aa"),
+        ("de-u-co-phonebk", "Müller", "4454344242344e0245470902c39dc39d0a014dc3bc6c6c6572"),
+        ("en-u-kn", "f10", "36110d0207020701663130"),
+        ("und-u-ka-shifted-ks-level4", "a-b", "2c2e02070207021d060f1d01612d62"),
+    ] {
         let key = key(locale, text);
         let hex: String = key.as_str().unwrap().bytes().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(hex, stored, "{text} in {locale}");

@@ -281,6 +281,10 @@ impl Binder<'_> {
                 }
             };
             self.check_sortable(&expr, item.expr.pos)?;
+            if is_set_op {
+                // PostgreSQL finds the conflict of a UNION ALL only when it compares: 42P22.
+                self.text_order(&collation, expr.sql_type())?;
+            }
             keys.push(self.sorting(Some(item), expr.sql_type(), &collation)?.key(expr));
         }
         Ok(keys)
