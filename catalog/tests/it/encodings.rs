@@ -181,6 +181,7 @@ impl Table {
         Ok(IndexDescriptor {
             expressions: Vec::new(),
             operator_classes: Vec::new(),
+            collations: Vec::new(),
             oid: 17000 + id,
             id,
             name: format!("i{id}"),

@@ -98,6 +98,7 @@ pub fn index(table: Oid, columns: &[&str]) -> NewIndex {
     let columns = columns.iter().map(|name| NewIndexColumn {
         expression: None,
         operator_class: None,
+        collation: None,
         name: (*name).to_owned(),
         descending: false,
         nulls_first: None,

@@ -98,7 +98,11 @@ async fn they_follow_the_types_that_other_sessions_change() {
     ok(&mut own, "insert into moods values ('glad')").await;
     assert_eq!(own.run("select max(m), (table pairs) from moods").await, "glad|(1,2,)\nSELECT 1");
     ok(&mut own, "alter table moods add check (m <> 'sad') not valid; create temp view firsts as select (p).a from pairs").await;
-    ok(&mut other, "alter type mood rename value 'sad' to 'blue'; alter type pair rename attribute a to z").await;
+    ok(
+        &mut other,
+        "alter type mood rename value 'sad' to 'blue'; alter type pair rename attribute a to z",
+    )
+    .await;
     assert!(own.run("insert into moods values ('blue')").await.starts_with("ERROR 23514"));
     assert_eq!(own.run("table firsts").await, "1\nSELECT 1");
     ok(&mut other, "alter type pair drop attribute z").await;

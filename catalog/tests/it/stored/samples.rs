@@ -150,6 +150,7 @@ fn index(id: u32, state: IndexState) -> IndexDescriptor {
     IndexDescriptor {
         expressions: Vec::new(),
         operator_classes: Vec::new(),
+        collations: Vec::new(),
         oid: 20_020 + id,
         id,
         name: format!("index{id}"),

@@ -57,7 +57,8 @@ fn recorded_format(node: &NodeProcess) -> Option<u32> {
 fn assert_passes_check(server: &Server, format: u32) {
     let later = (format >= 5).then(|| ("check-5", server.with_database("typed")));
     for (check, server) in [("check", server.clone())].into_iter().chain(later) {
-        let (output, errors) = psql_file(&server, &file(&format!("tests/data/{check}.sql")), &["-At"]);
+        let (output, errors) =
+            psql_file(&server, &file(&format!("tests/data/{check}.sql")), &["-At"]);
         assert_eq!(errors, "");
         assert_eq!(output, fs::read_to_string(file(&format!("tests/data/{check}.out"))).unwrap());
     }
@@ -185,7 +186,14 @@ fn stored_backups_restore_whole() {
         entries.filter(|path| path.extension() == Some("gz".as_ref())).collect();
     assert!(!backups.is_empty());
     for backup in backups {
-        let format = backup.file_name().unwrap().to_str().unwrap().trim_matches(|c: char| !c.is_ascii_digit()).parse().unwrap();
+        let format = backup
+            .file_name()
+            .unwrap()
+            .to_str()
+            .unwrap()
+            .trim_matches(|c: char| !c.is_ascii_digit())
+            .parse()
+            .unwrap();
         let (directory, fresh) = (tempfile::tempdir().unwrap(), node());
         let mut tar = Command::new("tar");
         assert!(

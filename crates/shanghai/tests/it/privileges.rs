@@ -462,10 +462,15 @@ fn refresh_runs_as_the_owner_and_temporary_tables_need_their_privilege() {
     );
     psql(&superuser, "ALTER SYSTEM SET privileges = 'enforced'");
     psql(&ann, "CREATE VIEW invoked WITH (security_invoker) AS TABLE secret");
-    let queries = ["TABLE invoked", "SELECT nextval('counter')", "SELECT set_config('search_path', 'ann', false)"];
+    let queries = [
+        "TABLE invoked",
+        "SELECT nextval('counter')",
+        "SELECT set_config('search_path', 'ann', false)",
+    ];
     for (number, query) in queries.iter().enumerate() {
         psql(&ann, &format!("CREATE MATERIALIZED VIEW m{number} AS {query} WITH NO DATA"));
-        let refusal = ask(&superuser, &format!("REFRESH MATERIALIZED VIEW ann.m{number}")).0.unwrap_err();
+        let refusal =
+            ask(&superuser, &format!("REFRESH MATERIALIZED VIEW ann.m{number}")).0.unwrap_err();
         assert!(refusal.contains("42501"), "{refusal}");
     }
     psql(&ann, "CREATE MATERIALIZED VIEW me AS SELECT current_user::text WITH NO DATA");

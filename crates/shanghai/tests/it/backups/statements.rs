@@ -279,5 +279,8 @@ fn a_restored_table_shares_its_types_unless_their_labels_have_changed() {
     run(&server, "ALTER TYPE mood RENAME VALUE 'sad' TO 'blue'");
     assert_has(&folder.refusal(&server, "RESTORE TABLE t FROM $url AS later"), &["42710", "mood"]);
     folder.run(&server, "RESTORE DATABASE shanghai FROM $url AS before");
-    assert_eq!(run(&server.with_database("before"), "SELECT m FROM t WHERE n + 1 = 2 AND m = 'sad'"), "sad");
+    assert_eq!(
+        run(&server.with_database("before"), "SELECT m FROM t WHERE n + 1 = 2 AND m = 'sad'"),
+        "sad"
+    );
 }
