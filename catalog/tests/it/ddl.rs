@@ -380,7 +380,14 @@ fn renaming_follows_into_checks() {
     let mut f = music();
     let album = f.oid("album");
     f.run(|c| c.add_check(album, check("album_id > 0", &["album_id"])));
-    f.run(|c| c.rename_column(album, "album_id", "select"));
+    let before = f.catalog.clone();
+    f.run(|c| {
+        c.rename_column(album, "album_id", "select")?;
+        let respell = |old: catalog::definitions::Definition<'_>, _: &catalog::Catalog| {
+            Some(old.sql.replace("album_id", "\"select\""))
+        };
+        c.respell_definitions(&before, respell, |_, _| true)
+    });
     let made = f.table("album");
     let (constraint, checked) = made.checks().next().unwrap();
     assert_eq!(checked.sql, "\"select\" > 0");

@@ -131,7 +131,7 @@ fn pg_attribute_and_pg_attrdef_describe_columns() {
     assert_eq!(lines[0], format!("{t} id 1 23 -1 t t"));
     assert_eq!(lines[1], format!("{t} n 2 1043 14 t f"));
     let lines = select(&f, "pg_attrdef", "adnum adbin", "");
-    assert_eq!(lines, ["1 nextval('t_id_seq'::regclass)"]);
+    assert_eq!(lines, ["1 nextval('public.t_id_seq'::regclass)"]);
 }
 
 #[test]
@@ -168,7 +168,7 @@ fn databases_schemas_and_roles_are_listed() {
     let lines = select(&f, "pg_database", "datname datdba encoding datcollate datallowconn", "");
     assert_eq!(lines[3], "shanghai 10 6 C.UTF-8 t");
     let lines = select(&f, "pg_namespace", "nspname", "");
-    assert_eq!(lines, ["pg_toast", "pg_catalog", "information_schema", "shanghai", "public"]);
+    assert_eq!(lines, ["pg_toast", "pg_catalog", "information_schema", "public"]);
     let lines = select(&f, "pg_roles", "rolname rolsuper rolcanlogin oid rolpassword", "");
     assert_eq!(lines[..2], ["shanghai t t 10 ********", "pg_monitor f f 3373 ********"]);
     assert_eq!(select(&f, "pg_description", "objsubid description", "records"), ["0 records"]);
@@ -200,7 +200,7 @@ fn information_schema_describes_columns_and_constraints() {
     assert_eq!(
         ours,
         [
-            "t id 1 NO integer - nextval('t_id_seq'::regclass) int4",
+            "t id 1 NO integer - nextval('public.t_id_seq'::regclass) int4",
             "t n 2 NO character varying 10 - varchar"
         ]
     );

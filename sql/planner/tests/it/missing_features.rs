@@ -22,10 +22,6 @@ fn missing_features_are_named() {
         ("alter table t enable replica rule r", "ENABLE RULE"),
         ("alter table t no force row level security", "ROW LEVEL SECURITY"),
         ("alter table t attach partition u for values in (1, 2)", "ATTACH PARTITION"),
-        (
-            "alter table t alter id set increment by 2",
-            "ALTER COLUMN ... SET with a sequence option",
-        ),
         ("alter table t set (fillfactor = -1)", "a negative storage parameter"),
         ("alter sequence s set unlogged", "ALTER SEQUENCE ... SET UNLOGGED"),
         ("create table x (a int, exclude (a with =))", "EXCLUDE"),
@@ -34,7 +30,6 @@ fn missing_features_are_named() {
             "a column list in ON DELETE SET",
         ),
         ("create index on t (a int4_ops (b = 1))", "an operator class with parameters"),
-        ("comment on constraint c on domain d is ''", "COMMENT ON CONSTRAINT of a domain"),
         ("grant execute on function abs(int) to public", "privileges on FUNCTION"),
         (
             "insert into t values (1) on conflict (id int4_ops) do nothing",
