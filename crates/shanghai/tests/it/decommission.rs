@@ -19,7 +19,8 @@ fn a_node_that_is_told_to_stop_hands_over_before_its_clients_are_done() {
     until("it leads a range", &server, &leads, |count| count != "0");
 
     let slow = std::thread::spawn(move || psql(&client, "SELECT pg_sleep(6), 'finished'"));
-    std::thread::sleep(Duration::from_millis(500));
+    let running = "SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'SELECT pg_sleep%'";
+    until("the statement runs", &going.server(), running, |count| count == "1");
     std::thread::scope(|scope| {
         let ended = scope.spawn(|| going.terminate(Duration::from_secs(30)));
         let state = format!("SELECT state FROM shanghai.nodes WHERE node_id = {id}");
