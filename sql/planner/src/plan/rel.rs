@@ -29,12 +29,20 @@ use expr::{BoundFunction, Expr};
 use std::ops::Range;
 use std::sync::Arc;
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Rel {
     pub node: RelNode,
     pub fields: Vec<Field>,
     /// Where a LockRows above has to find it again.
     pub source: Option<SourceId>,
+}
+
+/// A plan may be deeper than the thread's stack allows a derived clone to go.
+impl Clone for Rel {
+    fn clone(&self) -> Self {
+        let node = stacker::maybe_grow(256 << 10, 4 << 20, || self.node.clone());
+        Self { node, fields: self.fields.clone(), source: self.source }
+    }
 }
 
 impl Rel {
