@@ -132,7 +132,7 @@ async fn drained_again_after_a_restart() -> Vec<String> {
 }
 
 /// A row that the first hint needs is held for longer than the drain waits.
-async fn the_first_is_held_up() -> Vec<String> {
+async fn the_first_is_held_up(at_most: Duration) -> Vec<String> {
     let (_cluster, first, third) = start().await;
     let (mut writer, mut holder) = (connect(&third).await, connect(&first).await);
     run(&mut holder, &["BEGIN", "INSERT INTO event VALUES (1)"]).await;
@@ -141,9 +141,8 @@ async fn the_first_is_held_up() -> Vec<String> {
     run(&mut writer, &["INSERT INTO event VALUES (2)"]).await;
     let mut reader = connect(&first).await;
     let second = "SELECT count(*) FROM event WHERE id = 2";
-    // Longer than the drain waits for a lock, twice.
     let held = Instant::now();
-    while held.elapsed() < Duration::from_secs(6) && run(&mut reader, &[second]).await == ["0"] {
+    while held.elapsed() < at_most && run(&mut reader, &[second]).await == ["0"] {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     run(&mut holder, &["ROLLBACK"]).await;
@@ -216,13 +215,14 @@ async fn a_drain_without_its_progress_writes_twice() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn what_comes_later_waits_for_what_came_first() {
-    assert_eq!(the_first_is_held_up().await, [""; 0]);
+    // Longer than the drain waits for a lock, twice.
+    assert_eq!(the_first_is_held_up(Duration::from_secs(6)).await, [""; 0]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_gap_that_is_skipped_loses_a_write() {
     plant(PlantedBug::GapsAreSkipped);
-    let found = the_first_is_held_up().await;
+    let found = the_first_is_held_up(testkit::overtime::LIMIT).await;
     let lost = "transaction 1 was acknowledged and is lost";
     assert!(found.iter().any(|line| line == lost), "{found:?}");
 }

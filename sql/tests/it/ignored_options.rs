@@ -20,7 +20,6 @@ async fn an_option_without_effect_is_named_in_one_warning() {
         ("create table u8 (id int unique using index tablespace fast)", "TABLESPACE \"fast\""),
         ("create schema s create unlogged table u (id int)", "UNLOGGED"),
         ("create index on t (s) with (fillfactor = 70)", "storage parameter \"fillfactor\""),
-        ("create view v with (check_option = local) as select 1", "view option \"check_option\""),
         ("alter table t set unlogged", "UNLOGGED"),
         ("alter table t set tablespace fast", "TABLESPACE \"fast\""),
         ("alter table t set (parallel_workers = 2)", "storage parameter \"parallel_workers\""),

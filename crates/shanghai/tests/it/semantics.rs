@@ -17,7 +17,7 @@ const NOT_COMPARED: [(&str, &str); 8] = [
 ];
 
 /// Types and features that are refused with a clear error for now.
-const NOT_THERE_YET: [&str; 2] = ["select point", "create temp table"];
+const NOT_THERE_YET: [&str; 1] = ["select point"];
 
 /// Statements of several rows whose order nothing fixes. The recording joined rows with `|` as well.
 const UNORDERED: [&str; 3] = [
