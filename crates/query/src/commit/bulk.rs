@@ -312,7 +312,9 @@ impl Transaction {
         };
         bulk.check()?;
         let floor = self.shared.oracle.draw_by(self.is_by_quorum()).await?;
-        let span = Span::new(writes[0].key.clone(), writes[writes.len() - 1].key.next());
+        // A copy: the span stays until the commit, and a key may share its allocation with a whole page of rows.
+        let first = Key::from(writes[0].key.as_slice());
+        let span = Span::new(first, writes[writes.len() - 1].key.next());
         // The leaders must hear that the transaction lives, and of its end.
         for descriptor in ranges_of(&self.shared, std::slice::from_ref(&span)).await? {
             let here = span.intersect(&descriptor.span).map_or(span.start.clone(), |s| s.start);
