@@ -29,6 +29,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use calls::{CallStream, Kin, SERVICE_HEADER, answer_calls};
 use codec::{Frame, FrameCodec};
+use core_domain::ClusterVersion;
 use core_domain::record::FORMAT;
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -69,6 +70,7 @@ pub struct GrpcTransport {
     handlers: Handlers,
     peers: RwLock<HashMap<String, Arc<PeerConnection>>>,
     kin: Arc<RwLock<Kin>>,
+    version: ClusterVersion,
     call_seconds: HistogramVec,
     call_failures: IntCounterVec,
 }
@@ -106,6 +108,7 @@ impl GrpcTransport {
             handlers,
             peers,
             kin,
+            version: ClusterVersion::default(),
             call_seconds,
             call_failures,
         };
@@ -212,6 +215,10 @@ impl PeerConnection {
 
 #[async_trait]
 impl Transport for GrpcTransport {
+    fn cluster_version(&self) -> &ClusterVersion {
+        &self.version
+    }
+
     fn local_address(&self) -> &str {
         &self.local_address
     }

@@ -13,6 +13,7 @@
 use crate::transport::{Handler, Transport, TransportError};
 use async_trait::async_trait;
 use bytes::Bytes;
+use core_domain::ClusterVersion;
 use parking_lot::{Mutex, RwLock};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -31,6 +32,7 @@ pub struct MemoryNetwork {
     delays: Mutex<HashMap<(String, Option<&'static str>), Duration>>,
     /// By who called and the service.
     calls: Mutex<HashMap<(String, &'static str), usize>>,
+    version: ClusterVersion,
 }
 
 impl MemoryNetwork {
@@ -98,6 +100,10 @@ pub struct MemoryTransport {
 impl Transport for MemoryTransport {
     fn local_address(&self) -> &str {
         &self.address
+    }
+
+    fn cluster_version(&self) -> &ClusterVersion {
+        &self.network.version
     }
 
     async fn call(

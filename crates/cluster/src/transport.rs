@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use core_domain::ClusterVersion;
 use std::sync::Arc;
 use std::time::Duration;
 use thiserror::Error;
@@ -33,6 +34,9 @@ pub trait Handler: Send + Sync + 'static {
 pub trait Transport: Send + Sync + 'static {
     /// The address at which others reach this node.
     fn local_address(&self) -> &str;
+
+    /// Tells which messages all nodes understand.
+    fn cluster_version(&self) -> &ClusterVersion;
 
     /// `timeout` counts from the last progress: the time that a large call or answer spends
     /// moving over a slow link is not part of it.

@@ -14,6 +14,7 @@
 //! write_buffer.rs WriteBuffer: a running transaction's own writes, pure
 //! read_set.rs     ReadSet: what a serializable transaction has read, pure
 //! record.rs       the encoding of records that gain fields; the data format's number
+//! version.rs      ClusterVersion: which messages and records all nodes understand
 //! error.rs        KvError, classified by what the caller can do
 //! node.rs         NodeState, Locality, ReplicationMode
 //! event.rs        DomainEvent, EventBus: what nodes tell each other
@@ -42,6 +43,7 @@ pub mod record;
 pub mod scan;
 pub mod time;
 pub mod token;
+pub mod version;
 pub mod write_buffer;
 
 pub use consistency::{ConsistencyLevel, Guarantee, IsolationLevel, ReadWish};
@@ -62,4 +64,5 @@ pub use read_set::{ReadSet, ReadSpan};
 pub use scan::{PackedRows, PageBuilder, Pushdown, PushdownDecoder, SpansPage};
 pub use time::{Clock, SystemClock, Timestamp};
 pub use token::{CausalToken, TokenError, TokenKey};
+pub use version::{ClusterVersion, Feature};
 pub use write_buffer::WriteBuffer;

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::virtual_tables::{NodeInfo, RangeCheckInfo, RangeInfo};
 use cluster::{Handler, Membership, Transport};
-use core_domain::{NodeId, RangeId, record};
+use core_domain::{ClusterVersion, NodeId, RangeId, record};
 use replication::{Replica, ReplicaRole, Store};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -98,6 +98,10 @@ impl sql::ClusterView for View {
             Some((replica.descriptor().range.0, replica.approximate_bytes_within(span).ok()?))
         };
         self.store.groups().iter().filter_map(of_replica).filter(|(_, bytes)| *bytes > 0).collect()
+    }
+
+    fn cluster_version(&self) -> ClusterVersion {
+        self.transport.cluster_version().clone()
     }
 
     fn recovery(&self) -> u64 {

@@ -129,6 +129,11 @@ pub trait ClusterView: Send + Sync {
         Vec::new()
     }
 
+    /// Tells which messages and records all nodes understand.
+    fn cluster_version(&self) -> core_domain::ClusterVersion {
+        core_domain::ClusterVersion::default()
+    }
+
     /// Changes with each `shanghai recover`.
     fn recovery(&self) -> u64 {
         0

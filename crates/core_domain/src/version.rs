@@ -1,0 +1,112 @@
+//! The cluster version: the newest format that every node is known to understand.
+//!
+//! A version is a number of [`FORMAT`]. A binary works in a cluster of its own version or of the one
+//! before, which is what lets an operator upgrade one node at a time:
+//!
+//! ```text
+//! binaries   5 5 5 ─▶ 6 5 5 ─▶ 6 6 5 ─▶ 6 6 6 ─▶ 6 6 6
+//! cluster      5        5        5        5        6
+//!            ◀──── a node can return to 5 ────▶  no way back
+//! ```
+//!
+//! A node sends no message and stores no record of a [`Feature`] before [`ClusterVersion::allows`] it.
+//! It accepts them at any time, because nodes learn of a rise at slightly different moments.
+
+use crate::record::FORMAT;
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use thiserror::Error;
+
+/// Something that needs messages or records which earlier releases do not know.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Feature {
+    /// Rebalancing, replication factors and locality rules.
+    Placement,
+    /// Merges, and boundaries that are marked as made by hand.
+    Merges,
+    /// Table locks that hold on all nodes.
+    ClusterTableLocks,
+    /// Indexes that are built and dropped while their table is written.
+    OnlineIndexes,
+    /// The list of all ranges in the system range.
+    RangeDirectory,
+}
+
+impl Feature {
+    /// The first version that has it.
+    pub fn since(self) -> u32 {
+        match self {
+            Self::Placement
+            | Self::Merges
+            | Self::ClusterTableLocks
+            | Self::OnlineIndexes
+            | Self::RangeDirectory => 6,
+        }
+    }
+}
+
+impl fmt::Display for Feature {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Placement => "placement rules",
+            Self::Merges => "merges of ranges",
+            Self::ClusterTableLocks => "table locks across the cluster",
+            Self::OnlineIndexes => "concurrent index builds",
+            Self::RangeDirectory => "range directories",
+        })
+    }
+}
+
+/// A statement needs a later cluster version. SQL reports it as 55000.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[error("{feature} need cluster version {}, and this cluster has version {active}", feature.since())]
+pub struct NotYet {
+    pub feature: Feature,
+    pub active: u32,
+}
+
+/// What one node knows of the cluster version. Clones share their value, which never falls.
+#[derive(Clone, Debug)]
+pub struct ClusterVersion {
+    binary: u32,
+    active: Arc<AtomicU32>,
+}
+
+impl Default for ClusterVersion {
+    /// A cluster that was founded by this release.
+    fn default() -> Self {
+        Self::new(FORMAT, FORMAT)
+    }
+}
+
+impl ClusterVersion {
+    /// `binary` is the newest version that this node understands.
+    pub fn new(binary: u32, active: u32) -> Self {
+        Self { binary, active: Arc::new(AtomicU32::new(active)) }
+    }
+
+    pub fn binary(&self) -> u32 {
+        self.binary
+    }
+
+    pub fn active(&self) -> u32 {
+        self.active.load(Ordering::Acquire)
+    }
+
+    pub fn allows(&self, feature: Feature) -> bool {
+        self.active() >= feature.since()
+    }
+
+    /// # Errors
+    /// The cluster version does not allow `feature` yet.
+    pub fn require(&self, feature: Feature) -> Result<(), NotYet> {
+        if self.allows(feature) { Ok(()) } else { Err(NotYet { feature, active: self.active() }) }
+    }
+
+    /// The caller has made sure that this node cannot start with an earlier binary again.
+    pub fn raise(&self, version: u32) {
+        assert!(version <= self.binary, "version {version} in a binary of version {}", self.binary);
+        self.active.fetch_max(version, Ordering::AcqRel);
+    }
+}
