@@ -54,6 +54,8 @@ const SHARED_ENVELOPE_BYTES_MAX: usize = 128 << 10;
 const FRAMES_IN_FLIGHT_MAX: usize = 8;
 /// Before a frame leaves, other tasks have so many turns to add to it.
 const TURNS: usize = 2;
+/// A node that answers has created its replica of a new range by then, unless it has lost it.
+const MISSING_TIMEOUT: Duration = Duration::from_secs(3);
 const SNAPSHOT_CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
 /// So long a follower may wait to hear that entries are committed: later ones tell it along with themselves.
 const COMMIT_PATIENCE: Duration = Duration::from_millis(20);
@@ -362,6 +364,8 @@ pub struct Link {
     pulse: Option<Arc<Pulse>>,
     /// The last entry that the follower has acknowledged over this link, and to which leader.
     acknowledged: Option<(Vote, LogId)>,
+    /// Since when the follower's node has had no trace of it.
+    missing_since: Option<Instant>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -377,6 +381,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             wanted: self.wanted.clone(),
             pulse: None,
             acknowledged: None,
+            missing_since: None,
         }
     }
 
@@ -550,6 +555,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         let envelope = self.envelope(Message::Append(rpc));
         match judge(self.peers.send_batched(&address, &envelope, is_heartbeat, timeout).await)? {
             Reply::Append(response) => {
+                self.missing_since = None;
                 match response {
                     AppendEntriesResponse::Success => {
                         self.acknowledged = last.map(|last| (vote, last));
@@ -569,6 +575,10 @@ impl RaftNetworkV2<TypeConfig> for Link {
             Reply::Missing => {
                 if had_previous {
                     self.report_reversion().await?;
+                }
+                // A leader that was elected after the loss has no acknowledgement to go by.
+                let missing_for = self.missing_since.get_or_insert_with(Instant::now).elapsed();
+                if had_previous || missing_for >= MISSING_TIMEOUT {
                     self.peers.vanished.lock().insert((self.range, self.target));
                 }
                 Err(RPCError::Unreachable(Unreachable::from_string("no such replica there")))

@@ -124,6 +124,26 @@ async fn the_leader_restores_a_replica_that_vanished_from_its_node() {
     cluster.put(RANGE, "afterwards", "v").await;
 }
 
+/// The range still has its whole log, and the new leader has no acknowledgement from that node.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_elected_after_a_replica_vanished_restores_it() {
+    let (mut cluster, [emptied, ..]) = three().await;
+    cluster.kill(emptied, 1).await;
+    cluster.put(RANGE, "late", "v").await;
+    revert(&mut cluster, emptied, Arc::new(CrashEngine::new()), Some(LossKind::Damaged)).await;
+    let live = peers(&[1, 2, 3]);
+    for _ in 0..300 {
+        for store in cluster.stores.values() {
+            store.reconcile(&live).await;
+        }
+        if cluster.stores[&emptied].group(RANGE).is_some() {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    is_rebuilt(&cluster, emptied, "late").await;
+}
+
 /// Each of the three goes back to a copy; the last one's is the newest.
 async fn lose_everywhere(kind: LossKind) -> Cluster {
     let (mut cluster, nodes) = three().await;
