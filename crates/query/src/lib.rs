@@ -23,6 +23,7 @@ mod txn;
 
 pub use gc::collector::{GC_RETENTION, GcTuning};
 pub use placement::attraction::Attraction;
+pub use routing::directory::DIRECTORY_SERVICE;
 pub use routing::range_service::{RANGE_SERVICE, ROWS_SERVICE};
 pub use routing::sender::{PeerList, RangeSender, SendTuning};
 pub use timestamp::closing::CLOSE_INTERVAL;

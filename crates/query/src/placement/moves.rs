@@ -107,7 +107,7 @@ impl RangeSender {
         if let Some(replica) = self.filled_replica(range) {
             return Some(replica.descriptor());
         }
-        self.ask_peers(Envelope::LocateRange { range }).await;
+        self.look_up_range(range).await;
         self.cache.get(range)
     }
 

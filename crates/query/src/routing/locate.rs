@@ -1,15 +1,20 @@
-//! Which range has a key: by the replicas here, by what was learnt before, else by asking the other nodes.
+//! Which range has a key: by the replicas here, by what was learnt before, else by asking other nodes.
+//!
+//! The nodes that the directory names are asked first (`directory.rs`), and the rest only if none of these knows.
 
 use crate::routing::range_service::{Envelope, RANGE_SERVICE, Reply, decode, encode};
 use crate::routing::sender::RangeSender;
-use core_domain::{Key, KvError, KvResult, RangeId};
+use bytes::Bytes;
+use core_domain::{Key, KvError, KvResult, NodeId, RangeId};
 use futures::StreamExt;
-use replication::{Leadership, RangeDescriptor, Replica};
+use replication::{Leadership, RangeDescriptor, Replica, ReplicaPlace};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Nodes that are asked at the same time.
 const PEERS_AT_ONCE: usize = 4;
+/// Two round trips between regions.
+const RELOCATE_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl RangeSender {
     /// The range that has `key`.
@@ -32,7 +37,7 @@ impl RangeSender {
             if let Some(found) = newer(local, known) {
                 return Ok(found);
             }
-            if self.ask_peers(Envelope::Locate { key: key.clone(), before }).await {
+            if self.look_up(key, before, |_| true).await {
                 continue;
             }
             if started.elapsed() >= self.tuning.unavailable_timeout.get() {
@@ -57,33 +62,92 @@ impl RangeSender {
         })
     }
 
-    /// Whether some node knew; the answer is in the cache then.
-    pub(crate) async fn ask_peers(&self, question: Envelope) -> bool {
+    /// With fewer, one round of calls asks them all, and the directory would save nothing.
+    pub(crate) fn has_many_peers(&self) -> bool {
+        self.others().len() > PEERS_AT_ONCE
+    }
+
+    /// What has become of `stale`, whose replicas name no leader. `None`: no node knows anything newer.
+    pub(crate) async fn relocate(&self, stale: &RangeDescriptor) -> Option<Arc<RangeDescriptor>> {
+        let start = &stale.span.start;
+        let is_newer = |found: &RangeDescriptor| found.generation > stale.generation;
+        let known = || {
+            let local = self.local(start, false).map(|replica| replica.descriptor());
+            local.into_iter().chain(self.cache.at(start)).find(|known| is_newer(known))
+        };
+        if known().is_none() {
+            // As a rule an election is under way, and the request should soon be sent again.
+            let _ =
+                tokio::time::timeout(RELOCATE_TIMEOUT, self.look_up(start, false, is_newer)).await;
+        }
+        known()
+    }
+
+    /// Asks for the descriptor and the leader of `range`; the answer is in the cache then.
+    pub(crate) async fn look_up_range(&self, range: RangeId) {
+        let known = self.cache.get(range);
+        self.ask_peers(Envelope::LocateRange { range }, known.as_deref(), |_| true).await;
+    }
+
+    async fn look_up(
+        &self,
+        key: &Key,
+        before: bool,
+        is_wanted: impl Fn(&RangeDescriptor) -> bool,
+    ) -> bool {
+        let hint = self.hint(key, before).await;
+        self.ask_peers(Envelope::Locate { key: key.clone(), before }, hint.as_ref(), is_wanted)
+            .await
+    }
+
+    /// Whether some node had a wanted answer; that is in the cache then.
+    async fn ask_peers(
+        &self,
+        question: Envelope,
+        hint: Option<&RangeDescriptor>,
+        is_wanted: impl Fn(&RangeDescriptor) -> bool,
+    ) -> bool {
         let question = encode(&question);
         let mut places = self.reachable();
         if places.is_empty() {
             places = self.others();
         }
-        let asked = places.into_iter().map(|(_, address)| {
-            let question = question.clone();
-            async move {
-                let timeout = self.tuning.call_timeout;
-                let answer = self.transport.call(&address, RANGE_SERVICE, question, timeout).await;
-                match decode(&answer.ok()?) {
-                    Ok(Reply::Located(found)) => found,
-                    _ => None,
+        let is_likely = |(node, _): &(NodeId, String)| {
+            hint.is_some_and(|hint| hint.replica_on(*node).is_some())
+        };
+        let (likely, rest): (Vec<_>, Vec<_>) = places.into_iter().partition(is_likely);
+        for places in [likely, rest] {
+            let asked: Vec<_> =
+                places.into_iter().map(|(_, address)| self.ask_peer(address, &question)).collect();
+            let mut answers = futures::stream::iter(asked).buffer_unordered(PEERS_AT_ONCE);
+            let mut is_known = false;
+            while let Some(answer) = answers.next().await {
+                let Some((descriptor, leader)) = answer else { continue };
+                if is_wanted(&descriptor) {
+                    self.cache.learn(&descriptor);
+                    self.cache.learn_leader(descriptor.range, leader.as_ref());
+                    return true;
                 }
+                is_known = true;
             }
-        });
-        let mut answers = futures::stream::iter(asked).buffer_unordered(PEERS_AT_ONCE);
-        while let Some(answer) = answers.next().await {
-            if let Some((descriptor, leader)) = answer {
-                self.cache.learn(&descriptor);
-                self.cache.learn_leader(descriptor.range, leader.as_ref());
-                return true;
+            if is_known {
+                break;
             }
         }
         false
+    }
+
+    async fn ask_peer(
+        &self,
+        address: String,
+        question: &Bytes,
+    ) -> Option<(RangeDescriptor, Option<ReplicaPlace>)> {
+        let timeout = self.tuning.call_timeout;
+        let answer = self.transport.call(&address, RANGE_SERVICE, question.clone(), timeout).await;
+        match decode(&answer.ok()?) {
+            Ok(Reply::Located(found)) => found,
+            _ => None,
+        }
     }
 
     /// `range` is not what it was taken for. The caller looks again at once: a replica that is behind

@@ -5,6 +5,7 @@
 //! range_service.rs  the messages between nodes, and their handlers
 //! range_cache.rs    the last known range and leader of a key
 //! locate.rs         finds the range of a key
+//! directory.rs      tells which nodes to ask for it
 //! damage.rs         transfers a range whose replica here is damaged
 //! relay.rs          calls a node through a third one
 //! heard.rs          liveness and latency of the other nodes
@@ -14,6 +15,7 @@
 //! Imports `placement` for the state that nodes report. `nearest` also imports `txn` and `timestamp`.
 
 pub(crate) mod damage;
+pub(crate) mod directory;
 pub(crate) mod heard;
 pub(crate) mod locate;
 pub(crate) mod nearest;

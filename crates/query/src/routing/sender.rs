@@ -10,6 +10,7 @@
 //! What it does not do: decide what a failed commit means.
 
 use crate::placement::leaders::Vitals;
+use crate::routing::directory::{self, DIRECTORY_SERVICE, Directory, DirectoryService};
 use crate::routing::heard::{Heard, SILENCE};
 use crate::routing::range_cache::RangeCache;
 use crate::routing::range_service::{
@@ -34,6 +35,9 @@ use telemetry::trace;
 
 /// A remote wait for a lock is renewed this often, so that no call stays open for ever.
 const LOCK_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// After so many attempts in vain, a request asks where its range is now.
+const RELOCATE_EVERY: u32 = 3;
 
 /// What an attempt gets that begins when the time is nearly over.
 const PATIENCE_MIN: Duration = Duration::from_millis(100);
@@ -90,6 +94,7 @@ pub struct RangeSender {
     pub(crate) transport: Arc<dyn Transport>,
     peers: PeerList,
     pub(crate) cache: RangeCache,
+    pub(crate) directory: Directory,
     pub(crate) tuning: SendTuning,
     /// Of the other nodes that have answered a closing.
     pub(crate) heard: Mutex<HashMap<NodeId, Heard>>,
@@ -141,6 +146,7 @@ impl RangeSender {
             transport,
             peers,
             cache: RangeCache::default(),
+            directory: Directory::default(),
             tuning,
             heard: Mutex::default(),
             vitals: Mutex::default(),
@@ -153,6 +159,9 @@ impl RangeSender {
         let service = Arc::new(RangeService(Arc::downgrade(&sender)));
         sender.transport.register(RANGE_SERVICE, service.clone());
         sender.transport.register(ROWS_SERVICE, service);
+        let service = Arc::new(DirectoryService(Arc::downgrade(&sender)));
+        sender.transport.register(DIRECTORY_SERVICE, service);
+        tokio::spawn(directory::report(Arc::downgrade(&sender)));
         sender
     }
 
@@ -254,10 +263,7 @@ impl RangeSender {
             Some(replica) => replica.descriptor(),
             None => match self.cache.at(&Key::system("")).filter(|known| known.range == range) {
                 Some(known) => known,
-                None => {
-                    self.ask_peers(Envelope::LocateRange { range }).await;
-                    self.locate(&Key::system("")).await?
-                }
+                None => self.locate(&Key::system("")).await?,
             },
         };
         match self.send(&descriptor, request).await {
@@ -305,8 +311,10 @@ impl RangeSender {
         let mut hint = None;
         // The leader that was asked last had lost its majority.
         let mut was_lost = false;
+        let mut moved: Option<Arc<RangeDescriptor>> = None;
         loop {
             let begun = Instant::now();
+            let descriptor = moved.as_deref().unwrap_or(descriptor);
             let target = self.target(descriptor, hint.take(), redirects);
             let miss = match target {
                 Some(target) => {
@@ -384,6 +392,16 @@ impl RangeSender {
                     _ => KvError::Unavailable { range, reason: self.explain(descriptor, &reason) }
                         .into(),
                 });
+            }
+            // Its replicas may have moved to other nodes, or it may have been merged.
+            if redirects % RELOCATE_EVERY == 0
+                && let Some(found) = Box::pin(self.relocate(descriptor)).await
+            {
+                if found.range != range {
+                    self.correct(range, Some(&found)).await;
+                    return Err(RangeError::WrongRange { actual: Some((*found).clone()) });
+                }
+                moved = Some(found);
             }
             // Two nodes that each believe that the other leads are given time to learn.
             match hint.is_none() {
@@ -528,7 +546,7 @@ impl RangeSender {
         loop {
             tokio::time::sleep(LEADER_CHECK_INTERVAL).await;
             if self.store.group(range).is_none() && self.is_silent(node) {
-                self.ask_peers(Envelope::LocateRange { range }).await;
+                self.look_up_range(range).await;
             }
             let now = led_by().map(|place| place.node);
             let Some(leader) = now.filter(|leader| *leader != node) else { continue };

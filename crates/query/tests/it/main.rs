@@ -3,6 +3,7 @@
 mod async_commit;
 mod attraction;
 mod bulk;
+mod directory;
 mod erasing;
 mod failures;
 mod garbage;
