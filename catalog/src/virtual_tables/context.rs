@@ -1,6 +1,6 @@
 //! What system relations need to know beyond the catalog. The session fills it in.
 
-use super::{JobInfo, RangeCheckInfo, SpanInfo, StatementsInfo, UsageInfo};
+use super::{JobInfo, RangeCheckInfo, SpanInfo, StatementsInfo, UsageInfo, VersionInfo};
 use crate::deparse::Names;
 use crate::keys::SequenceState;
 use crate::statistics::Analysis;
@@ -36,6 +36,7 @@ pub struct VirtualContext {
     pub events: Vec<EventInfo>,
     pub jobs: Vec<JobInfo>,
     pub range_checks: Vec<RangeCheckInfo>,
+    pub versions: Vec<VersionInfo>,
     pub usage: UsageInfo,
     pub statements: StatementsInfo,
     pub last_trace: Vec<SpanInfo>,

@@ -15,7 +15,7 @@
 //! relations.rs            pg_class, pg_attribute, pg_attrdef, pg_index, pg_constraint, ...
 //! cluster.rs              pg_database, pg_roles, ..., pg_settings, pg_stat_activity, shanghai.*
 //! activity.rs             pg_stat_statements, pg_stat_database, pg_stat_*_tables, shanghai.last_trace
-//! operations.rs           shanghai.jobs, shanghai.check_ranges()
+//! operations.rs           shanghai.jobs, shanghai.versions, shanghai.check_ranges()
 //! programs.rs             pg_proc, pg_am, pg_opclass, pg_language
 //! collations.rs           pg_collation
 //! listings.rs             pg_tables, pg_views, pg_indexes, pg_sequences, pg_timezone_*
@@ -48,7 +48,7 @@ pub use context::{
     ConflictInfo, CursorInfo, EventInfo, FunctionInfo, LockInfo, NodeInfo, PreparedInfo,
     ProvisionalInfo, RangeInfo, SessionInfo, SettingInfo, VirtualContext,
 };
-pub use operations::{JobInfo, RangeCheckInfo};
+pub use operations::{JobInfo, RangeCheckInfo, VersionInfo};
 pub use programs::{is_default_operator_class, operator_class_accepts};
 pub(crate) use relations::view_of_rule;
 

@@ -1,4 +1,4 @@
-//! `shanghai.jobs` and `shanghai.check_ranges()`.
+//! `shanghai.jobs`, `shanghai.versions` and `shanghai.check_ranges()`.
 
 use super::row::{Row, time};
 use super::{VirtualContext, VirtualTable};
@@ -24,6 +24,17 @@ pub struct JobInfo {
     /// The moment that it has saved or restored.
     pub as_of: Option<i64>,
     pub error: Option<String>,
+}
+
+/// One node's versions, or why they are not known.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct VersionInfo {
+    pub node: u64,
+    pub release: Option<String>,
+    /// The newest cluster version that its binary knows.
+    pub binary: Option<u32>,
+    pub cluster: Option<u32>,
+    pub problem: Option<String>,
 }
 
 /// What comparing the replicas of one range has found.
@@ -64,6 +75,23 @@ pub(super) fn jobs(table: &VirtualTable, _: &Catalog, context: &VirtualContext) 
             .put("finished_at", time(job.finished))
             .put("as_of", time(job.as_of))
             .put("error", job.error.as_deref())
+            .done()
+    });
+    rows.collect()
+}
+
+pub(super) fn versions(
+    table: &VirtualTable,
+    _: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let rows = context.versions.iter().map(|node| {
+        Row::new(table)
+            .put("node_id", node.node)
+            .put("release", node.release.as_deref())
+            .put("binary_version", node.binary.map(u64::from))
+            .put("cluster_version", node.cluster.map(u64::from))
+            .put("problem", node.problem.as_deref())
             .done()
     });
     rows.collect()

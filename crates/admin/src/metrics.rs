@@ -124,6 +124,11 @@ fn samples(node: &Node) -> Vec<Metric> {
             store.repair_status().replaced as f64,
         ),
         Metric::gauge(
+            "shanghai_cluster_version",
+            "The cluster version, as this node has recorded it.",
+            f64::from(cluster::Transport::cluster_version(&*node.transport).active()),
+        ),
+        Metric::gauge(
             "shanghai_backup_age_seconds",
             "Age of the cluster's newest backup; +Inf if there is none.",
             server.backup_status().age().map_or(f64::INFINITY, |age| age.as_secs_f64()),

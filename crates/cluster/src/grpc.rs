@@ -7,7 +7,7 @@
 //! A call that is part of a trace brings the other node's spans back (`traced.rs`).
 //!
 //! Each cluster numbers its nodes and ranges from one, and a node may listen where another cluster's did: calls from
-//! one cluster to another are refused. So are calls between nodes of different formats (`method.rs`).
+//! one cluster to another are refused. So are calls between nodes whose versions are too far apart (`method.rs`).
 //!
 //! With a cluster secret or certificates, connections use mutual TLS, and calls in clear text are refused (`admission.rs`).
 //!
@@ -30,9 +30,9 @@ use bytes::Bytes;
 use calls::{CallStream, Kin, SERVICE_HEADER, answer_calls};
 use codec::{Frame, FrameCodec};
 use core_domain::ClusterVersion;
-use core_domain::record::FORMAT;
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use method::Versions;
 use parking_lot::RwLock;
 use parts::Window;
 use std::collections::HashMap;
@@ -86,11 +86,15 @@ struct PeerConnection {
 impl GrpcTransport {
     /// `local_address` is what others dial.
     pub fn new(local_address: String) -> Arc<Self> {
-        Self::with_tls(local_address, None)
+        Self::with_tls(local_address, None, ClusterVersion::default())
     }
 
     /// With `tls`, it talks only to nodes that have credentials of the same cluster.
-    pub fn with_tls(local_address: String, tls: Option<Arc<tls::NodeTls>>) -> Arc<Self> {
+    pub fn with_tls(
+        local_address: String,
+        tls: Option<Arc<tls::NodeTls>>,
+        version: ClusterVersion,
+    ) -> Arc<Self> {
         let (handlers, peers, kin) = Default::default();
         let call_seconds = metrics::latency_by(
             "shanghai_peer_call_duration_seconds",
@@ -108,7 +112,7 @@ impl GrpcTransport {
             handlers,
             peers,
             kin,
-            version: ClusterVersion::default(),
+            version,
             call_seconds,
             call_failures,
         };
@@ -167,6 +171,7 @@ impl GrpcTransport {
                 admission: self.admission.clone(),
                 handlers: self.handlers.clone(),
                 kin: self.kin.clone(),
+                version: self.version.clone(),
                 stopping,
             })
             .serve_with_incoming_shutdown(incoming, stopped)
@@ -196,9 +201,17 @@ impl GrpcTransport {
 }
 
 impl PeerConnection {
-    /// The stream that a service's calls share.
-    fn stream(&self, address: &str, service: &'static str, kin: &RwLock<Kin>) -> Arc<CallStream> {
-        let open = |stream: &&Arc<CallStream>| !stream.has_ended();
+    /// The stream that a service's calls share. A new cluster version needs a new one.
+    fn stream(
+        &self,
+        address: &str,
+        service: &'static str,
+        kin: &RwLock<Kin>,
+        versions: Versions,
+    ) -> Arc<CallStream> {
+        let open = |stream: &&Arc<CallStream>| {
+            stream.versions.active >= versions.active && !stream.has_ended()
+        };
         if let Some(stream) = self.streams.read().get(service).filter(open) {
             return stream.clone();
         }
@@ -207,7 +220,8 @@ impl PeerConnection {
             return stream.clone();
         }
         let (channel, window) = (self.channel.clone(), self.window.clone());
-        let stream = CallStream::open(channel, window, address, service, kin.read().clone());
+        let stream =
+            CallStream::open(channel, window, address, service, kin.read().clone(), versions);
         streams.insert(service, stream.clone());
         stream
     }
@@ -235,7 +249,8 @@ impl Transport for GrpcTransport {
             true => (TRACED_SERVICE, traced::wrap_call(service, &payload)),
             false => (service, payload),
         };
-        let stream = self.peer(address)?.stream(address, carrier, &self.kin);
+        let stream =
+            self.peer(address)?.stream(address, carrier, &self.kin, Versions::of(&self.version));
         let answer = stream.call(payload, timeout).await;
         if let Err(TransportError::Refused { reason, .. }) = &answer
             && (reason == NEEDS_CREDENTIALS || reason == PARTED)
@@ -261,7 +276,7 @@ fn unreachable(address: &str, reason: impl ToString) -> TransportError {
 }
 
 /// What became of the calls on a stream that could not be opened.
-fn classify(address: &str, status: &Status) -> TransportError {
+fn classify(address: &str, status: &Status, own: Versions) -> TransportError {
     match status.code() {
         // Connecting failed, before anything was sent.
         Code::Unavailable if status.message().contains("connect") => {
@@ -273,7 +288,7 @@ fn classify(address: &str, status: &Status) -> TransportError {
         },
         // Only a node of format 1 does not know the method.
         Code::Unimplemented => {
-            let reason = method::mismatch(method::UNNUMBERED_FORMAT, FORMAT);
+            let reason = method::mismatch(method::UNNUMBERED_FORMAT, own.active);
             TransportError::Refused { address: address.into(), reason }
         }
         _ => lost(address),
@@ -307,6 +322,7 @@ struct NodeService {
     admission: Arc<Admission>,
     handlers: Handlers,
     kin: Arc<RwLock<Kin>>,
+    version: ClusterVersion,
     stopping: CancellationToken,
 }
 
@@ -332,10 +348,10 @@ impl tonic::codegen::Service<http::Request<Body>> for NodeService {
             if !request.extensions().get().is_some_and(is_admitted) {
                 return Ok(Status::unauthenticated(NEEDS_CREDENTIALS).into_http());
             }
-            let Some(caller_format) = method::format_of(request.uri().path()) else {
+            let Some(versions) = Versions::read(request.uri(), request.headers()) else {
                 return Ok(Status::unimplemented("no such method").into_http());
             };
-            let method = CallsMethod { service, caller_format };
+            let method = CallsMethod { service, versions };
             let mut grpc = tonic::server::Grpc::new(FrameCodec)
                 .max_decoding_message_size(MESSAGE_BYTES_MAX)
                 .max_encoding_message_size(MESSAGE_BYTES_MAX);
@@ -346,7 +362,8 @@ impl tonic::codegen::Service<http::Request<Body>> for NodeService {
 
 struct CallsMethod {
     service: NodeService,
-    caller_format: u32,
+    /// The caller's.
+    versions: Versions,
 }
 
 impl tonic::server::StreamingService<Frame> for CallsMethod {
@@ -360,19 +377,25 @@ impl tonic::server::StreamingService<Frame> for CallsMethod {
             return std::future::ready(Err(Status::invalid_argument("calls of no service")));
         };
         let caller = Kin::read(request.metadata());
-        let NodeService { handlers, kin, stopping, .. } = self.service.clone();
-        let caller_format = self.caller_format;
-        if caller_format != FORMAT {
-            let reason = method::mismatch(FORMAT, caller_format);
+        let NodeService { handlers, kin, version, stopping, .. } = self.service.clone();
+        let versions = self.versions;
+        if let Some(reason) = Versions::of(&version).refusal(versions) {
             tracing::warn!(%service, "refusing calls: {reason}");
         }
-        let refusal = move || match caller_format {
-            FORMAT if caller.is_foreign_to(&kin.read()) => {
+        let refusal = move || {
+            let own = kin.read();
+            if let Some(reason) = Versions::of(&version).refusal(versions) {
+                Some(reason)
+            } else if caller.is_foreign_to(&own) {
                 Some("the called node belongs to another cluster".to_owned())
+            } else if caller.is_parted_from(&own) {
+                Some(PARTED.to_owned())
+            } else if versions.active > version.active() && caller.is_member_with(&own) {
+                // Before the call is handled: it may bring records that an earlier binary cannot read.
+                version.raise(versions.active).err()
+            } else {
+                None
             }
-            FORMAT if caller.is_parted_from(&kin.read()) => Some(PARTED.to_owned()),
-            FORMAT => None,
-            other => Some(method::mismatch(FORMAT, other)),
         };
         let window = request
             .extensions()
@@ -389,6 +412,7 @@ impl tonic::server::StreamingService<Frame> for CallsMethod {
 mod tests {
     use super::admission::CONNECT_TIMEOUT;
     use super::*;
+    use core_domain::version::PREVIOUS;
     use core_domain::{ClusterId, NodeId};
     use tokio::net::TcpListener;
 
@@ -457,6 +481,30 @@ mod tests {
         server.belongs_to(&member(Some(2), "a:1"));
         let refused = call().await;
         assert!(matches!(refused, Err(TransportError::Refused { .. })), "{refused:?}");
+    }
+
+    #[tokio::test]
+    async fn a_member_of_a_later_cluster_version_raises_the_called_node() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let behind = || ClusterVersion::new(PREVIOUS + 1, PREVIOUS);
+        let [server, client] =
+            [(), ()].map(|()| GrpcTransport::with_tls(String::new(), None, behind()));
+        let member =
+            Identity { node: NodeId(1), cluster: None, founders: vec!["a:1".into()], recovery: 0 };
+        server.register("echo", Arc::new(Echo));
+        server.belongs_to(&member);
+        client.belongs_to(&member);
+        let serving = server.clone();
+        tokio::spawn(async move { serving.serve(listener, std::future::pending()).await });
+        let stranger = GrpcTransport::new(String::new());
+        for caller in [&client, &stranger] {
+            caller.call(&address, "echo", Bytes::new(), CONNECT_TIMEOUT * 5).await.unwrap();
+            assert_eq!(server.cluster_version().active(), PREVIOUS);
+        }
+        client.cluster_version().raise(PREVIOUS + 1).unwrap();
+        client.call(&address, "echo", Bytes::new(), CONNECT_TIMEOUT * 5).await.unwrap();
+        assert_eq!(server.cluster_version().active(), PREVIOUS + 1);
     }
 
     /// A delayed acknowledgement takes 40 ms, so that these calls would take two seconds.

@@ -66,11 +66,18 @@ pub struct NotYet {
     pub active: u32,
 }
 
+/// The oldest cluster version that this release works in.
+pub const PREVIOUS: u32 = FORMAT - 1;
+
+/// Makes a version durable, so that this node cannot start with an earlier binary again.
+pub type Recorder = Arc<dyn Fn(u32) -> Result<(), String> + Send + Sync>;
+
 /// What one node knows of the cluster version. Clones share their value, which never falls.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct ClusterVersion {
     binary: u32,
     active: Arc<AtomicU32>,
+    recorder: Recorder,
 }
 
 impl Default for ClusterVersion {
@@ -80,10 +87,20 @@ impl Default for ClusterVersion {
     }
 }
 
+impl fmt::Debug for ClusterVersion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "cluster version {} in a binary of version {}", self.active(), self.binary)
+    }
+}
+
 impl ClusterVersion {
-    /// `binary` is the newest version that this node understands.
+    /// For a process without a data directory. `binary` is the newest version that it understands.
     pub fn new(binary: u32, active: u32) -> Self {
-        Self { binary, active: Arc::new(AtomicU32::new(active)) }
+        Self::recorded(binary, active, Arc::new(|_| Ok(())))
+    }
+
+    pub fn recorded(binary: u32, active: u32, recorder: Recorder) -> Self {
+        Self { binary, active: Arc::new(AtomicU32::new(active)), recorder }
     }
 
     pub fn binary(&self) -> u32 {
@@ -104,9 +121,22 @@ impl ClusterVersion {
         if self.allows(feature) { Ok(()) } else { Err(NotYet { feature, active: self.active() }) }
     }
 
-    /// The caller has made sure that this node cannot start with an earlier binary again.
-    pub fn raise(&self, version: u32) {
-        assert!(version <= self.binary, "version {version} in a binary of version {}", self.binary);
+    /// Takes note that the cluster has reached `version`.
+    ///
+    /// # Errors
+    /// This binary is too old for it, or the recorder has failed.
+    pub fn raise(&self, version: u32) -> Result<(), String> {
+        if version <= self.active() {
+            return Ok(());
+        }
+        if version > self.binary {
+            return Err(format!(
+                "the cluster has version {version}, and this release knows versions up to {}",
+                self.binary
+            ));
+        }
+        (self.recorder)(version)?;
         self.active.fetch_max(version, Ordering::AcqRel);
+        Ok(())
     }
 }

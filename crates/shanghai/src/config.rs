@@ -113,6 +113,10 @@ pub struct Options {
     #[arg(long)]
     #[serde(skip)]
     pub accept_data_loss: bool,
+    /// For tests of rolling upgrades: behave as a binary of the previous cluster version
+    #[arg(long, hide = true)]
+    #[serde(skip)]
+    pub act_as_previous_release: bool,
     /// TOML file with the same names
     #[arg(long, env = "SHANGHAI_CONFIG", value_name = "FILE")]
     #[serde(skip)]
@@ -144,6 +148,8 @@ pub struct Config {
     pub settings: Vec<Flag>,
     pub log_format: String,
     pub accept_data_loss: bool,
+    /// The newest cluster version that this node accepts.
+    pub binary_version: u32,
 }
 
 impl Config {
@@ -225,6 +231,8 @@ impl Config {
             settings,
             log_format: options.log_format.unwrap_or_else(|| "text".into()),
             accept_data_loss: options.accept_data_loss,
+            binary_version: core_domain::record::FORMAT
+                - u32::from(options.act_as_previous_release),
         };
         if !options.insecure {
             config.refuse_unsafe_listeners()?;

@@ -11,7 +11,7 @@
 use crate::config::Config;
 use crate::{format, identity};
 use anyhow::{Context, Result, bail};
-use core_domain::NodeId;
+use core_domain::{ClusterVersion, NodeId};
 use replication::range::rebuild;
 use std::fs::{self, DirBuilder, Permissions};
 use std::io;
@@ -30,10 +30,10 @@ const OTHERS: u32 = 0o007;
 ///
 /// # Errors
 /// Of the disk; a format that this release does not know; a lone node's lost writes, unless they are accepted.
-pub fn open(config: &Config, options: &RocksOptions) -> Result<RocksEngine> {
+pub fn open(config: &Config, options: &RocksOptions) -> Result<(RocksEngine, ClusterVersion)> {
     let engine_dir = config.data_dir.join(ENGINE);
     let name = || format!("data directory {}", config.data_dir.display());
-    format::check(&engine_dir).with_context(name)?;
+    format::check(&engine_dir, config.binary_version).with_context(name)?;
     prepare(&config.data_dir, &engine_dir).with_context(name)?;
     if config.accept_data_loss {
         tracing::warn!("--accept-data-loss is meant for one start: leave it out the next time");
@@ -41,8 +41,7 @@ pub fn open(config: &Config, options: &RocksOptions) -> Result<RocksEngine> {
     let on_loss = |loss: &LogLoss, left: &dyn EngineReader| decide(config, loss, left);
     let engine = RocksEngine::open_with(&engine_dir, options, on_loss)
         .with_context(|| format!("opening {}", engine_dir.display()))?;
-    format::record(&engine_dir).with_context(name)?;
-    Ok(engine)
+    Ok((engine, format::open(&engine_dir, config.binary_version).with_context(name)?))
 }
 
 /// Adds the way out to an error that says that the node's own records are unreadable.

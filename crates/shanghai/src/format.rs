@@ -7,12 +7,17 @@
 //! The number is a plain file so that it can be read without opening RocksDB, whose recovery writes.
 //! A directory without the file is new or has format 1. An upgrade changes only the number: records
 //! carry their own versions, and old ones stay readable.
+//!
+//! The number is also this node's record of the cluster version. It stays at the previous release's until
+//! the cluster version rises, so that the previous release can still open the directory.
 
 use anyhow::{Context, Result, bail};
-use core_domain::record::FORMAT;
+use core_domain::ClusterVersion;
+use core_domain::version::PREVIOUS;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::Path;
+use std::sync::{Arc, Mutex};
 
 const FILE: &str = "FORMAT";
 const PARTIAL_FILE: &str = "FORMAT.partial";
@@ -23,7 +28,7 @@ const FILE_BYTES_MAX: u64 = 64;
 ///
 /// # Errors
 /// The format is newer than this release's, or the file is unreadable.
-pub fn check(engine_dir: &Path) -> Result<Option<u32>> {
+pub fn check(engine_dir: &Path, binary: u32) -> Result<Option<u32>> {
     let path = engine_dir.join(FILE);
     let mut bytes = Vec::new();
     match File::open(&path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)) {
@@ -31,36 +36,51 @@ pub fn check(engine_dir: &Path) -> Result<Option<u32>> {
         read => read.with_context(|| format!("reading {}", path.display()))?,
     };
     match String::from_utf8_lossy(&bytes).trim().parse() {
-        Ok(found @ 1..=FORMAT) => Ok(Some(found)),
         Ok(0) | Err(_) => {
             bail!("{} does not hold a format number. Nothing was changed", path.display())
         }
+        Ok(found) if found <= binary => Ok(Some(found)),
         Ok(found) => bail!(
-            "it has format {found}, and this release reads formats 1 to {FORMAT}. Nothing was \
+            "it has format {found}, and this release reads formats 1 to {binary}. Nothing was \
              changed: start it with the release that wrote it, or a later one"
         ),
     }
 }
 
-/// Durably records this release's format. The caller holds the directory's lock.
+/// The cluster version that the directory has, at least the oldest that this release works in. The caller holds
+/// the directory's lock.
 ///
 /// # Errors
 /// Those of [`check`], and of the disk.
-pub fn record(engine_dir: &Path) -> Result<()> {
+pub fn open(engine_dir: &Path, binary: u32) -> Result<ClusterVersion> {
+    let active = record(engine_dir, binary, PREVIOUS)?;
+    let engine_dir = Mutex::new(engine_dir.to_owned());
+    let recorder = move |version: u32| {
+        // Several streams may bring the new version at once.
+        let engine_dir = engine_dir.lock().map_err(|error| error.to_string())?;
+        record(&engine_dir, binary, version).map(drop).map_err(|error| format!("{error:#}"))
+    };
+    Ok(ClusterVersion::recorded(binary, active, Arc::new(recorder)))
+}
+
+/// Durably records `format`, unless the directory has a later one. Returns what it has then.
+fn record(engine_dir: &Path, binary: u32, format: u32) -> Result<u32> {
     // Another release may have had the directory between the first check and the lock.
-    if check(engine_dir)? != Some(FORMAT) {
-        replace(engine_dir).with_context(|| format!("recording format {FORMAT}"))?;
-        tracing::info!("the data directory now has format {FORMAT}");
+    let found = check(engine_dir, binary)?.unwrap_or(0);
+    if found < format {
+        replace(engine_dir, format).with_context(|| format!("recording format {format}"))?;
+        tracing::info!("the data directory now has format {format}");
     }
     // Also if the file was there: the last process may have died between the rename and this sync.
-    File::open(engine_dir).and_then(|dir| dir.sync_all()).context("syncing the format file")
+    File::open(engine_dir).and_then(|dir| dir.sync_all()).context("syncing the format file")?;
+    Ok(found.max(format))
 }
 
 /// A crash leaves either the old state or the whole new file.
-fn replace(engine_dir: &Path) -> io::Result<()> {
+fn replace(engine_dir: &Path, format: u32) -> io::Result<()> {
     let partial = engine_dir.join(PARTIAL_FILE);
     let mut file = File::create(&partial)?;
-    writeln!(file, "{FORMAT}")?;
+    writeln!(file, "{format}")?;
     file.sync_all()?;
     fs::rename(partial, engine_dir.join(FILE))
 }

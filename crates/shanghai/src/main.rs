@@ -42,6 +42,7 @@ mod registry;
 mod settings;
 mod spill;
 mod status;
+mod upgrade;
 mod version1;
 mod view;
 mod watch;

@@ -18,6 +18,7 @@ use crate::range_checks::{CHECK_SERVICE, RangeChecker};
 use crate::recover::{RECOVERY_SERVICE, RecoveryService};
 use crate::registry::{self, Founding, JOIN_SERVICE, JoinService, NodeRecord};
 use crate::settings::{self, Knobs};
+use crate::upgrade::{Upgrade, VERSION_SERVICE, VersionService};
 use crate::view::{SQL_SERVICE, SqlService, View};
 use crate::watch::watch;
 use admin::logging::LogFilter;
@@ -29,7 +30,7 @@ use cluster::{
 };
 use core_domain::key::TABLE_PREFIX;
 use core_domain::{
-    EventBus, Key, KvStore, LocalEvents, NodeId, NodeState, RangeId, Span, SystemClock,
+    ClusterVersion, EventBus, Key, KvStore, LocalEvents, NodeId, NodeState, RangeId, Span, SystemClock,
 };
 use query::{Attraction, CLOSE_INTERVAL, TxnCoordinator};
 use replication::evaluate::Evaluator;
@@ -60,9 +61,10 @@ const PLAN_CACHE_ENTRIES_MAX: usize = 4096;
 /// Whatever keeps it from starting or from ending cleanly.
 pub async fn run(config: Config, log_filter: LogFilter) -> Result<()> {
     let budget = Budget::of_this_process()?;
-    let engine =
-        Arc::new(data_dir::open(&config, &budget.engine_options()).map_err(data_dir::advise)?);
-    serve(&config, &budget, engine.clone(), log_filter).await.map_err(data_dir::advise)?;
+    let (engine, version) =
+        data_dir::open(&config, &budget.engine_options()).map_err(data_dir::advise)?;
+    let engine = Arc::new(engine);
+    serve(&config, &budget, engine.clone(), version, log_filter).await.map_err(data_dir::advise)?;
     if let Err(error) = engine.close() {
         tracing::warn!(%error, "failed to flush: the next start needs the write-ahead log");
     }
@@ -74,6 +76,7 @@ async fn serve(
     config: &Config,
     budget: &Budget,
     engine: Arc<dyn Engine>,
+    version: ClusterVersion,
     log_filter: LogFilter,
 ) -> Result<()> {
     // All ports are taken before anything is promised to anybody.
@@ -91,7 +94,7 @@ async fn serve(
     let credentials = Credentials::load(config)?;
     credentials.reload_on_hangup()?;
     let transport =
-        GrpcTransport::with_tls(config.advertise_addr.clone(), credentials.node.clone());
+        GrpcTransport::with_tls(config.advertise_addr.clone(), credentials.node.clone(), version);
     let rpc = {
         let (transport, stop) = (transport.clone(), stop.clone());
         tokio::spawn(async move { transport.serve(rpc_listener, stop.cancelled_owned()).await })
@@ -301,7 +304,7 @@ impl Started {
                     has_credentials: config.credentials.is_some(),
                     has_password: password.is_some(),
                 };
-                let read = || registry::cluster_record(&*kv, &own, founding);
+                let read = || registry::cluster_record(&*kv, &own, founding, config.binary_version);
                 patiently("reading the cluster's record", read).await?
             }
         };
@@ -311,6 +314,9 @@ impl Started {
                  set a password with ALTER ROLE, and then start it with --auth scram-sha-256"
             );
         }
+        let version = transport.cluster_version().clone();
+        version.raise(record.version).map_err(anyhow::Error::msg)?;
+        transport.register(VERSION_SERVICE, Arc::new(VersionService { node, version }));
         saved.identity.cluster = Some(record.cluster);
         transport.belongs_to(&saved.identity);
         identity::save(&*engine, &saved)?;
@@ -414,6 +420,14 @@ impl Started {
             recovery,
         };
         transport.register(RECOVERY_SERVICE, Arc::new(recovering));
+        let upgrade = Upgrade {
+            kv,
+            store: store.clone(),
+            transport,
+            membership: gossip.clone(),
+            server: server.clone(),
+        };
+        upgrade.start().await;
         Ok(Self {
             identity: saved.identity,
             store,
@@ -546,7 +560,7 @@ async fn take_part(
         tokio::time::sleep(REGISTERING_INTERVAL).await;
     }
     match registry::addresses(&*kv).await {
-        Ok(addresses) => gossip.look_for(addresses),
+        Ok(addresses) => gossip.look_for(addresses.into_values().collect()),
         Err(error) => tracing::warn!(
             "failed to read the other nodes' addresses: relying on gossip: {error:#}"
         ),

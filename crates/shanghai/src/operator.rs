@@ -5,6 +5,9 @@ use crate::credentials;
 use anyhow::Result;
 use clap::Args;
 use cluster::GrpcTransport;
+use core_domain::ClusterVersion;
+use core_domain::record::FORMAT;
+use core_domain::version::PREVIOUS;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -34,6 +37,8 @@ impl Access {
         Ok(GrpcTransport::with_tls(
             String::new(),
             source.map(tls::NodeTls::new).transpose()?.map(Arc::new),
+            // Nodes of this release and of the one before accept that.
+            ClusterVersion::new(FORMAT, PREVIOUS),
         ))
     }
 }

@@ -19,12 +19,13 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{Handler, Identity, Transport};
 use core_domain::{
-    ClusterId, Key, KvError, KvStore, KvTransaction, LockMode, LockedValue, NodeId, ScanOptions,
-    Span, TokenKey, TxnOptions, Value, WaitPolicy, next_node_key, record,
+    ClusterId, Key, KvError, KvStore, KvTransaction, LockMode, LockedValue, NodeId, ReadAt,
+    ScanOptions, Span, TokenKey, TxnOptions, Value, WaitPolicy, next_node_key, record,
 };
 use futures::future::BoxFuture;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -44,6 +45,9 @@ pub struct ClusterRecord {
     pub founders: Vec<String>,
     #[serde(default)]
     pub founding: Founding,
+    /// The cluster version; zero before version 6. A node's own copy of this record keeps what it first read.
+    #[serde(default)]
+    pub version: u32,
 }
 
 /// What the cluster was founded with. It decides two defaults for good.
@@ -122,12 +126,14 @@ pub async fn cluster_record(
     kv: &dyn KvStore,
     own: &Identity,
     founding: Founding,
+    version: u32,
 ) -> Result<ClusterRecord> {
     let drawn = ClusterRecord {
         cluster: own.cluster.unwrap_or_else(|| ClusterId(rand::random())),
         token_key: rand::random(),
         founders: own.founders.clone(),
         founding,
+        version,
     };
     in_transaction(kv, |txn| {
         let drawn = drawn.clone();
@@ -159,14 +165,56 @@ pub async fn register(kv: &dyn KvStore, node: NodeId, record: &NodeRecord) -> Re
 }
 
 /// Where all nodes were reached when they registered last, this one's included.
-pub async fn addresses(kv: &dyn KvStore) -> Result<Vec<String>> {
-    let (first, end) = (node_key(NodeId(0)), node_key(NodeId(u64::MAX)));
+pub async fn addresses(kv: &dyn KvStore) -> Result<BTreeMap<NodeId, String>> {
+    in_transaction(kv, |txn| Box::pin(async move { read_addresses(&*txn).await })).await
+}
+
+async fn read_addresses(txn: &dyn KvTransaction) -> Result<BTreeMap<NodeId, String>, KvError> {
+    let mut rest = Some(Span::new(node_key(NodeId(0)), node_key(NodeId(u64::MAX))));
+    let mut addresses = BTreeMap::new();
+    while let Some(span) = rest {
+        let options = ScanOptions { read_at: ReadAt::Latest, ..ScanOptions::default() };
+        let page = txn.scan(&span, options).await?;
+        for (key, value) in &page.rows {
+            let digits = key.as_slice().rsplit(|byte| *byte == b'/').next().unwrap_or_default();
+            let node = String::from_utf8_lossy(digits).parse();
+            let node = node.map_err(|_| KvError::Corruption(format!("{key} names no node")))?;
+            addresses.insert(NodeId(node), NodeRecord::decode(key, value)?.address);
+        }
+        rest = page.rest;
+    }
+    Ok(addresses)
+}
+
+/// The cluster version on record.
+pub async fn cluster_version(kv: &dyn KvStore) -> Result<u32> {
     in_transaction(kv, |txn| {
-        let nodes = Span::new(first.clone(), end.clone());
         Box::pin(async move {
-            let page = txn.scan(&nodes, ScanOptions::default()).await?;
-            let records = page.rows.iter().map(|(key, value)| NodeRecord::decode(key, value));
-            records.map(|record| Ok(record?.address)).collect()
+            let record: Option<ClusterRecord> = read_locked(&*txn, &cluster_key()).await?;
+            Ok(record.map_or(0, |record| record.version))
+        })
+    })
+    .await
+}
+
+/// Records `version`, unless a node has joined that is not among `surveyed`. Returns whether it did.
+pub async fn raise_cluster_version(
+    kv: &dyn KvStore,
+    version: u32,
+    surveyed: &BTreeSet<NodeId>,
+) -> Result<bool> {
+    in_transaction(kv, |txn| {
+        let surveyed = surveyed.clone();
+        Box::pin(async move {
+            let record: Option<ClusterRecord> = read_locked(&*txn, &cluster_key()).await?;
+            // No node joins while this is locked.
+            read_locked::<u64>(&*txn, &next_node_key()).await?;
+            let is_complete =
+                read_addresses(&*txn).await?.keys().all(|node| surveyed.contains(node));
+            let Some(record) = record.filter(|_| is_complete) else { return Ok(false) };
+            let version = version.max(record.version);
+            write(&*txn, cluster_key(), &ClusterRecord { version, ..record })?;
+            Ok(true)
         })
     })
     .await
@@ -362,8 +410,8 @@ mod tests {
         let kv: Arc<dyn KvStore> = Arc::new(MemoryKv::new());
         let founders = vec!["a:1".to_owned(), "b:1".to_owned(), "c:1".to_owned()];
         let founder = Identity { node: NodeId(1), cluster: None, founders, recovery: 0 };
-        let record = cluster_record(&*kv, &founder, Founding::default()).await.unwrap();
-        let again = cluster_record(&*kv, &founder, Founding::default()).await.unwrap();
+        let record = cluster_record(&*kv, &founder, Founding::default(), 6).await.unwrap();
+        let again = cluster_record(&*kv, &founder, Founding::default(), 6).await.unwrap();
         assert_eq!(record.cluster, again.cluster);
         let service = service(kv, record);
         let join = async |address: &str| {

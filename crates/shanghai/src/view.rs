@@ -4,7 +4,7 @@
 use crate::range_checks::{CHECK_SERVICE, RangeChecker};
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::virtual_tables::{NodeInfo, RangeCheckInfo, RangeInfo};
+use catalog::virtual_tables::{NodeInfo, RangeCheckInfo, RangeInfo, VersionInfo};
 use cluster::{Handler, Membership, Transport};
 use core_domain::{ClusterVersion, NodeId, RangeId, record};
 use replication::{Replica, ReplicaRole, Store};
@@ -102,6 +102,10 @@ impl sql::ClusterView for View {
 
     fn cluster_version(&self) -> ClusterVersion {
         self.transport.cluster_version().clone()
+    }
+
+    async fn versions(&self) -> Vec<VersionInfo> {
+        crate::upgrade::versions(&*self.transport, &self.membership).await
     }
 
     fn recovery(&self) -> u64 {

@@ -15,7 +15,7 @@ use backup::{BackupError, Chain, DataWriter, Destination, Link, Manifest};
 use core_domain::dropped::{dropped_rows, dropped_span};
 use core_domain::history::{Export, encode_hold, hold_key};
 use core_domain::key::TABLE_PREFIX;
-use core_domain::{DomainEvent, Key, KvTransaction, Span, Timestamp, TxnOptions, record};
+use core_domain::{DomainEvent, Key, KvTransaction, Span, Timestamp, TxnOptions};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 
@@ -248,7 +248,7 @@ impl Backup<'_> {
             recovery,
             job: run.id,
             are_privileges_enforced: run.server.settings.current().text("privileges") == "enforced",
-            data_format: record::FORMAT,
+            data_format: run.server.config.cluster_view.cluster_version().active(),
             start: link.start,
             end: link.end,
             files,

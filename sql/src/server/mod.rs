@@ -134,6 +134,11 @@ pub trait ClusterView: Send + Sync {
         core_domain::ClusterVersion::default()
     }
 
+    /// Asks every node for its versions.
+    async fn versions(&self) -> Vec<catalog::virtual_tables::VersionInfo> {
+        Vec::new()
+    }
+
     /// Changes with each `shanghai recover`.
     fn recovery(&self) -> u64 {
         0

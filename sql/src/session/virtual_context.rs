@@ -61,6 +61,10 @@ impl Facts {
             }
             _ => Vec::new(),
         };
+        let versions = match table.name {
+            "versions" => self.server.config.cluster_view.versions().await,
+            _ => Vec::new(),
+        };
         let sequences = match table.name {
             "pg_sequences" => self.sequence_states(ctx).await?,
             _ => HashMap::new(),
@@ -96,6 +100,7 @@ impl Facts {
             events,
             jobs,
             range_checks,
+            versions,
             usage,
             statements,
             last_trace: if table.name == "last_trace" { self.last_trace() } else { Vec::new() },

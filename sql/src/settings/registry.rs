@@ -620,6 +620,12 @@ pub static SPECS: &[Spec] = &[
         "Sets how many uncompressed bytes a job moves in a second. Zero is no limit.",
     ),
     node(
+        "hold_cluster_version",
+        "off",
+        Domain::Bool,
+        "Keeps the cluster version from rising, so that upgraded nodes can return to the previous release.",
+    ),
+    node(
         "range_check_interval",
         "86400000",
         Domain::Int { min: 0, max: (1 << 45) - 1, unit: Unit::Milliseconds },

@@ -9,8 +9,9 @@
 //! A call that is given up is not sent any more, or ends its handler, as does the end of the stream.
 
 use super::codec::{Frame, FrameCodec, HEAD_BYTES, Kind};
+use super::method::Versions;
 use super::parts::{Incoming, Outgoing, Window};
-use super::{Handlers, MESSAGE_BYTES_MAX, classify, lost, method, unreachable};
+use super::{Handlers, MESSAGE_BYTES_MAX, classify, lost, unreachable};
 use crate::formation::Identity;
 use crate::transport::TransportError;
 use bytes::Bytes;
@@ -67,6 +68,14 @@ impl Kin {
                 && self.founders != other.founders
     }
 
+    /// Whether both are nodes, and neither foreign nor parted. An operator's command is no node.
+    pub fn is_member_with(&self, other: &Self) -> bool {
+        self.founders.is_some()
+            && other.founders.is_some()
+            && !self.is_foreign_to(other)
+            && !self.is_parted_from(other)
+    }
+
     /// Whether one of the two was given up for lost when the other was recovered.
     pub fn is_parted_from(&self, other: &Self) -> bool {
         self.recovery.zip(other.recovery).is_some_and(|(own, theirs)| own != theirs)
@@ -101,6 +110,7 @@ impl Kin {
 
 /// The calling end.
 pub(super) struct CallStream {
+    pub versions: Versions,
     address: Arc<str>,
     outgoing: Arc<Outgoing>,
     waiting: Arc<Mutex<Waiting>>,
@@ -130,11 +140,13 @@ impl CallStream {
         address: &str,
         service: &'static str,
         kin: Kin,
+        versions: Versions,
     ) -> Arc<Self> {
         let (outgoing, queued) = Outgoing::new(window);
         let waiting = Arc::new(Mutex::new(Waiting::default()));
         let unwanted = CancellationToken::new();
         let stream = Self {
+            versions,
             address: address.into(),
             outgoing: outgoing.clone(),
             waiting: waiting.clone(),
@@ -144,7 +156,7 @@ impl CallStream {
         tokio::spawn(async move {
             let calls = still_wanted(queued, waiting.clone());
             let answers = tokio::select! {
-                answers = open(channel, &address, (service, kin), calls) => answers,
+                answers = open(channel, &address, (service, kin, versions), calls) => answers,
                 // Or those that nobody waits for would queue up for a node that is out of reach.
                 () = unwanted.cancelled() => return,
             };
@@ -256,7 +268,7 @@ fn still_wanted(
 async fn open(
     channel: Channel,
     address: &str,
-    (service, kin): (&'static str, Kin),
+    (service, kin, versions): (&'static str, Kin, Versions),
     calls: impl Stream<Item = Frame> + Send + 'static,
 ) -> Result<Streaming<Frame>, TransportError> {
     let mut grpc = tonic::client::Grpc::new(channel)
@@ -266,9 +278,9 @@ async fn open(
     let mut request = Request::new(calls);
     request.metadata_mut().insert(SERVICE_HEADER, MetadataValue::from_static(service));
     kin.write(request.metadata_mut());
-    let path = method::path();
+    let path = versions.write(request.metadata_mut());
     let response = grpc.streaming(request, path, FrameCodec).await;
-    response.map(Response::into_inner).map_err(|status| classify(address, &status))
+    response.map(Response::into_inner).map_err(|status| classify(address, &status, versions))
 }
 
 /// Hands out answers until the stream ends: what that means for the calls that got none.
