@@ -52,7 +52,7 @@ const ADDRESS_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a node that was stopped in order keeps its replicas.
 const RESTART_MAX: Duration = Duration::from_secs(60);
 const REGISTERING_INTERVAL: Duration = Duration::from_secs(1);
-const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 const PLAN_CACHE_ENTRIES_MAX: usize = 4096;
 
 /// Runs a node until it is told to stop.
@@ -159,17 +159,14 @@ async fn serve(
     tracing::info!("draining: running statements finish, new ones are refused");
     server.shut_down();
     drain.cancel();
-    sql.await??;
+    let (drained, ()) = tokio::join!(sql, hand_over(&started.coordinator));
+    drained??;
     started.coordinator.finish_commits().await;
     if let Some(exporter) = exporter {
         exporter.flush().await;
     }
-    let handing_over = started.coordinator.give_leaders_away();
-    if tokio::time::timeout(HAND_OVER_TIMEOUT, handing_over).await.is_err() {
-        tracing::info!(
-            "failed to transfer every leadership before stopping: the other nodes will hold elections"
-        );
-    }
+    // It may have won an election meanwhile.
+    hand_over(&started.coordinator).await;
     started.membership.leave().await;
     identity::save_others(&*engine, &others_known(&started.membership))?;
     started.store.shutdown().await;
@@ -178,6 +175,14 @@ async fn serve(
     rpc.abort();
     http.abort();
     Ok(())
+}
+
+async fn hand_over(coordinator: &TxnCoordinator) {
+    if tokio::time::timeout(HAND_OVER_TIMEOUT, coordinator.give_leaders_away()).await.is_err() {
+        tracing::info!(
+            "failed to transfer every leadership before stopping: the other nodes will hold elections"
+        );
+    }
 }
 
 /// Asks again for as long as the cluster has no majority: the others may come much later.

@@ -23,6 +23,7 @@ use std::sync::{Arc, Weak};
 
 /// Ranges that stand still for a moment at the same time.
 const GIVEN_AT_ONCE_MAX: usize = 64;
+const GIVE_AGAIN_INTERVAL: std::time::Duration = std::time::Duration::from_millis(50);
 
 /// What a node tells the others of itself, several times a second.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -51,9 +52,21 @@ impl TxnCoordinator {
         *self.shared.sender.failing_probe.lock()
     }
 
-    /// Before an orderly end: nobody should have to wait for an election.
+    /// Before an orderly end, so that no request waits for an election. Ends when no other node could take
+    /// any range that is led here; a follower that is behind is waited for.
     pub async fn give_leaders_away(&self) {
-        self.shared.sender.give_all_away().await;
+        let sender = &self.shared.sender;
+        loop {
+            sender.give_all_away().await;
+            let heirs = sender.heirs();
+            let has_heir = |replica: &Arc<Replica>| {
+                replica.descriptor().voters().any(|place| heirs.contains_key(&place.node))
+            };
+            if !sender.led_here().iter().any(has_heir) {
+                return;
+            }
+            tokio::time::sleep(GIVE_AGAIN_INTERVAL).await;
+        }
     }
 }
 

@@ -54,6 +54,7 @@ mod slow_links;
 mod splits;
 mod statistics;
 mod traces;
+mod upgrades;
 
 use std::path::{Path, PathBuf};
 use testkit::NodeProcess;
