@@ -65,6 +65,7 @@ pub use exec::relational::SpillSpace;
 pub use exec::stored_row::{Field, StoredRow};
 pub use monitor::{Metrics, Totals, TraceSink};
 pub use notify::Notification;
+pub use server::catalog_copy::CatalogCopy;
 pub use server::guarantees::{StatementCount, WaitCount};
 pub use server::{ClusterView, ConnectParams, NoCluster, Server, ServerConfig};
 pub use session::prepared::{Prepared, Statement};

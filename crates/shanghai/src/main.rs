@@ -26,6 +26,7 @@
 
 mod backups;
 mod budget;
+mod catalog_copy;
 mod config;
 mod credentials;
 mod data_dir;

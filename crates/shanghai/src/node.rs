@@ -30,7 +30,8 @@ use cluster::{
 };
 use core_domain::key::TABLE_PREFIX;
 use core_domain::{
-    ClusterVersion, EventBus, Key, KvStore, LocalEvents, NodeId, NodeState, RangeId, Span, SystemClock,
+    ClusterVersion, EventBus, Key, KvStore, LocalEvents, NodeId, NodeState, RangeId, Span,
+    SystemClock,
 };
 use query::{Attraction, CLOSE_INTERVAL, TxnCoordinator};
 use replication::evaluate::Evaluator;
@@ -394,6 +395,7 @@ impl Started {
                 traces,
             },
         );
+        crate::catalog_copy::start(&server, kv.clone(), store.clone());
         if !is_known {
             settle_in(&server, password.as_deref()).await?;
             identity::save_settings(&*engine, server.system_settings().borrow().cluster())?;

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! first use          scan /system/catalog; nothing there: write the bootstrap catalog
-//!                    no leader answers: what the replicas here have of it
+//!                    no leader answers: what the replicas here have of it, or this node's copy
 //! DDL committed here `install`: visible to the next statement of every session of this process
 //! DDL elsewhere      every timestamp of the oracle comes with the time of the catalog's last change: who
 //!                    begins after it looks again first (`catch_up`)
@@ -15,12 +15,13 @@
 //! timestamp first, and so looks again.
 
 use crate::error::{SqlError, SqlResult};
+use crate::server::catalog_copy::CatalogCopy;
 use catalog::{Catalog, TableDescriptor, bootstrap, persistence};
 use core_domain::{
     ConsistencyLevel, KvStore, KvTransaction, LockMode, LockedValue, PointRead, ReadAt, ReadWish,
     ScanOptions, Span, Timestamp, TxnOptions, WaitPolicy,
 };
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -49,6 +50,10 @@ pub(crate) struct CatalogCache {
     /// From when on the store has what `current` says of these tables.
     since: RwLock<HashMap<u32, Timestamp>>,
     loading: tokio::sync::Mutex<()>,
+    /// This node's copy, and up to when it was the newest; until the first load.
+    copy: Mutex<Option<(CatalogCopy, Timestamp)>>,
+    /// If `current` came from the copy: up to when that was the newest. Else zero.
+    copied_at: AtomicU64,
 }
 
 impl CatalogCache {
@@ -63,7 +68,27 @@ impl CatalogCache {
             newest_at: AtomicU64::new(0),
             since: RwLock::default(),
             loading: tokio::sync::Mutex::new(()),
+            copy: Mutex::default(),
+            copied_at: AtomicU64::new(0),
         }
+    }
+
+    pub fn fall_back_on(&self, copy: CatalogCopy, newest_at: Timestamp) {
+        *self.copy.lock() = Some((copy, newest_at));
+    }
+
+    /// The catalog known now, which is the copy if there was no other.
+    fn adopt_copy(&self) -> SqlResult<Option<Arc<Catalog>>> {
+        // Held throughout, so that another session finds either the copy or the catalog.
+        let mut stored = self.copy.lock();
+        if let Some((copy, newest_at)) = stored.take()
+            && let Some(catalog) = Catalog::load(copy.records)?
+        {
+            self.copied_at.store(newest_at.0, Ordering::Release);
+            self.replace(Arc::new(catalog), copy.committed);
+            self.is_newest_at(newest_at);
+        }
+        Ok(self.current.read().clone())
     }
 
     /// The catalog known now, loaded if there is none. Starts a look at the version in the
@@ -111,7 +136,10 @@ impl CatalogCache {
 
     /// Whether it has changed before the last timestamp that somebody here has drawn.
     pub fn is_outdated(&self) -> bool {
-        self.kv.catalog_changed().0 > self.newest_at.load(Ordering::Acquire)
+        let newest_at = self.newest_at.load(Ordering::Acquire);
+        // No leader has confirmed the copy since this node started.
+        let is_unconfirmed = newest_at > 0 && newest_at == self.copied_at.load(Ordering::Acquire);
+        is_unconfirmed || self.kv.catalog_changed().0 > newest_at
     }
 
     /// Whether it is the right one for a snapshot at `at`, by what is known here.
@@ -244,7 +272,11 @@ impl CatalogCache {
         let mut asking = tokio::spawn(async move { cache.refresh().await });
         let in_time = tokio::time::timeout(PATIENCE, &mut asking).await;
         if let Ok(Ok(Ok(loaded))) = in_time {
+            self.copy.lock().take();
             return Ok(loaded);
+        }
+        if let Some(copied) = self.adopt_copy()? {
+            return Ok(copied);
         }
         if let Some(recalled) = self.recall().await {
             return Ok(recalled);

@@ -22,6 +22,7 @@
 mod alter_system;
 pub(crate) mod audit;
 pub(crate) mod catalog_cache;
+pub(crate) mod catalog_copy;
 pub(crate) mod cluster_settings;
 pub mod console;
 pub(crate) mod guarantees;

@@ -82,6 +82,44 @@ fn a_node_that_is_started_alone_serves_what_it_has() {
     ask(alone, "INSERT INTO pond VALUES (3, 'new')").0.unwrap();
 }
 
+/// Among four nodes the system range has three replicas.
+#[test]
+fn a_node_without_the_system_range_that_is_started_alone_serves_what_it_has() {
+    let mut nodes = NodeProcess::cluster(binary(), 3, &[]);
+    nodes.iter_mut().for_each(NodeProcess::wait_ready);
+    let first = nodes[0].server();
+    let table =
+        "CREATE TABLE fish (id int PRIMARY KEY) WITH (conflict_resolution = 'last_write_wins')";
+    ask(&first, &format!("{table}\nINSERT INTO fish VALUES (1), (2)")).0.unwrap();
+    let mut last =
+        NodeProcess::new(binary(), vec![nodes[0].rpc_port], &["--locality", "region=far"]);
+    last.start();
+    last.wait_ready();
+    let (alone, count) = (last.server(), "SET consistency = 'eventual'\nSELECT count(*) FROM fish");
+    until("the rows are here", &alone, count, |count| count == "2");
+    while replica_lag(&last) > 2.0 {
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    // Once a second it writes down the catalog, and what its replicas can serve.
+    std::thread::sleep(Duration::from_secs(4));
+
+    last.kill9();
+    ask(&first, "CREATE TABLE later (id int)").0.unwrap();
+    nodes.iter_mut().for_each(NodeProcess::kill9);
+    last.start();
+    until("the lone node serves", &alone, count, |count| count == "2");
+    assert_eq!(ask(&alone, &count.replace("eventual", "causal")).0.as_deref(), Ok("2"));
+    ask(&alone, "SET consistency = 'eventual'\nINSERT INTO fish VALUES (3)").0.unwrap();
+    assert_eq!(ask(&alone, count).0.as_deref(), Ok("3"));
+    assert!(ask(&alone, "SELECT count(*) FROM fish").0.unwrap_err().contains("58030"));
+
+    nodes.iter_mut().for_each(NodeProcess::start);
+    until("it learns of the new table", &alone, "SELECT count(*) FROM later", |count| count == "0");
+    until("what it wrote is in the table", &first, "SELECT count(*) FROM fish", |count| {
+        count == "3"
+    });
+}
+
 /// Nothing that the nodes were told at first, and nothing that their groups have on disk, says where the others are.
 #[test]
 fn nodes_that_all_come_back_at_other_addresses_find_each_other() {

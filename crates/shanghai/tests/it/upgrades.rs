@@ -107,7 +107,8 @@ fn a_node_that_is_down_holds_the_version_back_until_it_counts_as_dead() {
     until("the version rises", &server, &all, |version| version == FORMAT.to_string());
 
     nodes[2].start_with(&[], OLD);
-    nodes[0].wait_for_log(&format!("has format {FORMAT} and the calling node has format {PREVIOUS}"));
+    nodes[0]
+        .wait_for_log(&format!("has format {FORMAT} and the calling node has format {PREVIOUS}"));
     nodes[2].kill9();
     nodes[2].start();
     nodes[2].wait_ready();
