@@ -8,7 +8,9 @@
 //! query.rs     SELECT, VALUES, WITH, FROM     dml.rs        INSERT, UPDATE, DELETE
 //! statement.rs which statement it is          session.rs    transactions, settings, cursors
 //! utility.rs   COPY, VACUUM, EXPLAIN, ...
-//! create.rs    CREATE, DROP, COMMENT          alter.rs      ALTER
+//! create.rs    CREATE                         alter.rs      ALTER
+//! drop.rs      DROP                           comment.rs    COMMENT ON
+//! constraints.rs  constraints of columns and tables
 //! grant.rs     privileges                     jobs.rs       BACKUP, RESTORE, CANCEL JOB
 //! role.rs      roles                          fingerprint.rs  a statement without its literals
 //! ```
@@ -20,10 +22,13 @@
 mod alter;
 mod call;
 mod collations;
+mod comment;
+mod constraints;
 mod create;
 mod cursor;
 mod defined_types;
 mod dml;
+mod drop;
 mod escapes;
 mod expr;
 mod fingerprint;

@@ -1,0 +1,199 @@
+//! Constraints of columns and tables, in CREATE TABLE and ALTER TABLE.
+
+use super::cursor::Parser;
+use super::lexer::Tok;
+use crate::ast::{ColumnConstraint, ConstraintClause, ConstraintClauseKind, Ident};
+use crate::error::Result;
+use catalog::{ForeignKeyAction, ForeignKeyMatch};
+
+impl Parser<'_> {
+    pub(super) fn column_constraint(&mut self, column: &Ident) -> Result<Option<ColumnConstraint>> {
+        let name = match self.accept_word("constraint") {
+            true => Some(self.name()?),
+            false => None,
+        };
+        if self.accept_words(&["not", "null"]) {
+            return Ok(Some(ColumnConstraint::NotNull));
+        }
+        if self.accept_word("null") {
+            return Ok(Some(ColumnConstraint::Null));
+        }
+        if self.accept_word("default") {
+            let default = self.stored(|p| p.plain_expr())?;
+            for words in [&["is", "distinct"][..], &["is", "not", "distinct"]] {
+                self.refuse(words, "IS DISTINCT FROM in a DEFAULT without parentheses")?;
+            }
+            return Ok(Some(ColumnConstraint::Default(default)));
+        }
+        if self.accept_word("generated") {
+            let always = self.accept_word("always");
+            if !always {
+                self.expect_words(&["by", "default"])?;
+            }
+            self.expect_word("as")?;
+            if self.accept_word("identity") {
+                let options = self.parenthesised_sequence_options()?;
+                return Ok(Some(ColumnConstraint::Identity { always, options }));
+            }
+            let text = self.parenthesised(|p| p.stored(|p| p.expr()))?;
+            self.expect_word("stored")?;
+            return Ok(Some(ColumnConstraint::Generated(text)));
+        }
+        let kind = if self.accept_words(&["primary", "key"]) {
+            self.index_parameters()?;
+            ConstraintClauseKind::PrimaryKey { columns: vec![column.clone()], include: Vec::new() }
+        } else if self.accept_word("unique") {
+            let nulls_not_distinct = self.nulls_not_distinct();
+            self.index_parameters()?;
+            let columns = vec![column.clone()];
+            ConstraintClauseKind::Unique { columns, include: Vec::new(), nulls_not_distinct }
+        } else if self.accept_word("check") {
+            ConstraintClauseKind::Check(self.parenthesised(|p| p.stored(|p| p.expr()))?)
+        } else if self.accept_word("references") {
+            self.references(vec![column.clone()])?
+        } else if name.is_some() {
+            return Err(self.unexpected());
+        } else {
+            return Ok(None);
+        };
+        Ok(Some(ColumnConstraint::Table(self.constraint_attributes(name, kind)?)))
+    }
+
+    /// CONSTRAINT, PRIMARY KEY, UNIQUE, CHECK, FOREIGN KEY over the whole table.
+    pub(super) fn table_constraint(&mut self) -> Result<Option<ConstraintClause>> {
+        let name = match self.accept_word("constraint") {
+            true => Some(self.name()?),
+            false => None,
+        };
+        let kind = if self.accept_words(&["primary", "key"]) {
+            self.key_constraint(true)?
+        } else if self.at_word("unique") && !matches!(self.peek_at(1), Tok::Dot) {
+            self.advance();
+            self.key_constraint(false)?
+        } else if self.at_word("check") {
+            self.advance();
+            ConstraintClauseKind::Check(self.parenthesised(|p| p.stored(|p| p.expr()))?)
+        } else if self.accept_words(&["foreign", "key"]) {
+            let columns = self.name_list()?;
+            self.expect_word("references")?;
+            self.references(columns)?
+        } else if self.at_word("exclude")
+            && (self.peek_at(1) == &Tok::LParen || self.word_at(1, "using"))
+        {
+            return Err(crate::PlanError::unsupported("EXCLUDE"));
+        } else if name.is_some() {
+            return Err(self.unexpected());
+        } else {
+            return Ok(None);
+        };
+        self.constraint_attributes(name, kind).map(Some)
+    }
+
+    fn key_constraint(&mut self, primary: bool) -> Result<ConstraintClauseKind> {
+        if self.accept_words(&["using", "index"]) {
+            return Ok(ConstraintClauseKind::UsingIndex { index: self.name()?, primary });
+        }
+        let nulls_not_distinct = !primary && self.nulls_not_distinct();
+        let columns = self.name_list()?;
+        let include = match self.accept_word("include") {
+            true => self.name_list()?,
+            false => Vec::new(),
+        };
+        self.index_parameters()?;
+        Ok(match primary {
+            true => ConstraintClauseKind::PrimaryKey { columns, include },
+            false => ConstraintClauseKind::Unique { columns, include, nulls_not_distinct },
+        })
+    }
+
+    pub(super) fn nulls_not_distinct(&mut self) -> bool {
+        let found = self.accept_words(&["nulls", "not", "distinct"]);
+        if !found {
+            self.accept_words(&["nulls", "distinct"]);
+        }
+        found
+    }
+
+    fn references(&mut self, columns: Vec<Ident>) -> Result<ConstraintClauseKind> {
+        let table = self.object_name()?;
+        let referenced = self.optional_name_list()?;
+        let mut match_type = ForeignKeyMatch::Simple;
+        let mut on_delete = ForeignKeyAction::NoAction;
+        let mut on_update = ForeignKeyAction::NoAction;
+        if self.accept_word("match") {
+            match_type = match self.accept_one_of(&["simple", "full"]) {
+                Some(0) => ForeignKeyMatch::Simple,
+                Some(_) => ForeignKeyMatch::Full,
+                None => return Err(crate::PlanError::unsupported("MATCH PARTIAL")),
+            };
+        }
+        while self.at_word("on") {
+            self.advance();
+            match self.accept_one_of(&["delete", "update"]) {
+                Some(0) if self.at_word("set") && self.peek_at(2) == &Tok::LParen => {
+                    return Err(crate::PlanError::unsupported("a column list in ON DELETE SET"));
+                }
+                Some(0) => on_delete = self.foreign_key_action()?,
+                Some(_) => on_update = self.foreign_key_action()?,
+                None => return Err(self.unexpected()),
+            }
+        }
+        Ok(ConstraintClauseKind::ForeignKey {
+            columns,
+            table,
+            referenced,
+            on_delete,
+            on_update,
+            match_type,
+        })
+    }
+
+    fn foreign_key_action(&mut self) -> Result<ForeignKeyAction> {
+        if self.accept_words(&["no", "action"]) {
+            return Ok(ForeignKeyAction::NoAction);
+        }
+        if self.accept_words(&["set", "null"]) {
+            return Ok(ForeignKeyAction::SetNull);
+        }
+        if self.accept_words(&["set", "default"]) {
+            return Ok(ForeignKeyAction::SetDefault);
+        }
+        match self.accept_one_of(&["restrict", "cascade"]) {
+            Some(0) => Ok(ForeignKeyAction::Restrict),
+            Some(_) => Ok(ForeignKeyAction::Cascade),
+            None => Err(self.unexpected()),
+        }
+    }
+
+    pub(super) fn constraint_attributes(
+        &mut self,
+        name: Option<Ident>,
+        kind: ConstraintClauseKind,
+    ) -> Result<ConstraintClause> {
+        let mut clause = ConstraintClause {
+            name,
+            kind,
+            not_valid: false,
+            deferrable: false,
+            initially_deferred: false,
+        };
+        loop {
+            if self.accept_words(&["not", "deferrable"]) {
+                clause.deferrable = false;
+            } else if self.accept_word("deferrable") {
+                clause.deferrable = true;
+            } else if self.accept_words(&["initially", "deferred"]) {
+                clause.deferrable = true;
+                clause.initially_deferred = true;
+            } else if self.accept_words(&["initially", "immediate"]) {
+                clause.initially_deferred = false;
+            } else if self.accept_words(&["not", "valid"]) {
+                clause.not_valid = true;
+            } else if self.accept_words(&["no", "inherit"]) {
+                self.ignore("NO INHERIT", "there is no table inheritance");
+            } else {
+                return Ok(clause);
+            }
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! DROP.
+
+use super::cursor::Parser;
+use super::lexer::Tok;
+use crate::ast::{ObjectName, Stmt};
+use crate::error::Result;
+use crate::plan::ObjectKind;
+
+impl Parser<'_> {
+    pub(super) fn drop(&mut self) -> Result<Stmt> {
+        self.expect_word("drop")?;
+        if self.accept_word("database") {
+            let if_exists = self.if_exists();
+            let name = self.name()?;
+            let mut force = false;
+            self.accept_word("with");
+            if self.peek() == &Tok::LParen {
+                self.parenthesised(|p| p.list(|p| p.expect_word("force")))?;
+                force = true;
+            }
+            return Ok(Stmt::DropDatabase { name, if_exists, force });
+        }
+        if self.at_word("owned") {
+            return self.drop_owned();
+        }
+        if self.at_user_mapping() {
+            return self.unsupported("DROP USER MAPPING");
+        }
+        if self.accept_one_of(&["role", "user", "group"]).is_some() {
+            let if_exists = self.if_exists();
+            let names = self.list(|p| p.role_spec())?;
+            return Ok(Stmt::DropRole { names, if_exists });
+        }
+        match self.accept_one_of(&["type", "domain", "extension", "collation"]) {
+            Some(3) => return self.drop_collations(),
+            Some(2) => return self.drop_extensions(),
+            Some(which) => return self.drop_types(which == 1),
+            None => {}
+        }
+        let kind = match self.accept_one_of(&["table", "view", "index", "sequence", "schema"]) {
+            Some(0) => ObjectKind::Table,
+            Some(1) => ObjectKind::View,
+            Some(2) => ObjectKind::Index,
+            Some(3) => ObjectKind::Sequence,
+            Some(_) => ObjectKind::Schema,
+            None if self.accept_words(&["materialized", "view"]) => ObjectKind::MaterializedView,
+            None => return self.drop_other(),
+        };
+        if kind == ObjectKind::Index {
+            self.accept_word("concurrently");
+        }
+        let if_exists = self.if_exists();
+        let names: Vec<ObjectName> = self.object_names()?;
+        let cascade = self.cascade();
+        Ok(Stmt::Drop { kind, names, if_exists, cascade })
+    }
+
+    fn drop_other(&mut self) -> Result<Stmt> {
+        let known = [
+            ("function", "DROP FUNCTION"),
+            ("procedure", "DROP PROCEDURE"),
+            ("trigger", "DROP TRIGGER"),
+            ("aggregate", "DROP AGGREGATE"),
+            ("operator", "DROP OPERATOR"),
+            ("policy", "DROP POLICY"),
+            ("publication", "DROP PUBLICATION"),
+            ("rule", "DROP RULE"),
+            ("tablespace", "DROP TABLESPACE"),
+            ("access", "DROP ACCESS METHOD"),
+            ("cast", "DROP CAST"),
+            ("conversion", "DROP CONVERSION"),
+            ("event", "DROP EVENT TRIGGER"),
+            ("foreign", "DROP FOREIGN TABLE"),
+            ("language", "DROP LANGUAGE"),
+            ("routine", "DROP ROUTINE"),
+            ("server", "DROP SERVER"),
+            ("statistics", "DROP STATISTICS"),
+            ("subscription", "DROP SUBSCRIPTION"),
+            ("text", "DROP TEXT SEARCH"),
+        ];
+        if self.at_words(&["foreign", "data"]) {
+            return self.unsupported("DROP FOREIGN DATA WRAPPER");
+        }
+        match known.iter().find(|(word, _)| self.at_word(word)) {
+            Some((_, feature)) => self.unsupported(feature),
+            None => Err(self.unexpected()),
+        }
+    }
+}
