@@ -494,6 +494,16 @@ pub struct PointRead {
     pub redirects: u32,
 }
 
+/// Keeps transactions that may follow an outdated schema from committing. Newer ones never wait for it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cutoff {
+    /// Allocated for this cutoff, after the schema changed. Transactions with lower ids are refused.
+    pub before: Timestamp,
+    /// Older transactions that are known to follow the new schema.
+    pub exempt: Vec<TxnId>,
+    pub spans: Vec<Span>,
+}
+
 /// Where transactions come from.
 #[async_trait]
 pub trait KvStore: Send + Sync {
@@ -543,6 +553,13 @@ pub trait KvStore: Send + Sync {
 
     /// From now on every timestamp is above `timestamp`.
     async fn advance_oracle(&self, timestamp: Timestamp) -> KvResult<()>;
+
+    /// Once this returns, each transaction that `cutoff` refuses has committed in its spans, or never will. It needs
+    /// [`Feature::OnlineIndexes`](crate::Feature::OnlineIndexes).
+    ///
+    /// # Errors
+    /// `Unavailable`: a range has no leader.
+    async fn cut_off(&self, cutoff: &Cutoff) -> KvResult<()>;
 
     /// Makes sure a range boundary lies at `key` (a table group's start). Idempotent.
     async fn split_at(&self, key: &Key) -> KvResult<()>;

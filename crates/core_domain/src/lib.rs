@@ -55,8 +55,8 @@ pub use id::{
 };
 pub use key::{Key, Span, Value};
 pub use kv::{
-    CommitReceipt, KvStore, KvTransaction, LockMode, LockWait, LockedValue, OtherWaits, PointRead,
-    ReadAt, SavepointId, ScanOptions, ScanPage, TxnOptions, TxnStatus, WaitPolicy,
+    CommitReceipt, Cutoff, KvStore, KvTransaction, LockMode, LockWait, LockedValue, OtherWaits,
+    PointRead, ReadAt, SavepointId, ScanOptions, ScanPage, TxnOptions, TxnStatus, WaitPolicy,
 };
 pub use live::Live;
 pub use node::{Locality, NodeState, ReplicationMode, next_node_key};

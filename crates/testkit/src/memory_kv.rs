@@ -385,6 +385,11 @@ impl KvStore for MemoryKv {
         Ok(())
     }
 
+    // The store is a single node, and a schema change waits for the transactions of its own node.
+    async fn cut_off(&self, _cutoff: &core_domain::Cutoff) -> KvResult<()> {
+        Ok(())
+    }
+
     async fn split_at(&self, key: &Key) -> KvResult<()> {
         self.shared.state.lock().boundaries.insert(key.clone());
         Ok(())

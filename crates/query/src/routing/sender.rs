@@ -627,6 +627,7 @@ impl RangeSender {
             | RangeRequest::BulkDecide { .. }
             | RangeRequest::Fence { .. }
             | RangeRequest::SettleFence { .. }
+            | RangeRequest::CutOff { .. }
             | RangeRequest::Erase { .. }
             | RangeRequest::QueryTxn { .. }
             | RangeRequest::MoveMarks { .. }
@@ -754,6 +755,7 @@ fn has_effects(request: &RangeRequest) -> bool {
         // Raised again it is the same, and it goes with its transaction.
         | RangeRequest::Fence { .. }
         | RangeRequest::SettleFence { .. }
+        | RangeRequest::CutOff { .. }
         | RangeRequest::QueryTxn { .. }
         | RangeRequest::PushTxn { .. }
         | RangeRequest::Validate { .. }

@@ -396,6 +396,10 @@ impl KvStore for TxnCoordinator {
         self.shared.advance_oracle(timestamp).await
     }
 
+    async fn cut_off(&self, cutoff: &core_domain::Cutoff) -> KvResult<()> {
+        self.shared.cut_off(cutoff).await
+    }
+
     async fn split_at(&self, key: &Key) -> KvResult<()> {
         let mut right = None;
         let started = Instant::now();

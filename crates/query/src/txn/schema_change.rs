@@ -15,7 +15,7 @@
 
 use crate::txn::coordinator::Shared;
 use crate::txn::transaction::Transaction;
-use core_domain::{CommitReceipt, Key, KvError, KvResult, Span, TxnId, WaitPolicy};
+use core_domain::{CommitReceipt, Cutoff, Key, KvError, KvResult, Span, TxnId, WaitPolicy};
 use replication::evaluate::{ForeignIntent, Outcome, RangeRequest};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -152,6 +152,14 @@ impl Drop for FenceWait {
 }
 
 impl Shared {
+    pub(crate) async fn cut_off(&self, cutoff: &Cutoff) -> KvResult<()> {
+        for span in &cutoff.spans {
+            let request = |span| RangeRequest::CutOff { cutoff: Box::new(cutoff.clone()), span };
+            self.ask_along(span, request).await?;
+        }
+        Ok(())
+    }
+
     /// # Errors
     /// The last one; all were tried.
     pub(crate) async fn settle_fences(

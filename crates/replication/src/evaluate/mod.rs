@@ -273,6 +273,7 @@ impl Evaluator {
             RangeRequest::Fence { txn, primary, span } => {
                 Box::pin(at.fence(txn, primary, span)).await
             }
+            RangeRequest::CutOff { cutoff, span } => Box::pin(at.cut_off(&cutoff, span)).await,
             RangeRequest::SettleFence { txn, outcome } => {
                 Box::pin(at.settle_fence(txn, outcome)).await.map(|()| RangeResponse::Done)
             }

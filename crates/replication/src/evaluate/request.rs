@@ -150,6 +150,8 @@ pub enum RangeRequest {
     Export(Box<Export>),
     /// System range only: every later timestamp is above this one → `Done`.
     AdvanceOracle { above: Timestamp },
+    /// Enforces `cutoff`, and waits for the commits that it came too late for in `span`, this range's part → `Done`.
+    CutOff { cutoff: Box<core_domain::Cutoff>, span: Span },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -214,7 +216,7 @@ impl RangeRequest {
                 "release locks"
             }
             Self::Reassert { .. } | Self::Heartbeat { .. } => "heartbeat",
-            Self::Fence { .. } | Self::SettleFence { .. } => "schema fence",
+            Self::Fence { .. } | Self::SettleFence { .. } | Self::CutOff { .. } => "schema fence",
             Self::BulkWrite { .. } => "bulk write",
             Self::Draw { .. } | Self::AdvanceOracle { .. } => "allocate timestamps",
             Self::Export(_) => "export",

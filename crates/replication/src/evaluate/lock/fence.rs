@@ -25,11 +25,13 @@
 //! ```text
 //! byte 0    format version, 1
 //! byte 1    7
-//! bytes 2.. postcard of `Fence`
+//! bytes 2.. postcard of `Fence`; for a cutoff (`fence/cutoff.rs`), then postcard of its exempt transactions
 //! ```
 //!
 //! It goes when D is rolled back; or, with the next fence in the range, once everybody who began before S is refused
 //! anyway (garbage.rs).
+
+mod cutoff;
 
 use crate::evaluate::state::intents::refuse;
 use crate::evaluate::state::record::Outcome;
@@ -54,6 +56,9 @@ pub(in crate::evaluate) struct Fence {
     /// Who began before follows the old schema; `None`: undecided.
     changed: Option<Timestamp>,
     spans: Vec<Span>,
+    /// `Some` for a cutoff.
+    #[serde(skip)]
+    exempt: Option<Vec<TxnId>>,
 }
 
 /// All of one range.
@@ -66,16 +71,21 @@ impl Fence {
     }
 
     fn op(&self, start: &Key, txn: TxnId) -> EngineOp {
-        let record = postcard::to_extend(self, vec![FORMAT, KIND]);
+        let mut record = postcard::to_extend(self, vec![FORMAT, KIND]);
+        if let Some(exempt) = &self.exempt {
+            record = record.and_then(|record| postcard::to_extend(exempt, record));
+        }
         let record = record.expect("plain data encodes into memory");
         EngineOp::put(Cf::Txn, record_key(start, txn), record)
     }
 
     fn decode(stored: &[u8]) -> Option<Self> {
-        match stored {
-            [FORMAT, KIND, rest @ ..] => postcard::from_bytes(rest).ok(),
-            _ => None,
+        let [FORMAT, KIND, rest @ ..] = stored else { return None };
+        let (mut fence, rest) = postcard::take_from_bytes::<Self>(rest).ok()?;
+        if !rest.is_empty() {
+            fence.exempt = Some(postcard::from_bytes(rest).ok()?);
         }
+        Some(fence)
     }
 
     /// For whoever meets it on `key`: to be found out at the primary.
@@ -132,7 +142,10 @@ impl Fences {
 
     fn admit_to(&self, txn: TxnId, key: &Key) -> Result<(), RangeError> {
         let is_own = self.0.get(&txn).is_some_and(|own| own.covers(key));
-        let others = self.0.iter().filter(|(_, fence)| !is_own && fence.covers(key));
+        // A fence of its own does not get it past a cutoff: it may have written rows before it raised that.
+        let applies =
+            |fence: &Fence| fence.exempt.as_ref().map_or(!is_own, |ids| !ids.contains(&txn));
+        let others = self.0.iter().filter(|(_, fence)| fence.covers(key) && applies(fence));
         for (other, fence) in others {
             match fence.changed {
                 None => return Err(RangeError::Intents(vec![fence.as_intent(*other, key)])),
@@ -187,6 +200,7 @@ impl Fences {
             primary: primary.clone(),
             changed: None,
             spans: Vec::new(),
+            exempt: None,
         });
         if !fence.spans.contains(span) {
             fence.spans.push(span.clone());
@@ -251,6 +265,16 @@ impl Place<'_> {
             let state = self.gate.state.lock();
             state.open_transactions().filter(|other| *other != txn).collect()
         };
+        self.end_among(open, txn, span).await
+    }
+
+    /// The same for the transactions in `open`.
+    async fn end_among(
+        &self,
+        open: HashSet<TxnId>,
+        txn: TxnId,
+        span: &Span,
+    ) -> Result<bool, RangeError> {
         if open.is_empty() {
             return Ok(false);
         }

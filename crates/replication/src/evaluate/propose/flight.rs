@@ -179,6 +179,13 @@ impl Flights {
         self.over(span).next().or(many).or(self.deciding.first()).cloned()
     }
 
+    /// A flight anywhere in the range, of a transaction that `is_wanted`.
+    pub fn of_any(&self, is_wanted: impl Fn(TxnId) -> bool) -> Option<Arc<Flight>> {
+        let parts = self.many.iter().map(|many| &many.flight);
+        let mut all = self.by_key.values().chain(parts).chain(&self.deciding);
+        all.find(|flight| is_wanted(flight.txn)).cloned()
+    }
+
     /// As `under`, but for flights of `txn` itself.
     pub fn against(&self, span: &Span, at: Timestamp, txn: TxnId) -> Option<&Arc<Flight>> {
         self.over(span).find(|flight| flight.min_commit <= at && flight.txn != txn)

@@ -128,6 +128,58 @@ async fn a_large_transaction_that_has_written_there_ends() {
     committed(leader.ask(leader.only(61, "u")).await);
 }
 
+/// Refuses transactions below 70, except 62.
+fn cutoff() -> RangeRequest {
+    let span = Span::prefix(key("t"));
+    let (exempt, spans) = (vec![TxnId(62)], vec![span.clone()]);
+    let cutoff = core_domain::Cutoff { before: Timestamp(70), exempt, spans };
+    RangeRequest::CutOff { cutoff: Box::new(cutoff), span }
+}
+
+#[tokio::test]
+async fn a_cutoff_refuses_only_older_transactions_that_are_not_exempt() {
+    let leader = Leader::new(RANGE);
+    assert_eq!(leader.ask(cutoff()).await, Ok(RangeResponse::Done));
+    let is_refused = |answer| matches!(answer, Err(RangeError::Kv(KvError::Conflict { .. })));
+    assert!(is_refused(leader.ask(commit(60, "ta", "old schema", None)).await));
+    leader.change_leader();
+    assert!(is_refused(leader.ask(commit(60, "ta", "old schema", None)).await));
+    committed(leader.ask(commit(61, "u", "another table", None)).await);
+    committed(leader.ask(commit(62, "ta", "exempt", None)).await);
+    committed(leader.ask(commit(71, "tb", "new schema", None)).await);
+    leader.fence().await.unwrap();
+    assert!(is_refused(leader.ask(commit(DDL.0, "tc", "before its own fence", None)).await));
+}
+
+#[tokio::test]
+async fn a_cutoff_ends_older_large_transactions_and_reports_older_intents() {
+    let leader = Leader::new(RANGE);
+    for (txn, row) in [(60, "ta"), (62, "tb"), (71, "tc")] {
+        leader.ask(leader.insert(txn, 1, &[(row, "1")])).await.unwrap();
+    }
+    let prewrite = RangeRequest::Prewrite {
+        txn: TxnId(61),
+        primary: key("td"),
+        writes: vec![Write { key: key("td"), value: Some("2".into()), seen: None }],
+        locked: Vec::new(),
+    };
+    leader.ask(prewrite).await.unwrap();
+    let Err(RangeError::Intents(met)) = leader.ask(cutoff()).await else {
+        panic!("nothing was met")
+    };
+    assert_eq!((met.len(), met[0].txn), (1, TxnId(61)));
+    let keys = vec![key("td")];
+    leader
+        .ask(RangeRequest::Resolve { txn: TxnId(61), outcome: Outcome::RolledBack, keys })
+        .await
+        .unwrap();
+    assert_eq!(leader.ask(cutoff()).await, Ok(RangeResponse::Done));
+    let ended = leader.ask(leader.only(60, "ta")).await;
+    assert!(matches!(ended, Err(RangeError::Kv(KvError::Aborted { .. }))), "{ended:?}");
+    committed(leader.ask(leader.only(62, "tb")).await);
+    committed(leader.ask(leader.only(71, "tc")).await);
+}
+
 #[tokio::test]
 async fn the_right_half_of_a_split_has_the_fence() {
     let leader = Leader::new(RANGE);
