@@ -179,7 +179,7 @@ impl Catalog {
         for (table, id) in indexes {
             let Some(table) = tables.get_mut(table) else { continue };
             for index in Arc::make_mut(table).indexes.iter_mut().filter(|index| index.id == *id) {
-                index.state = IndexState::WriteOnly;
+                index.state = IndexState::NewerThanSnapshot;
             }
         }
         Self { tables: Arc::new(tables), ..self.clone() }

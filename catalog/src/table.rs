@@ -150,13 +150,17 @@ pub struct IndexColumn {
     pub nulls_first: bool,
 }
 
-/// Online index building: writers maintain before readers may use (design.md §4).
+/// How far an index is built or dropped. Writers maintain it before readers may use it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum IndexState {
+    /// Writers remove entries, and add none.
     DeleteOnly,
+    /// Writers remove and add entries. Older rows may lack theirs.
     WriteOnly,
     #[default]
     Public,
+    /// Public, but filled after the snapshot of the transaction that has this copy of the catalog. Never stored.
+    NewerThanSnapshot,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -287,7 +291,7 @@ impl TableDescriptor {
     pub fn reads_rows_of(&self, earlier: &TableDescriptor) -> bool {
         self.id == earlier.id
             && self.columns.iter().all(|column| earlier.columns.contains(column))
-            && self.indexes.iter().all(|index| earlier.indexes.contains(index))
+            && self.valid_indexes().all(|index| earlier.indexes.contains(index))
             && self.constraints.iter().all(|constraint| earlier.constraints.contains(constraint))
     }
 
@@ -301,10 +305,20 @@ impl TableDescriptor {
         self.indexes.iter().filter(|i| i.id != ROWS_INDEX)
     }
 
+    /// All but those that are being built or dropped.
+    pub fn valid_indexes(&self) -> impl Iterator<Item = &IndexDescriptor> {
+        self.indexes.iter().filter(|i| i.is_valid())
+    }
+
+    /// An index that is being built or dropped.
+    pub fn invalid_index(&self) -> Option<&IndexDescriptor> {
+        self.indexes.iter().find(|i| !i.is_valid())
+    }
+
     /// The indexes that can tell a duplicate, primary key first.
     pub fn unique_indexes(&self) -> impl Iterator<Item = &IndexDescriptor> {
         let primary = self.indexes.iter().filter(|i| i.primary);
-        primary.chain(self.indexes.iter().filter(|i| i.unique && !i.primary))
+        primary.chain(self.valid_indexes().filter(|i| i.unique && !i.primary))
     }
 
     /// Expressions are numbered from [`first_expression`](Self::first_expression) on.
@@ -422,6 +436,11 @@ impl IndexDescriptor {
     /// What orders the key at this position; `None`: its bytes.
     pub fn collator(&self, at: usize) -> Option<&datum::Collator> {
         self.key_collation(at)?.collator.as_ref()
+    }
+
+    /// `pg_index.indisvalid`: it is not being built or dropped, so no current row lacks its entry.
+    pub fn is_valid(&self) -> bool {
+        matches!(self.state, IndexState::Public | IndexState::NewerThanSnapshot)
     }
 
     /// It has an entry for every row, made of columns alone.

@@ -8,6 +8,7 @@
 //! handoff/   applies provisional writes to their tables, and resolves conflicts
 //! jobs/      long work that outlives its statement and its node
 //! backups/   backup and restore, as jobs
+//! online_index/  CREATE and DROP INDEX CONCURRENTLY, as jobs
 //! notify/    LISTEN and NOTIFY, events of the cluster
 //! monitor/   metrics, statement statistics and kept traces
 //! settings/  the settings that exist, and one session's values
@@ -51,6 +52,7 @@ mod jobs;
 mod locks;
 mod monitor;
 mod notify;
+mod online_index;
 pub mod server;
 pub mod session;
 pub mod settings;

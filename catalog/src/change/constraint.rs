@@ -104,6 +104,9 @@ impl CatalogChange {
         let found = self.catalog.index(index);
         let (table, found) = found.ok_or_else(|| CatalogError::no_relation(&index.to_string()))?;
         let (table, was) = (table.oid, found.name.clone());
+        if !found.is_valid() {
+            return Err(CatalogError::new("55000", format!("index \"{was}\" is not valid")));
+        }
         if !found.unique {
             let what = format!("\"{was}\" is not a unique index");
             return Err(CatalogError::new("42809", what));

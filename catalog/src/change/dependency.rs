@@ -452,7 +452,7 @@ impl CatalogChange {
         self.drop_acls(Securable::Relation(oid));
     }
 
-    fn remove_index(&mut self, table: &mut TableDescriptor, oid: Oid) -> Result<()> {
+    pub(super) fn remove_index(&mut self, table: &mut TableDescriptor, oid: Oid) -> Result<()> {
         let Some(at) = table.indexes.iter().position(|i| i.oid == oid) else { return Ok(()) };
         let index = table.indexes.remove(at);
         self.drop_comments(class::RELATION, oid, None);

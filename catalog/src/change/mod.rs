@@ -25,6 +25,7 @@ mod dependency;
 mod extension;
 mod foreign_key;
 mod grant;
+mod index_state;
 pub(crate) mod name;
 mod namespace;
 mod owned;

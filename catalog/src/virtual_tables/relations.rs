@@ -370,7 +370,6 @@ fn index_row(
         .iter()
         .map(|c| Datum::Int2(i16::from(c.descending) | (i16::from(c.nulls_first) << 1)));
     let constraint = stored.constraint_of_index(index.oid);
-    let public = index.state == IndexState::Public;
     Row::new(table)
         .put("indexrelid", index.oid)
         .put("indrelid", stored.oid)
@@ -382,7 +381,7 @@ fn index_row(
         .put("indisexclusion", false)
         .put("indimmediate", constraint.is_none_or(|c| !c.deferrable))
         .put("indisclustered", false)
-        .put("indisvalid", public)
+        .put("indisvalid", index.is_valid())
         .put("indcheckxmin", false)
         .put("indisready", index.state != IndexState::DeleteOnly)
         .put("indislive", true)

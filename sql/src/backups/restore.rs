@@ -12,7 +12,8 @@ use super::snapshot::Snapshot;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::{ddl, number_blocks};
 use crate::handoff::record;
-use crate::jobs::{Run, Task, store};
+use crate::jobs::store::{self, write};
+use crate::jobs::{Run, Task};
 use crate::server::{catalog_cache, cluster_settings};
 use backup::{BackupError, Chain, Destination, Part, Rows};
 use bytes::{BufMut, BytesMut};
@@ -180,6 +181,7 @@ impl RestoreTask {
         }
         let update = change.finish();
         write(&*txn, update.writes)?;
+        update.dropped_spans.iter().try_for_each(|span| txn.drop_span(span))?;
         number_blocks::advance(&*txn, |next| next.max(next_row_id)).await?;
         if self.selection == Selection::Cluster {
             cluster_settings::restore(
@@ -262,16 +264,6 @@ async fn insert(txn: &dyn KvTransaction, rows: Vec<(Key, Value)>) -> SqlResult<(
         Some(key) => Err(SqlError::new("40001", format!("{key} has been restored already"))),
         None => Ok(()),
     }
-}
-
-fn write(txn: &dyn KvTransaction, writes: Vec<(Key, Option<Value>)>) -> SqlResult<()> {
-    for (key, value) in writes {
-        match value {
-            Some(value) => txn.put(key, value)?,
-            None => txn.delete(key)?,
-        }
-    }
-    Ok(())
 }
 
 /// Defaults and checks are kept as text, which must still bind where the tables are now.

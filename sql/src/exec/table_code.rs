@@ -222,6 +222,42 @@ impl IndexCode {
         Ok(Some(self.keys.entry(&self.with_keys(row, eval)?, key)?))
     }
 
+    /// The entry that a writer adds for a new row.
+    pub fn entry_to_add(
+        &self,
+        row: &[Datum],
+        key: &Key,
+        eval: &EvalContext<'_>,
+    ) -> SqlResult<Option<IndexEntry>> {
+        match self.index.state {
+            IndexState::DeleteOnly => Ok(None),
+            _ => self.entry(row, key, eval),
+        }
+    }
+
+    /// The entry that a stored row may have. While the index is not valid, rows exist that it cannot take, and
+    /// those must still be deleted and corrected.
+    pub fn entry_to_remove(
+        &self,
+        row: &[Datum],
+        key: &Key,
+        eval: &EvalContext<'_>,
+    ) -> SqlResult<Option<IndexEntry>> {
+        let is_about_the_row = |error: &SqlError| {
+            ["22", "23", "54"].iter().any(|class| error.sqlstate.starts_with(class))
+        };
+        match self.entry(row, key, eval) {
+            Err(error) if !self.index.is_valid() && is_about_the_row(&error) => Ok(None),
+            entry => entry,
+        }
+    }
+
+    /// Whether a row's `entry` may be removed, if its key holds `stored`. While a unique index is not valid, the
+    /// key may hold the entry of another row with the same value.
+    pub fn may_remove(&self, entry: &IndexEntry, stored: Option<&Value>) -> bool {
+        self.index.is_valid() || !entry.exclusive || stored == Some(&entry.value)
+    }
+
     /// The row as `TableDescriptor::with_keys_of` has it: with the values of the index's expressions.
     pub fn with_keys<'r>(
         &self,

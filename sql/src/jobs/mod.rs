@@ -14,7 +14,7 @@
 //! A job commits its work in transactions that also lock its row ([`Run::lock`]). A node that has lost its claim therefore
 //! commits nothing more. A new kind of job is a variant of [`Task`].
 //!
-//! May import `server` and `backups`.
+//! May import `server`, `backups` and `online_index`.
 
 mod pacer;
 mod run;
@@ -26,6 +26,7 @@ pub(crate) use runner::{Jobs, TAKEOVER_TIMEOUT};
 
 use crate::backups::{BackupTask, RestoreTask};
 use crate::error::{SqlError, SqlResult};
+use crate::online_index::IndexTask;
 use catalog::Rights;
 use catalog::privileges::predefined::READ_ALL_STATS;
 use catalog::virtual_tables::JobInfo;
@@ -60,6 +61,7 @@ pub(crate) struct Job {
 pub(crate) enum Task {
     Backup(BackupTask),
     Restore(RestoreTask),
+    Index(IndexTask),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -84,7 +86,7 @@ pub(crate) struct Failure {
 pub(crate) struct Progress {
     /// From zero to one; an estimate.
     pub fraction: f64,
-    /// Written to the destination, or read from it.
+    /// Written to the destination, or read from it. For an index, those of the rows that are done.
     pub bytes: u64,
 }
 
@@ -93,6 +95,7 @@ impl Task {
         match self {
             Self::Backup(backup) => backup.kind(),
             Self::Restore(_) => "restore",
+            Self::Index(index) => index.kind(),
         }
     }
 
@@ -101,6 +104,7 @@ impl Task {
         match self {
             Self::Backup(backup) => backup.finished.map(|link| link.end),
             Self::Restore(restore) => Some(restore.at),
+            Self::Index(_) => None,
         }
     }
 
@@ -108,7 +112,7 @@ impl Task {
     pub fn queue(&self) -> Option<&str> {
         match self {
             Self::Backup(backup) => Some(&backup.url),
-            Self::Restore(_) => None,
+            Self::Restore(_) | Self::Index(_) => None,
         }
     }
 
@@ -117,6 +121,7 @@ impl Task {
         match self {
             Self::Backup(backup) => backup.carry_out(run).await,
             Self::Restore(restore) => restore.carry_out(run).await,
+            Self::Index(index) => index.carry_out(run).await,
         }
     }
 
@@ -125,6 +130,7 @@ impl Task {
         match self {
             Self::Backup(backup) => backup.clean_up(txn, error).await,
             Self::Restore(restore) => restore.clean_up(txn),
+            Self::Index(index) => index.clean_up(txn).await,
         }
     }
 }

@@ -59,9 +59,14 @@ impl Server {
         let txn = store::begin(&*self.kv).await?;
         let id = store::create(&*txn, task, description, Some(role), self).await?;
         txn.commit().await?;
+        self.look_for_jobs();
+        Ok(id)
+    }
+
+    /// Call it after a new job has been committed.
+    pub(crate) fn look_for_jobs(self: &Arc<Self>) {
         self.start_jobs();
         self.jobs.wake.notify_one();
-        Ok(id)
     }
 
     /// Asks the job to stop. It commits nothing more, and its node then cleans up.

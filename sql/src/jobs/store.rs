@@ -75,6 +75,17 @@ pub(crate) fn put_record(
     Ok(txn.put(key, record::encode(value).into())?)
 }
 
+/// `None` deletes the key.
+pub(crate) fn write(txn: &dyn KvTransaction, writes: Vec<(Key, Option<Value>)>) -> SqlResult<()> {
+    for (key, value) in writes {
+        match value {
+            Some(value) => txn.put(key, value)?,
+            None => txn.delete(key)?,
+        }
+    }
+    Ok(())
+}
+
 pub(crate) async fn scan(txn: &dyn KvTransaction, span: Span) -> SqlResult<Vec<(Key, Value)>> {
     let (mut rows, mut rest) = (Vec::new(), Some(span));
     while let Some(span) = rest {

@@ -199,7 +199,7 @@ impl CatalogCache {
         }
         // Where rows and entries are; the rest of a schema does not matter to who reads them.
         let places = |table: &Arc<TableDescriptor>| {
-            (table.id, table.indexes.iter().map(|index| index.id).collect::<Vec<_>>())
+            (table.id, table.valid_indexes().map(|index| index.id).collect::<Vec<_>>())
         };
         let before = |oid| current.as_ref().and_then(|known| known.table(oid)).map(places);
         let moved = catalog.tables().filter(|table| before(table.oid) != Some(places(table)));

@@ -9,6 +9,7 @@
 //! pg_stat_*                   Usage, Statements, and their resets ─▶ all, at once
 //! the dashboard               Sample, Provisional ─▶ all, at once
 //! a job's pacer               StatementCount ─▶ all, at once
+//! an index job                OpenTransactions ─▶ all, at once
 //! setval, RESTART             ForgetNumbers ─▶ all, at once
 //! ```
 //!
@@ -65,6 +66,8 @@ pub(crate) enum Question {
     Provisional(usize),
     /// Answered by the number of statements since the node's start.
     StatementCount,
+    /// Answered by `OpenTransactions` of `online_index/older_writers.rs`.
+    OpenTransactions { table: Oid },
 }
 
 /// The nodes that did not answer, and why.
@@ -187,6 +190,7 @@ impl Server {
                 encode(&true)
             }
             Question::StatementCount => encode(&self.statement_count()),
+            Question::OpenTransactions { table } => encode(&self.open_transactions(table)),
             Question::Usage => encode(&self.usage()),
             Question::Statements => encode(&self.monitor.statements.report()),
             Question::ResetUsage(database) => {

@@ -186,8 +186,8 @@ impl Session {
                 // This transaction has emptied or filled it itself: nothing is older.
                 continue;
             }
-            let known = |index| old.indexes.iter().any(|i| i.id == index);
-            let new_indexes = new.indexes.iter().filter(|index| !known(index.id));
+            let known = |index| old.valid_indexes().any(|i| i.id == index);
+            let new_indexes = new.valid_indexes().filter(|index| !known(index.id));
             unseen.extend(new_indexes.map(|index| (new.oid, index.id)));
             if old.id != new.id {
                 let message = "could not serialize access due to a concurrent schema change";

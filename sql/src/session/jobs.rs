@@ -138,7 +138,7 @@ impl Session {
             return Ok(vec![job_id]);
         }
         let job = tokio::select! {
-            job = self.await_job(id) => job?,
+            job = self.await_job(id, true) => job?,
             error = limits.reached(&self.core) => return Err(self.give_up_job(id, error).await),
         };
         job.warnings.iter().for_each(|warning| self.core.warn_once(warning));
@@ -152,7 +152,8 @@ impl Session {
         ])
     }
 
-    async fn await_job(&self, id: u64) -> SqlResult<Job> {
+    /// With `reports`, the client gets the progress as notices.
+    pub(super) async fn await_job(&self, id: u64, reports: bool) -> SqlResult<Job> {
         let mut told = Instant::now();
         loop {
             let ended = self.server.jobs.ended.notified();
@@ -166,7 +167,7 @@ impl Session {
             if job.outcome().is_some() {
                 return Ok(job);
             }
-            if told.elapsed() >= NOTICE_INTERVAL {
+            if reports && told.elapsed() >= NOTICE_INTERVAL {
                 let (info, megabytes) =
                     (job.info(), job.progress.bytes as f64 / f64::from(1 << 20));
                 let percent = 100.0 * info.progress;
@@ -195,7 +196,7 @@ impl Session {
     }
 }
 
-fn goes_on(job: u64) -> String {
+pub(super) fn goes_on(job: u64) -> String {
     format!("Job {job} goes on: see shanghai.jobs.")
 }
 

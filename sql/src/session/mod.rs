@@ -29,6 +29,7 @@
 //! provisional.rs  writes of eventual sessions, and what their token says of them
 //! copying.rs      COPY's calls from the wire
 //! schema.rs       the locks of a schema change
+//! online_index.rs starts the job of CREATE or DROP INDEX CONCURRENTLY, and waits for it
 //! temporary.rs    temporary tables, views and sequences
 //! host.rs         what execution may ask
 //! facts.rs        what SQL functions may ask
@@ -60,6 +61,7 @@ mod lost_race;
 mod measure;
 mod named;
 mod notifications;
+mod online_index;
 mod past;
 mod planning;
 mod point;
@@ -154,6 +156,8 @@ pub struct Session {
     planning: Option<measure::Planning>,
     /// How often the running statement has been executed again.
     retries: u64,
+    /// The job that the running statement creates if it commits.
+    index_job: Option<u64>,
 }
 
 impl Session {
@@ -192,6 +196,7 @@ impl Session {
             counters,
             planning: None,
             retries: 0,
+            index_job: None,
         };
         // A token given as a connection option is checked like one given by SET.
         let token = session.core.settings.lock().get(at::CAUSAL_TOKEN).to_string();

@@ -22,6 +22,9 @@ pub(super) async fn execute(
     ctx: &Arc<ExecContext>,
 ) -> SqlResult<String> {
     refuse_in_block(session, plan)?;
+    if plan.is_concurrent() && Box::pin(session.start_index_job(plan, planned, ctx)).await? {
+        return Ok(planned.tag.0.to_owned());
+    }
     let named = ddl::tables_of(plan, &ctx.catalog);
     for (table, mode) in &named {
         hold_table(session, *table, *mode, ctx).await?;
@@ -132,7 +135,7 @@ impl Session {
 }
 
 /// Keeps this node's sessions out with a table lock, and other nodes' writers with a fence.
-async fn hold_table(
+pub(super) async fn hold_table(
     session: &mut Session,
     table: u32,
     mode: TableLockMode,
@@ -159,6 +162,7 @@ fn refuse_in_block(session: &Session, plan: &DdlPlan) -> SqlResult<()> {
         DdlPlan::CreateDatabase { .. } => "CREATE DATABASE",
         DdlPlan::DropDatabase { .. } => "DROP DATABASE",
         DdlPlan::CreateIndex { concurrently: true, .. } => "CREATE INDEX CONCURRENTLY",
+        DdlPlan::Drop { concurrently: true, .. } => "DROP INDEX CONCURRENTLY",
         _ => return Ok(()),
     };
     if session.txn.block == Block::None {

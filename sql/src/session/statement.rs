@@ -230,6 +230,9 @@ impl Session {
             Plan::Job(job) => {
                 Box::pin(self.job_command(job, plan.planned.tag, columns.as_ref())).await
             }
+            Plan::Ddl(ddl) if ddl.is_concurrent() => {
+                Box::pin(self.change_index_online(plan, prepared, params)).await
+            }
             Plan::Copy(copy) if matches!(copy.direction, CopyDirection::From(_)) => {
                 Box::pin(self.begin_copy_in(plan, prepared)).await
             }

@@ -210,6 +210,7 @@ impl CatalogChange {
             }
         }?;
         self.link_types()?;
+        storage.values().try_for_each(|id| self.leave_out_invalid_indexes(*id))?;
         Ok(sequences)
     }
 

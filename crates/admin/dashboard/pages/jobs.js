@@ -1,4 +1,4 @@
-// Backups and restores: those that run, and the last ones that have ended.
+// Backups, restores and index builds: those that run, and the last ones that have ended.
 
 import { act, call } from "../api.js";
 import { badge, bar, card, empty, figure, h, heading, show, table } from "../dom.js";
@@ -26,7 +26,7 @@ export function jobs() {
   }
 
   return {
-    element: h(".stack", heading("Jobs", "Backups and restores of the whole cluster, the newest first."), figures, active, ended),
+    element: h(".stack", heading("Jobs", "Backups, restores and index builds of the whole cluster, the newest first."), figures, active, ended),
     load: () => call("jobs"),
     draw,
   };

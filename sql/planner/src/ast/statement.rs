@@ -171,6 +171,7 @@ pub enum Stmt {
         names: Vec<ObjectName>,
         if_exists: bool,
         cascade: bool,
+        concurrently: bool,
     },
     Truncate {
         tables: Vec<ObjectName>,

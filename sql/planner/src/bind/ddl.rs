@@ -61,8 +61,8 @@ impl Binder<'_> {
             Stmt::AlterObject { kind, name, if_exists, action } => {
                 self.alter_object(*kind, name, *if_exists, action)
             }
-            Stmt::Drop { kind, names, if_exists, cascade } => {
-                self.drop(*kind, names, *if_exists, *cascade)
+            Stmt::Drop { kind, names, if_exists, cascade, concurrently } => {
+                self.drop(*kind, names, *if_exists, *cascade, *concurrently)
             }
             Stmt::Truncate { tables, restart_identity, cascade } => {
                 let tables: Result<Vec<Oid>> =
@@ -172,6 +172,7 @@ impl Binder<'_> {
         names: &[ObjectName],
         if_exists: bool,
         cascade: bool,
+        concurrently: bool,
     ) -> Result<Planned> {
         let word = kind.word();
         let tag = match kind {
@@ -202,7 +203,7 @@ impl Binder<'_> {
                 }
             }
         }
-        Ok(ddl(DdlPlan::Drop { kind, objects, missing, cascade }, tag))
+        Ok(ddl(DdlPlan::Drop { kind, objects, missing, cascade, concurrently }, tag))
     }
 
     fn droppable(&self, kind: ObjectKind, name: &ObjectName, word: &str) -> Result<Option<Oid>> {

@@ -595,7 +595,7 @@ impl Binder<'_> {
             }
         }
         let is_plain = |index: &&IndexDescriptor| source.constraint_of_index(index.oid).is_none();
-        for index in source.indexes.iter().filter(|index| has("indexes") && is_plain(index)) {
+        for index in source.valid_indexes().filter(|index| has("indexes") && is_plain(index)) {
             let mut expressions = index.expressions.iter();
             let columns = index.columns.iter().zip(source.index_keys(index)).enumerate().map(
                 |(at, (place, (name, _)))| {

@@ -3,7 +3,7 @@
 use super::cursor::Parser;
 use super::lexer::Tok;
 use crate::ast::{ObjectName, Stmt};
-use crate::error::Result;
+use crate::error::{PlanError, Result};
 use crate::plan::ObjectKind;
 
 impl Parser<'_> {
@@ -46,13 +46,21 @@ impl Parser<'_> {
             None if self.accept_words(&["materialized", "view"]) => ObjectKind::MaterializedView,
             None => return self.drop_other(),
         };
-        if kind == ObjectKind::Index {
-            self.accept_word("concurrently");
-        }
+        let concurrently = kind == ObjectKind::Index && self.accept_word("concurrently");
         let if_exists = self.if_exists();
         let names: Vec<ObjectName> = self.object_names()?;
         let cascade = self.cascade();
-        Ok(Stmt::Drop { kind, names, if_exists, cascade })
+        if concurrently && names.len() > 1 {
+            let message = "DROP INDEX CONCURRENTLY does not support dropping multiple objects";
+            return Err(PlanError::new("0A000", message));
+        }
+        if concurrently && cascade {
+            return Err(PlanError::new(
+                "0A000",
+                "DROP INDEX CONCURRENTLY does not support CASCADE",
+            ));
+        }
+        Ok(Stmt::Drop { kind, names, if_exists, cascade, concurrently })
     }
 
     fn drop_other(&mut self) -> Result<Stmt> {

@@ -173,6 +173,8 @@ pub enum DdlPlan {
         objects: Vec<Oid>,
         missing: Vec<String>,
         cascade: bool,
+        /// Only for a single index.
+        concurrently: bool,
     },
     Truncate {
         tables: Vec<Oid>,
@@ -237,6 +239,14 @@ impl DdlPlan {
             Self::Truncate { tables, .. } => all(tables),
             _ => false,
         }
+    }
+
+    /// Whether it is CREATE INDEX CONCURRENTLY or DROP INDEX CONCURRENTLY.
+    pub fn is_concurrent(&self) -> bool {
+        matches!(
+            self,
+            Self::CreateIndex { concurrently: true, .. } | Self::Drop { concurrently: true, .. }
+        )
     }
 
     /// Whether stored SQL text may name what it renames or moves.

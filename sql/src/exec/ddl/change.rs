@@ -17,6 +17,7 @@ use std::collections::HashMap;
 #[derive(Default)]
 pub(super) struct More {
     pub created_table: Option<u32>,
+    pub created_index: Option<u32>,
     pub altered_sequences: Vec<u32>,
     /// RESTART: values to store.
     pub sequence_values: Vec<(u32, SequenceState)>,
@@ -156,7 +157,7 @@ pub(super) fn apply(
             let schema = ctx.catalog.table(index.table).map_or(0, |table| table.schema);
             let name = index.name.as_deref().unwrap_or_default();
             if name.is_empty() || !skip_existing(schema, name, *if_not_exists, change) {
-                change.create_index(index.clone())?;
+                more.created_index = Some(change.create_index(index.clone())?);
             }
         }
         DdlPlan::CreateSequence { sequence, if_not_exists } => {
@@ -227,7 +228,7 @@ pub(super) fn apply(
             roles.iter().try_for_each(|role| change.reassign_owned(*role, *to))?;
         }
         DdlPlan::DropOwned { roles, cascade } => change.drop_owned(roles, behavior(*cascade))?,
-        DdlPlan::Drop { kind, objects, missing, cascade } => {
+        DdlPlan::Drop { kind, objects, missing, cascade, .. } => {
             for name in missing {
                 let word = kind.word();
                 change.notice(format!("{word} \"{name}\" does not exist, skipping"));

@@ -12,7 +12,7 @@
 //!               erases that when nobody reads by the old one any more
 //! ```
 //!
-//! What is not here yet (protocol.md, rule 22): online steps outside a transaction block.
+//! Of CREATE and DROP INDEX CONCURRENTLY, only the first step is here. A job does the rest (`online_index`).
 
 mod change;
 mod data;
@@ -29,7 +29,7 @@ use crate::exec::table_code::{IndexCode, TableCode};
 use crate::exec::write::{CHUNK_ROWS, Effects, Rules, Writer};
 use catalog::keys::{SequenceState, sequence_key};
 use catalog::temporary::{TemporaryIds, is_temporary};
-use catalog::{Catalog, CatalogChange, CatalogUpdate, TableDescriptor};
+use catalog::{Catalog, CatalogChange, CatalogUpdate, IndexState, TableDescriptor};
 use core_domain::{AuditKind, LockMode};
 use expr::Volatility;
 use planner::{DdlPlan, Planned};
@@ -80,6 +80,35 @@ impl SchemaChange {
         Ok(Self { update: change.finish(), more })
     }
 
+    /// The first step of a concurrent `plan`, and its index. `None` after IF EXISTS or IF NOT EXISTS has skipped it.
+    ///
+    /// # Errors
+    /// Those of the plain statement; 55006 if the index is already being built or dropped.
+    pub fn first_step(plan: &DdlPlan, ctx: &ExecContext) -> SqlResult<(Self, Option<u32>)> {
+        let begin = || ctx.catalog.change(ctx.database, change::owner_of(ctx), &ctx.schemas);
+        let mut change = begin();
+        let more = change::apply(plan, &mut change, ctx)?;
+        let mut step = more.created_index.map(|index| (index, IndexState::DeleteOnly));
+        if let DdlPlan::Drop { objects, .. } = plan
+            && let Some((_, index)) = objects.first().and_then(|oid| ctx.catalog.index(*oid))
+        {
+            if !index.is_valid() {
+                return Err(in_progress(
+                    format!("cannot drop index \"{}\" concurrently", index.name),
+                    &index.name,
+                ));
+            }
+            // Dropping it has only shown that nothing depends on it.
+            (change, step) = (begin(), Some((index.oid, IndexState::WriteOnly)));
+        }
+        if let Some((index, state)) = step {
+            change.set_index_state(index, state)?;
+        }
+        change.link_types()?;
+        change.check_persistence()?;
+        Ok((Self { update: change.finish(), more }, step.map(|(index, _)| index)))
+    }
+
     /// The catalog after the change.
     pub fn catalog(&self) -> &Arc<Catalog> {
         &self.update.catalog
@@ -97,6 +126,15 @@ impl SchemaChange {
         };
         let shared = changed.without_temporary();
         for table in changed.tables().filter(is_new) {
+            // The job's progress refers to the rows where they are.
+            if let Some(index) = table.invalid_index()
+                && ctx.catalog.table(table.oid).is_some_and(|old| old.id != table.id)
+            {
+                return Err(in_progress(
+                    format!("cannot truncate or rewrite table \"{}\"", table.name),
+                    &index.name,
+                ));
+            }
             check_texts(table, if is_temporary(table.oid) { changed } else { &shared })?;
             if let Some(old) = ctx.catalog.table(table.oid).and_then(|old| ctx.code(old).ok()) {
                 check_immutable(&old, &TableCode::new(table, changed)?)?;
@@ -104,6 +142,14 @@ impl SchemaChange {
         }
         carry_out(self.update, &self.more, ctx).await
     }
+}
+
+fn in_progress(message: String, index: &str) -> SqlError {
+    SqlError::new("55006", message)
+        .with_detail(format!("Index \"{index}\" is being built or dropped."))
+        .with_hint(
+            "Wait for its job in shanghai.jobs, or end it with CANCEL JOB or a plain DROP INDEX.",
+        )
 }
 
 /// Prints the definitions anew that name what has been renamed since `before`.

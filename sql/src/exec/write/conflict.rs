@@ -415,7 +415,7 @@ impl<'a> Ground<'a> {
             occupied.set(key.clone(), Some(Value::new()));
         }
         for (index, proposed) in self.writer.code.indexes.iter().zip(&place.entries) {
-            let entry = self.writer.entry(index, row, key)?.filter(|entry| entry.exclusive);
+            let entry = self.writer.old_entry(index, row, key)?.filter(|entry| entry.exclusive);
             if let (Some(entry), Some(proposed)) = (entry, proposed)
                 && entry.key == proposed.key
             {

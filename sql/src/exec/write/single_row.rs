@@ -105,6 +105,10 @@ impl SingleRow {
         if !generated.is_empty() || !view_checks.is_empty() || has_deferrable_key(table) {
             return None;
         }
+        // Only the ordinary writer knows the states of an index that is being built or dropped.
+        if table.invalid_index().is_some() {
+            return None;
+        }
         let key_of = |source: &TargetSource| match source {
             TargetSource::Keys { access: Access::PkGet { key }, filter: None, .. } => {
                 Source::all(key)

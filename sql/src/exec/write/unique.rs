@@ -219,7 +219,7 @@ impl Writer<'_> {
             let row = self.code.decode_all(&value)?;
             let mut entries = Vec::new();
             for index in &self.code.indexes {
-                entries.extend(self.entry(index, &row, &key)?.map(|entry| entry.key));
+                entries.extend(self.old_entry(index, &row, &key)?.map(|entry| entry.key));
             }
             displaced.keep(&**txn, OldRow { key, value }, entries)?;
         }

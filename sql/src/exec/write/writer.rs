@@ -247,7 +247,7 @@ impl<'a> Writer<'a> {
             let mut changes_key = key.is_some();
             let mut entries = Vec::new();
             for (at, index) in self.code.indexes.iter().enumerate() {
-                let mut before = self.entry(index, &change.old, &change.key)?;
+                let mut before = self.old_entry(index, &change.old, &change.key)?;
                 let mut after =
                     self.entry(index, &change.new, key.as_ref().unwrap_or(&change.key))?;
                 if before == after && !leaves_all {
@@ -255,7 +255,7 @@ impl<'a> Writer<'a> {
                 }
                 let is_unique = before.iter().chain(&after).any(|entry| entry.exclusive);
                 // No foreign key refers to a partial index: its entries' own locks are enough.
-                changes_key |= is_unique && index.index.is_plain();
+                changes_key |= is_unique && index.index.is_plain() && index.index.is_valid();
                 if index.is_deferrable && before != after {
                     Box::pin(self.locate(index, &mut before)).await?;
                     self.defer(index, &mut after)?;
@@ -293,6 +293,8 @@ impl<'a> Writer<'a> {
             occupied.set(key.clone(), Some(value.clone()));
             self.ctx.txn.put(key, value)?;
             for (at, before, after) in entries {
+                let before =
+                    before.filter(|e| self.code.indexes[at].may_remove(e, occupied.get(&e.key)));
                 // An entry whose key stays is overwritten, not removed.
                 let stays = |e: &IndexEntry| after.as_ref().is_some_and(|a| a.key == e.key);
                 let same_key = before.as_ref().is_some_and(stays);
@@ -337,24 +339,27 @@ impl<'a> Writer<'a> {
     /// Removes rows whose keys are locked.
     pub async fn delete(&self, rows: Vec<(Key, Row)>, effects: &mut Effects) -> SqlResult<()> {
         let mut removed = Vec::with_capacity(rows.len());
-        let mut to_lock = Vec::new();
+        let (mut to_lock, mut unique) = (Vec::new(), Vec::new());
         for (key, row) in &rows {
             removed.push(key.clone());
             for index in &self.code.indexes {
-                let mut entry = self.entry(index, row, key)?;
+                let mut entry = self.old_entry(index, row, key)?;
                 if index.is_deferrable {
                     Box::pin(self.locate(index, &mut entry)).await?;
                 }
-                if let Some(entry) = entry {
-                    if entry.exclusive {
+                match entry {
+                    Some(entry) if entry.exclusive => {
                         to_lock.push(entry.key.clone());
+                        unique.push((index, entry));
                     }
-                    removed.push(entry.key);
+                    entry => removed.extend(entry.map(|entry| entry.key)),
                 }
             }
         }
         // Whoever wants to insert the same unique value waits for this transaction.
-        self.claim(to_lock, self.ctx.wait()).await?;
+        let occupied = self.claim(to_lock, self.ctx.wait()).await?;
+        unique.retain(|(index, entry)| index.may_remove(entry, occupied.get(&entry.key)));
+        removed.extend(unique.into_iter().map(|(_, entry)| entry.key));
         for key in removed {
             self.ctx.txn.delete(key)?;
         }
@@ -487,14 +492,24 @@ impl<'a> Writer<'a> {
         rules.verify(row, 0..self.code.width(), &self.code, &eval)
     }
 
-    /// The entry of a row in an index; `None` if the index leaves the row out.
+    /// The entry of a new row in an index; `None` if the index leaves the row out.
     pub(super) fn entry(
         &self,
         index: &IndexCode,
         row: &[Datum],
         key: &Key,
     ) -> SqlResult<Option<IndexEntry>> {
-        index.entry(row, key, &self.ctx.eval())
+        index.entry_to_add(row, key, &self.ctx.eval())
+    }
+
+    /// The same for a row that is stored.
+    pub(super) fn old_entry(
+        &self,
+        index: &IndexCode,
+        row: &[Datum],
+        key: &Key,
+    ) -> SqlResult<Option<IndexEntry>> {
+        index.entry_to_remove(row, key, &self.ctx.eval())
     }
 
     /// The row's new key, if it changes.

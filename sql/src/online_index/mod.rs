@@ -1,0 +1,213 @@
+//! Builds and drops an index while its table is written, as a job (Rae et al., "Online, Asynchronous Schema Change in F1").
+//!
+//! ```text
+//! CREATE   delete-only ─▶ write-only ─▶ backfill ─▶ validate ─▶ public
+//! DROP     write-only ─▶ delete-only ─▶ gone
+//!
+//! older_writers.rs  ends the transactions that may still follow the previous state
+//! backfill.rs       adds the entries of existing rows
+//! validate.rs       compares the index with its table
+//! ```
+//!
+//! Transactions that follow two neighbouring states can commit side by side. So before each step, the job makes sure
+//! that none from before the last step can commit any more. The statement has taken the first step. The descriptor's
+//! state and the backfill's checkpoint tell another node where to go on.
+//!
+//! The job holds no table lock. It looks its index up again in every transaction, and fails if that is gone.
+//!
+//! May import `jobs`, `server` and `exec`.
+
+mod backfill;
+mod older_writers;
+mod validate;
+
+use crate::error::{SqlError, SqlResult};
+use crate::exec::table_code::{IndexCode, TableCode};
+use crate::jobs::{Run, store};
+use crate::server::{Server, catalog_cache};
+use backfill::Checkpoint;
+use catalog::bootstrap::BOOTSTRAP_ROLE;
+use catalog::keys::IndexEntry;
+use catalog::{Catalog, CatalogChange, IndexDescriptor, IndexId, IndexState, Oid};
+use core_domain::{Key, KvTransaction, ReadAt, ScanOptions, Span, Value, WaitPolicy};
+use datum::TypeContext;
+use expr::{EvalContext, NoSession};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// Rows in one page of a scan that locks nothing.
+const PAGE_ROWS: usize = 2048;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct IndexTask {
+    goal: Goal,
+    index: Oid,
+    name: String,
+    /// That of the statement. It limits each wait for older transactions.
+    lock_timeout: Option<Duration>,
+    /// `Some` once every writer maintains the index.
+    checkpoint: Option<Checkpoint>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Goal {
+    Create,
+    Drop,
+}
+
+/// The job's index, as one version of the catalog has it.
+struct Target {
+    catalog: Arc<Catalog>,
+    code: Arc<TableCode>,
+    id: IndexId,
+    /// The ordinals that its entries depend on.
+    columns: Vec<usize>,
+    types: TypeContext,
+}
+
+impl IndexTask {
+    pub fn new(goal: Goal, index: &IndexDescriptor, lock_timeout: Option<Duration>) -> Self {
+        Self { goal, index: index.oid, name: index.name.clone(), lock_timeout, checkpoint: None }
+    }
+
+    pub fn kind(&self) -> &'static str {
+        match self.goal {
+            Goal::Create => "create index",
+            Goal::Drop => "drop index",
+        }
+    }
+
+    pub async fn carry_out(mut self, run: &Run) -> SqlResult<()> {
+        loop {
+            let catalog = run.server.catalog.refresh().await?;
+            let state = catalog.index(self.index).map(|(_, index)| index.state);
+            if state.is_some() && self.checkpoint.is_none() {
+                older_writers::end(&self, &catalog, &run.server).await?;
+            }
+            match (self.goal, state) {
+                (Goal::Create, None) => return Err(self.dropped()),
+                (Goal::Create, Some(IndexState::DeleteOnly)) => {
+                    self.step(run, Some(IndexState::WriteOnly)).await?
+                }
+                (Goal::Create, Some(_)) => {
+                    backfill::fill(&mut self, run).await?;
+                    validate::compare(&self, run).await?;
+                    return self.step(run, Some(IndexState::Public)).await;
+                }
+                (Goal::Drop, Some(IndexState::WriteOnly)) => {
+                    self.step(run, Some(IndexState::DeleteOnly)).await?
+                }
+                (Goal::Drop, _) => return self.step(run, None).await,
+            }
+        }
+    }
+
+    /// Leaves the index public or gone. A drop can be taken back as long as writers have added every entry.
+    pub async fn clean_up(&self, txn: &dyn KvTransaction) -> SqlResult<()> {
+        let mut change = begin_change(txn).await?;
+        match (self.goal, change.catalog().index(self.index).map(|(_, index)| index.state)) {
+            (_, None) => return Ok(()),
+            (Goal::Drop, Some(IndexState::WriteOnly)) => {
+                change.set_index_state(self.index, IndexState::Public)?
+            }
+            (_, Some(_)) => change.remove_invalid_index(self.index)?,
+        }
+        write_change(txn, change).map(drop)
+    }
+
+    /// Commits the next state; `None` removes the index. The job succeeds together with its last step.
+    async fn step(&self, run: &Run, next: Option<IndexState>) -> SqlResult<()> {
+        let server = &run.server;
+        let txn = store::begin(&*server.kv).await?;
+        let mut change = begin_change(&*txn).await?;
+        match (change.catalog().index(self.index).is_some(), next) {
+            (true, Some(state)) => change.set_index_state(self.index, state)?,
+            (true, None) => change.remove_invalid_index(self.index)?,
+            (false, _) if self.goal == Goal::Create => return Err(self.dropped()),
+            (false, _) => {}
+        }
+        let catalog = write_change(&*txn, change)?;
+        let job = run.lock(&*txn).await?;
+        match next {
+            Some(IndexState::Public) | None => run.succeed(&*txn, job).await?,
+            Some(_) => run.save(&*txn, job)?,
+        }
+        let committed = txn.commit().await?.timestamp;
+        server.catalog.install(catalog, committed);
+        server.statistics.schema_changed();
+        Ok(())
+    }
+
+    /// The index as of the last timestamp that this node was given.
+    async fn target(&self, server: &Server) -> SqlResult<Target> {
+        server.catalog.catch_up().await?;
+        let catalog = server.catalog.current().await?;
+        let (table, index) = catalog.index(self.index).ok_or_else(|| self.dropped())?;
+        let (code, id) = (server.shared.codes.get(table, &catalog)?, index.id);
+        let mut columns: Vec<usize> = code.index(id)?.columns().collect();
+        columns.sort_unstable();
+        columns.dedup();
+        Ok(Target { catalog, code, id, columns, types: TypeContext::default() })
+    }
+
+    fn dropped(&self) -> SqlError {
+        SqlError::new(
+            "42704",
+            format!("index \"{}\" was dropped while it was being built", self.name),
+        )
+    }
+}
+
+impl Target {
+    fn index(&self) -> SqlResult<&IndexCode> {
+        self.code.index(self.id)
+    }
+
+    /// `None` if a partial index leaves the row out.
+    fn entry(&self, key: &Key, stored: &[u8]) -> SqlResult<Option<IndexEntry>> {
+        let row = self.code.decode(stored, &self.columns)?;
+        self.index()?.entry(&row, key, &EvalContext::new(&self.types, &NoSession))
+    }
+}
+
+/// Shows `visit` each key and value in `span` at the snapshot of `txn`, at the job's pace.
+async fn scan(
+    run: &Run,
+    txn: &dyn KvTransaction,
+    span: Span,
+    mut visit: impl FnMut(&Key, &Value) -> SqlResult<()>,
+) -> SqlResult<()> {
+    let mut rest = Some(span);
+    while let Some(span) = rest {
+        let began = Instant::now();
+        let page =
+            txn.scan(&span, ScanOptions { rows_max: PAGE_ROWS, ..ScanOptions::default() }).await?;
+        page.rows.iter().try_for_each(|(key, value)| visit(key, value))?;
+        rest = page.rest;
+        run.pace(began, bytes_of(&page.rows)).await;
+    }
+    Ok(())
+}
+
+fn bytes_of(rows: &[(Key, Value)]) -> usize {
+    rows.iter().map(|(key, value)| key.len() + value.len()).sum()
+}
+
+async fn begin_change(txn: &dyn KvTransaction) -> SqlResult<CatalogChange> {
+    catalog_cache::lock(txn, WaitPolicy::Wait(None)).await?;
+    let catalog = catalog_cache::load(txn, ReadAt::Latest).await?;
+    // The steps create nothing, so they need no database, owner or search path.
+    Ok(catalog.ok_or_else(|| SqlError::internal("the catalog is gone"))?.change(
+        0,
+        BOOTSTRAP_ROLE,
+        &[],
+    ))
+}
+
+fn write_change(txn: &dyn KvTransaction, change: CatalogChange) -> SqlResult<Arc<Catalog>> {
+    let update = change.finish();
+    store::write(txn, update.writes)?;
+    update.dropped_spans.iter().try_for_each(|span| txn.drop_span(span))?;
+    Ok(update.catalog)
+}

@@ -1,0 +1,158 @@
+//! Makes sure that no transaction commits any more under an index's previous state.
+//!
+//! A transaction that gets its id after a step learns of the step with that id. Each node reports the older ones:
+//!
+//! ```text
+//! holds the table to write or lock rows   the job waits for its end
+//! does not                                exempt: it will take the table's lock before it checks its plan
+//! its node does not answer                after a few seconds, a cutoff makes its commit fail
+//! ```
+//!
+//! Only the cutoff is needed for correctness. Waiting and exempting spare transactions its 40001.
+
+use super::{Goal, IndexTask};
+use crate::error::{SqlError, SqlResult};
+use crate::server::Server;
+use crate::server::peers::Question;
+use catalog::{Catalog, Oid};
+use core_domain::{Cutoff, Key, Span, Timestamp, TxnId};
+use planner::TableLockMode;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeSet, HashMap};
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// After so long without a heartbeat, leaders roll a node's transactions back anyway.
+const SILENCE_MAX: Duration = Duration::from_secs(5);
+
+/// The open transactions of one node's sessions.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct OpenTransactions {
+    node: u64,
+    /// Statements that begin from now on are planned on this version of the catalog, or a later one.
+    catalog_version: u64,
+    /// Those that hold the table to write or lock rows.
+    holders: Vec<u64>,
+    others: Vec<u64>,
+}
+
+/// What the reports have shown so far.
+struct Wait {
+    before: Timestamp,
+    catalog_version: u64,
+    exempt: BTreeSet<u64>,
+    /// Since when these nodes have sent no report under the new catalog.
+    silent: HashMap<u64, Instant>,
+}
+
+impl Server {
+    pub(crate) fn open_transactions(&self, table: Oid) -> OpenTransactions {
+        // In this order: a transaction that takes the lock after the look at the locks finds this version.
+        let catalog_version = self.catalog.known_version().unwrap_or_default();
+        let mut others: Vec<u64> =
+            self.sessions().iter().map(|core| core.txn_id.load(Ordering::Relaxed)).collect();
+        let held = self.table_locks.held().into_iter();
+        let held =
+            held.filter(|held| held.table == table && held.mode != TableLockMode::AccessShare);
+        let holders: Vec<u64> = held.map(|held| held.owner).collect();
+        others.retain(|txn| *txn != 0 && !holders.contains(txn));
+        OpenTransactions { node: self.config.node.0, catalog_version, holders, others }
+    }
+}
+
+/// Returns once every transaction that may not know `catalog` has ended, or cannot commit in the index's table.
+///
+/// # Errors
+/// 55P03 after the task's lock timeout.
+pub(super) async fn end(task: &IndexTask, catalog: &Catalog, server: &Server) -> SqlResult<()> {
+    let (table, _) = catalog.index(task.index).ok_or_else(|| task.dropped())?;
+    let (before, began) = (server.kv.now().await?, Instant::now());
+    let mut wait = Wait {
+        before,
+        catalog_version: catalog.version(),
+        exempt: BTreeSet::new(),
+        silent: HashMap::new(),
+    };
+    loop {
+        // Also before the first question: a session needs a moment to publish an id that it has just got.
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let (mut reports, unheard) =
+            server.ask_all(&Question::OpenTransactions { table: table.oid }).await;
+        reports.push(server.open_transactions(table.oid));
+        let (writers, is_heard) = wait.note(&reports, unheard.nodes(), Instant::now());
+        match writers.first() {
+            None if is_heard => break,
+            Some(txn) if task.lock_timeout.is_some_and(|limit| began.elapsed() > limit) => {
+                let detail =
+                    format!("Transaction {txn} is still open, and uses table \"{}\".", table.name);
+                return Err(SqlError::new("55P03", "canceling statement due to lock timeout")
+                    .with_detail(detail));
+            }
+            None | Some(_) => {}
+        }
+    }
+    // A transaction that deletes a parent looks for children in the index, without writing to its table.
+    let parents = table.foreign_keys().filter(|_| task.goal == Goal::Drop);
+    let parents = parents.filter_map(|(_, key)| catalog.table(key.referenced_table));
+    let tables: BTreeSet<_> = parents.chain([table]).map(|table| table.id).collect();
+    let spans = tables.into_iter().map(|id| Span::prefix(Key::table_prefix(id))).collect();
+    let exempt = wait.exempt.into_iter().map(TxnId).collect();
+    Ok(server.kv.cut_off(&Cutoff { before, exempt, spans }).await?)
+}
+
+impl Wait {
+    /// Returns the transactions to wait for, and whether every node has reported or been given up.
+    fn note(
+        &mut self,
+        reports: &[OpenTransactions],
+        mut silent: Vec<u64>,
+        now: Instant,
+    ) -> (Vec<u64>, bool) {
+        let mut writers = Vec::new();
+        for report in reports {
+            if report.catalog_version < self.catalog_version {
+                silent.push(report.node);
+                continue;
+            }
+            // A virtual id is above every timestamp.
+            let before = self.before.0;
+            self.exempt.extend(report.others.iter().filter(|txn| **txn < before));
+            writers.extend(
+                report.holders.iter().filter(|txn| **txn < before && !self.exempt.contains(txn)),
+            );
+        }
+        let since = |node: u64| (node, self.silent.get(&node).copied().unwrap_or(now));
+        self.silent = silent.into_iter().map(since).collect();
+        (writers, self.silent.values().all(|since| now - *since >= SILENCE_MAX))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_node_that_knows_the_step_can_exempt_its_transactions() {
+        let mut wait = Wait {
+            before: Timestamp(100),
+            catalog_version: 7,
+            exempt: BTreeSet::new(),
+            silent: HashMap::new(),
+        };
+        let report = |catalog_version, holders: &[u64], others: &[u64]| {
+            [OpenTransactions {
+                node: 1,
+                catalog_version,
+                holders: holders.to_vec(),
+                others: others.to_vec(),
+            }]
+        };
+        let now = Instant::now();
+        assert_eq!(wait.note(&report(6, &[], &[10, 20]), vec![], now), (vec![], false));
+        assert_eq!(wait.note(&report(7, &[10, 101], &[20]), vec![], now), (vec![10], true));
+        assert_eq!(wait.note(&report(7, &[20], &[]), vec![2], now), (vec![], false));
+        assert_eq!(wait.note(&report(7, &[20], &[]), vec![2], now + SILENCE_MAX), (vec![], true));
+        assert_eq!(wait.exempt, BTreeSet::from([20]));
+    }
+}
