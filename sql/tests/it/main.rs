@@ -15,6 +15,7 @@ mod large_statements;
 mod lenient_syntax;
 mod locks;
 mod notifications;
+mod online_indexes;
 mod parallel;
 mod past;
 mod peers;

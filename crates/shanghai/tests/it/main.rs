@@ -29,6 +29,7 @@ mod logins;
 mod lost_writes;
 mod manual;
 mod notify;
+mod online_indexes;
 mod operations;
 mod partitions;
 mod past;
