@@ -31,8 +31,10 @@ impl Session {
         let Some(id) = self.index_job.take() else { return Ok(outcome) };
         self.server.look_for_jobs();
         let ended = tokio::select! {
-            job = self.await_job(id, false) => job.and_then(|job| job.outcome().transpose().map(drop)),
+            // A terminated session also ends the wait, which would leave the job running.
+            biased;
             error = limits.reached(&self.core) => self.cancel_index_job(id, error).await,
+            job = self.await_job(id, false) => job.and_then(|job| job.outcome().transpose().map(drop)),
         };
         // The next statement is planned on the job's result. If this fails, the node catches up by itself.
         let _ = tokio::time::timeout(CLEAN_UP_TIMEOUT, self.server.catalog.refresh()).await;
