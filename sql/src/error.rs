@@ -149,6 +149,16 @@ impl SqlError {
         Self::new("0A000", format!("{feature} is not supported yet"))
     }
 
+    /// 55P03: a wait has reached `lock_timeout`.
+    pub(crate) fn lock_timeout() -> Self {
+        Self::new("55P03", "canceling statement due to lock timeout")
+    }
+
+    /// Whether a request that was not to wait has met a locked row. It does wait at a fence, and may time out there.
+    pub(crate) fn is_row_locked(&self) -> bool {
+        self.sqlstate == "55P03" && self.message != Self::lock_timeout().message
+    }
+
     /// XX000: a broken promise in our own code.
     pub fn internal(message: impl Into<String>) -> Self {
         Self::new("XX000", message)

@@ -26,6 +26,7 @@ use crate::history::{Export, ExportPage};
 use crate::id::{NodeId, RangeId, TxnId};
 use crate::key::{Key, Span, Value};
 use crate::node::ReplicationMode;
+use crate::read_set::ReadSpan;
 use crate::scan::{Pushdown, PushdownDecoder, SpansPage};
 use crate::time::Timestamp;
 use async_trait::async_trait;
@@ -210,6 +211,11 @@ pub struct LockWait {
 /// Tells of waits that the store does not see: the first transaction goes on when the second does.
 /// Both directions together say that they are one session's.
 pub type OtherWaits = Arc<dyn Fn() -> Vec<(TxnId, TxnId)> + Send + Sync>;
+
+/// Ends the waits of a transaction at fences. The store asks it a few times a second.
+pub trait WaitLimit: Send + Sync {
+    fn is_reached(&self, waited: Duration) -> bool;
+}
 
 /// One transaction. Methods take `&self`: scans of one statement may run side by side. Dropping it
 /// without commit rolls back in the background.
@@ -408,6 +414,21 @@ pub trait KvTransaction: Send + Sync {
     /// `Unavailable`: a range has no leader.
     async fn fence(&self, span: &Span, decided_by: &Key) -> KvResult<()>;
 
+    /// The transaction has not written in `span`, and follows a schema that is current at `schema_at` or later.
+    /// So the fences of earlier schema changes need not refuse it, although it began before them. They may
+    /// do so again after a split or a leader change.
+    ///
+    /// # Errors
+    /// `Unavailable`: a range has no leader.
+    async fn pass_fences(&self, span: &Span, schema_at: Timestamp) -> KvResult<()>;
+
+    /// A wait at a fence, also that of the commit, fails with `LockTimeout` once `limit` is reached.
+    fn limit_fence_waits(&self, limit: Arc<dyn WaitLimit>);
+
+    /// The commit fails with `Conflict` if another transaction has written these rows since their timestamp.
+    /// It scans them to find out. A provisional commit checks nothing.
+    fn require_unchanged(&self, rows: ReadSpan);
+
     /// Whether there is no other node, nor will be until the transaction ends.
     ///
     /// # Errors
@@ -538,6 +559,11 @@ pub trait KvStore: Send + Sync {
 
     /// Who waits for whom at the moment, anywhere; waits on other nodes may be a moment late.
     async fn lock_waits(&self) -> KvResult<Vec<LockWait>>;
+
+    /// The transactions of this node that wait at a fence. A store without fences has none.
+    fn fence_waits(&self) -> Vec<LockWait> {
+        Vec::new()
+    }
 
     /// From now on deadlock detection knows of these waits, too.
     fn watch_waits(&self, others: OtherWaits);

@@ -412,6 +412,7 @@ impl Started {
         changes.mark_changed();
         tokio::spawn(knobs.follow(changes, engine));
         transport.register(SQL_SERVICE, Arc::new(SqlService(server.clone())));
+        server.learn_table_locks();
         server.drain_hand_off();
         server.start_jobs();
         server.start_reclaiming();

@@ -939,6 +939,15 @@ impl KvTransaction for MemoryTransaction {
         Ok(())
     }
 
+    async fn pass_fences(&self, _span: &Span, _schema_at: Timestamp) -> KvResult<()> {
+        Ok(())
+    }
+
+    fn limit_fence_waits(&self, _limit: Arc<dyn core_domain::WaitLimit>) {}
+
+    /// Servers that share this store are never cut off from each other.
+    fn require_unchanged(&self, _rows: core_domain::ReadSpan) {}
+
     async fn fence(&self, _span: &Span, _decided_by: &Key) -> KvResult<()> {
         Ok(())
     }

@@ -9,17 +9,17 @@
 //! ```
 //!
 //! Row locks that nobody waits for are not listed, as in PostgreSQL, which keeps them in the rows.
-//! Who waits for a schema change of another node is not shown to wait: its node asks now and then.
+//! Every node reports a strong table lock, which is listed once.
 
 use crate::error::SqlResult;
-use crate::locks::table_locks::TableWait;
+use crate::locks::table_queue::TableWait;
 use crate::server::Server;
 use crate::server::peers::{Report, SessionReport};
 use crate::session::SessionCore;
 use catalog::Catalog;
 use catalog::virtual_tables::LockInfo;
 use core_domain::{LockMode, LockWait, TxnId};
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use tokio::sync::OnceCell;
 
 /// What one statement sees. It looks once: `pg_blocking_pids` of every session would otherwise ask
@@ -113,11 +113,12 @@ impl Locks {
         for session in &self.all.sessions {
             self.add_session(session, &mut infos);
         }
-        for lock in &self.all.tables {
-            infos.extend(self.table_info(catalog, lock, true));
-        }
-        for blocked in &self.all.table_waits {
-            infos.extend(self.table_info(catalog, &blocked.wait, false));
+        // A request that waits on one node is not granted, whatever it holds on others.
+        let waits = self.all.table_waits.iter().map(|blocked| &blocked.wait);
+        let waited: HashSet<&TableWait> = waits.clone().collect();
+        let mut listed = HashSet::new();
+        for lock in self.all.tables.iter().chain(waits).filter(|lock| listed.insert(*lock)) {
+            infos.extend(self.table_info(catalog, lock, !waited.contains(lock)));
         }
         for wait in self.waits.iter().filter(|wait| !wait.key.is_advisory()) {
             self.add_row_wait(catalog, wait, &mut infos);

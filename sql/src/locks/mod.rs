@@ -1,13 +1,23 @@
 //! Locks that sessions hold apart from row locks, and the views that show all of them.
 //!
 //! ```text
-//! table_locks.rs  table locks within this process, in PostgreSQL's modes
-//! advisory.rs     one session's advisory locks
-//! lock_view.rs    holders and waiters in the cluster, for `pg_locks`
+//! table_locks.rs      a node's table locks, and what one transaction holds
+//! table_queue.rs      the holders and waiters of one table
+//! table_request.rs    one wait for a table
+//! table_claims.rs     strong table locks, which every node mirrors
+//! table_peers.rs      the calls between nodes for them
+//! table_deadlocks.rs  cycles of waits through tables
+//! advisory.rs         one session's advisory locks
+//! lock_view.rs        holders and waiters in the cluster, for `pg_locks`
 //! ```
 //!
 //! May import `server` and `session`, to find the sessions that hold and wait, and `exec` for time limits.
 
 pub(crate) mod advisory;
 pub(crate) mod lock_view;
+mod table_claims;
+mod table_deadlocks;
 pub(crate) mod table_locks;
+pub(crate) mod table_peers;
+pub(crate) mod table_queue;
+mod table_request;

@@ -40,7 +40,7 @@ use crate::exec::host::Shared;
 use crate::exec::relational::{SpillSpace, memory};
 use crate::exec::sequence::Sequences;
 use crate::jobs::Jobs;
-use crate::locks::table_locks::{Blocked, TableLocks};
+use crate::locks::table_locks::TableLocks;
 use crate::monitor::{Metrics, Monitor, TraceSink};
 use crate::notify::events::EventLog;
 use crate::notify::listeners::Listeners;
@@ -62,7 +62,7 @@ use catalog::virtual_tables::{NodeInfo, ProvisionalInfo, RangeCheckInfo, RangeIn
 use catalog::{Catalog, DatabaseDescriptor};
 use core_domain::{
     ClusterId, EventBus, KvStore, KvTransaction, LocalEvents, NodeId, RangeId, SystemClock,
-    Timestamp, TokenKey, TxnId,
+    Timestamp, TokenKey,
 };
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -292,6 +292,7 @@ impl Server {
             config,
         });
         server.follow_events();
+        server.maintain_table_locks();
         server.kv.decode_pushdowns_with(crate::exec::stored_filter::StoredFilter::decode);
         let told = Arc::downgrade(&server);
         server.kv.watch_waits(Arc::new(move || match told.upgrade() {
@@ -299,24 +300,6 @@ impl Server {
             None => Vec::new(),
         }));
         server
-    }
-
-    /// Waits that the store's lock tables do not show: for who holds a table, and of a session that
-    /// holds advisory locks, which waits as whichever of its two transactions it has asked by.
-    pub(crate) fn other_waits(&self) -> Vec<(TxnId, TxnId)> {
-        let mut waits = Vec::new();
-        for core in self.sessions.lock().values() {
-            let running = TxnId(core.txn_id.load(Ordering::Relaxed));
-            if let Some(holder) = core.advisory.holder()
-                && running != TxnId(0)
-            {
-                waits.extend([(running, holder), (holder, running)]);
-            }
-        }
-        for Blocked { wait, holders, .. } in self.table_locks.waits() {
-            waits.extend(holders.into_iter().map(|other| (TxnId(wait.owner), TxnId(other))));
-        }
-        waits
     }
 
     /// The open transactions of this node that have written something.

@@ -10,6 +10,7 @@
 //! the dashboard               Sample, Provisional ─▶ all, at once
 //! a job's pacer               StatementCount ─▶ all, at once
 //! an index job                OpenTransactions ─▶ all, at once
+//! strong table locks          TableLocks ─▶ all, at once  see locks/table_peers.rs
 //! setval, RESTART             ForgetNumbers ─▶ all, at once
 //! ```
 //!
@@ -17,7 +18,8 @@
 
 use crate::error::{SqlError, SqlResult};
 use crate::locks::advisory::AdvisoryInfo;
-use crate::locks::table_locks::{Blocked, TableWait};
+use crate::locks::table_peers::LockQuestion;
+use crate::locks::table_queue::{Blocked, TableWait};
 use crate::monitor::statements::{self, StatementKey};
 use crate::server::{Server, may_be_on};
 use crate::session::{SessionCore, now_micros};
@@ -66,6 +68,8 @@ pub(crate) enum Question {
     Provisional(usize),
     /// Answered by the number of statements since the node's start.
     StatementCount,
+    /// Sent from cluster version 6 on.
+    TableLocks(LockQuestion),
     /// Answered by `OpenTransactions` of `online_index/older_writers.rs`.
     OpenTransactions { table: Oid },
 }
@@ -191,6 +195,7 @@ impl Server {
             }
             Question::StatementCount => encode(&self.statement_count()),
             Question::OpenTransactions { table } => encode(&self.open_transactions(table)),
+            Question::TableLocks(question) => self.answer_about_locks(&question),
             Question::Usage => encode(&self.usage()),
             Question::Statements => encode(&self.monitor.statements.report()),
             Question::ResetUsage(database) => {
@@ -232,7 +237,7 @@ impl Server {
                 .collect(),
             written: self.written(),
             tables: self.table_locks.held(),
-            table_waits: self.table_locks.waits(),
+            table_waits: self.table_waits().into_iter().map(|(blocked, _)| blocked).collect(),
         }
     }
 
@@ -403,7 +408,7 @@ impl Server {
     }
 
     /// One for each address: a node that lost its disk is back as another.
-    fn other_nodes(&self) -> Vec<NodeInfo> {
+    pub(crate) fn other_nodes(&self) -> Vec<NodeInfo> {
         let mut nodes = self.config.cluster_view.nodes();
         nodes.sort_by_key(|node| Reverse(node.id));
         let mut addresses = HashSet::new();
@@ -428,11 +433,11 @@ impl Server {
     }
 }
 
-fn encode<T: Serialize>(message: &T) -> Bytes {
+pub(crate) fn encode<T: Serialize>(message: &T) -> Bytes {
     postcard::to_extend(message, vec![FORMAT]).expect("plain data encodes into memory").into()
 }
 
-fn decode<T: DeserializeOwned>(message: &[u8]) -> Result<T, String> {
+pub(crate) fn decode<T: DeserializeOwned>(message: &[u8]) -> Result<T, String> {
     match message.split_first() {
         Some((&FORMAT, rest)) => postcard::from_bytes(rest).map_err(|error| error.to_string()),
         _ => Err("a message of an unknown version: run the same release on all nodes".into()),

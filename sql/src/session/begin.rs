@@ -19,6 +19,7 @@ use crate::exec::context::ExecContext;
 use crate::exec::limits::{Deadline, Limits};
 use crate::exec::table_code::TableCode;
 use crate::exec::write::provisional::resolves;
+use crate::locks::table_locks::TableGuards;
 use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::FIRST_NORMAL_OID;
 use catalog::temporary::is_temporary;
@@ -152,6 +153,9 @@ impl Session {
                     guards.hold(*table, mode, &self.core, limits).await?;
                 }
             }
+            if self.txn.guards.as_ref().is_some_and(TableGuards::has_changed) {
+                Box::pin(self.follow_changed_tables(false)).await?;
+            }
             // Who changes the catalog is alone in that.
             if self.txn.catalog.is_some() {
                 return self.plan_at_snapshot(plan, prepared);
@@ -226,6 +230,7 @@ impl Session {
         let kv = self.txn.open(&self.server).await?;
         kv.limit_memory(self.effective.transaction_memory);
         kv.read_by_quorum(self.effective.reads_by_quorum);
+        kv.limit_fence_waits(self.core.clone());
         self.go_by(kv.id());
         Ok(kv)
     }

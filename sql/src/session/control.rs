@@ -332,7 +332,7 @@ impl Session {
             }
         }
         if let Some(guards) = &mut self.txn.guards {
-            guards.release_to(savepoint.guards_mark);
+            guards.release_to(savepoint.guards_mark).await;
         }
         self.core.pending.lock().rollback_to(savepoint.pending_mark);
         self.core.advisory.rollback_to(savepoint.advisory_mark).await;
@@ -354,8 +354,8 @@ impl Session {
         if let Some(kv) = &self.txn.kv {
             kv.rollback().await;
         }
+        self.txn.release_tables().await;
         self.go_by(TxnId(0));
-        self.txn.guards = None;
         self.core.advisory.end_transaction().await;
     }
 
@@ -387,11 +387,19 @@ impl Session {
             self.abort().await;
             return Err(self.explain_conflict(error));
         }
+        if self.txn.has_locked_tables
+            && let Err(error) = Box::pin(self.confirm_table_locks()).await
+        {
+            self.abort().await;
+            return Err(error);
+        }
         let announced = self.announce().await?;
-        let txn = std::mem::take(&mut self.txn);
+        let mut txn = std::mem::take(&mut self.txn);
+        let guards = txn.guards.take();
         let mut committed_at = Timestamp::ZERO;
         if let Some(kv) = &txn.kv {
             let began = kv.has_writes().then(Instant::now);
+            kv.limit_fence_waits(self.core.clone());
             let committed = telemetry::trace::span("commit").around(kv.commit()).await;
             if let Some(began) = began {
                 self.server.monitor.metrics.commit_seconds.observe(began.elapsed().as_secs_f64());
@@ -415,8 +423,15 @@ impl Session {
                     if matches!(error, KvError::OutcomeUnknown { .. }) && txn.temporary.is_some() {
                         self.give_up_temporary();
                     }
+                    let error = match error {
+                        KvError::LockTimeout { .. } => self.core.fence_wait_ended(),
+                        error => error.into(),
+                    };
+                    if let Some(guards) = guards {
+                        guards.release().await;
+                    }
                     self.after_rollback();
-                    return Err(self.explain_refused_commit(error.into(), txn.isolation));
+                    return Err(self.explain_refused_commit(error, txn.isolation));
                 }
             }
         }
@@ -442,7 +457,9 @@ impl Session {
             Box::pin(self.server.forget_numbers(&begun)).await;
         }
         // The next statement must see the new schema before the tables are free again.
-        drop(txn.guards);
+        if let Some(guards) = guards {
+            guards.release().await;
+        }
         self.after_commit(txn.at_commit);
         self.core.advisory.end_transaction().await;
         self.core.settings.lock().commit();
@@ -467,12 +484,13 @@ impl Session {
 
     /// Rolls back whatever is there.
     pub(crate) async fn abort(&mut self) {
-        let txn = std::mem::take(&mut self.txn);
+        let mut txn = std::mem::take(&mut self.txn);
         if let Some(kv) = &txn.kv {
             // Its client may have been told of it, as of a duplicate.
             self.saw(kv.newest_met());
             kv.rollback().await;
         }
+        txn.release_tables().await;
         self.core.advisory.end_transaction().await;
         self.after_rollback();
     }

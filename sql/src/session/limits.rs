@@ -6,6 +6,8 @@
 use super::SessionCore;
 use crate::error::SqlError;
 use crate::exec::limits::Limits;
+use core_domain::WaitLimit;
+use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 impl Limits {
@@ -23,7 +25,30 @@ impl Limits {
         let patience = at(self.lock.map(|limit| Instant::now() + limit));
         tokio::select! {
             error = self.reached(core) => error,
-            () = patience => SqlError::new("55P03", "canceling statement due to lock timeout"),
+            () = patience => SqlError::lock_timeout(),
+        }
+    }
+}
+
+impl WaitLimit for SessionCore {
+    fn is_reached(&self, waited: Duration) -> bool {
+        let effective = self.effective();
+        let limits = [effective.lock_timeout, effective.statement_timeout];
+        self.is_cancelled() || limits.into_iter().flatten().any(|limit| waited >= limit)
+    }
+}
+
+impl SessionCore {
+    /// Why a commit has stopped waiting at a fence.
+    pub(super) fn fence_wait_ended(&self) -> SqlError {
+        let effective = self.effective();
+        let never = |limit: Option<Duration>| limit.unwrap_or(Duration::MAX);
+        if self.is_cancelled() {
+            cancelled(self)
+        } else if never(effective.lock_timeout) < never(effective.statement_timeout) {
+            SqlError::lock_timeout()
+        } else {
+            timed_out()
         }
     }
 }

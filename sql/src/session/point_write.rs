@@ -125,6 +125,7 @@ impl Session {
             .copied()
             .chain(read)
             .all(|(table, mode)| guards.hold_now(table, mode))
+            || guards.has_changed()
         {
             return None;
         }

@@ -134,7 +134,7 @@ impl Session {
     }
 }
 
-/// Keeps this node's sessions out with a table lock, and other nodes' writers with a fence.
+/// Keeps other sessions out with a table lock. A fence stops the writers of nodes that the lock does not reach.
 pub(super) async fn hold_table(
     session: &mut Session,
     table: u32,
@@ -144,7 +144,7 @@ pub(super) async fn hold_table(
     if catalog::temporary::is_temporary(table) {
         return Ok(());
     }
-    // A fence also refuses transactions that only lock rows, as foreign-key checks do. Wait for the local ones.
+    // A fence also refuses transactions that only lock rows, as foreign-key checks do. Wait for them.
     let is_fenced = mode.keeps_writers_out() && !ctx.txn.is_alone().await?;
     let mode = if is_fenced { mode.max(TableLockMode::Exclusive) } else { mode };
     let guards = session.txn.guards(&session.server, ctx.txn.id().0);

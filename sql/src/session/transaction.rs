@@ -65,6 +65,8 @@ pub(crate) struct Transaction {
     pub temporary: Option<Option<Arc<TemporaryObjects>>>,
     pub at_commit: AtCommit,
     pub guards: Option<TableGuards>,
+    /// The value of `TableLocks::changes` when `kv` began.
+    pub table_changes: u64,
     /// By LOCK TABLE: its first query cannot begin anew without giving them back.
     pub has_locked_tables: bool,
     /// The catalog as of the first snapshot. Once there is one, SET TRANSACTION comes too late.
@@ -102,6 +104,7 @@ impl Transaction {
         let may_be_lifted = self.has_locked_tables || self.savepoints.iter().any(|s| !s.read_only);
         let read_only = self.read_only && (as_of.is_some() || !may_be_lifted);
         let options = TxnOptions { isolation, read_only, as_of };
+        self.table_changes = server.table_locks.changes();
         let kv = server.kv.begin(options).await?;
         server.opened(&kv);
         self.kv = Some(kv.clone());
@@ -118,7 +121,15 @@ impl Transaction {
 
     /// What the transaction holds of tables.
     pub fn guards(&mut self, server: &Arc<Server>, owner: u64) -> &mut TableGuards {
-        self.guards.get_or_insert_with(|| TableGuards::new(server.clone(), owner))
+        let changes = self.table_changes;
+        self.guards.get_or_insert_with(|| TableGuards::new(server.clone(), owner).since(changes))
+    }
+
+    /// Returns when the tables are free on all nodes.
+    pub async fn release_tables(&mut self) {
+        if let Some(guards) = self.guards.take() {
+            guards.release().await;
+        }
     }
 
     pub fn is_explicit(&self) -> bool {

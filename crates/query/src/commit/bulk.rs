@@ -431,6 +431,7 @@ impl Transaction {
             writes: Arc::default(),
             locked: Arc::new(locked),
             reads: self.take_reads().into(),
+            fence_wait_limit: self.fence_wait_limit.get().cloned(),
             sent: Arc::default(),
             asynchronous: Arc::default(),
             by_quorum: self.is_by_quorum(),

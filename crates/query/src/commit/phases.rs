@@ -19,10 +19,11 @@ use crate::commit::bulk::BULK_BYTES_MIN;
 use crate::commit::validate::REDRAWS_MAX;
 use crate::routing::sender::kv_error;
 use crate::txn::coordinator::Shared;
+use crate::txn::schema_change::FenceWait;
 use crate::txn::transaction::{Transaction, surprise, tracks_reads};
 use core_domain::{
     CommitReceipt, Key, KvError, KvResult, KvTransaction, RangeId, ReadSpan, Timestamp, TxnId,
-    TxnStatus,
+    TxnStatus, WaitLimit,
 };
 use futures::{FutureExt, StreamExt};
 use replication::RangeDescriptor;
@@ -89,6 +90,8 @@ pub(crate) struct Commit {
     pub asynchronous: Arc<AtomicBool>,
     /// Its timestamps are drawn as the session reads.
     pub by_quorum: bool,
+    /// Only a commit of one phase that holds no rows waits at a fence.
+    pub fence_wait_limit: Option<Arc<dyn WaitLimit>>,
 }
 
 /// Why a commit did not succeed.
@@ -135,6 +138,7 @@ impl Transaction {
             sent: Arc::default(),
             asynchronous: Arc::default(),
             by_quorum: self.is_by_quorum(),
+            fence_wait_limit: self.fence_wait_limit.get().cloned(),
         };
         let started = Instant::now();
         loop {
@@ -426,6 +430,9 @@ impl Commit {
                 Ok((other, _)) => return Err(Failure::No(surprise("a commit", &other))),
                 Err(RangeError::WrongRange { .. }) => return Err(Failure::Moved),
                 Err(RangeError::Intents(foreign)) => {
+                    let limit = self.fence_wait_limit.as_ref();
+                    let wait = FenceWait::begin(&self.shared, self.txn, &foreign, limit, started);
+                    let _wait = wait.map_err(|error| self.failure(error))?;
                     let cleared = self.shared.clear_intents(foreign, attempt).await;
                     cleared.map_err(|error| self.failure(error))?;
                     attempt += 1;

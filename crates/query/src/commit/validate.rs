@@ -38,6 +38,12 @@ const WAIT_MAX: Duration = Duration::from_millis(50);
 impl Transaction {
     /// What the commit has to look at again.
     pub(crate) fn take_reads(&self) -> Vec<ReadSpan> {
+        let mut reads = self.take_serializable_reads();
+        reads.append(&mut self.state.lock().unchanged);
+        reads
+    }
+
+    fn take_serializable_reads(&self) -> Vec<ReadSpan> {
         if !tracks_reads(self.options()) {
             return Vec::new();
         }
@@ -77,6 +83,7 @@ impl Transaction {
             sent: Arc::default(),
             asynchronous: Arc::default(),
             by_quorum: self.is_by_quorum(),
+            fence_wait_limit: None,
         };
         let at = commit.draw().await?;
         match commit.validate(at, 0).await {

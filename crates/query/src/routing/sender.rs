@@ -627,6 +627,7 @@ impl RangeSender {
             | RangeRequest::BulkDecide { .. }
             | RangeRequest::Fence { .. }
             | RangeRequest::SettleFence { .. }
+            | RangeRequest::PassFences { .. }
             | RangeRequest::CutOff { .. }
             | RangeRequest::Erase { .. }
             | RangeRequest::QueryTxn { .. }
@@ -755,6 +756,7 @@ fn has_effects(request: &RangeRequest) -> bool {
         // Raised again it is the same, and it goes with its transaction.
         | RangeRequest::Fence { .. }
         | RangeRequest::SettleFence { .. }
+        | RangeRequest::PassFences { .. }
         | RangeRequest::CutOff { .. }
         | RangeRequest::QueryTxn { .. }
         | RangeRequest::PushTxn { .. }

@@ -78,7 +78,7 @@ pub(crate) struct Shared {
     /// Provisional writes, once they are taken.
     pub hand_off: OnceLock<Arc<HandOffLog>>,
     /// Who waits at whose fence.
-    pub fence_waits: Mutex<Vec<(TxnId, TxnId)>>,
+    pub fence_waits: Mutex<Vec<(TxnId, TxnId, Key)>>,
     /// What deadlock detection should know besides the lock tables.
     pub other_waits: Mutex<Option<OtherWaits>>,
     /// Committed asynchronously; the status record is on its way.
@@ -275,7 +275,8 @@ async fn report_waits(shared: Weak<Shared>) {
         let waits = shared.sender.own_waits(true);
         let tell = shared.other_waits.lock().clone();
         let mut others = tell.map(|tell| tell()).unwrap_or_default();
-        others.extend(shared.fence_waits.lock().iter().copied());
+        others
+            .extend(shared.fence_waits.lock().iter().map(|(waiter, holder, _)| (*waiter, *holder)));
         let nothing = waits.is_empty() && others.is_empty();
         if nothing && !told {
             continue;
@@ -378,6 +379,14 @@ impl KvStore for TxnCoordinator {
             blockers: wait.blockers,
         });
         Ok(waits.collect())
+    }
+
+    fn fence_waits(&self) -> Vec<LockWait> {
+        let waits = self.shared.fence_waits.lock().clone().into_iter();
+        let mode = LockMode::Exclusive;
+        waits
+            .map(|(waiter, holder, key)| LockWait { waiter, key, mode, blockers: vec![holder] })
+            .collect()
     }
 
     fn watch_waits(&self, others: OtherWaits) {

@@ -15,7 +15,9 @@
 
 use crate::txn::coordinator::Shared;
 use crate::txn::transaction::Transaction;
-use core_domain::{CommitReceipt, Cutoff, Key, KvError, KvResult, Span, TxnId, WaitPolicy};
+use core_domain::{
+    CommitReceipt, Cutoff, Key, KvError, KvResult, Span, TxnId, WaitLimit, WaitPolicy,
+};
 use replication::evaluate::{ForeignIntent, Outcome, RangeRequest};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -130,16 +132,36 @@ impl Transaction {
         {
             return Err(KvError::LockTimeout { key });
         }
-        let edge = (self.id(), other);
-        self.shared.fence_waits.lock().push(edge);
-        Ok(Some(FenceWait { shared: self.shared.clone(), edge }))
+        FenceWait::begin(&self.shared, self.id(), met, self.fence_wait_limit.get(), since)
     }
 }
 
 /// A transaction waits at the fence of another.
 pub(crate) struct FenceWait {
     shared: Arc<Shared>,
-    edge: (TxnId, TxnId),
+    edge: (TxnId, TxnId, Key),
+}
+
+impl FenceWait {
+    /// `None` if no fence is among what `txn` has `met`, whose request was first sent at `since`.
+    ///
+    /// # Errors
+    /// `LockTimeout`: `limit` is reached.
+    pub(crate) fn begin(
+        shared: &Arc<Shared>,
+        txn: TxnId,
+        met: &[ForeignIntent],
+        limit: Option<&Arc<dyn WaitLimit>>,
+        since: Instant,
+    ) -> KvResult<Option<Self>> {
+        let Some(fence) = met.iter().find(|met| met.is_fence) else { return Ok(None) };
+        if limit.is_some_and(|limit| limit.is_reached(since.elapsed())) {
+            return Err(KvError::LockTimeout { key: fence.key.clone() });
+        }
+        let edge = (txn, fence.txn, fence.key.clone());
+        shared.fence_waits.lock().push(edge.clone());
+        Ok(Some(Self { shared: shared.clone(), edge }))
+    }
 }
 
 impl Drop for FenceWait {

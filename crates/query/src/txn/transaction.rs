@@ -23,8 +23,8 @@ use core_domain::token::Dot;
 use core_domain::{
     CommitReceipt, ConsistencyLevel, Guarantee, IsolationLevel, Key, KvError, KvResult,
     KvTransaction, LeftHint, LockMode, LockedValue, NodeId, PointRead, Pushdown, RangeId, ReadAt,
-    ReadSet, ReadWish, ReplicationMode, SavepointId, ScanOptions, ScanPage, Seen, Span, SpansPage,
-    Timestamp, TxnId, TxnOptions, TxnStatus, Value, WaitPolicy, WriteBuffer,
+    ReadSet, ReadSpan, ReadWish, ReplicationMode, SavepointId, ScanOptions, ScanPage, Seen, Span,
+    SpansPage, Timestamp, TxnId, TxnOptions, TxnStatus, Value, WaitLimit, WaitPolicy, WriteBuffer,
 };
 use hashbrown::HashMap;
 use parking_lot::Mutex;
@@ -61,6 +61,7 @@ pub(crate) struct Transaction {
     /// Writes are provisional, with copies on so many other nodes.
     provisional: OnceLock<usize>,
     pub(crate) left_hint: OnceLock<LeftHint>,
+    pub(crate) fence_wait_limit: OnceLock<Arc<dyn WaitLimit>>,
     /// Advisory locks are either asserted or given back.
     pub(crate) turn: tokio::sync::Mutex<()>,
 }
@@ -85,6 +86,8 @@ pub(crate) struct TxnState {
     pub touched: HashMap<RangeId, Touched>,
     /// What a SERIALIZABLE transaction that may write has read.
     pub reads: Option<Box<ReadSet>>,
+    /// What the commit validates at any isolation level.
+    pub unchanged: Vec<ReadSpan>,
     /// Keeps what its snapshots see from being dropped, until the end.
     pub held: Option<Arc<Epoch>>,
     /// Where it changes the schema.
@@ -123,6 +126,7 @@ impl Transaction {
             by_quorum: AtomicBool::new(false),
             provisional: OnceLock::new(),
             left_hint: OnceLock::new(),
+            fence_wait_limit: OnceLock::new(),
             turn: tokio::sync::Mutex::default(),
             state: Mutex::new(TxnState {
                 snapshot: options.as_of,
@@ -136,6 +140,7 @@ impl Transaction {
                 sent_upto: 0,
                 may_return_to: None,
                 reads: tracks_reads(options).then(Box::default),
+                unchanged: Vec::new(),
                 held: Some(held),
                 fenced: None,
                 ended: false,
@@ -655,6 +660,20 @@ impl KvTransaction for Transaction {
     async fn fence(&self, span: &Span, decided_by: &Key) -> KvResult<()> {
         self.running()?;
         self.put_up_fence(span, decided_by).await
+    }
+
+    async fn pass_fences(&self, span: &Span, schema_at: Timestamp) -> KvResult<()> {
+        // An id that is allocated later is above those fences anyway.
+        let Some(&txn) = self.id.get() else { return Ok(()) };
+        self.shared.ask_along(span, |span| RangeRequest::PassFences { txn, span, schema_at }).await
+    }
+
+    fn limit_fence_waits(&self, limit: Arc<dyn WaitLimit>) {
+        self.fence_wait_limit.get_or_init(|| limit);
+    }
+
+    fn require_unchanged(&self, rows: ReadSpan) {
+        self.state.lock().unchanged.push(rows);
     }
 
     async fn is_alone(&self) -> KvResult<bool> {

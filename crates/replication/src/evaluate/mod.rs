@@ -274,6 +274,9 @@ impl Evaluator {
                 Box::pin(at.fence(txn, primary, span)).await
             }
             RangeRequest::CutOff { cutoff, span } => Box::pin(at.cut_off(&cutoff, span)).await,
+            RangeRequest::PassFences { txn, span, schema_at } => {
+                Box::pin(at.pass_fences(txn, span, schema_at)).await
+            }
             RangeRequest::SettleFence { txn, outcome } => {
                 Box::pin(at.settle_fence(txn, outcome)).await.map(|()| RangeResponse::Done)
             }

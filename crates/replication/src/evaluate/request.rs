@@ -152,6 +152,8 @@ pub enum RangeRequest {
     AdvanceOracle { above: Timestamp },
     /// Enforces `cutoff`, and waits for the commits that it came too late for in `span`, this range's part → `Done`.
     CutOff { cutoff: Box<core_domain::Cutoff>, span: Span },
+    /// `txn` follows the schema of `schema_at` in `span`: fences of earlier changes let it write → `Done`.
+    PassFences { txn: TxnId, span: Span, schema_at: Timestamp },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -216,7 +218,10 @@ impl RangeRequest {
                 "release locks"
             }
             Self::Reassert { .. } | Self::Heartbeat { .. } => "heartbeat",
-            Self::Fence { .. } | Self::SettleFence { .. } | Self::CutOff { .. } => "schema fence",
+            Self::Fence { .. }
+            | Self::SettleFence { .. }
+            | Self::PassFences { .. }
+            | Self::CutOff { .. } => "schema fence",
             Self::BulkWrite { .. } => "bulk write",
             Self::Draw { .. } | Self::AdvanceOracle { .. } => "allocate timestamps",
             Self::Export(_) => "export",

@@ -174,7 +174,7 @@ pub enum JobPlan {
 }
 
 /// PostgreSQL's table lock modes, weakest first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum TableLockMode {
     AccessShare,
     RowShare,
@@ -201,6 +201,11 @@ impl TableLockMode {
             AccessExclusive => AccessShare,
         };
         other >= weakest && (self, other) != (Share, Share)
+    }
+
+    /// The other modes, which queries and writes take, do not conflict with each other.
+    pub fn is_strong(self) -> bool {
+        self > Self::RowExclusive
     }
 
     /// Whether nobody else may write meanwhile.

@@ -181,7 +181,7 @@ impl<'a> Ground<'a> {
         let before = txn.savepoint_of_locks();
         let ground = (self.occupied.clone(), self.met.clone(), self.kept.clone());
         match self.take(places, WaitPolicy::NoWait).await {
-            Err(error) if error.sqlstate == "55P03" => {
+            Err(error) if error.is_row_locked() => {
                 (self.occupied, self.met, self.kept) = ground;
                 txn.release_since(before).await?;
                 Ok(None)

@@ -52,7 +52,7 @@ pub(super) async fn hold(
 
 /// Somebody is at a row, or has been since the snapshot.
 fn is_about_others(error: &SqlError) -> bool {
-    error.sqlstate == "55P03" || error.sqlstate == "40001"
+    error.is_row_locked() || error.sqlstate == "40001"
 }
 
 async fn wait_for(ctx: &ExecContext, table: &TableCode, key: &Key) -> SqlResult<Parent> {

@@ -127,7 +127,7 @@ impl Writer<'_> {
         loop {
             self.ctx.check_cancel()?;
             let found = match self.settled(key, WaitPolicy::NoWait).await {
-                Err(error) if error.sqlstate == "55P03" => {
+                Err(error) if error.is_row_locked() => {
                     match txn.peek(from_ref(key)).await?[0] {
                         Some(_) => self.settled(key, wait).await?,
                         // Those who insert one value have their turns in the order of their coming.
@@ -167,7 +167,7 @@ impl Writer<'_> {
     /// `None`: somebody would have to be waited for. Some of `keys` may be held all the same.
     pub(super) async fn try_claim(&self, keys: &[Key]) -> SqlResult<Option<Occupied>> {
         match self.claim(keys.to_vec(), WaitPolicy::NoWait).await {
-            Err(error) if error.sqlstate == "55P03" => Ok(None),
+            Err(error) if error.is_row_locked() => Ok(None),
             claimed => claimed.map(Some),
         }
     }

@@ -289,6 +289,18 @@ impl KvTransaction for Unseen {
         self.inner.fence(span, decided_by).await
     }
 
+    async fn pass_fences(&self, span: &Span, schema_at: Timestamp) -> KvResult<()> {
+        self.inner.pass_fences(span, schema_at).await
+    }
+
+    fn limit_fence_waits(&self, limit: Arc<dyn core_domain::WaitLimit>) {
+        self.inner.limit_fence_waits(limit);
+    }
+
+    fn require_unchanged(&self, rows: core_domain::ReadSpan) {
+        self.inner.require_unchanged(rows);
+    }
+
     async fn is_alone(&self) -> KvResult<bool> {
         self.inner.is_alone().await
     }

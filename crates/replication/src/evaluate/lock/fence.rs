@@ -1,7 +1,7 @@
 //! Spans whose schema changes: nobody else writes there until that is decided.
 //!
 //! A writer follows the schema that it was planned by. One that was planned before an index was made would
-//! leave it without its row; on other nodes no lock on the table holds it back.
+//! leave it without its row; the lock on the table does not hold it back on a node that is cut off.
 //!
 //! ```text
 //! D  CREATE INDEX                                       W  INSERT, planned by the schema of before
@@ -59,6 +59,10 @@ pub(in crate::evaluate) struct Fence {
     /// `Some` for a cutoff.
     #[serde(skip)]
     exempt: Option<Vec<TxnId>>,
+    /// Transactions that began before `changed`, but follow the new schema in these spans. Only in the
+    /// leader's memory: without it they are refused.
+    #[serde(skip)]
+    passed: Vec<(TxnId, Span)>,
 }
 
 /// All of one range.
@@ -68,6 +72,10 @@ pub(in crate::evaluate) struct Fences(BTreeMap<TxnId, Fence>);
 impl Fence {
     fn covers(&self, key: &Key) -> bool {
         self.spans.iter().any(|span| span.contains(key))
+    }
+
+    fn is_passed_by(&self, txn: TxnId, key: &Key) -> bool {
+        self.passed.iter().any(|(passed, span)| *passed == txn && span.contains(key))
     }
 
     fn op(&self, start: &Key, txn: TxnId) -> EngineOp {
@@ -149,7 +157,7 @@ impl Fences {
         for (other, fence) in others {
             match fence.changed {
                 None => return Err(RangeError::Intents(vec![fence.as_intent(*other, key)])),
-                Some(changed) if Timestamp(txn.0) < changed => {
+                Some(changed) if Timestamp(txn.0) < changed && !fence.is_passed_by(txn, key) => {
                     return Err(KvError::Conflict { key: key.clone(), other: *other }.into());
                 }
                 Some(_) => {}
@@ -200,6 +208,7 @@ impl Fences {
             primary: primary.clone(),
             changed: None,
             spans: Vec::new(),
+            passed: Vec::new(),
             exempt: None,
         });
         if !fence.spans.contains(span) {
@@ -256,6 +265,29 @@ impl Place<'_> {
             if is_raised && !ended && self.still(&admission).await? {
                 return Ok(RangeResponse::Done);
             }
+        }
+    }
+
+    /// `txn` has written nothing in `span`, and follows the schema of `schema_at` there.
+    pub(in crate::evaluate) async fn pass_fences(
+        &self,
+        txn: TxnId,
+        span: Span,
+        schema_at: Timestamp,
+    ) -> Result<RangeResponse, RangeError> {
+        loop {
+            let admission = self.admit_effects().await?;
+            check_span(&admission.descriptor, &span)?;
+            let mut state = self.gate.state.lock();
+            if !state.serves(&admission) {
+                continue;
+            }
+            for fence in state.fences.0.values_mut().filter(|fence| fence.exempt.is_none()) {
+                if fence.changed.is_some_and(|at| Timestamp(txn.0) < at && at <= schema_at) {
+                    fence.passed.push((txn, span.clone()));
+                }
+            }
+            return Ok(RangeResponse::Done);
         }
     }
 

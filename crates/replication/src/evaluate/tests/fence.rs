@@ -81,6 +81,25 @@ async fn who_began_before_the_schema_changed_stays_refused() {
 }
 
 #[tokio::test]
+async fn an_older_transaction_passes_only_where_it_follows_the_new_schema() {
+    let leader = Leader::new(RANGE);
+    leader.fence().await.unwrap();
+    let before = leader.now();
+    leader.settle(Outcome::Committed(Timestamp(70))).await;
+    let pass = |schema_at| RangeRequest::PassFences {
+        txn: TxnId(before.0),
+        span: Span::prefix(key("ta")),
+        schema_at,
+    };
+    leader.ask(pass(before)).await.unwrap();
+    assert!(is_conflict(&leader.ask(commit(before.0, "ta", "old schema", None)).await));
+    leader.ask(pass(leader.now())).await.unwrap();
+    assert!(is_conflict(&leader.ask(commit(before.0, "tb", "another table", None)).await));
+    assert!(is_conflict(&leader.ask(commit(before.0 - 1, "ta", "another writer", None)).await));
+    committed(leader.ask(commit(before.0, "ta", "new schema", None)).await);
+}
+
+#[tokio::test]
 async fn a_schema_change_that_is_rolled_back_leaves_nothing() {
     let leader = Leader::new(RANGE);
     leader.fence().await.unwrap();

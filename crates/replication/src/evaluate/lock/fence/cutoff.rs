@@ -38,6 +38,7 @@ impl Place<'_> {
             changed: Some(cutoff.before),
             spans: cutoff.spans.clone(),
             exempt: Some(cutoff.exempt.clone()),
+            passed: Vec::new(),
         };
         loop {
             let admission = self.admit_effects().await?;

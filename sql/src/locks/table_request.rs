@@ -1,0 +1,217 @@
+//! One request for a table lock, from its place in the queue to the grant.
+//!
+//! ```text
+//! take the table here ─▶ take it on the other nodes (strong modes) ─▶ granted
+//!        ▲                         │ blocked on some node: give it back on all
+//!        └── free on every node ◀──┘
+//! ```
+//!
+//! A waiter is woken when the table is free on its own node. Only then does a strong request poll the
+//! others, so of many waiters for one table only the first makes calls.
+
+use super::table_claims::{Claim, Phase};
+use super::table_deadlocks::Finding;
+use super::table_queue::{TableWait, Waiter, front_rank};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::limits::Limits;
+use crate::server::Server;
+use crate::session::{SessionCore, now_micros};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio::time::sleep;
+
+/// The pause between two polls of other nodes doubles from the first to the second.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(1);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(50);
+/// The same between two searches for a cycle of waits.
+const SEARCH_INTERVAL_MIN: Duration = Duration::from_millis(100);
+const SEARCH_INTERVAL_MAX: Duration = Duration::from_secs(1);
+
+/// Withdrawn when dropped, unless it is kept.
+pub(super) struct Request<'a> {
+    server: &'a Server,
+    wait: TableWait,
+    since: i64,
+    free: Arc<Notify>,
+    /// Its id among this node's claims, if other nodes must grant it.
+    claim: Option<u64>,
+    is_kept: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Attempt {
+    Taken,
+    Blocked,
+    /// Taken on the nodes that have answered.
+    Unanswered,
+}
+
+impl<'a> Request<'a> {
+    pub fn new(server: &'a Server, wait: TableWait, needs_claim: bool) -> Self {
+        let (locks, TableWait { table, owner, mode }) = (&server.table_locks, wait);
+        let (since, free) = (now_micros(), Arc::new(Notify::new()));
+        let rank = locks.with_table(table, |table| {
+            let rank = table.rank_for(owner, since);
+            table.enqueue(Waiter { owner, mode, rank, since, free: Some(free.clone()) });
+            rank
+        });
+        let claim = Claim { lock: wait, phase: Phase::Queued, rank, since };
+        let claim = needs_claim.then(|| locks.own.lock().add(claim));
+        Self { server, wait, since, free, claim, is_kept: false }
+    }
+
+    /// `is_waited_for`: the transaction holds something, so it can be part of a cycle.
+    ///
+    /// # Errors
+    /// What `limits` say; 40P01.
+    pub async fn acquire(
+        &self,
+        core: &SessionCore,
+        limits: Limits,
+        is_waited_for: bool,
+    ) -> SqlResult<()> {
+        // One round trip is no wait for a lock, however short `lock_timeout` is.
+        let mut attempt = tokio::select! {
+            biased;
+            attempt = self.attempt() => attempt,
+            error = limits.reached(core) => return Err(error),
+        };
+        if attempt == Attempt::Taken {
+            return Ok(());
+        }
+        if is_waited_for && let Some(cycle) = self.server.wait_list().cycle_closed_by(self.wait) {
+            return Err(self.server.deadlock(self.wait, cycle.holder(), core));
+        }
+        let _span = telemetry::trace::span("table lock wait");
+        let _timer = self.server.monitor.metrics.table_wait_seconds.start_timer();
+        let acquired = async {
+            while attempt != Attempt::Taken {
+                match attempt {
+                    Attempt::Blocked => self.until_free().await,
+                    Attempt::Taken | Attempt::Unanswered => sleep(POLL_INTERVAL_MAX).await,
+                }
+                attempt = self.attempt().await;
+            }
+        };
+        let deadlocked = self.search_cycles(core);
+        tokio::select! {
+            biased;
+            () = acquired => Ok(()),
+            error = limits.lock_reached(core) => Err(error),
+            error = deadlocked, if is_waited_for => Err(error),
+        }
+    }
+
+    /// Returns false if another transaction is in the way.
+    ///
+    /// # Errors
+    /// `limits` have ended the statement.
+    pub async fn try_acquire(&self, core: &SessionCore, limits: Limits) -> SqlResult<bool> {
+        let answered = async {
+            loop {
+                match self.attempt().await {
+                    Attempt::Taken => return true,
+                    Attempt::Blocked => return false,
+                    Attempt::Unanswered => sleep(POLL_INTERVAL_MAX).await,
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            is_taken = answered => Ok(is_taken),
+            error = limits.reached(core) => Err(error),
+        }
+    }
+
+    /// The acquired lock stays. Returns the claim that the caller must withdraw in the end.
+    pub fn keep(mut self) -> Option<u64> {
+        self.is_kept = true;
+        self.announce(|claim| claim.phase = Phase::Granted);
+        self.claim
+    }
+
+    async fn attempt(&self) -> Attempt {
+        let (locks, TableWait { table, owner, mode }) = (&self.server.table_locks, self.wait);
+        if locks.with_table(table, |table| table.take(owner, mode)) {
+            let Some(claim) = self.claim else { return Attempt::Taken };
+            locks.own.lock().update(claim, |claim| claim.phase = Phase::Taking);
+            let answers = self.server.announce_claims().await;
+            if !answers.is_blocked(claim) {
+                return if answers.is_incomplete { Attempt::Unanswered } else { Attempt::Taken };
+            }
+            locks.with_table(table, |table| table.release(owner, mode));
+        }
+        self.announce(|claim| claim.phase = Phase::Queued);
+        Attempt::Blocked
+    }
+
+    async fn until_free(&self) {
+        let TableWait { table, owner, mode } = self.wait;
+        let mut pause = POLL_INTERVAL_MIN;
+        loop {
+            while !self.server.table_locks.with_table(table, |table| table.is_free(owner, mode)) {
+                self.free.notified().await;
+            }
+            let Some(claim) = self.claim else { return };
+            if !self.server.announce_claims().await.is_blocked(claim) {
+                return;
+            }
+            sleep(pause).await;
+            pause = POLL_INTERVAL_MAX.min(pause * 2);
+        }
+    }
+
+    /// Returns when this request is the victim of a deadlock.
+    async fn search_cycles(&self, core: &SessionCore) -> SqlError {
+        let (server, mut pause) = (self.server, SEARCH_INTERVAL_MIN);
+        loop {
+            sleep(pause).await;
+            pause = SEARCH_INTERVAL_MAX.min(pause * 2);
+            let (waits, rows) = tokio::join!(server.wait_list_of_all(), server.kv.lock_waits());
+            let rows = rows.inspect_err(|error| tracing::debug!(%error, "row waits are not known"));
+            match waits.examine(self.wait, &rows.unwrap_or_default()) {
+                Finding::Nothing => {}
+                Finding::BehindItself => self.go_first(),
+                // The nodes answered at different moments. Waits that are in two lists existed together.
+                Finding::Deadlock(cycle) => {
+                    if server.wait_list_of_all().await.has(&cycle) {
+                        return server.deadlock(self.wait, cycle.holder(), core);
+                    }
+                }
+            }
+        }
+    }
+
+    fn go_first(&self) {
+        let TableWait { table, owner, mode } = self.wait;
+        let rank = front_rank(now_micros());
+        let waiter = Waiter { owner, mode, rank, since: self.since, free: Some(self.free.clone()) };
+        self.server.table_locks.with_table(table, |table| table.enqueue(waiter));
+        self.announce(|claim| claim.rank = rank);
+        self.free.notify_one();
+    }
+
+    /// Changes the claim, and tells the other nodes in the background.
+    fn announce(&self, change: impl FnOnce(&mut Claim)) {
+        if let Some(claim) = self.claim {
+            self.server.table_locks.own.lock().update(claim, change);
+            self.server.table_locks.peers.announce_soon();
+        }
+    }
+}
+
+impl Drop for Request<'_> {
+    fn drop(&mut self) {
+        let (locks, TableWait { table, owner, mode }) = (&self.server.table_locks, self.wait);
+        locks.with_table(table, |table| {
+            table.dequeue(owner, mode);
+            if !self.is_kept {
+                table.release(owner, mode);
+            }
+        });
+        if let Some(claim) = self.claim.filter(|_| !self.is_kept) {
+            locks.withdraw(claim);
+        }
+    }
+}
