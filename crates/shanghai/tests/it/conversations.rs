@@ -89,21 +89,33 @@ async fn conversations_go_as_on_postgresql() {
     run_all(&node.server(), Side::Shanghai, scripts()).await;
 }
 
-/// Each session is at another node than the one before. Locks on tables are left out: they are one node's (README).
-#[tokio::test(flavor = "multi_thread")]
-async fn conversations_between_nodes_go_as_on_postgresql() {
+/// Each session is at another node than the one before.
+async fn run_between_nodes(scripts: Vec<PathBuf>) {
     let mut nodes = NodeProcess::cluster(binary(), 3, &[]);
     nodes.iter_mut().for_each(NodeProcess::wait_ready);
     let servers: Vec<Server> = nodes.iter().map(NodeProcess::server).collect();
     has_three_replicas(&servers[0]);
     let any = Server { port: balance(&servers).await, ..servers[0].clone() };
+    run_all(&any, Side::Shanghai, scripts).await;
+}
+
+fn locks_tables(script: &Path) -> bool {
+    changes_schema(script) || std::fs::read_to_string(script).unwrap().contains(": LOCK ")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn conversations_between_nodes_go_as_on_postgresql() {
     let is_chosen = |script: &PathBuf| {
         let is_of = |kind| name(script).starts_with(kind);
-        let locks_tables = std::fs::read_to_string(script).unwrap().contains(": LOCK ");
         (soak() || ["deadlock", "advisory", "anomalies"].into_iter().any(is_of))
-            && !(changes_schema(script) || locks_tables)
+            && !locks_tables(script)
     };
-    run_all(&any, Side::Shanghai, scripts().into_iter().filter(is_chosen).collect()).await;
+    run_between_nodes(scripts().into_iter().filter(is_chosen).collect()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn table_locks_between_nodes_go_as_on_postgresql() {
+    run_between_nodes(scripts().into_iter().filter(|script| locks_tables(script)).collect()).await;
 }
 
 /// With these `settings` besides.

@@ -54,6 +54,7 @@ mod sizes;
 mod slow_links;
 mod splits;
 mod statistics;
+mod table_locks;
 mod traces;
 mod upgrades;
 

@@ -1,5 +1,6 @@
 //! The schema changes at one node while others write and read: nobody follows the old one any more.
 
+use crate::table_locks::await_waiters;
 use crate::{binary, soak};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -72,25 +73,20 @@ async fn a_migration_that_writes_rows_ends_beside_writers_of_other_nodes() {
     ask(&mut holder, "BEGIN").await;
     ask(&mut holder, "UPDATE t SET a = 10 WHERE id = 1").await;
     ask(&mut own, "BEGIN").await;
-    ask(&mut own, "ALTER TABLE t ADD COLUMN b int").await;
+    let migrating = tokio::spawn(async move {
+        ask(&mut own, "ALTER TABLE t ADD COLUMN b int").await;
+        ask(&mut own, "UPDATE t SET b = a").await;
+        ask(&mut own, "COMMIT").await;
+    });
     let mut late = connect(&nodes[2]).await;
+    await_waiters(&mut late, 1).await;
     let waiting =
         tokio::spawn(async move { late.query("UPDATE t SET a = a + 1 WHERE id = 2").await });
-    tokio::time::sleep(Duration::from_millis(300)).await;
-    // The next step of the one who holds a row, or his commit, is refused.
-    let migrating = async { own.query("UPDATE t SET b = a").await.expect("the node lives") };
-    let refused = async {
-        tokio::time::sleep(Duration::from_millis(300)).await;
-        holder.query("COMMIT").await.expect("the node lives")
-    };
-    let both = async { tokio::join!(migrating, refused) };
-    let both = tokio::time::timeout(Duration::from_secs(20), both).await;
-    let (migrated, refused) = both.expect("nobody waits for ever");
-    assert_eq!(migrated, ["UPDATE 2"]);
-    assert!(refused[0].starts_with("ERROR 40001"), "{refused:?}");
-    ask(&mut own, "COMMIT").await;
+    await_waiters(&mut connect(&nodes[0]).await, 2).await;
+    ask(&mut holder, "COMMIT").await;
+    migrating.await.expect("the migration succeeds");
     assert_eq!(waiting.await.unwrap().expect("the node lives"), ["UPDATE 1"]);
-    assert_eq!(ask(&mut own, "SELECT a, b FROM t ORDER BY id").await, ["1|1", "3|2"]);
+    assert_eq!(ask(&mut holder, "SELECT a, b FROM t ORDER BY id").await, ["10|10", "3|2"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
