@@ -34,7 +34,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a node that does not answer holds up a strong lock.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// How long after the start statements wait for the claims of other nodes.
-const LEARNING_MAX: Duration = Duration::from_secs(3);
+const LEARNING_MAX: Duration = Duration::from_secs(2);
 /// The same for causal and eventual sessions, which a node serves while it is cut off.
 const WEAK_LEARNING_MAX: Duration = Duration::from_secs(1);
 const LEARNING_INTERVAL: Duration = Duration::from_millis(25);

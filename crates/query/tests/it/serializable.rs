@@ -2,8 +2,8 @@
 
 use crate::support::*;
 use core_domain::{
-    IsolationLevel, KvError, KvResult, KvStore, KvTransaction, LockMode, ReadAt, ScanOptions, Span,
-    TxnOptions,
+    IsolationLevel, KvError, KvResult, KvStore, KvTransaction, LockMode, ReadAt, ReadSpan,
+    ScanOptions, Span, TxnOptions,
 };
 use query::TxnCoordinator;
 use std::sync::Arc;
@@ -271,4 +271,29 @@ async fn what_a_rolled_back_lock_has_shown_must_not_have_changed() {
     write(&first, "b", "0").await.unwrap();
     let expected = KvError::Conflict { key: key("a"), other: second.id() };
     assert_eq!(first.commit().await.unwrap_err(), expected);
+}
+
+/// LOCK TABLE relies on it, in case a node has missed the lock.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_commit_at_read_committed_validates_the_rows_that_it_requires_unchanged() {
+    for ranges in [1, 2] {
+        let cluster = cluster(ranges).await;
+        let kv = cluster.kv(1);
+        for (own, foreign) in [(None, "ab"), (Some("z"), "ab"), (Some("ac"), "b"), (None, "b")] {
+            let holder = begin_at(&kv, IsolationLevel::ReadCommitted).await;
+            let since = kv.now().await.unwrap();
+            holder.require_unchanged(ReadSpan { span: Span::prefix(key("a")), since });
+            if let Some(own) = own {
+                write(&holder, own, "1").await.unwrap();
+            }
+            put(&kv, &[(foreign, "1")]).await.unwrap();
+            let committed = holder.commit().await;
+            match foreign {
+                "ab" => {
+                    assert!(matches!(committed, Err(KvError::Conflict { .. })), "{committed:?}")
+                }
+                _ => assert!(committed.is_ok(), "{committed:?}"),
+            }
+        }
+    }
 }
