@@ -41,6 +41,7 @@ pub mod extension;
 pub mod keys;
 mod options;
 pub mod persistence;
+pub mod placement;
 pub mod privileges;
 pub mod relation;
 pub mod rows;

@@ -3,6 +3,7 @@
 use crate::Result;
 use crate::conflict::{MERGE, RESOLUTION, Resolution};
 use crate::error::CatalogError;
+use crate::placement;
 use crate::table::TableDescriptor;
 use datum::{SqlType, TypeContext, text};
 
@@ -39,19 +40,22 @@ const POSTGRESQLS: [&str; 23] = [
 
 /// Whether a table's option of this name changes what happens.
 pub fn has_effect(name: &str) -> bool {
-    name == RESOLUTION || name == AUTOVACUUM || name.starts_with(MERGE)
+    name == RESOLUTION
+        || name == AUTOVACUUM
+        || name.starts_with(MERGE)
+        || placement::is_placement(name)
 }
 
 /// Checks the value of an option as a statement gives it. Stored options may predate this check.
 ///
 /// # Errors
-/// 22023 for a boolean option with another value.
+/// 22023 for a boolean option with another value, or a malformed part of a placement rule.
 pub fn check_option_value(name: &str, value: &str) -> Result<()> {
     if name == AUTOVACUUM && boolean(value).is_none() {
         let message = format!("invalid value for boolean option \"{name}\": {value}");
         return Err(CatalogError::new("22023", message));
     }
-    Ok(())
+    placement::check(name, value)
 }
 
 impl TableDescriptor {

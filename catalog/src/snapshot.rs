@@ -352,7 +352,8 @@ impl Catalog {
     pub fn settings_for(&self, database: Oid, role: Oid) -> Vec<(&str, &str)> {
         let scopes = [(database, 0), (0, role), (database, role)];
         let lists = scopes.iter().filter_map(|scope| self.settings.get(scope));
-        lists.flatten().map(|(name, value)| (name.as_str(), value.as_str())).collect()
+        let of_sessions = lists.flatten().filter(|(name, _)| !crate::placement::is_placement(name));
+        of_sessions.map(|(name, value)| (name.as_str(), value.as_str())).collect()
     }
 
     pub fn settings(&self) -> impl Iterator<Item = (&SettingScope, &[(String, String)])> {

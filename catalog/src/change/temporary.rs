@@ -190,6 +190,9 @@ fn check_table(table: &TableDescriptor) -> Result<()> {
     if is_own && table.options.iter().any(|(name, _)| name == RESOLUTION) {
         return Err(CatalogError::unsupported("conflict_resolution on a temporary table"));
     }
+    if is_own && table.options.iter().any(|(name, _)| crate::placement::is_placement(name)) {
+        return Err(CatalogError::unsupported("a placement rule on a temporary table"));
+    }
     if !is_own
         && table
             .columns

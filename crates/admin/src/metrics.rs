@@ -4,11 +4,12 @@
 
 use crate::node::Node;
 use core_domain::NodeState;
+use core_domain::placement::REPLICAS_DEFAULT;
 use prometheus::TextEncoder;
 use prometheus::core::Collector;
 use prometheus::process_collector::ProcessCollector;
 use prometheus::proto::{self, LabelPair, MetricFamily, MetricType};
-use replication::{Leadership, RangeDescriptor, Replica};
+use replication::{Leadership, RangeDescriptor, Replica, SYSTEM_RANGE};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -89,7 +90,15 @@ fn samples(node: &Node) -> Vec<Metric> {
     };
     let led = groups.iter().filter(leads).count();
     let at_rest = groups.iter().filter(|group| group.is_at_rest()).count();
-    let under = |descriptor: &RangeDescriptor| descriptor.voters().count() < 3;
+    let rules = coordinator.placement_rules();
+    // A replica that waits for its first snapshot knows no voters.
+    let under = |descriptor: &RangeDescriptor| {
+        let wanted = rules.as_ref().map_or(REPLICAS_DEFAULT, |rules| match descriptor.range {
+            SYSTEM_RANGE => rules.system(0).replicas,
+            _ => rules.at(&descriptor.span.start).replicas,
+        });
+        (1..wanted).contains(&descriptor.voters().count())
+    };
     let statements = server.statement_counts().into_iter().map(|counted| {
         let help = "Statements by the consistency they asked for and got.";
         let served = counted.served.map_or("refused", |served| served.as_str());
@@ -150,7 +159,7 @@ fn samples(node: &Node) -> Vec<Metric> {
         ),
         Metric::gauge(
             "shanghai_ranges_underreplicated",
-            "Ranges here with fewer than three voters.",
+            "Ranges here with fewer voters than their replication factor.",
             groups.iter().filter(|group| under(&group.descriptor())).count() as f64,
         ),
         Metric::gauge(

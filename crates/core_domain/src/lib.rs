@@ -17,6 +17,7 @@
 //! version.rs      ClusterVersion: which messages and records all nodes understand
 //! error.rs        KvError, classified by what the caller can do
 //! node.rs         NodeState, Locality, ReplicationMode
+//! placement.rs    Rules: how many replicas a span has, and where
 //! event.rs        DomainEvent, EventBus: what nodes tell each other
 //! live.rs         Live: a configuration value that can change at run time
 //! planted.rs      bugs that tests put in to try their checkers
@@ -37,6 +38,7 @@ pub mod key;
 pub mod kv;
 pub mod live;
 pub mod node;
+pub mod placement;
 pub mod planted;
 pub mod read_set;
 pub mod record;

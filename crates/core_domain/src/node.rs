@@ -45,6 +45,11 @@ impl Locality {
         let tiers = self.0.split(',').zip(other.0.split(','));
         tiers.take_while(|(own, others)| own == others && !own.is_empty()).count()
     }
+
+    /// Whether it has every tier of `area`.
+    pub fn is_within(&self, area: &Self) -> bool {
+        area.0.split(',').all(|tier| self.0.split(',').any(|own| own == tier))
+    }
 }
 
 impl fmt::Display for Locality {

@@ -6,7 +6,7 @@
 //! routing/    how a request reaches its range
 //! timestamp/  the oracle's client, closed timestamps, follower reads
 //! handoff/    provisional writes
-//! placement/  leader placement, splits, quiescence
+//! placement/  replica and leader placement, splits, quiescence
 //! gc/         garbage collection thresholds
 //! ```
 //!
@@ -23,6 +23,7 @@ mod txn;
 
 pub use gc::collector::{GC_RETENTION, GcTuning};
 pub use placement::attraction::Attraction;
+pub use placement::replicas::PlacementTuning;
 pub use routing::directory::DIRECTORY_SERVICE;
 pub use routing::range_service::{RANGE_SERVICE, ROWS_SERVICE};
 pub use routing::sender::{PeerList, RangeSender, SendTuning};

@@ -7,8 +7,11 @@
 //!                       ─▶ it has none left: stop it
 //! ```
 //!
-//! Refused without three others to take the replicas. A node that is dead needs no order: its replicas are
-//! replaced by themselves.
+//! From the order on, the node acknowledges a provisional write only once it is in its tables, and keeps no copies
+//! for other nodes. So only the writes from before are waited for, however many clients go on writing.
+//!
+//! Refused without three others to take the replicas, or if a placement rule leaves no node for one. A node that is dead
+//! needs no order: its replicas are replaced after `dead_node_timeout`.
 
 use crate::identity;
 use crate::operator::Access;
@@ -17,16 +20,21 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use clap::Args;
 use cluster::{Handler, Membership, Transport};
+use core_domain::placement::REPLICAS_DEFAULT;
+use core_domain::token::Dot;
 use core_domain::{KvStore, NodeState};
+use query::TxnCoordinator;
 use replication::Store;
-use replication::range::placement::VOTERS;
-use std::sync::Arc;
-use std::time::Duration;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 use storage::Engine;
 
 pub const DECOMMISSION_SERVICE: &str = "decommission";
 const ORDER_TIMEOUT: Duration = Duration::from_secs(5);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+/// After so long without progress, the command says where to look.
+const STALL_NOTICE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The message is one byte, this or zero.
 const GO: u8 = 1;
@@ -35,7 +43,7 @@ const GO: u8 = 1;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Held {
     replicas: u64,
-    /// Provisional transactions that are not in their tables yet.
+    /// Provisional transactions from before the order that are not in their tables yet.
     writes: u64,
 }
 
@@ -52,10 +60,10 @@ impl Held {
 
     /// Why the node cannot go while so many others could take its replicas.
     fn obstacle(self, others: usize) -> Option<String> {
-        let too_few = self.replicas > 0 && others < VOTERS;
+        let too_few = self.replicas > 0 && others < REPLICAS_DEFAULT;
         too_few.then(|| {
             format!(
-                "its replicas need {VOTERS} other nodes, and {others} are live: start another one first"
+                "its replicas need {REPLICAS_DEFAULT} other nodes, and {others} are live: start another one first"
             )
         })
     }
@@ -79,7 +87,7 @@ pub struct Order {
 /// The node does not answer, or has nobody to give its replicas to.
 pub async fn run(order: Order) -> Result<()> {
     let transport = order.access.transport()?;
-    let mut told = None;
+    let (mut told, mut told_at, mut total) = (None, Instant::now(), 0);
     loop {
         let message = Bytes::from(vec![if order.cancel { 0 } else { GO }]);
         let asked = transport.call(&order.rpc_addr, DECOMMISSION_SERVICE, message, ORDER_TIMEOUT);
@@ -94,11 +102,18 @@ pub async fn run(order: Order) -> Result<()> {
             println!("the node has no replicas left: stop it");
             return Ok(());
         }
+        total = replicas.max(total);
         if told != Some(held) {
+            let moved = total - replicas;
             println!(
-                "{replicas} replicas to move to other nodes, {writes} provisional writes to merge"
+                "{moved} of {total} replicas moved to other nodes, {writes} provisional writes to merge"
             );
-            told = Some(held);
+            (told, told_at) = (Some(held), Instant::now());
+        } else if told_at.elapsed() >= STALL_NOTICE_INTERVAL {
+            println!(
+                "still waiting: a large range may be on its way; if not, `shanghai status` tells what is wrong"
+            );
+            told_at = Instant::now();
         }
         tokio::time::sleep(PROGRESS_INTERVAL).await;
     }
@@ -108,14 +123,36 @@ pub async fn run(order: Order) -> Result<()> {
 pub struct DecommissionService {
     pub engine: Arc<dyn Engine>,
     pub store: Arc<Store>,
-    pub kv: Arc<dyn KvStore>,
+    pub coordinator: Arc<TxnCoordinator>,
     pub membership: Arc<Membership>,
+    /// The provisional writes that were waiting when the order came.
+    pub acknowledged: Mutex<Option<BTreeSet<Dot>>>,
 }
 
 impl DecommissionService {
-    fn held(&self) -> Held {
-        let waiting = self.kv.hand_off().map_or(0, |log| log.pending().len());
-        Held { replicas: self.store.groups().len() as u64, writes: waiting as u64 }
+    fn waiting(&self) -> BTreeSet<Dot> {
+        let hints = self.coordinator.hand_off().map(|log| log.pending()).unwrap_or_default();
+        hints.iter().map(|hint| hint.dot).collect()
+    }
+
+    fn replicas(&self) -> u64 {
+        self.store.groups().len() as u64
+    }
+
+    fn obstacle(&self) -> Option<String> {
+        let by_rule = || {
+            let (range, rule) = self.coordinator.irreplaceable_replica()?;
+            let place = if rule.localities.is_empty() {
+                String::new()
+            } else {
+                format!(" in {}", rule.localities)
+            };
+            Some(format!(
+                "range {} needs {} replicas{place}, and no other live node can take this one: start another node, or change the rule",
+                range.0, rule.replicas
+            ))
+        };
+        Held { replicas: self.replicas(), writes: 0 }.obstacle(self.others()).or_else(by_rule)
     }
 
     /// Nodes that could take what this one has. Who is suspect may only be late.
@@ -133,19 +170,26 @@ impl Handler for DecommissionService {
         let before = identity::is_decommissioned(&*self.engine).map_err(|e| format!("{e:#}"))?;
         if goes
             && !before
-            && let Some(obstacle) = self.held().obstacle(self.others())
+            && let Some(obstacle) = self.obstacle()
         {
             return Err(obstacle);
         }
         if goes != before {
             identity::set_decommissioned(&*self.engine, goes).map_err(|e| format!("{e:#}"))?;
             tracing::info!(goes, "received a decommission request");
-            self.membership.declare(match goes {
-                true => NodeState::Decommissioned,
-                false => NodeState::Live,
-            });
         }
-        Ok(self.held().encode())
+        let mut acknowledged = self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner);
+        // First: every write that the list below lacks is held back by this state.
+        if goes != before || (goes && acknowledged.is_none()) {
+            self.membership.declare(if goes { NodeState::Decommissioned } else { NodeState::Live });
+        }
+        let waiting = self.waiting();
+        let writes =
+            acknowledged.get_or_insert_with(|| waiting.clone()).intersection(&waiting).count();
+        if !goes {
+            *acknowledged = None;
+        }
+        Ok(Held { replicas: self.replicas(), writes: writes as u64 }.encode())
     }
 }
 

@@ -37,6 +37,7 @@ mod identity;
 mod joining;
 mod node;
 mod operator;
+mod placement;
 mod range_checks;
 mod recover;
 mod registry;

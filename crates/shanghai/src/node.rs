@@ -26,7 +26,7 @@ use anyhow::{Context, Result};
 use cluster::formation::HELLO_SERVICE;
 use cluster::{
     BoundedListener, Events, Greeter, GrpcTransport, INCARNATIONS_PER_START, Identity, Member,
-    MemberView, Membership, Memory, Peer, Probe, Stalls, Transport, discovery,
+    Membership, Memory, Peer, Probe, Stalls, Transport, discovery,
 };
 use core_domain::key::TABLE_PREFIX;
 use core_domain::{
@@ -36,11 +36,10 @@ use core_domain::{
 use query::{Attraction, CLOSE_INTERVAL, TxnCoordinator};
 use replication::evaluate::Evaluator;
 use replication::{ApplyBacklog, LogDelay, NoTrace, SYSTEM_RANGE, Store, Tuning};
-use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use storage::Engine;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
@@ -48,10 +47,7 @@ use wire::{Authentication, CancellationToken};
 
 /// Everything that is no system key, until databases split it.
 const TABLES_RANGE: RangeId = RangeId(2);
-const PLACEMENT_INTERVAL: Duration = Duration::from_secs(1);
 const ADDRESS_INTERVAL: Duration = Duration::from_millis(250);
-/// How long a node that was stopped in order keeps its replicas.
-const RESTART_MAX: Duration = Duration::from_secs(60);
 const REGISTERING_INTERVAL: Duration = Duration::from_secs(1);
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 const PLAN_CACHE_ENTRIES_MAX: usize = 4096;
@@ -222,7 +218,7 @@ impl Started {
         traces: Option<sql::TraceSink>,
     ) -> Result<Self> {
         let mut settings = settings::at_start(config, budget, &*engine)?;
-        let knobs = Knobs::new(&settings, log_filter);
+        let knobs = Knobs::new(&settings, log_filter, config.data_dir.clone());
         let known = identity::load_cluster(&*engine)?;
         let is_known = known.is_some();
         // A member needs it no more, so its file may be gone.
@@ -247,7 +243,11 @@ impl Started {
             transport.clone(),
             evaluator.clone(),
             Arc::new(NoTrace),
-            Tuning { accept_data_loss: config.accept_data_loss, ..Tuning::default() },
+            Tuning {
+                accept_data_loss: config.accept_data_loss,
+                snapshot_bytes_per_second: knobs.snapshot_bytes_per_second.clone(),
+                ..Tuning::default()
+            },
         )
         .await?;
         let (known_members, registered) = (Arc::new(OnceLock::new()), Arc::<AtomicBool>::default());
@@ -269,6 +269,7 @@ impl Started {
             Box::new(Stalls::watch(knobs.stalled_share_max.clone())?),
         ];
         coordinator.place_leaders(Attraction::default(), probes);
+        coordinator.place_replicas(knobs.placement.clone());
         coordinator.close_timestamps(CLOSE_INTERVAL);
         coordinator.take_provisional_writes(saved.incarnation)?;
         let kv: Arc<dyn KvStore> = coordinator.clone();
@@ -347,8 +348,7 @@ impl Started {
         transport.register(JOIN_SERVICE, Arc::new(join_service));
         let alive = gossip.clone();
         coordinator.report_heartbeats(move |node, is_slow| alive.heard_health(node, is_slow));
-        let taking_part =
-            take_part(kv.clone(), node, me, registered, gossip.clone(), store.clone());
+        let taking_part = take_part(kv.clone(), node, me, registered.clone(), gossip.clone());
         if is_known {
             tokio::spawn(taking_part);
         } else {
@@ -357,8 +357,9 @@ impl Started {
         let leaving = DecommissionService {
             engine: engine.clone(),
             store: store.clone(),
-            kv: kv.clone(),
+            coordinator: coordinator.clone(),
             membership: gossip.clone(),
+            acknowledged: Default::default(),
         };
         transport.register(DECOMMISSION_SERVICE, Arc::new(leaving));
         let local = LocalEvents::new(node, clock);
@@ -410,6 +411,8 @@ impl Started {
         let mut changes = server.system_settings();
         // The server may have read newer ones already.
         changes.mark_changed();
+        let rules = knobs.placement.rules.clone();
+        tokio::spawn(crate::placement::follow_rules(Arc::downgrade(&server), registered, rules));
         tokio::spawn(knobs.follow(changes, engine));
         transport.register(SQL_SERVICE, Arc::new(SqlService(server.clone())));
         server.learn_table_locks();
@@ -554,14 +557,13 @@ fn listeners(membership: Arc<Membership>, own: String) -> cluster::events::Other
     })
 }
 
-/// Tells the cluster where this node is, however long that takes, and places replicas from then on.
+/// Tells the cluster where this node is, however long that takes.
 async fn take_part(
     kv: Arc<dyn KvStore>,
     node: NodeId,
     me: NodeRecord,
     registered: Arc<AtomicBool>,
     gossip: Arc<Membership>,
-    store: Arc<Store>,
 ) {
     while let Err(error) = registry::register(&*kv, node, &me).await {
         tracing::warn!("failed to register this node's addresses: will retry: {error:#}");
@@ -574,7 +576,6 @@ async fn take_part(
         ),
     }
     registered.store(true, Ordering::Release);
-    tokio::spawn(place_replicas(store, gossip));
 }
 
 fn others_known(membership: &Membership) -> Others {
@@ -608,32 +609,6 @@ async fn follow_others(
                 }
             }
         }
-    }
-}
-
-/// Lets every range led here move towards three replicas on live nodes.
-async fn place_replicas(store: Arc<Store>, membership: Arc<Membership>) {
-    let mut left: HashMap<NodeId, Instant> = HashMap::new();
-    loop {
-        tokio::time::sleep(PLACEMENT_INTERVAL).await;
-        let mut peers = Vec::new();
-        for MemberView { member, state, .. } in membership.members() {
-            let Member { node, address, locality, state: said, .. } = member;
-            let state = match (said, state) {
-                // Who went in order is about to be started again, as a rule.
-                (NodeState::Draining, NodeState::Dead)
-                    if left.entry(node).or_insert_with(Instant::now).elapsed() < RESTART_MAX =>
-                {
-                    said
-                }
-                (_, state) => state,
-            };
-            if !matches!(state, NodeState::Draining | NodeState::Dead) {
-                left.remove(&node);
-            }
-            peers.push(Peer { node, address, locality, state });
-        }
-        store.reconcile(&peers).await;
     }
 }
 

@@ -6,8 +6,9 @@ use crate::identity;
 use admin::logging::LogFilter;
 use anyhow::Result;
 use core_domain::Live;
-use query::{GcTuning, SendTuning};
+use query::{GcTuning, PlacementTuning, SendTuning};
 use sql::settings::system::{NodeSettings, SystemSettings};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::Engine;
@@ -18,6 +19,8 @@ use tokio::sync::watch;
 pub struct Knobs {
     pub sending: SendTuning,
     pub garbage: GcTuning,
+    pub placement: PlacementTuning,
+    pub snapshot_bytes_per_second: Live<u64>,
     pub phi_threshold: Live<f64>,
     pub log_delay_max: Live<Duration>,
     pub apply_backlog_max: Live<u64>,
@@ -43,10 +46,22 @@ pub fn at_start(config: &Config, budget: &Budget, engine: &dyn Engine) -> Result
 }
 
 impl Knobs {
-    pub fn new(node: &NodeSettings, log_filter: LogFilter) -> Self {
+    pub fn new(node: &NodeSettings, log_filter: LogFilter, data_dir: PathBuf) -> Self {
+        let disk_free = move || {
+            let space = storage::space_of(&data_dir)?;
+            Some(space.available as f64 / (space.used + space.available).max(1) as f64)
+        };
         let knobs = Self {
             sending: SendTuning::default(),
             garbage: GcTuning::default(),
+            placement: PlacementTuning {
+                rules: Live::default(),
+                dead_node_timeout: Live::default(),
+                rebalances: Live::default(),
+                disk_free_min: Live::default(),
+                disk_free: Arc::new(disk_free),
+            },
+            snapshot_bytes_per_second: Live::default(),
             phi_threshold: Live::default(),
             log_delay_max: Live::default(),
             apply_backlog_max: Live::default(),
@@ -84,6 +99,10 @@ impl Knobs {
         self.sending.range_bytes_max.set(settings.number("range_size_max"));
         self.garbage.retention.set(settings.duration("gc_retention"));
         self.garbage.hold_max.set(settings.duration("backup_gc_wait_max"));
+        self.placement.dead_node_timeout.set(settings.duration("dead_node_timeout"));
+        self.placement.rebalances.set(settings.text("rebalance_replicas") == "on");
+        self.placement.disk_free_min.set(settings.number("health_disk_free_min"));
+        self.snapshot_bytes_per_second.set(settings.number("snapshot_bytes_per_second"));
         self.phi_threshold.set(settings.number("phi_threshold"));
         self.log_delay_max.set(settings.duration("probe_log_delay_max"));
         self.apply_backlog_max.set(settings.number("probe_apply_backlog_max"));

@@ -114,6 +114,11 @@ impl CatalogCache {
         self.current.read().clone()
     }
 
+    /// The catalog known now, without any look at the store.
+    pub fn peek(&self) -> Option<Arc<Catalog>> {
+        self.current.read().clone()
+    }
+
     fn look_if_due(self: &Arc<Self>) {
         let now = self.start.elapsed().as_millis() as u64;
         let age = now.saturating_sub(self.checked_at_ms.load(Ordering::Relaxed));

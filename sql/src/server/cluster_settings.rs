@@ -110,6 +110,11 @@ impl SettingsService {
         self.version.load(Ordering::Acquire)
     }
 
+    /// Whether this process has read the cluster's record, and not only its own copy.
+    pub fn has_read(&self) -> bool {
+        self.has_read.load(Ordering::Acquire)
+    }
+
     pub fn subscribe(&self) -> watch::Receiver<Arc<SystemSettings>> {
         self.current.subscribe()
     }

@@ -11,6 +11,7 @@
 //! throttle.rs       slows down the guessing of passwords
 //! audit.rs          audit events
 //! peers.rs          what servers ask each other about their sessions
+//! placement.rs      the placement rules, for the layer that obeys them
 //! guarantees.rs     statement counts by guarantee
 //! repair.rs         range checks, and what a recovery needs of SQL
 //! sizes.rs          the sizes of tables and indexes
@@ -28,6 +29,7 @@ pub mod console;
 pub(crate) mod guarantees;
 mod login;
 pub(crate) mod peers;
+mod placement;
 pub(crate) mod plan_cache;
 mod repair;
 pub mod sizes;

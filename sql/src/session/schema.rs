@@ -35,6 +35,11 @@ pub(super) async fn execute(
     };
     let change = SchemaChange::new(plan, ids, ctx)?;
     let (changed, created_table) = (change.catalog().clone(), change.created_table());
+    if let Err(too_early) = session.server.require_placement()
+        && changed.has_placement_rules()
+    {
+        return Err(too_early);
+    }
     // CASCADE may reach tables that the statement does not name.
     let is_named = |oid| named.iter().any(|(table, _)| *table == oid);
     let stays = |old: &Arc<TableDescriptor>| {

@@ -638,6 +638,30 @@ pub static SPECS: &[Spec] = &[
         "Sets the size on disk at which a range splits.",
     ),
     node(
+        "replication_factor",
+        "3",
+        Domain::Enum(catalog::placement::REPLICATION_FACTORS),
+        "Sets the number of replicas of a range whose database and table name no other.",
+    ),
+    node(
+        "dead_node_timeout",
+        "300000",
+        Domain::Int { min: 1000, max: (1 << 45) - 1, unit: Unit::Milliseconds },
+        "Sets how long a node may be dead before its replicas are replaced.",
+    ),
+    node(
+        "rebalance_replicas",
+        "on",
+        Domain::Bool,
+        "Moves replicas for the sake of locality, disk space and balance. Repairs go on without it.",
+    ),
+    node(
+        "snapshot_bytes_per_second",
+        "67108864",
+        Domain::Int { min: 64 << 10, max: 1 << 50, unit: Unit::Bytes },
+        "Sets how many uncompressed bytes a node sends to new replicas in a second.",
+    ),
+    node(
         "unavailable_timeout",
         "2000",
         Domain::Int { min: 100, max: i32::MAX as i64, unit: Unit::Milliseconds },

@@ -8,7 +8,7 @@
 
 use super::registry::{SPECS, Scope, at, position};
 use super::{domain, not_changeable, unrecognized};
-use crate::error::SqlResult;
+use crate::error::{SqlError, SqlResult};
 use datum::TypeContext;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -74,6 +74,14 @@ impl Flag {
     /// As for ALTER SYSTEM.
     pub fn parse(name: &str, value: &str, source: Source) -> SqlResult<Self> {
         let setting = changeable(name)?;
+        // Leaders that disagree on it would add and remove replicas in turns.
+        if SPECS[setting].name == catalog::placement::REPLICATION_FACTOR
+            && source != Source::Cluster
+        {
+            let message =
+                "parameter \"replication_factor\" cannot be set for one node: use ALTER SYSTEM SET";
+            return Err(SqlError::new("55P02", message));
+        }
         Ok(Self { name: SPECS[setting].name, value: normalise(setting, value)?, source })
     }
 }

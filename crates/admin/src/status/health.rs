@@ -3,12 +3,14 @@
 //! The cluster is *unavailable* if some range has no quorum among the nodes that answered, *degraded* if there is any other
 //! cause, and *healthy* otherwise. It is the asker's view: a cut-off node says "unavailable" while the others work.
 
+use super::placement::Expectations;
 use super::survey::{Survey, SurveyedNode, SurveyedRange};
 use core_domain::NodeState;
-use replication::range::placement::VOTERS;
+use core_domain::placement::Rules;
 use serde::{Deserialize, Serialize};
 use sql::BackupStatus;
 use std::cmp::Reverse;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A cause names so many of its ranges.
@@ -82,6 +84,7 @@ pub struct Disk {
 pub(super) struct Limits {
     pub disk_free_min: f64,
     pub lag_max: Duration,
+    pub rules: Option<Arc<Rules>>,
 }
 
 impl Status {
@@ -139,7 +142,7 @@ pub(super) fn judge(
     let members: Vec<&SurveyedNode> = survey.members().collect();
     let mut causes: Vec<Cause> =
         members.iter().flat_map(|node| node_causes(node, limits)).collect();
-    causes.extend(range_causes(survey, &members));
+    causes.extend(range_causes(survey, &Expectations::new(&members, limits.rules.as_deref())));
     if let Some(count @ 1..) = open_conflicts {
         let message = format!("{} open", counted(count, "conflict is", "conflicts are"));
         let advice = "Choose a side on the dashboard, or with resolve_conflict().";
@@ -274,11 +277,7 @@ fn node_causes(node: &SurveyedNode, limits: &Limits) -> Vec<Cause> {
     causes
 }
 
-fn range_causes(survey: &Survey, members: &[&SurveyedNode]) -> Vec<Cause> {
-    let staying =
-        members.iter().filter(|node| node.state != Some(NodeState::Decommissioned)).count();
-    let wanted =
-        |range: &SurveyedRange| if staying >= VOTERS { VOTERS } else { range.report.voters.len() };
+fn range_causes(survey: &Survey, expected: &Expectations<'_>) -> Vec<Cause> {
     let cause = |kind, what: &str, advice, applies: &dyn Fn(&SurveyedRange) -> bool| {
         let all: Vec<u64> = survey
             .ranges
@@ -306,10 +305,31 @@ fn range_causes(survey: &Survey, members: &[&SurveyedNode]) -> Vec<Cause> {
         "under_replicated",
         "too few available replicas",
         "Stop no other node. Bring the missing node back, or add one to take its replicas.",
-        &|range| range.has_quorum() && range.available_voters() < wanted(range),
+        &|range| range.has_quorum() && range.available_voters() < expected.voters(range),
+    );
+    let too_few_nodes = cause(
+        "replication_factor_unmet",
+        "a replication factor that there are too few nodes for",
+        "Add nodes in the localities that the rule names, or lower replication_factor.",
+        &|range| expected.lacks_nodes(range),
+    );
+    let misplaced = cause(
+        "replica_localities_unmet",
+        "a replica outside its replica_localities",
+        "Replicas move by themselves. If this lasts, add nodes with free disk space in those localities, or change the rule.",
+        &|range| expected.has_misplaced_replica(range),
+    );
+    let led_elsewhere = cause(
+        "leader_localities_unmet",
+        "a leader outside its leader_localities",
+        "Leaders move by themselves. If this lasts, start a healthy node in those localities, or change the rule.",
+        &|range| expected.has_misplaced_leader(range),
     );
     let no_quorum = no_quorum.map(|cause| Cause { status: Status::Unavailable, ..cause });
-    [no_quorum, no_leader, short].into_iter().flatten().collect()
+    [no_quorum, no_leader, short, too_few_nodes, misplaced, led_elsewhere]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 fn counted(count: usize, one: &str, many: &str) -> String {
@@ -320,7 +340,6 @@ fn counted(count: usize, one: &str, many: &str) -> String {
 mod tests {
     use super::*;
     use crate::status::report::{RangeReport, Report};
-    use std::sync::Arc;
 
     /// One range on nodes 1 to 3, led by node 1.
     fn cluster(count: u64) -> Vec<SurveyedNode> {
@@ -350,7 +369,7 @@ mod tests {
     }
 
     fn verdict(nodes: Vec<SurveyedNode>, conflicts: usize) -> String {
-        let limits = Limits { disk_free_min: 0.1, lag_max: Duration::from_secs(10) };
+        let limits = Limits { disk_free_min: 0.1, lag_max: Duration::from_secs(10), rules: None };
         let health =
             judge(&Survey::new(1, nodes), Some(conflicts), &BackupStatus::default(), &limits);
         let kinds = health.causes.iter().map(|cause| cause.kind.as_str());

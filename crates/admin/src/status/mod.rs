@@ -4,6 +4,7 @@
 //! report.rs   what one node says of itself
 //! survey.rs   the reports of all nodes, and which nodes gave none
 //! health.rs   a survey ─▶ healthy, degraded or unavailable, and why (pure)
+//! placement.rs  whether a range meets its placement rule (pure)
 //! history.rs  statement rates and latencies of the last hour (pure)
 //! ```
 //!
@@ -12,6 +13,7 @@
 
 mod health;
 mod history;
+mod placement;
 mod report;
 mod survey;
 
@@ -102,11 +104,15 @@ impl ClusterStatus {
     pub async fn health(&self) -> Health {
         let conflicts = async { self.node.server.open_conflicts().await.ok() };
         let conflicts = self.open_conflicts.get(CONFLICTS_AGE_MAX, conflicts);
-        let (survey, open_conflicts) = tokio::join!(self.survey(false), conflicts);
+        let rules = self.node.coordinator.placement_rules();
+        // Only the details tell a range's span, and so its rule.
+        let wants_detail = rules.as_ref().is_some_and(|rules| !rules.is_uniform());
+        let (survey, open_conflicts) = tokio::join!(self.survey(wants_detail), conflicts);
         let settings = self.node.server.system_settings().borrow().clone();
         let limits = health::Limits {
             disk_free_min: settings.number("health_disk_free_min"),
             lag_max: settings.duration("health_lag_max"),
+            rules,
         };
         health::judge(&survey, open_conflicts, &self.node.server.backup_status(), &limits)
     }

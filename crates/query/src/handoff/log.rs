@@ -42,8 +42,8 @@ use cluster::Handler;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::token::Dot;
 use core_domain::{
-    HandOff, Hint, HintChange, Key, KvError, KvResult, LeftHint, NodeId, Span, TableId, Timestamp,
-    WriteBuffer,
+    HandOff, Hint, HintChange, Key, KvError, KvResult, LeftHint, NodeId, NodeState, Span, TableId,
+    Timestamp, WriteBuffer,
 };
 use parking_lot::Mutex;
 use replication::HintDisk;
@@ -51,9 +51,10 @@ use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 const HANDOFF_SERVICE: &str = "handoff";
+const DRAIN_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// Bytes of one transaction's provisional writes.
 pub(crate) const HINT_BYTES_MAX: u64 = 2 << 20;
 
@@ -227,6 +228,32 @@ impl HandOffLog {
         Ok(())
     }
 
+    /// A decommissioned node may be stopped at any moment, so no acknowledgement may rest on its disk.
+    fn is_decommissioned(&self) -> bool {
+        let here = self.sender.node();
+        self.sender
+            .peers()
+            .iter()
+            .any(|peer| peer.node == here && peer.state == NodeState::Decommissioned)
+    }
+
+    /// Whether the writer of `dot` may be answered. A decommissioned node waits until the hint is in its tables.
+    pub async fn may_acknowledge(&self, dot: Dot) -> bool {
+        if !self.is_decommissioned() {
+            return true;
+        }
+        let drained = async {
+            while self.is_waiting(dot) {
+                tokio::time::sleep(DRAIN_CHECK_INTERVAL).await;
+            }
+        };
+        tokio::time::timeout(self.sender.tuning.outcome_timeout, drained).await.is_ok()
+    }
+
+    fn is_waiting(&self, dot: Dot) -> bool {
+        self.state.lock().kept.get(&dot).is_some_and(|kept| kept.drained.is_none())
+    }
+
     fn note_drained(&self, drained: &[(Dot, Timestamp)]) {
         let mut state = self.state.lock();
         drained.iter().for_each(|(dot, at)| state.note_drained(*dot, *at));
@@ -395,6 +422,9 @@ impl Handler for HandOffService {
     async fn handle(&self, payload: Bytes) -> Result<Bytes, String> {
         let log = self.0.upgrade().ok_or("shutting down")?;
         let answer = match decode(&payload)? {
+            Message::Keep(_) if log.is_decommissioned() => {
+                return Err("this node is decommissioned".to_owned());
+            }
             Message::Keep(hints) => {
                 let dots: Vec<Dot> = hints.iter().map(|hint| hint.dot).collect();
                 log.keep_foreign(hints).await.map_err(|error| error.to_string())?;

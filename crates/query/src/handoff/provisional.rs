@@ -67,6 +67,9 @@ impl Transaction {
         if let (Some(log), false) = (self.shared.hand_off.get(), changes.is_empty()) {
             check_size("a provisional transaction", HintChange::bytes(&changes), HINT_BYTES_MAX)?;
             let left = log.append(changes, after, copies).await?;
+            if !log.may_acknowledge(left.dot).await {
+                return Err(KvError::OutcomeUnknown { txn: self.id() });
+            }
             // Once, since the transaction has ended.
             let _ = self.left_hint.set(left);
         }

@@ -2,14 +2,17 @@
 //!
 //! ```text
 //! this node is slow, drains or is decommissioned ─▶ all go to nodes that are well
+//! the range's rule names other localities        ─▶ it goes there                     (leader_choice.rs)
 //! another node asks for most of a range          ─▶ that one goes there               (attraction.rs)
 //! this node leads more than others               ─▶ some that nobody attracts go      (spreading.rs)
+//! this node serves far more requests than others ─▶ a busy one goes                   (leader_choice.rs)
 //! ```
 //!
 //! A leader gives its range away with the locks, to a replica that has nearly all of the log. Nothing is
 //! taken from a node that does not give: that is for Raft's elections.
 
 use crate::placement::attraction::{Attraction, Wishes};
+use crate::placement::leader_choice::LeaderChoice;
 use crate::placement::spreading::{Free, Habits, Heirs, gifts, share_out};
 use crate::routing::sender::RangeSender;
 use crate::txn::coordinator::{Shared, TxnCoordinator};
@@ -23,6 +26,8 @@ use std::sync::{Arc, Weak};
 
 /// Ranges that stand still for a moment at the same time.
 const GIVEN_AT_ONCE_MAX: usize = 64;
+/// Between two transfers for the sake of load, so that the nodes' reports show the first one.
+const ROUNDS_PER_RELIEF: u32 = 15;
 const GIVE_AGAIN_INTERVAL: std::time::Duration = std::time::Duration::from_millis(50);
 
 /// What a node tells the others of itself, several times a second.
@@ -104,19 +109,29 @@ async fn watch(shared: Weak<Shared>, attraction: Attraction, mut health: Health)
         };
         let load: Vec<(RangeId, Load)> = led.iter().map(load).collect();
         habits.note(sender.node(), &load);
-        let heirs = sender.heirs();
+        let (heirs, choice) = (sender.heirs(), sender.leader_choice());
+        sender.follow_rules(&led, &heirs, &choice).await;
         for (replica, (range, load)) in led.iter().zip(&load) {
             let heir = wishes.heir(*range, load, &attraction);
             // One at a time: what stands still for a moment should not be everything.
             if let Some(heir) = heir.filter(|heir| heirs.contains_key(heir))
                 && replica.has_caught_up(heir)
+                && choice.permits(replica, heir)
+                && !sender.placement.pins.contains(*range)
             {
                 sender.give(*range, heir, "follow the workload").await;
             }
         }
         rounds += 1;
         if rounds % attraction.rounds.max(1) == 0 {
-            sender.spread(&led, &habits, &heirs).await;
+            sender.spread(&led, &habits, &heirs, &choice).await;
+        }
+        if rounds % ROUNDS_PER_RELIEF == 0 {
+            let free = sender.free(&led, &habits, &heirs, &choice);
+            let free: Vec<_> = free.into_iter().map(|free| (free.range, free.takers)).collect();
+            if let Some((range, heir)) = choice.relief(&free) {
+                sender.give(range, heir, "balance load").await;
+            }
         }
     }
 }
@@ -149,10 +164,51 @@ impl RangeSender {
 
     async fn give_all_away(self: &Arc<Self>) {
         let heirs = self.heirs();
-        let led = self.led_here();
-        let led: Vec<_> =
-            led.iter().map(|replica| (replica.range(), takers(replica, &heirs))).collect();
+        let (led, choice) = (self.led_here(), self.leader_choice());
+        let led: Vec<_> = led
+            .iter()
+            .map(|replica| (replica.range(), choice.best_of(replica, takers(replica, &heirs))))
+            .collect();
         self.give_each(share_out(&led, heirs), "this node is slow or leaving").await;
+    }
+
+    /// Gives away the ranges whose rules want their leaders elsewhere.
+    async fn follow_rules(
+        self: &Arc<Self>,
+        led: &[Arc<Replica>],
+        heirs: &Heirs,
+        choice: &LeaderChoice,
+    ) {
+        let mut misplaced = Vec::new();
+        for replica in led {
+            if !choice.suits(replica, self.node()) && !self.placement.pins.contains(replica.range())
+            {
+                let mut takers = takers(replica, heirs);
+                takers.retain(|node| choice.suits(replica, *node));
+                misplaced.push((replica.range(), takers));
+            }
+        }
+        self.give_each(share_out(&misplaced, heirs.clone()), "placement rule").await;
+    }
+
+    /// The ranges that may be led elsewhere for the sake of balance.
+    fn free(
+        &self,
+        led: &[Arc<Replica>],
+        habits: &Habits,
+        heirs: &Heirs,
+        choice: &LeaderChoice,
+    ) -> Vec<Free> {
+        // New advisory locks wait for a while when the system range has moved.
+        let is_free = |range: RangeId| {
+            range != SYSTEM_RANGE && !habits.has_home(range) && !self.placement.pins.contains(range)
+        };
+        let free = led.iter().filter(|replica| is_free(replica.range())).map(|replica| {
+            let mut takers = takers(replica, heirs);
+            takers.retain(|node| choice.permits(replica, *node));
+            Free { range: replica.range(), takers, is_at_rest: replica.is_at_rest() }
+        });
+        free.collect()
     }
 
     async fn give_each(self: &Arc<Self>, gifts: Vec<(RangeId, NodeId)>, why: &str) {
@@ -171,19 +227,21 @@ impl RangeSender {
     }
 
     /// Gives some ranges away if this node leads more than others, and it is its turn.
-    async fn spread(self: &Arc<Self>, led: &[Arc<Replica>], habits: &Habits, heirs: &Heirs) {
+    async fn spread(
+        self: &Arc<Self>,
+        led: &[Arc<Replica>],
+        habits: &Habits,
+        heirs: &Heirs,
+        choice: &LeaderChoice,
+    ) {
         let count = led.len() as u32;
         let uneven = heirs.values().any(|theirs| theirs.saturating_add(2) <= count);
         let gifts = if uneven {
-            // New advisory locks wait for a while when the system range has moved.
-            let free = led.iter().filter(|replica| replica.range() != SYSTEM_RANGE);
-            let free = free.filter(|replica| !habits.has_home(replica.range()));
-            let free = free.map(|replica| Free {
-                range: replica.range(),
-                takers: takers(replica, heirs),
-                is_at_rest: replica.is_at_rest(),
-            });
-            gifts(count, free.collect(), heirs)
+            let mut free = self.free(led, habits, heirs, choice);
+            for Free { range, takers, .. } in &mut free {
+                takers.retain(|node| !choice.would_overload(*range, *node));
+            }
+            gifts(count, free, heirs)
         } else {
             Vec::new()
         };

@@ -1,6 +1,11 @@
-//! Where ranges are led, when they split, and when they quiesce.
+//! Where ranges have their replicas and leaders, when they split, and when they quiesce.
 //!
 //! ```text
+//! replicas.rs     repairs ranges, and splits them where rules change
+//! rebalancing.rs  moves replicas for locality, disks and balance
+//! pins.rs         carries a range to chosen nodes, and keeps it there
+//! usage.rs        what each node holds and does
+//! leader_choice.rs  which nodes suit a leader, by rule and by load
 //! leaders.rs      decides once a second which leaders to transfer
 //! attraction.rs   moves leaders toward their workload
 //! spreading.rs    balances the other leaders over the nodes
@@ -13,9 +18,14 @@
 //! Imports `routing` and `txn`.
 
 pub(crate) mod attraction;
+mod leader_choice;
 pub(crate) mod leaders;
 pub(crate) mod moves;
+pub(crate) mod pins;
 pub(crate) mod quiescence;
+mod rebalancing;
+pub(crate) mod replicas;
 pub(crate) mod size_splits;
 pub(crate) mod spreading;
 pub(crate) mod succession;
+mod usage;

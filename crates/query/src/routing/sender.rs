@@ -10,6 +10,8 @@
 //! What it does not do: decide what a failed commit means.
 
 use crate::placement::leaders::Vitals;
+use crate::placement::pins::{PLACEMENT_SERVICE, PlacementService};
+use crate::placement::replicas::Placement;
 use crate::routing::directory::{self, DIRECTORY_SERVICE, Directory, DirectoryService};
 use crate::routing::heard::{Heard, SILENCE};
 use crate::routing::range_cache::RangeCache;
@@ -95,6 +97,7 @@ pub struct RangeSender {
     peers: PeerList,
     pub(crate) cache: RangeCache,
     pub(crate) directory: Directory,
+    pub(crate) placement: Placement,
     pub(crate) tuning: SendTuning,
     /// Of the other nodes that have answered a closing.
     pub(crate) heard: Mutex<HashMap<NodeId, Heard>>,
@@ -147,6 +150,7 @@ impl RangeSender {
             peers,
             cache: RangeCache::default(),
             directory: Directory::default(),
+            placement: Placement::default(),
             tuning,
             heard: Mutex::default(),
             vitals: Mutex::default(),
@@ -161,6 +165,8 @@ impl RangeSender {
         sender.transport.register(ROWS_SERVICE, service);
         let service = Arc::new(DirectoryService(Arc::downgrade(&sender)));
         sender.transport.register(DIRECTORY_SERVICE, service);
+        let service = Arc::new(PlacementService(Arc::downgrade(&sender)));
+        sender.transport.register(PLACEMENT_SERVICE, service);
         tokio::spawn(directory::report(Arc::downgrade(&sender)));
         sender
     }
@@ -205,9 +211,13 @@ impl RangeSender {
     }
 
     /// Up to where all replicas here answer, so that a statement over any of them may have this snapshot. `None`:
-    /// there are none.
+    /// there are none. A replica that is moving here counts from when it votes.
     pub(crate) fn closed(&self) -> Option<Timestamp> {
-        let groups = self.store.groups();
+        let mut groups = self.store.groups();
+        groups.retain(|replica| {
+            replica.is_rebuilding()
+                || replica.descriptor().voters().any(|place| place.replica == replica.id())
+        });
         groups.iter().map(|replica| self.evaluator.closed(&**replica)).min()
     }
 

@@ -13,6 +13,7 @@
 //! A message to a replica that is not there (yet) is answered `Absent`, which openraft sees as
 //! unreachable.
 
+use crate::raft::pacer::SnapshotPacer;
 use crate::raft::snapshot::{LiveSnapshot, SnapshotData};
 use crate::raft::types::{LogId, Place, SnapshotMeta, TypeConfig, Vote, VoteRequest};
 use crate::range::checksum::ChecksumState;
@@ -157,6 +158,7 @@ pub struct Peers {
     vanished: Mutex<HashSet<(RangeId, ReplicaId)>>,
     /// How often a leader here was the first to notice that another node has lost writes.
     reversions: AtomicU64,
+    pacer: SnapshotPacer,
 }
 
 struct Outgoing {
@@ -166,9 +168,9 @@ struct Outgoing {
 }
 
 impl Peers {
-    pub fn new(transport: Arc<dyn Transport>) -> Arc<Self> {
+    pub fn new(transport: Arc<dyn Transport>, pacer: SnapshotPacer) -> Arc<Self> {
         let (addresses, outboxes, vanished, reversions) = Default::default();
-        Arc::new(Self { transport, addresses, outboxes, vanished, reversions })
+        Arc::new(Self { transport, addresses, outboxes, vanished, reversions, pacer })
     }
 
     pub fn reversions(&self) -> u64 {
@@ -441,6 +443,7 @@ impl Link {
         let mut chunks = 0;
         for (chunk, sequence) in live.chunks().zip(0u32..) {
             let chunk = chunk.map_err(|error| NetworkError::new(&error))?;
+            self.peers.pacer.admit(chunk.len()).await;
             let message = Message::SnapshotChunk { id, sequence, chunk };
             expect_done(self.send(message, SNAPSHOT_CHUNK_TIMEOUT).await?)?;
             chunks = sequence + 1;

@@ -6,7 +6,8 @@
 //! replica.rs     proposals, leadership, leases, membership
 //! store.rs       opens, creates, finds and removes replicas
 //! observer.rs    leadership changes and splits, for the layer above
-//! placement.rs   which nodes hold a range
+//! allocator.rs   which nodes should hold a range
+//! placement.rs   the membership changes that bring it there
 //! rebuild.rs     replicas whose disk lost writes
 //! checksum.rs    the replicas of a range compare their contents
 //! repair.rs      replaces damaged and diverged replicas
@@ -17,6 +18,7 @@
 //!
 //! Imports `raft`. Only `replica` and `checksum` import `evaluate`; the store tells the evaluator of changes through `Observer`.
 
+pub mod allocator;
 pub mod checksum;
 pub mod command;
 pub mod descriptor;

@@ -1,31 +1,36 @@
-//! Which nodes hold a range, and how that changes.
+//! The membership changes that bring a range to the nodes that the allocator has chosen.
 //!
 //! ```text
-//! live nodes  1   2   3   4          what the leader does
-//! replicas    V                      fewer than three nodes: one voter is enough
-//! replicas    V   L   L              three nodes: two learners, which receive a snapshot
-//! replicas    V   V   V              caught up: both become voters in one change
-//! replicas    V   V  (V)  L          node 3 is gone: a learner elsewhere
-//! replicas    V   V       V          caught up: it takes the lost voter's place
+//! nodes       1   2   3   4          the leader is on node 1
+//! replicas    V   V   V   L          target 1 2 4: a learner first, which receives a snapshot
+//! replicas    V   V       V          caught up: it takes the place of node 3 in one joint change
+//!
+//! replicas    V   V   V   L          target 2 3 4
+//! replicas    V   V   V   V          a leader cannot remove itself: it promotes the learner, and transfers its leadership
+//! replicas        V   V   V          the next leader finishes
 //! ```
 //!
-//! A newcomer is chosen where the fewest of the others are, by locality. A replica id is drawn by a
-//! command of its own before it is used, so that none is used twice.
+//! A replica id is allocated by a command of its own before it is used, so that none is used twice.
 
 use crate::error::{ReplicationError, Result};
 use crate::raft::network::{Envelope, Message, Reply};
 use crate::raft::types::{Metrics, Place};
+use crate::range::allocator::{Allocator, NodeFacts, RangeFacts, Room, Status, Usage};
 use crate::range::command::{Body, Command};
 use crate::range::descriptor::{RangeDescriptor, ReplicaPlace, ReplicaRole};
 use crate::range::replica::{Leadership, Replica, has_nearly_all};
+use crate::range::store::Store;
 use cluster::Peer;
+use core_domain::placement::{REPLICAS_DEFAULT, Rule};
 use core_domain::{Generation, LogSequenceNumber, NodeId, NodeState, ReplicaId};
 use openraft::{ChangeMembers, LogIdOptionExt, ServerState};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Voters of a range once that many nodes exist.
-pub const VOTERS: usize = 3;
+/// Each step changes the descriptor, so this only stops a plan that turns in circles.
+const STEPS_MAX: usize = 16;
+/// While a learner catches up, how often to look whether its node is still up.
+const LEARNER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const ORDER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a change waits until those who are gone by it have heard so: others may be silent.
 const ORDER_PATIENCE: Duration = Duration::from_millis(500);
@@ -33,124 +38,153 @@ const ORDER_PATIENCE: Duration = Duration::from_millis(500);
 const FIRST_CAMPAIGNS_MAX: u32 = 8;
 const FIRST_CAMPAIGN_TIMEOUT: Duration = Duration::from_millis(60);
 
-/// One step towards the wished-for replicas.
+/// Tells whether a node answers now.
+pub type IsUp<'a> = &'a (dyn Fn(NodeId) -> bool + Sync);
+
+/// One step toward the target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    Nothing,
+    Stop(Progress),
     /// Make an empty replica on this node and let it catch up.
-    AddLearner(NodeId, String),
-    /// These become the voters; whoever is none of them goes.
+    AddLearner(NodeId),
+    /// These become the voters, and the other voters are removed.
     SetVoters(BTreeSet<ReplicaId>),
-    /// Learners that nobody needs.
     RemoveLearners(BTreeSet<ReplicaId>),
 }
 
-/// Decides the next step. `live` are the nodes that keep what they have; of these, only those whose state
-/// is `Live` get more. `has_caught_up` tells which learners could vote.
-pub fn plan(
-    descriptor: &RangeDescriptor,
-    live: &[Peer],
-    leader: ReplicaId,
-    has_caught_up: impl Fn(ReplicaId) -> bool,
-) -> Step {
-    let is_live = |node: NodeId| live.iter().any(|peer| peer.node == node);
-    let voters = descriptor.voters().collect::<Vec<_>>();
-    // A node that may never get further than joining does not count, or one voter would become two.
-    let could_hold =
-        |peer: &&Peer| peer.state == NodeState::Live || descriptor.replica_on(peer.node).is_some();
-    let holders = live.iter().filter(could_hold).count();
-    let wanted = if holders >= VOTERS { VOTERS } else { voters.len().min(VOTERS) };
-    let (kept, mut lost): (Vec<_>, Vec<_>) =
-        voters.iter().copied().partition(|place| place.replica == leader || is_live(place.node));
-    // One that is about to leave is better than one that is dead.
-    lost.sort_by_key(|place| !has_caught_up(place.replica));
-    let learners = descriptor
-        .replicas
-        .iter()
-        .filter(|place| place.role == ReplicaRole::Learner)
-        .collect::<Vec<_>>();
-    let dead_learners = learners
-        .iter()
-        .filter(|place| !is_live(place.node))
-        .map(|place| place.replica)
-        .collect::<BTreeSet<_>>();
-    if !dead_learners.is_empty() {
-        return Step::RemoveLearners(dead_learners);
-    }
-    let missing = wanted.saturating_sub(kept.len());
-    if missing > learners.len() {
-        // A voter on a silent node stays until there is one to take its place.
-        if let Some(spare) = farthest(descriptor, live) {
-            return Step::AddLearner(spare.node, spare.address.clone());
-        }
-    }
-    // One that is empty or silent would be a hole in every quorum.
-    let ready = |place: &&&ReplicaPlace| {
-        live.iter().any(|peer| peer.node == place.node && peer.state == NodeState::Live)
-            && has_caught_up(place.replica)
-    };
-    let promoted = learners.iter().filter(ready).take(missing).map(|place| place.replica);
-    let promoted = promoted.collect::<Vec<_>>();
-    if promoted.len() < missing.min(learners.len()) {
-        return Step::Nothing;
-    }
-    let mut target =
-        kept.iter().map(|place| place.replica).chain(promoted).collect::<BTreeSet<_>>();
-    if target.len() < wanted {
-        target.extend(lost.iter().map(|place| place.replica).take(wanted - target.len()));
-    }
-    if target != voters.iter().map(|place| place.replica).collect() {
-        return Step::SetVoters(target);
-    }
-    if learners.is_empty() {
-        return Step::Nothing;
-    }
-    Step::RemoveLearners(learners.iter().map(|place| place.replica).collect())
+/// How far a leader has brought its range.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Progress {
+    Done,
+    /// For a replica to catch up or to come back, or for another change to end.
+    Waiting,
+    /// Only the leader's own replica is left to remove. The voter on this node should lead, and do that.
+    TransferTo(NodeId),
 }
 
-/// The node for one more replica: it shares the least with those that have one.
-fn farthest<'a>(descriptor: &RangeDescriptor, live: &'a [Peer]) -> Option<&'a Peer> {
-    let (held, free): (Vec<_>, Vec<_>) =
-        live.iter().partition(|peer| descriptor.replica_on(peer.node).is_some());
-    let shared = |peer: &&Peer| -> usize {
-        held.iter().map(|other| peer.locality.shared_tiers(&other.locality)).sum()
-    };
-    free.into_iter().filter(|peer| peer.state == NodeState::Live).min_by_key(shared)
+/// Decides the next step toward voters on exactly the nodes of `target`. `is_ready` tells whether a replica is up and
+/// has nearly all of the log.
+pub fn plan(
+    descriptor: &RangeDescriptor,
+    target: &[NodeId],
+    leader: ReplicaId,
+    is_ready: impl Fn(&ReplicaPlace) -> bool,
+) -> Step {
+    let is_learner = |place: &&ReplicaPlace| place.role == ReplicaRole::Learner;
+    let is_ready = |place: &&ReplicaPlace| place.replica == leader || is_ready(place);
+    let (wanted, unwanted): (Vec<_>, Vec<_>) =
+        descriptor.replicas.iter().partition(|place| target.contains(&place.node));
+    let spare: BTreeSet<_> =
+        unwanted.iter().copied().filter(is_learner).map(|place| place.replica).collect();
+    if !spare.is_empty() {
+        return Step::RemoveLearners(spare);
+    }
+    if let Some(node) = target.iter().find(|node| descriptor.replica_on(**node).is_none()) {
+        return Step::AddLearner(*node);
+    }
+    let has_learners = wanted.iter().any(is_learner);
+    if unwanted.is_empty() && !has_learners {
+        return Step::Stop(Progress::Done);
+    }
+    // A voter that is empty or silent would be a hole in every quorum.
+    let ready: Vec<&ReplicaPlace> = wanted.iter().copied().filter(is_ready).collect();
+    if 2 * ready.len() <= wanted.len()
+        || wanted.iter().any(|place| is_learner(place) && !is_ready(place))
+    {
+        return Step::Stop(Progress::Waiting);
+    }
+    let mut voters: BTreeSet<_> = wanted.iter().map(|place| place.replica).collect();
+    let is_leader_leaving = voters.insert(leader);
+    match ready.last() {
+        // The newest replica: leaders then move to new nodes along with the replicas.
+        Some(newest) if is_leader_leaving && !has_learners => {
+            Step::Stop(Progress::TransferTo(newest.node))
+        }
+        _ => Step::SetVoters(voters),
+    }
+}
+
+impl Store {
+    /// One round of repairs for a store that runs without the layer above, which knows the rules and the nodes' usage.
+    /// Every range that is led here gets three voters among `peers`.
+    pub async fn reconcile(&self, peers: &[Peer]) {
+        self.hear_of(peers);
+        let facts = |peer: &Peer| NodeFacts {
+            node: peer.node,
+            locality: peer.locality.clone(),
+            status: Status::of(peer.state),
+            room: Room::Plenty,
+            usage: Usage::default(),
+        };
+        let allocator = Allocator::new(peers.iter().map(facts).collect());
+        let is_up = |node: NodeId| {
+            peers.iter().any(|peer| peer.node == node && peer.state != NodeState::Dead)
+        };
+        for replica in self.groups() {
+            if replica.leadership() == Leadership::Follower {
+                continue;
+            }
+            let range = RangeFacts::new(&replica.descriptor(), self.node(), Usage::default());
+            let target = allocator.repair(&range, &Rule::anywhere(REPLICAS_DEFAULT));
+            if let Err(error) = replica.reconcile(&target, peers, &is_up).await {
+                tracing::info!(range = %replica.range(), %error, "failed to place a range's replicas");
+            }
+        }
+    }
 }
 
 impl Replica {
-    /// At the leader: takes steps until the range has the replicas that `live` allows.
-    pub async fn reconcile(&self, live: &[Peer]) -> Result<()> {
-        let Ok(_changing) = self.changing.try_lock() else { return Ok(()) };
-        self.restore_missing(live).await;
+    /// At the leader: takes steps until the range's voters are on the nodes of `target`, as far as it can now. `peers`
+    /// tell where nodes listen.
+    ///
+    /// # Errors
+    /// This replica does not lead, or a step has failed. The next call goes on from there.
+    pub async fn reconcile(
+        &self,
+        target: &[NodeId],
+        peers: &[Peer],
+        is_up: IsUp<'_>,
+    ) -> Result<Progress> {
+        let Ok(_changing) = self.changing.try_lock() else { return Ok(Progress::Waiting) };
+        // A range quiesces only while no replica lacks anything.
+        if !self.is_at_rest() || self.lacks_a_follower() {
+            self.restore_missing(peers, is_up).await;
+        }
         self.finish_joint_change().await?;
         if self.descriptor().replicas.iter().any(|place| place.role == ReplicaRole::Learner) {
             self.forget_the_beginning().await?;
         }
-        // Each step changes the descriptor; the bound only stops a plan that turns in circles.
-        for _ in 0..4 * VOTERS {
+        let span = self.descriptor().span.clone();
+        for _ in 0..STEPS_MAX {
             if self.leadership() == Leadership::Follower {
                 return Err(self.not_leader());
             }
-            let step = {
-                use openraft::async_runtime::WatchReceiver;
-                let running = self.running();
-                let metrics = running.metrics.borrow_watched();
-                plan(&self.descriptor(), live, self.id(), |id| has_nearly_all(&metrics, id))
-            };
+            let descriptor = self.descriptor();
+            // After a split or a merge, the target may be that of another rule.
+            if descriptor.span != span {
+                break;
+            }
+            let is_ready =
+                |place: &ReplicaPlace| is_up(place.node) && self.has_caught_up(place.node);
+            let step = plan(&descriptor, target, self.id(), is_ready);
             match step {
-                Step::Nothing => return Ok(()),
-                Step::AddLearner(node, address) => self.add_learner(node, &address).await?,
+                Step::Stop(progress) => return Ok(progress),
+                Step::AddLearner(node) => match peers.iter().find(|peer| peer.node == node) {
+                    Some(peer) if is_up(node) => {
+                        self.add_learner(node, &peer.address, is_up).await?
+                    }
+                    _ => break,
+                },
                 Step::SetVoters(voters) => self.set_voters(voters).await?,
                 Step::RemoveLearners(learners) => self.remove_learners(learners).await?,
             }
         }
-        Ok(())
+        Ok(Progress::Waiting)
     }
 
     /// At the leader: a node that was away during the split that made this range may have no replica
     /// of it, and gets none from the left half's log if that is purged.
-    async fn restore_missing(&self, live: &[Peer]) {
+    async fn restore_missing(&self, peers: &[Peer], is_up: IsUp<'_>) {
         let running = self.running();
         let purged = running.log.purged().index();
         let replication = {
@@ -160,7 +194,8 @@ impl Replica {
         let descriptor = self.descriptor();
         for place in descriptor.replicas.iter().filter(|place| place.replica != self.id()) {
             let matched = replication.get(&place.replica).and_then(|matched| matched.index());
-            let Some(peer) = live.iter().find(|peer| peer.node == place.node) else { continue };
+            let peer = peers.iter().find(|peer| peer.node == place.node);
+            let Some(peer) = peer.filter(|peer| is_up(peer.node)) else { continue };
             let has_vanished = self.peers().has_vanished(self.range(), place.replica);
             if has_vanished && let Err(error) = self.forget_the_beginning().await {
                 tracing::info!(range = %self.range(), %error, "the log is not purged yet");
@@ -205,7 +240,7 @@ impl Replica {
         }
     }
 
-    async fn add_learner(&self, node: NodeId, address: &str) -> Result<()> {
+    async fn add_learner(&self, node: NodeId, address: &str, is_up: IsUp<'_>) -> Result<()> {
         let change = self.begin_change().await;
         self.forget_the_beginning().await?;
         let (id, generation) = self.draw_replica_id(node).await?;
@@ -239,11 +274,17 @@ impl Replica {
             let caught_up = wait.metrics(is_over, "a learner has caught up with the leader").await;
             caught_up.map_err(|error| self.stopped(error))
         };
-        match tokio::time::timeout(self.tuning().catch_up_timeout, added).await {
-            Ok(added) => added.map(|_| ()),
-            Err(_) => Err(ReplicationError::NoQuorum {
+        let gives_up = tokio::time::timeout(self.tuning().catch_up_timeout, async {
+            while is_up(node) {
+                tokio::time::sleep(LEARNER_CHECK_INTERVAL).await;
+            }
+        });
+        tokio::select! {
+            biased;
+            added = added => added.map(|_| ()),
+            _ = gives_up => Err(ReplicationError::NoQuorum {
                 range: self.range(),
-                reason: format!("replica {id} on {node} does not catch up"),
+                reason: format!("replica {id} on {node} has not caught up yet"),
             }),
         }
     }
@@ -403,94 +444,5 @@ impl Replica {
             self.observer().leadership_lost(self.range());
         }
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use core_domain::{RangeId, Span};
-
-    fn nodes(ids: &[u64]) -> Vec<Peer> {
-        ids.iter().map(|id| Peer::new(NodeId(*id), format!("host{id}:1"))).collect()
-    }
-
-    fn range(voters: &[u64], learners: &[u64]) -> RangeDescriptor {
-        let holders = nodes(&[voters, learners].concat());
-        let holders: Vec<_> = holders.into_iter().map(|peer| (peer.node, peer.address)).collect();
-        let mut range = RangeDescriptor::founding(RangeId(1), Span::all(), &holders);
-        for place in &mut range.replicas[voters.len()..] {
-            place.role = ReplicaRole::Learner;
-        }
-        range
-    }
-
-    fn ids(raw: &[u64]) -> BTreeSet<ReplicaId> {
-        raw.iter().map(|id| ReplicaId(*id)).collect()
-    }
-
-    /// At the first replica, with learners that have caught up.
-    fn next(descriptor: &RangeDescriptor, live: &[Peer]) -> Step {
-        plan(descriptor, live, ReplicaId(1), |_| true)
-    }
-
-    #[test]
-    fn one_voter_becomes_three_in_one_change_once_three_nodes_live() {
-        assert_eq!(next(&range(&[1], &[]), &nodes(&[1, 2])), Step::Nothing);
-        let live = nodes(&[1, 2, 3]);
-        let step = next(&range(&[1], &[]), &live);
-        assert_eq!(step, Step::AddLearner(NodeId(2), "host2:1".into()));
-        let step = next(&range(&[1], &[2]), &live);
-        assert_eq!(step, Step::AddLearner(NodeId(3), "host3:1".into()));
-        assert_eq!(next(&range(&[1], &[2, 3]), &live), Step::SetVoters(ids(&[1, 2, 3])));
-        assert_eq!(next(&range(&[1, 2, 3], &[]), &live), Step::Nothing);
-    }
-
-    #[test]
-    fn one_voter_never_becomes_two() {
-        for state in [NodeState::Joining, NodeState::Suspect, NodeState::Draining] {
-            let mut live = nodes(&[1, 2, 3]);
-            live[2].state = state;
-            assert_eq!(next(&range(&[1], &[]), &live), Step::Nothing, "{state:?}");
-            assert_eq!(next(&range(&[1], &[2, 3]), &live), Step::Nothing, "{state:?}");
-        }
-        let live = nodes(&[1, 2, 3]);
-        let step = plan(&range(&[1], &[2, 3]), &live, ReplicaId(1), |id| id == ReplicaId(2));
-        assert_eq!(step, Step::Nothing, "one is still empty");
-    }
-
-    #[test]
-    fn a_silent_voter_stays_until_another_can_take_its_place() {
-        let voters = range(&[1, 2, 3], &[]);
-        assert_eq!(next(&voters, &nodes(&[1, 2])), Step::Nothing);
-        let live = nodes(&[1, 2, 4]);
-        assert_eq!(next(&voters, &live), Step::AddLearner(NodeId(4), "host4:1".into()));
-        let replaced = range(&[1, 2, 3], &[4]);
-        assert_eq!(plan(&replaced, &live, ReplicaId(1), |_| false), Step::Nothing);
-        assert_eq!(next(&replaced, &live), Step::SetVoters(ids(&[1, 2, 4])));
-    }
-
-    #[test]
-    fn replicas_are_spread_over_zones_and_avoid_those_who_go() {
-        let at = |id: u64, locality: &str, state| {
-            let locality = locality.parse().unwrap();
-            Peer { locality, state, ..Peer::new(NodeId(id), format!("host{id}:1")) }
-        };
-        let live = [
-            at(1, "region=eu,zone=a", NodeState::Live),
-            at(2, "region=eu,zone=a", NodeState::Live),
-            at(3, "region=eu,zone=b", NodeState::Live),
-            at(4, "region=us,zone=a", NodeState::Draining),
-        ];
-        let step = next(&range(&[1], &[]), &live);
-        assert_eq!(step, Step::AddLearner(NodeId(3), "host3:1".into()));
-        // A node that restarts keeps what it has.
-        assert_eq!(next(&range(&[1, 3, 4], &[]), &live), Step::Nothing);
-    }
-
-    #[test]
-    fn learners_that_nobody_needs_go() {
-        let live = nodes(&[1, 2, 3, 4]);
-        assert_eq!(next(&range(&[1, 2, 3], &[4]), &live), Step::RemoveLearners(ids(&[4])));
     }
 }

@@ -373,7 +373,7 @@ impl Store {
 }
 
 impl Replica {
-    pub(crate) fn is_rebuilding(&self) -> bool {
+    pub fn is_rebuilding(&self) -> bool {
         *self.standing.read() != Standing::Intact
     }
 

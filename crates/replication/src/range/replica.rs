@@ -27,7 +27,7 @@ use openraft::{LogIdOptionExt, ReadPolicy};
 use parking_lot::{Mutex, RwLock};
 use rest::Rest;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use storage::Cf;
 use tokio::sync::{Notify, watch};
@@ -89,8 +89,6 @@ pub struct Replica {
     guests: Arc<tokio::sync::RwLock<()>>,
     /// Until then, requests for votes are not heard (protocol.md, rule 9; openraft.md, "Reads").
     deaf_to_votes_until: RwLock<Option<tokio::time::Instant>>,
-    /// At which change of the nodes this leader had the replicas that it should have.
-    placed_at: AtomicU64,
     stopping: AtomicBool,
     /// Its checksum differs from the majority's.
     has_diverged: AtomicBool,
@@ -410,14 +408,6 @@ impl Replica {
         &self.tuning
     }
 
-    pub(crate) fn placed_at(&self) -> u64 {
-        self.placed_at.load(Ordering::Acquire)
-    }
-
-    pub(crate) fn set_placed_at(&self, changes: u64) {
-        self.placed_at.store(changes, Ordering::Release);
-    }
-
     /// While the guard lives, this replica does not take itself for the only voter, and has no guests: another
     /// replica would not get what they bring.
     pub(crate) async fn begin_change(&self) -> ChangeGuard<'_> {
@@ -510,7 +500,6 @@ impl Replica {
             moving: tokio::sync::Mutex::new(()),
             guests: Arc::default(),
             deaf_to_votes_until: RwLock::new(None),
-            placed_at: AtomicU64::new(0),
             stopping: AtomicBool::new(false),
             has_diverged: AtomicBool::new(false),
             standing: RwLock::new(standing),

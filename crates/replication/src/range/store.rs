@@ -13,18 +13,18 @@ use crate::raft::log::group::{last_on_disk, read_record, storage_error};
 use crate::raft::log::{GroupLog, LogTrace, LogWriter};
 use crate::raft::machine::{HostEvent, Machine, Meta, Spans, Surroundings};
 use crate::raft::network::{Envelope, Message, Peers, RAFT_SERVICE, Reply};
+use crate::raft::pacer::SnapshotPacer;
 use crate::raft::service::{self, RaftService};
 use crate::raft::snapshot;
 use crate::raft::types::{LogId, Place};
-use crate::range::descriptor::{RangeDescriptor, ReplicaPlace};
+use crate::range::descriptor::{RangeDescriptor, ReplicaPlace, SYSTEM_RANGE};
 use crate::range::observer::Observer;
 use crate::range::rebuild::{self, Rebuilds};
 use crate::range::repair::Repairs;
 use crate::range::replica::{Leadership, Replica};
 use bytes::Bytes;
 use cluster::{Peer, Transport};
-use core_domain::{Key, LogSequenceNumber, NodeId, NodeState, RangeId, ReplicaId, Span};
-use futures::StreamExt;
+use core_domain::{Key, Live, LogSequenceNumber, NodeId, RangeId, ReplicaId, Span};
 use openraft::LogIdOptionExt;
 use parking_lot::{Mutex, RwLock};
 use std::collections::{BTreeMap, HashMap};
@@ -32,9 +32,6 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use storage::{Cf, Engine, EngineReader, IterOptions, WriteBatch};
 use tokio::sync::mpsc;
-
-/// Ranges whose replicas are put right at the same time: one may have to wait for a node that is silent.
-const RECONCILED_AT_ONCE: usize = 8;
 
 /// Times and limits. Simulation shrinks them.
 #[derive(Clone, Debug)]
@@ -56,6 +53,8 @@ pub struct Tuning {
     /// Replicas that lost writes before this start go on with the longest log that is left, even if
     /// too few others are intact to vouch for it (`rebuild.rs`).
     pub accept_data_loss: bool,
+    /// Of all snapshots that this node sends. Zero is no limit.
+    pub snapshot_bytes_per_second: Live<u64>,
 }
 
 impl Default for Tuning {
@@ -71,6 +70,7 @@ impl Default for Tuning {
             catch_up_timeout: Duration::from_secs(60),
             doubt_after: Duration::from_secs(15),
             accept_data_loss: false,
+            snapshot_bytes_per_second: Live::default(),
         }
     }
 }
@@ -113,8 +113,6 @@ pub struct Store {
     damaged: RwLock<BTreeMap<RangeId, ReplicationError>>,
     /// Serialises creation and removal of replicas.
     pub(crate) changing: tokio::sync::Mutex<()>,
-    /// The nodes that replicas are placed on, and how often these have changed.
-    placed_on: Mutex<(u64, Vec<Peer>)>,
     /// Snapshots of which chunks come, by their ids.
     arriving: Mutex<HashMap<RangeId, u64>>,
     pub(crate) rebuilds: Rebuilds,
@@ -139,13 +137,15 @@ impl Store {
         let rebuilds = Rebuilds::load(&*engine, tuning.accept_data_loss)?;
         let store = Arc::new(Self {
             around: Surroundings { node, engine, observer, spans, host },
-            peers: Peers::new(transport.clone()),
+            peers: Peers::new(
+                transport.clone(),
+                SnapshotPacer::new(tuning.snapshot_bytes_per_second.clone()),
+            ),
             writer,
             tuning: Arc::new(tuning),
             groups: RwLock::default(),
             damaged: RwLock::default(),
             changing: tokio::sync::Mutex::new(()),
-            placed_on: Mutex::default(),
             arriving: Mutex::default(),
             rebuilds,
             repairs: Repairs::default(),
@@ -226,10 +226,11 @@ impl Store {
         self.writer.unrest()
     }
 
-    /// There are ranges, and none has a replica elsewhere.
+    /// The system range is here, and no range here has a replica elsewhere.
     pub fn is_alone(&self) -> bool {
         let groups = self.groups.read();
-        !groups.is_empty() && groups.values().all(|group| group.descriptor().replicas.len() == 1)
+        groups.contains_key(&SYSTEM_RANGE)
+            && groups.values().all(|group| group.descriptor().replicas.len() == 1)
     }
 
     pub fn descriptors(&self) -> Vec<Arc<RangeDescriptor>> {
@@ -302,51 +303,6 @@ impl Store {
     /// Tells where nodes listen now. Groups may have no other way to find each other: to be told before there is a quorum.
     pub fn hear_of(&self, peers: &[Peer]) {
         self.peers.set_addresses(peers);
-    }
-
-    /// Tells where nodes listen now, and brings every range that is led from here to its number of
-    /// voters on those that stay.
-    pub async fn reconcile(self: &Arc<Self>, peers: &[Peer]) {
-        let stays = |peer: &&Peer| match peer.state {
-            // Who drains is about to be started again, as a rule, and who is suspect may only be late.
-            NodeState::Joining | NodeState::Live | NodeState::Suspect | NodeState::Draining => true,
-            NodeState::Decommissioned | NodeState::Dead => false,
-        };
-        let live: Vec<Peer> = peers.iter().filter(stays).cloned().collect();
-        self.hear_of(peers);
-        let changes = {
-            let mut placed_on = self.placed_on.lock();
-            if placed_on.1 != live {
-                *placed_on = (placed_on.0 + 1, live.clone());
-            }
-            placed_on.0
-        };
-        let mut led = self.groups();
-        // At rest, nothing but other nodes makes other replicas necessary.
-        led.retain(|replica| {
-            replica.leadership() != Leadership::Follower
-                && (!(replica.is_at_rest() && replica.placed_at() == changes)
-                    || replica.lacks_a_follower())
-        });
-        let live = &live;
-        let reconciling = futures::stream::iter(led).for_each_concurrent(
-            RECONCILED_AT_ONCE,
-            |replica| async move {
-                match replica.reconcile(live).await {
-                    // A learner has yet to become a voter.
-                    Ok(()) => {
-                        let descriptor = replica.descriptor();
-                        if descriptor.voters().count() == descriptor.replicas.len() {
-                            replica.set_placed_at(changes);
-                        }
-                    }
-                    Err(error) => {
-                        tracing::info!(range = %replica.range(), %error, "failed to place a range's replicas: will retry");
-                    }
-                }
-            },
-        );
-        reconciling.await;
     }
 
     /// Stops every group and the log writer. Nothing that was acknowledged is lost by not calling

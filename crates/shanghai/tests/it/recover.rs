@@ -86,6 +86,7 @@ fn lost_schema_changes_are_gone_everywhere_and_running_jobs_fail() {
     nodes.iter_mut().for_each(NodeProcess::wait_ready);
     fill(&nodes[0].server(), "t", 30_000);
     has_three_replicas(&nodes[0].server());
+    run(&nodes[0].server(), "ALTER SYSTEM SET rebalance_replicas = off");
     let mut gateway = NodeProcess::new(binary(), vec![nodes[0].rpc_port], &[]);
     gateway.start();
     gateway.wait_ready();

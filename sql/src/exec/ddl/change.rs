@@ -4,6 +4,7 @@ use super::role;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use catalog::keys::SequenceState;
+use catalog::placement;
 use catalog::temporary::TEMPORARY_SCHEMA;
 use catalog::{Catalog, CatalogChange, CommentKey, DropBehavior, PrimaryKeyPlacement, Relation};
 use expr::Expr;
@@ -480,6 +481,9 @@ fn alter_settings(
         return Ok(());
     };
     ctx.host.authorize_stored_setting(name)?;
+    if placement::is_placement(&name.to_ascii_lowercase()) {
+        return alter_placement(role, database, &name.to_ascii_lowercase(), value, change);
+    }
     let value = match value {
         SettingValue::Default => None,
         SettingValue::Values(values) => {
@@ -493,6 +497,28 @@ fn alter_settings(
     };
     let name = crate::settings::Settings::canonical_name(name);
     change.set_setting(database, role, &name, value);
+    Ok(())
+}
+
+fn alter_placement(
+    role: u32,
+    database: u32,
+    name: &str,
+    value: &SettingValue,
+    change: &mut CatalogChange,
+) -> SqlResult<()> {
+    if role != 0 || database == 0 {
+        let error =
+            SqlError::new("55P02", format!("parameter \"{name}\" cannot be set for a role"));
+        return Err(error.with_hint("Use ALTER DATABASE ... SET, or ALTER TABLE ... SET."));
+    }
+    let value = match value {
+        SettingValue::Default => None,
+        // Each value of a list is one choice of locality.
+        SettingValue::Values(values) => Some(values.join("; ")),
+    };
+    value.iter().try_for_each(|value| placement::check(name, value))?;
+    change.set_setting(database, 0, name, value);
     Ok(())
 }
 
