@@ -46,6 +46,10 @@ pub enum PlantedBug {
     GapsAreSkipped,
     /// Who follows an old schema may write beside whoever changes it (rule 22).
     FencesAreOpen,
+    /// The leader of a merged range does not read the right range's intents (rule 10).
+    MergeForgetsIntents,
+    /// A merged range keeps the left range's closed timestamp, although the right one's is lower (rule 10).
+    MergeKeepsLeftClosed,
 }
 
 pub use switch::*;

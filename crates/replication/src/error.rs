@@ -37,6 +37,11 @@ pub enum ReplicationError {
 }
 
 impl ReplicationError {
+    /// Callers wait and ask again, as for an election.
+    pub(crate) fn frozen(range: RangeId) -> Self {
+        Self::NoQuorum { range, reason: "it is being merged into its left neighbor".into() }
+    }
+
     /// Whether the command was certainly not and will never be applied.
     pub fn is_not_applied(&self) -> bool {
         match self {

@@ -98,9 +98,9 @@ pub(crate) fn is_hidden_deletion(stored: &[u8]) -> bool {
 }
 
 /// Whether `stored`, of the family `txn`, is a record of what became of hidden versions, or of a schema
-/// change (7): these are not status records, and do not age.
+/// change (7) or a range boundary (8): these are not status records, and do not age.
 pub fn is_record(stored: &[u8]) -> bool {
-    matches!(stored, [FORMAT, 3..=7, ..])
+    matches!(stored, [FORMAT, 3..=8, ..])
 }
 
 /// The bytes stored under a hidden version's key.

@@ -49,6 +49,11 @@ pub trait Group: Send + Sync + 'static {
     }
     /// Waits until those who are there now have left.
     async fn guests_gone(&self) {}
+    /// It serves nothing, because it is being merged into its left neighbor.
+    fn is_frozen(&self) -> bool {
+        false
+    }
+
     /// For good.
     fn is_stopped(&self) -> bool {
         false
@@ -112,6 +117,10 @@ impl Group for Replica {
 
     async fn guests_gone(&self) {
         Replica::guests_gone(self).await;
+    }
+
+    fn is_frozen(&self) -> bool {
+        Replica::is_frozen(self)
     }
 
     fn is_stopped(&self) -> bool {

@@ -53,6 +53,7 @@ pub use request::{
 pub use state::gate::Admission;
 pub(crate) use state::hidden::{committed, committed_by, copy_records};
 pub use state::load::Load;
+pub(crate) use state::merge::merge_records;
 pub use state::record::{Intents, LockIntent, Outcome, WriteIntent};
 pub use storage::Marks;
 
@@ -62,7 +63,7 @@ use crate::range::observer::Observer;
 use crate::range::replica::Leadership;
 use async_trait::async_trait;
 use core_domain::{
-    Clock, Key, KvError, KvResult, PushdownDecoder, RangeId, Span, Timestamp, TxnId,
+    Clock, Key, KvError, KvResult, LogSequenceNumber, PushdownDecoder, RangeId, Span, Timestamp, TxnId,
 };
 use lock::deadlock::WaitGraph;
 use parking_lot::{Mutex, RwLock};
@@ -211,6 +212,7 @@ impl Evaluator {
             RangeRequest::Confirmed(request) => (*request, true),
             request => (request, false),
         };
+        gate.sampler.note_request(&request);
         let at = Place { evaluator: self, group, gate: &gate, by_quorum };
         // What is rare is boxed: this future is copied on its way up, and is as large as the largest.
         match request {
@@ -308,6 +310,7 @@ impl Evaluator {
             RangeRequest::AdvanceOracle { above } => {
                 Box::pin(at.advance_oracle(above)).await.map(|()| RangeResponse::Done)
             }
+            RangeRequest::ChangePins { generation, change } => Box::pin(at.change_pins(generation, change)).await,
             RangeRequest::Confirmed(_) => {
                 Err(KvError::Internal("a request to confirm what is confirmed".into()).into())
             }
@@ -501,13 +504,28 @@ impl Observer for Evaluator {
         gate.inherit(&self.gate(left.range), left.generation, spans, led_in);
     }
 
+    fn freezing(&self, frozen: &RangeDescriptor, led_in: Option<u64>) {
+        self.gate(frozen.range).freeze(frozen.generation, led_in, &self.locks);
+    }
+
+    fn merging(&self, merged: &RangeDescriptor, right: &RangeDescriptor, index: LogSequenceNumber, led_in: Option<u64>) {
+        self.merge_gates(merged, right, index, led_in);
+    }
+
+    fn installing(&self, range: RangeId, index: LogSequenceNumber, grows: bool) {
+        match grows {
+            true => self.reset_closed(range, index, Timestamp::ZERO),
+            false => self.gate(range).closed.lock().reset(index, None),
+        }
+    }
+
     fn descriptor_changed(&self, _: &RangeDescriptor) {
         self.changes.fetch_add(1, Ordering::AcqRel);
     }
 
-    fn rest_ended(&self, range: RangeId, closed: Timestamp, drawn: Timestamp) {
+    fn rest_ended(&self, range: RangeId, index: LogSequenceNumber, closed: Timestamp, drawn: Timestamp) {
         let gate = self.gate(range);
-        gate.closed.lock().raise(closed);
+        gate.closed.lock().raise_as_of(index, closed);
         gate.state.lock().raise(drawn);
     }
 

@@ -7,6 +7,8 @@
 
 #[cfg(test)]
 mod golden;
+mod merge;
+pub mod registry;
 
 use crate::error::{ReplicationError, Result};
 use crate::evaluate::{committed, committed_by, copy_records};
@@ -17,6 +19,7 @@ use crate::raft::snapshot::{self, LiveSnapshot, SnapshotData, StagedSnapshot};
 use crate::raft::types::{
     Entry, LogId, Membership, SnapshotMeta, StoredMembership, TypeConfig, Vote,
 };
+use crate::range::boundary::{Boundary, Freeze};
 use crate::range::checksum::{ChecksumRequest, Checksums};
 use crate::range::command::{Applied, Body, Command, EngineOp};
 use crate::range::descriptor::{RangeDescriptor, ReplicaPlace, ReplicaRole};
@@ -24,8 +27,10 @@ use crate::range::observer::Observer;
 use crate::range::rebuild;
 use bytes::Bytes;
 use core_domain::planted::{PlantedBug, is_planted};
-use core_domain::{Generation, Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
+use core_domain::{Generation, Key, LogSequenceNumber, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
 use futures::{Stream, StreamExt};
+use merge::MergeStep;
+use registry::{Registry, Slot};
 use openraft::storage::{
     ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot,
 };
@@ -35,7 +40,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use storage::{Cf, Engine, Marks, WriteBatch, gc};
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -54,6 +59,10 @@ pub enum HostEvent {
     Split { right: RangeId, elect: bool },
     /// A membership without this replica was applied.
     Removed { range: RangeId, replica: ReplicaId },
+    /// Another replica has taken over the data of this range, which was merged away.
+    Merged { range: RangeId },
+    /// The replica cannot apply its log, and must be replaced.
+    Damaged { range: RangeId, error: ReplicationError },
 }
 
 /// Which replica of a range lives here.
@@ -73,6 +82,7 @@ pub struct MachineState {
     log: Arc<GroupLog>,
     observer: Arc<dyn Observer>,
     spans: Arc<Spans>,
+    registry: Arc<Registry>,
     host: UnboundedSender<HostEvent>,
     state: RwLock<State>,
     /// Set when another machine takes over this range's state, or it is deleted: nothing more may
@@ -81,6 +91,8 @@ pub struct MachineState {
     /// Changes when a snapshot replaces the data; zero while it does, and once retired.
     contents: AtomicU64,
     checksums: Checksums,
+    /// It has met a merge whose right range is not on this node.
+    needs_snapshot: AtomicBool,
 }
 
 #[derive(Clone)]
@@ -88,6 +100,7 @@ struct State {
     applied: Option<LogId>,
     membership: StoredMembership,
     descriptor: Arc<RangeDescriptor>,
+    freeze: Option<Arc<Freeze>>,
 }
 
 /// What surrounds a replica on its node.
@@ -97,6 +110,7 @@ pub struct Surroundings {
     pub engine: Arc<dyn Engine>,
     pub observer: Arc<dyn Observer>,
     pub spans: Arc<Spans>,
+    pub registry: Arc<Registry>,
     pub host: UnboundedSender<HostEvent>,
 }
 
@@ -105,29 +119,38 @@ impl Machine {
     pub fn open(around: Surroundings, replica: ReplicaId, log: Arc<GroupLog>) -> Result<Self> {
         let range = log.range();
         let engine = around.engine;
+        let mut slots = around.registry.lock();
+        if slots.is_merged(range) {
+            return Err(ReplicationError::NoReplica { range });
+        }
         snapshot::finish_interrupted(&*engine, range)?;
         let descriptor: RangeDescriptor =
             read_record(&*engine, range, Tag::Descriptor)?.unwrap_or_else(|| unborn(range));
         let state = State {
             applied: read_record(&*engine, range, Tag::Applied)?,
             membership: read_record(&*engine, range, Tag::Membership)?.unwrap_or_default(),
+            freeze: freeze_of(&*engine, &descriptor)?,
             descriptor: Arc::new(descriptor),
         };
         note_committed(&*engine, &state.descriptor)?;
         around.spans.lock().insert(range, state.descriptor.span.clone());
-        Ok(Self(Arc::new(MachineState {
+        let machine = Arc::new(MachineState {
             range,
             replica,
             engine,
             log,
             observer: around.observer,
             spans: around.spans,
+            registry: around.registry.clone(),
             host: around.host,
             state: RwLock::new(state),
             retired: Mutex::new(false),
             contents: AtomicU64::new(CONTENTS.fetch_add(1, Ordering::Relaxed)),
             checksums: Checksums::default(),
-        })))
+            needs_snapshot: AtomicBool::new(false),
+        });
+        slots.set(range, Slot::Open(Arc::downgrade(&machine)));
+        Ok(Self(machine))
     }
 
     /// The state as it is now, with the log position that it is at.
@@ -185,6 +208,22 @@ impl Machine {
     pub fn applied(&self) -> Option<LogId> {
         self.0.state.read().applied
     }
+
+    pub fn freeze(&self) -> Option<Arc<Freeze>> {
+        self.0.state.read().freeze.clone()
+    }
+
+    /// Whether it has stopped at an entry that it cannot apply.
+    pub fn needs_snapshot(&self) -> bool {
+        self.0.needs_snapshot.load(Ordering::Acquire)
+    }
+}
+
+fn freeze_of(engine: &dyn Engine, descriptor: &RangeDescriptor) -> Result<Option<Arc<Freeze>>> {
+    if descriptor.span.is_empty() {
+        return Ok(None);
+    }
+    Ok(Boundary::read(engine, &descriptor.span.start)?.freeze.map(Arc::new))
 }
 
 /// Garbage collection must know since when the versions of large transactions are seen.
@@ -229,13 +268,14 @@ struct Staged {
     committed: Vec<(TxnId, Timestamp)>,
     /// Of the batch's last entry.
     checksum: Option<ChecksumRequest>,
+    merge: Option<MergeStep>,
 }
 
 impl MachineState {
     async fn apply_chunk(&self, chunk: Vec<EntryResponder<TypeConfig>>) -> Result<()> {
         let mut staged = self.begin();
         for (entry, responder) in chunk {
-            if staged.right.is_some() || staged.checksum.is_some() || reads_state(&entry) {
+            if staged.right.is_some() || staged.checksum.is_some() || staged.merge.is_some() || reads_state(&entry) {
                 // What follows a split is evaluated against its outcome, and a split copies records
                 // of what precedes it.
                 self.commit(staged).await?;
@@ -259,6 +299,7 @@ impl MachineState {
             erased: Vec::new(),
             committed: Vec::new(),
             checksum: None,
+            merge: None,
         }
     }
 
@@ -317,7 +358,11 @@ impl MachineState {
         if command.term != 0 && command.term != id.leader_id.term {
             return Ok(Applied::StaleTerm);
         }
+        if staged.state.freeze.is_some() && !merge::passes_freeze(&command.body) {
+            return Ok(Applied::StaleGeneration { current });
+        }
         match command.body {
+            Body::Boundary(command) => return self.stage_boundary(staged, id, *command),
             Body::Write { ops } => {
                 // And for the applied position.
                 staged.batch.reserve(ops.len() + 1);
@@ -380,12 +425,9 @@ impl MachineState {
             }
         }
         self.log.wait_written(applied.index).await;
-        {
-            let retired = self.retired.lock();
-            if *retired {
-                return Err(self.is_retired());
-            }
-            self.engine.write(staged.batch, false).map_err(storage_error)?;
+        match staged.merge {
+            Some(step) => self.write_merge_step(step, staged.batch, &staged.state.descriptor, applied)?,
+            None => self.write(staged.batch, false)?,
         }
         let garbage = self.engine.garbage();
         staged.erased.iter().for_each(|span| garbage.note_erased(span));
@@ -459,6 +501,14 @@ impl MachineState {
         Ok(true)
     }
 
+    fn write(&self, batch: WriteBatch, sync: bool) -> Result<()> {
+        let retired = self.retired.lock();
+        if *retired {
+            return Err(self.is_retired());
+        }
+        self.engine.write(batch, sync).map_err(storage_error)
+    }
+
     fn is_retired(&self) -> ReplicationError {
         let reason = "another instance took over".to_owned();
         ReplicationError::Stopped { range: self.range, reason }
@@ -476,31 +526,24 @@ impl MachineState {
         };
         let before = self.state.read().descriptor.span.clone();
         {
-            let mut spans = self.spans.lock();
-            let new = &staged.descriptor.span;
-            let other = spans.iter().find(|(range, span)| {
-                **range != self.range && !span.is_empty() && span.overlaps(new)
-            });
-            if let Some((other, _)) = other {
-                return Err(ReplicationError::Refused(format!(
-                    "the snapshot of {} overlaps {other}, which has yet to split or to go",
-                    self.range
-                )));
-            }
-            spans.insert(self.range, new.clone());
-        }
-        {
+            let mut slots = self.registry.lock();
             let retired = self.retired.lock();
             if *retired {
                 return Err(self.is_retired());
             }
+            let replaced = self.claim_span(&mut slots, &staged.descriptor)?;
+            drop(slots);
             self.contents.store(0, Ordering::SeqCst);
-            snapshot::install(&*self.engine, meta, &staged, before)?;
+            let index = LogSequenceNumber(meta.last_log_id.index().unwrap_or(0));
+            self.observer.installing(self.range, index, !before.contains_span(&staged.descriptor.span));
+            snapshot::install(&*self.engine, meta, &staged, before, merge::deletion_of(&replaced))?;
+            replaced.iter().for_each(|old| self.tell(HostEvent::Merged { range: old.range }));
             note_committed(&*self.engine, &staged.descriptor)?;
             *self.state.write() = State {
                 applied: meta.last_log_id,
                 membership: meta.last_membership.clone(),
                 descriptor: Arc::new(staged.descriptor.clone()),
+                freeze: freeze_of(&*self.engine, &staged.descriptor)?,
             };
             self.contents.store(CONTENTS.fetch_add(1, Ordering::Relaxed), Ordering::SeqCst);
         }

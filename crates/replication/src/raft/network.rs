@@ -18,6 +18,7 @@ use crate::raft::snapshot::{LiveSnapshot, SnapshotData};
 use crate::raft::types::{LogId, Place, SnapshotMeta, TypeConfig, Vote, VoteRequest};
 use crate::range::checksum::ChecksumState;
 use crate::range::descriptor::RangeDescriptor;
+use crate::range::merge::{MergeOutcome, MergeQuestion};
 use crate::range::rebuild::Report;
 use crate::range::repair::Soundness;
 use crate::range::replica::Pulse;
@@ -122,6 +123,10 @@ pub enum Message {
     Diverged,
     /// To every node, from one that wants to empty its replica of the range: is yours sound?
     Soundness,
+    /// From a leader that merges the range: answer `Done` once you have applied this generation.
+    ConfirmGeneration { generation: Generation },
+    /// To every node: was the range merged away?
+    MergeOutcome(Box<MergeQuestion>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -145,6 +150,7 @@ pub enum Reply {
     Soundness(Box<Soundness>),
     /// The replica is empty, and cannot start from the first entry.
     NeedsSnapshot,
+    MergeOutcome(MergeOutcome),
 }
 
 /// How to reach the other nodes.
@@ -171,6 +177,10 @@ impl Peers {
     pub fn new(transport: Arc<dyn Transport>, pacer: SnapshotPacer) -> Arc<Self> {
         let (addresses, outboxes, vanished, reversions) = Default::default();
         Arc::new(Self { transport, addresses, outboxes, vanished, reversions, pacer })
+    }
+
+    pub fn cluster_version(&self) -> &core_domain::ClusterVersion {
+        self.transport.cluster_version()
     }
 
     pub fn reversions(&self) -> u64 {

@@ -64,6 +64,7 @@ pub(crate) async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
     match message {
         Message::Survey => return store.report(range).await,
         Message::Soundness => return store.soundness(range),
+        Message::MergeOutcome(question) => return store.answer_merge_question(&question).await,
         Message::Reverted => {
             let store = store.clone();
             return to_its_end(async move { store.hear_of_reversion(range).await }).await;
@@ -160,7 +161,12 @@ pub(crate) async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
             }
             Reply::Done
         }
+        Message::ConfirmGeneration { generation } => match replica.confirm_generation(generation).await {
+            true => Reply::Done,
+            false => Reply::Absent,
+        },
         Message::Soundness
+        | Message::MergeOutcome(_)
         | Message::Create { .. }
         | Message::Restore { .. }
         | Message::DoIBelong
@@ -233,7 +239,7 @@ async fn refuse(store: &Arc<Store>, staged: &StagedSnapshot) -> Option<String> {
         Ok(Err(error)) => return Some(error.to_string()),
         Err(error) => return Some(error.to_string()),
     }
-    let other = store.reserve_span(range, &descriptor.span).err()?;
+    let other = store.reserve_span(descriptor).err()?;
     Some(format!("{other} here still covers part of it"))
 }
 

@@ -176,12 +176,14 @@ fn delete_staged(batch: &mut WriteBatch, range: RangeId, id: u64) {
     batch.delete_range(Cf::Local, from, to);
 }
 
-/// Replaces the replica's state by the staged one, durably. `covered_before` is the span it had.
+/// Replaces the replica's state by the staged one, durably. `covered_before` is the span it had. `batch` is written
+/// atomically with the marker.
 pub fn install(
     engine: &dyn Engine,
     meta: &SnapshotMeta,
     staged: &StagedSnapshot,
     covered_before: Span,
+    mut batch: WriteBatch,
 ) -> Result<()> {
     let range = staged.descriptor.range;
     let marker = Installing {
@@ -192,7 +194,6 @@ pub fn install(
         chunks: staged.chunks,
     };
     refuse_incomplete(engine, &marker)?;
-    let mut batch = WriteBatch::new();
     batch.put(Cf::Raft, format::key(range, Tag::Installing), format::seal(&marker));
     engine.write(batch, true).map_err(storage_error)?;
     carry_out(engine, marker)
@@ -341,11 +342,11 @@ mod tests {
         let first_staged = stage(&to, &live, 1);
         let (second, live) = row("second");
         let second_staged = stage(&to, &live, 2);
-        install(&to, &first, &first_staged, Span::all()).unwrap();
-        install(&to, &second, &second_staged, Span::all()).unwrap();
+        install(&to, &first, &first_staged, Span::all(), WriteBatch::new()).unwrap();
+        install(&to, &second, &second_staged, Span::all(), WriteBatch::new()).unwrap();
         let stored = to.get(Cf::Data, &keyspace::version_key(b"row", Timestamp(5))).unwrap();
         assert_eq!(stored.as_deref(), Some(&b"second"[..]));
-        let again = install(&to, &second, &second_staged, Span::all());
+        let again = install(&to, &second, &second_staged, Span::all(), WriteBatch::new());
         assert!(matches!(again, Err(ReplicationError::Damaged(_))), "its chunks are gone");
         assert!(to.get(Cf::Data, &keyspace::version_key(b"row", Timestamp(5))).unwrap().is_some());
     }
@@ -369,7 +370,7 @@ mod tests {
         gc::raise(&*engine, marks).unwrap();
         let to = CrashEngine::new();
         let staged = stage(&to, &live, 1);
-        install(&to, &meta, &staged, Span::all()).unwrap();
+        install(&to, &meta, &staged, Span::all(), WriteBatch::new()).unwrap();
         assert_eq!(to.garbage().marks(), marks);
         assert_eq!(to.crash(3).garbage().marks(), marks, "and after a crash");
     }

@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! byte   0      format version, 1
-//!        1      kind: 1 Write, 2 Split, 3 UpdateDescriptor, 4 Noop, 6 Erase, 7 Checksum; 5: one that names no threshold
+//!        1      kind: 1 Write, 2 Split, 3 UpdateDescriptor, 4 Noop, 6 Erase, 7 Checksum, 8 Boundary; 5: one that names no threshold
 //!        2..10  range       u64 LE
 //!       10..18  generation  u64 LE
 //!       18..26  term        u64 LE, 0: any
@@ -14,15 +14,17 @@
 //!                 u8 column family, u8 1 = put / 0 = delete, u32 LE key length, key,
 //!                 and for a put: u32 LE value length, value
 //!               Split, UpdateDescriptor, Erase, Checksum: postcard
+//!               Boundary: a CBOR record
 //! ```
 //!
 //! Decoding shares the input's memory: keys and values are slices of it.
 
 use crate::error::ReplicationError;
+use crate::range::boundary::BoundaryCommand;
 use crate::range::checksum::ChecksumRequest;
 use crate::range::descriptor::RangeDescriptor;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use core_domain::{Generation, Key, RangeId, Span, Timestamp};
+use core_domain::{Generation, Key, RangeId, Span, Timestamp, record};
 use serde::{Deserialize, Serialize};
 use storage::Cf;
 
@@ -66,6 +68,8 @@ pub enum Body {
     },
     /// Each replica computes a checksum of what it has at this entry.
     Checksum(ChecksumRequest),
+    /// Needs cluster version 6.
+    Boundary(Box<BoundaryCommand>),
 }
 
 /// One effect: an engine key, already encoded for its column family.
@@ -94,9 +98,9 @@ impl Command {
         Self { range, generation, term, body: Body::Write { ops } }
     }
 
-    /// Whether these are the bytes of a split or a checksum, which read what the entries before them have written.
+    /// Whether these are the bytes of a split, a checksum or a boundary command, which read what the entries before them have written.
     pub fn reads_state(encoded: &[u8]) -> bool {
-        matches!(encoded, [COMMAND_VERSION, 2 | 7, ..])
+        matches!(encoded, [COMMAND_VERSION, 2 | 7 | 8, ..])
     }
 
     pub fn encode(&self) -> Bytes {
@@ -116,6 +120,7 @@ impl Command {
             Body::Noop => {}
             Body::Erase { span, threshold } => put_postcard(&mut out, &(span, threshold)),
             Body::Checksum(request) => put_postcard(&mut out, request),
+            Body::Boundary(command) => out.put_slice(&record::encode(command)),
         }
         out.freeze()
     }
@@ -164,6 +169,7 @@ impl Command {
                 Body::Erase { span, threshold }
             }
             7 => Body::Checksum(postcard::from_bytes(&bytes).map_err(|e| damaged(&e.to_string()))?),
+            8 => Body::Boundary(record::decode("its body", &bytes).map_err(|e| damaged(&e.to_string()))?),
             other => return Err(damaged(&format!("unknown kind {other}"))),
         };
         Ok(Self { range, generation, term, body })
@@ -176,7 +182,7 @@ impl Command {
             | Body::UpdateDescriptor(_)
             | Body::Noop
             | Body::Erase { .. }
-            | Body::Checksum(_) => 128,
+            | Body::Checksum(_) | Body::Boundary(_) => 128,
         }
     }
 }
@@ -190,6 +196,7 @@ impl Body {
             Body::Noop => 4,
             Body::Erase { .. } => 6,
             Body::Checksum(_) => 7,
+            Body::Boundary(_) => 8,
         }
     }
 }
@@ -275,7 +282,9 @@ mod tests {
         let span = Span::new(Key::system("a"), Key::system("b"));
         let body = Body::Erase { span, threshold: Timestamp(9) };
         let erase = Command { body, ..split.clone() };
-        for command in [sample(), split, erase] {
+        let body = Body::Boundary(Box::new(BoundaryCommand::Thaw));
+        let thaw = Command { body, ..split.clone() };
+        for command in [sample(), split, erase, thaw] {
             let bytes = command.encode();
             assert_eq!(Command::decode(bytes.clone()).unwrap(), command);
             for cut in 0..bytes.len() {

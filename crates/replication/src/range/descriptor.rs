@@ -80,4 +80,31 @@ impl RangeDescriptor {
         let right = Self { range: right, span: right_span, generation, ..self.clone() };
         Some((left, right))
     }
+
+    /// This range after it has absorbed `right`; `None` if that is not its right neighbor.
+    pub fn merge(&self, right: &Self) -> Option<Self> {
+        if self.span.end.is_empty() || self.span.end != right.span.start {
+            return None;
+        }
+        let span = Span::new(self.span.start.clone(), right.span.end.clone());
+        let generation = Generation(self.generation.max(right.generation).0 + 1);
+        Some(Self { span, generation, ..self.clone() })
+    }
+
+    /// Whether this descriptor proves that the range of `old` was merged away. A range keeps its first key for life, and
+    /// the generation under which a key is held only rises.
+    pub fn supersedes(&self, old: &Self) -> bool {
+        self.range != old.range
+            && !old.span.is_empty()
+            && self.span.contains(&old.span.start)
+            && self.generation > old.generation
+    }
+
+    /// Whether both ranges have their voters on the same nodes, and no learners.
+    pub fn is_colocated_with(&self, other: &Self) -> bool {
+        let count = self.replicas.len();
+        other.replicas.len() == count
+            && other.voters().count() == count
+            && self.voters().filter(|place| other.replica_on(place.node).is_some()).count() == count
+    }
 }

@@ -3,6 +3,8 @@
 //! ```text
 //! descriptor.rs  a range's span, generation and replicas
 //! command.rs     what goes into the log, and its bytes
+//! boundary.rs    what keeps a range's start in place
+//! merge.rs       the merge protocol, and recovery from an interrupted merge
 //! replica.rs     proposals, leadership, leases, membership
 //! store.rs       opens, creates, finds and removes replicas
 //! observer.rs    leadership changes and splits, for the layer above
@@ -19,9 +21,11 @@
 //! Imports `raft`. Only `replica` and `checksum` import `evaluate`; the store tells the evaluator of changes through `Observer`.
 
 pub mod allocator;
+pub mod boundary;
 pub mod checksum;
 pub mod command;
 pub mod descriptor;
+pub(crate) mod merge;
 pub mod observer;
 pub mod placement;
 pub(crate) mod probes;

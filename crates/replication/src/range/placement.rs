@@ -242,6 +242,7 @@ impl Replica {
 
     async fn add_learner(&self, node: NodeId, address: &str, is_up: IsUp<'_>) -> Result<()> {
         let change = self.begin_change().await;
+        self.refuse_frozen()?;
         self.forget_the_beginning().await?;
         let (id, generation) = self.draw_replica_id(node).await?;
         let message = Message::Create { generation };
@@ -326,6 +327,7 @@ impl Replica {
 
     async fn change_members(&self, change: ChangeMembers<ReplicaId, Place>) -> Result<()> {
         let _change = self.begin_change().await;
+        self.refuse_frozen()?;
         let before = self.descriptor();
         let running = self.running();
         let changed = running.raft.change_membership(change, false);

@@ -66,6 +66,13 @@ pub fn plan(survivors: &[Survivor]) -> Result<RecoveryPlan> {
     survivors.iter().for_each(|one| by_range.entry(one.descriptor.range).or_default().push(one));
     let (mut plan, mut spans) = (RecoveryPlan::default(), Vec::new());
     for (range, replicas) in by_range {
+        if let Some(start) = merged_away(&replicas, survivors) {
+            // A left replica that has yet to apply the merge needs the data beside it.
+            let is_needed = |node| survivors.iter().any(|one| one.node == node && one.descriptor.span.end == *start);
+            let unneeded = replicas.iter().filter(|one| !is_needed(one.node));
+            plan.removed.extend(unneeded.map(|one| (one.node, range)));
+            continue;
+        }
         let with_data = || replicas.iter().filter(|one| !one.descriptor.span.is_empty());
         let best = with_data().max_by_key(|one| one.last);
         let span = with_data()
@@ -109,6 +116,12 @@ pub fn plan(survivors: &[Survivor]) -> Result<RecoveryPlan> {
     Ok(plan)
 }
 
+/// The first key of the range of `replicas`, if a survivor knows that it was merged into another.
+fn merged_away<'a>(replicas: &[&'a Survivor], survivors: &[Survivor]) -> Option<&'a Key> {
+    let newest = replicas.iter().copied().map(|one| &one.descriptor).max_by_key(|known| known.generation)?;
+    survivors.iter().any(|one| one.descriptor.supersedes(newest)).then_some(&newest.span.start)
+}
+
 impl Store {
     /// The replicas that run here.
     pub async fn survivors(&self) -> Vec<Survivor> {
@@ -135,6 +148,10 @@ impl Store {
     /// Of the disk.
     pub async fn promote(self: &Arc<Self>, range: RangeId, address: &str) -> Result<()> {
         let changing = self.changing.lock().await;
+        // A log that was promoted before may have ended in its merge.
+        if self.was_merged(range) {
+            return Ok(());
+        }
         let replica = self.take_group(range).ok_or(ReplicationError::NoReplica { range })?;
         replica.stop().await;
         self.writer()

@@ -272,6 +272,9 @@ impl Store {
         if let Some(replica) = &running {
             replica.stop().await;
         }
+        if !self.around.registry.lock().begin_deletion(range) {
+            return None;
+        }
         let engine = &**self.engine();
         let descriptor = match &running {
             Some(replica) => Some((*replica.descriptor()).clone()),

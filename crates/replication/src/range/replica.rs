@@ -1,5 +1,6 @@
 //! One replica of one range: what the rest of the node asks of it.
 
+mod merge;
 mod mirror;
 mod pulse;
 mod rest;
@@ -13,6 +14,7 @@ use crate::raft::log::{GroupLog, LogWriter};
 use crate::raft::machine::{Machine, Surroundings};
 use crate::raft::network::{Network, Peers};
 use crate::raft::types::{Metrics, MetricsWatch, Proposal, Raft, TypeConfig};
+use crate::range::boundary::BoundaryCommand;
 use crate::range::command::{Applied, Body, COMMAND_BYTES_MAX, Command};
 use crate::range::descriptor::{RangeDescriptor, ReplicaPlace, ReplicaRole};
 use crate::range::rebuild::{self, Standing};
@@ -272,7 +274,17 @@ impl Replica {
     /// The other replicas may apply it, and elect a leader of the right half, while it still waits to be
     /// applied here. Reads are confirmed until then, which waits for what is committed (protocol.md, rule 9).
     pub async fn split(&self, at: core_domain::Key, right: RangeId) -> Result<Applied> {
+        self.propose_split(Body::Split { at, right }).await
+    }
+
+    /// As [`split`](Self::split), and the new boundary has `pins` (`boundary.rs`). Needs cluster version 6.
+    pub async fn split_with_pins(&self, at: core_domain::Key, right: RangeId, pins: Vec<core_domain::Key>) -> Result<Applied> {
+        self.propose_split(Body::Boundary(Box::new(BoundaryCommand::Split { at, right, pins }))).await
+    }
+
+    async fn propose_split(&self, body: Body) -> Result<Applied> {
         let _moving = self.moving.lock().await;
+        self.refuse_frozen()?;
         let _no_guests = self.guests.write().await;
         let term = self.mirror.term.load(Ordering::Acquire);
         if term == 0 {
@@ -280,7 +292,6 @@ impl Replica {
         }
         let before = self.mirror.leaseless_term.swap(term, Ordering::AcqRel);
         let generation = self.descriptor().generation;
-        let body = Body::Split { at, right };
         // In this term or not at all: another leader would not know of it.
         let applied = self.propose(&Command { range: self.range, generation, term, body }).await;
         let certain = applied.as_ref().map_or_else(|error| error.is_not_applied(), |_| true);
@@ -689,7 +700,10 @@ async fn run(
     let config = Arc::new(openraft::Config { enable_elect, ..tuning.raft_config(range)? });
     let raft = Raft::new(id, config, network, log.clone(), machine.clone())
         .await
-        .map_err(|fatal| ReplicationError::Stopped { range, reason: fatal.to_string() })?;
+        .map_err(|fatal| match machine.needs_snapshot() {
+            true => ReplicationError::Damaged(fatal.to_string()),
+            false => ReplicationError::Stopped { range, reason: fatal.to_string() },
+        })?;
     let metrics = raft.metrics();
     Ok(Running { raft, machine, log, metrics, pulse, wanted, roused: Notify::new() })
 }

@@ -35,6 +35,18 @@ impl Replica {
         self.descriptor().span.intersect(span).map_or(Ok(0), |part| bytes_of(self.engine(), &part))
     }
 
+    /// Whether it has no version of any key, in files or in memory. Reads the disk.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn is_empty(&self) -> Result<bool> {
+        let (lower, upper) = keyspace::span_bounds(&self.descriptor().span);
+        let options = IterOptions { lower: Some(lower), upper, bulk: true, ..Default::default() };
+        let mut cursor = self.engine().iter(Cf::Data, options);
+        cursor.seek_to_first();
+        Ok(key_at(&*cursor)?.is_none())
+    }
+
     /// A key with about as much before as after it, both more than nothing. Reads the disk.
     ///
     /// # Errors

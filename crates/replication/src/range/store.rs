@@ -18,6 +18,7 @@ use crate::raft::service::{self, RaftService};
 use crate::raft::snapshot;
 use crate::raft::types::{LogId, Place};
 use crate::range::descriptor::{RangeDescriptor, ReplicaPlace, SYSTEM_RANGE};
+use crate::range::merge;
 use crate::range::observer::Observer;
 use crate::range::rebuild::{self, Rebuilds};
 use crate::range::repair::Repairs;
@@ -136,7 +137,7 @@ impl Store {
         let spans = Arc::new(Spans::default());
         let rebuilds = Rebuilds::load(&*engine, tuning.accept_data_loss)?;
         let store = Arc::new(Self {
-            around: Surroundings { node, engine, observer, spans, host },
+            around: Surroundings { node, engine, observer, spans, registry: Arc::default(), host },
             peers: Peers::new(
                 transport.clone(),
                 SnapshotPacer::new(tuning.snapshot_bytes_per_second.clone()),
@@ -156,6 +157,8 @@ impl Store {
         for (range, meta) in store.replicas_on_disk()? {
             match store.start_replica(range, meta.replica, false).await {
                 Ok(_) => {}
+                // Its left neighbor has applied a merge since the list was read.
+                Err(_) if store.was_merged(range) => {}
                 Err(error @ ReplicationError::Damaged(_)) => store.set_damaged(range, error),
                 Err(error) if store.engine().is_damaged() => store.set_damaged(range, error),
                 Err(error) => return Err(error),
@@ -166,6 +169,7 @@ impl Store {
         tokio::spawn(keep_house(Arc::downgrade(&store), events));
         tokio::spawn(keep_logs_short(Arc::downgrade(&store)));
         tokio::spawn(ask_in_doubt(Arc::downgrade(&store)));
+        tokio::spawn(merge::resolve_interrupted(Arc::downgrade(&store)));
         tokio::spawn(rebuild::run(Arc::downgrade(&store)));
         Ok(store)
     }
@@ -351,26 +355,23 @@ impl Store {
         }
     }
 
-    /// Holds `span` for `range` unless another replica here holds part of it.
-    pub(crate) fn reserve_span(
-        &self,
-        range: RangeId,
-        span: &Span,
-    ) -> std::result::Result<(), RangeId> {
+    /// Holds the span of `snapshot` for its range, unless another replica here holds part of it. One whose range was
+    /// merged away does not count: the installation deletes it.
+    pub(crate) fn reserve_span(&self, snapshot: &RangeDescriptor) -> std::result::Result<(), RangeId> {
+        let (range, span) = (snapshot.range, &snapshot.span);
+        let slots = self.around.registry.lock();
         let mut spans = self.around.spans.lock();
-        let other = spans
-            .iter()
-            .find(|(other, held)| **other != range && !held.is_empty() && held.overlaps(span));
-        match other {
-            Some((other, _)) => Err(*other),
-            None => {
-                let before = spans.get(&range);
-                if before.is_none_or(Span::is_empty) {
-                    spans.insert(range, span.clone());
-                }
-                Ok(())
+        let mut is_free = true;
+        for (other, held) in spans.iter() {
+            if *other != range && !held.is_empty() && held.overlaps(span) {
+                slots.replaceable(&**self.engine(), *other, snapshot).ok().flatten().ok_or(*other)?;
+                is_free = false;
             }
         }
+        if is_free && spans.get(&range).is_none_or(Span::is_empty) {
+            spans.insert(range, span.clone());
+        }
+        Ok(())
     }
 
     /// Writes and starts a replica; without a descriptor it waits for a snapshot.
@@ -511,6 +512,9 @@ impl Store {
         self.groups.write().remove(&range);
         replica.stop().await;
         self.writer.barrier().await.map_err(|e| ReplicationError::Storage(e.to_string()))?;
+        if !self.around.registry.lock().begin_deletion(range) {
+            return Ok(());
+        }
         let span = replica.descriptor().span.clone();
         let mut batch = WriteBatch::new();
         if !span.is_empty() {
@@ -562,6 +566,11 @@ impl Store {
     pub(crate) fn set_damaged(&self, range: RangeId, error: ReplicationError) {
         tracing::error!(%range, %error, "took a replica out of service because its Raft log is damaged: check the disk");
         self.damaged.write().insert(range, error);
+        // Its data stay until the repair deletes them, so no snapshot may be installed over them.
+        let _slots = self.around.registry.lock();
+        if let Ok(Some(stored)) = read_record::<RangeDescriptor>(&**self.engine(), range, Tag::Descriptor) {
+            self.around.spans.lock().entry(range).or_insert(stored.span);
+        }
     }
 
     fn replicas_on_disk(&self) -> Result<Vec<(RangeId, Meta)>> {
@@ -601,6 +610,15 @@ impl Store {
                 Ok(())
             }
             HostEvent::Removed { range, replica } => self.remove_replica(range, replica).await,
+            HostEvent::Merged { range } => self.remove_merged(range).await,
+            HostEvent::Damaged { range, error } => {
+                let _changing = self.changing.lock().await;
+                if let Some(replica) = self.take_group(range) {
+                    replica.stop().await;
+                    self.set_damaged(range, error);
+                }
+                Ok(())
+            }
         }
     }
 
@@ -663,8 +681,9 @@ async fn ask_in_doubt(store: Weak<Store>) {
         let now = followers.iter().map(|replica| (replica.range(), replica.applied_index()));
         let now: HashMap<RangeId, LogSequenceNumber> = now.collect();
         followers.retain(|replica| before.get(&replica.range()) == now.get(&replica.range()));
+        let store = &store;
         let asking = followers.iter().map(|replica| async move {
-            replica.ask_whether_it_belongs().await;
+            tokio::join!(replica.ask_whether_it_belongs(), store.resolve_merge(replica));
             if replica.leader().is_none() {
                 replica.offer_to_members().await;
             }

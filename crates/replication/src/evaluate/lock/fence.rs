@@ -132,6 +132,22 @@ impl Fences {
         Ok(fences)
     }
 
+    /// The effects that move the fences of the range at `right` to the range at `left`. A transaction with one in each
+    /// gets one over all their spans, which is decided if either was.
+    pub fn merge(reader: &dyn EngineReader, left: &Key, right: &Key) -> Result<Vec<EngineOp>, KvError> {
+        let mut of_left = Self::load(reader, left)?.0;
+        let mut ops = Vec::new();
+        for (txn, mut fence) in Self::load(reader, right)?.0 {
+            if let Some(other) = of_left.remove(&txn) {
+                fence.changed = fence.changed.max(other.changed);
+                fence.spans.retain(|span| !other.spans.contains(span));
+                fence.spans.extend(other.spans);
+            }
+            ops.extend([EngineOp::delete(Cf::Txn, record_key(right, txn)), fence.op(left, txn)]);
+        }
+        Ok(ops)
+    }
+
     /// Whether `txn` may lock or write `keys`.
     ///
     /// # Errors
@@ -353,6 +369,10 @@ impl Place<'_> {
             };
             self.record(&admission, vec![op]).await?;
             let mut state = self.gate.state.lock();
+            // After a merge the fence may have more spans.
+            if !state.serves(&admission) {
+                continue;
+            }
             match settled {
                 Some(fence) => drop(state.fences.0.insert(txn, fence)),
                 None => drop(state.fences.0.remove(&txn)),

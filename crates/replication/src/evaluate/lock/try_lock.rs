@@ -32,6 +32,7 @@ impl Evaluator {
         }
         let _span = telemetry::trace::span("lock").with("shanghai.range", group.range().0);
         let gate = self.gate(group.range());
+        gate.sampler.note_key(key);
         let view = {
             let mut state = gate.state.lock();
             let is_taken = state.flights.on(key).is_some() || state.intents.on(key).is_some();

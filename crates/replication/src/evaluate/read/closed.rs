@@ -55,16 +55,18 @@ pub(in crate::evaluate) struct Closed {
     upto: Timestamp,
     /// Ascending.
     pending: VecDeque<Closing>,
+    /// What was closed before this entry may be about fewer keys than the range has now.
+    since: LogSequenceNumber,
 }
 
 impl Closed {
     /// With what was closed in this node's last life.
     pub fn new(recalled: Option<Closing>) -> Self {
-        Self { upto: Timestamp::ZERO, pending: recalled.into_iter().collect() }
+        Self { upto: Timestamp::ZERO, pending: recalled.into_iter().collect(), ..Self::default() }
     }
 
     fn note(&mut self, closing: Closing) {
-        if closing.at <= self.promised() {
+        if closing.at <= self.promised() || closing.index < self.since {
             return;
         }
         if self.pending.len() == PENDING_MAX {
@@ -83,6 +85,24 @@ impl Closed {
         self.upto = self.upto.max(upto);
     }
 
+    /// The same, of the keys that the range had at entry `index`.
+    pub fn raise_as_of(&mut self, index: LogSequenceNumber, upto: Timestamp) {
+        if index >= self.since {
+            self.raise(upto);
+        }
+    }
+
+    /// Forgets the closings from before entry `index`, with which the range may gain keys. `upto` replaces what is served.
+    pub fn reset(&mut self, index: LogSequenceNumber, upto: Option<Timestamp>) {
+        self.pending.retain(|closing| closing.index >= index);
+        (self.since, self.upto) = (index, upto.unwrap_or(self.upto));
+    }
+
+    /// What is served once every entry before `generation` is applied.
+    pub fn upto_generation(&self, generation: Generation) -> Timestamp {
+        self.before(generation).upto
+    }
+
     fn upto(&mut self, applied: LogSequenceNumber) -> Timestamp {
         while let Some(next) = self.pending.pop_front_if(|next| next.index <= applied) {
             self.raise(next.at);
@@ -95,7 +115,7 @@ impl Closed {
     pub fn before(&self, generation: Generation) -> Self {
         let older = self.pending.iter().filter(|closing| closing.generation < generation);
         let upto = older.map(|closing| closing.at).fold(self.upto, Timestamp::max);
-        Self { upto, pending: VecDeque::new() }
+        Self { upto, ..Self::default() }
     }
 }
 
@@ -235,7 +255,7 @@ impl Evaluator {
         let at_rest = group.closed_at_rest();
         let gate = self.gate(group.range());
         let mut closed = gate.closed.lock();
-        closed.raise(at_rest.unwrap_or_default());
+        closed.raise_as_of(applied, at_rest.unwrap_or_default());
         closed.upto(applied)
     }
 
@@ -291,8 +311,9 @@ impl Evaluator {
         after: Timestamp,
     ) -> Option<(Timestamp, Option<Version>)> {
         let contents = group.contents()?;
-        let at = self.closed(group);
+        // In this order: a merge lowers what is closed before it widens the span.
         let descriptor = group.descriptor();
+        let at = self.closed(group);
         if at == Timestamp::ZERO || at < after || !descriptor.span.contains(key) {
             return None;
         }
@@ -393,6 +414,18 @@ mod tests {
             (closed.upto(LogSequenceNumber(5)), closed.upto(LogSequenceNumber(6))),
             (Timestamp(500), Timestamp(600))
         );
+    }
+
+    #[test]
+    fn closings_from_before_a_merge_do_not_count_after_it() {
+        let mut closed = Closed::default();
+        closed.note(closing(1, 5, 300));
+        closed.reset(LogSequenceNumber(6), Some(Timestamp(100)));
+        closed.note(closing(1, 5, 400));
+        closed.raise_as_of(LogSequenceNumber(5), Timestamp(500));
+        assert_eq!(closed.upto(LogSequenceNumber(6)), Timestamp(100));
+        closed.note(closing(3, 6, 200));
+        assert_eq!(closed.upto(LogSequenceNumber(6)), Timestamp(200));
     }
 
     /// Of the left half's closings, those from before the split hold on the right, too.

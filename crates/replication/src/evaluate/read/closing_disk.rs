@@ -72,6 +72,17 @@ impl ClosingDisk {
         self.write(&mut written, closed, false)
     }
 
+    /// The range is about to gain keys, which are closed up to `upto` only. To be called before it does.
+    pub fn lower(&self, range: RangeId, upto: Timestamp) -> KvResult<()> {
+        let mut written = self.written.lock();
+        if written.get(&range).is_none_or(|closing| closing.at <= upto) {
+            return Ok(());
+        }
+        let mut closed = written.clone();
+        closed.entry(range).and_modify(|closing| closing.at = upto);
+        self.write(&mut written, closed, false)
+    }
+
     fn write(&self, written: &mut Closings, closed: Closings, sync: bool) -> KvResult<()> {
         if *written != closed {
             let mut batch = WriteBatch::new();

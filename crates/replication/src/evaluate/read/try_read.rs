@@ -23,6 +23,7 @@ impl Evaluator {
         }
         let _span = telemetry::trace::span("get").with("shanghai.range", group.range().0);
         let gate = self.gate(group.range());
+        gate.sampler.note_key(key);
         let view = {
             let mut state = gate.state.lock();
             let in_flight = state.flights.on(key).is_some_and(|flight| flight.min_commit <= at);

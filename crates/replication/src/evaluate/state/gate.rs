@@ -11,11 +11,14 @@
 //!
 //! While the range rests it has no term either, and takes up its own again with the next request.
 //!
-//! The right half of a split begins as a new leader does; only the locks stay, if they were kept here.
+//! The right half of a split begins as a new leader does; only the locks stay, if they were kept here. So does
+//! a range that has absorbed its neighbor, or was frozen for a merge that came to nothing.
 
 use super::hidden::{self, HiddenMap};
 use super::intents::IntentTable;
 use super::load::Load;
+use super::sample::Sampler;
+use crate::error::ReplicationError;
 use crate::evaluate::commit::validate::Pushes;
 use crate::evaluate::lock::fence::Fences;
 use crate::evaluate::propose::flight::{Flight, Flights};
@@ -42,6 +45,7 @@ pub(in crate::evaluate) struct Gate {
     pub pipeline: Pipeline,
     /// Also where the range is not led.
     pub closed: Mutex<Closed>,
+    pub sampler: Sampler,
     /// One initialisation at a time.
     starting: tokio::sync::Mutex<()>,
 }
@@ -51,6 +55,8 @@ pub(in crate::evaluate) struct GateState {
     pub term: u64,
     /// The range's since its last split: what went to the right half is not remembered here any more.
     halved: Generation,
+    /// A freeze or a merge has interrupted the term: what is on disk is read again before it goes on.
+    is_interrupted: bool,
     /// When the term began to serve, in monotonic time.
     pub since: Duration,
     /// No read above it was ever served; every commit to come is above it (rule 1).
@@ -97,6 +103,7 @@ impl Gate {
             state: Mutex::new(GateState {
                 term: 0,
                 halved: Generation(0),
+                is_interrupted: false,
                 since: Duration::ZERO,
                 max_ts: Timestamp::ZERO,
                 undrawn: Timestamp::ZERO,
@@ -115,6 +122,7 @@ impl Gate {
             }),
             pipeline: Pipeline::default(),
             closed: Mutex::new(Closed::new(recalled)),
+            sampler: Sampler::default(),
             starting: tokio::sync::Mutex::new(()),
         })
     }
@@ -129,6 +137,7 @@ impl Gate {
         state.shut_in = 0;
         state.flights.clear();
         state.flights_of = 0;
+        state.is_interrupted = false;
         state.intents = IntentTable::default();
         if let Some(span) = state.locked.take() {
             locks.lock().leave(&span);
@@ -170,7 +179,7 @@ impl Gate {
     /// message may be late, and what is held here counts.
     pub fn expect_leadership(&self, term: u64, span: &Span, take: impl FnOnce()) {
         let mut state = self.state.lock();
-        if state.term == 0 && state.shut_in == 0 && state.handed_over == 0 {
+        if state.term == 0 && state.shut_in == 0 && state.handed_over == 0 && !state.is_interrupted {
             take();
             state.inherited = term + 1;
             state.locked = Some(span.clone());
@@ -203,6 +212,37 @@ impl Gate {
         // Should another node be the first to lead it, this one is told (`Replica::lead_first_half`).
         state.inherited = if kept { ANY_TERM } else { 0 };
         state.locked = kept.then(|| spans[1].clone());
+    }
+
+    /// The range is frozen under `generation`. Its locks stay if this node, which led in `led_in`, has granted them.
+    pub fn freeze(&self, generation: Generation, led_in: Option<u64>, locks: &Mutex<LockTable>) {
+        let mut state = self.state.lock();
+        if !led_in.is_some_and(|term| state.has_locks_in(term)) && let Some(span) = state.locked.take() {
+            state.inherited = 0;
+            locks.lock().leave(&span);
+        }
+        state.interrupt(generation);
+    }
+
+    /// This range becomes `merged` by absorbing `right`, which is frozen and has `right_span`.
+    pub fn absorb(&self, right: &Gate, merged: &RangeDescriptor, right_span: &Span, led_in: Option<u64>, locks: &Mutex<LockTable>) {
+        let (has_locks, max_ts, undrawn) = {
+            let mut right = right.state.lock();
+            (right.locked.take().is_some(), right.max_ts, right.undrawn)
+        };
+        right.lose(locks);
+        let mut state = self.state.lock();
+        let leads = led_in.is_some_and(|term| state.has_locks_in(term));
+        if leads {
+            state.locked = Some(merged.span.clone());
+        }
+        if !(leads && has_locks) {
+            locks.lock().leave(right_span);
+        }
+        state.max_ts = state.max_ts.max(max_ts);
+        state.undrawn = state.undrawn.max(undrawn);
+        state.interrupt(merged.generation);
+        state.is_interrupted &= !is_planted(PlantedBug::MergeForgetsIntents);
     }
 }
 
@@ -296,6 +336,8 @@ impl Place<'_> {
         if self.gate.state.lock().reopen(term) {
             return Ok(());
         }
+        self.refuse_frozen()?;
+        let halved = self.drain_interrupted().await?;
         if self.group.leadership() != (Leadership::Serving { term }) {
             self.confirm().await?;
         }
@@ -306,6 +348,7 @@ impl Place<'_> {
             self.evaluator.source()?.draw_confirmed().await?
         };
         let descriptor = self.group.descriptor();
+        self.refuse_frozen()?;
         let span = descriptor.span.clone();
         let intents = IntentTable::load(self.engine(), &span)?;
         let hidden = hidden::load(self.engine(), &span.start)?;
@@ -317,13 +360,14 @@ impl Place<'_> {
         if state.handed_over == term {
             return Err(RangeError::NotLeader { range: self.gate.range, leader: None });
         }
-        if descriptor.generation < state.halved {
+        // A merge since `drawn` would have brought keys that were read above it.
+        if descriptor.generation < state.halved || halved != state.halved {
             return Ok(());
         }
         if std::mem::take(&mut state.inherited) < term {
             self.evaluator.locks.lock().leave(&span);
         }
-        if state.flights_of != term {
+        if std::mem::take(&mut state.is_interrupted) || state.flights_of != term {
             state.flights.clear();
             state.flights_of = term;
             // Else what is remembered is of this term, and what is in flight is about to change it.
@@ -338,6 +382,28 @@ impl Place<'_> {
         state.term = term;
         tracing::debug!(range = %self.gate.range, term, max_ts = %state.max_ts, "serving");
         Ok(())
+    }
+
+    fn refuse_frozen(&self) -> Result<(), RangeError> {
+        match self.group.is_frozen() {
+            true => Err(ReplicationError::frozen(self.gate.range).into()),
+            false => Ok(()),
+        }
+    }
+
+    /// Waits for the entries that were in flight when the term was interrupted: they would change what is about to be
+    /// read again. Answers the generation that this holds for.
+    async fn drain_interrupted(&self) -> Result<Generation, RangeError> {
+        loop {
+            let (flight, halved) = {
+                let state = self.gate.state.lock();
+                (state.is_interrupted.then(|| state.flights.all().pop()).flatten(), state.halved)
+            };
+            match flight {
+                Some(flight) => self.landed(&flight).await?,
+                None => return Ok(halved),
+            }
+        }
     }
 
     /// Whether this node leads in `term` now; asks a quorum if the lease does not say, or must not.
@@ -372,6 +438,14 @@ impl GateState {
     /// Whether the locks here are all that the leader of `term` has granted, this node.
     fn has_locks_in(&self, term: u64) -> bool {
         self.term == term || self.shut_in == term || self.inherited >= term
+    }
+
+    /// Nothing is evaluated until the term has started again, under `generation` or a later one. It keeps its locks.
+    fn interrupt(&mut self, generation: Generation) {
+        let serving = std::mem::take(&mut self.term).max(std::mem::take(&mut self.shut_in));
+        self.inherited = self.inherited.max(serving);
+        self.is_interrupted = self.flights_of != 0;
+        self.halved = generation;
     }
 
     /// Until the next request.

@@ -7,6 +7,8 @@
 //! concluded.rs  intents whose resolution is in flight
 //! hidden.rs     the status of large transactions
 //! load.rs       which nodes send requests to the range
+//! sample.rs     which keys they ask for
+//! merge.rs      how a merge combines all this
 //! ```
 //!
 //! The other folders of `evaluate` build on this one. It imports only the state that `propose`, `read`, `lock` and
@@ -17,4 +19,6 @@ pub(super) mod gate;
 pub(super) mod hidden;
 pub(super) mod intents;
 pub(super) mod load;
+pub(super) mod merge;
 pub(super) mod record;
+pub(super) mod sample;

@@ -158,7 +158,7 @@ async fn a_range_that_rested_goes_on_above_what_may_be_closed() {
     tokio::time::timeout(Duration::from_secs(5), shut).await.expect("nothing is undecided");
 
     let (closed, drawn) = (first.next(), Timestamp(5000));
-    leader.evaluator.rest_ended(RANGE, closed, drawn);
+    leader.evaluator.rest_ended(RANGE, group.applied_index(), closed, drawn);
     assert_eq!(leader.evaluator.closed(&*group), closed);
     assert!(committed(leader.ask(commit(2, "b", "2", None)).await) > drawn);
 }

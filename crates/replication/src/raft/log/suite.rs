@@ -45,6 +45,7 @@ impl StoreBuilder<TypeConfig, Arc<GroupLog>, Machine, Guard> for Builder {
             engine,
             observer: Arc::new(Deaf),
             spans: Arc::new(Spans::default()),
+            registry: Arc::default(),
             host,
         };
         let machine = Machine::open(around, ReplicaId(1), log.clone()).expect("an empty state");

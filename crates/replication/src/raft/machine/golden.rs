@@ -63,6 +63,7 @@ impl Replica {
             engine: engine.clone(),
             observer: Arc::new(Deaf),
             spans: Arc::new(Spans::default()),
+            registry: Arc::default(),
             host,
         };
         let machine = Machine::open(around, ReplicaId(1), log).expect("an empty state");

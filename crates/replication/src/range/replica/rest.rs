@@ -98,7 +98,8 @@ impl Rest {
 
     fn closed(&self, applied: LogSequenceNumber) -> Option<Timestamp> {
         let closed = self.word.closed();
-        (closed >= self.resting.since && applied >= self.resting.index).then_some(closed)
+        // A later entry may be a merge, which adds keys that were not closed.
+        (closed >= self.resting.since && applied == self.resting.index).then_some(closed)
     }
 }
 
@@ -267,7 +268,7 @@ impl Replica {
         self.writer.count_unrest();
         let closed = ended.closed(self.applied_index()).unwrap_or_default();
         let drawn = Timestamp(ended.word.drawn.load(Ordering::Acquire));
-        self.around.observer.rest_ended(self.range, closed, drawn);
+        self.around.observer.rest_ended(self.range, ended.resting.index, closed, drawn);
         let running = self.running();
         running.pulse.note(TypeConfig::now());
         self.set_ticks(&running, rest);

@@ -1,0 +1,208 @@
+//! Merges of neighboring ranges (rule 10), and what a store does when one is interrupted.
+//!
+//! ```text
+//! right range   Freeze ─▶ every replica confirms it                      Thaw, if the merge can no longer be applied
+//! left range                                     └─▶ Merge, at generation g     AbandonMerge: g + 1
+//! ```
+//!
+//! The left range's log decides: the merge is applied under the generation that the freeze names, or never. One node
+//! leads both ranges and proposes the steps (`replica/merge.rs`), and each replica applies them
+//! (`raft/machine/merge.rs`).
+//!
+//! If that node fails, the right range's next leader finds itself frozen and asks the other nodes for the outcome. The
+//! left range's leader abandons the merge if it is still open. Any replica that has the left range's first key under a
+//! later generation can then answer from its record of merges (`boundary.rs`).
+//!
+//! A replica that missed the end of its range asks in the same way, and is deleted. A frozen one stays as long as the
+//! left replica on its node may still apply the merge.
+
+use crate::error::{ReplicationError, Result};
+use crate::raft::log::format::{self, Tag};
+use crate::raft::log::group::{read_record, storage_error};
+use crate::raft::machine::registry::{MERGED_TOMBSTONE, write_tombstone};
+use crate::raft::network::{Envelope, Message, Reply};
+use crate::raft::types::Place;
+use crate::range::boundary::{self, BoundaryCommand, Freeze};
+use crate::range::descriptor::{RangeDescriptor, SYSTEM_RANGE};
+use crate::range::replica::{Leadership, Replica};
+use crate::range::store::Store;
+use core_domain::{Feature, Generation, RangeId};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, HashSet};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use storage::{Cf, WriteBatch};
+
+/// How often a store looks for frozen replicas.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A replica asks whether its range was merged away.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct MergeQuestion {
+    descriptor: RangeDescriptor,
+    freeze: Option<Freeze>,
+    /// From the frozen range's leader: a merge that is still open is to be abandoned.
+    abandons: bool,
+}
+
+/// What became of a range, or of the merge that it was frozen for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MergeOutcome {
+    Merged,
+    Abandoned,
+}
+
+impl Store {
+    /// Whether this node has seen `range` merged into another.
+    pub(crate) fn was_merged(&self, range: RangeId) -> bool {
+        let tombstone = read_record(&**self.engine(), range, Tag::Tombstone);
+        tombstone == Ok(Some(MERGED_TOMBSTONE))
+    }
+
+    /// Answers [`Message::MergeOutcome`].
+    pub(crate) async fn answer_merge_question(&self, question: &MergeQuestion) -> Reply {
+        match self.merge_outcome_here(question).await {
+            Ok(Some(outcome)) => Reply::MergeOutcome(outcome),
+            Ok(None) => Reply::Absent,
+            Err(error) => Reply::Failed(error.to_string()),
+        }
+    }
+
+    /// Stops what is left of a replica after another has taken over its data.
+    pub(crate) async fn remove_merged(&self, range: RangeId) -> Result<()> {
+        let _changing = self.changing.lock().await;
+        if let Some(replica) = self.take_group(range) {
+            replica.stop().await;
+        }
+        self.forget_replica(range);
+        let written = self.writer().barrier().await;
+        written.map_err(|error| ReplicationError::Storage(error.to_string()))?;
+        // Again: the group may have written votes or entries until it stopped.
+        let mut batch = WriteBatch::new();
+        write_tombstone(&mut batch, range);
+        self.engine().write(batch, false).map_err(storage_error)
+    }
+
+    /// Finds out whether the range of `replica` was merged away, and deletes or thaws the replica accordingly.
+    pub(crate) async fn resolve_merge(self: &Arc<Self>, replica: &Replica) {
+        let range = replica.range();
+        if range == SYSTEM_RANGE || !self.peers().cluster_version().allows(Feature::Merges) {
+            return;
+        }
+        // In this order: a thaw under this generation cannot end a later freeze.
+        let descriptor = (*replica.descriptor()).clone();
+        let freeze = replica.freeze().map(|freeze| (*freeze).clone());
+        let leads = replica.leadership() != Leadership::Follower;
+        let question = MergeQuestion { descriptor, freeze, abandons: leads };
+        let resolved = match self.ask_merge_outcome(&question).await {
+            Some(MergeOutcome::Merged) if !self.is_awaited(replica) => {
+                tracing::info!(%range, "deleting a replica whose range was merged into another");
+                self.remove_replica(range, replica.id()).await
+            }
+            Some(MergeOutcome::Abandoned) if leads => {
+                tracing::info!(%range, "a merge was abandoned: the range serves again");
+                let generation = question.descriptor.generation;
+                replica.change_boundary(generation, 0, BoundaryCommand::Thaw).await
+            }
+            Some(MergeOutcome::Merged | MergeOutcome::Abandoned) | None => Ok(()),
+        };
+        if let Err(error) = resolved {
+            tracing::info!(%range, %error, "failed to clean up after a merge: will retry");
+        }
+    }
+
+    fn is_awaited(&self, replica: &Replica) -> bool {
+        replica.freeze().is_some_and(|freeze| self.around.registry.lock().awaits_merge(&freeze))
+    }
+
+    /// The first answer of this node, or else of any other.
+    async fn ask_merge_outcome(&self, question: &MergeQuestion) -> Option<MergeOutcome> {
+        if let Ok(Some(outcome)) = self.merge_outcome_here(question).await {
+            return Some(outcome);
+        }
+        let members = question.descriptor.replicas.iter();
+        let members = members.map(|place| Place { node: place.node, address: place.address.clone() });
+        let places = members.chain(self.peers().known_places());
+        let mut addresses: BTreeMap<_, _> = places.map(|place| (place.node, place.address)).collect();
+        addresses.remove(&self.node());
+        let mut answers = FuturesUnordered::new();
+        for (node, address) in addresses {
+            let message = Message::MergeOutcome(Box::new(question.clone()));
+            let envelope = Envelope { node, range: question.descriptor.range, to: 0.into(), message };
+            answers.push(async move { self.peers().send(&address, &envelope, ANSWER_TIMEOUT).await });
+        }
+        while let Some(answer) = answers.next().await {
+            if let Ok(Reply::MergeOutcome(outcome)) = answer {
+                return Some(outcome);
+            }
+        }
+        None
+    }
+
+    /// `None`: the replicas on this node cannot tell.
+    async fn merge_outcome_here(&self, question: &MergeQuestion) -> Result<Option<MergeOutcome>> {
+        let asking = &question.descriptor;
+        let successor = self.group_at(&asking.span.start);
+        if successor.is_some_and(|successor| successor.descriptor().supersedes(asking))
+            || self.was_merged(asking.range)
+        {
+            return Ok(Some(MergeOutcome::Merged));
+        }
+        let Some(freeze) = &question.freeze else { return Ok(None) };
+        let Some(left) = self.group_at(&freeze.left_start) else { return Ok(None) };
+        if question.abandons
+            && left.range() == freeze.left
+            && left.leadership() != Leadership::Follower
+            && left.descriptor().generation == freeze.left_generation
+        {
+            left.change_boundary(freeze.left_generation, 0, BoundaryCommand::AbandonMerge).await?;
+        }
+        self.recorded_outcome(&left, freeze, asking.range)
+    }
+
+    /// What `left`, which has the first key of the left range, has recorded about the merge of `right`.
+    fn recorded_outcome(
+        &self,
+        left: &Replica,
+        freeze: &Freeze,
+        right: RangeId,
+    ) -> Result<Option<MergeOutcome>> {
+        // One view for all three: a missing record counts only if the replica is whole and past the merge.
+        let view = self.engine().snapshot();
+        let installing = view.get(Cf::Raft, &format::key(left.range(), Tag::Installing));
+        let descriptor: Option<RangeDescriptor> = read_record(&*view, left.range(), Tag::Descriptor)?;
+        let is_past = descriptor.is_some_and(|descriptor| {
+            descriptor.generation > freeze.left_generation
+                && descriptor.span.contains(&freeze.left_start)
+        });
+        if !is_past || installing.map_err(storage_error)?.is_some() || left.contents().is_none() {
+            return Ok(None);
+        }
+        Ok(Some(match boundary::has_merged(&*view, &freeze.left_start, right)? {
+            true => MergeOutcome::Merged,
+            false => MergeOutcome::Abandoned,
+        }))
+    }
+}
+
+/// Resolves the merges that no leader is working on, until the store is dropped.
+pub(crate) async fn resolve_interrupted(store: Weak<Store>) {
+    let mut seen: HashSet<(RangeId, Generation)> = HashSet::new();
+    loop {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        let Some(store) = store.upgrade() else { return };
+        let mut frozen = store.groups();
+        frozen.retain(|replica| replica.is_frozen() && !replica.is_moving() && !replica.is_stopped());
+        let identity = |replica: &Arc<Replica>| (replica.range(), replica.descriptor().generation);
+        let before = std::mem::replace(&mut seen, frozen.iter().map(identity).collect());
+        // As a rule a follower sees its merge applied before the next check.
+        frozen.retain(|replica| {
+            replica.leadership() != Leadership::Follower || before.contains(&identity(replica))
+        });
+        let resolving: Vec<_> = frozen.iter().map(|replica| store.resolve_merge(replica)).collect();
+        futures::future::join_all(resolving).await;
+    }
+}
