@@ -587,8 +587,15 @@ pub trait KvStore: Send + Sync {
     /// `Unavailable`: a range has no leader.
     async fn cut_off(&self, cutoff: &Cutoff) -> KvResult<()>;
 
-    /// Makes sure a range boundary lies at `key` (a table group's start). Idempotent.
+    /// Makes sure a range boundary lies at `key` (a table group's start). Idempotent. The boundary stays until a span
+    /// with `key` is unsplit or dropped.
     async fn split_at(&self, key: &Key) -> KvResult<()>;
+
+    /// Makes sure that boundaries lie at both ends of `span`. They stay until its first key is unsplit or dropped.
+    async fn split_apart(&self, span: &Span) -> KvResult<()>;
+
+    /// Lets ranges merge across the boundaries that were made for keys in `span`.
+    async fn unsplit(&self, span: &Span) -> KvResult<()>;
 
     /// Makes the replica of `range` on `node` its leader; false if there is none that could be.
     async fn transfer_leader(&self, range: RangeId, node: NodeId) -> KvResult<bool>;

@@ -28,7 +28,7 @@ pub use error::{ReplicationError, Result};
 pub use hints::HintDisk;
 pub use raft::log::{LogTrace, NoTrace};
 pub use raft::network::RAFT_SERVICE;
-pub use range::boundary::PinChange;
+pub use range::boundary::OwnerChange;
 pub use range::command::{Applied, Body, COMMAND_BYTES_MAX, Command, EngineOp};
 pub use range::descriptor::{RangeDescriptor, ReplicaPlace, ReplicaRole, SYSTEM_RANGE};
 pub use range::observer::{Deaf, Observer};

@@ -97,6 +97,8 @@ impl Knobs {
     fn set(&self, settings: &SystemSettings) {
         self.sending.unavailable_timeout.set(settings.duration("unavailable_timeout"));
         self.sending.range_bytes_max.set(settings.number("range_size_max"));
+        self.sending.split_requests.set(settings.number("range_requests_max"));
+        self.sending.merge_delay.set(settings.duration("range_merge_delay"));
         self.garbage.retention.set(settings.duration("gc_retention"));
         self.garbage.hold_max.set(settings.duration("backup_gc_wait_max"));
         self.placement.dead_node_timeout.set(settings.duration("dead_node_timeout"));

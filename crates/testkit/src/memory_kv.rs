@@ -395,6 +395,16 @@ impl KvStore for MemoryKv {
         Ok(())
     }
 
+    async fn split_apart(&self, span: &Span) -> KvResult<()> {
+        self.shared.state.lock().boundaries.extend([span.start.clone(), span.end.clone()]);
+        Ok(())
+    }
+
+    async fn unsplit(&self, span: &Span) -> KvResult<()> {
+        self.shared.state.lock().boundaries.retain(|key| !span.contains(key));
+        Ok(())
+    }
+
     /// There is one range, on one node.
     async fn transfer_leader(&self, range: RangeId, node: NodeId) -> KvResult<bool> {
         Ok(range == RangeId(1) && node == NodeId(1))

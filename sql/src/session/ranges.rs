@@ -1,10 +1,10 @@
-//! Statements that say where rows are kept: SPLIT, TRANSFER LEADER.
+//! Statements that say where rows are kept: SPLIT, UNSPLIT, TRANSFER LEADER.
 
 use super::Session;
 use super::transaction::Block;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Outcome;
-use core_domain::KvStore;
+use core_domain::{Feature, KvStore};
 use planner::{RangesPlan, Tag};
 
 impl Session {
@@ -16,11 +16,16 @@ impl Session {
     ) -> SqlResult<Outcome> {
         if self.txn.block != Block::None {
             let what = match plan {
-                RangesPlan::SplitAt(_) => format!("{} ... SPLIT", tag.0),
+                RangesPlan::SplitAt(_) | RangesPlan::SplitApart(_) => format!("{} ... SPLIT", tag.0),
+ RangesPlan::Unsplit(_) => format!("{} ... UNSPLIT", tag.0),
                 RangesPlan::TransferLeader { .. } => "ALTER RANGE".to_owned(),
             };
             let message = format!("{what} cannot run inside a transaction block");
             return Err(SqlError::new("25001", message));
+        }
+        if matches!(plan, RangesPlan::Unsplit(_)) {
+            let allowed = self.server.config.cluster_view.cluster_version().require(Feature::Merges);
+            allowed.map_err(|error| SqlError::new("55000", error.to_string()))?;
         }
         let kv = self.server.kv.clone();
         let (core, limits) = (self.core.clone(), self.limits());
@@ -38,6 +43,13 @@ async fn carry_out(kv: &dyn KvStore, plan: &RangesPlan) -> SqlResult<()> {
         RangesPlan::SplitAt(keys) => {
             for key in keys {
                 kv.split_at(key).await?;
+            }
+            Ok(())
+        }
+        RangesPlan::SplitApart(span) => Ok(kv.split_apart(span).await?),
+        RangesPlan::Unsplit(spans) => {
+            for span in spans {
+                kv.unsplit(span).await?;
             }
             Ok(())
         }

@@ -632,6 +632,18 @@ pub static SPECS: &[Spec] = &[
         "Sets how often each range compares its replicas. Zero turns that off.",
     ),
     node(
+        "range_merge_delay",
+        "300000",
+        Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::Milliseconds },
+        "Sets how long small neighboring ranges must be cold before they merge. Zero turns merges off.",
+    ),
+    node(
+        "range_requests_max",
+        "2500",
+        Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::None },
+        "Sets the requests per second at which a range splits by load. Zero turns that off.",
+    ),
+    node(
         "range_size_max",
         "536870912",
         Domain::Int { min: 1 << 20, max: 1 << 50, unit: Unit::Bytes },

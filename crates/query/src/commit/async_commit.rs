@@ -37,6 +37,7 @@ impl Commit {
         // already must be asked of the primary before it is written once more.
         let goes = nothing_to_validate
             && !self.sent.load(Ordering::Relaxed)
+            && !self.prewritten.load(Ordering::Relaxed)
             && !self.primary.is_system()
             && (2..=PARTS_MAX).contains(&parts.len())
             && keys <= KEYS_MAX

@@ -88,6 +88,8 @@ pub(crate) struct Commit {
     pub sent: Arc<AtomicBool>,
     /// Prewritten so (async_commit.rs).
     pub asynchronous: Arc<AtomicBool>,
+    /// Prewrites were sent. It keeps its protocol from then on, even if a merge leaves it with fewer ranges.
+    pub prewritten: Arc<AtomicBool>,
     /// Its timestamps are drawn as the session reads.
     pub by_quorum: bool,
     /// Only a commit of one phase that holds no rows waits at a fence.
@@ -137,6 +139,7 @@ impl Transaction {
             reads: reads.into(),
             sent: Arc::default(),
             asynchronous: Arc::default(),
+            prewritten: Arc::default(),
             by_quorum: self.is_by_quorum(),
             fence_wait_limit: self.fence_wait_limit.get().cloned(),
         };
@@ -145,6 +148,7 @@ impl Transaction {
             let parts = commit.parts().await;
             let outcome = match parts.as_deref() {
                 Err(error) => Err(commit.failure(error.clone())),
+                Ok(parts) if commit.prewritten.load(Ordering::Relaxed) => self.two_phases(&commit, parts.to_vec(), started).await,
                 Ok([part]) if commit.reads_within(part) => {
                     let outcome = commit.one_phase(part, started).await;
                     if let Ok(timestamp) = outcome {
@@ -248,7 +252,9 @@ impl Transaction {
         let commit = commit.clone();
         let touched = self.touched();
         let task = tokio::spawn(telemetry::trace::inherit(async move {
-            match commit.goes_async(&parts) {
+            let goes_async = commit.goes_async(&parts);
+            commit.prewritten.store(true, Ordering::Relaxed);
+            match goes_async {
                 true => commit.commit_async(parts, touched).await,
                 false => commit.two_phases(parts, started).await,
             }
@@ -357,8 +363,7 @@ impl Commit {
         let bytes: usize = parts.iter().map(|part| part.bytes).sum();
         // As far as is known here: clusters must not pay for the attempt.
         let is_alone = parts.iter().all(|part| part.descriptor.replicas.len() == 1);
-        let is_prewritten = self.asynchronous.load(Ordering::Relaxed);
-        if !is_alone || is_prewritten || bytes > PART_BYTES_MAX || !self.reads.is_empty() {
+        if !is_alone || bytes > PART_BYTES_MAX || !self.reads.is_empty() {
             return None;
         }
         // The catalog's changes have an order of their own.

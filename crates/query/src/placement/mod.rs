@@ -12,6 +12,9 @@
 //! succession.rs   starts elections when a node falls silent
 //! moves.rs        carries out splits and leader transfers
 //! size_splits.rs  splits ranges that have grown too large
+//! load_splits.rs  splits ranges that are hot over many keys
+//! boundaries.rs   makes boundaries, and keeps those made by hand
+//! merges.rs       merges small, cold neighbors
 //! quiescence.rs   quiesces idle ranges
 //! ```
 //!
@@ -20,6 +23,9 @@
 pub(crate) mod attraction;
 mod leader_choice;
 pub(crate) mod leaders;
+pub(crate) mod boundaries;
+pub(crate) mod load_splits;
+pub(crate) mod merges;
 pub(crate) mod moves;
 pub(crate) mod pins;
 pub(crate) mod quiescence;

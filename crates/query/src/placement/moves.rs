@@ -111,21 +111,26 @@ impl RangeSender {
         self.cache.get(range)
     }
 
-    /// Splits `descriptor`'s range at its leader.
+    /// Splits `descriptor`'s range at its leader. Without `owners`, the boundary is owned by its own key.
     pub(crate) async fn split(
         &self,
         descriptor: &RangeDescriptor,
         at: &Key,
         right: RangeId,
+        owners: Option<Vec<Key>>,
     ) -> Result<(), RangeError> {
         let range = descriptor.range;
         let started = Instant::now();
         let mut attempt = 0;
         loop {
             let outcome = match self.target(descriptor, None, attempt) {
-                Some(Target::Here(_)) => self.split_here(range, at.clone(), right).await,
+                Some(Target::Here(_)) => self.split_here(range, at.clone(), right, owners.clone()).await,
                 Some(Target::There(place)) => {
-                    let payload = encode(&Envelope::Split { range, at: at.clone(), right });
+                    let at = at.clone();
+                    let payload = encode(&match owners.clone() {
+                        None => Envelope::Split { range, at, right },
+                        Some(owners) => Envelope::SplitWithOwners { range, at, right, owners },
+                    });
                     let timeout = self.tuning.outcome_timeout;
                     match self.call(&place.address, payload, timeout).await {
                         Ok(Reply::Split(outcome)) => outcome,
@@ -143,6 +148,11 @@ impl RangeSender {
                     if started.elapsed() < self.tuning.unavailable_timeout.get() =>
                 {
                     self.cache.learn_leader(range, leader.as_ref());
+                    // It may have moved to other nodes, or have been merged.
+                    if leader.is_none() && let Some(found) = self.relocate(descriptor).await {
+                        self.correct(range, Some(&found)).await;
+                        return Err(RangeError::WrongRange { actual: Some((*found).clone()) });
+                    }
                 }
                 Err(RangeError::NoQuorum { .. })
                     if started.elapsed() < self.tuning.unavailable_timeout.get() => {}
@@ -166,6 +176,7 @@ impl RangeSender {
         range: RangeId,
         at: Key,
         right: RangeId,
+        owners: Option<Vec<Key>>,
     ) -> Result<(), RangeError> {
         let Some(replica) = self.store.group(range) else {
             return Err(RangeError::NotLeader { range, leader: None });
@@ -174,7 +185,11 @@ impl RangeSender {
         if !descriptor.span.contains(&at) || descriptor.span.start == at {
             return Err(RangeError::WrongRange { actual: Some((*descriptor).clone()) });
         }
-        match replica.split(at, right).await? {
+        let applied = match owners {
+            None => replica.split(at, right).await?,
+            Some(owners) => replica.split_with_owners(at, right, owners).await?,
+        };
+        match applied {
             Applied::Ok => Ok(()),
             Applied::StaleGeneration { .. } | Applied::StaleTerm => {
                 Err(RangeError::WrongRange { actual: Some((*replica.descriptor()).clone()) })

@@ -5,11 +5,10 @@
 //! ```
 //!
 //! One at rest has its turn more rarely: it grows only on paper, when RocksDB writes what it had in memory.
-//! A split is an entry in the range's log: what is under way is evaluated again after it. What this
-//! does not do: split by load, merge.
+//! A split is an entry in the range's log: what is under way is evaluated again after it.
 
 use crate::txn::coordinator::{Shared, TxnCoordinator};
-use core_domain::{Key, KvStore};
+use core_domain::Key;
 use replication::{Leadership, Replica, SYSTEM_RANGE};
 use std::sync::{Arc, Weak};
 use tokio::task::spawn_blocking;
@@ -32,7 +31,7 @@ pub(crate) async fn watch(shared: Weak<Shared>) {
         let measuring = move || find_large(replicas, tuning.range_bytes_max.get());
         // Those that a panic kept from being measured are measured again.
         for (replica, middle) in spawn_blocking(measuring).await.unwrap_or_default() {
-            if let Err(error) = coordinator.split_at(&middle).await {
+            if let Err(error) = coordinator.split_until_merged(&middle).await {
                 tracing::info!(range = %replica.range(), %error, "failed to split a large range: will retry");
             }
         }

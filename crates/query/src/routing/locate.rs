@@ -37,7 +37,7 @@ impl RangeSender {
             if let Some(found) = newer(local, known) {
                 return Ok(found);
             }
-            if self.look_up(key, before, |_| true).await {
+            if self.look_up(key, before, |found| !self.cache.knows_newer(found)).await {
                 continue;
             }
             if started.elapsed() >= self.tuning.unavailable_timeout.get() {
@@ -172,7 +172,7 @@ fn newer(
         return Some(own);
     }
     let ahead = |known: &Arc<RangeDescriptor>| {
-        known.range != own.range || known.generation > own.generation
+        known.generation > own.generation
     };
     Some(known.filter(ahead).unwrap_or(own))
 }

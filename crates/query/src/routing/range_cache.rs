@@ -18,6 +18,14 @@ struct Inner {
     leaders: HashMap<RangeId, ReplicaPlace>,
 }
 
+impl Inner {
+    /// The generation under which a key is held only rises, also through splits and merges.
+    fn knows_newer(&self, descriptor: &RangeDescriptor) -> bool {
+        let mut known = self.by_start.values();
+        known.any(|known| known.generation > descriptor.generation && known.span.overlaps(&descriptor.span))
+    }
+}
+
 impl RangeCache {
     pub fn at(&self, key: &Key) -> Option<Arc<RangeDescriptor>> {
         let inner = self.inner.read();
@@ -39,27 +47,18 @@ impl RangeCache {
         reaches.then(|| found.clone())
     }
 
+    /// Whether a newer descriptor is known for any of its keys.
+    pub fn knows_newer(&self, descriptor: &RangeDescriptor) -> bool {
+        self.inner.read().knows_newer(descriptor)
+    }
+
     /// Remembers what a node said, unless something newer is known.
     pub fn learn(&self, descriptor: &RangeDescriptor) {
         let mut inner = self.inner.write();
-        let overlapping: Vec<Key> = inner
-            .by_start
-            .iter()
-            .filter(|(_, known)| {
-                known.range == descriptor.range || known.span.overlaps(&descriptor.span)
-            })
-            .map(|(start, _)| start.clone())
-            .collect();
-        let newer_known = overlapping.iter().any(|start| {
-            let known = &inner.by_start[start];
-            known.range == descriptor.range && known.generation > descriptor.generation
-        });
-        if newer_known || descriptor.span.is_empty() {
+        if descriptor.span.is_empty() || inner.knows_newer(descriptor) {
             return;
         }
-        for start in overlapping {
-            inner.by_start.remove(&start);
-        }
+        inner.by_start.retain(|_, known| !known.span.overlaps(&descriptor.span));
         inner.by_start.insert(descriptor.span.start.clone(), Arc::new(descriptor.clone()));
     }
 
@@ -114,5 +113,14 @@ mod tests {
         assert_eq!((at("a"), at("z")), (Some(1), Some(2)));
         cache.forget(RangeId(2));
         assert_eq!((at("z"), before("")), (None, None));
+    }
+
+    #[test]
+    fn a_merge_replaces_both_ranges_and_an_old_answer_does_not_bring_one_back() {
+        let cache = RangeCache::default();
+        for known in [range(1, 2, "", "m"), range(2, 5, "m", ""), range(1, 7, "", ""), range(2, 6, "m", "")] {
+            cache.learn(&known);
+        }
+        assert_eq!(cache.at(&Key::from(&b"z"[..])).as_deref(), Some(&range(1, 7, "", "")));
     }
 }

@@ -68,6 +68,8 @@ pub(crate) enum Envelope {
     Runs {
         txn: TxnId,
     },
+    /// As `Split`, and the new boundary has these owners. Needs cluster version 6.
+    SplitWithOwners { range: RangeId, at: Key, right: RangeId, owners: Vec<Key> },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -120,7 +122,10 @@ impl Handler for RangeService {
                 Reply::Located(located(sender.filled_replica(range)))
             }
             Envelope::Split { range, at, right } => {
-                Reply::Split(sender.split_here(range, at, right).await)
+                Reply::Split(sender.split_here(range, at, right, None).await)
+            }
+            Envelope::SplitWithOwners { range, at, right, owners } => {
+                Reply::Split(sender.split_here(range, at, right, Some(owners)).await)
             }
             Envelope::Transfer { range, node } => {
                 // A task of its own: a caller that goes away must not leave it half done.
@@ -133,7 +138,8 @@ impl Handler for RangeService {
                 Reply::Relayed(sender.pass_on(&address, has_rows, payload.into(), timeout).await)
             }
             Envelope::TakeOver { range, held } => {
-                if let Some(replica) = sender.store.group(range) {
+                // The keys of a frozen range may be its left neighbor's by now.
+                if let Some(replica) = sender.store.group(range).filter(|own| !own.is_frozen()) {
                     sender.evaluator.take_over(&replica.descriptor(), held);
                 }
                 Reply::TakenOver

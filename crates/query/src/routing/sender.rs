@@ -61,7 +61,11 @@ pub struct SendTuning {
     pub outcome_timeout: Duration,
     /// A range that takes more on the disk is split.
     pub range_bytes_max: Live<u64>,
-    /// How often sizes are looked at.
+    /// A range with more requests in a second is split, if that helps. Zero turns that off.
+    pub split_requests: Live<u64>,
+    /// How long small neighbors must be cold before they merge. Zero turns merges off.
+    pub merge_delay: Live<Duration>,
+    /// How often sizes and loads are looked at.
     pub size_check_interval: Duration,
     /// A range that nobody has used for so long rests.
     pub rest_after: Duration,
@@ -75,6 +79,8 @@ impl Default for SendTuning {
             call_timeout: Duration::from_secs(1),
             outcome_timeout: Duration::from_secs(10),
             range_bytes_max: (512 << 20).into(),
+            split_requests: 2500.into(),
+            merge_delay: Duration::from_secs(300).into(),
             size_check_interval: Duration::from_secs(5),
             rest_after: Duration::from_secs(5),
         }
@@ -645,6 +651,7 @@ impl RangeSender {
             | RangeRequest::FindIntents { .. }
             | RangeRequest::Export(_)
             | RangeRequest::AdvanceOracle { .. }
+ | RangeRequest::ChangeOwners { .. }
             | RangeRequest::FindTxn { .. } => timeout = self.tuning.outcome_timeout,
             RangeRequest::Confirmed(inner) => {
                 let (inner, timeout) = self.for_the_road(inner, asked);
@@ -784,6 +791,7 @@ fn has_effects(request: &RangeRequest) -> bool {
         | RangeRequest::FindIntents { .. }
         | RangeRequest::Export(_)
         | RangeRequest::AdvanceOracle { .. }
+ | RangeRequest::ChangeOwners { .. }
         | RangeRequest::Draw { .. } => false,
     }
 }

@@ -10,8 +10,9 @@
 use crate::gc::snapshots::Snapshots;
 use crate::handoff::log::HandOffLog;
 use crate::placement::quiescence::Quiescence;
-use crate::placement::size_splits;
-use crate::routing::sender::{PeerList, RangeSender, SendTuning, kv_error};
+use crate::placement::merges::{self, MERGE_SERVICE, MergeService, Merges};
+use crate::placement::{load_splits, size_splits};
+use crate::routing::sender::{PeerList, RangeSender, SendTuning};
 use crate::timestamp::closing::{CLOSING_SERVICE, ClosingService};
 use crate::timestamp::draws::Draws;
 use crate::timestamp::oracle_client::OracleClient;
@@ -23,12 +24,12 @@ use cluster::Transport;
 use core_domain::history::{Export, ExportPage};
 use core_domain::{
     ConsistencyLevel, HandOff, Key, KvError, KvResult, KvStore, KvTransaction, LockMode, LockWait,
-    LockedValue, NodeId, OtherWaits, PointRead, RangeId, ReadWish, Timestamp, TxnId, TxnOptions,
+    LockedValue, NodeId, OtherWaits, PointRead, RangeId, ReadWish, Span, Timestamp, TxnId, TxnOptions,
     TxnStatus, WaitPolicy, next_node_key,
 };
 use parking_lot::Mutex;
 use replication::evaluate::{
-    Evaluator, RangeError, RangeRequest, RangeResponse, TXN_EXPIRY, WaitReport,
+    Evaluator, RangeRequest, RangeResponse, TXN_EXPIRY, WaitReport,
 };
 use replication::{Replica, SYSTEM_RANGE, Store};
 use std::collections::{BTreeMap, HashMap};
@@ -75,6 +76,7 @@ pub(crate) struct Shared {
     pub own_missed: Mutex<HashMap<RangeId, Instant>>,
     /// Which ranges rest, here and under leaders elsewhere.
     pub quiescence: Quiescence,
+    pub merges: Merges,
     /// Provisional writes, once they are taken.
     pub hand_off: OnceLock<Arc<HandOffLog>>,
     /// Who waits at whose fence.
@@ -136,6 +138,7 @@ impl TxnCoordinator {
             served_there: Mutex::default(),
             own_missed: Mutex::default(),
             quiescence: Quiescence::default(),
+            merges: Merges::default(),
             hand_off: OnceLock::new(),
             fence_waits: Mutex::default(),
             other_waits: Mutex::default(),
@@ -148,9 +151,13 @@ impl TxnCoordinator {
         shared.sender.transport.register(CLOSING_SERVICE, service);
         let service = Arc::new(OutcomeService(Arc::downgrade(&shared)));
         shared.sender.transport.register(OUTCOME_SERVICE, service);
+        let service = Arc::new(MergeService(Arc::downgrade(&shared)));
+        shared.sender.transport.register(MERGE_SERVICE, service);
         shared.answer_who_runs();
         tokio::spawn(send_heartbeats(Arc::downgrade(&shared)));
         tokio::spawn(size_splits::watch(Arc::downgrade(&shared)));
+        tokio::spawn(load_splits::watch(Arc::downgrade(&shared)));
+        tokio::spawn(merges::watch(Arc::downgrade(&shared)));
         tokio::spawn(report_waits(Arc::downgrade(&shared)));
         tokio::spawn(orphans::watch(Arc::downgrade(&shared)));
         tokio::spawn(Shared::be_born(Arc::downgrade(&shared)));
@@ -410,28 +417,16 @@ impl KvStore for TxnCoordinator {
     }
 
     async fn split_at(&self, key: &Key) -> KvResult<()> {
-        let mut right = None;
-        let started = Instant::now();
-        loop {
-            let descriptor = self.shared.sender.locate(key).await?;
-            if descriptor.span.start == *key {
-                return Ok(());
-            }
-            let right = match right {
-                Some(right) => right,
-                None => *right.insert(self.draw_range_id(descriptor.range).await?),
-            };
-            match self.shared.sender.split(&descriptor, key, right).await {
-                Ok(()) | Err(RangeError::WrongRange { .. }) => {}
-                // Trying again does no harm: of two tries, only one finds its generation.
-                Err(RangeError::OutcomeUnknown { .. })
-                    if started.elapsed() < self.shared.sender.tuning.outcome_timeout =>
-                {
-                    tokio::time::sleep(Duration::from_millis(20)).await;
-                }
-                Err(error) => return Err(kv_error(descriptor.range, error)),
-            }
-        }
+        self.make_boundary(key, Some(key)).await
+    }
+
+    async fn split_apart(&self, span: &Span) -> KvResult<()> {
+        self.make_boundary(&span.start, Some(&span.start)).await?;
+        self.make_boundary(&span.end, Some(&span.start)).await
+    }
+
+    async fn unsplit(&self, span: &Span) -> KvResult<()> {
+        self.shared.release_boundaries(span).await
     }
 
     async fn transfer_leader(&self, range: RangeId, node: NodeId) -> KvResult<bool> {

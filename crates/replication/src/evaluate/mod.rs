@@ -310,7 +310,7 @@ impl Evaluator {
             RangeRequest::AdvanceOracle { above } => {
                 Box::pin(at.advance_oracle(above)).await.map(|()| RangeResponse::Done)
             }
-            RangeRequest::ChangePins { generation, change } => Box::pin(at.change_pins(generation, change)).await,
+            RangeRequest::ChangeOwners { generation, change } => Box::pin(at.change_owners(generation, change)).await,
             RangeRequest::Confirmed(_) => {
                 Err(KvError::Internal("a request to confirm what is confirmed".into()).into())
             }

@@ -4,7 +4,7 @@
 use crate::evaluate::commit::bulk::{BulkPart, BulkScope};
 use crate::evaluate::lock::deadlock::{Victim, WaitEdge, WaitReport};
 use crate::evaluate::state::record::Outcome;
-use crate::range::boundary::PinChange;
+use crate::range::boundary::OwnerChange;
 use crate::range::descriptor::{RangeDescriptor, ReplicaPlace};
 use core_domain::history::{Export, ExportPage};
 use core_domain::{
@@ -156,7 +156,7 @@ pub enum RangeRequest {
     /// `txn` follows the schema of `schema_at` in `span`: fences of earlier changes let it write → `Done`.
     PassFences { txn: TxnId, span: Span, schema_at: Timestamp },
     /// Of the boundary at the range's start → `Done`. Needs cluster version 6.
-    ChangePins { generation: Generation, change: PinChange },
+    ChangeOwners { generation: Generation, change: OwnerChange },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -228,7 +228,7 @@ impl RangeRequest {
             Self::BulkWrite { .. } => "bulk write",
             Self::Draw { .. } | Self::AdvanceOracle { .. } => "allocate timestamps",
             Self::Export(_) => "export",
-            Self::ChangePins { .. } => "pin boundary",
+            Self::ChangeOwners { .. } => "change boundary",
             Self::Validate { .. } => "validate reads",
             Self::ReportWaits { .. } | Self::ListWaits => "detect deadlocks",
             Self::Erase { .. }

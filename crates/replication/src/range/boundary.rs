@@ -1,8 +1,8 @@
 //! The boundary at the start of a range: what keeps it in place, and whether a merge is removing it.
 //!
-//! A *pin* is the key of something that needs the boundary: the boundary's own key after `SPLIT AT`, a table's first
-//! key at both ends of `SPLIT APART`. Dropping a span removes the pins within it. Only a boundary without pins can
-//! be merged away. A boundary without a record is pinned by its own key, like all those made before format 6.
+//! An *owner* is the key of something that needs the boundary: the boundary's own key after `SPLIT AT`, a table's first
+//! key at both ends of `SPLIT APART`. Dropping a span removes the owners within it. A boundary with an owner is *sticky*,
+//! and is never merged away. One without a record is owned by its own key, like all those made before format 6.
 //!
 //! Both records lie in the family `txn`, so snapshots carry them:
 //!
@@ -26,7 +26,7 @@ const HEADER: [u8; 2] = [1, 8];
 /// What a range records about its start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Boundary {
-    pub pins: Vec<Key>,
+    pub owners: Vec<Key>,
     pub freeze: Option<Freeze>,
 }
 
@@ -41,20 +41,20 @@ pub struct Freeze {
     pub generation: Generation,
 }
 
-/// A change of a boundary's pins.
+/// A change of a boundary's owners.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PinChange {
+pub enum OwnerChange {
     Add(Key),
     RemoveWithin(Span),
 }
 
-/// A command that makes, pins or removes a boundary.
+/// A command that makes, keeps or removes a boundary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BoundaryCommand {
-    /// As [`Body::Split`](crate::Body::Split), and the new boundary has these pins.
-    Split { at: Key, right: RangeId, pins: Vec<Key> },
-    ChangePins(PinChange),
-    /// In the right range's log. Refused if the boundary is pinned.
+    /// As [`Body::Split`](crate::Body::Split), and the new boundary has these owners.
+    Split { at: Key, right: RangeId, owners: Vec<Key> },
+    ChangeOwners(OwnerChange),
+    /// In the right range's log. Refused if the boundary is sticky.
     Freeze(Freeze),
     /// In the right range's log, once the merge can no longer be applied.
     Thaw,
@@ -74,19 +74,19 @@ impl Boundary {
         match stored.as_deref().and_then(|stored| stored.strip_prefix(&HEADER[..])) {
             Some(body) => record::decode("a range boundary", body)
                 .map_err(|error| ReplicationError::Damaged(error.to_string())),
-            None => Ok(Self { pins: vec![start.clone()], freeze: None }),
+            None => Ok(Self { owners: vec![start.clone()], freeze: None }),
         }
     }
 
-    /// Returns whether the pins are different afterwards.
-    pub fn change_pins(&mut self, change: &PinChange) -> bool {
-        let before = self.pins.len();
+    /// Returns whether the owners are different afterwards.
+    pub fn change_owners(&mut self, change: &OwnerChange) -> bool {
+        let before = self.owners.len();
         match change {
-            PinChange::Add(pin) if self.pins.contains(pin) => {}
-            PinChange::Add(pin) => self.pins.push(pin.clone()),
-            PinChange::RemoveWithin(span) => self.pins.retain(|pin| !span.contains(pin)),
+            OwnerChange::Add(owner) if self.owners.contains(owner) => {}
+            OwnerChange::Add(owner) => self.owners.push(owner.clone()),
+            OwnerChange::RemoveWithin(span) => self.owners.retain(|owner| !span.contains(owner)),
         }
-        self.pins.len() != before
+        self.owners.len() != before
     }
 
     pub(crate) fn write(&self, batch: &mut WriteBatch, start: &Key) {

@@ -277,9 +277,9 @@ impl Replica {
         self.propose_split(Body::Split { at, right }).await
     }
 
-    /// As [`split`](Self::split), and the new boundary has `pins` (`boundary.rs`). Needs cluster version 6.
-    pub async fn split_with_pins(&self, at: core_domain::Key, right: RangeId, pins: Vec<core_domain::Key>) -> Result<Applied> {
-        self.propose_split(Body::Boundary(Box::new(BoundaryCommand::Split { at, right, pins }))).await
+    /// As [`split`](Self::split), and the new boundary has `owners` (`boundary.rs`). Needs cluster version 6.
+    pub async fn split_with_owners(&self, at: core_domain::Key, right: RangeId, owners: Vec<core_domain::Key>) -> Result<Applied> {
+        self.propose_split(Body::Boundary(Box::new(BoundaryCommand::Split { at, right, owners }))).await
     }
 
     async fn propose_split(&self, body: Body) -> Result<Applied> {

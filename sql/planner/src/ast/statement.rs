@@ -153,7 +153,7 @@ pub enum Stmt {
         if_exists: bool,
         action: AlterObjectAction,
     },
-    /// ALTER TABLE/INDEX ... SPLIT
+    /// ALTER TABLE/INDEX ... SPLIT and UNSPLIT
     Split {
         kind: ObjectKind,
         name: ObjectName,
@@ -288,6 +288,9 @@ pub enum SplitPoints {
     Apart,
     /// Leading columns of keys.
     Values(Vec<Vec<Expr>>),
+    /// UNSPLIT AT VALUES
+    UnsplitValues(Vec<Vec<Expr>>),
+    UnsplitAll,
 }
 
 #[derive(Clone, Debug)]

@@ -1,4 +1,4 @@
-//! ALTER TABLE/INDEX ... SPLIT, ALTER RANGE ... TRANSFER LEADER: which keys are meant.
+//! ALTER TABLE/INDEX ... SPLIT and UNSPLIT, ALTER RANGE ... TRANSFER LEADER: which keys are meant.
 //!
 //! ```text
 //! alter table t split at values (10), (20)     …| t: 1..9 |10..19 |20.. u …
@@ -17,7 +17,7 @@ use crate::plan::{ObjectKind, Plan, Planned, RangesPlan, Tag};
 use catalog::keys::IndexKeys;
 use catalog::table::ROWS_INDEX;
 use catalog::{IndexDescriptor, Relation, TableDescriptor};
-use core_domain::{Key, NodeId, RangeId};
+use core_domain::{Key, NodeId, RangeId, Span};
 use datum::Datum;
 
 impl Binder<'_> {
@@ -43,26 +43,31 @@ impl Binder<'_> {
                 return Err(self.error("42809", message, name.pos()));
             }
         };
-        let keys = match points {
-            SplitPoints::Apart => {
-                let all = match index {
-                    Some(index) => Key::index_prefix(table.id, index.id),
-                    None => Key::table_prefix(table.id),
-                };
-                let end = all.prefix_end();
-                [all].into_iter().chain(end).collect()
-            }
-            SplitPoints::Values(rows) => {
+        let all = Span::prefix(match index {
+            Some(index) => Key::index_prefix(table.id, index.id),
+            None => Key::table_prefix(table.id),
+        });
+        let plan = match points {
+            SplitPoints::Apart => RangesPlan::SplitApart(all),
+            SplitPoints::UnsplitAll => RangesPlan::Unsplit(vec![all]),
+            SplitPoints::Values(rows) | SplitPoints::UnsplitValues(rows) => {
+                let splits = matches!(points, SplitPoints::Values(_));
                 let Some(index) = index.or_else(|| table.index_by_id(ROWS_INDEX)) else {
                     let message = format!("table \"{}\" has no primary key", table.name);
-                    return Err(self
-                        .error("42704", message, name.pos())
-                        .hint("Use SPLIT APART, or split one of its indexes."));
+                    let hint = match splits {
+                        true => "Use SPLIT APART, or split one of its indexes.",
+                        false => "Use UNSPLIT ALL, or unsplit one of its indexes.",
+                    };
+                    return Err(self.error("42704", message, name.pos()).hint(hint));
                 };
-                self.split_keys(table, index, rows)?
+                let keys = self.split_keys(table, index, rows)?;
+                match splits {
+                    true => RangesPlan::SplitAt(keys),
+                    false => RangesPlan::Unsplit(keys.into_iter().map(Span::point).collect()),
+                }
             }
         };
-        Ok(planned(Plan::Ranges(RangesPlan::SplitAt(keys)), Tag(tag)))
+        Ok(planned(Plan::Ranges(plan), Tag(tag)))
     }
 
     fn split_keys(

@@ -65,7 +65,7 @@ impl Parser<'_> {
         if let Some(stmt) = self.lone_action(ObjectKind::Table, &name, if_exists)? {
             return Ok(stmt);
         }
-        if self.at_word("split") {
+        if self.at_word("split") || self.at_word("unsplit") {
             return self.split(ObjectKind::Table, name, if_exists);
         }
         let actions = self.list(|p| p.alter_table_action())?;
@@ -326,7 +326,7 @@ impl Parser<'_> {
             return Ok(Stmt::AlterObject { kind, name, if_exists, action });
         }
         match kind {
-            ObjectKind::Index if self.at_word("split") => self.split(kind, name, if_exists),
+            ObjectKind::Index if self.at_word("split") || self.at_word("unsplit") => self.split(kind, name, if_exists),
             ObjectKind::Index => self.unsupported("this form of ALTER INDEX"),
             ObjectKind::MaterializedView => {
                 self.unsupported("this form of ALTER MATERIALIZED VIEW")
@@ -335,15 +335,18 @@ impl Parser<'_> {
         }
     }
 
-    /// SPLIT AT VALUES (...), (...) and SPLIT APART: no PostgreSQL has them.
+    /// SPLIT AT VALUES (...), (...), SPLIT APART, UNSPLIT AT VALUES and UNSPLIT ALL: no PostgreSQL has them.
     fn split(&mut self, kind: ObjectKind, name: ObjectName, if_exists: bool) -> Result<Stmt> {
-        self.expect_word("split")?;
-        let points = match self.accept_word("apart") {
-            true => SplitPoints::Apart,
-            false => {
-                self.expect_words(&["at", "values"])?;
-                SplitPoints::Values(self.list(|p| p.parenthesised(|p| p.exprs()))?)
-            }
+        let points = if self.accept_words(&["split", "apart"]) {
+            SplitPoints::Apart
+        } else if self.accept_words(&["unsplit", "all"]) {
+            SplitPoints::UnsplitAll
+        } else {
+            let splits = self.at_word("split");
+            self.advance();
+            self.expect_words(&["at", "values"])?;
+            let rows = self.list(|p| p.parenthesised(|p| p.exprs()))?;
+            if splits { SplitPoints::Values(rows) } else { SplitPoints::UnsplitValues(rows) }
         };
         Ok(Stmt::Split { kind, name, if_exists, points })
     }

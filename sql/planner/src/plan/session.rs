@@ -145,6 +145,10 @@ pub enum UtilityPlan {
 pub enum RangesPlan {
     /// A range begins at each of these.
     SplitAt(Vec<core_domain::Key>),
+    /// A range begins at each end of the span.
+    SplitApart(core_domain::Span),
+    /// The boundaries that were made for keys in these spans may be merged away.
+    Unsplit(Vec<core_domain::Span>),
     TransferLeader {
         range: core_domain::RangeId,
         node: core_domain::NodeId,

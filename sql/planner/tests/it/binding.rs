@@ -416,6 +416,9 @@ fn splits_become_keys() {
     let world = World::new();
     let keys = |sql: &str| match world.plan(sql).unwrap_or_else(|e| panic!("{}", describe(&e))).plan
     {
+        Plan::Ranges(planner::RangesPlan::SplitApart(span)) => {
+            [span.start, span.end].map(|key| catalog::keys::readable(&key, &world.catalog)).to_vec()
+        }
         Plan::Ranges(planner::RangesPlan::SplitAt(keys)) => {
             keys.iter().map(|key| catalog::keys::readable(key, &world.catalog)).collect::<Vec<_>>()
         }

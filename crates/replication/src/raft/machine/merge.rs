@@ -52,19 +52,19 @@ impl MachineState {
         let start = &before.span.start;
         let mut boundary = Boundary::read(&*self.engine, start)?;
         let after = match command {
-            BoundaryCommand::Split { at, right, pins } => {
+            BoundaryCommand::Split { at, right, owners } => {
                 let Some((left, right)) = before.split(&at, right) else { return refused };
-                Boundary { pins, freeze: None }.write(&mut staged.batch, &at);
+                Boundary { owners, freeze: None }.write(&mut staged.batch, &at);
                 staged.right = Some((right, id.leader_id.term, id.leader_id.node_id));
                 Some(left)
             }
-            BoundaryCommand::ChangePins(change) => {
-                boundary.change_pins(&change);
+            BoundaryCommand::ChangeOwners(change) => {
+                boundary.change_owners(&change);
                 boundary.write(&mut staged.batch, start);
                 None
             }
             BoundaryCommand::Freeze(freeze) => {
-                if !boundary.pins.is_empty() || freeze.generation != next {
+                if !boundary.owners.is_empty() || freeze.generation != next {
                     return refused;
                 }
                 boundary.freeze = Some(freeze.clone());

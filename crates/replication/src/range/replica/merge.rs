@@ -28,8 +28,8 @@ impl Replica {
     ///
     /// # Errors
     /// Of the disk.
-    pub fn is_pinned(&self) -> Result<bool> {
-        Ok(!Boundary::read(self.engine(), &self.descriptor().span.start)?.pins.is_empty())
+    pub fn is_sticky(&self) -> Result<bool> {
+        Ok(!Boundary::read(self.engine(), &self.descriptor().span.start)?.owners.is_empty())
     }
 
     /// Merges the right neighbor into this range. Both must be led here, and have their replicas on the same nodes.
@@ -106,7 +106,7 @@ impl Replica {
         match applied {
             Applied::Ok => Ok(()),
             Applied::StaleGeneration { .. } | Applied::StaleTerm => {
-                Err(refused("the range has changed, or its boundary is pinned"))
+                Err(refused("the range has changed, or its boundary is sticky"))
             }
         }
     }

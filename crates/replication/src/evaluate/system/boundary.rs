@@ -1,16 +1,16 @@
-//! Pins and unpins the boundary at the start of a range (`range/boundary.rs`).
+//! Changes the owners of the boundary at the start of a range (`range/boundary.rs`).
 
 use crate::evaluate::{Place, RangeError, RangeResponse};
-use crate::range::boundary::{Boundary, BoundaryCommand, PinChange};
+use crate::range::boundary::{Boundary, BoundaryCommand, OwnerChange};
 use crate::range::command::{Applied, Body, Command};
 use core_domain::Generation;
 
 impl Place<'_> {
     /// `generation` makes sure that the range has no boundary within it that the caller does not know of.
-    pub(in crate::evaluate) async fn change_pins(
+    pub(in crate::evaluate) async fn change_owners(
         &self,
         generation: Generation,
-        change: PinChange,
+        change: OwnerChange,
     ) -> Result<RangeResponse, RangeError> {
         let admission = self.admit_effects().await?;
         let moved = || RangeError::WrongRange { actual: Some((*self.group.descriptor()).clone()) };
@@ -18,10 +18,10 @@ impl Place<'_> {
             return Err(moved());
         }
         let mut boundary = Boundary::read(self.engine(), &admission.descriptor.span.start)?;
-        if !boundary.change_pins(&change) && self.still(&admission).await? {
+        if !boundary.change_owners(&change) && self.still(&admission).await? {
             return Ok(RangeResponse::Done);
         }
-        let body = Body::Boundary(Box::new(BoundaryCommand::ChangePins(change)));
+        let body = Body::Boundary(Box::new(BoundaryCommand::ChangeOwners(change)));
         let command = Command { range: self.group.range(), generation, term: admission.term, body };
         match self.group.propose(command).await? {
             Applied::Ok => Ok(RangeResponse::Done),

@@ -1,0 +1,341 @@
+//! Decides which neighboring ranges merge, and brings them together on one leader.
+//!
+//! ```text
+//! leader of the right range                      leader of the left range
+//! its boundary has no owner, and it is
+//! empty, or small and cold ──────── Offer ─────▶ no placement rule changes between them, and the right range is
+//!                                                empty, or the two are small and cold together
+//!                                                moves the right range's replicas and leadership to its own
+//!                                                merges (replication's range/merge.rs)
+//! ```
+//!
+//! A range is cold once it has had less than a tenth of the load at which it would split, for the whole merge delay.
+//! Two ranges are small if together they have at most a quarter of the size at which one would split. Both gaps keep a
+//! split from being undone at once.
+
+use crate::routing::sender::RangeSender;
+use crate::txn::coordinator::{Shared, TxnCoordinator};
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster::Handler;
+use core_domain::{Key, KvResult, NodeId, RangeId, Timestamp, record};
+use parking_lot::Mutex;
+use replication::evaluate::{Group, RangeRequest};
+use replication::{Leadership, RangeDescriptor, Replica, ReplicationError, SYSTEM_RANGE};
+use serde::{Deserialize, Serialize};
+use std::collections::{HashMap, HashSet};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+use tokio::task::spawn_blocking;
+
+/// A call is the [`record`] of an [`Offer`], and its answer that of whether the ranges were merged.
+pub(crate) const MERGE_SERVICE: &str = "merge";
+/// Requests in a second below which a range is cold, while splits by load are off.
+const COLD_REQUESTS_DEFAULT: f64 = 250.0;
+const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(200);
+/// How long the left range's leader works on one offer. A move that takes longer goes on, and a later offer finishes.
+const MERGE_TIMEOUT: Duration = Duration::from_secs(10);
+const LINE_UP_INTERVAL: Duration = Duration::from_secs(3);
+const STEP_INTERVAL: Duration = Duration::from_millis(20);
+/// A range may be busy for a moment with its placement.
+const ATTEMPTS_MAX: u32 = 3;
+
+/// A range asks to be absorbed by its left neighbor.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Offer {
+    left: RangeId,
+    right: RangeDescriptor,
+    /// `None` if the left range's size and load do not matter.
+    right_bytes: Option<u64>,
+}
+
+/// What this node remembers for merges.
+#[derive(Default)]
+pub(crate) struct Merges {
+    /// Of the ranges that are led here.
+    loads: Mutex<HashMap<RangeId, RecentLoad>>,
+    /// Ranges that take part in a merge, on either side.
+    engaged: Mutex<HashSet<RangeId>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct RecentLoad {
+    requests: u64,
+    at: Instant,
+    /// For how long before `at` the range has been below the cold load.
+    cold_for: Duration,
+}
+
+impl RecentLoad {
+    /// After a check at `at`, which found `requests` in all. `cold_max` is in requests a second.
+    fn next(before: Option<&Self>, requests: u64, at: Instant, cold_max: f64) -> Self {
+        let cold_for = before.map_or(Duration::ZERO, |before| {
+            let elapsed = at - before.at;
+            let added = requests.saturating_sub(before.requests) as f64;
+            match added <= cold_max * elapsed.as_secs_f64() {
+                true => before.cold_for + elapsed,
+                false => Duration::ZERO,
+            }
+        });
+        Self { requests, at, cold_for }
+    }
+}
+
+/// While it lives, its range takes part in no other merge.
+struct Engaged<'a>(&'a Merges, RangeId);
+
+impl Drop for Engaged<'_> {
+    fn drop(&mut self) {
+        self.0.engaged.lock().remove(&self.1);
+    }
+}
+
+impl Merges {
+    fn engage(&self, range: RangeId) -> Option<Engaged<'_>> {
+        let is_new = self.engaged.lock().insert(range);
+        is_new.then(|| Engaged(self, range))
+    }
+
+    fn cold_for(&self, range: RangeId) -> Duration {
+        self.loads.lock().get(&range).map_or(Duration::ZERO, |load| load.cold_for)
+    }
+}
+
+impl TxnCoordinator {
+    /// Merges the range that begins at `key` into its left neighbor now, whatever their sizes and loads. False if no range
+    /// begins there, the boundary must stay, or the ranges cannot merge at this moment.
+    ///
+    /// # Errors
+    /// No node knows the ranges.
+    pub async fn merge_at(&self, key: &Key) -> KvResult<bool> {
+        let right = self.shared.sender.locate(key).await?;
+        match right.span.start == *key && self.shared.allows_merges() {
+            true => self.shared.offer(&right, None).await,
+            false => Ok(false),
+        }
+    }
+}
+
+/// Offers the ranges that are led here and could merge, until the coordinator is dropped.
+pub(crate) async fn watch(shared: Weak<Shared>) {
+    while let Some(tuning) = shared.upgrade().map(|shared| shared.sender.tuning.clone()) {
+        let interval = match tuning.merge_delay.get() {
+            Duration::ZERO => tuning.size_check_interval,
+            delay => delay.max(CHECK_INTERVAL_MIN).min(tuning.size_check_interval),
+        };
+        tokio::time::sleep(interval).await;
+        let Some(shared) = shared.upgrade() else { return };
+        let led = shared.sender.led_here();
+        shared.note_loads(&led);
+        if tuning.merge_delay.get().is_zero() || !shared.allows_merges() {
+            continue;
+        }
+        let measuring = shared.clone();
+        // Those that a panic kept from being measured are measured again.
+        let found = spawn_blocking(move || measuring.find_mergeable(led)).await.unwrap_or_default();
+        for (right, bytes) in found {
+            // It may have absorbed its own right neighbor since it was measured.
+            let now = shared.sender.filled_replica(right.range).map(|replica| replica.descriptor());
+            if now.is_some_and(|now| now.span == right.span)
+                && let Some(_engaged) = shared.merges.engage(right.range)
+                && let Err(error) = shared.offer(&right, bytes).await
+            {
+                tracing::info!(range = %right.range, %error, "failed to merge a range: will retry");
+            }
+        }
+    }
+}
+
+impl Shared {
+    fn note_loads(&self, led: &[Arc<Replica>]) {
+        let cold_max = match self.sender.tuning.split_requests.get() {
+            0 => COLD_REQUESTS_DEFAULT,
+            hot => hot as f64 / 10.0,
+        };
+        let (mut loads, now) = (self.merges.loads.lock(), Instant::now());
+        let next = |replica: &Arc<Replica>| {
+            let (range, requests) = (replica.range(), self.sender.evaluator.requests(replica.range()));
+            (range, RecentLoad::next(loads.get(&range), requests, now, cold_max))
+        };
+        let next = led.iter().map(next).collect();
+        *loads = next;
+    }
+
+    /// Those of `led` to offer, in key order, each with its [`Offer::right_bytes`]. Asks the disk.
+    fn find_mergeable(&self, led: Vec<Arc<Replica>>) -> Vec<(Arc<RangeDescriptor>, Option<u64>)> {
+        let mut found = Vec::new();
+        for replica in led {
+            let (descriptor, cold_for) = (replica.descriptor(), self.merges.cold_for(replica.range()));
+            if descriptor.range == SYSTEM_RANGE || cold_for.is_zero() || replica.is_sticky() != Ok(false) {
+                continue;
+            }
+            if replica.is_empty() == Ok(true) {
+                found.push((descriptor, None));
+            } else if let Some(bytes) = self.bytes_if_mergeable(&replica, 0) {
+                found.push((descriptor, Some(bytes)));
+            }
+        }
+        found.sort_by(|a, b| a.0.span.start.cmp(&b.0.span.start));
+        found
+    }
+
+    /// The size of a range that is cold, and small together with `more` bytes. Asks the disk.
+    fn bytes_if_mergeable(&self, replica: &Replica, more: u64) -> Option<u64> {
+        let tuning = &self.sender.tuning;
+        if self.merges.cold_for(replica.range()) < tuning.merge_delay.get() {
+            return None;
+        }
+        // Files keep what was erased until they are compacted.
+        let bytes = if replica.is_empty().ok()? { 0 } else { replica.approximate_bytes().ok()? };
+        (bytes + more <= tuning.range_bytes_max.get() / 4).then_some(bytes)
+    }
+
+    /// Whether the left neighbor's leader has absorbed `right`.
+    async fn offer(self: &Arc<Self>, right: &RangeDescriptor, right_bytes: Option<u64>) -> KvResult<bool> {
+        let sender = &self.sender;
+        if right.range == SYSTEM_RANGE || sender.is_rule_boundary(&right.span.start) {
+            return Ok(false);
+        }
+        let left = sender.locate_before(&right.span.start).await?;
+        if sender.store.group(left.range).is_none() {
+            sender.look_up_range(left.range).await;
+        }
+        let offer = Offer { left: left.range, right: right.clone(), right_bytes };
+        let is_merged = match sender.led_by(left.range) {
+            Some(node) if node == sender.node() => self.take_offer(offer).await,
+            Some(node) => sender.send_offer(node, &offer).await,
+            None => false,
+        };
+        // Either it has changed now, or the refusal may be that of an outdated neighbor.
+        sender.cache.forget(left.range);
+        if is_merged {
+            sender.cache.forget(right.range);
+        }
+        Ok(is_merged)
+    }
+
+    /// At the left range's leader.
+    async fn take_offer(self: &Arc<Self>, offer: Offer) -> bool {
+        let Some(left) = self.sender.filled_replica(offer.left) else { return false };
+        let Some(_engaged) = self.merges.engage(offer.left) else { return false };
+        if offer.left == SYSTEM_RANGE || self.sender.is_rule_boundary(&offer.right.span.start) {
+            return false;
+        }
+        if let Some(more) = offer.right_bytes {
+            let (shared, left) = (self.clone(), left.clone());
+            let fits = spawn_blocking(move || shared.bytes_if_mergeable(&left, more).is_some());
+            if !fits.await.unwrap_or(false) {
+                return false;
+            }
+        }
+        let Some(right) = self.sender.bring_beside(&left, &offer.right).await else { return false };
+        match self.sender.merge_here(&left, &right).await {
+            Ok(()) => {
+                tracing::info!(range = %offer.left, right = %offer.right.range, "merged two ranges");
+                true
+            }
+            Err(error) => {
+                tracing::info!(range = %offer.left, right = %offer.right.range, %error, "failed to merge a range: will retry");
+                false
+            }
+        }
+    }
+}
+
+impl RangeSender {
+    async fn send_offer(&self, node: NodeId, offer: &Offer) -> bool {
+        let peer = self.peers().into_iter().find(|peer| peer.node == node);
+        let Some(peer) = peer.filter(|_| !self.is_silent(node)) else { return false };
+        let payload = record::encode(offer).into();
+        let answer = tokio::select! {
+            answer = self.transport.call(&peer.address, MERGE_SERVICE, payload, 2 * MERGE_TIMEOUT) => answer,
+            () = self.falls_silent(node) => return false,
+        };
+        answer.is_ok_and(|answer| record::decode::<bool>("the answer to a merge offer", &answer) == Ok(true))
+    }
+
+    /// Moves the replicas of `right` to the nodes of `left`, and its leadership to this node. Returns its replica here,
+    /// or `None` if either range has changed its span, a node is down, or the time is up.
+    async fn bring_beside(self: &Arc<Self>, left: &Replica, right: &RangeDescriptor) -> Option<Arc<Replica>> {
+        let started = Instant::now();
+        let mut lined_up: Option<Instant> = None;
+        while started.elapsed() < MERGE_TIMEOUT && left.leadership() != Leadership::Follower {
+            let (target, peers) = (left.descriptor(), self.peers());
+            let local = self.filled_replica(right.range);
+            let known = local.as_ref().map(|replica| replica.descriptor());
+            let now = known.as_deref().filter(|now| now.generation >= right.generation).unwrap_or(right);
+            let is_up = |node: NodeId| node == self.node() || self.is_up(node, &peers);
+            if target.span.end != right.span.start
+                || now.span != right.span
+                || target.voters().count() != target.replicas.len()
+                || !target.replicas.iter().all(|place| is_up(place.node))
+            {
+                return None;
+            }
+            let is_colocated = target.is_colocated_with(now);
+            match local {
+                Some(replica) if replica.is_sticky() != Ok(false) => return None,
+                Some(replica) if is_colocated && replica.leadership() != Leadership::Follower => {
+                    return Some(replica);
+                }
+                Some(_) if is_colocated => {
+                    self.transfer(right.range, self.node()).await.ok()?;
+                }
+                _ if lined_up.is_none_or(|at| at.elapsed() >= LINE_UP_INTERVAL) => {
+                    let nodes: Vec<NodeId> = target.voters().map(|place| place.node).collect();
+                    tokio::join!(self.line_up(&target, &nodes), self.line_up(now, &nodes));
+                    lined_up = Some(Instant::now());
+                }
+                _ => {}
+            }
+            tokio::time::sleep(STEP_INTERVAL).await;
+        }
+        None
+    }
+
+    async fn merge_here(&self, left: &Arc<Replica>, right: &Replica) -> replication::Result<()> {
+        // Only a leader that has begun to serve keeps locks through the merge. What it answers does not matter.
+        let group: Arc<dyn Group> = left.clone();
+        let nothing = RangeRequest::Get { keys: Vec::new(), at: Timestamp::ZERO };
+        let _ = self.evaluator.execute(&group, nothing).await;
+        let mut attempts = 1;
+        loop {
+            match left.absorb(right).await {
+                Err(ReplicationError::Refused(_)) if attempts < ATTEMPTS_MAX => attempts += 1,
+                outcome => return outcome,
+            }
+            tokio::time::sleep(STEP_INTERVAL).await;
+        }
+    }
+}
+
+pub(crate) struct MergeService(pub Weak<Shared>);
+
+#[async_trait]
+impl Handler for MergeService {
+    async fn handle(&self, payload: Bytes) -> Result<Bytes, String> {
+        let shared = self.0.upgrade().ok_or("shutting down")?;
+        let offer: Offer = record::decode("a merge offer", &payload).map_err(|error| error.to_string())?;
+        // A task of its own: a caller that goes away must not leave a range frozen.
+        let is_merged = tokio::spawn(async move { shared.take_offer(offer).await }).await;
+        Ok(record::encode(&is_merged.unwrap_or(false)).into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_is_cold_only_since_its_last_busy_interval() {
+        let start = Instant::now();
+        let mut load = None;
+        let cold_for = [(0, 900), (5, 950), (10, 1000), (15, 9000), (20, 9001)].map(|(seconds, requests)| {
+            let at = start + Duration::from_secs(seconds);
+            let next = RecentLoad::next(load.as_ref(), requests, at, 10.0);
+            load = Some(next);
+            next.cold_for.as_secs()
+        });
+        assert_eq!(cold_for, [0, 5, 10, 0, 5]);
+    }
+}
