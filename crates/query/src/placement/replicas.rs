@@ -14,7 +14,7 @@ use crate::routing::sender::RangeSender;
 use crate::txn::coordinator::{Shared, TxnCoordinator};
 use cluster::Peer;
 use core_domain::placement::{REPLICAS_DEFAULT, Rule, Rules};
-use core_domain::{Feature, KvStore, Live, NodeId, NodeState, RangeId};
+use core_domain::{Feature, Live, NodeId, NodeState, RangeId};
 use futures::StreamExt;
 use parking_lot::Mutex;
 use replication::evaluate::RangeError;
@@ -147,7 +147,7 @@ impl Round<'_> {
         }
         let mut may_shrink = sender.transport.cluster_version().allows(Feature::Placement);
         if let Some(boundary) = self.rules.boundary_within(&descriptor.span) {
-            match TxnCoordinator::of(self.shared.clone()).split_at(boundary).await {
+            match TxnCoordinator::of(self.shared.clone()).split_until_merged(boundary).await {
                 Ok(()) => return,
                 Err(error) => {
                     tracing::info!(%range, %error, "failed to split a range between two placement rules: will retry")

@@ -9,6 +9,8 @@ mod failures;
 mod garbage;
 mod histories;
 mod leaders;
+mod merge_histories;
+mod merges;
 mod near;
 mod nearest;
 mod one_log;

@@ -466,3 +466,65 @@ async fn an_oracle_that_trusts_its_lease_serves_stale_reads() {
     assert_eq!(found.len(), 1);
     println!("{}", found[0]);
 }
+
+/// A transaction has appended to both lists, and is committed at its primary. Its intent in the right range is left.
+async fn half_resolved(cluster: &Cluster, recorder: &Recorder) -> Running {
+    let kv = cluster.kv(1);
+    kv.split_until_merged(&list(5)).await.unwrap();
+    let (mut running, txn) = (recorder.invoke(1), TxnId(kv.now().await.unwrap().0));
+    for number in [LEFT, RIGHT] {
+        let element = recorder.element();
+        running.append(number, element);
+        let writes = vec![write(number, element)];
+        let prewrite = RangeRequest::Prewrite { txn, primary: list(LEFT), writes, locked: vec![] };
+        execute(cluster, &list(number), prewrite).await.unwrap();
+    }
+    let commit = kv.now().await.unwrap();
+    let decide = RangeRequest::CommitPrimary { txn, primary: list(LEFT), commit, keys: vec![] };
+    assert_eq!(execute(cluster, &list(LEFT), decide).await, Ok(RangeResponse::Committed(commit)));
+    running
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_merge_that_forgets_intents_loses_an_append() {
+    catch(PlantedBug::MergeForgetsIntents, AnomalyKind::LostAppend, |bug| async move {
+        plant_if(bug);
+        let (cluster, recorder) = (Cluster::start(&[1]).await, Recorder::default());
+        half_resolved(&cluster, &recorder).await.finish(Outcome::Committed);
+        cluster.merge(1, &list(5)).await;
+        read_both(&*cluster.kv(1), &recorder).await;
+        recorder.history()
+    })
+    .await;
+}
+
+/// The intent holds the right range's closed timestamp below the commit.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_merge_that_keeps_the_higher_closed_timestamp_tears_a_snapshot() {
+    catch(PlantedBug::MergeKeepsLeftClosed, AnomalyKind::GSingle, |bug| async move {
+        plant_if(bug);
+        let (cluster, recorder) = (Cluster::start(&[1]).await, Recorder::default());
+        let writing = half_resolved(&cluster, &recorder).await;
+        let node = &cluster.nodes[&1];
+        let group = |number| node.store.group_at(&list(number)).unwrap() as Arc<dyn Group>;
+        let now = node.kv.now().await.unwrap();
+        for number in [LEFT, RIGHT] {
+            assert!(node.evaluator.close(&group(number), now).await.unwrap().is_some());
+        }
+        cluster.merge(1, &list(5)).await;
+
+        let mut reading = recorder.invoke(2);
+        let at = node.evaluator.closed(&*group(LEFT));
+        let request = RangeRequest::Get { keys: vec![list(LEFT), list(RIGHT)], at };
+        let answer = node.evaluator.read_closed(&group(LEFT), &request);
+        let Ok(RangeResponse::Values(values)) = answer else { panic!("{answer:?}") };
+        for (number, value) in [LEFT, RIGHT].into_iter().zip(values) {
+            reading.read(number, &decode(value));
+        }
+        reading.finish(Outcome::Committed);
+        writing.finish(Outcome::Committed);
+        read_both(&*node.kv, &recorder).await;
+        recorder.history()
+    })
+    .await;
+}

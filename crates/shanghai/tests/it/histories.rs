@@ -6,6 +6,7 @@
 
 mod causal;
 mod lists;
+mod merge_histories;
 mod registers;
 
 use crate::consistency::has_three_replicas;

@@ -28,6 +28,7 @@ mod large_cursors;
 mod logins;
 mod lost_writes;
 mod manual;
+mod merges;
 mod notify;
 mod online_indexes;
 mod operations;

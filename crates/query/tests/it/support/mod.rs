@@ -3,6 +3,7 @@
 
 pub mod faults;
 pub mod nodes;
+pub mod reshaping;
 pub mod seeds;
 
 use cluster::{MemoryNetwork, Peer, Transport};
