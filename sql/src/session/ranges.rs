@@ -16,15 +16,18 @@ impl Session {
     ) -> SqlResult<Outcome> {
         if self.txn.block != Block::None {
             let what = match plan {
-                RangesPlan::SplitAt(_) | RangesPlan::SplitApart(_) => format!("{} ... SPLIT", tag.0),
- RangesPlan::Unsplit(_) => format!("{} ... UNSPLIT", tag.0),
+                RangesPlan::SplitAt(_) | RangesPlan::SplitApart(_) => {
+                    format!("{} ... SPLIT", tag.0)
+                }
+                RangesPlan::Unsplit(_) => format!("{} ... UNSPLIT", tag.0),
                 RangesPlan::TransferLeader { .. } => "ALTER RANGE".to_owned(),
             };
             let message = format!("{what} cannot run inside a transaction block");
             return Err(SqlError::new("25001", message));
         }
         if matches!(plan, RangesPlan::Unsplit(_)) {
-            let allowed = self.server.config.cluster_view.cluster_version().require(Feature::Merges);
+            let allowed =
+                self.server.config.cluster_view.cluster_version().require(Feature::Merges);
             allowed.map_err(|error| SqlError::new("55000", error.to_string()))?;
         }
         let kv = self.server.kv.clone();

@@ -434,7 +434,7 @@ impl Transaction {
             fence_wait_limit: self.fence_wait_limit.get().cloned(),
             sent: Arc::default(),
             asynchronous: Arc::default(),
- prewritten: Arc::default(),
+            prewritten: Arc::default(),
             by_quorum: self.is_by_quorum(),
         };
         let bulk = bulk.clone();

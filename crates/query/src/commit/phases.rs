@@ -148,7 +148,9 @@ impl Transaction {
             let parts = commit.parts().await;
             let outcome = match parts.as_deref() {
                 Err(error) => Err(commit.failure(error.clone())),
-                Ok(parts) if commit.prewritten.load(Ordering::Relaxed) => self.two_phases(&commit, parts.to_vec(), started).await,
+                Ok(parts) if commit.prewritten.load(Ordering::Relaxed) => {
+                    self.two_phases(&commit, parts.to_vec(), started).await
+                }
                 Ok([part]) if commit.reads_within(part) => {
                     let outcome = commit.one_phase(part, started).await;
                     if let Ok(timestamp) = outcome {

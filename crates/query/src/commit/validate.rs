@@ -82,7 +82,7 @@ impl Transaction {
             reads: reads.into(),
             sent: Arc::default(),
             asynchronous: Arc::default(),
- prewritten: Arc::default(),
+            prewritten: Arc::default(),
             by_quorum: self.is_by_quorum(),
             fence_wait_limit: None,
         };

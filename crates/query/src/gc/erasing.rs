@@ -88,11 +88,13 @@ impl Shared {
     /// Answers the key of the span's row if that may go now.
     async fn erase(&self, key: Key, value: Value, threshold: Timestamp) -> Option<Key> {
         let erased = match dropped_span(&key, &value) {
-            Ok(span) => match self.ask_along(&span, |span| RangeRequest::Erase { span, threshold }).await {
-                // Its boundaries go with it, so that the empty ranges merge.
-                Ok(()) => self.release_boundaries(&span).await,
-                failed => failed,
-            },
+            Ok(span) => {
+                match self.ask_along(&span, |span| RangeRequest::Erase { span, threshold }).await {
+                    // Its boundaries go with it, so that the empty ranges merge.
+                    Ok(()) => self.release_boundaries(&span).await,
+                    failed => failed,
+                }
+            }
             Err(error) => Err(error),
         };
         match erased {

@@ -48,7 +48,8 @@ pub(crate) async fn watch(shared: Weak<Shared>) {
         for replica in sender.led_here() {
             let (range, descriptor) = (replica.range(), replica.descriptor());
             let count = *counts.entry(range).or_insert(sender.evaluator.requests(range));
-            let rate = before.get(&range).map_or(0, |before| count.saturating_sub(*before)) as f64 / seconds;
+            let rate = before.get(&range).map_or(0, |before| count.saturating_sub(*before)) as f64
+                / seconds;
             let is_hot = hot > 0 && rate > hot as f64 && range != SYSTEM_RANGE;
             if !is_hot || !shared.allows_merges() || !sender.could_share(&descriptor, rate) {
                 continue;
@@ -59,9 +60,8 @@ pub(crate) async fn watch(shared: Weak<Shared>) {
                     keys.push(key);
                     continue;
                 }
-                Some((_, samples)) => {
-                    split_key(&samples, &descriptor.span).map_or(Search::Sampling, Search::Confirming)
-                }
+                Some((_, samples)) => split_key(&samples, &descriptor.span)
+                    .map_or(Search::Sampling, Search::Confirming),
                 None => Search::Sampling,
             };
             sender.evaluator.start_sampling(range);
@@ -86,7 +86,9 @@ impl RangeSender {
                 && peer.state == NodeState::Live
                 && rule.localities.admit(&peer.locality)
                 && rule.leader_localities.admit(&peer.locality)
-                && reports.get(&peer.node).is_some_and(|other| can_take_half(rate, own, other.requests))
+                && reports
+                    .get(&peer.node)
+                    .is_some_and(|other| can_take_half(rate, own, other.requests))
         })
     }
 }
@@ -105,7 +107,8 @@ fn split_key(samples: &[Span], span: &Span) -> Option<Key> {
     }
     // A range keeps records beside the two keys after its first, so each half must have these.
     let lowest = span.start.next().next();
-    let inside = starts.into_iter().filter(|key| **key > lowest && span.contains(&key.next().next()));
+    let inside =
+        starts.into_iter().filter(|key| **key > lowest && span.contains(&key.next().next()));
     let judged = inside.filter_map(|key| Some((imbalance(samples, key)?, key)));
     judged.min().map(|(_, key)| key.clone())
 }

@@ -154,7 +154,8 @@ impl Shared {
         };
         let (mut loads, now) = (self.merges.loads.lock(), Instant::now());
         let next = |replica: &Arc<Replica>| {
-            let (range, requests) = (replica.range(), self.sender.evaluator.requests(replica.range()));
+            let (range, requests) =
+                (replica.range(), self.sender.evaluator.requests(replica.range()));
             (range, RecentLoad::next(loads.get(&range), requests, now, cold_max))
         };
         let next = led.iter().map(next).collect();
@@ -165,8 +166,12 @@ impl Shared {
     fn find_mergeable(&self, led: Vec<Arc<Replica>>) -> Vec<(Arc<RangeDescriptor>, Option<u64>)> {
         let mut found = Vec::new();
         for replica in led {
-            let (descriptor, cold_for) = (replica.descriptor(), self.merges.cold_for(replica.range()));
-            if descriptor.range == SYSTEM_RANGE || cold_for.is_zero() || replica.is_sticky() != Ok(false) {
+            let (descriptor, cold_for) =
+                (replica.descriptor(), self.merges.cold_for(replica.range()));
+            if descriptor.range == SYSTEM_RANGE
+                || cold_for.is_zero()
+                || replica.is_sticky() != Ok(false)
+            {
                 continue;
             }
             if replica.is_empty() == Ok(true) {
@@ -191,7 +196,11 @@ impl Shared {
     }
 
     /// Whether the left neighbor's leader has absorbed `right`.
-    async fn offer(self: &Arc<Self>, right: &RangeDescriptor, right_bytes: Option<u64>) -> KvResult<bool> {
+    async fn offer(
+        self: &Arc<Self>,
+        right: &RangeDescriptor,
+        right_bytes: Option<u64>,
+    ) -> KvResult<bool> {
         let sender = &self.sender;
         if right.range == SYSTEM_RANGE || sender.is_rule_boundary(&right.span.start) {
             return Ok(false);
@@ -251,19 +260,26 @@ impl RangeSender {
             answer = self.transport.call(&peer.address, MERGE_SERVICE, payload, 2 * MERGE_TIMEOUT) => answer,
             () = self.falls_silent(node) => return false,
         };
-        answer.is_ok_and(|answer| record::decode::<bool>("the answer to a merge offer", &answer) == Ok(true))
+        answer.is_ok_and(|answer| {
+            record::decode::<bool>("the answer to a merge offer", &answer) == Ok(true)
+        })
     }
 
     /// Moves the replicas of `right` to the nodes of `left`, and its leadership to this node. Returns its replica here,
     /// or `None` if either range has changed its span, a node is down, or the time is up.
-    async fn bring_beside(self: &Arc<Self>, left: &Replica, right: &RangeDescriptor) -> Option<Arc<Replica>> {
+    async fn bring_beside(
+        self: &Arc<Self>,
+        left: &Replica,
+        right: &RangeDescriptor,
+    ) -> Option<Arc<Replica>> {
         let started = Instant::now();
         let mut lined_up: Option<Instant> = None;
         while started.elapsed() < MERGE_TIMEOUT && left.leadership() != Leadership::Follower {
             let (target, peers) = (left.descriptor(), self.peers());
             let local = self.filled_replica(right.range);
             let known = local.as_ref().map(|replica| replica.descriptor());
-            let now = known.as_deref().filter(|now| now.generation >= right.generation).unwrap_or(right);
+            let now =
+                known.as_deref().filter(|now| now.generation >= right.generation).unwrap_or(right);
             let is_up = |node: NodeId| node == self.node() || self.is_up(node, &peers);
             if target.span.end != right.span.start
                 || now.span != right.span
@@ -315,7 +331,8 @@ pub(crate) struct MergeService(pub Weak<Shared>);
 impl Handler for MergeService {
     async fn handle(&self, payload: Bytes) -> Result<Bytes, String> {
         let shared = self.0.upgrade().ok_or("shutting down")?;
-        let offer: Offer = record::decode("a merge offer", &payload).map_err(|error| error.to_string())?;
+        let offer: Offer =
+            record::decode("a merge offer", &payload).map_err(|error| error.to_string())?;
         // A task of its own: a caller that goes away must not leave a range frozen.
         let is_merged = tokio::spawn(async move { shared.take_offer(offer).await }).await;
         Ok(record::encode(&is_merged.unwrap_or(false)).into())
@@ -330,12 +347,13 @@ mod tests {
     fn a_range_is_cold_only_since_its_last_busy_interval() {
         let start = Instant::now();
         let mut load = None;
-        let cold_for = [(0, 900), (5, 950), (10, 1000), (15, 9000), (20, 9001)].map(|(seconds, requests)| {
-            let at = start + Duration::from_secs(seconds);
-            let next = RecentLoad::next(load.as_ref(), requests, at, 10.0);
-            load = Some(next);
-            next.cold_for.as_secs()
-        });
+        let cold_for =
+            [(0, 900), (5, 950), (10, 1000), (15, 9000), (20, 9001)].map(|(seconds, requests)| {
+                let at = start + Duration::from_secs(seconds);
+                let next = RecentLoad::next(load.as_ref(), requests, at, 10.0);
+                load = Some(next);
+                next.cold_for.as_secs()
+            });
         assert_eq!(cold_for, [0, 5, 10, 0, 5]);
     }
 }

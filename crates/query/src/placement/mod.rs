@@ -21,9 +21,9 @@
 //! Imports `routing` and `txn`.
 
 pub(crate) mod attraction;
+pub(crate) mod boundaries;
 mod leader_choice;
 pub(crate) mod leaders;
-pub(crate) mod boundaries;
 pub(crate) mod load_splits;
 pub(crate) mod merges;
 pub(crate) mod moves;

@@ -124,7 +124,9 @@ impl RangeSender {
         let mut attempt = 0;
         loop {
             let outcome = match self.target(descriptor, None, attempt) {
-                Some(Target::Here(_)) => self.split_here(range, at.clone(), right, owners.clone()).await,
+                Some(Target::Here(_)) => {
+                    self.split_here(range, at.clone(), right, owners.clone()).await
+                }
                 Some(Target::There(place)) => {
                     let at = at.clone();
                     let payload = encode(&match owners.clone() {
@@ -149,7 +151,9 @@ impl RangeSender {
                 {
                     self.cache.learn_leader(range, leader.as_ref());
                     // It may have moved to other nodes, or have been merged.
-                    if leader.is_none() && let Some(found) = self.relocate(descriptor).await {
+                    if leader.is_none()
+                        && let Some(found) = self.relocate(descriptor).await
+                    {
                         self.correct(range, Some(&found)).await;
                         return Err(RangeError::WrongRange { actual: Some((*found).clone()) });
                     }

@@ -16,7 +16,7 @@ use cluster::Handler;
 use core_domain::{Feature, Key, NodeId, NodeState, RangeId, record};
 use parking_lot::Mutex;
 use replication::range::placement::Progress;
-use replication::{Leadership, RangeDescriptor, Replica, ReplicaRole};
+use replication::{Leadership, RangeDescriptor, Replica};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Weak};
@@ -114,13 +114,6 @@ impl Pins {
     }
 }
 
-/// Whether the range has voters on exactly `nodes`, and no learner.
-pub(crate) fn is_on(descriptor: &RangeDescriptor, nodes: &[NodeId]) -> bool {
-    let mut places = descriptor.replicas.iter();
-    descriptor.replicas.len() == nodes.len()
-        && places.all(|place| place.role == ReplicaRole::Voter && nodes.contains(&place.node))
-}
-
 impl RangeSender {
     /// Whether the ranges on the two sides of `key` have different rules, and must not merge. Also true while this
     /// node does not know the rules yet.
@@ -130,7 +123,7 @@ impl RangeSender {
     }
 
     /// From any node: has the range's replicas moved to `nodes`, and kept there for [`PIN_DURATION`]. It does not wait:
-    /// call it again until the range's descriptor [`is_on`] them. With its own nodes, it holds a range in place.
+    /// call it again until the range's descriptor names them. With its own nodes, it holds a range in place.
     pub(crate) async fn line_up(self: &Arc<Self>, descriptor: &RangeDescriptor, nodes: &[NodeId]) {
         if !self.transport.cluster_version().allows(Feature::Placement) {
             return;

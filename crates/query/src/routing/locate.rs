@@ -171,8 +171,6 @@ fn newer(
     if replica.leadership() != Leadership::Follower {
         return Some(own);
     }
-    let ahead = |known: &Arc<RangeDescriptor>| {
-        known.generation > own.generation
-    };
+    let ahead = |known: &Arc<RangeDescriptor>| known.generation > own.generation;
     Some(known.filter(ahead).unwrap_or(own))
 }

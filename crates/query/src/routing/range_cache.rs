@@ -22,7 +22,9 @@ impl Inner {
     /// The generation under which a key is held only rises, also through splits and merges.
     fn knows_newer(&self, descriptor: &RangeDescriptor) -> bool {
         let mut known = self.by_start.values();
-        known.any(|known| known.generation > descriptor.generation && known.span.overlaps(&descriptor.span))
+        known.any(|known| {
+            known.generation > descriptor.generation && known.span.overlaps(&descriptor.span)
+        })
     }
 }
 
@@ -118,7 +120,9 @@ mod tests {
     #[test]
     fn a_merge_replaces_both_ranges_and_an_old_answer_does_not_bring_one_back() {
         let cache = RangeCache::default();
-        for known in [range(1, 2, "", "m"), range(2, 5, "m", ""), range(1, 7, "", ""), range(2, 6, "m", "")] {
+        for known in
+            [range(1, 2, "", "m"), range(2, 5, "m", ""), range(1, 7, "", ""), range(2, 6, "m", "")]
+        {
             cache.learn(&known);
         }
         assert_eq!(cache.at(&Key::from(&b"z"[..])).as_deref(), Some(&range(1, 7, "", "")));

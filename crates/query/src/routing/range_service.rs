@@ -69,7 +69,12 @@ pub(crate) enum Envelope {
         txn: TxnId,
     },
     /// As `Split`, and the new boundary has these owners. Needs cluster version 6.
-    SplitWithOwners { range: RangeId, at: Key, right: RangeId, owners: Vec<Key> },
+    SplitWithOwners {
+        range: RangeId,
+        at: Key,
+        right: RangeId,
+        owners: Vec<Key>,
+    },
 }
 
 #[derive(Serialize, Deserialize)]

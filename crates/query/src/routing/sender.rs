@@ -651,7 +651,7 @@ impl RangeSender {
             | RangeRequest::FindIntents { .. }
             | RangeRequest::Export(_)
             | RangeRequest::AdvanceOracle { .. }
- | RangeRequest::ChangeOwners { .. }
+            | RangeRequest::ChangeOwners { .. }
             | RangeRequest::FindTxn { .. } => timeout = self.tuning.outcome_timeout,
             RangeRequest::Confirmed(inner) => {
                 let (inner, timeout) = self.for_the_road(inner, asked);

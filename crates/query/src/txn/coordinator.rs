@@ -9,8 +9,8 @@
 
 use crate::gc::snapshots::Snapshots;
 use crate::handoff::log::HandOffLog;
-use crate::placement::quiescence::Quiescence;
 use crate::placement::merges::{self, MERGE_SERVICE, MergeService, Merges};
+use crate::placement::quiescence::Quiescence;
 use crate::placement::{load_splits, size_splits};
 use crate::routing::sender::{PeerList, RangeSender, SendTuning};
 use crate::timestamp::closing::{CLOSING_SERVICE, ClosingService};
@@ -24,13 +24,11 @@ use cluster::Transport;
 use core_domain::history::{Export, ExportPage};
 use core_domain::{
     ConsistencyLevel, HandOff, Key, KvError, KvResult, KvStore, KvTransaction, LockMode, LockWait,
-    LockedValue, NodeId, OtherWaits, PointRead, RangeId, ReadWish, Span, Timestamp, TxnId, TxnOptions,
-    TxnStatus, WaitPolicy, next_node_key,
+    LockedValue, NodeId, OtherWaits, PointRead, RangeId, ReadWish, Span, Timestamp, TxnId,
+    TxnOptions, TxnStatus, WaitPolicy, next_node_key,
 };
 use parking_lot::Mutex;
-use replication::evaluate::{
-    Evaluator, RangeRequest, RangeResponse, TXN_EXPIRY, WaitReport,
-};
+use replication::evaluate::{Evaluator, RangeRequest, RangeResponse, TXN_EXPIRY, WaitReport};
 use replication::{Replica, SYSTEM_RANGE, Store};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::AtomicBool;

@@ -154,7 +154,10 @@ async fn causal_sessions_through_merges_forget_nothing() {
     let reshaping = reshape(&mut cluster, &nodes, [2, 4].map(Causal::key));
     let (steps, done) = tokio::join!(workload.run(&nodes), reshaping);
     let ((writes, _), near) = (causal::count(&steps), causal::count_follower_reads(&steps));
-    assert!(writes > 50 && near > 100, "too little to judge: {writes} writes, {near} follower reads");
+    assert!(
+        writes > 50 && near > 100,
+        "too little to judge: {writes} writes, {near} follower reads"
+    );
     judge(&check::causal::check(&steps), &done);
 }
 
@@ -162,6 +165,7 @@ async fn causal_sessions_through_merges_forget_nothing() {
 #[test]
 fn histories_hold_whatever_the_seed() {
     let is_soak = std::env::var_os("SHANGHAI_SOAK").is_some();
-    let (name, seconds) = if is_soak { ("_through_merges_", 900) } else { ("money_through_merges", 0) };
+    let (name, seconds) =
+        if is_soak { ("_through_merges_", 900) } else { ("money_through_merges", 0) };
     with_many_seeds(name, Duration::from_secs(seconds));
 }

@@ -215,7 +215,8 @@ async fn a_replica_that_lacks_the_frozen_data_is_rebuilt_from_a_snapshot() {
     cluster.transfer(right, 1).await;
     cluster.kill(3, 7).await;
     put(&cluster.kv(1), &[("y", "3")]).await.unwrap();
-    let [left, frozen] = [DATA_RANGE, right].map(|range| cluster.nodes[&1].store.group(range).unwrap());
+    let [left, frozen] =
+        [DATA_RANGE, right].map(|range| cluster.nodes[&1].store.group(range).unwrap());
     let follower = cluster.nodes[&2].store.group(right).unwrap();
     // The store abandons a merge that no leader is at work on, and may come first.
     loop {

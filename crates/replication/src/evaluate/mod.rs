@@ -63,7 +63,8 @@ use crate::range::observer::Observer;
 use crate::range::replica::Leadership;
 use async_trait::async_trait;
 use core_domain::{
-    Clock, Key, KvError, KvResult, LogSequenceNumber, PushdownDecoder, RangeId, Span, Timestamp, TxnId,
+    Clock, Key, KvError, KvResult, LogSequenceNumber, PushdownDecoder, RangeId, Span, Timestamp,
+    TxnId,
 };
 use lock::deadlock::WaitGraph;
 use parking_lot::{Mutex, RwLock};
@@ -310,7 +311,9 @@ impl Evaluator {
             RangeRequest::AdvanceOracle { above } => {
                 Box::pin(at.advance_oracle(above)).await.map(|()| RangeResponse::Done)
             }
-            RangeRequest::ChangeOwners { generation, change } => Box::pin(at.change_owners(generation, change)).await,
+            RangeRequest::ChangeOwners { generation, change } => {
+                Box::pin(at.change_owners(generation, change)).await
+            }
             RangeRequest::Confirmed(_) => {
                 Err(KvError::Internal("a request to confirm what is confirmed".into()).into())
             }
@@ -508,7 +511,13 @@ impl Observer for Evaluator {
         self.gate(frozen.range).freeze(frozen.generation, led_in, &self.locks);
     }
 
-    fn merging(&self, merged: &RangeDescriptor, right: &RangeDescriptor, index: LogSequenceNumber, led_in: Option<u64>) {
+    fn merging(
+        &self,
+        merged: &RangeDescriptor,
+        right: &RangeDescriptor,
+        index: LogSequenceNumber,
+        led_in: Option<u64>,
+    ) {
         self.merge_gates(merged, right, index, led_in);
     }
 
@@ -523,7 +532,13 @@ impl Observer for Evaluator {
         self.changes.fetch_add(1, Ordering::AcqRel);
     }
 
-    fn rest_ended(&self, range: RangeId, index: LogSequenceNumber, closed: Timestamp, drawn: Timestamp) {
+    fn rest_ended(
+        &self,
+        range: RangeId,
+        index: LogSequenceNumber,
+        closed: Timestamp,
+        drawn: Timestamp,
+    ) {
         let gate = self.gate(range);
         gate.closed.lock().raise_as_of(index, closed);
         gate.state.lock().raise(drawn);

@@ -27,15 +27,17 @@ use crate::range::observer::Observer;
 use crate::range::rebuild;
 use bytes::Bytes;
 use core_domain::planted::{PlantedBug, is_planted};
-use core_domain::{Generation, Key, LogSequenceNumber, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
+use core_domain::{
+    Generation, Key, LogSequenceNumber, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId,
+};
 use futures::{Stream, StreamExt};
 use merge::MergeStep;
-use registry::{Registry, Slot};
 use openraft::storage::{
     ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot,
 };
 use openraft::{EntryPayload, LogIdOptionExt, OptionalSend};
 use parking_lot::{Mutex, RwLock};
+use registry::{Registry, Slot};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
@@ -275,7 +277,11 @@ impl MachineState {
     async fn apply_chunk(&self, chunk: Vec<EntryResponder<TypeConfig>>) -> Result<()> {
         let mut staged = self.begin();
         for (entry, responder) in chunk {
-            if staged.right.is_some() || staged.checksum.is_some() || staged.merge.is_some() || reads_state(&entry) {
+            if staged.right.is_some()
+                || staged.checksum.is_some()
+                || staged.merge.is_some()
+                || reads_state(&entry)
+            {
                 // What follows a split is evaluated against its outcome, and a split copies records
                 // of what precedes it.
                 self.commit(staged).await?;
@@ -426,7 +432,9 @@ impl MachineState {
         }
         self.log.wait_written(applied.index).await;
         match staged.merge {
-            Some(step) => self.write_merge_step(step, staged.batch, &staged.state.descriptor, applied)?,
+            Some(step) => {
+                self.write_merge_step(step, staged.batch, &staged.state.descriptor, applied)?
+            }
             None => self.write(staged.batch, false)?,
         }
         let garbage = self.engine.garbage();
@@ -535,7 +543,11 @@ impl MachineState {
             drop(slots);
             self.contents.store(0, Ordering::SeqCst);
             let index = LogSequenceNumber(meta.last_log_id.index().unwrap_or(0));
-            self.observer.installing(self.range, index, !before.contains_span(&staged.descriptor.span));
+            self.observer.installing(
+                self.range,
+                index,
+                !before.contains_span(&staged.descriptor.span),
+            );
             snapshot::install(&*self.engine, meta, &staged, before, merge::deletion_of(&replaced))?;
             replaced.iter().for_each(|old| self.tell(HostEvent::Merged { range: old.range }));
             note_committed(&*self.engine, &staged.descriptor)?;

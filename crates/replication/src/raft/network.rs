@@ -124,7 +124,9 @@ pub enum Message {
     /// To every node, from one that wants to empty its replica of the range: is yours sound?
     Soundness,
     /// From a leader that merges the range: answer `Done` once you have applied this generation.
-    ConfirmGeneration { generation: Generation },
+    ConfirmGeneration {
+        generation: Generation,
+    },
     /// To every node: was the range merged away?
     MergeOutcome(Box<MergeQuestion>),
 }

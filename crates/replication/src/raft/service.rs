@@ -161,10 +161,12 @@ pub(crate) async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
             }
             Reply::Done
         }
-        Message::ConfirmGeneration { generation } => match replica.confirm_generation(generation).await {
-            true => Reply::Done,
-            false => Reply::Absent,
-        },
+        Message::ConfirmGeneration { generation } => {
+            match replica.confirm_generation(generation).await {
+                true => Reply::Done,
+                false => Reply::Absent,
+            }
+        }
         Message::Soundness
         | Message::MergeOutcome(_)
         | Message::Create { .. }

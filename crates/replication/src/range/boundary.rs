@@ -52,14 +52,21 @@ pub enum OwnerChange {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BoundaryCommand {
     /// As [`Body::Split`](crate::Body::Split), and the new boundary has these owners.
-    Split { at: Key, right: RangeId, owners: Vec<Key> },
+    Split {
+        at: Key,
+        right: RangeId,
+        owners: Vec<Key>,
+    },
     ChangeOwners(OwnerChange),
     /// In the right range's log. Refused if the boundary is sticky.
     Freeze(Freeze),
     /// In the right range's log, once the merge can no longer be applied.
     Thaw,
     /// In the left range's log: it takes over the span of `right`, which is frozen on every node.
-    Merge { right: RangeDescriptor, freeze: Freeze },
+    Merge {
+        right: RangeDescriptor,
+        freeze: Freeze,
+    },
     /// In the left range's log: raises the generation, so that a merge still on its way is refused.
     AbandonMerge,
 }

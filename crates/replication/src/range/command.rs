@@ -169,7 +169,9 @@ impl Command {
                 Body::Erase { span, threshold }
             }
             7 => Body::Checksum(postcard::from_bytes(&bytes).map_err(|e| damaged(&e.to_string()))?),
-            8 => Body::Boundary(record::decode("its body", &bytes).map_err(|e| damaged(&e.to_string()))?),
+            8 => Body::Boundary(
+                record::decode("its body", &bytes).map_err(|e| damaged(&e.to_string()))?,
+            ),
             other => return Err(damaged(&format!("unknown kind {other}"))),
         };
         Ok(Self { range, generation, term, body })
@@ -182,7 +184,8 @@ impl Command {
             | Body::UpdateDescriptor(_)
             | Body::Noop
             | Body::Erase { .. }
-            | Body::Checksum(_) | Body::Boundary(_) => 128,
+            | Body::Checksum(_)
+            | Body::Boundary(_) => 128,
         }
     }
 }

@@ -124,15 +124,19 @@ impl Store {
             return Some(outcome);
         }
         let members = question.descriptor.replicas.iter();
-        let members = members.map(|place| Place { node: place.node, address: place.address.clone() });
+        let members =
+            members.map(|place| Place { node: place.node, address: place.address.clone() });
         let places = members.chain(self.peers().known_places());
-        let mut addresses: BTreeMap<_, _> = places.map(|place| (place.node, place.address)).collect();
+        let mut addresses: BTreeMap<_, _> =
+            places.map(|place| (place.node, place.address)).collect();
         addresses.remove(&self.node());
         let mut answers = FuturesUnordered::new();
         for (node, address) in addresses {
             let message = Message::MergeOutcome(Box::new(question.clone()));
-            let envelope = Envelope { node, range: question.descriptor.range, to: 0.into(), message };
-            answers.push(async move { self.peers().send(&address, &envelope, ANSWER_TIMEOUT).await });
+            let envelope =
+                Envelope { node, range: question.descriptor.range, to: 0.into(), message };
+            answers
+                .push(async move { self.peers().send(&address, &envelope, ANSWER_TIMEOUT).await });
         }
         while let Some(answer) = answers.next().await {
             if let Ok(Reply::MergeOutcome(outcome)) = answer {
@@ -173,7 +177,8 @@ impl Store {
         // One view for all three: a missing record counts only if the replica is whole and past the merge.
         let view = self.engine().snapshot();
         let installing = view.get(Cf::Raft, &format::key(left.range(), Tag::Installing));
-        let descriptor: Option<RangeDescriptor> = read_record(&*view, left.range(), Tag::Descriptor)?;
+        let descriptor: Option<RangeDescriptor> =
+            read_record(&*view, left.range(), Tag::Descriptor)?;
         let is_past = descriptor.is_some_and(|descriptor| {
             descriptor.generation > freeze.left_generation
                 && descriptor.span.contains(&freeze.left_start)
@@ -195,7 +200,8 @@ pub(crate) async fn resolve_interrupted(store: Weak<Store>) {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let Some(store) = store.upgrade() else { return };
         let mut frozen = store.groups();
-        frozen.retain(|replica| replica.is_frozen() && !replica.is_moving() && !replica.is_stopped());
+        frozen
+            .retain(|replica| replica.is_frozen() && !replica.is_moving() && !replica.is_stopped());
         let identity = |replica: &Arc<Replica>| (replica.range(), replica.descriptor().generation);
         let before = std::mem::replace(&mut seen, frozen.iter().map(identity).collect());
         // As a rule a follower sees its merge applied before the next check.

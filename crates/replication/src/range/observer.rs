@@ -20,7 +20,13 @@ pub trait Observer: Send + Sync + 'static {
 
     /// The replica here rested at entry `index`, and has everything up to `closed`. If it leads, nothing may commit at or below
     /// `drawn` any more: others may come to hear that so much is closed.
-    fn rest_ended(&self, range: RangeId, index: LogSequenceNumber, closed: Timestamp, drawn: Timestamp) {
+    fn rest_ended(
+        &self,
+        range: RangeId,
+        index: LogSequenceNumber,
+        closed: Timestamp,
+        drawn: Timestamp,
+    ) {
         let _ = (range, index, closed, drawn);
     }
 
@@ -36,7 +42,13 @@ pub trait Observer: Send + Sync + 'static {
     }
 
     /// Called before the merge in entry `index` is written: combine what is kept per range (rule 10).
-    fn merging(&self, merged: &RangeDescriptor, right: &RangeDescriptor, index: LogSequenceNumber, led_in: Option<u64>) {
+    fn merging(
+        &self,
+        merged: &RangeDescriptor,
+        right: &RangeDescriptor,
+        index: LogSequenceNumber,
+        led_in: Option<u64>,
+    ) {
         let _ = (merged, right, index, led_in);
     }
 

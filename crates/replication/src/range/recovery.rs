@@ -68,7 +68,9 @@ pub fn plan(survivors: &[Survivor]) -> Result<RecoveryPlan> {
     for (range, replicas) in by_range {
         if let Some(start) = merged_away(&replicas, survivors) {
             // A left replica that has yet to apply the merge needs the data beside it.
-            let is_needed = |node| survivors.iter().any(|one| one.node == node && one.descriptor.span.end == *start);
+            let is_needed = |node| {
+                survivors.iter().any(|one| one.node == node && one.descriptor.span.end == *start)
+            };
             let unneeded = replicas.iter().filter(|one| !is_needed(one.node));
             plan.removed.extend(unneeded.map(|one| (one.node, range)));
             continue;
@@ -118,7 +120,8 @@ pub fn plan(survivors: &[Survivor]) -> Result<RecoveryPlan> {
 
 /// The first key of the range of `replicas`, if a survivor knows that it was merged into another.
 fn merged_away<'a>(replicas: &[&'a Survivor], survivors: &[Survivor]) -> Option<&'a Key> {
-    let newest = replicas.iter().copied().map(|one| &one.descriptor).max_by_key(|known| known.generation)?;
+    let newest =
+        replicas.iter().copied().map(|one| &one.descriptor).max_by_key(|known| known.generation)?;
     survivors.iter().any(|one| one.descriptor.supersedes(newest)).then_some(&newest.span.start)
 }
 

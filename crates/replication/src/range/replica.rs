@@ -278,8 +278,14 @@ impl Replica {
     }
 
     /// As [`split`](Self::split), and the new boundary has `owners` (`boundary.rs`). Needs cluster version 6.
-    pub async fn split_with_owners(&self, at: core_domain::Key, right: RangeId, owners: Vec<core_domain::Key>) -> Result<Applied> {
-        self.propose_split(Body::Boundary(Box::new(BoundaryCommand::Split { at, right, owners }))).await
+    pub async fn split_with_owners(
+        &self,
+        at: core_domain::Key,
+        right: RangeId,
+        owners: Vec<core_domain::Key>,
+    ) -> Result<Applied> {
+        self.propose_split(Body::Boundary(Box::new(BoundaryCommand::Split { at, right, owners })))
+            .await
     }
 
     async fn propose_split(&self, body: Body) -> Result<Applied> {
@@ -698,11 +704,12 @@ async fn run(
     let network = Network { peers, range, append_timeout, pulse: pulse.clone(), wanted: heard };
     let enable_elect = !rebuild::is_marked(&*around.engine, range)?;
     let config = Arc::new(openraft::Config { enable_elect, ..tuning.raft_config(range)? });
-    let raft = Raft::new(id, config, network, log.clone(), machine.clone())
-        .await
-        .map_err(|fatal| match machine.needs_snapshot() {
-            true => ReplicationError::Damaged(fatal.to_string()),
-            false => ReplicationError::Stopped { range, reason: fatal.to_string() },
+    let raft =
+        Raft::new(id, config, network, log.clone(), machine.clone()).await.map_err(|fatal| {
+            match machine.needs_snapshot() {
+                true => ReplicationError::Damaged(fatal.to_string()),
+                false => ReplicationError::Stopped { range, reason: fatal.to_string() },
+            }
         })?;
     let metrics = raft.metrics();
     Ok(Running { raft, machine, log, metrics, pulse, wanted, roused: Notify::new() })

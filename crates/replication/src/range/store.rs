@@ -357,14 +357,21 @@ impl Store {
 
     /// Holds the span of `snapshot` for its range, unless another replica here holds part of it. One whose range was
     /// merged away does not count: the installation deletes it.
-    pub(crate) fn reserve_span(&self, snapshot: &RangeDescriptor) -> std::result::Result<(), RangeId> {
+    pub(crate) fn reserve_span(
+        &self,
+        snapshot: &RangeDescriptor,
+    ) -> std::result::Result<(), RangeId> {
         let (range, span) = (snapshot.range, &snapshot.span);
         let slots = self.around.registry.lock();
         let mut spans = self.around.spans.lock();
         let mut is_free = true;
         for (other, held) in spans.iter() {
             if *other != range && !held.is_empty() && held.overlaps(span) {
-                slots.replaceable(&**self.engine(), *other, snapshot).ok().flatten().ok_or(*other)?;
+                slots
+                    .replaceable(&**self.engine(), *other, snapshot)
+                    .ok()
+                    .flatten()
+                    .ok_or(*other)?;
                 is_free = false;
             }
         }
@@ -568,7 +575,9 @@ impl Store {
         self.damaged.write().insert(range, error);
         // Its data stay until the repair deletes them, so no snapshot may be installed over them.
         let _slots = self.around.registry.lock();
-        if let Ok(Some(stored)) = read_record::<RangeDescriptor>(&**self.engine(), range, Tag::Descriptor) {
+        if let Ok(Some(stored)) =
+            read_record::<RangeDescriptor>(&**self.engine(), range, Tag::Descriptor)
+        {
             self.around.spans.lock().entry(range).or_insert(stored.span);
         }
     }

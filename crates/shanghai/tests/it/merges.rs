@@ -72,14 +72,20 @@ fn the_ranges_of_a_dropped_table_merge() {
 fn a_range_that_is_hot_over_many_keys_splits_and_merges_only_when_it_is_cold() {
     let nodes = three_nodes();
     let server = nodes[0].server();
-    psql(&server, "CREATE TABLE t AS SELECT generate_series(1, 1000) AS id; ALTER TABLE t ADD PRIMARY KEY (id)");
+    psql(
+        &server,
+        "CREATE TABLE t AS SELECT generate_series(1, 1000) AS id; ALTER TABLE t ADD PRIMARY KEY (id)",
+    );
     psql(&server, "ALTER SYSTEM SET range_requests_max = 30");
     psql(&server, "ALTER SYSTEM SET range_merge_delay = '3s'");
     let before = ranges(&server);
     let script = nodes[0].data_dir().with_extension("sql");
     std::fs::write(&script, "\\set id random(1, 1000)\nSELECT * FROM t WHERE id = :id;\n").unwrap();
     let read_for = |seconds| {
-        pgbench(&server, &["-n", "-M", "prepared", "-R", "200", "-T", seconds, "-f", script.to_str().unwrap()]);
+        pgbench(
+            &server,
+            &["-n", "-M", "prepared", "-R", "200", "-T", seconds, "-f", script.to_str().unwrap()],
+        );
     };
     overtime::blocking_until(|| {
         read_for("4");

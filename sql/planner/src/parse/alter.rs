@@ -326,7 +326,9 @@ impl Parser<'_> {
             return Ok(Stmt::AlterObject { kind, name, if_exists, action });
         }
         match kind {
-            ObjectKind::Index if self.at_word("split") || self.at_word("unsplit") => self.split(kind, name, if_exists),
+            ObjectKind::Index if self.at_word("split") || self.at_word("unsplit") => {
+                self.split(kind, name, if_exists)
+            }
             ObjectKind::Index => self.unsupported("this form of ALTER INDEX"),
             ObjectKind::MaterializedView => {
                 self.unsupported("this form of ALTER MATERIALIZED VIEW")

@@ -134,7 +134,11 @@ impl Fences {
 
     /// The effects that move the fences of the range at `right` to the range at `left`. A transaction with one in each
     /// gets one over all their spans, which is decided if either was.
-    pub fn merge(reader: &dyn EngineReader, left: &Key, right: &Key) -> Result<Vec<EngineOp>, KvError> {
+    pub fn merge(
+        reader: &dyn EngineReader,
+        left: &Key,
+        right: &Key,
+    ) -> Result<Vec<EngineOp>, KvError> {
         let mut of_left = Self::load(reader, left)?.0;
         let mut ops = Vec::new();
         for (txn, mut fence) in Self::load(reader, right)?.0 {

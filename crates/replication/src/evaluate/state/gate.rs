@@ -179,7 +179,8 @@ impl Gate {
     /// message may be late, and what is held here counts.
     pub fn expect_leadership(&self, term: u64, span: &Span, take: impl FnOnce()) {
         let mut state = self.state.lock();
-        if state.term == 0 && state.shut_in == 0 && state.handed_over == 0 && !state.is_interrupted {
+        if state.term == 0 && state.shut_in == 0 && state.handed_over == 0 && !state.is_interrupted
+        {
             take();
             state.inherited = term + 1;
             state.locked = Some(span.clone());
@@ -217,7 +218,9 @@ impl Gate {
     /// The range is frozen under `generation`. Its locks stay if this node, which led in `led_in`, has granted them.
     pub fn freeze(&self, generation: Generation, led_in: Option<u64>, locks: &Mutex<LockTable>) {
         let mut state = self.state.lock();
-        if !led_in.is_some_and(|term| state.has_locks_in(term)) && let Some(span) = state.locked.take() {
+        if !led_in.is_some_and(|term| state.has_locks_in(term))
+            && let Some(span) = state.locked.take()
+        {
             state.inherited = 0;
             locks.lock().leave(&span);
         }
@@ -225,7 +228,14 @@ impl Gate {
     }
 
     /// This range becomes `merged` by absorbing `right`, which is frozen and has `right_span`.
-    pub fn absorb(&self, right: &Gate, merged: &RangeDescriptor, right_span: &Span, led_in: Option<u64>, locks: &Mutex<LockTable>) {
+    pub fn absorb(
+        &self,
+        right: &Gate,
+        merged: &RangeDescriptor,
+        right_span: &Span,
+        led_in: Option<u64>,
+        locks: &Mutex<LockTable>,
+    ) {
         let (has_locks, max_ts, undrawn) = {
             let mut right = right.state.lock();
             (right.locked.take().is_some(), right.max_ts, right.undrawn)

@@ -32,9 +32,10 @@ pub(super) fn passes_freeze(body: &Body) -> bool {
     match body {
         Body::Noop | Body::Checksum(_) => true,
         Body::Boundary(command) => **command == BoundaryCommand::Thaw,
-        Body::Write { .. } | Body::Split { .. } | Body::UpdateDescriptor(_) | Body::Erase { .. } => {
-            false
-        }
+        Body::Write { .. }
+        | Body::Split { .. }
+        | Body::UpdateDescriptor(_)
+        | Body::Erase { .. } => false,
     }
 }
 

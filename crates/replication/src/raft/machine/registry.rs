@@ -70,8 +70,8 @@ impl Slots {
             return Ok(None);
         };
         let freeze = Boundary::read(engine, &old.span.start)?.freeze;
-        let is_needed =
-            freeze.is_some_and(|freeze| freeze.left != snapshot.range && self.awaits_merge(&freeze));
+        let is_needed = freeze
+            .is_some_and(|freeze| freeze.left != snapshot.range && self.awaits_merge(&freeze));
         Ok((!is_needed).then_some(old))
     }
 

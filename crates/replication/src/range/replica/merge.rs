@@ -48,7 +48,10 @@ impl Replica {
         self.refuse_frozen()?;
         right.refuse_frozen()?;
         // A replica that is down is found out before anything stops serving.
-        tokio::try_join!(self.confirm_everywhere(&left_before), right.confirm_everywhere(&right_before))?;
+        tokio::try_join!(
+            self.confirm_everywhere(&left_before),
+            right.confirm_everywhere(&right_before)
+        )?;
 
         let generation = Generation(right_before.generation.0 + 1);
         let frozen = RangeDescriptor { generation, ..(*right_before).clone() };

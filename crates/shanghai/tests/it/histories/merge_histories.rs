@@ -22,7 +22,8 @@ const RESHAPE_PAUSE: Duration = Duration::from_millis(300);
 fn sql_keeps_its_guarantees_while_ranges_split_move_and_merge() {
     let network = Network::new(4);
     let mut nodes = NodeProcess::cluster_on(&network, binary());
-    let cluster = &Cluster { servers: nodes.iter().map(NodeProcess::server).collect(), network: &network };
+    let cluster =
+        &Cluster { servers: nodes.iter().map(NodeProcess::server).collect(), network: &network };
     let workloads: [Box<dyn Workload>; 3] = [
         Box::new(Lists::new(cluster, Serializable, 0)),
         Box::new(Causal::new(cluster, 0, true)),
@@ -60,7 +61,8 @@ fn sql_keeps_its_guarantees_while_ranges_split_move_and_merge() {
             }
         });
         let faults = scope.spawn(|| {
-            let (began, duration) = (Instant::now(), Duration::from_secs(if soak() { 300 } else { 15 }));
+            let (began, duration) =
+                (Instant::now(), Duration::from_secs(if soak() { 300 } else { 15 }));
             while began.elapsed() < duration {
                 disturb(&mut nodes, &network, &mut random);
             }
@@ -76,7 +78,10 @@ fn sql_keeps_its_guarantees_while_ranges_split_move_and_merge() {
     workloads.iter().for_each(|workload| workload.judge(cluster));
     let (merges, moves) = counts(&nodes);
     println!("{merges} merges, {moves} moves");
-    assert!(merges >= MERGES_MIN && moves > 0, "too little happened: {merges} merges, {moves} moves");
+    assert!(
+        merges >= MERGES_MIN && moves > 0,
+        "too little happened: {merges} merges, {moves} moves"
+    );
 }
 
 /// Splits one of the tables, and lets its ranges merge again. The allocator moves some of them in between.
@@ -85,7 +90,11 @@ fn reshape(client: &mut Client<'_>) {
     client.in_session("SELECT 1", |session, random| {
         let table = random.choose(&TABLES);
         let sql = match random.below(2) {
-            0 => format!("ALTER TABLE {table} SPLIT AT VALUES ({}), ({})", 1 + random.below(2), 3 + random.below(3)),
+            0 => format!(
+                "ALTER TABLE {table} SPLIT AT VALUES ({}), ({})",
+                1 + random.below(2),
+                3 + random.below(3)
+            ),
             _ => format!("ALTER TABLE {table} UNSPLIT ALL"),
         };
         session.query(&sql).is_ok()
@@ -129,7 +138,11 @@ impl Workload for Bank {
 
     fn judge(&self, _: &Cluster<'_>) {
         assert!(self.has_enough(), "too little to judge");
-        let found = bank::check(&self.statements.lock().unwrap(), ACCOUNTS, ACCOUNTS as i64 * OPENING_BALANCE);
+        let found = bank::check(
+            &self.statements.lock().unwrap(),
+            ACCOUNTS,
+            ACCOUNTS as i64 * OPENING_BALANCE,
+        );
         assert!(found.is_empty(), "{}", found[0]);
     }
 }
