@@ -223,7 +223,11 @@ impl Shared {
             // Each is asked: that its node is heard does not say that it has a majority.
             let asked = replicas.iter().map(|replica| async move {
                 let nothing = RangeRequest::Get { keys: Vec::new(), at };
-                self.sender.send(&replica.descriptor(), nothing).await
+                match self.sender.send(&replica.descriptor(), nothing).await {
+                    // It was merged away, and this replica will never get further.
+                    Err(RangeError::WrongRange { .. }) => Ok(()),
+                    answer => answer.map(drop),
+                }
             });
             if futures::future::try_join_all(asked).await.is_ok() {
                 return;

@@ -1,12 +1,15 @@
 //! Ranges merge without a loss to their transactions, and an interrupted merge ends one way or the other.
 
+use crate::garbage::count;
 use crate::support::reshaping::{PATIENCE, until};
 use crate::support::*;
-use core_domain::{Generation, KvStore, LockMode, RangeId, Span, TxnStatus, WaitPolicy};
+use core_domain::{Generation, KvStore, LockMode, RangeId, Span, TxnId, TxnStatus, WaitPolicy};
 use query::SendTuning;
+use replication::evaluate::{RangeError, RangeRequest, RangeResponse, Write};
 use replication::range::boundary::{BoundaryCommand, Freeze};
 use replication::{Applied, Body, Command, RangeDescriptor, Replica};
 use std::time::{Duration, Instant};
+use storage::Cf;
 
 /// Rows `a` and `z`, in two ranges that may merge at `m`. Returns the right range's id too.
 async fn two_ranges(ids: &[u64], tuning: SendTuning) -> (Cluster, RangeId) {
@@ -82,6 +85,51 @@ async fn a_merge_keeps_rows_locks_and_outcomes_and_survives_a_crash_of_all_nodes
     assert_rows(&cluster, 2).await;
     assert_eq!(get(&cluster.kv(1), "y").await.as_deref(), Some("2"));
     until_gone(&cluster, right).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_merged_range_keeps_the_fences_and_stays_above_the_reads_of_both() {
+    let (cluster, _) = two_ranges(&[1], SendTuning::default()).await;
+    let kv = cluster.kv(1);
+    let floor = kv.now().await.unwrap();
+    let fence = RangeRequest::Fence {
+        txn: TxnId(kv.now().await.unwrap().0),
+        primary: key("a"),
+        span: Span::prefix(key("t")),
+    };
+    execute(&cluster, &key("t"), fence).await.unwrap();
+    let read_at = kv.now().await.unwrap();
+    let read = RangeRequest::Get { keys: vec![key("y")], at: read_at };
+    execute(&cluster, &key("y"), read).await.unwrap();
+    cluster.merge(1, &key("m")).await;
+
+    let commit = |name: &str| RangeRequest::Commit {
+        txn: TxnId(floor.0),
+        primary: key(name),
+        floor,
+        writes: vec![Write { key: key(name), value: Some(value("1")), seen: None }],
+        locked: Vec::new(),
+    };
+    let fenced = execute(&cluster, &key("t1"), commit("t1")).await;
+    assert!(matches!(&fenced, Err(RangeError::Intents(met)) if met[0].is_fence), "{fenced:?}");
+    let free = execute(&cluster, &key("y"), commit("y")).await;
+    assert!(matches!(free, Ok(RangeResponse::Committed(at)) if at > read_at), "{free:?}");
+}
+
+/// Node 4 prewrites `a` before it learns that `z` is in the same range. A commit in one phase would leave that intent.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_commit_that_finds_its_ranges_merged_keeps_its_protocol() {
+    let (mut cluster, _) = two_ranges(&[1, 2, 3], SendTuning::default()).await;
+    cluster.add(4).await;
+    let txn = begin(&cluster.kv(4)).await;
+    for name in ["a", "z"] {
+        add(&txn, name, 10).await.unwrap();
+    }
+    cluster.merge(1, &key("m")).await;
+    txn.commit().await.unwrap();
+    until("no intent is left", || count(&*cluster.engines[&1], Cf::Lock, &key("a")) == 0).await;
+    assert_eq!(get(&cluster.kv(4), "a").await.as_deref(), Some("11"));
+    assert_eq!(get(&cluster.kv(4), "z").await.as_deref(), Some("12"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -253,6 +253,22 @@ mod tests {
     }
 
     #[test]
+    fn a_range_that_was_merged_away_is_kept_only_for_a_replica_that_has_yet_to_absorb_it() {
+        let mut merged = survivor(1, 2, span("c", ""), &[1, 2, 3], (1, 9));
+        merged.descriptor.generation.0 += 2;
+        let survivors = [
+            survivor(1, 1, span("", "c"), &[1], (1, 9)),
+            merged,
+            survivor(2, 2, span("c", "m"), &[1, 2, 3], (1, 9)),
+            survivor(2, 3, span("m", ""), &[1, 2, 3], (1, 5)),
+            survivor(4, 3, span("m", ""), &[1, 2, 4], (1, 2)),
+        ];
+        let expected =
+            RecoveryPlan { removed: vec![(NodeId(4), RangeId(3))], ..Default::default() };
+        assert_eq!(plan(&survivors), Ok(expected));
+    }
+
+    #[test]
     fn a_replica_that_missed_a_split_is_refused_beside_the_other_half() {
         let survivors = [
             survivor(1, 1, span("", ""), &[1, 3, 4], (1, 9)),
