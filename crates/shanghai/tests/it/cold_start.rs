@@ -95,6 +95,10 @@ fn a_node_without_the_system_range_that_is_started_alone_serves_what_it_has() {
         NodeProcess::new(binary(), vec![nodes[0].rpc_port], &["--locality", "region=far"]);
     last.start();
     last.wait_ready();
+    ask(&first, "ALTER TABLE fish SET (replica_localities = 'region=far')").0.unwrap();
+    let held = "SELECT bool_and((4 = ANY (voters)) = (range_id <> 1)) FROM shanghai.ranges \
+                WHERE range_id = 1 OR table_name = 'fish'";
+    until("it has the table and not the system range", &first, held, |is_so| is_so == "t");
     let (alone, count) = (last.server(), "SET consistency = 'eventual'\nSELECT count(*) FROM fish");
     until("the rows are here", &alone, count, |count| count == "2");
     while replica_lag(&last) > 2.0 {
