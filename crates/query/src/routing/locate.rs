@@ -161,14 +161,14 @@ impl RangeSender {
     }
 }
 
-/// A leader's own descriptor is right. A follower's may be behind what other nodes told.
+/// The descriptor of a leader with a lease is right. That of any other replica may be behind what other nodes told.
 fn newer(
     local: Option<Arc<Replica>>,
     known: Option<Arc<RangeDescriptor>>,
 ) -> Option<Arc<RangeDescriptor>> {
     let Some(replica) = local else { return known };
     let own = replica.descriptor();
-    if replica.leadership() != Leadership::Follower {
+    if matches!(replica.leadership(), Leadership::Serving { .. }) {
         return Some(own);
     }
     let ahead = |known: &Arc<RangeDescriptor>| known.generation > own.generation;

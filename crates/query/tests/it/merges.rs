@@ -7,7 +7,7 @@ use core_domain::{Generation, KvStore, LockMode, RangeId, Span, TxnId, TxnStatus
 use query::SendTuning;
 use replication::evaluate::{RangeError, RangeRequest, RangeResponse, Write};
 use replication::range::boundary::{BoundaryCommand, Freeze};
-use replication::{Applied, Body, Command, RangeDescriptor, Replica};
+use replication::{Applied, Body, Command, RangeDescriptor, Replica, SYSTEM_RANGE};
 use std::time::{Duration, Instant};
 use storage::Cf;
 
@@ -242,15 +242,20 @@ async fn a_snapshot_replaces_a_replica_that_missed_its_removal_and_the_merge() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_that_missed_the_end_of_its_range_is_deleted() {
+async fn a_leader_that_missed_the_end_of_its_range_is_passed_by_and_deleted() {
     let (mut cluster, right) = two_ranges(&[1, 2, 3], SendTuning::default()).await;
     cluster.add(4).await;
-    cluster.kill(3, 7).await;
+    cluster.transfer(SYSTEM_RANGE, 1).await;
+    cluster.transfer(DATA_RANGE, 1).await;
+    cluster.transfer(right, 3).await;
+    cluster.net_cut(3);
     cluster.move_to(DATA_RANGE, &[1, 2, 4]).await;
     // The merge moves the right range to the same nodes.
     cluster.merge(1, &key("m")).await;
-    until_gone(&cluster, right).await;
-    cluster.restart(3).await;
+    let has_right = |id| cluster.nodes[&id].store.group(right).is_some();
+    until("the members have applied the merge", || ![1, 2, 4].into_iter().any(has_right)).await;
+    assert!(has_right(3));
+    cluster.net.heal(&address(3));
     assert_rows(&cluster, 3).await;
     until_gone(&cluster, right).await;
 }

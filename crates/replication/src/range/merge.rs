@@ -26,16 +26,17 @@ use crate::range::boundary::{self, BoundaryCommand, Freeze};
 use crate::range::descriptor::{RangeDescriptor, SYSTEM_RANGE};
 use crate::range::replica::{Leadership, Replica};
 use crate::range::store::Store;
-use core_domain::{Feature, Generation, RangeId};
+use core_domain::{Feature, LogSequenceNumber, RangeId};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use storage::{Cf, WriteBatch};
+use tokio::time::Instant;
 
-/// How often a store looks for frozen replicas.
+/// How often a store looks for replicas that are frozen or make no progress.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -87,7 +88,7 @@ impl Store {
     }
 
     /// Finds out whether the range of `replica` was merged away, and deletes or thaws the replica accordingly.
-    pub(crate) async fn resolve_merge(self: &Arc<Self>, replica: &Replica) {
+    async fn resolve_merge(self: &Arc<Self>, replica: &Replica) {
         let range = replica.range();
         if range == SYSTEM_RANGE || !self.peers().cluster_version().allows(Feature::Merges) {
             return;
@@ -193,22 +194,41 @@ impl Store {
     }
 }
 
-/// Resolves the merges that no leader is working on, until the store is dropped.
+/// Resolves the merges that no leader is working on, and those that a replica has missed, until the store is dropped.
 pub(crate) async fn resolve_interrupted(store: Weak<Store>) {
-    let mut seen: HashSet<(RangeId, Generation)> = HashSet::new();
+    let mut stalled: HashMap<RangeId, (LogSequenceNumber, Instant)> = HashMap::new();
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let Some(store) = store.upgrade() else { return };
-        let mut frozen = store.groups();
-        frozen
-            .retain(|replica| replica.is_frozen() && !replica.is_moving() && !replica.is_stopped());
-        let identity = |replica: &Arc<Replica>| (replica.range(), replica.descriptor().generation);
-        let before = std::mem::replace(&mut seen, frozen.iter().map(identity).collect());
-        // As a rule a follower sees its merge applied before the next check.
-        frozen.retain(|replica| {
-            replica.leadership() != Leadership::Follower || before.contains(&identity(replica))
-        });
-        let resolving: Vec<_> = frozen.iter().map(|replica| store.resolve_merge(replica)).collect();
+        let (before, now) = (std::mem::take(&mut stalled), Instant::now());
+        let mut doubtful = Vec::new();
+        for replica in store.groups() {
+            let Some(timeout) = stall_timeout(&replica) else { continue };
+            let (range, applied) = (replica.range(), replica.applied_index());
+            let known = before.get(&range).filter(|(index, _)| *index == applied);
+            let since = known.map_or(now, |(_, since)| *since);
+            if now - since >= timeout {
+                doubtful.push(replica);
+            } else {
+                stalled.insert(range, (applied, since));
+            }
+        }
+        let resolving: Vec<_> =
+            doubtful.iter().map(|replica| store.resolve_merge(replica)).collect();
         futures::future::join_all(resolving).await;
+    }
+}
+
+/// How long `replica` may apply nothing before it asks whether its range was merged. `None`: it has no reason to.
+fn stall_timeout(replica: &Replica) -> Option<Duration> {
+    match (replica.is_frozen(), replica.leadership()) {
+        _ if replica.is_stopped() => None,
+        (true, _) if replica.is_moving() => None,
+        // As a rule a follower sees its merge applied before the next check.
+        (true, Leadership::Follower) => Some(CHECK_INTERVAL),
+        (true, _) => Some(Duration::ZERO),
+        (false, Leadership::Serving { .. }) => None,
+        // Also a leader that was cut off: no replica is left to tell it of a later term.
+        (false, _) => (!replica.is_at_rest()).then_some(replica.tuning().doubt_after),
     }
 }

@@ -690,9 +690,8 @@ async fn ask_in_doubt(store: Weak<Store>) {
         let now = followers.iter().map(|replica| (replica.range(), replica.applied_index()));
         let now: HashMap<RangeId, LogSequenceNumber> = now.collect();
         followers.retain(|replica| before.get(&replica.range()) == now.get(&replica.range()));
-        let store = &store;
         let asking = followers.iter().map(|replica| async move {
-            tokio::join!(replica.ask_whether_it_belongs(), store.resolve_merge(replica));
+            replica.ask_whether_it_belongs().await;
             if replica.leader().is_none() {
                 replica.offer_to_members().await;
             }
