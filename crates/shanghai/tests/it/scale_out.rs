@@ -144,12 +144,22 @@ fn three_nodes_grow_to_five_lose_one_and_give_one_up_under_load() {
         until_gone(server, &leaving);
         assert!(nodes[2].terminate(overtime::LIMIT).success());
         goes_on();
+
+        until("no row is lost", server, "SELECT count(*) FROM large", |count| count == "4000");
+        let of_large = "SELECT array_agg(range_id) FROM shanghai.ranges WHERE table_name = 'large'";
+        let ranges = psql(server, of_large).trim().to_owned();
+        assert!(ranges.split(',').count() >= 7, "{ranges}");
+        psql(server, "ALTER SYSTEM SET gc_retention = '1s'");
+        until("the table is dropped", server, "DROP TABLE IF EXISTS large", |_| true);
+        let left =
+            format!("SELECT count(*) FROM shanghai.ranges WHERE range_id = ANY ('{ranges}')");
+        until("its ranges are merged", server, &left, |count| count == "0");
+        goes_on();
         drop(stop);
         writer.join().unwrap()
     });
 
     let newest = nodes[5].server();
-    until("the rows can be read", &newest, "SELECT count(*) FROM large", |count| count == "4000");
     let stored: BTreeSet<u64> =
         psql(&newest, "SELECT id FROM fish").lines().map(|id| id.parse().unwrap()).collect();
     assert_eq!(acknowledged.difference(&stored).collect::<Vec<_>>(), [&0; 0], "lost rows");
