@@ -196,7 +196,8 @@ impl Store {
             }
         });
         let answers: Vec<Soundness> = join_all(asked).await.into_iter().flatten().collect();
-        obstacle(self.node(), &answers)
+        let own = self.group(range).map(|replica| replica.descriptor());
+        obstacle(self.node(), own.as_deref(), &answers)
             .map_or(Ok(()), |reason| Err(ReplicationError::Refused(format!("{range} {reason}"))))
     }
 
@@ -346,10 +347,16 @@ pub(super) fn probe_ranges(engine: &dyn Engine) -> Vec<RangeId> {
 }
 
 /// Why the replica on `node` must not be emptied, given the `answers` of the other nodes.
-fn obstacle(node: NodeId, answers: &[Soundness]) -> Option<&'static str> {
+fn obstacle(
+    node: NodeId,
+    own: Option<&RangeDescriptor>,
+    answers: &[Soundness],
+) -> Option<&'static str> {
     let newest = answers
         .iter()
         .map(|answer| &answer.descriptor)
+        // Replicas that were removed may not know it yet.
+        .chain(own)
         .max_by_key(|descriptor| descriptor.generation);
     let others =
         newest.into_iter().flat_map(RangeDescriptor::voters).filter(|place| place.node != node);
@@ -398,7 +405,8 @@ mod tests {
                 is_intact,
                 is_damaged,
             };
-            obstacle(NodeId(1), &others.iter().zip(2..).map(answer).collect::<Vec<_>>()).is_none()
+            obstacle(NodeId(1), None, &others.iter().zip(2..).map(answer).collect::<Vec<_>>())
+                .is_none()
         };
         assert!(may_empty(&[(true, false), (true, false)]));
         assert!(may_empty(&[(true, true), (true, false)]));
@@ -406,5 +414,21 @@ mod tests {
         assert!(!may_empty(&[(false, false), (true, false)]));
         assert!(!may_empty(&[(true, false)]));
         assert!(!may_empty(&[]));
+    }
+
+    #[test]
+    fn removed_replicas_do_not_vouch_for_the_only_one() {
+        let founders = [1, 2, 3].map(|node| (NodeId(node), String::new()));
+        let before = RangeDescriptor::founding(RangeId(1), Span::all(), &founders);
+        let mut now = RangeDescriptor::founding(RangeId(1), Span::all(), &founders[..1]);
+        now.generation.0 += 1;
+        let answers = [2, 3].map(|id| Soundness {
+            replica: ReplicaId(id),
+            descriptor: before.clone(),
+            is_intact: true,
+            is_damaged: false,
+        });
+        assert!(obstacle(NodeId(1), Some(&before), &answers).is_none());
+        assert!(obstacle(NodeId(1), Some(&now), &answers).is_some());
     }
 }
