@@ -58,10 +58,16 @@ const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Calls that a server hears of together with their end. Above it, it breaks the connection, and every
 /// call on it; a network that was cut for a second brings more than the 20 that are the default.
 const GIVEN_UP_CALLS_MAX: usize = 10_000;
+const FOREIGN: &str = "the called node belongs to another cluster";
 const PARTED: &str = "`shanghai recover` gave one of the two nodes up for lost. That node can only join with an empty data directory";
 
 type HandlerMap = RwLock<HashMap<&'static str, Arc<dyn Handler>>>;
 type Handlers = Arc<HandlerMap>;
+
+/// Whether a call was refused for `reason` because the node that answered is no member of the caller's cluster.
+pub fn is_refusal_by_stranger(reason: &str) -> bool {
+    [FOREIGN, PARTED].contains(&reason)
+}
 
 /// A node's end of the cluster's network.
 pub struct GrpcTransport {
@@ -387,7 +393,7 @@ impl tonic::server::StreamingService<Frame> for CallsMethod {
             if let Some(reason) = Versions::of(&version).refusal(versions) {
                 Some(reason)
             } else if caller.is_foreign_to(&own) {
-                Some("the called node belongs to another cluster".to_owned())
+                Some(FOREIGN.to_owned())
             } else if caller.is_parted_from(&own) {
                 Some(PARTED.to_owned())
             } else if versions.active > version.active() && caller.is_member_with(&own) {

@@ -14,6 +14,7 @@ use anyhow::{Result, anyhow};
 use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::virtual_tables::VersionInfo;
+use cluster::grpc::is_refusal_by_stranger;
 use cluster::{Handler, Membership, Transport, TransportError};
 use core_domain::{ClusterVersion, KvStore, NodeId, NodeState, record};
 use futures::future::join_all;
@@ -63,7 +64,9 @@ async fn ask(transport: &dyn Transport, node: NodeId, address: &str) -> Answer {
             Ok(info) => Answer::Silence(format!("node {} answers at {address}", info.node)),
             Err(error) => Answer::Refusal(error.to_string()),
         },
-        Err(TransportError::Refused { reason, .. }) => Answer::Refusal(reason),
+        Err(TransportError::Refused { reason, .. }) if !is_refusal_by_stranger(&reason) => {
+            Answer::Refusal(reason)
+        }
         Err(error) => Answer::Silence(error.to_string()),
     }
 }

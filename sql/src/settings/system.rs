@@ -74,12 +74,13 @@ impl Flag {
     /// As for ALTER SYSTEM.
     pub fn parse(name: &str, value: &str, source: Source) -> SqlResult<Self> {
         let setting = changeable(name)?;
-        // Leaders that disagree on it would add and remove replicas in turns.
-        if SPECS[setting].name == catalog::placement::REPLICATION_FACTOR
+        // Any node may lead. Leaders that disagree would add and remove replicas in turns, or ignore the hold.
+        let name = SPECS[setting].name;
+        if [catalog::placement::REPLICATION_FACTOR, "hold_cluster_version"].contains(&name)
             && source != Source::Cluster
         {
             let message =
-                "parameter \"replication_factor\" cannot be set for one node: use ALTER SYSTEM SET";
+                format!("parameter \"{name}\" cannot be set for one node: use ALTER SYSTEM SET");
             return Err(SqlError::new("55P02", message));
         }
         Ok(Self { name: SPECS[setting].name, value: normalise(setting, value)?, source })
