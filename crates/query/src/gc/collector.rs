@@ -179,7 +179,7 @@ impl Shared {
         let mut attempt = 0;
         while let Some(key) = next {
             let descriptor = self.sender.locate(&key).await?;
-            match self.sender.send(&descriptor, RangeRequest::FindIntents { before }).await {
+            match self.sender.search(&descriptor, RangeRequest::FindIntents { before }).await {
                 Ok(_) => {
                     attempt = 0;
                     next = Some(descriptor.span.end.clone()).filter(|end| !end.is_empty());

@@ -21,6 +21,7 @@ use cluster::Handler;
 use core_domain::{Key, KvResult, NodeId, RangeId, Timestamp, record};
 use parking_lot::Mutex;
 use replication::evaluate::{Group, RangeRequest};
+use replication::range::allocator::Room;
 use replication::{Leadership, RangeDescriptor, Replica, ReplicationError, SYSTEM_RANGE};
 use serde::{Deserialize, Serialize};
 use std::collections::{HashMap, HashSet};
@@ -35,6 +36,8 @@ const COLD_REQUESTS_DEFAULT: f64 = 250.0;
 const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(200);
 /// How long the left range's leader works on one offer. A move that takes longer goes on, and a later offer finishes.
 const MERGE_TIMEOUT: Duration = Duration::from_secs(10);
+/// A range beside a large or hot neighbor is offered again after this, or after the merge delay if that is shorter.
+const OFFER_INTERVAL_MAX: Duration = Duration::from_secs(60);
 const LINE_UP_INTERVAL: Duration = Duration::from_secs(3);
 const STEP_INTERVAL: Duration = Duration::from_millis(20);
 /// A range may be busy for a moment with its placement.
@@ -64,6 +67,8 @@ struct RecentLoad {
     at: Instant,
     /// For how long before `at` the range has been below the cold load.
     cold_for: Duration,
+    /// When its left neighbor last declined it.
+    declined: Option<Instant>,
 }
 
 impl RecentLoad {
@@ -77,7 +82,7 @@ impl RecentLoad {
                 false => Duration::ZERO,
             }
         });
-        Self { requests, at, cold_for }
+        Self { requests, at, cold_for, declined: before.and_then(|before| before.declined) }
     }
 }
 
@@ -94,6 +99,15 @@ impl Merges {
     fn engage(&self, range: RangeId) -> Option<Engaged<'_>> {
         let is_new = self.engaged.lock().insert(range);
         is_new.then(|| Engaged(self, range))
+    }
+
+    fn note_declined(&self, range: RangeId) {
+        self.loads.lock().entry(range).and_modify(|load| load.declined = Some(Instant::now()));
+    }
+
+    fn was_declined_within(&self, range: RangeId, interval: Duration) -> bool {
+        let declined = self.loads.lock().get(&range).and_then(|load| load.declined);
+        declined.is_some_and(|at| at.elapsed() < interval)
     }
 
     fn cold_for(&self, range: RangeId) -> Duration {
@@ -138,9 +152,14 @@ pub(crate) async fn watch(shared: Weak<Shared>) {
             let now = shared.sender.filled_replica(right.range).map(|replica| replica.descriptor());
             if now.is_some_and(|now| now.span == right.span)
                 && let Some(_engaged) = shared.merges.engage(right.range)
-                && let Err(error) = shared.offer(&right, bytes).await
             {
-                tracing::info!(range = %right.range, %error, "failed to merge a range: will retry");
+                match shared.offer(&right, bytes).await {
+                    Ok(true) => {}
+                    Ok(false) => shared.merges.note_declined(right.range),
+                    Err(error) => {
+                        tracing::info!(range = %right.range, %error, "failed to merge a range: will retry")
+                    }
+                }
             }
         }
     }
@@ -164,6 +183,7 @@ impl Shared {
 
     /// Those of `led` to offer, in key order, each with its [`Offer::right_bytes`]. Asks the disk.
     fn find_mergeable(&self, led: Vec<Arc<Replica>>) -> Vec<(Arc<RangeDescriptor>, Option<u64>)> {
+        let interval = self.sender.tuning.merge_delay.get().min(OFFER_INTERVAL_MAX);
         let mut found = Vec::new();
         for replica in led {
             let (descriptor, cold_for) =
@@ -176,7 +196,9 @@ impl Shared {
             }
             if replica.is_empty() == Ok(true) {
                 found.push((descriptor, None));
-            } else if let Some(bytes) = self.bytes_if_mergeable(&replica, 0) {
+            } else if !self.merges.was_declined_within(descriptor.range, interval)
+                && let Some(bytes) = self.bytes_if_mergeable(&replica, 0)
+            {
                 found.push((descriptor, Some(bytes)));
             }
         }
@@ -237,6 +259,9 @@ impl Shared {
                 return false;
             }
         }
+        if !self.sender.may_move_beside(&left.descriptor(), &offer.right) {
+            return false;
+        }
         let Some(right) = self.sender.bring_beside(&left, &offer.right).await else { return false };
         match self.sender.merge_here(&left, &right).await {
             Ok(()) => {
@@ -263,6 +288,16 @@ impl RangeSender {
         answer.is_ok_and(|answer| {
             record::decode::<bool>("the answer to a merge offer", &answer) == Ok(true)
         })
+    }
+
+    /// A merge takes no voter from `right`, and adds no replica to a node that is short of disk space.
+    fn may_move_beside(&self, left: &RangeDescriptor, right: &RangeDescriptor) -> bool {
+        let reports = self.reports();
+        let has_room = |node| reports.get(&node).is_none_or(|report| report.room == Room::Plenty);
+        left.voters().count() >= right.voters().count()
+            && left
+                .voters()
+                .all(|place| right.replica_on(place.node).is_some() || has_room(place.node))
     }
 
     /// Moves the replicas of `right` to the nodes of `left`, and its leadership to this node. Returns its replica here,

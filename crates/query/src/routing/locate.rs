@@ -13,6 +13,8 @@ use std::time::{Duration, Instant};
 
 /// Nodes that are asked at the same time.
 const PEERS_AT_ONCE: usize = 4;
+/// After so many lookups that found only older descriptors than the cached ones, the cache gives way.
+const OUTDATED_ANSWERS_MAX: u32 = 3;
 /// Two round trips between regions.
 const RELOCATE_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -37,7 +39,14 @@ impl RangeSender {
             if let Some(found) = newer(local, known) {
                 return Ok(found);
             }
-            if self.look_up(key, before, |found| !self.cache.knows_newer(found)).await {
+            let is_wanted = |found: &RangeDescriptor| {
+                // After `shanghai recover`, the higher generations in the cache may be those of ranges that are lost.
+                if asked >= OUTDATED_ANSWERS_MAX {
+                    self.cache.forget_within(&found.span);
+                }
+                !self.cache.knows_newer(found)
+            };
+            if self.look_up(key, before, is_wanted).await {
                 continue;
             }
             if started.elapsed() >= self.tuning.unavailable_timeout.get() {

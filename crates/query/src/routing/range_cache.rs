@@ -64,6 +64,10 @@ impl RangeCache {
         inner.by_start.insert(descriptor.span.start.clone(), Arc::new(descriptor.clone()));
     }
 
+    pub fn forget_within(&self, span: &core_domain::Span) {
+        self.inner.write().by_start.retain(|_, known| !known.span.overlaps(span));
+    }
+
     pub fn forget(&self, range: RangeId) {
         let mut inner = self.inner.write();
         inner.by_start.retain(|_, known| known.range != range);

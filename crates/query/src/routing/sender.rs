@@ -301,7 +301,23 @@ impl RangeSender {
         self.send_noting(descriptor, request, &AtomicBool::new(false)).await
     }
 
-    /// The same, for what must not be done twice: `sent` is set once it may have been carried out, whatever comes
+    /// Sends a request that searches a whole range, and is refused if that range is no longer as in `descriptor`.
+    pub(crate) async fn search(
+        &self,
+        descriptor: &RangeDescriptor,
+        search: RangeRequest,
+    ) -> Result<(RangeResponse, Served), RangeError> {
+        let request = match self.transport.cluster_version().allows(core_domain::Feature::Merges) {
+            true => RangeRequest::InGeneration {
+                generation: descriptor.generation,
+                search: Box::new(search),
+            },
+            false => search,
+        };
+        self.send(descriptor, request).await
+    }
+
+    /// As `send`, for what must not be done twice: `sent` is set once it may have been carried out, whatever comes
     /// of later attempts.
     pub(crate) fn send_noting(
         &self,
@@ -652,6 +668,7 @@ impl RangeSender {
             | RangeRequest::Export(_)
             | RangeRequest::AdvanceOracle { .. }
             | RangeRequest::ChangeOwners { .. }
+            | RangeRequest::InGeneration { .. }
             | RangeRequest::FindTxn { .. } => timeout = self.tuning.outcome_timeout,
             RangeRequest::Confirmed(inner) => {
                 let (inner, timeout) = self.for_the_road(inner, asked);
@@ -792,6 +809,7 @@ fn has_effects(request: &RangeRequest) -> bool {
         | RangeRequest::Export(_)
         | RangeRequest::AdvanceOracle { .. }
  | RangeRequest::ChangeOwners { .. }
+ | RangeRequest::InGeneration { .. }
         | RangeRequest::Draw { .. } => false,
     }
 }

@@ -279,7 +279,8 @@ impl Shared {
             let mut behind = replicas.iter().filter(|replica| self.serves(replica, at) < at);
             let Some(first) = behind.next() else { return Ok(()) };
             let waited = started.elapsed();
-            if waited >= wait_max {
+            // A replica that was merged or moved away never gets further.
+            if waited >= wait_max || Group::is_stopped(&**first) {
                 return Err(KvError::Behind(format!(
                     "range {} has not reached {at} on {} within {wait_max:?}: it is at {}",
                     first.range(),

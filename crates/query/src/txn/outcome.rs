@@ -167,7 +167,7 @@ impl Shared {
         let mut next = Some(Key::MIN);
         while let Some(key) = next {
             let descriptor = self.sender.locate(&key).await?;
-            match self.sender.send(&descriptor, RangeRequest::FindTxn { txn }).await {
+            match self.sender.search(&descriptor, RangeRequest::FindTxn { txn }).await {
                 Ok((RangeResponse::Status(found), _)) => match found {
                     TxnStatus::Committed(_) => return Ok(found),
                     // Of one key; the primary's record says more.

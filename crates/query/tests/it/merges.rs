@@ -298,3 +298,16 @@ async fn a_replica_that_lacks_the_frozen_data_is_rebuilt_from_a_snapshot() {
     cluster.transfer(DATA_RANGE, 3).await;
     assert_eq!(get(&cluster.kv(3), "y").await.as_deref(), Some("3"));
 }
+
+/// A search names no keys, so only its generation tells node 4 that the range it remembers has split.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_search_for_an_outcome_finds_a_range_that_split_off_unnoticed() {
+    let (mut cluster, _) = two_ranges(&[1, 2, 3], SendTuning::default()).await;
+    cluster.add(4).await;
+    assert_rows(&cluster, 4).await;
+    cluster.kv(1).split_until_merged(&key("t")).await.unwrap();
+    let txn = begin(&cluster.kv(1)).await;
+    add(&txn, "y", 1).await.unwrap();
+    let committed = txn.commit().await.unwrap().timestamp;
+    assert_eq!(cluster.kv(4).txn_status(txn.id()).await, Ok(TxnStatus::Committed(committed)));
+}

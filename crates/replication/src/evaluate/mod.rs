@@ -63,8 +63,8 @@ use crate::range::observer::Observer;
 use crate::range::replica::Leadership;
 use async_trait::async_trait;
 use core_domain::{
-    Clock, Key, KvError, KvResult, LogSequenceNumber, PushdownDecoder, RangeId, Span, Timestamp,
-    TxnId,
+    Clock, Generation, Key, KvError, KvResult, LogSequenceNumber, PushdownDecoder, RangeId, Span,
+    Timestamp, TxnId,
 };
 use lock::deadlock::WaitGraph;
 use parking_lot::{Mutex, RwLock};
@@ -313,6 +313,9 @@ impl Evaluator {
             }
             RangeRequest::ChangeOwners { generation, change } => {
                 Box::pin(at.change_owners(generation, change)).await
+            }
+            RangeRequest::InGeneration { generation, search } => {
+                Box::pin(at.search_in(generation, *search)).await
             }
             RangeRequest::Confirmed(_) => {
                 Err(KvError::Internal("a request to confirm what is confirmed".into()).into())
@@ -573,6 +576,25 @@ impl<'a> Place<'a> {
 
     fn now(&self) -> Duration {
         self.evaluator.clock.monotonic()
+    }
+
+    /// The caller takes the answer for that of the span which the range had in `generation`.
+    async fn search_in(
+        &self,
+        generation: Generation,
+        search: RangeRequest,
+    ) -> Result<RangeResponse, RangeError> {
+        let before = self.admit().await?.descriptor.generation;
+        let answer = match search {
+            RangeRequest::FindTxn { txn } => self.find_txn(txn).await?,
+            RangeRequest::FindIntents { before } => self.find_intents(before).await?,
+            other => return Err(KvError::Internal(format!("{} is no search", other.name())).into()),
+        };
+        let actual = self.group.descriptor();
+        match before == generation && actual.generation == generation {
+            true => Ok(answer),
+            false => Err(RangeError::WrongRange { actual: Some((*actual).clone()) }),
+        }
     }
 
     /// Where the locks went. While nobody leads they are void, or about to come along: not worth a wait.

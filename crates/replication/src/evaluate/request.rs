@@ -157,6 +157,9 @@ pub enum RangeRequest {
     PassFences { txn: TxnId, span: Span, schema_at: Timestamp },
     /// Of the boundary at the range's start → `Done`. Needs cluster version 6.
     ChangeOwners { generation: Generation, change: OwnerChange },
+    /// As `search`, a `FindTxn` or `FindIntents`, which name no keys; `WrongRange` unless the range had `generation` all
+    /// the while. Needs cluster version 6.
+    InGeneration { generation: Generation, search: Box<RangeRequest> },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -235,6 +238,7 @@ impl RangeRequest {
             | Self::Report { .. }
             | Self::MoveMarks { .. }
             | Self::FindIntents { .. } => "collect garbage",
+            Self::InGeneration { search, .. } => search.name(),
             Self::Confirmed(request) => request.name(),
         }
     }

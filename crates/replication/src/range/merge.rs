@@ -21,8 +21,9 @@ use crate::raft::log::format::{self, Tag};
 use crate::raft::log::group::{read_record, storage_error};
 use crate::raft::machine::registry::{MERGED_TOMBSTONE, write_tombstone};
 use crate::raft::network::{Envelope, Message, Reply};
+use crate::raft::snapshot;
 use crate::raft::types::Place;
-use crate::range::boundary::{self, BoundaryCommand, Freeze};
+use crate::range::boundary::{self, Boundary, BoundaryCommand, Freeze};
 use crate::range::descriptor::{RangeDescriptor, SYSTEM_RANGE};
 use crate::range::replica::{Leadership, Replica};
 use crate::range::store::Store;
@@ -90,7 +91,7 @@ impl Store {
     /// Finds out whether the range of `replica` was merged away, and deletes or thaws the replica accordingly.
     async fn resolve_merge(self: &Arc<Self>, replica: &Replica) {
         let range = replica.range();
-        if range == SYSTEM_RANGE || !self.peers().cluster_version().allows(Feature::Merges) {
+        if !self.may_be_merged(range) {
             return;
         }
         // In this order: a thaw under this generation cannot end a later freeze.
@@ -99,7 +100,7 @@ impl Store {
         let leads = replica.leadership() != Leadership::Follower;
         let question = MergeQuestion { descriptor, freeze, abandons: leads };
         let resolved = match self.ask_merge_outcome(&question).await {
-            Some(MergeOutcome::Merged) if !self.is_awaited(replica) => {
+            Some(MergeOutcome::Merged) if !self.is_awaited(replica.freeze().as_deref()) => {
                 tracing::info!(%range, "deleting a replica whose range was merged into another");
                 self.remove_replica(range, replica.id()).await
             }
@@ -115,8 +116,36 @@ impl Store {
         }
     }
 
-    fn is_awaited(&self, replica: &Replica) -> bool {
-        replica.freeze().is_some_and(|freeze| self.around.registry.lock().awaits_merge(&freeze))
+    /// Deletes a replica that is out of service, if its range was merged away: no other is left to repair it from.
+    async fn resolve_damaged(&self, range: RangeId) -> Result<()> {
+        let engine = &**self.engine();
+        let stored: Option<RangeDescriptor> = read_record(engine, range, Tag::Descriptor)?;
+        let Some(descriptor) = stored.filter(|_| self.may_be_merged(range)) else { return Ok(()) };
+        let freeze = Boundary::read(engine, &descriptor.span.start)?.freeze;
+        let question = MergeQuestion { descriptor, freeze, abandons: false };
+        if self.ask_merge_outcome(&question).await != Some(MergeOutcome::Merged)
+            || self.is_awaited(question.freeze.as_ref())
+        {
+            return Ok(());
+        }
+        let _changing = self.changing.lock().await;
+        if self.damaged().contains_key(&range) && self.around.registry.lock().begin_deletion(range)
+        {
+            let mut batch = WriteBatch::new();
+            snapshot::delete_span(&mut batch, &question.descriptor.span);
+            write_tombstone(&mut batch, range);
+            engine.write(batch, true).map_err(storage_error)?;
+            self.forget_replica(range);
+        }
+        Ok(())
+    }
+
+    fn may_be_merged(&self, range: RangeId) -> bool {
+        range != SYSTEM_RANGE && self.peers().cluster_version().allows(Feature::Merges)
+    }
+
+    fn is_awaited(&self, freeze: Option<&Freeze>) -> bool {
+        freeze.is_some_and(|freeze| self.around.registry.lock().awaits_merge(freeze))
     }
 
     /// The first answer of this node, or else of any other.
@@ -197,6 +226,7 @@ impl Store {
 /// Resolves the merges that no leader is working on, and those that a replica has missed, until the store is dropped.
 pub(crate) async fn resolve_interrupted(store: Weak<Store>) {
     let mut stalled: HashMap<RangeId, (LogSequenceNumber, Instant)> = HashMap::new();
+    let mut damage_checked = Instant::now();
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let Some(store) = store.upgrade() else { return };
@@ -216,6 +246,14 @@ pub(crate) async fn resolve_interrupted(store: Weak<Store>) {
         let resolving: Vec<_> =
             doubtful.iter().map(|replica| store.resolve_merge(replica)).collect();
         futures::future::join_all(resolving).await;
+        if now - damage_checked >= store.tuning().doubt_after {
+            damage_checked = now;
+            for range in store.damaged().into_keys() {
+                if let Err(error) = store.resolve_damaged(range).await {
+                    tracing::info!(%range, %error, "failed to find out whether a damaged range was merged");
+                }
+            }
+        }
     }
 }
 

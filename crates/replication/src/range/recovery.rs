@@ -41,6 +41,9 @@ pub struct Survivor {
     /// By the newest membership in its log: one set, or two during a change.
     pub voters: Vec<BTreeSet<ReplicaId>>,
     pub can_vote: bool,
+    /// The left neighbor for whose merge it is frozen.
+    #[serde(default)]
+    pub frozen_for: Option<RangeId>,
 }
 
 /// What a recovery does.
@@ -97,6 +100,7 @@ pub fn plan(survivors: &[Survivor]) -> Result<RecoveryPlan> {
         let others = replicas.iter().filter(|one| best.is_none_or(|best| best.node != one.node));
         plan.removed.extend(others.map(|one| (one.node, range)));
     }
+    postpone_frozen(&mut plan, survivors);
     if !spans.iter().any(|(_, range, _)| *range == SYSTEM_RANGE) {
         let reason = "no survivor has a replica of the system range, which holds the catalog: restore a backup into a new cluster";
         return Err(ReplicationError::Refused(reason.to_owned()));
@@ -116,6 +120,19 @@ pub fn plan(survivors: &[Survivor]) -> Result<RecoveryPlan> {
     let end = spans.last().map(|(span, ..)| span.end.clone()).filter(|end| !end.is_empty());
     plan.lost.extend(end.map(|end| Span::new(end, Key::MIN)));
     Ok(plan)
+}
+
+/// A promoted log may end in a merge, which needs the frozen replica on the same node. That range waits for the next plan.
+fn postpone_frozen(plan: &mut RecoveryPlan, survivors: &[Survivor]) {
+    let is_promoted = |left: RangeId, node: NodeId| {
+        plan.promoted.iter().any(|(at, range, _)| (*at, *range) == (node, left))
+    };
+    let waiting = survivors
+        .iter()
+        .filter(|one| one.frozen_for.is_some_and(|left| is_promoted(left, one.node)));
+    let waiting: BTreeSet<RangeId> = waiting.map(|one| one.descriptor.range).collect();
+    plan.promoted.retain(|(_, range, _)| !waiting.contains(range));
+    plan.removed.retain(|(_, range)| !waiting.contains(range));
 }
 
 /// The first key of the range of `replicas`, if a survivor knows that it was merged into another.
@@ -140,6 +157,7 @@ impl Store {
                 last: last.map_or((0, 0), |last| (last.leader_id.term, last.index)),
                 voters: report.membership.membership().get_joint_config().clone(),
                 can_vote: report.is_intact,
+                frozen_for: replica.freeze().map(|freeze| freeze.left),
             });
         }
         survivors
@@ -228,6 +246,7 @@ mod tests {
             last,
             voters,
             can_vote: true,
+            frozen_for: None,
         }
     }
 
@@ -266,6 +285,23 @@ mod tests {
         let expected =
             RecoveryPlan { removed: vec![(NodeId(4), RangeId(3))], ..Default::default() };
         assert_eq!(plan(&survivors), Ok(expected));
+    }
+
+    #[test]
+    fn a_frozen_range_waits_until_its_left_neighbor_is_promoted() {
+        let voters = [1, 2, 3, 4, 5];
+        let frozen = |node, last| Survivor {
+            frozen_for: Some(RangeId(2)),
+            ..survivor(node, 3, span("m", ""), &voters, last)
+        };
+        let survivors = [
+            survivor(1, 1, span("", "c"), &[1], (1, 9)),
+            survivor(1, 2, span("c", "m"), &voters, (1, 9)),
+            frozen(1, (1, 5)),
+            frozen(2, (2, 6)),
+        ];
+        let promoted = vec![(NodeId(1), RangeId(2), span("c", "m"))];
+        assert_eq!(plan(&survivors), Ok(RecoveryPlan { promoted, ..Default::default() }));
     }
 
     #[test]

@@ -326,6 +326,10 @@ impl Store {
         &self.writer
     }
 
+    pub(crate) fn tuning(&self) -> &Tuning {
+        &self.tuning
+    }
+
     pub(crate) fn peers(&self) -> &Arc<Peers> {
         &self.peers
     }
