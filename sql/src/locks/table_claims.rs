@@ -47,7 +47,7 @@ pub(super) struct Claim {
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Announcement {
     pub(super) node: u64,
-    /// Differs with each start of the node.
+    /// When the node started.
     pub(super) incarnation: i64,
     /// Rises with each change of the claims.
     pub(super) sequence: u64,
@@ -145,6 +145,10 @@ impl TableLocks {
             claims: BTreeMap::new(),
         };
         let known = mirrors.0.entry(told.node).or_insert_with(new);
+        // A late message of an earlier start. Once the later one is silent, it is a start with a clock set back.
+        if told.incarnation < known.incarnation && now < known.heard + LEASE {
+            return told.claims.keys().map(|id| (*id, Standing::Blocked)).collect();
+        }
         if known.incarnation != told.incarnation {
             known.claims.values_mut().for_each(|mirror| self.uninstall(mirror));
             *known = new();
@@ -165,6 +169,11 @@ impl TableLocks {
             self.with_table(mirror.claim.lock.table, |table| standing(table, mirror))
         };
         known.claims.iter().map(|(id, mirror)| (*id, stands(mirror))).collect()
+    }
+
+    /// Whether `told` is more than a renewal.
+    pub(super) fn is_news(&self, told: &Announcement) -> bool {
+        self.mirrors.lock().0.get(&told.node).is_none_or(|known| known.sequence != told.sequence)
     }
 
     /// Frees what silent nodes hold or wait for.
@@ -300,6 +309,7 @@ mod tests {
         let (locks, now) = (TableLocks::default(), Instant::now());
         locks.mirror(&told(9, Some(Phase::Granted)), now);
         locks.mirror(&Announcement { incarnation: 2, ..told(0, None) }, now);
+        locks.mirror(&told(9, Some(Phase::Granted)), now);
         assert!(may_write(&locks));
     }
 }

@@ -111,6 +111,8 @@ pub(crate) struct TableGuards {
     claims: Vec<(usize, u64)>,
     /// Other nodes may have heard of this transaction.
     has_claimed: bool,
+    /// The transaction holds the catalog's lock.
+    holds_catalog: bool,
     /// The value of [`TableLocks::changes`] when the transaction began.
     began: u64,
     /// Locks on tables that may have changed since then, and that it had not used in this way before.
@@ -129,6 +131,7 @@ impl TableGuards {
             held: Vec::new(),
             claims: Vec::new(),
             has_claimed: false,
+            holds_catalog: false,
             changed: Vec::new(),
             explicit: Vec::new(),
         }
@@ -138,6 +141,11 @@ impl TableGuards {
     pub fn since(mut self, changes: u64) -> Self {
         self.began = changes;
         self
+    }
+
+    /// Other schema changes may be waiting for this transaction, even while it holds no table.
+    pub fn note_catalog_lock(&mut self) {
+        self.holds_catalog = true;
     }
 
     /// The transaction has got another id.
@@ -312,7 +320,8 @@ impl TableGuards {
             Request::new(&server, TableWait { table, owner: self.owner, mode }, needs_claim);
         if may_wait {
             // No transaction waits for one that holds nothing.
-            let is_waited_for = !self.held.is_empty() || core.advisory.is_in_use();
+            let is_waited_for =
+                !self.held.is_empty() || self.holds_catalog || core.advisory.is_in_use();
             request.acquire(core, limits, is_waited_for).await?;
         } else if !request.try_acquire(core, limits).await? {
             return Ok(false);

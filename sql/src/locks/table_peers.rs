@@ -42,7 +42,7 @@ const LEARNING_INTERVAL: Duration = Duration::from_millis(25);
 #[derive(Serialize, Deserialize)]
 pub(crate) enum LockQuestion {
     /// Answered by the [`Standing`] of each claim.
-    Announce(Announcement),
+    Announce { told: Announcement, catalog_version: u64 },
     /// Answered by a [`Greeting`].
     Greet(Announcement),
     /// Answered by a [`WaitList`].
@@ -181,7 +181,13 @@ impl Server {
     pub(crate) fn answer_about_locks(&self, question: &LockQuestion) -> Bytes {
         let locks = &self.table_locks;
         match question {
-            LockQuestion::Announce(told) => encode(&locks.mirror(told, Instant::now())),
+            LockQuestion::Announce { told, catalog_version } => {
+                // A renewal that finds this node cut off from the system range must not delay its sessions again.
+                if locks.is_news(told) {
+                    self.catalog.hear_of(*catalog_version);
+                }
+                encode(&locks.mirror(told, Instant::now()))
+            }
             LockQuestion::Greet(told) => {
                 locks.mirror(told, Instant::now());
                 let started = Peer { greeted: Some(Instant::now()), ..Peer::default() };
@@ -240,7 +246,9 @@ impl Server {
     }
 
     async fn announce_to(&self, node: u64, told: &Announcement) -> Option<BTreeMap<u64, Standing>> {
-        let standings = self.ask_about_locks(node, LockQuestion::Announce(told.clone())).await?;
+        let catalog_version = self.catalog.known_version().unwrap_or_default();
+        let question = LockQuestion::Announce { told: told.clone(), catalog_version };
+        let standings = self.ask_about_locks(node, question).await?;
         self.table_locks.own.lock().note_answer(node, &standings);
         let mut known = self.table_locks.peers.known.lock();
         let peer = known.entry(node).or_default();

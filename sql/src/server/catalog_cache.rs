@@ -33,6 +33,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const PATIENCE: Duration = Duration::from_millis(500);
 /// How long somebody waits for them who could do without.
 const GLANCE: Duration = Duration::from_millis(100);
+/// How long a statement waits for a version that another node has announced.
+const ANNOUNCED_WAIT_MAX: Duration = Duration::from_secs(1);
 /// After a glance in vain, nobody else tries for so long.
 const GLANCE_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -49,6 +51,8 @@ pub(crate) struct CatalogCache {
     newest_at: AtomicU64,
     /// From when on the store has what `current` says of these tables.
     since: RwLock<HashMap<u32, Timestamp>>,
+    /// A version that another node has committed; zero after a failure to load it.
+    announced: AtomicU64,
     loading: tokio::sync::Mutex<()>,
     /// This node's copy, and up to when it was the newest; until the first load.
     copy: Mutex<Option<(CatalogCopy, Timestamp)>>,
@@ -67,6 +71,7 @@ impl CatalogCache {
             glance_at_ms: AtomicU64::new(0),
             newest_at: AtomicU64::new(0),
             since: RwLock::default(),
+            announced: AtomicU64::new(0),
             loading: tokio::sync::Mutex::new(()),
             copy: Mutex::default(),
             copied_at: AtomicU64::new(0),
@@ -95,9 +100,34 @@ impl CatalogCache {
     /// background if the last one is too old.
     pub async fn current(self: &Arc<Self>) -> SqlResult<Arc<Catalog>> {
         match self.known() {
-            Some(catalog) => Ok(catalog),
+            Some(catalog) if catalog.version() >= self.announced.load(Ordering::Acquire) => {
+                Ok(catalog)
+            }
+            Some(known) => Ok(Box::pin(self.load_announced()).await.unwrap_or(known)),
             None => Box::pin(self.first()).await,
         }
+    }
+
+    /// Another node knows this version. Parameter types are inferred before a statement has a timestamp,
+    /// so they would otherwise follow the old schema for a moment after a table's lock is released.
+    pub fn hear_of(&self, version: u64) {
+        self.announced.fetch_max(version, Ordering::AcqRel);
+    }
+
+    async fn load_announced(&self) -> Option<Arc<Catalog>> {
+        let load = async {
+            let _one_at_a_time = self.loading.lock().await;
+            let known = self.current.read().clone()?;
+            match known.version() < self.announced.load(Ordering::Acquire) {
+                true => self.look().await.ok(),
+                false => Some(known),
+            }
+        };
+        let loaded = tokio::time::timeout(ANNOUNCED_WAIT_MAX, load).await.ok().flatten();
+        if loaded.is_none() {
+            self.announced.store(0, Ordering::Release);
+        }
+        loaded
     }
 
     /// The newest catalog if a leader answers at once, else the one known here: a role that was

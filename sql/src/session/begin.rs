@@ -271,6 +271,7 @@ impl Session {
             false => plan.tables().any(|table| is_temporary(*table)),
         };
         let floor = if may_read_temporary { floor.max(self.seen) } else { floor };
+        let floor = floor.max(self.txn.locked_at.unwrap_or_default());
         let beside = if keeps_snapshot { Timestamp::ZERO } else { self.core.seen_beside() };
         ReadWish {
             level: self.effective.consistency,

@@ -42,6 +42,14 @@ impl Session {
             let hint = "Finish the upgrade of the cluster, or use pg_advisory_xact_lock().";
             return Err(SqlError::unsupported(what).with_hint(hint));
         }
+        if mode.is_strong() && self.txn.replication == Some(ReplicationMode::Provisional) {
+            let what = "LOCK TABLE in this mode in a transaction whose writes are provisional";
+            return Err(SqlError::unsupported(what));
+        }
+        if mode.keeps_writers_out() && !self.dots.is_empty() {
+            // They could not be merged while the table is locked.
+            self.await_own_hints().await?;
+        }
         self.go_by(kv.id());
         for table in tables {
             let guards = self.txn.guards(&server, kv.id().0);
@@ -60,6 +68,7 @@ impl Session {
             true => Some(self.reload_catalog().await?),
             false => None,
         };
+        self.txn.locked_at = self.txn.locked_at.max(locked_at);
         // It may have been waited for whoever dropped one.
         let now = self.catalog().await?;
         for known in tables.iter().filter_map(|oid| plan.catalog.table(*oid)) {

@@ -54,6 +54,7 @@ impl Session {
                     // It promises that nothing it read has changed, which only leaders can tell.
                     && self.txn.isolation != IsolationLevel::Serializable
                     && self.txn.catalog.is_none() && self.txn.temporary.is_none()
+                    && self.txn.locked_at.is_none()
                     && !self.core.pending.lock().has_messages()
                     && takes_hints(&plan.planned, &plan.catalog)?;
                 let mode = match wanted {

@@ -474,6 +474,7 @@ impl Session {
             version = catalog_cache::lock(&*kv, wait) => version?,
             error = limits.reached(&core) => return Err(error),
         };
+        self.txn.guards(&self.server, kv.id().0).note_catalog_lock();
         let catalog = self.with_temporary(schema::newest(self, &*kv, version).await?)?;
         let Some(parsed) = &prepared.parsed else {
             return Err(SqlError::internal("DDL without a statement"));

@@ -69,6 +69,9 @@ pub(crate) struct Transaction {
     pub table_changes: u64,
     /// By LOCK TABLE: its first query cannot begin anew without giving them back.
     pub has_locked_tables: bool,
+    /// When LOCK TABLE last got a strong lock. At every consistency level, it reads nothing older and writes
+    /// nothing provisionally from then on.
+    pub locked_at: Option<Timestamp>,
     /// The catalog as of the first snapshot. Once there is one, SET TRANSACTION comes too late.
     pub snapshot_catalog: Option<Arc<Catalog>>,
 }

@@ -115,7 +115,11 @@ async fn conversations_between_nodes_go_as_on_postgresql() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn table_locks_between_nodes_go_as_on_postgresql() {
-    run_between_nodes(scripts().into_iter().filter(|script| locks_tables(script)).collect()).await;
+    // Documented differences of a cluster: each node takes sequence values in blocks, and CREATE INDEX waits for row locks.
+    let differs = ["sequence_restarted_in_a_transaction", "foreign_keys_and_locked_tables"];
+    let is_chosen =
+        |script: &PathBuf| locks_tables(script) && !differs.contains(&name(script).as_str());
+    run_between_nodes(scripts().into_iter().filter(is_chosen).collect()).await;
 }
 
 /// With these `settings` besides.

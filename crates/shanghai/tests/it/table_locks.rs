@@ -96,8 +96,8 @@ pub async fn await_waiters(client: &mut SimpleClient, count: usize) {
 /// Makes the first node lead every range, so that the loss of another costs no row lock.
 fn lead_all_at_first(nodes: &[NodeProcess]) {
     let server = nodes[0].server();
-    let own = psql(&server, "SELECT pg_backend_pid() >> 22");
-    for range in psql(&server, "SELECT id FROM shanghai.ranges").lines() {
+    let own = psql(&server, "SELECT node_id FROM shanghai.nodes WHERE is_local");
+    for range in psql(&server, "SELECT range_id FROM shanghai.ranges").lines() {
         let transfer = format!("ALTER RANGE {range} TRANSFER LEADER TO {}", own.trim());
         until("a leader transfer", &server, &transfer, |_| true);
     }
@@ -212,13 +212,31 @@ async fn a_deadlock_across_nodes_fails_one_transaction() {
     }
 }
 
+/// The index waits behind the LOCK, which waits for the reader, which waits for the catalog.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_schema_change_goes_ahead_of_a_waiter_that_waits_for_its_catalog_lock() {
+    let nodes = cluster();
+    let (mut reader, mut observer) = (connect(&nodes[0]).await, connect(&nodes[0]).await);
+    run(&mut reader, "BEGIN; SELECT * FROM t").await;
+    let locking = start(connect(&nodes[1]).await, "BEGIN; LOCK t");
+    await_waiters(&mut observer, 1).await;
+    let indexing = start(connect(&nodes[2]).await, "CREATE INDEX ON t (n)");
+    await_waiters(&mut observer, 2).await;
+    run(&mut reader, "CREATE TABLE x (); COMMIT").await;
+    assert_eq!(indexing.await.unwrap().1, "CREATE INDEX");
+    assert_eq!(locking.await.unwrap().1, "LOCK TABLE");
+}
+
 /// The counter is in another table, and is read without a row lock.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn strong_locks_of_all_nodes_take_turns() {
     let nodes = cluster();
+    psql(&nodes[0].server(), "ALTER TABLE u WITH (conflict_resolution = 'last_write_wins')");
     let mut counting = Vec::new();
-    for node in nodes.iter().chain(&nodes) {
+    let levels = ["strong", "causal", "eventual", "eventual", "strong", "strong"];
+    for (node, level) in nodes.iter().cycle().zip(levels) {
         let mut client = connect(node).await;
+        run(&mut client, &format!("SET consistency = '{level}'")).await;
         counting.push(tokio::spawn(async move {
             for _ in 0..10 {
                 run(&mut client, "BEGIN; LOCK t IN EXCLUSIVE MODE").await;
