@@ -523,6 +523,9 @@ pub struct Cutoff {
     /// Older transactions that are known to follow the new schema.
     pub exempt: Vec<TxnId>,
     pub spans: Vec<Span>,
+    /// An index within `spans` that writers are about to stop maintaining. SERIALIZABLE cannot validate earlier reads of
+    /// it any more, so they fail.
+    pub abandoned: Option<Span>,
 }
 
 /// Where transactions come from.

@@ -66,7 +66,7 @@ impl Server {
 /// # Errors
 /// 55P03 after the task's lock timeout.
 pub(super) async fn end(task: &IndexTask, catalog: &Catalog, server: &Server) -> SqlResult<()> {
-    let (table, _) = catalog.index(task.index).ok_or_else(|| task.dropped())?;
+    let (table, index) = catalog.index(task.index).ok_or_else(|| task.dropped())?;
     let (before, began) = (server.kv.now().await?, Instant::now());
     let mut wait = Wait {
         before,
@@ -98,7 +98,9 @@ pub(super) async fn end(task: &IndexTask, catalog: &Catalog, server: &Server) ->
     let tables: BTreeSet<_> = parents.chain([table]).map(|table| table.id).collect();
     let spans = tables.into_iter().map(|id| Span::prefix(Key::table_prefix(id))).collect();
     let exempt = wait.exempt.into_iter().map(TxnId).collect();
-    Ok(server.kv.cut_off(&Cutoff { before, exempt, spans }).await?)
+    let abandoned =
+        (task.goal == Goal::Drop).then(|| Span::prefix(Key::index_prefix(table.id, index.id)));
+    Ok(server.kv.cut_off(&Cutoff { before, exempt, spans, abandoned }).await?)
 }
 
 impl Wait {

@@ -182,6 +182,7 @@ impl Place<'_> {
                 if !state.serves(admission) {
                     return Ok(false);
                 }
+                state.fences.refuse_abandoned(reads)?;
                 state.raise(at);
                 let against = |read: &ReadSpan| state.flights.against(&read.span, at, txn).cloned();
                 match reads.iter().find_map(against) {

@@ -25,7 +25,7 @@
 //! ```text
 //! byte 0    format version, 1
 //! byte 1    7
-//! bytes 2.. postcard of `Fence`; for a cutoff (`fence/cutoff.rs`), then postcard of its exempt transactions
+//! bytes 2.. postcard of `Fence`; for a cutoff (`fence/cutoff.rs`), then postcard of `exempt` and `abandoned`
 //! ```
 //!
 //! It goes when D is rolled back; or, with the next fence in the range, once everybody who began before S is refused
@@ -59,6 +59,9 @@ pub(in crate::evaluate) struct Fence {
     /// `Some` for a cutoff.
     #[serde(skip)]
     exempt: Option<Vec<TxnId>>,
+    /// As in the cutoff.
+    #[serde(skip)]
+    abandoned: Option<Span>,
     /// Transactions that began before `changed`, but follow the new schema in these spans. Only in the
     /// leader's memory: without it they are refused.
     #[serde(skip)]
@@ -81,7 +84,8 @@ impl Fence {
     fn op(&self, start: &Key, txn: TxnId) -> EngineOp {
         let mut record = postcard::to_extend(self, vec![FORMAT, KIND]);
         if let Some(exempt) = &self.exempt {
-            record = record.and_then(|record| postcard::to_extend(exempt, record));
+            record =
+                record.and_then(|record| postcard::to_extend(&(exempt, &self.abandoned), record));
         }
         let record = record.expect("plain data encodes into memory");
         EngineOp::put(Cf::Txn, record_key(start, txn), record)
@@ -91,7 +95,8 @@ impl Fence {
         let [FORMAT, KIND, rest @ ..] = stored else { return None };
         let (mut fence, rest) = postcard::take_from_bytes::<Self>(rest).ok()?;
         if !rest.is_empty() {
-            fence.exempt = Some(postcard::from_bytes(rest).ok()?);
+            let (exempt, abandoned) = postcard::from_bytes(rest).ok()?;
+            (fence.exempt, fence.abandoned) = (Some(exempt), abandoned);
         }
         Some(fence)
     }
@@ -230,6 +235,7 @@ impl Fences {
             spans: Vec::new(),
             passed: Vec::new(),
             exempt: None,
+            abandoned: None,
         });
         if !fence.spans.contains(span) {
             fence.spans.push(span.clone());

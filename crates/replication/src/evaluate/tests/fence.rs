@@ -151,7 +151,7 @@ async fn a_large_transaction_that_has_written_there_ends() {
 fn cutoff() -> RangeRequest {
     let span = Span::prefix(key("t"));
     let (exempt, spans) = (vec![TxnId(62)], vec![span.clone()]);
-    let cutoff = core_domain::Cutoff { before: Timestamp(70), exempt, spans };
+    let cutoff = core_domain::Cutoff { before: Timestamp(70), exempt, spans, abandoned: None };
     RangeRequest::CutOff { cutoff: Box::new(cutoff), span }
 }
 

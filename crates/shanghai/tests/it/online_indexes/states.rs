@@ -106,3 +106,18 @@ async fn a_drop_hides_the_index_first_and_can_be_cancelled_until_writers_stop_ad
     assert_eq!(client.run(STATE).await, "");
     assert_eq!(reader.run("FETCH ALL c").await, "198\n199\n200");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_serializable_read_through_a_dropped_index_cannot_commit_a_write_skew() {
+    let (nodes, mut client) = cluster(200).await;
+    client.run("CREATE INDEX i ON t (a); CREATE TABLE other (id int)").await;
+    let (mut reader, count) = (Client::of(&nodes[2]).await, "SELECT count(*) FROM t WHERE a = 500");
+    reader.run("BEGIN ISOLATION LEVEL SERIALIZABLE").await;
+    assert_eq!(reader.run(count).await, "0");
+    assert!(reader.run(&format!("EXPLAIN {count}")).await.contains("using i "));
+    client.run("DROP INDEX CONCURRENTLY i").await;
+    client.run("BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT count(*) FROM other").await;
+    client.run("INSERT INTO t VALUES (500, 500, 500); COMMIT").await;
+    reader.run("INSERT INTO other VALUES (1)").await;
+    reader.fails("COMMIT", "40001").await;
+}

@@ -13,12 +13,28 @@
 //!
 //! The record is filed under the cutoff's timestamp, and is the same in every range.
 
-use super::{Fence, record_key};
+use super::{Fence, Fences, record_key};
 use crate::evaluate::state::intents::refuse;
 use crate::evaluate::{Place, RangeError, RangeResponse, check_span};
 use crate::range::command::EngineOp;
-use core_domain::{Cutoff, Key, Span, Timestamp, TxnId};
+use core_domain::{Cutoff, Key, KvError, ReadSpan, Span, Timestamp, TxnId};
 use storage::Cf;
+
+impl Fences {
+    /// # Errors
+    /// `Conflict` if one of `reads` was of an index that may not show later writes to its table.
+    pub fn refuse_abandoned(&self, reads: &[ReadSpan]) -> Result<(), KvError> {
+        for (other, fence) in &self.0 {
+            let Some((index, before)) = fence.abandoned.as_ref().zip(fence.changed) else {
+                continue;
+            };
+            if reads.iter().any(|read| read.since < before && read.span.overlaps(index)) {
+                return Err(KvError::Conflict { key: index.start.clone(), other: *other });
+            }
+        }
+        Ok(())
+    }
+}
 
 impl Place<'_> {
     /// `span` is the part of one of the cutoff's spans that lies in this range.
@@ -38,6 +54,7 @@ impl Place<'_> {
             changed: Some(cutoff.before),
             spans: cutoff.spans.clone(),
             exempt: Some(cutoff.exempt.clone()),
+            abandoned: cutoff.abandoned.clone(),
             passed: Vec::new(),
         };
         loop {
