@@ -8,7 +8,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::server::Server;
 use crate::server::console::Viewer;
 use catalog::virtual_tables::JobInfo;
-use core_domain::NodeId;
+use core_domain::{NodeId, TxnId};
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,6 +29,8 @@ pub(crate) struct Jobs {
     /// A job on this node has ended.
     pub ended: Notify,
     pub backups: Mutex<BackupStatus>,
+    /// For deadlock detection, by the index of each job here: the first transaction goes on when the second does.
+    pub waits: Mutex<HashMap<catalog::Oid, Vec<(TxnId, TxnId)>>>,
 }
 
 #[derive(Default)]

@@ -132,6 +132,7 @@ impl Server {
     /// holds advisory locks, which waits as whichever of its two transactions it has asked by.
     pub(crate) fn other_waits(&self) -> Vec<(TxnId, TxnId)> {
         let mut waits = self.advisory_links();
+        waits.extend(self.jobs.waits.lock().values().flatten().copied());
         for (Blocked { wait, holders, .. }, _) in self.table_locks.waits() {
             waits.extend(holders.into_iter().map(|other| (TxnId(wait.owner), TxnId(other))));
         }

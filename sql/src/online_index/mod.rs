@@ -29,7 +29,7 @@ use backfill::Checkpoint;
 use catalog::bootstrap::BOOTSTRAP_ROLE;
 use catalog::keys::IndexEntry;
 use catalog::{Catalog, CatalogChange, IndexDescriptor, IndexId, IndexState, Oid};
-use core_domain::{Key, KvTransaction, ReadAt, ScanOptions, Span, Value, WaitPolicy};
+use core_domain::{Key, KvTransaction, ReadAt, ScanOptions, Span, TxnId, Value, WaitPolicy};
 use datum::TypeContext;
 use expr::{EvalContext, NoSession};
 use serde::{Deserialize, Serialize};
@@ -46,6 +46,8 @@ pub(crate) struct IndexTask {
     name: String,
     /// That of the statement. It limits each wait for older transactions.
     lock_timeout: Option<Duration>,
+    /// The transaction that holds the advisory locks of the statement's session.
+    advisory_holder: Option<TxnId>,
     /// `Some` once every writer maintains the index.
     checkpoint: Option<Checkpoint>,
 }
@@ -67,8 +69,20 @@ struct Target {
 }
 
 impl IndexTask {
-    pub fn new(goal: Goal, index: &IndexDescriptor, lock_timeout: Option<Duration>) -> Self {
-        Self { goal, index: index.oid, name: index.name.clone(), lock_timeout, checkpoint: None }
+    pub fn new(
+        goal: Goal,
+        index: &IndexDescriptor,
+        lock_timeout: Option<Duration>,
+        advisory_holder: Option<TxnId>,
+    ) -> Self {
+        Self {
+            goal,
+            index: index.oid,
+            name: index.name.clone(),
+            lock_timeout,
+            advisory_holder,
+            checkpoint: None,
+        }
     }
 
     pub fn kind(&self) -> &'static str {

@@ -15,7 +15,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::server::Server;
 use crate::server::peers::Question;
 use catalog::{Catalog, Oid};
-use core_domain::{Cutoff, Key, Span, Timestamp, TxnId};
+use core_domain::{Cutoff, Key, NodeState, Span, Timestamp, TxnId};
 use planner::TableLockMode;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};
@@ -46,12 +46,33 @@ struct Wait {
     silent: HashMap<u64, Instant>,
 }
 
+/// Tells the deadlock detector whom the statement waits for, until it is dropped. A migration tool holds an advisory
+/// lock meanwhile, which one of those transactions may want.
+struct ShownWaits<'a> {
+    server: &'a Server,
+    index: Oid,
+}
+
+impl ShownWaits<'_> {
+    fn set(&self, waiter: Option<TxnId>, writers: &[u64]) {
+        let waits = writers.iter().filter_map(|writer| Some((waiter?, TxnId(*writer))));
+        self.server.jobs.waits.lock().insert(self.index, waits.collect());
+    }
+}
+
+impl Drop for ShownWaits<'_> {
+    fn drop(&mut self) {
+        self.server.jobs.waits.lock().remove(&self.index);
+    }
+}
+
 impl Server {
     pub(crate) fn open_transactions(&self, table: Oid) -> OpenTransactions {
         // In this order: a transaction that takes the lock after the look at the locks finds this version.
         let catalog_version = self.catalog.known_version().unwrap_or_default();
-        let mut others: Vec<u64> =
-            self.sessions().iter().map(|core| core.txn_id.load(Ordering::Relaxed)).collect();
+        let sessions = self.sessions();
+        let ids = sessions.iter().flat_map(|core| [&core.txn_id, &core.assigned_id]);
+        let mut others: Vec<u64> = ids.map(|id| id.load(Ordering::Relaxed)).collect();
         let held = self.table_locks.held().into_iter();
         let held =
             held.filter(|held| held.table == table && held.mode != TableLockMode::AccessShare);
@@ -74,13 +95,20 @@ pub(super) async fn end(task: &IndexTask, catalog: &Catalog, server: &Server) ->
         exempt: BTreeSet::new(),
         silent: HashMap::new(),
     };
+    let shown = ShownWaits { server, index: task.index };
     loop {
         // Also before the first question: a session needs a moment to publish an id that it has just got.
         tokio::time::sleep(POLL_INTERVAL).await;
         let (mut reports, unheard) =
             server.ask_all(&Question::OpenTransactions { table: table.oid }).await;
         reports.push(server.open_transactions(table.oid));
-        let (writers, is_heard) = wait.note(&reports, unheard.nodes(), Instant::now());
+        let mut silent = unheard.nodes();
+        let nodes = server.config.cluster_view.nodes();
+        silent.retain(|id| {
+            !nodes.iter().any(|node| node.id == *id && node.state == NodeState::Dead.to_string())
+        });
+        let (writers, is_heard) = wait.note(&reports, silent, Instant::now());
+        shown.set(task.advisory_holder, &writers);
         match writers.first() {
             None if is_heard => break,
             Some(txn) if task.lock_timeout.is_some_and(|limit| began.elapsed() > limit) => {

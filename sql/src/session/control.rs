@@ -520,6 +520,7 @@ impl Session {
         self.free_temporary();
         self.core.in_transaction.store(false, Ordering::Release);
         self.core.txn_id.store(0, Ordering::Relaxed);
+        self.core.assigned_id.store(0, Ordering::Relaxed);
         self.renew_effective();
     }
 }

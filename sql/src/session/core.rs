@@ -61,6 +61,8 @@ pub struct SessionCore {
     pub(crate) has_read_trace: AtomicBool,
     /// What the running transaction goes by at the moment, zero if there is none.
     pub(crate) txn_id: AtomicU64,
+    /// The id that `txid_current()` has given the running transaction, which `txn_id` shows only from the next statement on.
+    pub(crate) assigned_id: AtomicU64,
     /// Up to when it was shown more than its statements' snapshots: by notifications, advisory locks, and functions
     /// that commit something beside its transaction.
     seen_beside: AtomicU64,
@@ -144,6 +146,7 @@ impl SessionCore {
             last_trace: Mutex::default(),
             has_read_trace: AtomicBool::new(false),
             txn_id: AtomicU64::new(0),
+            assigned_id: AtomicU64::new(0),
             seen_beside: AtomicU64::new(0),
         }
     }

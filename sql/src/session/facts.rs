@@ -156,7 +156,9 @@ impl SessionFacts for Facts {
     }
 
     fn transaction_id(&self) -> expr::Result<i64> {
-        Ok(block_on(self.txn.assign_id()).map_err(SqlError::from)?.0 as i64)
+        let id = block_on(self.txn.assign_id()).map_err(SqlError::from)?.0;
+        self.core.assigned_id.store(id, std::sync::atomic::Ordering::Relaxed);
+        Ok(id as i64)
     }
 
     fn transaction_id_if_assigned(&self) -> Option<i64> {

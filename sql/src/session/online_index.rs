@@ -73,7 +73,12 @@ impl Session {
         self.note_change(&ctx.catalog, &changed, false);
         if let Some((_, index)) = index.and_then(|index| changed.index(index)) {
             let goal = if matches!(plan, DdlPlan::Drop { .. }) { Goal::Drop } else { Goal::Create };
-            let task = IndexTask::new(goal, index, self.effective.lock_timeout);
+            let task = IndexTask::new(
+                goal,
+                index,
+                self.effective.lock_timeout,
+                self.core.advisory.holder(),
+            );
             let name = catalog::deparse::qualified(&changed, table.schema, &table.name);
             let description = format!(
                 "{} {} on {name} in database {}",

@@ -1,6 +1,6 @@
 //! A build that fails leaves nothing, and one that loses a node goes on.
 
-use super::{Client, LAST_JOB, Running, STATE, cluster, open_writer};
+use super::{BY_A, Client, LAST_JOB, Running, STATE, cluster, open_writer};
 
 const CREATE: &str = "CREATE INDEX CONCURRENTLY i ON t (a)";
 
@@ -44,7 +44,7 @@ async fn another_node_finishes_the_build_of_a_killed_one() {
     client.run("ALTER SYSTEM SET job_bytes_per_second = 10000").await;
     Client::of(&nodes[0])
         .await
-        .until("SELECT current_setting('job_bytes_per_second')", "10000")
+        .until("SELECT current_setting('job_bytes_per_second')", "10000B")
         .await;
     let _build = Running::on(&nodes[0], CREATE).await;
     client.until("SELECT progress > 0.2 FROM shanghai.jobs", "t").await;
@@ -57,7 +57,7 @@ async fn another_node_finishes_the_build_of_a_killed_one() {
     client.run("UPDATE t SET a = a + 1 WHERE id % 100 = 0").await;
     client.until(LAST_JOB, "succeeded").await;
     assert_ne!(client.run("SELECT node_id FROM shanghai.jobs").await, first);
-    client.agrees("t", "i", "a >= 0").await;
+    client.agrees("t", "i", BY_A).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -72,5 +72,17 @@ async fn a_transaction_of_a_silent_node_cannot_commit_without_its_entries() {
     client.run("CREATE INDEX CONCURRENTLY i ON log (a)").await;
     nodes[2].resume();
     writer.fails("COMMIT", "40001").await;
-    client.agrees("log", "i", "a >= 0").await;
+    client.agrees("log", "i", BY_A).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_writer_that_wants_the_advisory_lock_of_the_building_session_is_in_a_deadlock() {
+    let (nodes, mut client) = cluster(10).await;
+    let mut writer = open_writer(&nodes[2]).await;
+    client.run("SELECT pg_advisory_lock(1)").await;
+    let both = async {
+        tokio::join!(client.run(CREATE), writer.fails("SELECT pg_advisory_lock(1)", "40P01"))
+    };
+    tokio::time::timeout(testkit::overtime::LIMIT, both).await.expect("the deadlock is found");
+    assert_eq!(client.run(STATE).await, "t|t");
 }

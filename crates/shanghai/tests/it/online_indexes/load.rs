@@ -1,6 +1,6 @@
 //! Indexes are built and dropped while all three nodes write.
 
-use super::{Client, cluster};
+use super::{BY_A, BY_U, Client, cluster};
 use crate::soak;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -60,9 +60,12 @@ async fn indexes_built_and_dropped_under_load_fail_no_write_and_miss_no_row() {
     }
     let counts = || load.transactions.each_ref().map(|count| count.load(Ordering::Relaxed));
     for (create, filter) in [
-        ("CREATE INDEX CONCURRENTLY i ON t (a)", "a >= 0"),
-        ("CREATE UNIQUE INDEX CONCURRENTLY i ON t (u)", "u >= 0"),
-        ("CREATE INDEX CONCURRENTLY i ON t ((a + u)) WHERE a < 50", "a + u >= 0 AND a < 50"),
+        ("CREATE INDEX CONCURRENTLY i ON t (a)", BY_A),
+        ("CREATE UNIQUE INDEX CONCURRENTLY i ON t (u)", BY_U),
+        (
+            "CREATE INDEX CONCURRENTLY i ON t ((a + u)) WHERE a < 50",
+            "a + u BETWEEN 0 AND 2000000000 AND a < 50",
+        ),
     ] {
         let (before, began) = (counts(), Instant::now());
         client.run(create).await;

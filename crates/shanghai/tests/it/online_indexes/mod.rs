@@ -16,6 +16,10 @@ use tokio::task::JoinHandle;
 const STATE: &str = "SELECT indisready, indisvalid FROM pg_index JOIN pg_class c ON c.oid = indexrelid WHERE relname = 'i'";
 const LAST_JOB: &str = "SELECT status FROM shanghai.jobs ORDER BY job_id DESC LIMIT 1";
 
+/// Filters that every row passes. The optimizer takes unknown bounds for narrow, and so uses an index.
+const BY_A: &str = "a BETWEEN (SELECT 0) AND (SELECT 2000000000)";
+const BY_U: &str = "u BETWEEN (SELECT 0) AND (SELECT 2000000000)";
+
 struct Client(SimpleClient);
 
 /// A statement that runs while the test goes on.

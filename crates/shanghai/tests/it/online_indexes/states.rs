@@ -1,6 +1,6 @@
 //! What other sessions can do while an index is not valid. An open transaction holds the job in each state.
 
-use super::{Client, LAST_JOB, Running, STATE, advance, cluster, open_writer};
+use super::{BY_A, BY_U, Client, LAST_JOB, Running, STATE, advance, cluster, open_writer};
 use crate::backups::Folder;
 use testkit::output_of;
 
@@ -11,6 +11,8 @@ async fn a_build_waits_for_older_writers_of_its_table_and_fails_no_transaction()
     let (mut writer, mut stranger) = (Client::of(&nodes[2]).await, Client::of(&nodes[2]).await);
     writer.run("BEGIN; UPDATE t SET a = 1000 WHERE id = 1").await;
     stranger.run("BEGIN ISOLATION LEVEL REPEATABLE READ; INSERT INTO other VALUES (1)").await;
+    let mut numbered = Client::of(&nodes[1]).await;
+    numbered.run("BEGIN; SELECT txid_current() FROM t").await;
     let build = Running::on(&nodes[0], "CREATE INDEX CONCURRENTLY i ON t (a)").await;
     client.until(STATE, "f|f").await;
     client.run("UPDATE t SET a = 1001 WHERE id = 2").await;
@@ -24,8 +26,9 @@ async fn a_build_waits_for_older_writers_of_its_table_and_fails_no_transaction()
     assert_eq!(stranger.run("SELECT count(*) FROM t WHERE a = 7").await, "2");
     stranger.run("INSERT INTO t VALUES (202, 1003, 202)").await;
     stranger.run("COMMIT").await;
+    numbered.run("DELETE FROM t WHERE id = 3; COMMIT").await;
     assert_eq!(client.run("SELECT id FROM t WHERE a >= 1000 ORDER BY a").await, "1\n2\n201\n202");
-    client.agrees("t", "i", "a >= 0").await;
+    client.agrees("t", "i", BY_A).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -67,7 +70,7 @@ async fn a_write_only_index_is_maintained_and_not_relied_on() {
 
     writer.run("COMMIT").await;
     build.ends_with("CREATE INDEX").await;
-    client.agrees("t", "i", "u >= 0").await;
+    client.agrees("t", "i", BY_U).await;
     assert_eq!(snapshot.run("SELECT id FROM t WHERE u = 100").await, "100");
     snapshot.run("INSERT INTO t VALUES (400, 0, 400) ON CONFLICT (u) DO NOTHING").await;
     snapshot.run("COMMIT").await;
@@ -84,7 +87,7 @@ async fn a_drop_hides_the_index_first_and_can_be_cancelled_until_writers_stop_ad
     client.run("CREATE UNIQUE INDEX i ON t (u)").await;
     let mut reader = Client::of(&nodes[0]).await;
     reader.run("BEGIN").await;
-    reader.run("DECLARE c CURSOR FOR SELECT id FROM t WHERE u > 197 ORDER BY u").await;
+    reader.run("DECLARE c CURSOR FOR SELECT id FROM t WHERE u IN (198, 199, 200) ORDER BY u").await;
     let writer = open_writer(&nodes[2]).await;
 
     let dropping = Running::on(&nodes[0], "DROP INDEX CONCURRENTLY i").await;
@@ -94,7 +97,7 @@ async fn a_drop_hides_the_index_first_and_can_be_cancelled_until_writers_stop_ad
     dropping.ends_with("ERROR 57014").await;
     client.until(LAST_JOB, "cancelled").await;
     assert_eq!(client.run(STATE).await, "t|t");
-    client.agrees("t", "i", "u >= 0").await;
+    client.agrees("t", "i", BY_U).await;
 
     let dropping = Running::on(&nodes[0], "DROP INDEX CONCURRENTLY i").await;
     let mut writer = advance(writer, &nodes[2], &mut client, "f|f").await;
