@@ -252,7 +252,7 @@ fn node_causes(node: &SurveyedNode, limits: &Limits) -> Vec<Cause> {
         Some(lag) if lag > limits.lag_max => {
             add("lag", format!("lags by {:.1} s", lag.as_secs_f64()), advice)
         }
-        None if !report.ranges.is_empty() => {
+        None if report.ranges.iter().any(|range| range.voters.contains(&node.id)) => {
             add("lag", "has a replica that has not caught up".to_owned(), advice)
         }
         _ => {}
@@ -325,7 +325,16 @@ fn range_causes(survey: &Survey, expected: &Expectations<'_>) -> Vec<Cause> {
         "Leaders move by themselves. If this lasts, start a healthy node in those localities, or change the rule.",
         &|range| expected.has_misplaced_leader(range),
     );
-    let no_quorum = no_quorum.map(|cause| Cause { status: Status::Unavailable, ..cause });
+    let no_replica = survey.has_gap.then(|| {
+        let message = format!("some keys have no replica that node {} can reach", survey.asker);
+        Cause::new(
+            "no_quorum",
+            message,
+            "Bring the missing nodes back, or use a node on the other side.",
+        )
+    });
+    let no_quorum =
+        no_quorum.or(no_replica).map(|cause| Cause { status: Status::Unavailable, ..cause });
     [no_quorum, no_leader, short, too_few_nodes, misplaced, led_elsewhere]
         .into_iter()
         .flatten()
@@ -339,7 +348,8 @@ fn counted(count: usize, one: &str, many: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::report::{RangeReport, Report};
+    use crate::status::report::{RangeReport, ReplicaDetail, Report};
+    use core_domain::{Key, Span};
 
     /// One range on nodes 1 to 3, led by node 1.
     fn cluster(count: u64) -> Vec<SurveyedNode> {
@@ -421,6 +431,27 @@ mod tests {
         let mut replaced = without(cluster(5), &[4], NodeState::Dead);
         replaced[4].rpc_address = "host4".to_owned();
         assert_eq!(verdict(replaced, 0), "healthy");
+    }
+
+    #[test]
+    fn a_range_that_only_a_dead_node_names_counts_only_if_its_keys_are_missing() {
+        let with_end = |end: Key, is_remembered: bool| {
+            let mut nodes = without(cluster(4), &[4], NodeState::Decommissioned);
+            let detail =
+                ReplicaDetail { span: Span::new(Key::MIN, end), ..ReplicaDetail::default() };
+            for node in &mut nodes[..3] {
+                Arc::make_mut(node.report.as_mut().unwrap()).ranges[0].detail =
+                    Some(detail.clone());
+            }
+            let former = RangeReport { id: 8, voters: vec![4], ..RangeReport::default() };
+            Arc::make_mut(nodes[3].report.as_mut().unwrap())
+                .ranges
+                .extend(is_remembered.then_some(former));
+            verdict(nodes, 0)
+        };
+        assert_eq!(with_end(Key::MIN, true), "healthy");
+        assert!(with_end(Key::from(vec![9]), true).starts_with("unavailable no_quorum"));
+        assert_eq!(with_end(Key::from(vec![9]), false), "unavailable no_quorum");
     }
 
     #[test]

@@ -104,15 +104,18 @@ impl ClusterStatus {
     pub async fn health(&self) -> Health {
         let conflicts = async { self.node.server.open_conflicts().await.ok() };
         let conflicts = self.open_conflicts.get(CONFLICTS_AGE_MAX, conflicts);
-        let rules = self.node.coordinator.placement_rules();
         // Only the details tell a range's span, and so its rule.
-        let wants_detail = rules.as_ref().is_some_and(|rules| !rules.is_uniform());
-        let (survey, open_conflicts) = tokio::join!(self.survey(wants_detail), conflicts);
+        let (mut survey, open_conflicts) = tokio::join!(self.survey(true), conflicts);
+        if survey.has_gap && survey.unheard().is_empty() {
+            // For a moment, the right half of a split has no replica that could report it.
+            tokio::time::sleep(SURVEY_AGE_MAX).await;
+            survey = self.survey(true).await;
+        }
         let settings = self.node.server.system_settings().borrow().clone();
         let limits = health::Limits {
             disk_free_min: settings.number("health_disk_free_min"),
             lag_max: settings.duration("health_lag_max"),
-            rules,
+            rules: self.node.coordinator.placement_rules(),
         };
         health::judge(&survey, open_conflicts, &self.node.server.backup_status(), &limits)
     }

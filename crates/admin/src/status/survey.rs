@@ -2,7 +2,7 @@
 
 use super::report::{RangeReport, Report};
 use crate::node::Node;
-use core_domain::NodeState;
+use core_domain::{Key, NodeState, Span};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +14,8 @@ pub(crate) struct Survey {
     pub nodes: Vec<SurveyedNode>,
     /// By id.
     pub ranges: Vec<SurveyedRange>,
+    /// No node that is heard has a replica of some keys. Only a survey with details can tell.
+    pub has_gap: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -90,7 +92,21 @@ impl Survey {
                 present: heard.map(|(node, _)| node.id).collect(),
             })
         });
-        Self { asker, ranges: ranges.collect(), nodes }
+        let mut ranges: Vec<SurveyedRange> = ranges.collect();
+        let heard = nodes.iter().filter(|node| node.is_heard).flat_map(|node| &node.report);
+        let spans =
+            heard.flat_map(|report| &report.ranges).map(|range| Some(&range.detail.as_ref()?.span));
+        let gaps = spans.collect::<Option<Vec<&Span>>>().map(gaps);
+        if let Some(gaps) = &gaps {
+            // The last report of a silent node may name ranges that have been merged since.
+            ranges.retain(|range| {
+                let may_fill = |gap: &Span| {
+                    range.report.detail.as_ref().is_none_or(|detail| detail.span.overlaps(gap))
+                };
+                !range.present.is_empty() || gaps.iter().any(may_fill)
+            });
+        }
+        Self { asker, ranges, nodes, has_gap: gaps.is_some_and(|gaps| !gaps.is_empty()) }
     }
 
     pub fn is_heard(&self, id: u64) -> bool {
@@ -122,6 +138,23 @@ impl Survey {
         };
         self.ranges.iter().filter(has).count()
     }
+}
+
+/// The parts of the keyspace that none of `spans` has.
+fn gaps(mut spans: Vec<&Span>) -> Vec<Span> {
+    spans.sort_by_key(|span| &span.start);
+    let (mut gaps, mut next) = (Vec::new(), Key::MIN);
+    for span in spans {
+        if span.start > next {
+            gaps.push(Span::new(next.clone(), span.start.clone()));
+        }
+        if span.end.is_empty() {
+            return gaps;
+        }
+        next = next.max(span.end.clone());
+    }
+    gaps.push(Span::new(next, Key::MIN));
+    gaps
 }
 
 impl SurveyedRange {
