@@ -28,6 +28,8 @@ const SAMPLE_MAX: usize = 6;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Status {
     Live,
+    /// It has been silent for a moment. It gets no new replica, and keeps a learner whose snapshot is under way.
+    Late,
     /// It is starting, stopping, or has not been down for long. It keeps its replicas and gets no more.
     Unavailable,
     /// It is decommissioned: its replicas are replaced.
@@ -41,7 +43,8 @@ impl Status {
     pub fn of(state: NodeState) -> Self {
         match state {
             NodeState::Live => Self::Live,
-            NodeState::Joining | NodeState::Suspect | NodeState::Draining => Self::Unavailable,
+            NodeState::Suspect => Self::Late,
+            NodeState::Joining | NodeState::Draining => Self::Unavailable,
             NodeState::Decommissioned => Self::Leaving,
             NodeState::Dead => Self::Dead,
         }
@@ -424,10 +427,12 @@ impl Allocator {
             if cost.breaks_rule || best.is_some_and(|(lowest, ..)| cost > lowest) {
                 continue;
             }
-            if !facts.takes(room) || others.contains(&at) || range.voters.contains(&facts.node) {
+            let is_learner = range.learners.contains(&facts.node);
+            let may_take = facts.takes(room) || (is_learner && facts.status == Status::Late);
+            if !may_take || others.contains(&at) || range.voters.contains(&facts.node) {
                 continue;
             }
-            let rank = (cost, !range.learners.contains(&facts.node), facts.room);
+            let rank = (cost, !is_learner, facts.room);
             if best.is_none_or(|best| rank < best) {
                 best = Some(rank);
                 equals.clear();

@@ -34,6 +34,9 @@ use std::time::Duration;
 use storage::{Cf, Engine, EngineReader, IterOptions, WriteBatch};
 use tokio::sync::mpsc;
 
+/// A learner needs the entries that are written while its snapshot is on its way, so the log may be this many times longer.
+const LOG_GROWTH_FOR_LEARNERS: u64 = 8;
+
 /// Times and limits. Simulation shrinks them.
 #[derive(Clone, Debug)]
 pub struct Tuning {
@@ -640,8 +643,11 @@ impl Store {
         for replica in self.groups() {
             let running = replica.running();
             let held = running.log.last().next_index() - running.log.purged().next_index();
-            if running.log.bytes_since_purge() < self.tuning.log_bytes_max
-                && held < self.tuning.log_entries_max
+            let descriptor = replica.descriptor();
+            let has_learner = descriptor.voters().count() < descriptor.replicas.len();
+            let times = if has_learner { LOG_GROWTH_FOR_LEARNERS } else { 1 };
+            if running.log.bytes_since_purge() < times * self.tuning.log_bytes_max
+                && held < times * self.tuning.log_entries_max
             {
                 continue;
             }
