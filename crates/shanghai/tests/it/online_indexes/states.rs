@@ -74,7 +74,7 @@ async fn a_write_only_index_is_maintained_and_not_relied_on() {
     assert_eq!(snapshot.run("SELECT id FROM t WHERE u = 100").await, "100");
     snapshot.run("INSERT INTO t VALUES (400, 0, 400) ON CONFLICT (u) DO NOTHING").await;
     snapshot.run("COMMIT").await;
-    folder.run(&server, "RESTORE TABLE t AS restored FROM $url");
+    folder.run(&server, "RESTORE TABLE t FROM $url AS restored");
     assert_eq!(
         client.run("SELECT indexname FROM pg_indexes WHERE tablename = 'restored'").await,
         "restored_pkey"
