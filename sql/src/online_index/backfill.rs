@@ -20,7 +20,8 @@ use std::time::{Duration, Instant};
 
 /// Batches grow and shrink so that they hold their locks for about this long.
 const BATCH_TIME: Duration = Duration::from_millis(80);
-const BATCH_ROWS_MIN: usize = 32;
+/// Below this, round trips make up a batch's time, and fewer rows would not shorten it.
+const BATCH_ROWS_MIN: usize = 128;
 const BATCH_ROWS_MAX: usize = 4096;
 const BATCH_BYTES_MAX: usize = 256 << 10;
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
