@@ -33,6 +33,8 @@ use storage::Engine;
 pub const DECOMMISSION_SERVICE: &str = "decommission";
 const ORDER_TIMEOUT: Duration = Duration::from_secs(5);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+/// Until then, a leader that has not heard of the order may still send the node a replica.
+const NEWS_TIME: Duration = Duration::from_secs(3);
 /// After so long without progress, the command says where to look.
 const STALL_NOTICE_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -87,7 +89,8 @@ pub struct Order {
 /// The node does not answer, or has nobody to give its replicas to.
 pub async fn run(order: Order) -> Result<()> {
     let transport = order.access.transport()?;
-    let (mut told, mut told_at, mut total) = (None, Instant::now(), 0);
+    let began = Instant::now();
+    let (mut told, mut told_at, mut total) = (None, began, 0);
     loop {
         let message = Bytes::from(vec![if order.cancel { 0 } else { GO }]);
         let asked = transport.call(&order.rpc_addr, DECOMMISSION_SERVICE, message, ORDER_TIMEOUT);
@@ -98,7 +101,7 @@ pub async fn run(order: Order) -> Result<()> {
             println!("the node stays, with {replicas} replicas");
             return Ok(());
         }
-        if (replicas, writes) == (0, 0) {
+        if (replicas, writes) == (0, 0) && began.elapsed() >= NEWS_TIME {
             println!("the node has no replicas left: stop it");
             return Ok(());
         }

@@ -13,8 +13,9 @@ use crate::routing::sender::RangeSender;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
-use core_domain::{Feature, Key, NodeId, NodeState, RangeId, record};
+use core_domain::{Feature, Key, NodeId, RangeId, record};
 use parking_lot::Mutex;
+use replication::range::allocator::Status;
 use replication::range::placement::Progress;
 use replication::{Leadership, RangeDescriptor, Replica};
 use serde::{Deserialize, Serialize};
@@ -201,8 +202,7 @@ impl RangeSender {
         let (range, pins, peers) = (replica.range(), &self.placement.pins, self.peers());
         let can_hold = |node: &NodeId| {
             let peer = peers.iter().find(|peer| peer.node == *node);
-            peer.is_some_and(|peer| peer.state != NodeState::Decommissioned)
-                && self.is_up(*node, &peers)
+            peer.is_some_and(|peer| self.status(peer, &peers) <= Status::Late)
         };
         if !voters.iter().all(can_hold) {
             return pins.release(range, voters);

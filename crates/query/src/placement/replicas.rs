@@ -29,6 +29,8 @@ use std::time::{Duration, Instant};
 const REPAIR_INTERVAL: Duration = Duration::from_secs(1);
 /// Ranges that are repaired at the same time: one may have to wait for a node that is silent.
 const REPAIRED_AT_ONCE: usize = 8;
+/// A node that is silent for longer loses its learners, although gossip may still reach it.
+const LATE_MAX: Duration = Duration::from_secs(20);
 
 /// What the placement of replicas obeys.
 #[derive(Clone)]
@@ -56,6 +58,8 @@ pub(crate) struct Placement {
     pub(super) is_repairing: AtomicBool,
     /// The nodes that are down, and when this one noticed.
     down_since: Mutex<HashMap<NodeId, Instant>>,
+    /// The same for those that are silent or suspect.
+    late_since: Mutex<HashMap<NodeId, Instant>>,
 }
 
 impl TxnCoordinator {
@@ -108,45 +112,49 @@ async fn repair(shared: Weak<Shared>) {
         tokio::time::sleep(REPAIR_INTERVAL).await;
         let Some(shared) = shared.upgrade() else { return };
         let sender = &shared.sender;
-        let Some(rules) = sender.placement.tuning.get().and_then(|tuning| tuning.rules.get())
-        else {
-            continue;
-        };
-        let (peers, any) = (sender.peers(), AtomicBool::new(false));
-        let allocator = Mutex::new(sender.allocator(&peers, &sender.reports()));
         let round = Round {
             shared: &shared,
-            rules: &rules,
-            peers: &peers,
-            allocator: &allocator,
-            any: &any,
+            nodes: Mutex::new(Nodes::new(sender)),
+            any: AtomicBool::new(false),
         };
         let repairs: Vec<_> =
             sender.led_here().into_iter().map(|replica| round.repair(replica)).collect();
         futures::stream::iter(repairs).buffer_unordered(REPAIRED_AT_ONCE).count().await;
-        sender.placement.is_repairing.store(any.load(Ordering::Relaxed), Ordering::Relaxed);
+        sender.placement.is_repairing.store(round.any.load(Ordering::Relaxed), Ordering::Relaxed);
     }
 }
 
 /// One look at all ranges that are led here.
 struct Round<'a> {
     shared: &'a Arc<Shared>,
-    rules: &'a Rules,
-    peers: &'a [Peer],
-    allocator: &'a Mutex<Allocator>,
+    nodes: Mutex<Nodes>,
     /// Some range has needed a repair.
-    any: &'a AtomicBool,
+    any: AtomicBool,
+}
+
+/// The nodes at one moment. Snapshots can make a round last for minutes, so it looks again now and then.
+struct Nodes {
+    at: Instant,
+    peers: Arc<[Peer]>,
+    allocator: Allocator,
+}
+
+impl Nodes {
+    fn new(sender: &RangeSender) -> Self {
+        let peers = sender.peers();
+        let allocator = sender.allocator(&peers, &sender.reports());
+        Self { at: Instant::now(), peers: peers.into(), allocator }
+    }
 }
 
 impl Round<'_> {
     async fn repair(&self, replica: Arc<Replica>) {
         let (sender, descriptor) = (&self.shared.sender, replica.descriptor());
         let range = descriptor.range;
-        if sender.placement.pins.contains(range) {
-            return;
-        }
+        let rules = sender.placement.tuning.get().and_then(|tuning| tuning.rules.get());
+        let Some(rules) = rules.filter(|_| !sender.placement.pins.contains(range)) else { return };
         let mut may_shrink = sender.transport.cluster_version().allows(Feature::Placement);
-        if let Some(boundary) = self.rules.boundary_within(&descriptor.span) {
+        if let Some(boundary) = rules.boundary_within(&descriptor.span) {
             match TxnCoordinator::of(self.shared.clone()).split_until_merged(boundary).await {
                 Ok(()) => return,
                 Err(error) => {
@@ -155,17 +163,26 @@ impl Round<'_> {
             }
             may_shrink = false;
         }
-        let target = self.target(&replica.descriptor(), may_shrink);
-        if let Err(error) = sender.bring_to(&replica, &target, self.peers).await {
+        let (target, peers) = self.target(&replica.descriptor(), &rules, may_shrink);
+        if let Err(error) = sender.bring_to(&replica, &target, &peers).await {
             tracing::info!(%range, %error, "failed to place a range's replicas: will retry");
         }
     }
 
     /// Without `may_shrink` no single rule holds for the range, and it only gets its lost voters replaced.
-    fn target(&self, descriptor: &RangeDescriptor, may_shrink: bool) -> Vec<NodeId> {
-        let (sender, mut allocator) = (&self.shared.sender, self.allocator.lock());
+    fn target(
+        &self,
+        descriptor: &RangeDescriptor,
+        rules: &Rules,
+        may_shrink: bool,
+    ) -> (Vec<NodeId>, Arc<[Peer]>) {
+        let (sender, mut nodes) = (&self.shared.sender, self.nodes.lock());
+        if nodes.at.elapsed() >= REPAIR_INTERVAL {
+            *nodes = Nodes::new(sender);
+        }
+        let Nodes { peers, allocator, .. } = &mut *nodes;
         let range = RangeFacts::new(descriptor, sender.node(), sender.usage_of(descriptor.range));
-        let mut rule = rule_of(self.rules, descriptor, allocator.members());
+        let mut rule = rule_of(rules, descriptor, allocator.members());
         if !may_shrink {
             let stays = |node: &&NodeId| {
                 allocator.node(**node).is_some_and(|facts| facts.status <= Status::Unavailable)
@@ -183,7 +200,7 @@ impl Round<'_> {
             self.any.store(true, Ordering::Relaxed);
             sender.placement.is_repairing.store(true, Ordering::Relaxed);
         }
-        target
+        (target, peers.clone())
     }
 }
 
@@ -239,12 +256,18 @@ impl RangeSender {
         Allocator::new(peers.iter().chain(&unknown).map(facts).collect())
     }
 
-    fn status(&self, peer: &Peer, peers: &[Peer]) -> Status {
+    pub(super) fn status(&self, peer: &Peer, peers: &[Peer]) -> Status {
         if peer.state != NodeState::Dead {
             self.placement.down_since.lock().remove(&peer.node);
-            let least =
-                if self.is_up(peer.node, peers) { Status::Live } else { Status::Unavailable };
-            return Status::of(peer.state).max(least);
+            let least = if self.is_up(peer.node, peers) { Status::Live } else { Status::Late };
+            let (status, mut late_since) =
+                (Status::of(peer.state).max(least), self.placement.late_since.lock());
+            if status != Status::Late {
+                late_since.remove(&peer.node);
+                return status;
+            }
+            let late = late_since.entry(peer.node).or_insert_with(Instant::now).elapsed();
+            return if late < LATE_MAX { Status::Late } else { Status::Unavailable };
         }
         let down = self
             .placement

@@ -132,13 +132,12 @@ impl RangeSender {
 
     /// The count of replicas is that of this moment.
     pub(super) fn own_report(&self) -> Report {
+        // A node with damage that it cannot repair should get no more replicas either.
+        let is_full =
+            self.evaluator.is_disk_nearly_full() || self.store.repair_status().obstacle.is_some();
         let mut report = Report {
             node: self.node(),
-            room: if self.evaluator.is_disk_nearly_full() {
-                Room::Full
-            } else {
-                *self.placement.room.lock()
-            },
+            room: if is_full { Room::Full } else { *self.placement.room.lock() },
             is_repairing: self.placement.is_repairing.load(Ordering::Relaxed),
             ..Report::default()
         };

@@ -67,6 +67,17 @@ fn a_lost_voter_is_replaced_only_once_it_is_dead_and_another_node_exists() {
 }
 
 #[test]
+fn a_learner_outlasts_a_moment_of_silence() {
+    let target = |status| {
+        let mut all = nodes(&[""; 3]);
+        all[2].status = status;
+        let range = RangeFacts { learners: vec![NodeId(2), NodeId(3)], ..range(&[1]) };
+        Allocator::new(all).repair(&range, &three()).len()
+    };
+    assert_eq!([Status::Late, Status::Unavailable].map(target), [3, 1]);
+}
+
+#[test]
 fn a_lower_factor_removes_the_voters_that_are_down_or_share_a_locality() {
     let mut all = nodes(&["region=a", "region=a", "region=b", "region=c", "region=d"]);
     all[4].status = Status::Unavailable;

@@ -6,8 +6,16 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 use testkit::{NodeProcess, Server, output_of, overtime, psql};
 
-/// On a busy machine, nodes would take themselves for slow and give their leaderships away.
-pub const STEADY: [&str; 4] = ["-c", "probe_stalled_share_max=1", "-c", "probe_log_delay_max=1min"];
+/// On a busy machine, nodes would take themselves for slow and give their leaderships away. The logins of a test that polls
+/// would fill the end of their logs.
+pub const STEADY: [&str; 6] = [
+    "-c",
+    "probe_stalled_share_max=1",
+    "-c",
+    "probe_log_delay_max=1min",
+    "--log",
+    "info,openraft=error,audit=warn",
+];
 
 /// A new node in the cluster of `member`, ready.
 pub fn join(member: &NodeProcess, flags: &[&str]) -> NodeProcess {

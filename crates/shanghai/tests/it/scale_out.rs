@@ -163,6 +163,7 @@ fn three_nodes_grow_to_five_lose_one_and_give_one_up_under_load() {
     let stored: BTreeSet<u64> =
         psql(&newest, "SELECT id FROM fish").lines().map(|id| id.parse().unwrap()).collect();
     assert_eq!(acknowledged.difference(&stored).collect::<Vec<_>>(), [&0; 0], "lost rows");
+    // The killed node's last report names ranges that are merged by now.
     let health = |body: &str| !body.contains("under_replicated") && !body.contains("no_quorum");
     until_health(&nodes[0], health);
 }
