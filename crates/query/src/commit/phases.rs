@@ -429,6 +429,8 @@ impl Commit {
         started: Instant,
     ) -> Result<Timestamp, Failure> {
         let mut attempt = 0;
+        // It lasts through the next attempt, so that views of locks show no gap.
+        let mut _fence_wait = None;
         loop {
             let sender = &self.shared.sender;
             match sender.send_noting(descriptor, request.clone(), &self.sent).await {
@@ -439,7 +441,7 @@ impl Commit {
                 Err(RangeError::Intents(foreign)) => {
                     let limit = self.fence_wait_limit.as_ref();
                     let wait = FenceWait::begin(&self.shared, self.txn, &foreign, limit, started);
-                    let _wait = wait.map_err(|error| self.failure(error))?;
+                    _fence_wait = wait.map_err(|error| self.failure(error))?;
                     let cleared = self.shared.clear_intents(foreign, attempt).await;
                     cleared.map_err(|error| self.failure(error))?;
                     attempt += 1;

@@ -292,6 +292,7 @@ async fn writers_that_a_lock_has_missed_break_no_promise() {
     let mut canceled = connect(&nodes[2]).await;
     run(&mut blind, "CREATE TABLE log (n int)").await;
     run(&mut blind, "BEGIN; SET LOCAL lock_timeout = 300; INSERT INTO heap VALUES (1)").await;
+    let pid = rows(&mut canceled, "SELECT pg_backend_pid()").await.concat();
     run(&mut canceled, "BEGIN; INSERT INTO heap VALUES (2)").await;
     run(&mut writer, "BEGIN; INSERT INTO log VALUES (1)").await;
     let mut child = connect(&nodes[2]).await;
@@ -306,7 +307,7 @@ async fn writers_that_a_lock_has_missed_break_no_promise() {
     fails(&mut child, "INSERT INTO child VALUES (1, 1)", "55P03").await;
     let waiting = start(canceled, "COMMIT");
     await_waiters(&mut holder, 1).await;
-    run(&mut holder, "SELECT pg_cancel_backend(pid) FROM pg_locks WHERE NOT granted").await;
+    assert_eq!(rows(&mut holder, &format!("SELECT pg_cancel_backend({pid})")).await, ["t"]);
     assert!(waiting.await.unwrap().1.starts_with("ERROR 57014"));
     assert_eq!(say(&mut writer, "COMMIT").await, "COMMIT");
     nodes[2].kill9();
