@@ -100,3 +100,29 @@ fn balances_hold_while_leaders_of_split_tables_move() {
         assert_balanced(&node.server());
     }
 }
+
+/// On one node a commit over several ranges is one entry, which must not meet a merge of any of them.
+#[test]
+fn no_transaction_fails_while_its_ranges_merge() {
+    let mut node = node();
+    let server = node.server();
+    pgbench(&server, &["-i", "-s", "1", "-q"]);
+    // Every range counts as cold.
+    psql(&server, "ALTER SYSTEM SET range_requests_max = 100000000");
+    psql(&server, "ALTER SYSTEM SET range_merge_delay = '200ms'");
+    let merges = |node: &NodeProcess| node.log().matches("merged two ranges").count();
+    tpcb(&server, &[], |round| {
+        if round % 3 == 0 {
+            split(&server, 1);
+            for table in TABLES.into_iter().chain(["pgbench_accounts"]) {
+                psql(&server, &format!("ALTER TABLE {table} UNSPLIT ALL"));
+            }
+        }
+        merges(&node) > 20
+    });
+    assert!(merges(&node) > 20, "{} merges", merges(&node));
+    node.kill9();
+    node.start();
+    node.wait_ready();
+    assert_balanced(&server);
+}
