@@ -107,7 +107,8 @@ impl Place<'_> {
             let version = reader.at(key, at)?;
             found.push(take(concluded.newer(key, at, version.as_ref()).or(version)));
         }
-        let met = reading.as_ref().map(|reading| reading.check(&keys[0])).transpose()?.flatten();
+        let checked = reading.as_ref().zip(keys.first()).map(|(reading, key)| reading.check(key));
+        let met = checked.transpose()?.flatten();
         Ok(met.map_or(Ok(found), Err))
     }
 }
