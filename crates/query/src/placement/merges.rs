@@ -233,7 +233,7 @@ impl Shared {
         }
         let offer = Offer { left: left.range, right: right.clone(), right_bytes };
         let is_merged = match sender.led_by(left.range) {
-            Some(node) if node == sender.node() => self.take_offer(offer).await,
+            Some(node) if node == sender.node() => self.clone().answer_offer(offer).await,
             Some(node) => sender.send_offer(node, &offer).await,
             None => false,
         };
@@ -243,6 +243,11 @@ impl Shared {
             sender.cache.forget(right.range);
         }
         Ok(is_merged)
+    }
+
+    /// In a task of its own: a caller that goes away must not leave a range frozen.
+    async fn answer_offer(self: Arc<Self>, offer: Offer) -> bool {
+        tokio::spawn(async move { self.take_offer(offer).await }).await.unwrap_or(false)
     }
 
     /// At the left range's leader.
@@ -368,9 +373,7 @@ impl Handler for MergeService {
         let shared = self.0.upgrade().ok_or("shutting down")?;
         let offer: Offer =
             record::decode("a merge offer", &payload).map_err(|error| error.to_string())?;
-        // A task of its own: a caller that goes away must not leave a range frozen.
-        let is_merged = tokio::spawn(async move { shared.take_offer(offer).await }).await;
-        Ok(record::encode(&is_merged.unwrap_or(false)).into())
+        Ok(record::encode(&shared.answer_offer(offer).await).into())
     }
 }
 

@@ -143,10 +143,12 @@ async fn large_transactions_keep_their_records_through_a_merge() {
         assert_eq!(txn.insert(Vec::new(), WAIT).await, Ok(None));
         txn
     };
-    load("n").await.commit().await.unwrap();
+    for prefix in ["b", "n"] {
+        load(prefix).await.commit().await.unwrap();
+    }
     let (open, undone) = (load("o").await, load("p").await);
     cluster.merge(1, &key("m")).await;
-    assert!(get(&kv, "n0007").await.is_some());
+    assert!(get(&kv, "b0007").await.is_some() && get(&kv, "n0007").await.is_some());
     assert_eq!(get(&kv, "o0007").await, None);
     open.commit().await.unwrap();
     undone.rollback().await;
