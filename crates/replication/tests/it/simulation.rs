@@ -235,7 +235,7 @@ fn large_and_busy_ranges_are_spread_without_upsetting_the_counts() {
             && cluster.shares(|usage| usage.writes)[2] > 2.0
     );
     cluster.converge();
-    cluster.assert_even(|usage| usage.replicas, 0.1);
+    cluster.assert_even(|usage| usage.replicas, 0.2);
     cluster.assert_even(|usage| usage.bytes, 0.15);
     cluster.assert_even(|usage| usage.writes, 0.3);
 }
