@@ -136,7 +136,8 @@ async fn write_batch(
         };
         match entry {
             Some(IndexEntry { key, value, exclusive: true }) => {
-                if unique.insert(key.clone(), (row, value)).is_some() {
+                let earlier = unique.insert(key.clone(), (row, value));
+                if earlier.is_some() {
                     return Err(violation::duplicate_in_new(&target.code, &key, &target.types)?);
                 }
             }
