@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! sender.rs         sends a request to the leader, with retries
+//! request_kinds.rs  which requests are quick, wait, or have effects
 //! range_service.rs  the messages between nodes, and their handlers
 //! range_cache.rs    the last known range and leader of a key
 //! locate.rs         finds the range of a key
@@ -22,4 +23,5 @@ pub(crate) mod nearest;
 pub(crate) mod range_cache;
 pub(crate) mod range_service;
 pub(crate) mod relay;
+pub(crate) mod request_kinds;
 pub(crate) mod sender;

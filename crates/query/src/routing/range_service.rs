@@ -8,7 +8,8 @@
 //!
 //! A payload is `version byte, postcard`, also those of the node's other services.
 
-use crate::routing::sender::{RangeSender, weight};
+use crate::routing::request_kinds::weight;
+use crate::routing::sender::RangeSender;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;

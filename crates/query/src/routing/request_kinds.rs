@@ -1,0 +1,106 @@
+//! What routing needs to know of a request: its weight, its timeout, and whether it may be sent twice.
+
+use core_domain::WaitPolicy;
+use replication::evaluate::{BulkPart, RangeRequest};
+use std::time::{Duration, Instant};
+
+/// How many requests it counts as, when leaders follow the workload.
+pub(crate) fn weight(request: &RangeRequest) -> u64 {
+    match request {
+        RangeRequest::Confirmed(inner) => weight(inner),
+        RangeRequest::Draw { count, .. } => u64::from(*count),
+        RangeRequest::Export(_) => 0,
+        _ => 1,
+    }
+}
+
+/// Whether it costs a leader nothing.
+pub(crate) fn is_quick(request: &RangeRequest) -> bool {
+    let request = match request {
+        RangeRequest::Confirmed(inner) => inner,
+        request => request,
+    };
+    matches!(
+        request,
+        RangeRequest::Draw { .. }
+            | RangeRequest::Get { .. }
+            | RangeRequest::GetVersion { .. }
+            | RangeRequest::Scan { .. }
+            | RangeRequest::OwnGet { .. }
+            | RangeRequest::OwnScan { .. }
+    )
+}
+
+/// Whether the answer is many rows, as a rule.
+pub(crate) fn has_rows(request: &RangeRequest) -> bool {
+    match request {
+        RangeRequest::Confirmed(inner) => has_rows(inner),
+        RangeRequest::Scan { .. } | RangeRequest::OwnScan { .. } | RangeRequest::Export(_) => true,
+        RangeRequest::Get { keys, .. } | RangeRequest::OwnGet { keys, .. } => keys.len() > 1,
+        _ => false,
+    }
+}
+
+/// What is left of a wait for a lock that began at `since`; `None` if nothing is, or it is no wait.
+pub(crate) fn wait_left(request: &RangeRequest, since: Instant) -> Option<Duration> {
+    match request {
+        RangeRequest::Confirmed(inner) => wait_left(inner, since),
+        RangeRequest::Lock { wait: WaitPolicy::Wait(limit), .. }
+        | RangeRequest::BulkWrite(BulkPart { wait: WaitPolicy::Wait(limit), .. }) => match limit {
+            None => Some(Duration::MAX),
+            Some(limit) => limit.checked_sub(since.elapsed()),
+        },
+        _ => None,
+    }
+}
+
+/// Whether it matters if a request was carried out without an answer.
+pub(crate) fn has_effects(request: &RangeRequest) -> bool {
+    match request {
+        RangeRequest::Commit { .. }
+        | RangeRequest::CommitValidated(_)
+        | RangeRequest::PrewriteAsync(_)
+        | RangeRequest::ConcludeAsync { .. }
+        | RangeRequest::SettleSecondaries { .. }
+        | RangeRequest::Prewrite { .. }
+        | RangeRequest::CommitPrimary { .. }
+        | RangeRequest::Resolve { .. }
+        | RangeRequest::Rollback { .. }
+        | RangeRequest::BulkWrite(_)
+        | RangeRequest::BulkPrepare { .. }
+        | RangeRequest::BulkCommit { .. }
+        | RangeRequest::BulkDecide { .. }
+        | RangeRequest::Erase { .. } => true,
+        RangeRequest::Confirmed(inner) => has_effects(inner),
+        RangeRequest::Get { .. }
+        | RangeRequest::GetVersion { .. }
+        | RangeRequest::Scan { .. }
+        | RangeRequest::OwnGet { .. }
+        | RangeRequest::OwnScan { .. }
+        | RangeRequest::Lock { .. }
+        // Raised again it is the same, and it goes with its transaction.
+        | RangeRequest::Fence { .. }
+        | RangeRequest::SettleFence { .. }
+        | RangeRequest::PassFences { .. }
+        | RangeRequest::CutOff { .. }
+        | RangeRequest::QueryTxn { .. }
+        | RangeRequest::PushTxn { .. }
+        | RangeRequest::Validate { .. }
+        | RangeRequest::FindTxn { .. }
+        | RangeRequest::Release { .. }
+        | RangeRequest::ReleaseKeys { .. }
+        | RangeRequest::Reassert { .. }
+        | RangeRequest::ReportWaits(_)
+        | RangeRequest::ListWaits
+        | RangeRequest::WeakenKeys { .. }
+        | RangeRequest::Heartbeat { .. }
+        | RangeRequest::Report { .. }
+        | RangeRequest::MoveMarks { .. }
+        | RangeRequest::FindIntents { .. }
+        | RangeRequest::Export(_)
+        | RangeRequest::AdvanceOracle { .. }
+        | RangeRequest::ChangeOwners { .. }
+        | RangeRequest::InGeneration { .. }
+        | RangeRequest::Draw { .. } => false,
+    }
+}
