@@ -111,7 +111,8 @@ fn stored_directories_open_whole_and_survive_ddl_and_restarts() {
         assert_eq!(run("SELECT count(*), min(tier) FROM sales.customers"), "196|basic");
         assert_eq!(run("SELECT nextval('tickets')"), "7000");
         assert_eq!(run("SELECT max(total) FROM sales.totals"), "8985");
-        let settings = "SELECT setconfig FROM pg_db_role_setting";
+        let settings = "SELECT setconfig FROM pg_db_role_setting
+                        WHERE setdatabase NOT IN (SELECT oid FROM pg_database WHERE datname = 'placed')";
         assert_eq!(run(settings), "{consistency=causal}");
         // The rewritten descriptor of orders still cascades.
         run("DELETE FROM sales.customers WHERE id = 8");
@@ -147,7 +148,9 @@ fn a_stored_role_can_do_what_it_could_until_privileges_are_enforced() {
         psql(&clerk, "INSERT INTO own VALUES (1)");
         if format >= 4 {
             let jobs = "SELECT string_agg(kind, ', ' ORDER BY job_id) FROM shanghai.jobs WHERE status = 'succeeded'";
-            assert_eq!(psql(&shop, jobs).trim(), "full backup, restore, incremental backup");
+            let index = if format >= 6 { "create index, " } else { "" };
+            let expected = format!("{index}full backup, restore, incremental backup");
+            assert_eq!(psql(&shop, jobs).trim(), expected);
         }
         if format >= 3 {
             let stored = "SELECT relacl FROM pg_class WHERE relname = 'orders';
