@@ -483,7 +483,7 @@ pub(super) fn describe(columns: &[planner::OutColumn]) -> Arc<[ColumnDesc]> {
 fn may_be_stale(error: &planner::PlanError) -> bool {
     matches!(
         error.sqlstate,
-        "42P01" | "42703" | "3F000" | "42704" | "3D000" | "42883" | "42501" | "55000"
+        "42P01" | "42P10" | "42703" | "3F000" | "42704" | "3D000" | "42883" | "42501" | "55000"
     ) || (error.sqlstate == "22P02"
         && (error.message.contains(" enum ") || error.message.contains(" record ")))
 }
