@@ -354,6 +354,11 @@ mod tests {
         damage_first_block(&engine, Cf::Local);
         let name = damage_first_block(&engine, Cf::Data);
         engine.compact(Cf::Data, &row(0), &row(5000)).unwrap();
+        // RocksDB logs the error after it has woken the caller.
+        let deadline = Instant::now() + Duration::from_secs(30);
+        while !engine.is_damaged() && Instant::now() < deadline {
+            std::thread::sleep(Duration::from_millis(10));
+        }
         let found = engine.damage().unwrap();
         assert!(
             matches!(&found[..], [file] if file.name == name && file.keys.is_none()),
