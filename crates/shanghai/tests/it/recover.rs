@@ -2,9 +2,10 @@
 
 use crate::backups::{Folder, assert_has, digest, fill, run};
 use crate::binary;
-use crate::consistency::{ask, has_three_replicas, until};
+use crate::consistency::{ask, has_three_replicas, replica_lag, until};
 use std::io::Write;
 use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 use testkit::{NodeProcess, overtime};
 
 /// What it prints, and whether it succeeds, when the operator types `answer`.
@@ -29,6 +30,7 @@ fn the_survivor_becomes_a_cluster_that_new_nodes_join_and_lost_ones_do_not() {
     let mut survivor = lost.remove(2);
     let server = survivor.server();
     fill(&server, "t", 3000);
+    let created = Instant::now();
     run(&server, "ALTER TABLE t SPLIT AT VALUES (1000), (2000)");
     has_three_replicas(&server);
     folder.back_up(&server);
@@ -40,6 +42,9 @@ fn the_survivor_becomes_a_cluster_that_new_nodes_join_and_lost_ones_do_not() {
         |all| all == "t",
     );
     assert_has(&recover(&survivor, "yes").0, &["nothing to recover"]);
+    // The plan names the tables as of the survivor's closed timestamps, which it persists once a second.
+    overtime::blocking_until(|| replica_lag(&survivor) < created.elapsed().as_secs_f64());
+    std::thread::sleep(Duration::from_secs(2));
 
     lost.iter_mut().for_each(NodeProcess::kill9);
     survivor.kill9();
