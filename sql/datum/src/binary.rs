@@ -15,6 +15,7 @@
 //! | bit, bit varying | the number of bits i32, then the bits from the highest of each byte |
 //! | range | flags u8, then per bound that exists length i32 and bytes |
 //! | array | ndim i32, has-null i32, element oid, (length, lower bound) i32 each, then per item length i32 and bytes |
+//! | hstore, tsvector, tsquery | see their modules |
 //! | enum | its label |
 //! | record | fields i32, then per field oid, length i32, bytes |
 
@@ -26,8 +27,9 @@ use num_traits::{Signed, ToPrimitive, Zero};
 use crate::defined::inline;
 use crate::numeric::pow10;
 use crate::{
-    ArrayDim, ArrayValue, BitString, ColumnType, Datum, DatumError, Inet, Interval, JsonPath,
-    Numeric, Range, Result, SqlType, TypeContext, json, sqlstate, typmod,
+    ArrayDim, ArrayValue, BitString, ColumnType, Datum, DatumError, Hstore, Inet, Interval,
+    JsonPath, Numeric, Range, Result, SqlType, TsQuery, TsVector, TypeContext, json, sqlstate,
+    typmod,
 };
 
 /// Days from 1970-01-01 to 2000-01-01.
@@ -84,6 +86,9 @@ pub fn encode(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) {
         Datum::Inet(v) => v.write(*ty == SqlType::Cidr, out),
         Datum::Macaddr(v) => out.extend_from_slice(v),
         Datum::Bits(v) => v.write(out),
+        Datum::Hstore(v) => v.write(out),
+        Datum::Tsvector(v) => v.write(out),
+        Datum::Tsquery(v) => v.write(out),
         Datum::Range(v) => {
             out.push(v.flags());
             v.values().for_each(|bound| encode_with_length(bound, &v.ty().element(), out));
@@ -186,16 +191,16 @@ pub fn decode(ty: &ColumnType, input: &[u8]) -> Result<Datum> {
     if ty.typmod < 0 { Ok(datum) } else { typmod::apply(datum, ty, false) }
 }
 
-fn bad_format() -> DatumError {
+pub(crate) fn bad_format() -> DatumError {
     DatumError::new(sqlstate::INVALID_BINARY_REPRESENTATION, "incorrect binary data format")
 }
 
-struct Reader<'a> {
+pub(crate) struct Reader<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> Reader<'a> {
-    fn take(&mut self, length: usize) -> Result<&'a [u8]> {
+    pub(crate) fn take(&mut self, length: usize) -> Result<&'a [u8]> {
         let (head, rest) = self.rest.split_at_checked(length).ok_or_else(|| {
             DatumError::new(sqlstate::PROTOCOL_VIOLATION, "insufficient data left in message")
         })?;
@@ -203,7 +208,7 @@ impl<'a> Reader<'a> {
         Ok(head)
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
+    pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
         self.take(N)?.try_into().map_err(|_| bad_format())
     }
 
@@ -223,6 +228,16 @@ impl<'a> Reader<'a> {
         text_of(std::mem::take(&mut self.rest))
     }
 
+    pub(crate) fn count(&mut self) -> Result<usize> {
+        usize::try_from(self.i32()?).map_err(|_| bad_format())
+    }
+
+    /// The text before the next zero byte.
+    pub(crate) fn terminated_text(&mut self) -> Result<&'a str> {
+        let length = self.rest.iter().position(|byte| *byte == 0).ok_or_else(bad_format)?;
+        text_of(&self.take(length + 1)?[..length])
+    }
+
     /// The text after a version byte, which must be 1.
     fn versioned_text(&mut self, ty: &SqlType) -> Result<&'a str> {
         match self.array()? {
@@ -234,7 +249,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The payload after a length; `None` for -1.
-    fn sized(&mut self) -> Result<Option<&'a [u8]>> {
+    pub(crate) fn sized(&mut self) -> Result<Option<&'a [u8]>> {
         match self.i32()? {
             -1 => Ok(None),
             length => self.take(usize::try_from(length).map_err(|_| bad_format())?).map(Some),
@@ -272,9 +287,11 @@ fn read(ty: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
         SqlType::Float4 => Datum::Float4(f32::from_be_bytes(r.array()?)),
         SqlType::Float8 => Datum::Float8(f64::from_be_bytes(r.array()?)),
         SqlType::Numeric => Datum::Numeric(read_numeric(r)?),
-        SqlType::Text | SqlType::Varchar | SqlType::Bpchar | SqlType::Unknown => {
-            Datum::text(r.text()?)
-        }
+        SqlType::Text
+        | SqlType::Varchar
+        | SqlType::Bpchar
+        | SqlType::Unknown
+        | SqlType::Refcursor => Datum::text(r.text()?),
         SqlType::Name => Datum::text(crate::text::cut_name(r.text()?)),
         SqlType::Void => Datum::void(),
         SqlType::Bytea => Datum::bytea(std::mem::take(&mut r.rest)),
@@ -324,6 +341,9 @@ fn read(ty: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
             .into()
         }
         SqlType::Citext => Datum::Citext(r.text()?.into()),
+        SqlType::Hstore => Hstore::read(r)?.into(),
+        SqlType::Tsvector => TsVector::read(r)?.into(),
+        SqlType::Tsquery => TsQuery::read(r)?.into(),
         SqlType::Oid
         | SqlType::Xid
         | SqlType::Regclass
@@ -331,6 +351,8 @@ fn read(ty: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
         | SqlType::Regproc
         | SqlType::Regprocedure
         | SqlType::Regnamespace
+        | SqlType::Regconfig
+        | SqlType::Regdictionary
         | SqlType::Regrole => Datum::Oid(u32::from_be_bytes(r.array()?)),
         SqlType::Int2Vector => read_vector(&SqlType::Int2, r)?,
         SqlType::OidVector => read_vector(&SqlType::Oid, r)?,
@@ -574,6 +596,9 @@ mod tests {
             (SqlType::Oid, "4294967295"),
             (SqlType::Jsonpath, "strict $.\"a\"[*]"),
             (SqlType::Citext, "Ab"),
+            (SqlType::Hstore, r#""a"=>"1", "b"=>NULL"#),
+            (SqlType::Tsvector, "'a':1A,3 'b'"),
+            (SqlType::Tsquery, "!'a':*B <2> ( 'b' | 'c' )"),
             (SqlType::Macaddr, "08:00:2b:01:02:03"),
             (SqlType::Inet, "::1/64"),
             (array(SqlType::Int4), "{{1,2},{3,NULL}}"),

@@ -15,6 +15,7 @@
 //! | interval | months i32, days i32, then µs as an integer |
 //! | jsonb | tag byte, then by tag: [`mod@jsonb_tag`] |
 //! | array | dimensions u8, (length, lower bound) i32 each, then items |
+//! | hstore, tsvector, tsquery | see their modules |
 //! | enum | its label's key |
 //! | composite type | ff ff, then items; missing ones at the end are NULL |
 //! | record | count u16, types as in [`write_type`], then items, then sized field names if it has any |
@@ -27,7 +28,7 @@ use num_bigint::BigInt;
 
 use crate::{
     ArrayDim, ArrayValue, BitString, Datum, DatumError, Inet, Interval, JsonPath, Jsonb, Numeric,
-    Range, Result, SqlType,
+    Range, Result, SqlType, TsVector, binary,
 };
 
 pub use crate::defined::inline::{read_type, write_type};
@@ -86,6 +87,9 @@ pub fn write_datum(datum: &Datum, out: &mut Vec<u8>) {
         Datum::Inet(v) => v.write(false, out),
         Datum::Macaddr(v) => out.extend_from_slice(v),
         Datum::Bits(v) => v.write(out),
+        Datum::Hstore(v) => v.write(out),
+        Datum::Tsvector(v) => out.extend_from_slice(v.stored()),
+        Datum::Tsquery(v) => v.write(out),
         Datum::Range(v) => {
             out.push(v.flags());
             v.values().for_each(|bound| push_item(bound, out));
@@ -232,6 +236,7 @@ pub fn read_datum(ty: &SqlType, input: &[u8]) -> Result<Datum> {
         | SqlType::Bpchar
         | SqlType::Name
         | SqlType::Unknown
+        | SqlType::Refcursor
         | SqlType::Void => Datum::text(text()?),
         SqlType::Json => Datum::Json(Arc::from(text()?)),
         SqlType::Bytea => Datum::bytea(input),
@@ -272,6 +277,10 @@ pub fn read_datum(ty: &SqlType, input: &[u8]) -> Result<Datum> {
             Range::from_flags(*range, *flags, bound).map_err(|_| damaged())?.into()
         }
         SqlType::Citext => Datum::Citext(text()?.into()),
+        SqlType::Tsvector => TsVector::from_stored(input).ok_or_else(damaged)?.into(),
+        SqlType::Hstore | SqlType::Tsquery => {
+            binary::decode(&ty.clone().into(), input).map_err(|_| damaged())?
+        }
         SqlType::Oid
         | SqlType::Xid
         | SqlType::Regclass
@@ -279,6 +288,8 @@ pub fn read_datum(ty: &SqlType, input: &[u8]) -> Result<Datum> {
         | SqlType::Regproc
         | SqlType::Regprocedure
         | SqlType::Regnamespace
+        | SqlType::Regconfig
+        | SqlType::Regdictionary
         | SqlType::Regrole => Datum::Oid(u32::try_from(int()?).map_err(|_| damaged())?),
         SqlType::Int2Vector => read_array(&SqlType::Int2, input)?.ok_or_else(damaged)?,
         SqlType::OidVector => read_array(&SqlType::Oid, input)?.ok_or_else(damaged)?,
@@ -488,6 +499,9 @@ mod tests {
             (SqlType::Money, "$2.56", "0001"),
             (SqlType::Range(crate::RangeType::Int4), "[0,7)", "02 01 0207"),
             (SqlType::Citext, "Ab", "4162"),
+            (SqlType::Hstore, r#""a"=>NULL"#, "00000001 0000000161 ffffffff"),
+            (SqlType::Tsvector, "'a':1A,3 'b'", "0161 04c0010003 0162 00"),
+            (SqlType::Tsquery, "'a':*B <2> 'b'", "00000003 02040002 0100006200 0104016100"),
             (SqlType::Jsonpath, "$", "24"),
             (SqlType::Jsonb, "{\"a\": [1, null, true, \"x\"]}", "06010161050403020001000204 0178"),
             (SqlType::array_of(SqlType::Int4), "{7,NULL,0}", "0103000000010000000207 0001"),

@@ -77,6 +77,9 @@ impl Datum {
             (Datum::Money(a), Datum::Money(b)) => a.cmp(b),
             (Datum::Range(a), Datum::Range(b)) => a.cmp(b),
             (Datum::Citext(a), Datum::Citext(b)) => citext::compare(a, b),
+            (Datum::Hstore(a), Datum::Hstore(b)) => a.sort_key().cmp(&b.sort_key()),
+            (Datum::Tsvector(a), Datum::Tsvector(b)) => a.sort_key().cmp(&b.sort_key()),
+            (Datum::Tsquery(a), Datum::Tsquery(b)) => a.sort_key().cmp(&b.sort_key()),
             (Datum::Jsonpath(a), Datum::Jsonpath(b)) => a.to_string().cmp(&b.to_string()),
             (Datum::Oid(a), Datum::Oid(b)) => a.cmp(b),
             (Datum::Char(a), Datum::Char(b)) => a.cmp(b),
@@ -137,6 +140,9 @@ fn tag(datum: &Datum) -> u8 {
         Datum::Money(_) => 24,
         Datum::Range(_) => 25,
         Datum::Citext(_) => 26,
+        Datum::Hstore(_) => 27,
+        Datum::Tsvector(_) => 28,
+        Datum::Tsquery(_) => 29,
     }
 }
 
@@ -187,6 +193,9 @@ impl Hash for Datum {
             Datum::Money(v) => v.hash(state),
             Datum::Range(v) => v.hash(state),
             Datum::Citext(v) => citext::fold(v).hash(state),
+            Datum::Hstore(v) => v.hash(state),
+            Datum::Tsvector(v) => v.hash(state),
+            Datum::Tsquery(v) => v.hash(state),
             Datum::Jsonpath(v) => v.to_string().hash(state),
             Datum::Char(v) => v.hash(state),
             Datum::Array(v) => (&v.items, &v.dims).hash(state),

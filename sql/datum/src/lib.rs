@@ -14,7 +14,7 @@
 //! What datum does not know: tables, names of relations (a `regclass` is its oid here), SQL syntax (but for
 //! `keywords`: which words need quotes), functions by name, sessions, clocks. All time-dependent input (`'now'`) reads `TypeContext::now`.
 //!
-//! Conventions: `Text`, `Varchar`, `Bpchar`, `Name`, `Unknown` all carry `Datum::Text`; `Oid`, `Xid` and `Reg*` carry
+//! Conventions: `Text`, `Varchar`, `Bpchar`, `Name`, `Refcursor`, `Unknown` all carry `Datum::Text`; `Oid`, `Xid` and `Reg*` carry
 //! `Datum::Oid`; `Int2Vector` and `OidVector` carry `Datum::Array`; `Inet` and `Cidr` carry `Datum::Inet`; `Bit` and
 //! `Varbit` carry `Datum::Bits`. Dates are days and timestamps microseconds since
 //! 1970-01-01; `i32`/`i64` `MIN`/`MAX` are -infinity/infinity. Every message and SQLSTATE is PostgreSQL 15's.
@@ -31,6 +31,7 @@ pub mod defined;
 mod encoding;
 mod error;
 pub mod float;
+mod hstore;
 mod interval;
 pub mod json;
 mod jsonb;
@@ -42,6 +43,7 @@ mod money;
 mod network;
 pub mod numeric;
 mod range;
+pub mod search;
 pub mod text;
 mod types;
 pub mod typmod;
@@ -55,12 +57,14 @@ pub use context::{ByteaOutput, DateOrder, DateStyle, DateStyleFormat, IntervalSt
 pub use defined::{DefinedType, Domain};
 pub use encoding::Encoding;
 pub use error::{DatumError, Result, sqlstate};
+pub use hstore::Hstore;
 pub use interval::Interval;
 pub use jsonb::{Jsonb, JsonbObject};
 pub use jsonpath::JsonPath;
 pub use network::Inet;
 pub use numeric::Numeric;
 pub use range::{Cut, Range, RangeType};
+pub use search::{TsQuery, TsVector};
 pub use types::{Category, ColumnType, SqlType};
 pub use value::{ArrayDim, ArrayValue, Datum, RecordValue};
 pub use zone::{TimeZone, ZoneInstant};

@@ -20,6 +20,7 @@
 //! | range, jsonb | see the modules `range` and `jsonb` |
 //! | interval | its span in µs (30 days a month) as i128, sign flipped |
 //! | timetz | UTC µs as i64, seconds west as i32, signs flipped |
+//! | hstore, tsvector, tsquery | its sort key, then its row payload, each as bytea |
 //! | enum | its label's key, as bytea |
 //! | composite type | per field 02 payload, or 03 for NULL; NULLs at the end are left out; then 04 |
 //! | array | per item 02 payload, or 03 for NULL; 01 at the end; dimensions u8, lengths, lower bounds as i32 |
@@ -36,7 +37,7 @@ use crate::interval::MICROS_PER_DAY;
 use crate::numeric::pow10;
 use crate::{
     ArrayDim, ArrayValue, BitString, ColumnType, Datum, DatumError, Inet, Interval, Numeric,
-    Result, SqlType, citext, sqlstate, typmod,
+    Result, SqlType, citext, codec, sqlstate, typmod,
 };
 
 mod jsonb;
@@ -108,9 +109,12 @@ pub fn skip(ty: &SqlType, desc: bool, nulls_first: bool, input: &mut &[u8]) -> R
 /// Whether a type can be a key column at all.
 pub fn is_indexable(ty: &SqlType) -> bool {
     match ty {
-        SqlType::Json | SqlType::Jsonpath | SqlType::Void | SqlType::Record | SqlType::Unknown => {
-            false
-        }
+        SqlType::Json
+        | SqlType::Jsonpath
+        | SqlType::Void
+        | SqlType::Refcursor
+        | SqlType::Record
+        | SqlType::Unknown => false,
         SqlType::Array(element) => is_indexable(element),
         SqlType::Defined(defined) => defined
             .composite()
@@ -200,6 +204,9 @@ fn encode_value(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) -> Result<()> {
         }
         (_, Datum::Citext(v)) => push_bytes(citext::fold(v).as_bytes(), out),
         (_, Datum::Range(v)) => range::encode(v, out)?,
+        (_, Datum::Hstore(v)) => push_with_payload(&v.sort_key(), datum, out),
+        (_, Datum::Tsvector(v)) => push_with_payload(&v.sort_key(), datum, out),
+        (_, Datum::Tsquery(v)) => push_with_payload(&v.sort_key(), datum, out),
         (_, Datum::Jsonb(v)) => jsonb::encode(v, out),
         (_, Datum::Interval(v)) => {
             out.extend_from_slice(&(v.span_micros() ^ i128::MIN).to_be_bytes());
@@ -254,6 +261,13 @@ fn push_bytes(bytes: &[u8], out: &mut Vec<u8>) {
         }
     }
     out.extend_from_slice(&[0, 1]);
+}
+
+fn push_with_payload(sort_key: &[u8], datum: &Datum, out: &mut Vec<u8>) {
+    let mut payload = Vec::new();
+    codec::write_datum(datum, &mut payload);
+    push_bytes(sort_key, out);
+    push_bytes(&payload, out);
 }
 
 fn encode_inet(inet: Inet, out: &mut Vec<u8>) {
@@ -357,6 +371,8 @@ fn decode_value(ty: &SqlType, r: &mut Reader<'_>) -> Option<Datum> {
         | SqlType::Regproc
         | SqlType::Regprocedure
         | SqlType::Regnamespace
+        | SqlType::Regconfig
+        | SqlType::Regdictionary
         | SqlType::Regrole => Datum::Oid(u32::from_be_bytes(r.array()?)),
         SqlType::Float4 => {
             let bits = u32::from_be_bytes(r.array()?);
@@ -369,7 +385,9 @@ fn decode_value(ty: &SqlType, r: &mut Reader<'_>) -> Option<Datum> {
             Datum::Float8(f64::from_bits(bits ^ mask))
         }
         SqlType::Numeric => Datum::Numeric(decode_numeric(r)?),
-        SqlType::Text | SqlType::Varchar | SqlType::Bpchar | SqlType::Name => r.text()?,
+        SqlType::Text | SqlType::Varchar | SqlType::Bpchar | SqlType::Name | SqlType::Refcursor => {
+            r.text()?
+        }
         SqlType::Bytea => Datum::Bytea(r.bytes()?.into()),
         SqlType::Date => Datum::Date(r.i32()?),
         SqlType::Time => Datum::Time(r.i64()?),
@@ -389,6 +407,10 @@ fn decode_value(ty: &SqlType, r: &mut Reader<'_>) -> Option<Datum> {
         }
         SqlType::Money => Datum::Money(r.i64()?),
         SqlType::Citext => Datum::Citext(String::from_utf8(r.bytes()?).ok()?.into()),
+        SqlType::Hstore | SqlType::Tsvector | SqlType::Tsquery => {
+            r.bytes()?;
+            codec::read_datum(ty, &r.bytes()?).ok()?
+        }
         SqlType::Range(ty) => range::decode(*ty, r)?.into(),
         SqlType::Jsonb => Datum::Jsonb(Arc::new(jsonb::decode(r)?)),
         SqlType::Interval => {

@@ -5,9 +5,11 @@ use std::sync::Arc;
 
 use crate::datetime;
 use crate::defined::composite;
+use crate::search::{Config, Dictionary};
 use crate::{
-    BitString, ByteaOutput, ColumnType, Datum, DatumError, Inet, Interval, JsonPath, Numeric,
-    Range, Result, SqlType, TypeContext, float, json, macaddr, money, sqlstate, typmod,
+    BitString, ByteaOutput, ColumnType, Datum, DatumError, Hstore, Inet, Interval, JsonPath,
+    Numeric, Range, Result, SqlType, TsQuery, TsVector, TypeContext, float, json, macaddr, money,
+    sqlstate, typmod,
 };
 
 mod array;
@@ -41,7 +43,11 @@ fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
         SqlType::Float4 => Datum::Float4(float::parse_f32(input)?),
         SqlType::Float8 => Datum::Float8(float::parse_f64(input)?),
         SqlType::Numeric => Datum::Numeric(input.parse::<Numeric>()?),
-        SqlType::Text | SqlType::Varchar | SqlType::Bpchar | SqlType::Unknown => Datum::text(input),
+        SqlType::Text
+        | SqlType::Varchar
+        | SqlType::Bpchar
+        | SqlType::Refcursor
+        | SqlType::Unknown => Datum::text(input),
         SqlType::Void => Datum::void(),
         SqlType::Name => Datum::text(cut_name(input)),
         SqlType::Char => Datum::Char(input.bytes().next().unwrap_or(0)),
@@ -71,6 +77,10 @@ fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
         SqlType::Money => Datum::Money(money::parse(input)?),
         SqlType::Range(range) => Range::parse(*range, input, ctx)?.into(),
         SqlType::Citext => Datum::Citext(input.into()),
+        SqlType::Hstore => Hstore::parse(input)?.into(),
+        SqlType::Tsvector => TsVector::parse(input)?.into(),
+        SqlType::Tsquery => TsQuery::parse(input)?.into(),
+        SqlType::Regconfig | SqlType::Regdictionary => Datum::Oid(parse_search_name(ty, input)?),
         SqlType::Oid | SqlType::Xid => Datum::Oid(parse_oid(input, ty.sql_name())?),
         SqlType::Regtype => Datum::Oid(parse_regtype(input)?),
         // Names of relations, functions, schemas and roles are looked up by those who know the catalog.
@@ -98,6 +108,15 @@ fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
             return array::parse(&ColumnType::plain((**element).clone()), input, ctx);
         }
     })
+}
+
+fn parse_search_name(ty: &SqlType, input: &str) -> Result<u32> {
+    match input.parse() {
+        Ok(oid) => Ok(oid),
+        Err(_) if input == "-" => Ok(0),
+        Err(_) if *ty == SqlType::Regconfig => Ok(Config::parse(input)?.oid),
+        Err(_) => Ok(Dictionary::parse(input)?.oid()),
+    }
 }
 
 /// The type's output function. NULL appends nothing; the caller writes what NULL is in its format.
@@ -130,9 +149,18 @@ pub fn format(datum: &Datum, ty: &SqlType, ctx: &TypeContext, out: &mut String) 
         Datum::Bits(v) => out.push_str(&v.to_string()),
         Datum::Money(v) => money::format(*v, out),
         Datum::Range(v) => v.format(ctx, out),
+        Datum::Hstore(v) => v.format(out),
+        Datum::Tsvector(v) => v.format(out),
+        Datum::Tsquery(v) => v.format(out),
         Datum::Oid(v) => match (ty, SqlType::from_oid(*v)) {
             (SqlType::Regtype, Some(named)) => out.push_str(&named.name()),
-            _ if *v == 0 && ty.is_reg() => {
+            (SqlType::Regconfig, _) if let Ok(config) = Config::from_oid(*v) => {
+                out.push_str(config.name)
+            }
+            (SqlType::Regdictionary, _) if let Ok(own) = Dictionary::from_oid(*v) => {
+                out.push_str(&own.name())
+            }
+            _ if *v == 0 && ty.is_oid_alias() => {
                 out.push('-');
             }
             _ => push_int(i64::from(*v), out),

@@ -40,6 +40,13 @@ pub enum SqlType {
     Range(RangeType),
     /// Text that compares without regard to case. In PostgreSQL it comes from an extension.
     Citext,
+    Hstore,
+    Tsvector,
+    Tsquery,
+    Regconfig,
+    Regdictionary,
+    /// The name of a cursor. It has no operators, and is not [text-like](Self::is_text_like).
+    Refcursor,
     Oid,
     Regclass,
     Regtype,
@@ -113,7 +120,7 @@ impl Category {
 
 impl SqlType {
     /// Every built-in type that is not an array.
-    pub const SCALARS: [SqlType; 49] = [
+    pub const SCALARS: [SqlType; 55] = [
         SqlType::Bool,
         SqlType::Int2,
         SqlType::Int4,
@@ -157,6 +164,12 @@ impl SqlType {
         SqlType::Jsonpath,
         SqlType::Regprocedure,
         SqlType::Citext,
+        SqlType::Refcursor,
+        SqlType::Tsvector,
+        SqlType::Tsquery,
+        SqlType::Regconfig,
+        SqlType::Regdictionary,
+        SqlType::Hstore,
         SqlType::Range(RangeType::Int4),
         SqlType::Range(RangeType::Int8),
         SqlType::Range(RangeType::Numeric),
@@ -205,10 +218,15 @@ impl SqlType {
 
     /// Carried by `Datum::Oid`.
     pub fn is_oid_like(&self) -> bool {
-        matches!(self, SqlType::Oid | SqlType::Xid) || self.is_reg()
+        matches!(self, SqlType::Oid | SqlType::Xid) || self.is_oid_alias()
     }
 
     /// An oid that is read and printed as the name of an object.
+    pub fn is_oid_alias(&self) -> bool {
+        self.is_reg() || matches!(self, SqlType::Regconfig | SqlType::Regdictionary)
+    }
+
+    /// An alias of oid whose names come from the session's catalog.
     pub fn is_reg(&self) -> bool {
         matches!(
             self,
@@ -225,7 +243,7 @@ impl SqlType {
     pub fn has_equality(&self) -> bool {
         match self {
             SqlType::Array(element) => element.has_equality(),
-            other => !matches!(other, SqlType::Json | SqlType::Jsonpath),
+            other => !matches!(other, SqlType::Json | SqlType::Jsonpath | SqlType::Refcursor),
         }
     }
 
@@ -289,8 +307,14 @@ impl SqlType {
             SqlType::Money => (790, 791),
             SqlType::Jsonpath => (4072, 4073),
             SqlType::Regprocedure => (2202, 2207),
-            // An extension has no fixed oids. PostgreSQL leaves these two unused.
+            SqlType::Refcursor => (1790, 2201),
+            SqlType::Tsvector => (3614, 3643),
+            SqlType::Tsquery => (3615, 3645),
+            SqlType::Regconfig => (3734, 3735),
+            SqlType::Regdictionary => (3769, 3770),
+            // An extension has no fixed oids. PostgreSQL leaves these unused.
             SqlType::Citext => (8900, 8901),
+            SqlType::Hstore => (8910, 8911),
             SqlType::Range(range) => range.oids(),
             SqlType::Defined(defined) => (defined.oid, defined.oid + ARRAY_OID_OFFSET),
             SqlType::Array(element) => (element.array_oid(), 0),
@@ -397,6 +421,12 @@ impl SqlType {
             SqlType::Jsonpath => "jsonpath",
             SqlType::Regprocedure => "regprocedure",
             SqlType::Citext => "citext",
+            SqlType::Refcursor => "refcursor",
+            SqlType::Tsvector => "tsvector",
+            SqlType::Tsquery => "tsquery",
+            SqlType::Regconfig => "regconfig",
+            SqlType::Regdictionary => "regdictionary",
+            SqlType::Hstore => "hstore",
             SqlType::Range(range) => range.name(),
             SqlType::Defined(defined) => &defined.name,
             SqlType::Array(element) => element.scalar_catalog_name(),
@@ -464,6 +494,8 @@ impl SqlType {
             | SqlType::Regnamespace
             | SqlType::Regrole
             | SqlType::Regprocedure
+            | SqlType::Regconfig
+            | SqlType::Regdictionary
             | SqlType::Money => Category::Numeric,
             SqlType::Inet | SqlType::Cidr => Category::Network,
             SqlType::Bit | SqlType::Varbit => Category::BitString,
@@ -486,6 +518,10 @@ impl SqlType {
             | SqlType::Jsonb
             | SqlType::Jsonpath
             | SqlType::Macaddr
+            | SqlType::Hstore
+            | SqlType::Tsvector
+            | SqlType::Tsquery
+            | SqlType::Refcursor
             | SqlType::Xid => Category::UserDefined,
             SqlType::Int2Vector | SqlType::OidVector | SqlType::Array(_) => Category::Array,
             SqlType::Void | SqlType::Record => Category::Pseudo,

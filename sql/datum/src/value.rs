@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use crate::defined::{DefinedType, EnumValue};
-use crate::{BitString, Inet, Interval, JsonPath, Jsonb, Numeric, Range, SqlType};
+use crate::{
+    BitString, Hstore, Inet, Interval, JsonPath, Jsonb, Numeric, Range, SqlType, TsQuery, TsVector,
+};
 
 #[derive(Debug, Clone, Default)]
 pub enum Datum {
@@ -16,7 +18,7 @@ pub enum Datum {
     Float4(f32),
     Float8(f64),
     Numeric(Numeric),
-    /// text, varchar, bpchar (stored padded), name, unknown; void is the empty text.
+    /// text, varchar, bpchar (stored padded), name, refcursor, unknown; void is the empty text.
     Text(Arc<str>),
     Bytea(Arc<[u8]>),
     /// Days since 1970-01-01; MIN and MAX are -infinity and infinity.
@@ -47,6 +49,9 @@ pub enum Datum {
     Money(i64),
     Range(Arc<Range>),
     Citext(Arc<str>),
+    Hstore(Arc<Hstore>),
+    Tsvector(TsVector),
+    Tsquery(Arc<TsQuery>),
     /// oid, xid, reg*.
     Oid(u32),
     /// `"char"`.
@@ -241,6 +246,9 @@ impl Datum {
             Datum::Bits(_) => SqlType::Varbit,
             Datum::Money(_) => SqlType::Money,
             Datum::Citext(_) => SqlType::Citext,
+            Datum::Hstore(_) => SqlType::Hstore,
+            Datum::Tsvector(_) => SqlType::Tsvector,
+            Datum::Tsquery(_) => SqlType::Tsquery,
             Datum::Range(range) => SqlType::Range(range.ty()),
             Datum::Oid(_) => SqlType::Oid,
             Datum::Char(_) => SqlType::Char,
@@ -257,6 +265,9 @@ impl Datum {
             Datum::Bytea(b) => b.len() + 16,
             Datum::Numeric(n) => n.heap_bytes(),
             Datum::Jsonb(j) => j.size_bytes(),
+            Datum::Hstore(map) => 40 + map.size_bytes(),
+            Datum::Tsvector(vector) => 16 + vector.stored().len(),
+            Datum::Tsquery(query) => 40 + query.size_bytes(),
             Datum::Jsonpath(path) => 96 + 16 * path.source().len(),
             Datum::Bits(bits) => 48 + bits.bytes().len(),
             Datum::Range(range) => 48 + range.values().map(Datum::size_bytes).sum::<usize>(),
@@ -281,6 +292,7 @@ macro_rules! datum_from {
 datum_from! {
     bool => Bool, i16 => Int2, i32 => Int4, i64 => Int8, f32 => Float4, f64 => Float8,
     Numeric => Numeric, Interval => Interval, u32 => Oid, Arc<str> => Text, Inet => Inet,
+    TsVector => Tsvector,
 }
 
 impl From<BitString> for Datum {
@@ -298,6 +310,18 @@ impl From<Range> for Datum {
 impl From<JsonPath> for Datum {
     fn from(value: JsonPath) -> Datum {
         Datum::Jsonpath(Arc::new(value))
+    }
+}
+
+impl From<Hstore> for Datum {
+    fn from(value: Hstore) -> Datum {
+        Datum::Hstore(Arc::new(value))
+    }
+}
+
+impl From<TsQuery> for Datum {
+    fn from(value: TsQuery) -> Datum {
+        Datum::Tsquery(Arc::new(value))
     }
 }
 

@@ -65,8 +65,6 @@ impl Binder<'_> {
             "polygon",
             "circle",
             "xml",
-            "tsvector",
-            "tsquery",
             "int4multirange",
             "int8multirange",
             "nummultirange",
@@ -77,13 +75,9 @@ impl Binder<'_> {
             "txid_snapshot",
             "regoper",
             "regoperator",
-            "regconfig",
-            "regdictionary",
             "regcollation",
             "tid",
             "cid",
-            "hstore",
-            "refcursor",
         ];
         if known.contains(&word) {
             return PlanError::unsupported(format!("type {word}")).at(self.at(name.pos));

@@ -48,6 +48,8 @@ pub fn arrow_type(ty: &SqlType) -> DataType {
         | SqlType::Regprocedure
         | SqlType::Regnamespace
         | SqlType::Regrole
+        | SqlType::Regconfig
+        | SqlType::Regdictionary
         | SqlType::Xid => DataType::UInt32,
         SqlType::Uuid => DataType::FixedSizeBinary(16),
         SqlType::Bytea => DataType::Binary,
@@ -67,6 +69,10 @@ pub fn arrow_type(ty: &SqlType) -> DataType {
         | SqlType::Money
         | SqlType::Range(_)
         | SqlType::Citext
+        | SqlType::Hstore
+        | SqlType::Tsvector
+        | SqlType::Tsquery
+        | SqlType::Refcursor
         | SqlType::Int2Vector
         | SqlType::OidVector
         | SqlType::Record
