@@ -50,6 +50,9 @@ pub(super) fn normalise(spec: &Spec, value: &str, style: DateStyle) -> SqlResult
         Domain::BackupUrl if value.is_empty() => Ok(String::new()),
         Domain::BackupUrl => backup::Destination::normalise(value)
             .map_err(|error| SqlError::new("22023", error.to_string())),
+        Domain::TextSearchConfig => datum::search::Config::parse(value)
+            .map(|config| format!("pg_catalog.{}", config.name))
+            .map_err(|_| invalid(spec, value)),
         Domain::LogFilter => log_filter(value).ok_or_else(|| {
             invalid(spec, value)
                 .with_hint("Give a level and levels for modules, such as info,replication=debug.")

@@ -5,130 +5,17 @@
 //! Those that only tune
 //! PostgreSQL's own planner or memory are accepted and shown, as hints that we do not need.
 
-/// What values a setting takes.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Domain {
-    Bool,
-    Int {
-        min: i64,
-        max: i64,
-        unit: Unit,
-    },
-    Real {
-        min: f64,
-        max: f64,
-    },
-    Enum(&'static [&'static str]),
-    Text,
-    /// Checked and normalised by a rule of its own, in `domain.rs`.
-    TimeZone,
-    DateStyle,
-    SearchPath,
-    ClientEncoding,
-    CausalToken,
-    LogFilter,
-    BackupUrl,
-}
+mod spec;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unit {
-    None,
-    Milliseconds,
-    Seconds,
-    Minutes,
-    Bytes,
-    Kilobytes,
-    /// Of 8 kB.
-    Blocks,
-}
+pub use spec::{Domain, Scope, Spec, Unit};
+use spec::{NO_EFFECT, fixed, ignored, node, reported, user};
 
-/// Who may change it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scope {
-    /// Anyone, any time.
-    Session,
-    /// ALTER SYSTEM or a flag: it holds for a whole node.
-    Node,
-    /// Shown, never set.
-    Internal,
-}
-
-#[derive(Clone, Copy, Debug)]
-pub struct Spec {
-    pub name: &'static str,
-    pub default: &'static str,
-    pub domain: Domain,
-    pub scope: Scope,
-    /// Reported to the driver as ParameterStatus.
-    pub report: bool,
-    pub description: &'static str,
-    /// Why another value than the default has no effect; SET warns of it.
-    pub ignored: Option<&'static str>,
-}
-
-impl Spec {
-    /// The part of the reference that lists it: `node`, `session`, `compatibility` or `fixed`.
-    pub fn group(&self) -> &'static str {
-        let has_one_value = matches!(self.domain, Domain::Enum([_]));
-        match self.scope {
-            Scope::Node => "node",
-            Scope::Internal => "fixed",
-            Scope::Session
-                if self.ignored.is_some() || has_one_value || self.description == NO_EFFECT =>
-            {
-                "compatibility"
-            }
-            Scope::Session => "session",
-        }
-    }
-}
-
-const fn user(
-    name: &'static str,
-    default: &'static str,
-    domain: Domain,
-    description: &'static str,
-) -> Spec {
-    Spec { name, default, domain, scope: Scope::Session, report: false, description, ignored: None }
-}
-
-const fn fixed(name: &'static str, default: &'static str, description: &'static str) -> Spec {
-    Spec {
-        name,
-        default,
-        domain: Domain::Text,
-        scope: Scope::Internal,
-        report: false,
-        description,
-        ignored: None,
-    }
-}
-
-const fn node(
-    name: &'static str,
-    default: &'static str,
-    domain: Domain,
-    description: &'static str,
-) -> Spec {
-    Spec { scope: Scope::Node, ..user(name, default, domain, description) }
-}
-
-const fn reported(mut spec: Spec) -> Spec {
-    spec.report = true;
-    spec
-}
-
-const fn ignored(mut spec: Spec, why: &'static str) -> Spec {
-    spec.ignored = Some(why);
-    spec
-}
-
-const NO_EFFECT: &str = "Has no effect here.";
 const ONE_LOCALE: &str = "messages and formats are those of the C locale";
 const ONE_LOG: &str = "log_filter and log_min_duration_statement say what is logged";
 
 const MS: Domain = Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::Milliseconds };
 const COUNT: Domain = Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::None };
+const FRACTION: Domain = Domain::Real { min: 0.0, max: 1.0 };
 const COST: Domain = Domain::Real { min: 0.0, max: 1.797e308 };
 const MEMORY: Domain = Domain::Int { min: 64, max: i32::MAX as i64, unit: Unit::Kilobytes };
 const LEVELS: Domain = Domain::Enum(&[
@@ -143,7 +30,7 @@ pub const SERVER_VERSION_NUM: &str = "150008";
 /// What `version()` answers.
 pub const VERSION_TEXT: &str = "PostgreSQL 15.8 (Shanghai 0.1.0), a distributed SQL database";
 
-/// Whether only superusers may change it for a session, because it decides what is logged or traced.
+/// Whether only superusers may change it for a session, because it decides what is logged, traced or checked.
 pub fn is_for_superusers(setting: usize) -> bool {
     let name = SPECS[setting].name;
     SPECS[setting].scope == Scope::Session
@@ -152,6 +39,7 @@ pub fn is_for_superusers(setting: usize) -> bool {
                 name,
                 "deadlock_timeout"
                     | "session_replication_role"
+                    | "plpgsql.variable_conflict"
                     | "trace_sample_rate"
                     | "trace_interval"
             ))
@@ -394,7 +282,43 @@ pub static SPECS: &[Spec] = &[
         "a session cannot change its socket",
     ),
     user("check_function_bodies", "on", Domain::Bool, "Checks routine bodies at CREATE time."),
-    user("row_security", "on", Domain::Bool, "Enables row security."),
+    user(
+        "row_security",
+        "on",
+        Domain::Bool,
+        "When off, a query that a policy would filter fails instead.",
+    ),
+    user(
+        "plpgsql.variable_conflict",
+        "error",
+        Domain::Enum(&["error", "use_variable", "use_column"]),
+        "Sets what a name means that is both a PL/pgSQL variable and a column.",
+    ),
+    user("plpgsql.check_asserts", "on", Domain::Bool, "Checks ASSERT statements."),
+    user(
+        "default_text_search_config",
+        "pg_catalog.english",
+        Domain::TextSearchConfig,
+        "Sets the text search configuration for calls that name none.",
+    ),
+    user(
+        "pg_trgm.similarity_threshold",
+        "0.3",
+        FRACTION,
+        "Sets the least similarity that the % operator accepts.",
+    ),
+    user(
+        "pg_trgm.word_similarity_threshold",
+        "0.6",
+        FRACTION,
+        "Sets the least word similarity that its operators accept.",
+    ),
+    user(
+        "pg_trgm.strict_word_similarity_threshold",
+        "0.5",
+        FRACTION,
+        "Sets the least strict word similarity that its operators accept.",
+    ),
     user("xmloption", "content", Domain::Enum(&["content", "document"]), "XML data option."),
     user("default_with_oids", "off", Domain::Enum(&["off"]), "Tables have no OIDs."),
     user("escape_string_warning", "on", Domain::Bool, "Warns about backslashes in strings."),
@@ -419,8 +343,8 @@ pub static SPECS: &[Spec] = &[
     user(
         "session_replication_role",
         "origin",
-        Domain::Enum(&["origin"]),
-        "Sets the session's behavior for triggers and rewrite rules.",
+        Domain::Enum(&["origin", "replica", "local"]),
+        "Sets which triggers fire. With replica, ordinary triggers and foreign key checks do not.",
     ),
     user("array_nulls", "on", Domain::Enum(&["on"]), "Enables input of NULL elements in arrays."),
     user(

@@ -1,0 +1,126 @@
+//! The description of one setting, and the constructors that the registry writes it with.
+
+/// What values a setting takes.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Domain {
+    Bool,
+    Int {
+        min: i64,
+        max: i64,
+        unit: Unit,
+    },
+    Real {
+        min: f64,
+        max: f64,
+    },
+    Enum(&'static [&'static str]),
+    Text,
+    /// Checked and normalised by a rule of its own, in `domain.rs`.
+    TimeZone,
+    DateStyle,
+    SearchPath,
+    ClientEncoding,
+    CausalToken,
+    LogFilter,
+    BackupUrl,
+    TextSearchConfig,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unit {
+    None,
+    Milliseconds,
+    Seconds,
+    Minutes,
+    Bytes,
+    Kilobytes,
+    /// Of 8 kB.
+    Blocks,
+}
+
+/// Who may change it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// Anyone, any time.
+    Session,
+    /// ALTER SYSTEM or a flag: it holds for a whole node.
+    Node,
+    /// Shown, never set.
+    Internal,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Spec {
+    pub name: &'static str,
+    pub default: &'static str,
+    pub domain: Domain,
+    pub scope: Scope,
+    /// Reported to the driver as ParameterStatus.
+    pub report: bool,
+    pub description: &'static str,
+    /// Why another value than the default has no effect; SET warns of it.
+    pub ignored: Option<&'static str>,
+}
+
+impl Spec {
+    /// The part of the reference that lists it: `node`, `session`, `compatibility` or `fixed`.
+    pub fn group(&self) -> &'static str {
+        let has_one_value = matches!(self.domain, Domain::Enum([_]));
+        match self.scope {
+            Scope::Node => "node",
+            Scope::Internal => "fixed",
+            Scope::Session
+                if self.ignored.is_some() || has_one_value || self.description == NO_EFFECT =>
+            {
+                "compatibility"
+            }
+            Scope::Session => "session",
+        }
+    }
+}
+
+pub(super) const fn user(
+    name: &'static str,
+    default: &'static str,
+    domain: Domain,
+    description: &'static str,
+) -> Spec {
+    Spec { name, default, domain, scope: Scope::Session, report: false, description, ignored: None }
+}
+
+pub(super) const fn fixed(
+    name: &'static str,
+    default: &'static str,
+    description: &'static str,
+) -> Spec {
+    Spec {
+        name,
+        default,
+        domain: Domain::Text,
+        scope: Scope::Internal,
+        report: false,
+        description,
+        ignored: None,
+    }
+}
+
+pub(super) const fn node(
+    name: &'static str,
+    default: &'static str,
+    domain: Domain,
+    description: &'static str,
+) -> Spec {
+    Spec { scope: Scope::Node, ..user(name, default, domain, description) }
+}
+
+pub(super) const fn reported(mut spec: Spec) -> Spec {
+    spec.report = true;
+    spec
+}
+
+pub(super) const fn ignored(mut spec: Spec, why: &'static str) -> Spec {
+    spec.ignored = Some(why);
+    spec
+}
+
+pub(super) const NO_EFFECT: &str = "Has no effect here.";
