@@ -3,7 +3,8 @@
 
 use crate::error::{ExprError, Result};
 use datum::{
-    ArrayValue, BitString, Datum, Inet, Interval, JsonPath, Jsonb, Numeric, Range, SqlType,
+    ArrayValue, BitString, Datum, Hstore, Inet, Interval, JsonPath, Jsonb, Numeric, Range, SqlType,
+    TsQuery, TsVector,
 };
 use std::sync::Arc;
 
@@ -51,7 +52,8 @@ macro_rules! borrow {
 borrow! {
     bytes: [u8] = Bytea, numeric: Numeric = Numeric, jsonb: Arc<Jsonb> = Jsonb,
     array: Arc<ArrayValue> = Array, bits: BitString = Bits, range: Range = Range,
-    jsonpath: JsonPath = Jsonpath,
+    jsonpath: JsonPath = Jsonpath, hstore: Hstore = Hstore, tsvector: TsVector = Tsvector,
+    tsquery: TsQuery = Tsquery,
 }
 
 /// An optional argument, where present.
@@ -61,6 +63,12 @@ pub(crate) fn int4_or(args: &[Datum], index: usize, default: i32) -> Result<i32>
 
 pub(crate) fn text_or<'a>(args: &'a [Datum], index: usize, default: &'a str) -> Result<&'a str> {
     if args.len() > index { text(args, index) } else { Ok(default) }
+}
+
+/// A text, or those of an array without its NULLs.
+pub(crate) fn each_text(value: &Datum) -> impl Iterator<Item = &str> {
+    let items = value.as_array().map_or(std::slice::from_ref(value), |array| &array.items);
+    items.iter().filter_map(Datum::as_str)
 }
 
 pub(crate) fn texts(items: impl IntoIterator<Item = impl Into<Datum>>) -> Datum {

@@ -3,6 +3,7 @@
 use crate::context::EvalContext;
 use crate::defined::{TypeConstraints, convert_record};
 use crate::error::{EvalResult, ExprError, Result};
+use crate::functions::hstore;
 use crate::registry::Volatility;
 use crate::resolve::CoercionContext;
 use crate::routines;
@@ -40,15 +41,15 @@ pub fn allowed(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
         (Int2, Int4 | Int8 | Numeric | Float4 | Float8) => Some(Implicit),
         (Int4, Int8 | Numeric | Float4 | Float8) => Some(Implicit),
         (Int8, Numeric | Float4 | Float8) => Some(Implicit),
-        (Int2 | Int4 | Int8 | Oid, to) if *to == Oid || to.is_reg() => Some(Implicit),
+        (Int2 | Int4 | Int8 | Oid, to) if *to == Oid || to.is_oid_alias() => Some(Implicit),
         (Int4, Int2) | (Int8, Int2 | Int4) => Some(Assignment),
         (Int4, Bool | Char) | (Bool, Int4) | (Char, Int4) => Some(Explicit),
         (Numeric, Float4 | Float8) | (Float4, Float8) => Some(Implicit),
         (Numeric, Int2 | Int4 | Int8) => Some(Assignment),
         (Float4, Int2 | Int4 | Int8 | Numeric) => Some(Assignment),
         (Float8, Int2 | Int4 | Int8 | Numeric | Float4) => Some(Assignment),
-        (from, Oid) if from.is_reg() => Some(Implicit),
-        (from, Int4 | Int8) if *from == Oid || from.is_reg() => Some(Assignment),
+        (from, Oid) if from.is_oid_alias() => Some(Implicit),
+        (from, Int4 | Int8) if *from == Oid || from.is_oid_alias() => Some(Assignment),
         (Regproc, Regprocedure) | (Regprocedure, Regproc) => Some(Implicit),
         (Cidr, Inet) | (Bit, Varbit) | (Varbit, Bit) | (Citext, Text | Varchar) => Some(Implicit),
         (Inet, Cidr) | (Int4 | Int8 | Numeric, Money) | (Money, Numeric) => Some(Assignment),
@@ -64,6 +65,8 @@ pub fn allowed(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
             Some(Assignment)
         }
         (Interval | Timetz, Time) => Some(Assignment),
+        (Hstore, Json | Jsonb) => Some(Explicit),
+        (Array(element), Hstore) if **element == Text => Some(Explicit),
         (Json, Jsonb) | (Jsonb, Json) => Some(Assignment),
         (Jsonb, Bool | Numeric | Int2 | Int4 | Int8 | Float4 | Float8) => Some(Explicit),
         (Int2Vector, Array(element)) => allowed(&Int2, element),
@@ -102,6 +105,11 @@ pub fn is_relabel(from: &SqlType, to: &SqlType) -> bool {
         (Cidr, Inet) | (Bit, Varbit) | (Varbit, Bit) => true,
         // An array prints by the element type in its value, and a cidr prints unlike an inet.
         (Array(from), Array(_)) if **from == Cidr => false,
+        (Array(from), Array(to))
+            if [from, to].iter().any(|ty| matches!(***ty, Regconfig | Regdictionary)) =>
+        {
+            false
+        }
         (Xid, _) | (_, Xid) => false,
         (Int2Vector, Array(element)) => **element == Int2,
         (OidVector, Array(element)) => **element == Oid,
@@ -333,7 +341,7 @@ pub(crate) fn type_oid(name: &str, ctx: &EvalContext<'_>) -> Option<u32> {
         if stripped == "\"char\"" { stripped.as_str() } else { stripped.trim_matches('"') };
     // The types of extensions are found in their schemas alone.
     SqlType::from_name(unquoted)
-        .filter(|ty| ty.sql_name() != "citext")
+        .filter(|ty| !matches!(ty.sql_name(), "citext" | "hstore"))
         .map(|ty| ty.oid())
         .or_else(|| routines::pseudo_type_oid(unquoted))
 }
@@ -342,7 +350,8 @@ pub(crate) fn reg_name(ty: &SqlType, oid: u32, ctx: &EvalContext<'_>) -> Option<
     match ty {
         SqlType::Regclass => ctx.facts.relation_name(oid),
         SqlType::Regtype => ctx.facts.type_name(oid).or_else(|| routines::type_name(oid)),
-        SqlType::Regproc | SqlType::Regprocedure => routines::name(ty, oid),
+        SqlType::Regproc | SqlType::Regprocedure => routines::name(ty, oid)
+            .or_else(|| ctx.facts.routine_name(oid, *ty == SqlType::Regprocedure)),
         SqlType::Regnamespace => ctx.facts.namespace_name(oid),
         SqlType::Regrole => ctx.facts.role_name(oid),
         _ => None,
@@ -386,6 +395,10 @@ fn convert(value: Datum, from: &SqlType, target: &ColumnType, ctx: &EvalContext<
             },
             value => read_text(&value, from, to, ctx),
         },
+        SqlType::Hstore if let Datum::Array(array) = &value => hstore::from_array(array),
+        SqlType::Json | SqlType::Jsonb if let Datum::Hstore(map) = &value => {
+            parse_input(target, &hstore::to_json(map, false)?, ctx)
+        }
         SqlType::Json => match &value {
             Datum::Jsonb(json) => {
                 let mut out = String::new();

@@ -75,3 +75,12 @@ impl Ctype {
         text.chars().map(convert).collect()
     }
 }
+
+/// As the C library classifies characters: digits other than ASCII's count as letters.
+pub(crate) fn is_letter(c: char) -> bool {
+    c.is_alphabetic() || (!c.is_ascii() && c.is_numeric() && regex_syntax::is_word_character(c))
+}
+
+pub(crate) fn is_alphanumeric(c: char) -> bool {
+    c.is_ascii_alphanumeric() || is_letter(c)
+}

@@ -3,6 +3,7 @@
 use crate::cast;
 use crate::context::EvalContext;
 use crate::error::{ExprError, Result, VALUE_BYTES_MAX, check_bytes};
+use crate::functions::hstore;
 use crate::registry::field_name;
 use datum::{Datum, Jsonb, SqlType};
 
@@ -45,6 +46,7 @@ pub(crate) fn write_separated(
             out.push_str(text);
         }
         Datum::Jsonb(json) => datum::json::format(json, out),
+        Datum::Hstore(map) => out.push_str(&hstore::to_json(map, false)?),
         Datum::Array(array) => {
             let element = ty.element_type().unwrap_or_else(|| array.element.clone());
             let mut items = array.items.iter();

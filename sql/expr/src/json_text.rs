@@ -105,6 +105,34 @@ pub(crate) fn unquote(json: &str) -> Result<Option<String>> {
     }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum Piece {
+    Key,
+    String,
+    Number,
+    Boolean,
+    Null,
+    Punctuation,
+}
+
+/// The tokens of a document in their order, without blanks.
+pub(crate) fn pieces(json: &str) -> impl Iterator<Item = (Piece, &str)> {
+    let mut rest = json.trim_ascii_start();
+    std::iter::from_fn(move || {
+        let piece = match rest.as_bytes().first()? {
+            b'{' | b'}' | b'[' | b']' | b',' | b':' => Piece::Punctuation,
+            b'"' => Piece::String,
+            b't' | b'f' => Piece::Boolean,
+            b'n' => Piece::Null,
+            _ => Piece::Number,
+        };
+        let (text, after) =
+            rest.split_at(if piece == Piece::Punctuation { 1 } else { value_end(rest, 0) });
+        rest = after.trim_ascii_start();
+        Some((if rest.starts_with(':') { Piece::Key } else { piece }, text))
+    })
+}
+
 fn unquote_string(json: &str) -> Result<String> {
     serde_json::from_str(json)
         .map_err(|_| ExprError::new("22P05", "unsupported Unicode escape sequence"))

@@ -32,6 +32,7 @@ impl Expr {
             order: Some(order.clone()),
             ty,
             result_shape: None,
+            routine: None,
             variadic_array: false,
             columns: Vec::new(),
         };

@@ -84,6 +84,9 @@ impl EvalContext<'_> {
 fn weight(value: &Datum) -> usize {
     match value {
         Datum::Text(text) | Datum::Json(text) | Datum::Citext(text) => text.len(),
+        Datum::Tsvector(vector) => vector.stored().len(),
+        Datum::Tsquery(query) => query.node_count() * STEP,
+        Datum::Hstore(map) => map.iter().len() * STEP,
         Datum::Bits(bits) => bits.len(),
         Datum::Bytea(bytes) => bytes.len(),
         // Multiplication, division and printing grow faster than the digits.

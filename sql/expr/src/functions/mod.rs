@@ -11,6 +11,7 @@ mod crypto;
 mod degrees;
 mod encodings;
 mod format;
+pub(crate) mod hstore;
 mod json;
 mod json_records;
 mod jsonb_edit;
@@ -23,6 +24,7 @@ mod operator_names;
 mod privileges;
 pub(crate) mod ranges;
 mod regex;
+pub mod search;
 mod sequences;
 mod session;
 pub(crate) mod sets;
@@ -32,9 +34,13 @@ mod times;
 mod to_char;
 mod to_number;
 pub(crate) mod to_timestamp;
+pub mod trigram;
+mod unaccent;
 mod unicode;
 
-use crate::registry::Registry;
+use crate::context::EvalContext;
+use crate::error::{ExprError, Result};
+use crate::registry::{FunctionDef, Registry, Volatility};
 
 pub(crate) fn register(r: &mut Registry) {
     math::register(r);
@@ -62,6 +68,10 @@ pub(crate) fn register(r: &mut Registry) {
     money::register(r);
     ranges::register(r);
     citext::register(r);
+    search::register(r);
+    trigram::register(r);
+    hstore::register(r);
+    unaccent::register(r);
     operator_names::register(r);
     r.reads_session = true;
     session::register(r);
@@ -70,4 +80,15 @@ pub(crate) fn register(r: &mut Registry) {
     monitoring::register(r);
     privileges::register(r);
     r.reads_session = false;
+}
+
+/// Marks an overload whose kernel calls [`setting`].
+fn reads_setting(def: &mut FunctionDef) {
+    (def.volatility, def.reads_session) = (Volatility::Stable, true);
+}
+
+fn setting(name: &str, ctx: &EvalContext<'_>) -> Result<String> {
+    ctx.facts
+        .setting(name)?
+        .ok_or_else(|| ExprError::unsupported(format!("reading {name} outside a session")))
 }

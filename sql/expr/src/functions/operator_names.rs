@@ -1,10 +1,11 @@
-//! The functions behind the operators of jsonb and of ranges. Applications call them where a driver
-//! takes `?` for a parameter, or where an ORM can call functions but not operators.
+//! The functions behind the operators of numbers, text, jsonb and ranges. Applications call them where a driver
+//! takes `?` for a parameter, where an ORM can call functions but not operators, and in CREATE AGGREGATE.
 
 use crate::registry::Registry;
 
 pub(super) fn register(r: &mut Registry) {
     for (signature, symbol) in [
+        ("textcat(text, text) text", "||"),
         ("jsonb_contains(jsonb, jsonb) bool", "@>"),
         ("jsonb_contained(jsonb, jsonb) bool", "<@"),
         ("jsonb_exists(jsonb, text) bool", "?"),
@@ -26,5 +27,18 @@ pub(super) fn register(r: &mut Registry) {
         ("range_minus(anyrange, anyrange) anyrange", "-"),
     ] {
         r.operator_function(signature, symbol);
+    }
+    for ty in ["int2", "int4", "int8", "float4", "float8", "numeric"] {
+        let suffixes = match ty {
+            "numeric" => ["_add", "_sub", "_mul", "_div", "_larger", "_smaller"],
+            _ => ["pl", "mi", "mul", "div", "larger", "smaller"],
+        };
+        let [arithmetic @ .., larger, smaller] =
+            suffixes.map(|suffix| &*format!("{ty}{suffix}({ty}, {ty}) {ty}").leak());
+        for (signature, symbol) in arithmetic.into_iter().zip(["+", "-", "*", "/"]) {
+            r.operator_function(signature, symbol);
+        }
+        r.strict(larger, |args, _| Ok(args.iter().max().cloned().into()));
+        r.strict(smaller, |args, _| Ok(args.iter().min().cloned().into()));
     }
 }

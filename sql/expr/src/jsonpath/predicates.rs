@@ -133,6 +133,7 @@ pub(crate) fn check_patterns(path: &JsonPath, ctx: &EvalContext<'_>) -> Result<(
         ctype: crate::Ctype::default(),
         ty: SqlType::Bool.into(),
         result_shape: None,
+        routine: None,
         variadic_array: false,
         columns: Vec::new(),
     };

@@ -1,0 +1,274 @@
+//! The operators, functions and casts of the extension `hstore`. <https://www.postgresql.org/docs/15/hstore.html>
+
+use crate::args::{array, each_text, hstore, text, texts};
+use crate::cast::{output_text, parse_input};
+use crate::error::{EvalResult, ExprError, Result, check_bytes, check_items};
+use crate::json_build::push_string;
+use crate::registry::{ArgPattern, FunctionDef, Invocation, Registry, field_name};
+use crate::{CoercionContext, Expr, Resolver, Subscript};
+use datum::{ArrayDim, ArrayValue, ColumnType, Datum, Hstore, SqlType};
+use std::collections::HashSet;
+use std::sync::Arc;
+
+type Pair<'a> = (&'a str, Option<&'a str>);
+
+pub(super) fn register(r: &mut Registry) {
+    lookups(r);
+    edits(r);
+    conversions(r);
+    for (signature, symbol) in [
+        ("fetchval(hstore, text) text", "->"),
+        ("exist(hstore, text) bool", "?"),
+        ("exists_any(hstore, text[]) bool", "?|"),
+        ("exists_all(hstore, text[]) bool", "?&"),
+        ("hs_contains(hstore, hstore) bool", "@>"),
+        ("hs_contained(hstore, hstore) bool", "<@"),
+        ("hs_concat(hstore, hstore) hstore", "||"),
+        ("delete(hstore, text) hstore", "-"),
+        ("delete(hstore, text[]) hstore", "-"),
+        ("delete(hstore, hstore) hstore", "-"),
+        ("hstore_to_array(hstore) text[]", "%%"),
+        ("hstore_to_matrix(hstore) text[]", "%#"),
+    ] {
+        r.operator_function(signature, symbol);
+    }
+}
+
+/// The operators exist in every database. Those that share a symbol with other types need an operand that is an
+/// `hstore` already, so that `$1 ? 'key'` still means jsonb.
+pub(crate) fn is_candidate(operator: &FunctionDef, types: &[SqlType]) -> bool {
+    !matches!(operator.args[..], [ArgPattern::Exact(SqlType::Hstore), _])
+        || types.contains(&SqlType::Hstore)
+}
+
+impl Resolver<'_> {
+    /// `map[key]` is `map -> key`.
+    pub(crate) fn hstore_subscript(
+        &self,
+        map: Expr,
+        subscripts: &[Subscript],
+        position: Option<u32>,
+    ) -> Result<Expr> {
+        let [Subscript::Index(key)] = subscripts else {
+            return Err(
+                ExprError::unsupported_text("hstore allows only one subscript").at(position)
+            );
+        };
+        let key = self.coerce(key.clone(), &SqlType::Text.into(), CoercionContext::Assignment)?;
+        self.resolve_operator("->", Some(map), key, position)
+    }
+}
+
+/// With `is_loose`, values that look like numbers or Booleans lose their quotes.
+pub(crate) fn to_json(map: &Hstore, is_loose: bool) -> Result<String> {
+    let is_number = |text: &str| {
+        text.starts_with(|c: char| c == '-' || c.is_ascii_digit())
+            && text.ends_with(|c: char| c.is_ascii_digit())
+            && datum::json::validate(text).is_ok()
+    };
+    let mut out = String::from("{");
+    for (index, (key, value)) in map.iter().enumerate() {
+        out.extend((index > 0).then_some(", "));
+        push_string(key, &mut out)?;
+        out.push_str(": ");
+        match value {
+            None => out.push_str("null"),
+            Some("t") if is_loose => out.push_str("true"),
+            Some("f") if is_loose => out.push_str("false"),
+            Some(text) if is_loose && is_number(text) => out.push_str(text),
+            Some(text) => push_string(text, &mut out)?,
+        }
+    }
+    Ok(out + "}")
+}
+
+/// From keys and values in turn, or from rows of two.
+pub(crate) fn from_array(array: &ArrayValue) -> EvalResult {
+    match array.dims[..] {
+        [_] if array.len() % 2 == 1 => {
+            Err(subscript_error("array must have even number of elements"))
+        }
+        [_, columns] if columns.length != 2 => Err(subscript_error("array must have two columns")),
+        [_, _, _, ..] => Err(subscript_error("wrong number of array subscripts")),
+        _ => from_datums(array.items.chunks(2).map(|pair| (&pair[0], pair.get(1)))),
+    }
+}
+
+fn lookups(r: &mut Registry) {
+    r.operator("hstore -> text text", |args, _| Ok(value_of(hstore(args, 0)?, &args[1]).into()));
+    r.operator("hstore -> text[] text[]", |args, _| {
+        let (map, keys) = (hstore(args, 0)?, array(args, 1)?);
+        let values = keys.items.iter().map(|key| value_of(map, key));
+        check_bytes(values.clone().flatten().map(str::len).sum())?;
+        Ok(shaped(values, keys.dims.clone()))
+    });
+    for signature in ["hstore ? text bool", "hstore ?| text[] bool"] {
+        r.operator(signature, |args, _| {
+            let map = hstore(args, 0)?;
+            Ok(each_text(&args[1]).any(|key| map.get(key).is_some()).into())
+        });
+    }
+    r.operator("hstore ?& text[] bool", |args, _| {
+        let map = hstore(args, 0)?;
+        Ok(each_text(&args[1]).all(|key| map.get(key).is_some()).into())
+    });
+    r.operator("hstore @> hstore bool", |args, _| Ok(contains(hstore(args, 0)?, hstore(args, 1)?)));
+    r.operator("hstore <@ hstore bool", |args, _| Ok(contains(hstore(args, 1)?, hstore(args, 0)?)));
+    r.strict("defined(hstore, text) bool", |args, _| {
+        Ok(value_of(hstore(args, 0)?, &args[1]).is_some().into())
+    });
+}
+
+fn edits(r: &mut Registry) {
+    r.operator("hstore || hstore hstore", |args, _| {
+        check_items(args)?;
+        Ok(map_of(hstore(args, 1)?.iter().chain(hstore(args, 0)?.iter())))
+    });
+    for signature in ["hstore - text hstore", "hstore - text[] hstore"] {
+        r.operator(signature, |args, _| {
+            let deleted: HashSet<_> = each_text(&args[1]).collect();
+            Ok(map_of(hstore(args, 0)?.iter().filter(|(key, _)| !deleted.contains(key))))
+        });
+    }
+    r.operator("hstore - hstore hstore", |args, _| {
+        let deleted = hstore(args, 1)?;
+        Ok(map_of(hstore(args, 0)?.iter().filter(|pair| deleted.get(pair.0) != Some(*pair))))
+    });
+    r.strict("slice(hstore, text[]) hstore", |args, _| {
+        let kept: HashSet<_> = each_text(&args[1]).collect();
+        Ok(map_of(hstore(args, 0)?.iter().filter(|(key, _)| kept.contains(key))))
+    });
+    // What `SET map[key] = value` computes.
+    r.lenient("hstore_assign(hstore, text, text) hstore", |args, _| {
+        let key = args[1].as_str().ok_or_else(|| {
+            ExprError::new("22004", "hstore subscript in assignment must not be null")
+        })?;
+        let old = (!args[0].is_null()).then(|| hstore(args, 0)).transpose()?;
+        Ok(map_of(
+            [(key, args[2].as_str())].into_iter().chain(old.into_iter().flat_map(Hstore::iter)),
+        ))
+    });
+}
+
+fn conversions(r: &mut Registry) {
+    r.lenient("hstore(text, text) hstore", |args, _| match args[0] {
+        Datum::Null => Ok(Datum::Null),
+        _ => Ok(map_of([(text(args, 0)?, args[1].as_str())])),
+    });
+    r.strict("hstore(text[]) hstore", |args, _| from_array(array(args, 0)?));
+    r.lenient("hstore(text[], text[]) hstore", from_arrays);
+    r.lenient("hstore(record) hstore", from_record);
+    r.lenient("populate_record(anyelement, hstore) anyelement", populate_record);
+    r.operator_as("anyelement #= hstore anyelement", false, populate_record);
+    r.strict("akeys(hstore) text[]", |args, _| {
+        Ok(texts(hstore(args, 0)?.iter().map(|pair| pair.0)))
+    });
+    r.strict("avals(hstore) text[]", |args, _| {
+        Ok(texts(hstore(args, 0)?.iter().map(|pair| pair.1)))
+    });
+    r.set("skeys(hstore) text", |args, _| rows(args, |(key, _)| vec![key.into()]));
+    r.set("svals(hstore) text", |args, _| rows(args, |(_, value)| vec![value.into()]));
+    r.set_of("each(hstore) record", "key text, value text", |args, _| {
+        rows(args, |(key, value)| vec![key.into(), value.into()])
+    });
+    r.operator("%% hstore text[]", |args, _| Ok(texts(hstore(args, 0)?.texts())));
+    r.operator("%# hstore text[]", |args, _| {
+        let map = hstore(args, 0)?;
+        let dims = match map.iter().len() as i32 {
+            0 => Vec::new(),
+            pairs => [pairs, 2].map(|length| ArrayDim { length, lower: 1 }).into(),
+        };
+        Ok(shaped(map.texts(), dims))
+    });
+    for (ty, suffix) in [("json", ""), ("json", "_loose"), ("jsonb", ""), ("jsonb", "_loose")] {
+        r.strict(format!("hstore_to_{ty}{suffix}(hstore) {ty}").leak(), |args, call| {
+            let json = to_json(hstore(args, 0)?, call.bound.def.name.ends_with("_loose"))?;
+            parse_input(&call.bound.ty, &json, call.ctx)
+        });
+    }
+}
+
+fn from_arrays(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
+    let (Some(keys), values) = (args[0].as_array(), args[1].as_array()) else {
+        return Ok(Datum::Null);
+    };
+    if keys.dims.len() > 1 || values.is_some_and(|values| values.dims.len() > 1) {
+        return Err(subscript_error("wrong number of array subscripts"));
+    }
+    if values.is_some_and(|values| values.dims != keys.dims) {
+        return Err(subscript_error("arrays must have same bounds"));
+    }
+    from_datums(
+        keys.items.iter().enumerate().map(|(at, key)| (key, values.map(|own| &own.items[at]))),
+    )
+}
+
+fn from_datums<'a>(pairs: impl Iterator<Item = (&'a Datum, Option<&'a Datum>)>) -> EvalResult {
+    let pairs = pairs.map(|(key, value)| Some((key.as_str()?, value.and_then(Datum::as_str))));
+    Ok(pairs.collect::<Option<Hstore>>().ok_or_else(Hstore::null_key)?.into())
+}
+
+/// A NULL of a composite type counts as a row of NULLs.
+fn record_argument(args: &[Datum], call: &Invocation<'_>) -> Datum {
+    match (&args[0], call.arg_type(0).defined()) {
+        (Datum::Null, Some(defined)) => defined.record(Vec::new()),
+        (value, _) => value.clone(),
+    }
+}
+
+fn from_record(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
+    let Datum::Record(record) = record_argument(args, call) else { return Ok(Datum::Null) };
+    let pairs = record.fields.iter().zip(&*record.types).enumerate().map(|(at, (field, ty))| {
+        (
+            field_name(record.names.as_deref(), at),
+            (!field.is_null()).then(|| output_text(field, ty, call.ctx)),
+        )
+    });
+    Ok(pairs.collect::<Hstore>().into())
+}
+
+fn populate_record(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
+    if !call.arg_type(0).is_record() {
+        return Err(ExprError::datatype_mismatch("first argument must be a rowtype"));
+    }
+    let (Datum::Record(record), Datum::Hstore(map)) = (record_argument(args, call), &args[1])
+    else {
+        return Ok(args[0].clone());
+    };
+    let mut record = Arc::unwrap_or_clone(record);
+    for (at, (field, ty)) in record.fields.iter_mut().zip(&*record.types).enumerate() {
+        let Some((_, value)) = map.get(&field_name(record.names.as_deref(), at)) else { continue };
+        let declared = record.of.as_ref().and_then(|of| of.composite()?.fields.get(at).cloned());
+        let ty = declared.unwrap_or_else(|| ColumnType::plain(ty.clone()));
+        *field = value.map(|text| parse_input(&ty, text, call.ctx)).transpose()?.into();
+    }
+    Ok(Datum::Record(Arc::new(record)))
+}
+
+fn map_of<'a>(pairs: impl IntoIterator<Item = Pair<'a>>) -> Datum {
+    Hstore::from_iter(pairs).into()
+}
+
+fn value_of<'a>(map: &'a Hstore, key: &Datum) -> Option<&'a str> {
+    map.get(key.as_str()?)?.1
+}
+
+fn contains(map: &Hstore, part: &Hstore) -> Datum {
+    part.iter().all(|pair| map.get(pair.0) == Some(pair)).into()
+}
+
+fn rows(args: &[Datum], row: fn(Pair<'_>) -> Vec<Datum>) -> Result<Vec<Vec<Datum>>> {
+    Ok(hstore(args, 0)?.iter().map(row).collect())
+}
+
+fn shaped<'a>(items: impl Iterator<Item = Option<&'a str>>, dims: Vec<ArrayDim>) -> Datum {
+    Datum::Array(Arc::new(ArrayValue {
+        element: SqlType::Text,
+        dims,
+        items: items.map(Datum::from).collect(),
+    }))
+}
+
+fn subscript_error(message: &str) -> ExprError {
+    ExprError::new("2202E", message)
+}

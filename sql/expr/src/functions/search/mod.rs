@@ -1,0 +1,60 @@
+//! Text search. <https://www.postgresql.org/docs/15/textsearch.html>
+//!
+//! ```text
+//!   "The fat rats" ─tokenizer─▶ The, fat, rats ─dictionary─▶ fat, rat ─vectors─▶ 'fat':2 'rat':3 ─┐ matching
+//!   "fat & rats"   ─queries, with the same two steps for each operand──────────▶ 'fat' & 'rat'   ─┘ rank, headline
+//! ```
+//!
+//! Rows and indexes store what the tokenizer and the dictionaries yield, so their output must not change.
+//! There is one parser, and users cannot define configurations or dictionaries.
+
+mod dictionary;
+mod excerpt;
+mod headline;
+mod inspect;
+mod json;
+mod matching;
+mod queries;
+mod rank;
+mod rewrite;
+mod token;
+mod tokenizer;
+mod vectors;
+
+pub use vectors::to_tsvector;
+
+use crate::context::EvalContext;
+use crate::error::Result;
+use crate::registry::{Kernel, Registry};
+use datum::Datum;
+use datum::search::Config;
+use token::TokenKind;
+
+pub(super) fn register(r: &mut Registry) {
+    vectors::register(r);
+    json::register(r);
+    queries::register(r);
+    rewrite::register(r);
+    matching::register(r);
+    rank::register(r);
+    headline::register(r);
+    inspect::register(r);
+}
+
+/// Registers a function with and without a first argument of type `regconfig`. Its kernel calls [`split_config`].
+fn configurable(r: &mut Registry, signature: &'static str, kernel: Kernel) {
+    r.strict(signature.replacen('(', "(regconfig, ", 1).leak(), kernel);
+    super::reads_setting(r.strict(signature, kernel));
+}
+
+/// The configuration of a call, and its other arguments.
+fn split_config<'a>(args: &'a [Datum], ctx: &EvalContext<'_>) -> Result<(Config, &'a [Datum])> {
+    match args {
+        [Datum::Oid(oid), rest @ ..] => Ok((Config::from_oid(*oid)?, rest)),
+        _ => Ok((default_config(ctx)?, args)),
+    }
+}
+
+fn default_config(ctx: &EvalContext<'_>) -> Result<Config> {
+    Ok(Config::parse(&super::setting("default_text_search_config", ctx)?)?)
+}

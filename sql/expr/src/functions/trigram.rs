@@ -1,0 +1,163 @@
+//! The extension `pg_trgm`: how alike two texts are, by the runs of three characters that they share.
+//!
+//! Each word is put in lower case and padded, so `Cat` has `"  c"`, `" ca"`, `"cat"` and `"at "`. Indexes store
+//! trigrams, so this must not change. <https://www.postgresql.org/docs/15/pgtrgm.html>
+
+use super::{reads_setting, setting};
+use crate::args::{text, texts};
+use crate::cast::output_text;
+use crate::context::EvalContext;
+use crate::ctype::{Ctype, is_alphanumeric};
+use crate::error::{EvalResult, ExprError, Result, check_bytes};
+use crate::registry::{Invocation, Registry, Volatility};
+use crate::work::STEP;
+use datum::{Datum, SqlType};
+use std::collections::VecDeque;
+
+pub type Trigram = [char; 3];
+
+/// Sorted and unique.
+pub fn of_text(text: &str) -> Vec<Trigram> {
+    unique(in_order(text.chars().map(Some)))
+}
+
+/// Trigrams that every match of a LIKE or ILIKE pattern has, sorted and unique. The escape character is `\`.
+pub fn of_like_pattern(pattern: &str) -> Vec<Trigram> {
+    let mut chars = pattern.chars();
+    unique(in_order(std::iter::from_fn(|| match chars.next()? {
+        '%' | '_' => Some(None),
+        '\\' => Some(chars.next()),
+        c => Some(Some(c)),
+    })))
+}
+
+/// The least similarity that `%`, `<%`, `%>`, `<<%` or `%>>` accepts.
+///
+/// # Errors
+/// 0A000 outside a session.
+pub fn threshold(operator: &str, ctx: &EvalContext<'_>) -> Result<f64> {
+    let name = match operator {
+        "<%" | "%>" => "pg_trgm.word_similarity_threshold",
+        "<<%" | "%>>" => "pg_trgm.strict_word_similarity_threshold",
+        _ => SIMILARITY_THRESHOLD,
+    };
+    setting(name, ctx)?.parse().map_err(|_| ExprError::internal(format!("{name} is not a number")))
+}
+
+const SIMILARITY_THRESHOLD: &str = "pg_trgm.similarity_threshold";
+
+pub(super) fn register(r: &mut Registry) {
+    for name in ["similarity", "word_similarity", "strict_word_similarity"] {
+        r.strict(format!("{name}(text, text) float4").leak(), |args, call| {
+            Ok(measure(args, call)?.into())
+        });
+    }
+    for symbol in ["<->", "<<->", "<->>", "<<<->", "<->>>"] {
+        r.operator(format!("text {symbol} text float4").leak(), |args, call| {
+            Ok(Datum::Float4(1.0 - measure(args, call)?))
+        });
+    }
+    for symbol in ["%", "<%", "%>", "<<%", "%>>"] {
+        reads_setting(r.operator(format!("text {symbol} text bool").leak(), |args, call| {
+            Ok((f64::from(measure(args, call)?) >= threshold(call.bound.def.name, call.ctx)?)
+                .into())
+        }));
+    }
+    r.strict("show_trgm(text) text[]", |args, _| {
+        Ok(texts(of_text(operand(args, 0)?).iter().map(String::from_iter)))
+    });
+    reads_setting(r.strict("show_limit() float4", show_limit));
+    let set_limit = r.strict("set_limit(float4) float4", |args, call| {
+        let value = output_text(&args[0], &SqlType::Float4, call.ctx);
+        call.ctx.facts.set_setting(SIMILARITY_THRESHOLD, Some(&value), false)?;
+        show_limit(args, call)
+    });
+    (set_limit.volatility, set_limit.reads_session) = (Volatility::Volatile, true);
+}
+
+fn show_limit(_: &[Datum], call: &Invocation<'_>) -> EvalResult {
+    Ok(Datum::Float4(threshold("%", call.ctx)? as f32))
+}
+
+fn operand(args: &[Datum], index: usize) -> Result<&str> {
+    let text = text(args, index)?;
+    check_bytes(text.len() * size_of::<Trigram>()).map(|()| text)
+}
+
+/// The similarity that the called function or operator is about.
+fn measure(args: &[Datum], call: &Invocation<'_>) -> Result<f32> {
+    let (left, right) = (operand(args, 0)?, operand(args, 1)?);
+    match call.bound.def.name {
+        "word_similarity" | "<%" | "<<->" => best_extent(left, right, false, call.ctx),
+        "%>" | "<->>" => best_extent(right, left, false, call.ctx),
+        "strict_word_similarity" | "<<%" | "<<<->" => best_extent(left, right, true, call.ctx),
+        "%>>" | "<->>>" => best_extent(right, left, true, call.ctx),
+        _ => {
+            let (left, right) = (of_text(left), of_text(right));
+            let shared = left.iter().filter(|own| right.binary_search(own).is_ok()).count();
+            Ok(jaccard(shared, left.len(), right.len()))
+        }
+    }
+}
+
+fn jaccard(shared: usize, left: usize, right: usize) -> f32 {
+    shared as f32 / (left + right - shared).max(1) as f32
+}
+
+/// The greatest similarity of `needle` to a run of the trigrams of `text`. As in PostgreSQL the search is greedy: the
+/// run's start never moves back.
+fn best_extent(needle: &str, text: &str, whole_words: bool, ctx: &EvalContext<'_>) -> Result<f32> {
+    struct Member {
+        trigram: Trigram,
+        is_wanted: bool,
+        /// The run does not have this trigram again.
+        is_last: bool,
+    }
+    let (wanted, mut run, mut best) = (of_text(needle), VecDeque::<Member>::new(), 0f32);
+    for trigram in in_order(text.chars().map(Some)) {
+        ctx.charge(STEP + 4 * run.len())?;
+        let is_wanted = wanted.binary_search(&trigram).is_ok();
+        if run.is_empty() && !is_wanted && !whole_words {
+            continue;
+        }
+        if let Some(earlier) = run.iter_mut().rfind(|own| own.trigram == trigram) {
+            earlier.is_last = false;
+        }
+        run.push_back(Member { trigram, is_wanted, is_last: true });
+        let can_end = if whole_words { trigram[2] == ' ' } else { is_wanted };
+        if !can_end {
+            continue;
+        }
+        let (mut shared, mut distinct, mut start, mut highest) = (0, 0, 0, 0.0);
+        for (index, member) in run.iter().enumerate().rev() {
+            distinct += usize::from(member.is_last);
+            shared += usize::from(member.is_last && member.is_wanted);
+            let own = jaccard(shared, wanted.len(), distinct);
+            if own >= highest && (!whole_words || member.trigram[1] == ' ') {
+                (start, highest) = (index, own);
+            }
+        }
+        run.drain(..start);
+        best = best.max(highest);
+    }
+    Ok(best)
+}
+
+/// `None` stands for unknown characters, which no trigram includes.
+fn in_order(chars: impl Iterator<Item = Option<char>>) -> impl Iterator<Item = Trigram> {
+    const BLANK: Option<char> = Some(' ');
+    let mut before = [BLANK; 2];
+    chars.chain([BLANK]).filter_map(move |c| {
+        let c = c.map(|c| if is_alphanumeric(c) { Ctype::Unicode.lower(c) } else { ' ' });
+        let [a, b] = before;
+        before = [if c == BLANK { BLANK } else { b }, c];
+        Some([a?, b?, c?]).filter(|trigram| *trigram != [' '; 3])
+    })
+}
+
+fn unique(trigrams: impl Iterator<Item = Trigram>) -> Vec<Trigram> {
+    let mut all: Vec<_> = trigrams.collect();
+    all.sort_unstable();
+    all.dedup();
+    all
+}
