@@ -3,9 +3,12 @@
 //! The planner writes it with every name qualified, so it means the same under any search path. Formats 1 to 4 kept
 //! it as it was typed. The catalog does not parse it; a [`Printer`] binds it and prints it for people and tools.
 
+use crate::change::name::qualified_calls;
 use crate::deparse::Names;
 use crate::relation::Dependency;
+use crate::routine::RoutineDescriptor;
 use crate::table::{ColumnId, ConstraintKind, TableDescriptor};
+use crate::trigger::TriggerDescriptor;
 use crate::types::{TypeDescriptor, TypeKind};
 use crate::{Catalog, Oid, ViewColumn, ViewDescriptor};
 use datum::ColumnType;
@@ -28,10 +31,19 @@ pub enum Context<'a> {
     Value(&'a ColumnType),
     /// The query of a view or a materialized view.
     Query(Oid),
+    /// An expression over the row of a table, which may have subqueries.
+    Policy(&'a TableDescriptor),
+    /// An expression over `old` and `new`, which are rows of this table.
+    Trigger(&'a TableDescriptor),
+    /// The body of a routine, in the SQL standard's form.
+    Body(&'a RoutineDescriptor),
 }
 
 /// Prints a definition as PostgreSQL would; the flag asks for few parentheses. `None` if it does not bind.
 pub type Printer = fn(&Catalog, Names<'_>, Definition<'_>, bool) -> Option<String>;
+
+/// Binds a definition in a database, and returns the routines that it calls. `None` if it does not bind.
+pub type CallFinder = fn(&Catalog, Oid, Definition<'_>) -> Option<Vec<Oid>>;
 
 /// Which of an object's definitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -45,6 +57,16 @@ pub(crate) enum Place {
     /// By the index's OID and the position among its expressions.
     IndexKey(Oid, usize),
     Query,
+    /// By the trigger's OID.
+    When(Oid),
+    /// By the policy's OID.
+    Using(Oid),
+    WithCheck(Oid),
+    /// By the position in the key.
+    PartitionKey(usize),
+    /// A default, by the parameter's position.
+    Parameter(usize),
+    Body,
 }
 
 impl TableDescriptor {
@@ -65,10 +87,22 @@ impl TableDescriptor {
             all.extend(keys.map(|(at, key)| (Place::IndexKey(index.oid, at), row(&key.sql))));
         }
         all.extend(self.query().map(|query| (Place::Query, query)));
+        all.extend(conditions(&self.triggers, Context::Trigger(self)));
+        for policy in &self.row_security.policies {
+            let text = |sql| Definition { sql, context: Context::Policy(self) };
+            all.extend(policy.using.iter().map(|own| (Place::Using(policy.oid), text(&own.sql))));
+            all.extend(
+                policy.with_check.iter().map(|own| (Place::WithCheck(policy.oid), text(&own.sql))),
+            );
+        }
+        for (at, part) in self.partition_key_parts().iter().enumerate() {
+            all.extend(part.expression().map(|own| (Place::PartitionKey(at), row(&own.sql))));
+        }
         all
     }
 
     pub(crate) fn definition_mut(&mut self, place: Place) -> Option<&mut String> {
+        let mut policies = self.row_security.policies.iter_mut();
         match place {
             Place::Default(id) => self.columns.iter_mut().find(|c| c.id == id)?.default.as_mut(),
             Place::Generated(id) => {
@@ -87,6 +121,17 @@ impl TableDescriptor {
                 &mut self.indexes.iter_mut().find(|i| i.oid == oid)?.expressions.get_mut(at)?.sql,
             ),
             Place::Query => Some(&mut self.materialized.as_mut()?.definition),
+            Place::When(oid) => self.triggers.iter_mut().find(|own| own.oid == oid)?.when.as_mut(),
+            Place::Using(oid) => {
+                Some(&mut policies.find(|own| own.oid == oid)?.using.as_mut()?.sql)
+            }
+            Place::WithCheck(oid) => {
+                Some(&mut policies.find(|own| own.oid == oid)?.with_check.as_mut()?.sql)
+            }
+            Place::PartitionKey(at) => {
+                Some(&mut self.partition_key.as_mut()?.parts.get_mut(at)?.expression_mut()?.sql)
+            }
+            Place::Parameter(_) | Place::Body => None,
         }
     }
 
@@ -102,6 +147,47 @@ impl TableDescriptor {
 impl ViewDescriptor {
     pub fn query(&self) -> Definition<'_> {
         Definition { sql: &self.definition, context: Context::Query(self.oid) }
+    }
+
+    pub(crate) fn definitions(&self) -> Vec<(Place, Definition<'_>)> {
+        // On a view, only statement triggers have conditions.
+        conditions(&self.triggers, Context::Row(None))
+            .chain([(Place::Query, self.query())])
+            .collect()
+    }
+
+    pub(crate) fn definition_mut(&mut self, place: Place) -> Option<&mut String> {
+        match place {
+            Place::When(oid) => self.triggers.iter_mut().find(|own| own.oid == oid)?.when.as_mut(),
+            _ => Some(&mut self.definition),
+        }
+    }
+}
+
+fn conditions<'a>(
+    triggers: &'a [TriggerDescriptor],
+    context: Context<'a>,
+) -> impl Iterator<Item = (Place, Definition<'a>)> {
+    triggers.iter().filter_map(move |own| {
+        Some((Place::When(own.oid), Definition { sql: own.when.as_ref()?, context }))
+    })
+}
+
+impl RoutineDescriptor {
+    pub(crate) fn definitions(&self) -> Vec<(Place, Definition<'_>)> {
+        let defaults = self.parameters.iter().enumerate().filter_map(|(at, own)| {
+            let context = own.ty.concrete().map_or(Context::Row(None), Context::Default);
+            Some((Place::Parameter(at), Definition { sql: own.default.as_ref()?, context }))
+        });
+        let body = Definition { sql: &self.body, context: Context::Body(self) };
+        defaults.chain(self.standard_body.as_ref().map(|_| (Place::Body, body))).collect()
+    }
+
+    pub(crate) fn definition_mut(&mut self, place: Place) -> Option<&mut String> {
+        match place {
+            Place::Parameter(at) => self.parameters.get_mut(at)?.default.as_mut(),
+            _ => Some(&mut self.body),
+        }
     }
 }
 
@@ -160,6 +246,7 @@ impl Catalog {
             dependencies: view.dependencies.clone(),
             version: table.version,
             options: Default::default(),
+            triggers: Vec::new(),
         }))
     }
 
@@ -180,13 +267,38 @@ impl Catalog {
         )
     }
 
-    /// Every definition in a database, with the OID of its table, view or domain.
+    /// The routines that a definition calls. Without a `finder`, all overloads of each called name.
+    pub fn routines_called(
+        &self,
+        database: Oid,
+        definition: Definition<'_>,
+        finder: Option<CallFinder>,
+    ) -> Vec<Oid> {
+        let (mut called, mut is_ambiguous) = (Vec::new(), false);
+        for (schema, name) in qualified_calls(definition.sql) {
+            let overloads = self.resolve_routines(database, &[], Some(&schema), &name);
+            // An extension in the same schema may have a function of that name.
+            is_ambiguous |=
+                overloads.len() > 1 || crate::extension::Extension::with_function(&name).is_some();
+            called.extend(overloads.iter().map(|own| own.oid));
+        }
+        if is_ambiguous
+            && let Some(bound) = finder.and_then(|find| find(self, database, definition))
+        {
+            called.retain(|oid| bound.contains(oid));
+        }
+        called.sort_unstable();
+        called.dedup();
+        called
+    }
+
+    /// Every definition in a database, with the OID of its table, view, domain or routine.
     pub(crate) fn definitions_of(&self, database: Oid) -> Vec<(Oid, Place, Definition<'_>)> {
         let tables = self.tables_of(database).map(|table| (table.oid, table.definitions()));
-        let views =
-            self.views_of(database).map(|view| (view.oid, vec![(Place::Query, view.query())]));
+        let views = self.views_of(database).map(|view| (view.oid, view.definitions()));
         let types = self.types_of(database).map(|ty| (ty.oid, ty.definitions()));
-        let all = tables.chain(views).chain(types);
+        let routines = self.routines_of(database).map(|own| (own.oid, own.definitions()));
+        let all = tables.chain(views).chain(types).chain(routines);
         all.flat_map(|(oid, own)| own.into_iter().map(move |(place, text)| (oid, place, text)))
             .collect()
     }

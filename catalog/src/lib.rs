@@ -5,6 +5,8 @@
 //! table.rs        TableDescriptor: columns, indexes, constraints
 //! relation.rs     SequenceDescriptor, ViewDescriptor, Relation (what a name in FROM may mean)
 //! types/          enums, domains, composite types and row types        extension.rs  extensions
+//! routine.rs      functions, procedures and aggregates      trigger.rs, policy.rs  parts of tables
+//! partition/      partition keys and bounds, and the routing of rows
 //! definitions.rs  the SQL text that descriptors keep
 //! snapshot.rs     Catalog: one immutable version of everything, with its look-ups
 //! bootstrap.rs    what a new cluster contains
@@ -12,6 +14,7 @@
 //! change/         CatalogChange: DDL as pure functions: a catalog in, a catalog and key writes out
 //! conflict/       what tables do with changes that did not know of each other
 //! privileges/     access control lists, and what a role may do
+//! index_method.rs access methods and operator classes
 //! options.rs      WITH (...)
 //! keys.rs         row keys and index entries        rows.rs   row values
 //! statistics.rs   what ANALYZE finds out about a table, and its stored form
@@ -38,30 +41,37 @@ pub mod definitions;
 pub mod deparse;
 pub mod error;
 pub mod extension;
+pub mod index_method;
 pub mod keys;
 mod options;
+pub mod partition;
 pub mod persistence;
 pub mod placement;
+pub mod policy;
 pub mod privileges;
 pub mod relation;
+pub mod routine;
 pub mod rows;
 pub mod snapshot;
 pub mod statistics;
 pub mod table;
 pub mod temporary;
+pub mod trigger;
 pub mod types;
 pub mod virtual_tables;
 
 pub use change::{
     AutoIncrement, CatalogChange, CatalogNotice, CatalogUpdate, DropBehavior, DropKind, Grant,
-    NewCheck, NewColumn, NewForeignKey, NewIndex, NewIndexColumn, NewKeyConstraint, NewSequence,
-    NewTable, NewView, PrimaryKeyPlacement, Rewrite, SequenceOptions, Validation,
+    NewCheck, NewColumn, NewExclusion, NewForeignKey, NewIndex, NewIndexColumn, NewKeyConstraint,
+    NewPartitionKey, NewSequence, NewTable, NewView, PrimaryKeyPlacement, Rewrite, SequenceOptions,
+    Validation,
 };
 pub use conflict::Resolution;
 pub use database::{
     CommentKey, DatabaseDescriptor, RoleDescriptor, RoleMembership, SchemaDescriptor,
 };
 pub use error::CatalogError;
+pub use index_method::IndexKind;
 pub use options::{check_option_value, has_effect};
 pub use privileges::{Privileges, Rights, Securable, SecurableKind};
 pub use relation::{
@@ -70,9 +80,9 @@ pub use relation::{
 };
 pub use snapshot::Catalog;
 pub use table::{
-    CheckConstraint, ColumnDescriptor, ColumnId, ConstraintDescriptor, ConstraintKind, ForeignKey,
-    ForeignKeyAction, ForeignKeyMatch, Generated, Identity, IndexColumn, IndexDescriptor,
-    IndexExpression, IndexId, IndexState, RowKey, TableDescriptor,
+    CheckConstraint, ColumnDescriptor, ColumnId, ConstraintDescriptor, ConstraintKind,
+    ExclusionOperator, ForeignKey, ForeignKeyAction, ForeignKeyMatch, Generated, Identity,
+    IndexColumn, IndexDescriptor, IndexExpression, IndexId, IndexState, RowKey, TableDescriptor,
 };
 pub use virtual_tables::{SystemSchema, VirtualColumn, VirtualContext, VirtualTable};
 

@@ -83,3 +83,28 @@ pub(crate) fn check(table: &TableDescriptor) -> Result<()> {
     }
     Resolution::of(table).map(drop)
 }
+
+/// # Errors
+/// 0A000 for an option that cannot be combined with another part of the table's definition.
+pub(crate) fn check_combinations(table: &TableDescriptor) -> Result<()> {
+    if table.is_partitioned() && table.options.iter().any(|(name, _)| placement::is_placement(name))
+    {
+        return Err(CatalogError::unsupported("a placement rule on a partitioned table")
+            .hint("Set it on each partition."));
+    }
+    // A provisional write is merged later, outside the statement that would have to enforce these.
+    let feature = if table.options.iter().all(|(name, _)| name != RESOLUTION) {
+        return Ok(());
+    } else if !table.triggers.is_empty() {
+        "triggers"
+    } else if table.row_security.enabled {
+        "row-level security"
+    } else if table.is_partitioned() || table.parent().is_some() {
+        "partitioning"
+    } else if table.indexes.iter().any(|index| !index.exclusion.is_empty()) {
+        "exclusion constraints"
+    } else {
+        return Ok(());
+    };
+    Err(CatalogError::unsupported(format_args!("a table with both {RESOLUTION} and {feature}")))
+}

@@ -12,6 +12,7 @@
 //! /system/catalog/type/<oid>              TypeDescriptor
 //! /system/catalog/extension/<oid>         ExtensionDescriptor
 //! /system/catalog/collation/<oid>         CollationDescriptor
+//! /system/catalog/routine/<oid>           RoutineDescriptor
 //! /system/catalog/comment/<class>/<oid>/<sub>    text
 //! /system/catalog/setting/<database>/<role>      list of (name, value)
 //! /system/catalog/acl/<class>/<oid>/<column>     Acl
@@ -23,6 +24,7 @@
 //! keeps its version until DDL changes its object. Every DDL transaction writes `version`, so DDL is
 //! serialised by that key's lock; a node reloads when the value has moved.
 
+mod format7;
 mod version1;
 
 use crate::database::{CommentKey, DatabaseDescriptor, RoleDescriptor, SchemaDescriptor};
@@ -30,6 +32,7 @@ use crate::error::CatalogError;
 use crate::extension::ExtensionDescriptor;
 use crate::privileges::{DefaultAcl, Securable, predefined};
 use crate::relation::{SequenceDescriptor, ViewDescriptor};
+use crate::routine::RoutineDescriptor;
 use crate::snapshot::{Catalog, SettingScope};
 use crate::table::TableDescriptor;
 use crate::types::link::link;
@@ -51,6 +54,7 @@ pub(crate) enum ObjectKey {
     Type(Oid),
     Extension(Oid),
     Collation(Oid),
+    Routine(Oid),
     Comment(CommentKey),
     Setting(SettingScope),
     Acl(Securable),
@@ -107,6 +111,7 @@ impl Catalog {
         }
         predefined::add_missing(&mut catalog);
         link(&mut catalog, &|_| true, 0)?;
+        catalog.link_routines(&|_| true, 0);
         Ok((!empty).then_some(catalog))
     }
 }
@@ -138,6 +143,7 @@ fn load_one(catalog: &mut Catalog, key: &Key, value: &[u8]) -> Result<()> {
         ("view", [_]) => catalog.put_view(decode::<ViewDescriptor>(key, value)?),
         ("sequence", [_]) => catalog.put_sequence(decode::<SequenceDescriptor>(key, value)?),
         ("type", [_]) => catalog.put_type(decode(key, value)?),
+        ("routine", [_]) => catalog.put_routine(decode::<RoutineDescriptor>(key, value)?),
         ("extension", [_]) => {
             let extension: ExtensionDescriptor = decode(key, value)?;
             Arc::make_mut(&mut catalog.extensions).insert(extension.oid, Arc::new(extension));
@@ -180,6 +186,7 @@ impl ObjectKey {
             ObjectKey::Type(oid) => format!("type/{oid:010}"),
             ObjectKey::Extension(oid) => format!("extension/{oid:010}"),
             ObjectKey::Collation(oid) => format!("collation/{oid:010}"),
+            ObjectKey::Routine(oid) => format!("routine/{oid:010}"),
             ObjectKey::Comment(CommentKey { class, object, sub }) => {
                 format!("comment/{class:010}/{object:010}/{sub:010}")
             }
@@ -205,6 +212,7 @@ impl ObjectKey {
             ObjectKey::Type(oid) => catalog.types.get(&oid).map(|t| encode(&**t)),
             ObjectKey::Extension(oid) => catalog.extensions.get(&oid).map(|e| encode(&**e)),
             ObjectKey::Collation(oid) => catalog.collations.get(&oid).map(|c| encode(&**c)),
+            ObjectKey::Routine(oid) => catalog.routines.get(&oid).map(|r| encode(&**r)),
             ObjectKey::Comment(key) => catalog.comments.get(&key).map(encode),
             ObjectKey::Setting(scope) => catalog.settings.get(&scope).map(encode),
             ObjectKey::Acl(object) => catalog.acls.get(&object).map(encode),
@@ -237,6 +245,7 @@ pub(crate) fn objects(catalog: &Catalog) -> impl Iterator<Item = ObjectKey> {
         .chain(catalog.types.keys().map(|o| ObjectKey::Type(*o)))
         .chain(catalog.extensions.keys().map(|o| ObjectKey::Extension(*o)))
         .chain(catalog.collations.keys().map(|o| ObjectKey::Collation(*o)))
+        .chain(catalog.routines.keys().map(|o| ObjectKey::Routine(*o)))
         .chain(catalog.comments.keys().map(|k| ObjectKey::Comment(*k)))
         .chain(catalog.settings.keys().map(|s| ObjectKey::Setting(*s)))
         .chain(catalog.acls.keys().map(|o| ObjectKey::Acl(*o)))

@@ -60,6 +60,9 @@ pub struct ViewDescriptor {
     pub version: u64,
     #[serde(default, skip_serializing_if = "ViewOptions::is_default")]
     pub options: ViewOptions,
+    /// In the order of their names.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub triggers: Vec<crate::trigger::TriggerDescriptor>,
 }
 
 /// A view's `WITH (...)`.
@@ -213,9 +216,11 @@ impl Relation<'_> {
     pub fn relkind(&self) -> u8 {
         match self {
             Relation::Table(t) if t.materialized.is_some() => b'm',
+            Relation::Table(t) if t.is_partitioned() => b'p',
             Relation::Table(_) => b'r',
             Relation::View(_) => b'v',
             Relation::Sequence(_) => b'S',
+            Relation::Index(t, _) if t.is_partitioned() => b'I',
             Relation::Index(..) => b'i',
             Relation::Virtual(v) if v.is_view => b'v',
             Relation::Virtual(_) => b'r',

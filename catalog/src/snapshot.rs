@@ -28,7 +28,7 @@ use crate::types::TypeDescriptor;
 use crate::virtual_tables::{self, SystemSchema};
 use crate::{Oid, Result};
 use core_domain::TableId;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 /// (database or zero, role or zero): what ALTER DATABASE/ROLE ... SET applies to.
@@ -55,7 +55,12 @@ pub struct Catalog {
     /// Present if the maps above have a session's temporary objects.
     pub(crate) layer: Option<Layer>,
     pub(crate) collations: Arc<BTreeMap<Oid, Arc<crate::collation::CollationDescriptor>>>,
+    pub(crate) routines: Arc<crate::routine::Routines>,
     // Everything below follows from the above.
+    /// Over all schemas.
+    pub(crate) routine_names: Arc<HashMap<String, BTreeSet<Oid>>>,
+    /// By the OID of the partitioned table.
+    pub(crate) partitions: Arc<HashMap<Oid, crate::partition::Partitions>>,
     names: Arc<HashMap<Oid, BTreeMap<String, Entry>>>,
     pub(crate) type_names: Arc<HashMap<Oid, BTreeMap<String, Oid>>>,
     /// Index OID to table OID.
@@ -219,6 +224,7 @@ impl Catalog {
                 ConstraintKind::ForeignKey(key) => Some((holder, constraint, key)),
                 ConstraintKind::PrimaryKey { .. }
                 | ConstraintKind::Unique { .. }
+                | ConstraintKind::Exclusion { .. }
                 | ConstraintKind::Check(_) => None,
             }
         })
@@ -369,6 +375,7 @@ impl Catalog {
     pub(crate) fn put_table(&mut self, table: impl Into<Arc<TableDescriptor>>) {
         let table = table.into();
         self.remove_table(table.oid);
+        self.track_partition(&table, true);
         let names = Arc::make_mut(&mut self.names).entry(table.schema).or_default();
         names.insert(table.name.clone(), Entry::Table(table.oid));
         let index_tables = Arc::make_mut(&mut self.index_tables);
@@ -393,6 +400,7 @@ impl Catalog {
             return None;
         }
         let table = Arc::make_mut(&mut self.tables).remove(&oid)?;
+        self.track_partition(&table, false);
         self.forget_name(table.schema, &table.name);
         for index in &table.indexes {
             self.forget_name(table.schema, &index.name);

@@ -6,6 +6,10 @@
 
 use crate::Oid;
 use crate::collation::KeyCollation;
+use crate::index_method::IndexKind;
+use crate::partition::{PartitionKey, PartitionOf};
+use crate::policy::RowSecurity;
+use crate::trigger::TriggerDescriptor;
 use core_domain::TableId;
 use datum::{ColumnType, SqlType};
 use serde::{Deserialize, Serialize};
@@ -45,15 +49,29 @@ pub struct TableDescriptor {
     /// Counts this table's schema changes; part of plan-cache keys.
     pub version: u64,
     /// New hidden row ids must be at least this. A restored table has ids from another cluster's counter.
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub row_id_min: i64,
     /// Of a materialized view, whose rows only REFRESH writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub materialized: Option<crate::Materialized>,
+    /// In the order of their names.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub triggers: Vec<TriggerDescriptor>,
+    /// After DISABLE TRIGGER ALL: writes to this table neither check foreign keys nor run their actions.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub foreign_keys_disabled: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub row_security: RowSecurity,
+    /// Of a partitioned table.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub partition_key: Option<PartitionKey>,
+    /// Of a partition.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub partition_of: Option<PartitionOf>,
 }
 
-fn is_zero(number: &i64) -> bool {
-    *number == 0
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 /// Columns make up most of a stored catalog, so their empty fields are not stored.
@@ -98,7 +116,7 @@ pub struct Identity {
     pub sequence: Oid,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct IndexDescriptor {
     pub oid: Oid,
     pub id: IndexId,
@@ -112,7 +130,7 @@ pub struct IndexDescriptor {
     pub include: Vec<ColumnId>,
     /// WHERE of a partial index, SQL text.
     pub predicate: Option<String>,
-    /// The access method asked for; everything is an ordered index here.
+    /// The access method asked for. `kind` says what is stored.
     pub method: String,
     pub state: IndexState,
     /// One for each of `columns` that is [`ColumnId::EXPRESSION`], in their order.
@@ -125,6 +143,36 @@ pub struct IndexDescriptor {
     /// Of the keys that are not in the order of bytes, or have another collation than their column.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub collations: Vec<KeyCollation>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub kind: IndexKind,
+    /// For the index of an EXCLUDE constraint, the operator of each of `columns`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exclusion: Vec<ExclusionOperator>,
+    /// The index of the partitioned table that this one is attached to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parent: Option<Oid>,
+    /// It was created ON ONLY a partitioned table, and some partition has no index attached to it yet.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub lacks_partitions: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ExclusionOperator {
+    Equal,
+    NotEqual,
+    Overlaps,
+    Adjacent,
+}
+
+impl ExclusionOperator {
+    pub fn sql(self) -> &'static str {
+        match self {
+            Self::Equal => "=",
+            Self::NotEqual => "<>",
+            Self::Overlaps => "&&",
+            Self::Adjacent => "-|-",
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -172,6 +220,9 @@ pub struct ConstraintDescriptor {
     pub validated: bool,
     pub deferrable: bool,
     pub initially_deferred: bool,
+    /// The constraint of the partitioned table that this one is cloned from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parent: Option<Oid>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -185,6 +236,10 @@ pub enum ConstraintKind {
     },
     Check(CheckConstraint),
     ForeignKey(ForeignKey),
+    /// The index has the operators.
+    Exclusion {
+        index: Oid,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -318,7 +373,8 @@ impl TableDescriptor {
     /// The indexes that can tell a duplicate, primary key first.
     pub fn unique_indexes(&self) -> impl Iterator<Item = &IndexDescriptor> {
         let primary = self.indexes.iter().filter(|i| i.primary);
-        primary.chain(self.valid_indexes().filter(|i| i.unique && !i.primary))
+        let all = primary.chain(self.valid_indexes().filter(|i| i.unique && !i.primary));
+        all.filter(|i| !i.lacks_partitions)
     }
 
     /// Expressions are numbered from [`first_expression`](Self::first_expression) on.
@@ -375,16 +431,20 @@ impl TableDescriptor {
         self.index_ordinals(index).into_iter().map(key).collect()
     }
 
-    /// The types of its columns and of its indexes' expressions.
+    /// The types of its columns and of the expressions in its indexes and partition key.
     pub(crate) fn types(&self) -> impl Iterator<Item = &ColumnType> {
         let keys = self.indexes.iter().flat_map(|index| &index.expressions).map(|key| &key.ty);
-        self.columns.iter().map(|column| &column.ty).chain(keys)
+        let parts =
+            self.partition_key_parts().iter().filter_map(|part| Some(&part.expression()?.ty));
+        self.columns.iter().map(|column| &column.ty).chain(keys).chain(parts)
     }
 
     pub(crate) fn types_mut(&mut self) -> impl Iterator<Item = &mut ColumnType> {
         let keys =
             self.indexes.iter_mut().flat_map(|index| &mut index.expressions).map(|key| &mut key.ty);
-        self.columns.iter_mut().map(|column| &mut column.ty).chain(keys)
+        let parts = self.partition_key.iter_mut().flat_map(|key| &mut key.parts);
+        let parts = parts.filter_map(|part| Some(&mut part.expression_mut()?.ty));
+        self.columns.iter_mut().map(|column| &mut column.ty).chain(keys).chain(parts)
     }
 
     pub fn index(&self, oid: Oid) -> Option<&IndexDescriptor> {
@@ -403,7 +463,7 @@ impl TableDescriptor {
         self.constraints.iter().find(|c| c.oid == oid)
     }
 
-    /// The PRIMARY KEY or UNIQUE constraint that `index` enforces.
+    /// The PRIMARY KEY, UNIQUE or EXCLUDE constraint that `index` enforces.
     pub fn constraint_of_index(&self, index: Oid) -> Option<&ConstraintDescriptor> {
         self.constraints.iter().find(|c| c.index() == Some(index))
     }
@@ -413,6 +473,7 @@ impl TableDescriptor {
             ConstraintKind::Check(check) => Some((c, check)),
             ConstraintKind::PrimaryKey { .. }
             | ConstraintKind::Unique { .. }
+            | ConstraintKind::Exclusion { .. }
             | ConstraintKind::ForeignKey(_) => None,
         })
     }
@@ -423,6 +484,7 @@ impl TableDescriptor {
             ConstraintKind::ForeignKey(key) => Some((c, key)),
             ConstraintKind::PrimaryKey { .. }
             | ConstraintKind::Unique { .. }
+            | ConstraintKind::Exclusion { .. }
             | ConstraintKind::Check(_) => None,
         })
     }
@@ -457,10 +519,12 @@ impl IndexDescriptor {
 }
 
 impl ConstraintDescriptor {
-    /// The index behind a PRIMARY KEY or UNIQUE constraint.
+    /// The index behind a PRIMARY KEY, UNIQUE or EXCLUDE constraint.
     pub fn index(&self) -> Option<Oid> {
         match &self.kind {
-            ConstraintKind::PrimaryKey { index } | ConstraintKind::Unique { index } => Some(*index),
+            ConstraintKind::PrimaryKey { index }
+            | ConstraintKind::Unique { index }
+            | ConstraintKind::Exclusion { index } => Some(*index),
             ConstraintKind::Check(_) | ConstraintKind::ForeignKey(_) => None,
         }
     }

@@ -1,4 +1,4 @@
-//! Temporary tables, views and sequences: a layer that one session lays over the shared catalog.
+//! Temporary tables, views, sequences and routines: a layer that one session lays over the shared catalog.
 //!
 //! The layer is never stored. Its objects are told from shared ones by their OIDs, and their rows by their table group,
 //! which belongs to one run of one node.
@@ -104,6 +104,12 @@ impl Catalog {
         tables.chain(views).chain(self.sequences.range(TEMPORARY_SCHEMA..).map(|(oid, _)| *oid))
     }
 
+    pub fn temporary_routines(
+        &self,
+    ) -> impl Iterator<Item = &Arc<crate::routine::RoutineDescriptor>> {
+        self.routines.range(TEMPORARY_SCHEMA..).map(|(_, routine)| routine)
+    }
+
     /// Where the rows of temporary tables and the values of temporary sequences are.
     pub fn temporary_storage(&self) -> impl Iterator<Item = TableId> {
         let tables = self.tables.range(TEMPORARY_SCHEMA..).map(|(_, table)| table.id);
@@ -130,6 +136,7 @@ impl Catalog {
             shared.remove_view(oid);
             shared.remove_sequence(oid);
         }
+        self.temporary_routines().for_each(|routine| shared.remove_routine(routine.oid));
         Arc::make_mut(&mut shared.schemas).remove(&TEMPORARY_SCHEMA);
         Arc::make_mut(&mut shared.comments).retain(|key, _| !is_temporary(key.object));
         Arc::make_mut(&mut shared.acls).retain(|object, _| !is_temporary_object(*object));
@@ -162,16 +169,16 @@ impl Catalog {
         for (object, acl) in other.acls.iter().filter(|(object, _)| is_temporary_object(**object)) {
             Arc::make_mut(&mut merged.acls).insert(*object, acl.clone());
         }
+        other.temporary_routines().for_each(|routine| merged.put_routine(routine.clone()));
         let broken = relink_temporary(&mut merged, other);
-        if broken.is_empty() {
-            return Ok((Arc::new(merged), Vec::new()));
-        }
+        merged.link_routines(&is_temporary, 1);
         let names = broken.iter().filter_map(|oid| merged.relation_by_oid(*oid));
         let names = names.map(|relation| relation.name().to_owned()).collect();
         let SchemaDescriptor { database, owner, .. } = **schema;
         let mut change = merged.change(database, owner, &[]);
         change.keep_in_session(None);
         change.drop_relations(&broken, DropBehavior::Cascade)?;
+        change.drop_temporary_orphans()?;
         Ok((change.finish().catalog, names))
     }
 }

@@ -2,7 +2,7 @@
 
 use super::dependency::{Edge, Object};
 use super::name::mentions_collation;
-use super::type_users::definition_owner;
+use super::type_users::{definition_owner, index_owner};
 use super::{CatalogChange, DropBehavior, Validation};
 use crate::collation::{
     CollationDescriptor, DEFAULT_COLLATION, KeyCollation, Locale, column_collation,
@@ -86,6 +86,7 @@ impl CatalogChange {
     /// For ALTER COLUMN TYPE, after the type is set. `None` is the type's own collation. The table is rewritten if
     /// entries of its indexes may change, and checks that read the column are tested again.
     pub fn set_collation(&mut self, table: Oid, column: &str, new: Option<Oid>) -> Result<()> {
+        self.in_partitions(table, |change, own| change.set_collation(own, column, new))?;
         let mut old = None;
         let id = self.edit_column(table, column, |column, _| {
             old = std::mem::replace(&mut column.collation, new);
@@ -211,8 +212,11 @@ pub(super) fn collation_users(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(
         }
         for index in &table.indexes {
             if index.collations.iter().any(|key| key.is_declared && key.collation == it) {
-                add(Object::Index(index.oid));
+                add(index_owner(catalog, index.oid));
             }
+        }
+        if table.partition_key_parts().iter().any(|part| part.collation == it) {
+            add(Object::Relation(table.oid));
         }
     }
     for ty in catalog.types_of(own.database) {

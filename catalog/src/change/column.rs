@@ -1,6 +1,8 @@
 //! ALTER TABLE on one column.
 
 use super::definition::{AutoIncrement, NewColumn, SequenceOptions};
+use super::dependency::Object;
+use super::dependents::column_readers;
 use super::{CatalogChange, Validation};
 use crate::conflict::rename_merge;
 use crate::error::CatalogError;
@@ -21,7 +23,11 @@ impl CatalogChange {
             || self.has_domain_rules(&new.ty);
         self.refuse_if_indexed_whole(table)?;
         let not_null = new.not_null;
-        let column = self.append_column(table, new)?;
+        if self.table(table)?.parent().is_some() && !self.is_recursing {
+            return Err(CatalogError::new("42809", "cannot add column to a partition"));
+        }
+        let column = self.append_column(table, new.clone())?;
+        self.add_column_to_partitions(table, new)?;
         if computed {
             let mut edited = self.edit_table(table)?;
             self.rewrite(&mut edited)?;
@@ -30,6 +36,21 @@ impl CatalogChange {
             self.update.validations.push(Validation::NotNull { table, column });
         }
         Ok(column)
+    }
+
+    fn add_column_to_partitions(&mut self, table: Oid, mut new: NewColumn) -> Result<()> {
+        self.refuse_only(table, "column must be added to child tables too")?;
+        let is_identity = matches!(new.auto.take(), Some(AutoIncrement::Identity { .. }));
+        // Partitions share the sequence of a SERIAL column.
+        let added = find(&*self.table(table)?, &new.name)?.clone();
+        (new.default, new.not_null) = (added.default, added.not_null);
+        self.in_partitions(table, |change, own| match is_identity {
+            true => Err(CatalogError::new(
+                "42P16",
+                "cannot recursively add identity column to table that has child tables",
+            )),
+            false => change.add_column(own, new.clone()),
+        })
     }
 
     /// Whether a domain forbids or replaces the NULL that old rows have in a new column, or must test its default.
@@ -52,6 +73,15 @@ impl CatalogChange {
             let what = format!("column \"{to}\" of relation \"{}\" already exists", edited.name);
             return Err(CatalogError::new("42701", what));
         }
+        self.refuse_inherited(
+            edited.parent(),
+            format!("cannot rename inherited column \"{from}\""),
+        )?;
+        self.refuse_only(
+            table,
+            format!("inherited column \"{from}\" must be renamed in child tables too"),
+        )?;
+        self.in_partitions(table, |change, own| change.rename_column(own, from, to))?;
         rename_merge(&mut edited, from, Some(to));
         for column in edited.columns.iter_mut().filter(|column| column.id == id) {
             column.name = to.to_owned();
@@ -62,7 +92,7 @@ impl CatalogChange {
 
     /// SET DEFAULT (`Some`) or DROP DEFAULT.
     pub fn set_default(&mut self, table: Oid, column: &str, default: Option<&str>) -> Result<()> {
-        let (default, sequences) = match default {
+        let (bound, sequences) = match default {
             Some(sql) => self.bind_default(sql),
             None => (None, Vec::new()),
         };
@@ -83,11 +113,11 @@ impl CatalogChange {
                 );
                 return Err(CatalogError::new("42601", what));
             }
-            column.default = default;
+            column.default = bound;
             column.default_sequences = sequences;
             Ok(())
-        })
-        .map(drop)
+        })?;
+        self.in_partitions(table, |change, own| change.set_default(own, column, default))
     }
 
     /// SET NOT NULL; existing rows are to be checked.
@@ -101,12 +131,31 @@ impl CatalogChange {
         if !was {
             self.update.validations.push(Validation::NotNull { table, column: id });
         }
-        Ok(())
+        if self
+            .catalog
+            .partitions_of(table)
+            .any(|own| find(own, column).is_ok_and(|own| !own.not_null))
+        {
+            self.refuse_only(table, "constraint must be added to child tables too")?;
+        }
+        self.in_partitions(table, |change, own| change.set_not_null(own, column))
     }
 
     pub fn drop_not_null(&mut self, table: Oid, column: &str) -> Result<()> {
         let edited = self.edit_table(table)?;
         let id = find(&edited, column)?.id;
+        self.refuse_only(
+            table,
+            "cannot remove constraint from only the partitioned table when partitions exist",
+        )?;
+        let requiring = self
+            .catalog
+            .ancestors(table)
+            .find(|own| find(own, column).is_ok_and(|own| own.not_null));
+        self.refuse_inherited(
+            requiring.map(|own| own.oid),
+            format!("column \"{column}\" is marked NOT NULL in parent table"),
+        )?;
         let primary = edited.primary_index();
         if primary.is_some_and(|i| i.columns.iter().any(|c| c.column == id)) {
             let what = format!("column \"{column}\" is in a primary key");
@@ -122,8 +171,8 @@ impl CatalogChange {
             }
             column.not_null = false;
             Ok(())
-        })
-        .map(drop)
+        })?;
+        self.in_partitions(table, |change, own| change.drop_not_null(own, column))
     }
 
     /// ALTER COLUMN TYPE. `default` is the default converted to the new type, if there is one; `computes`: USING gives
@@ -140,6 +189,11 @@ impl CatalogChange {
         let edited = self.edit_table(table)?;
         let found = find(&edited, column)?;
         let (id, old) = (found.id, found.ty.clone());
+        self.refuse_partition_column(&edited, id, "alter")?;
+        self.refuse_only(
+            table,
+            format!("type of inherited column \"{column}\" must be changed in child tables too"),
+        )?;
         if let Some(identity) = &found.identity {
             if !ty.ty.is_integer() {
                 let what = "identity column type must be smallint, integer, or bigint";
@@ -149,24 +203,10 @@ impl CatalogChange {
             self.alter_sequence(sequence, Some(ty.ty.clone()), &SequenceOptions::default())?;
         }
         self.refuse_if_stored(table)?;
-        for index in &edited.indexes {
-            if index.columns.iter().any(|key| key.column == id) {
-                super::table::check_indexable(&ty)?;
-            }
-        }
-        for (view, dependencies) in self.catalog.readers() {
-            if let Some(view) = self.catalog.relation_by_oid(view)
-                && dependencies.iter().any(|d| d.relation == table && d.columns.contains(&id))
-            {
-                let what = "cannot alter type of a column used by a view or rule";
-                let detail = format!(
-                    "rule _RETURN on {} {} depends on column \"{column}\"",
-                    view.kind(),
-                    view.name()
-                );
-                return Err(CatalogError::new("0A000", what).detail(detail));
-            }
-        }
+        self.refuse_retyping_if_used(&edited, found)?;
+        self.in_partitions(table, |change, own| {
+            change.set_type(own, column, ty.clone(), None, computes)
+        })?;
         let convert = computes || !reads_as(&old, &ty);
         self.edit_column(table, column, |column, _| {
             column.ty = ty;
@@ -178,6 +218,7 @@ impl CatalogChange {
             }
             Ok(())
         })?;
+        self.settle_indexes_on(table, id)?;
         if convert {
             let mut edited = self.edit_table(table)?;
             self.rewrite(&mut edited)?;
@@ -194,6 +235,39 @@ impl CatalogChange {
             self.put_table(edited);
         }
         Ok(convert)
+    }
+
+    /// Views, policies, triggers and standard bodies were checked against the column's present type.
+    fn refuse_retyping_if_used(
+        &self,
+        table: &TableDescriptor,
+        column: &ColumnDescriptor,
+    ) -> Result<()> {
+        let Some(&user) = column_readers(&self.catalog, table, column).first() else {
+            return Ok(());
+        };
+        let (place, prefix) = match user {
+            Object::Trigger(..) => ("in a trigger definition", ""),
+            Object::Policy(..) => ("in a policy definition", ""),
+            Object::Routine(_) => ("by a function or procedure", ""),
+            _ => ("by a view or rule", "rule _RETURN on "),
+        };
+        let detail =
+            format!("{prefix}{} depends on column \"{}\"", self.describe(user), column.name);
+        Err(CatalogError::new("0A000", format!("cannot alter type of a column used {place}"))
+            .detail(detail))
+    }
+
+    /// Call it after the column's type has changed.
+    fn settle_indexes_on(&mut self, table: Oid, id: ColumnId) -> Result<()> {
+        let (current, mut edited) = (self.table(table)?, self.edit_table(table)?);
+        for index in &mut edited.indexes {
+            if index.columns.iter().any(|key| key.column == id) {
+                self.settle_method(&current, index)?;
+            }
+        }
+        self.put_table(edited);
+        Ok(())
     }
 
     /// ADD GENERATED ... AS IDENTITY.
@@ -288,6 +362,15 @@ impl CatalogChange {
 
     /// DROP EXPRESSION: the column keeps its values.
     pub fn drop_expression(&mut self, table: Oid, column: &str) -> Result<()> {
+        self.refuse_inherited(
+            self.table(table)?.parent(),
+            "cannot drop generation expression from inherited column",
+        )?;
+        self.refuse_only(
+            table,
+            "ALTER TABLE / DROP EXPRESSION must be applied to child tables too",
+        )?;
+        self.in_partitions(table, |change, own| change.drop_expression(own, column))?;
         self.edit_column(table, column, |column, relation| {
             if column.generated.take().is_none() {
                 let what = format!(

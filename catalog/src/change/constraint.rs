@@ -1,6 +1,6 @@
-//! PRIMARY KEY, UNIQUE and CHECK constraints.
+//! PRIMARY KEY, UNIQUE, EXCLUDE and CHECK constraints.
 
-use super::definition::{NewCheck, NewKeyConstraint};
+use super::definition::{NewCheck, NewExclusion, NewIndex, NewKeyConstraint};
 use super::name::{free_name, joined};
 use super::{CatalogChange, Validation};
 use crate::error::CatalogError;
@@ -42,22 +42,12 @@ impl CatalogChange {
         placement: PrimaryKeyPlacement,
     ) -> Result<Oid> {
         let edited = self.edit_table(table)?;
-        if edited.primary_index().is_some() {
-            let what =
-                format!("multiple primary keys for table \"{}\" are not allowed", edited.name);
-            return Err(CatalogError::new("42P16", what));
-        }
+        expect_no_primary_key(&edited)?;
         let columns = key_columns(&edited, &new.columns, "primary key")?;
         let include = key_columns(&edited, &new.include, "primary key")?;
         let name = self.key_name(&edited, &new, "")?;
-        let mut edited = edited;
-        for id in &columns {
-            let at = edited.ordinal(*id).expect("key_columns answers live columns");
-            if !edited.columns[at].not_null {
-                edited.columns[at].not_null = true;
-                self.update.validations.push(Validation::NotNull { table, column: *id });
-            }
-        }
+        new.columns.iter().try_for_each(|column| self.set_not_null(table, column))?;
+        let mut edited = self.edit_table(table)?;
         if placement == PrimaryKeyPlacement::Rewrite {
             self.rewrite(&mut edited)?;
         }
@@ -66,14 +56,16 @@ impl CatalogChange {
         let index = key_index(&name, &columns, include, true, false);
         let index = IndexDescriptor { id: if in_place { ROWS_INDEX } else { 0 }, ..index };
         let (index, _) = self.attach_index(table, index)?;
-        self.attach_constraint(
+        let oid = self.attach_constraint(
             table,
             name,
             ConstraintKind::PrimaryKey { index },
             true,
             new.deferrable,
             new.initially_deferred,
-        )
+        )?;
+        self.index_partitions(index, placement)?;
+        Ok(oid)
     }
 
     pub fn add_unique(&mut self, table: Oid, new: NewKeyConstraint) -> Result<Oid> {
@@ -84,14 +76,32 @@ impl CatalogChange {
         let name = self.key_name(&edited, &new, &parts)?;
         let index = key_index(&name, &columns, include, false, new.nulls_not_distinct);
         let (index, _) = self.attach_index(table, index)?;
-        self.attach_constraint(
+        let oid = self.attach_constraint(
             table,
             name,
             ConstraintKind::Unique { index },
             true,
             new.deferrable,
             new.initially_deferred,
-        )
+        )?;
+        self.index_partitions(index, PrimaryKeyPlacement::Beside)?;
+        Ok(oid)
+    }
+
+    /// Filling the constraint's index also checks the existing rows.
+    pub fn add_exclusion(&mut self, table: Oid, new: NewExclusion) -> Result<Oid> {
+        if self.table(table)?.is_partitioned() {
+            return Err(CatalogError::new(
+                "0A000",
+                "exclusion constraints are not supported on partitioned tables",
+            ));
+        }
+        let index = self.index_descriptor(NewIndex { table, ..new.index }, "excl")?;
+        let name = index.name.clone();
+        let (index, _) =
+            self.attach_index(table, IndexDescriptor { exclusion: new.operators, ..index })?;
+        let kind = ConstraintKind::Exclusion { index };
+        self.attach_constraint(table, name, kind, true, new.deferrable, new.initially_deferred)
     }
 
     /// ADD CONSTRAINT name PRIMARY KEY | UNIQUE USING INDEX: the index takes the name.
@@ -103,6 +113,12 @@ impl CatalogChange {
     ) -> Result<Oid> {
         let found = self.catalog.index(index);
         let (table, found) = found.ok_or_else(|| CatalogError::no_relation(&index.to_string()))?;
+        if table.is_partitioned() {
+            return Err(CatalogError::new(
+                "0A000",
+                "ALTER TABLE / ADD CONSTRAINT USING INDEX is not supported on partitioned tables",
+            ));
+        }
         let (table, was) = (table.oid, found.name.clone());
         if !found.is_valid() {
             return Err(CatalogError::new("55000", format!("index \"{was}\" is not valid")));
@@ -141,11 +157,7 @@ impl CatalogChange {
         };
         if primary {
             let mut edited = self.edit_table(table)?;
-            if edited.primary_index().is_some() {
-                let what =
-                    format!("multiple primary keys for table \"{}\" are not allowed", edited.name);
-                return Err(CatalogError::new("42P16", what));
-            }
+            expect_no_primary_key(&edited)?;
             for index_of in edited.indexes.iter_mut().filter(|i| i.oid == index) {
                 index_of.primary = true;
             }
@@ -177,7 +189,15 @@ impl CatalogChange {
             }
         };
         let kind = ConstraintKind::Check(CheckConstraint { sql: new.sql, columns });
+        if let Some(own) =
+            edited.constraint_named(&name).filter(|own| own.parent.is_some() && own.kind == kind)
+        {
+            self.notice(format!("merging constraint \"{name}\" with inherited definition"));
+            return Ok(own.oid);
+        }
+        self.refuse_only(table, "constraint must be added to child tables too")?;
         let oid = self.attach_constraint(table, name, kind, !new.not_valid, false, false)?;
+        self.constrain_partitions(table, oid)?;
         if !new.not_valid {
             self.update.validations.push(Validation::Constraint { table, constraint: oid });
         }
@@ -195,6 +215,8 @@ impl CatalogChange {
             let constraint = constraint.oid;
             self.put_table(edited);
             self.update.validations.push(Validation::Constraint { table, constraint });
+            self.refuse_only(table, "constraint must be validated on child tables too")?;
+            self.in_constraint_clones(table, constraint, Self::validate_constraint)?;
         }
         Ok(())
     }
@@ -221,8 +243,16 @@ impl CatalogChange {
             return Err(CatalogError::new("42809", what));
         }
         (constraint.deferrable, constraint.initially_deferred) = (deferrable, initially_deferred);
+        let oid = constraint.oid;
+        self.refuse_inherited(
+            constraint.parent,
+            format!("cannot alter constraint \"{name}\" on relation \"{relation}\""),
+        )?;
+        self.refuse_only(table, "constraint must be altered in child tables too")?;
         self.put_table(edited);
-        Ok(())
+        self.in_constraint_clones(table, oid, |change, own, name| {
+            change.set_deferral(own, name, deferrable, initially_deferred)
+        })
     }
 
     pub fn rename_constraint(&mut self, table: Oid, from: &str, to: &str) -> Result<()> {
@@ -237,6 +267,17 @@ impl CatalogChange {
             return self.rename_relation(index, to);
         }
         expect_free_constraint(&edited, to)?;
+        if matches!(found.kind, ConstraintKind::Check(_)) {
+            self.refuse_inherited(
+                found.parent,
+                format!("cannot rename inherited constraint \"{from}\""),
+            )?;
+            self.refuse_only(
+                table,
+                format!("inherited constraint \"{from}\" must be renamed in child tables too"),
+            )?;
+            self.in_partitions(table, |change, own| change.rename_constraint(own, from, to))?;
+        }
         if let Some(constraint) = edited.constraints.iter_mut().find(|c| c.name == from) {
             constraint.name = to.to_owned();
         }
@@ -263,6 +304,7 @@ impl CatalogChange {
             validated,
             deferrable,
             initially_deferred,
+            parent: None,
         });
         self.put_table(table);
         Ok(oid)
@@ -287,6 +329,14 @@ impl CatalogChange {
             }
         }
     }
+}
+
+pub(super) fn expect_no_primary_key(table: &TableDescriptor) -> Result<()> {
+    if table.primary_index().is_none() {
+        return Ok(());
+    }
+    let what = format!("multiple primary keys for table \"{}\" are not allowed", table.name);
+    Err(CatalogError::new("42P16", what))
 }
 
 fn expect_free_constraint(table: &TableDescriptor, name: &str) -> Result<()> {
@@ -335,8 +385,6 @@ fn key_index(
         predicate: None,
         method: "btree".to_owned(),
         state: IndexState::Public,
-        expressions: Vec::new(),
-        operator_classes: Vec::new(),
-        collations: Vec::new(),
+        ..IndexDescriptor::default()
     }
 }

@@ -1,8 +1,11 @@
 //! What the binder hands over to create things. Names are already folded and truncated.
 
 use crate::Oid;
+use crate::partition::{PartitionBound, PartitionStrategy};
 use crate::relation::{Dependency, ViewColumn};
-use crate::table::{ForeignKeyAction, ForeignKeyMatch, IndexColumn};
+use crate::table::{
+    ExclusionOperator, ForeignKeyAction, ForeignKeyMatch, IndexColumn, TableDescriptor,
+};
 use datum::{ColumnType, Datum, SqlType};
 
 #[derive(Clone, Debug, Default)]
@@ -20,6 +23,26 @@ pub struct NewTable {
     pub options: Vec<(String, String)>,
     pub materialized: Option<crate::Materialized>,
     pub on_commit: crate::temporary::OnCommit,
+    pub exclusions: Vec<NewExclusion>,
+    pub partition_key: Option<NewPartitionKey>,
+    /// The parent and the bound. `columns` are then [`NewColumn::inherited`], with the statement's options applied.
+    pub partition_of: Option<(Oid, PartitionBound)>,
+}
+
+#[derive(Clone, Debug)]
+pub struct NewPartitionKey {
+    pub strategy: PartitionStrategy,
+    pub parts: Vec<NewIndexColumn>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct NewExclusion {
+    /// Its name is also the constraint's.
+    pub index: NewIndex,
+    /// One for each key of the index.
+    pub operators: Vec<ExclusionOperator>,
+    pub deferrable: bool,
+    pub initially_deferred: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -49,6 +72,21 @@ impl NewColumn {
             auto: None,
             collation: None,
         }
+    }
+
+    /// The columns that a partition gets from `parent`. As in PostgreSQL 15, it does not get their identity.
+    pub fn inherited(parent: &TableDescriptor) -> Vec<Self> {
+        let inherit = |column: &crate::ColumnDescriptor| Self {
+            not_null: column.not_null,
+            default: column.default.clone(),
+            generated: column.generated.as_ref().map(|own| {
+                let uses = own.uses.iter().filter_map(|id| Some(parent.column(*id)?.name.clone()));
+                (own.sql.clone(), uses.collect())
+            }),
+            collation: column.collation,
+            ..Self::new(&column.name, column.ty.clone())
+        };
+        parent.columns.iter().map(inherit).collect()
     }
 }
 

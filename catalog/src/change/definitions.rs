@@ -20,7 +20,8 @@ impl CatalogChange {
         let after = self.catalog.clone();
         let mut sound = std::collections::HashSet::new();
         for (oid, place, definition) in before.definitions_of(self.database) {
-            let is_gone = after.type_place(self.database, oid).is_none();
+            let is_gone =
+                after.type_place(self.database, oid).is_none() && after.routine(oid).is_none();
             if is_gone
                 || self.is_local && !crate::temporary::is_temporary(oid)
                 || !binds(definition, before)
@@ -29,13 +30,18 @@ impl CatalogChange {
             }
             sound.insert((oid, place));
             let Some(sql) = respell(definition, &after) else { continue };
-            if after.table(oid).is_some() {
+            if after.routine(oid).is_some() {
+                self.alter_routine(oid, |own| {
+                    own.definition_mut(place).into_iter().for_each(|text| text.clone_from(&sql))
+                })?;
+            } else if after.table(oid).is_some() {
                 let mut table = self.edit_table(oid)?;
                 table.definition_mut(place).into_iter().for_each(|text| text.clone_from(&sql));
                 self.put_table(table);
             } else if after.view(oid).is_some() {
-                let view = self.edit_view(oid)?;
-                self.put_view(crate::ViewDescriptor { definition: sql, ..view });
+                let mut view = self.edit_view(oid)?;
+                view.definition_mut(place).into_iter().for_each(|text| text.clone_from(&sql));
+                self.put_view(view);
             } else {
                 let mut ty = self.edit_type(oid)?;
                 ty.definition_mut(place).into_iter().for_each(|text| text.clone_from(&sql));
@@ -49,6 +55,7 @@ impl CatalogChange {
             Some((oid, ..)) => {
                 let name =
                     self.catalog.type_place(self.database, oid).map_or("", |place| place.name);
+                let name = self.catalog.routine(oid).map_or(name, |routine| &routine.name);
                 Err(CatalogError::unsupported(format_args!(
                     "this change, which would break the definition of \"{name}\","
                 )))

@@ -5,8 +5,7 @@
 //! points at it). `dependents` knows the edges; everything else is a walk over them, as in
 //! PostgreSQL's dependency.c.
 
-use super::name::mentions_column;
-use super::type_users::{extension_users, type_users};
+use super::dependents::dependents;
 use super::{CatalogChange, TypeChange};
 use crate::conflict::rename_merge;
 use crate::database::CommentKey;
@@ -14,7 +13,7 @@ use crate::deparse::Names;
 use crate::error::CatalogError;
 use crate::persistence::ObjectKey;
 use crate::snapshot::Catalog;
-use crate::table::{ColumnId, ConstraintKind, ROWS_INDEX, TableDescriptor};
+use crate::table::{ColumnId, ROWS_INDEX, TableDescriptor};
 use crate::types::TypeKind;
 use crate::virtual_tables::class;
 use crate::{Oid, Relation, Result, Securable};
@@ -59,6 +58,11 @@ pub(super) enum Object {
     DomainCheck(Oid, Oid),
     Extension(Oid),
     Collation(Oid),
+    Routine(Oid),
+    /// The relation and its trigger.
+    Trigger(Oid, Oid),
+    /// The table and its policy.
+    Policy(Oid, Oid),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -146,6 +150,9 @@ impl CatalogChange {
         for oid in oids {
             match self.catalog.relation_by_oid(*oid) {
                 Some(Relation::Index(table, index)) => {
+                    if let Some(parent) = index.parent.filter(|parent| !oids.contains(parent)) {
+                        return Err(self.required_by(Object::Index(*oid), Object::Index(parent)));
+                    }
                     if let Some(constraint) = table.constraint_of_index(*oid) {
                         let table = self.shown(table.schema, &table.name);
                         let what = format!(
@@ -191,7 +198,7 @@ impl CatalogChange {
         self.drop_objects(&targets, behavior)
     }
 
-    /// Drops the schemas and relations among `objects`, and the types and extensions of `owners`, as one statement.
+    /// Drops the schemas, relations and routines among `objects`, and the types and extensions of `owners`, as one statement.
     pub(super) fn drop_securables(
         &mut self,
         objects: &[Securable],
@@ -201,6 +208,7 @@ impl CatalogChange {
         let targets = objects.iter().filter_map(|object| match *object {
             Securable::Schema(oid) => Some(Object::Schema(oid)),
             Securable::Relation(oid) => Some(Object::Relation(oid)),
+            Securable::Routine(oid) => Some(Object::Routine(oid)),
             Securable::Database(_) | Securable::Column(..) => None,
         });
         let types = self.catalog.types_of(self.database).filter(|ty| owners.contains(&ty.owner));
@@ -225,7 +233,14 @@ impl CatalogChange {
     ) -> Result<()> {
         let edited = self.edit_table(table)?;
         match edited.column_named(column) {
-            Some((_, found)) => self.drop_objects(&[Object::Column(table, found.id)], behavior),
+            Some((_, found)) => {
+                self.refuse_partition_column(&edited, found.id, "drop")?;
+                self.refuse_only(
+                    table,
+                    "cannot drop column from only the partitioned table when partitions exist",
+                )?;
+                self.drop_objects(&[Object::Column(table, found.id)], behavior)
+            }
             None if if_exists => {
                 self.notice(format!(
                     "column \"{column}\" of relation \"{}\" does not exist, skipping",
@@ -247,7 +262,20 @@ impl CatalogChange {
     ) -> Result<()> {
         let edited = self.edit_table(table)?;
         match edited.constraint_named(name) {
-            Some(found) => self.drop_objects(&[Object::Constraint(table, found.oid)], behavior),
+            Some(found) => {
+                let parent = found.parent.or_else(|| edited.index(found.index()?)?.parent);
+                self.refuse_inherited(
+                    parent,
+                    format!(
+                        "cannot drop inherited constraint \"{name}\" of relation \"{}\"",
+                        edited.name
+                    ),
+                )?;
+                if matches!(found.kind, crate::ConstraintKind::Check(_)) {
+                    self.refuse_only(table, "cannot remove constraint from only the partitioned table when partitions exist")?;
+                }
+                self.drop_objects(&[Object::Constraint(table, found.oid)], behavior)
+            }
             None if if_exists => {
                 self.notice(format!(
                     "constraint \"{name}\" of relation \"{}\" does not exist, skipping",
@@ -323,7 +351,7 @@ impl CatalogChange {
         while at < order.len() {
             let object = order[at];
             at += 1;
-            for (dependent, edge) in dependents(&self.catalog, object) {
+            for (dependent, edge) in dependents(&self.catalog, object, self.call_finder) {
                 match found.get(&dependent) {
                     None => {
                         found.insert(dependent, edge);
@@ -348,17 +376,23 @@ impl CatalogChange {
             {
                 false
             }
-            Object::Column(table, _) | Object::Default(table, _) | Object::Constraint(table, _) => {
-                !found.contains_key(&Object::Relation(*table))
-            }
+            Object::Column(table, _)
+            | Object::Default(table, _)
+            | Object::Constraint(table, _)
+            | Object::Trigger(table, _)
+            | Object::Policy(table, _) => !found.contains_key(&Object::Relation(*table)),
             Object::Attribute(ty, _) | Object::DomainCheck(ty, _) => {
                 !found.contains_key(&Object::Type(*ty))
             }
+            Object::Index(oid) => self
+                .catalog
+                .index(*oid)
+                .is_none_or(|(table, _)| !found.contains_key(&Object::Relation(table.oid))),
             Object::Schema(_)
             | Object::Relation(_)
-            | Object::Index(_)
             | Object::Type(_)
             | Object::Collation(_)
+            | Object::Routine(_)
             | Object::Extension(_) => true,
         });
         order.reverse();
@@ -373,7 +407,13 @@ impl CatalogChange {
                 self.drop_comments(class::NAMESPACE, oid, None);
                 self.drop_acls(Securable::Schema(oid));
             }
-            Object::Relation(oid) => self.remove_relation(oid),
+            Object::Relation(oid) => {
+                self.touch_relatives(oid);
+                self.remove_relation(oid);
+            }
+            Object::Routine(oid) => self.remove_routine(oid),
+            Object::Trigger(relation, oid) => self.remove_trigger(relation, oid)?,
+            Object::Policy(table, oid) => self.remove_policy(table, oid),
             Object::Type(oid) => self.remove_type(oid),
             Object::Extension(oid) => self.remove_extension(oid),
             Object::Collation(oid) => self.remove_collation(oid),
@@ -429,7 +469,13 @@ impl CatalogChange {
 
     /// Forgets a table, view or sequence, and with a table its storage.
     pub(super) fn remove_relation(&mut self, oid: Oid) {
+        for trigger in self.catalog.triggers_on(oid).iter().map(|own| own.oid).collect::<Vec<_>>() {
+            self.drop_comments(class::TRIGGER, trigger, None);
+        }
         if let Some(table) = self.catalog.remove_table(oid) {
+            for policy in &table.row_security.policies {
+                self.drop_comments(class::POLICY, policy.oid, None);
+            }
             self.touched.insert(ObjectKey::Table(oid));
             self.update.dropped_spans.push(Span::prefix(Key::table_prefix(table.id)));
             self.update.new_indexes.retain(|(table, _)| *table != oid);
@@ -480,8 +526,15 @@ impl CatalogChange {
         Ok(())
     }
 
+    /// The error for dropping an object that is a part of `whole`.
+    pub(super) fn required_by(&self, part: Object, whole: Object) -> CatalogError {
+        let (part, whole) = (self.describe(part), self.describe(whole));
+        CatalogError::new("2BP01", format!("cannot drop {part} because {whole} requires it"))
+            .hint(format!("You can drop {whole} instead."))
+    }
+
     /// An object as messages name it: `constraint c on table t`.
-    fn describe(&self, object: Object) -> String {
+    pub(super) fn describe(&self, object: Object) -> String {
         let table = |oid: Oid| {
             let table = self.catalog.table(oid);
             table.map_or(String::new(), |t| self.shown(t.schema, &t.name))
@@ -499,6 +552,19 @@ impl CatalogChange {
                 None => format!("relation {oid}"),
             },
             Object::Collation(oid) => self.shown_collation(oid),
+            Object::Routine(oid) => self.shown_routine(oid),
+            Object::Trigger(relation, oid) => {
+                let name = self.catalog.trigger(oid).map_or("", |(_, own)| &own.name);
+                format!("trigger {name} on {}", self.describe(Object::Relation(relation)))
+            }
+            Object::Policy(relation, oid) => {
+                let found = self.catalog.policies().find(|(_, own)| own.oid == oid);
+                format!(
+                    "policy {} on table {}",
+                    found.map_or("", |(_, own)| &own.name),
+                    table(relation)
+                )
+            }
             Object::Type(oid) => format!("type {}", self.shown_type(oid)),
             Object::Attribute(oid, at) => {
                 let name =
@@ -551,137 +617,6 @@ impl CatalogChange {
 struct DropPlan {
     order: Vec<Object>,
     reported: Vec<(Object, Object)>,
-}
-
-/// The objects that cannot exist without `object`.
-fn dependents(catalog: &Catalog, object: Object) -> Vec<(Object, Edge)> {
-    let mut out = Vec::new();
-    let mut add = |object, edge| out.push((object, edge));
-    match object {
-        Object::Type(oid) => type_users(catalog, oid, &mut add),
-        Object::Extension(oid) => extension_users(catalog, oid, &mut add),
-        Object::Collation(oid) => super::collation::collation_users(catalog, oid, &mut add),
-        Object::Schema(schema) => {
-            for collation in catalog.collations.values().filter(|own| own.schema == schema) {
-                add(Object::Collation(collation.oid), Edge::Normal);
-            }
-            for extension in catalog.extensions.values().filter(|own| own.schema == schema) {
-                add(Object::Extension(extension.oid), Edge::Normal);
-            }
-            for ty in catalog.types.values().filter(|own| own.schema == schema) {
-                add(Object::Type(ty.oid), Edge::Normal);
-            }
-            for relation in catalog.relations_in(schema) {
-                if !matches!(relation, Relation::Index(..)) {
-                    // An owned sequence goes with its table, silently.
-                    let owned = matches!(&relation, Relation::Sequence(s) if s.owned_by.is_some());
-                    let edge = if owned { Edge::Auto } else { Edge::Normal };
-                    add(Object::Relation(relation.oid()), edge);
-                }
-            }
-        }
-        Object::Relation(oid) => {
-            for sequence in catalog.sequences_owned_by(oid) {
-                add(Object::Relation(sequence.oid), Edge::Auto);
-            }
-            for (holder, constraint, _) in catalog.referenced_by(oid) {
-                if holder.oid != oid {
-                    add(Object::Constraint(holder.oid, constraint.oid), Edge::Normal);
-                }
-            }
-            for (view, dependencies) in catalog.readers() {
-                if dependencies.iter().any(|d| d.relation == oid) {
-                    add(Object::Relation(view), Edge::Normal);
-                }
-            }
-            type_users(catalog, oid, &mut add);
-            if catalog.sequence(oid).is_some() {
-                for table in catalog.tables.values() {
-                    for column in &table.columns {
-                        if column.default_sequences.contains(&oid) {
-                            add(Object::Default(table.oid, column.id), Edge::Normal);
-                        }
-                    }
-                }
-            }
-        }
-        Object::Column(oid, id) => column_dependents(catalog, oid, id, &mut add),
-        Object::Index(oid) => {
-            if let Some((table, _)) = catalog.index(oid) {
-                index_users(catalog, table.oid, oid, &mut add);
-            }
-        }
-        Object::Constraint(oid, constraint) => {
-            let found = catalog.table(oid).and_then(|t| t.constraint(constraint));
-            if let Some(index) = found.and_then(|c| c.index()) {
-                index_users(catalog, oid, index, &mut add);
-            }
-        }
-        Object::Default(..) | Object::Attribute(..) | Object::DomainCheck(..) => {}
-    }
-    out
-}
-
-fn index_users(catalog: &Catalog, table: Oid, index: Oid, add: &mut impl FnMut(Object, Edge)) {
-    for (holder, constraint, key) in catalog.referenced_by(table) {
-        if key.referenced_index == index {
-            add(Object::Constraint(holder.oid, constraint.oid), Edge::Normal);
-        }
-    }
-}
-
-fn column_dependents(
-    catalog: &Catalog,
-    oid: Oid,
-    id: ColumnId,
-    add: &mut impl FnMut(Object, Edge),
-) {
-    let Some(table) = catalog.table(oid) else { return };
-    for index in &table.indexes {
-        let in_predicate = |sql: &String| {
-            table.column(id).is_some_and(|c| mentions_column(sql, &table.name, &c.name))
-        };
-        let uses = index.key_columns().any(|column| column == id)
-            || index.include.contains(&id)
-            || index.predicate.as_ref().is_some_and(in_predicate);
-        if uses && table.constraint_of_index(index.oid).is_none() {
-            add(Object::Index(index.oid), Edge::Auto);
-        }
-    }
-    for constraint in &table.constraints {
-        let uses = match &constraint.kind {
-            ConstraintKind::PrimaryKey { index } | ConstraintKind::Unique { index } => {
-                table.index(*index).is_some_and(|i| {
-                    i.columns.iter().any(|c| c.column == id) || i.include.contains(&id)
-                })
-            }
-            ConstraintKind::Check(check) => check.columns.contains(&id),
-            ConstraintKind::ForeignKey(key) => key.columns.contains(&id),
-        };
-        if uses {
-            add(Object::Constraint(oid, constraint.oid), Edge::Auto);
-        }
-    }
-    for sequence in catalog.sequences_owned_by(oid) {
-        if sequence.owned_by == Some((oid, id)) {
-            add(Object::Relation(sequence.oid), Edge::Auto);
-        }
-    }
-    for (holder, constraint, key) in catalog.referenced_by(oid) {
-        if key.referenced_columns.contains(&id) {
-            add(Object::Constraint(holder.oid, constraint.oid), Edge::Normal);
-        }
-    }
-    for column in &table.columns {
-        if column.generated.as_ref().is_some_and(|g| g.uses.contains(&id)) {
-            add(Object::Column(oid, column.id), Edge::Normal);
-        }
-    }
-    for (view, dependencies) in catalog.readers() {
-        if dependencies.iter().any(|d| d.relation == oid && d.columns.contains(&id)) {
-            add(Object::Relation(view), Edge::Normal);
-        }
-    }
 }
 
 /// The table and column that generate their identity from a sequence.

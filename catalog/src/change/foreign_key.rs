@@ -20,6 +20,14 @@ impl CatalogChange {
             }
             None => return Err(CatalogError::no_relation(&new.referenced_table.to_string())),
         };
+        if holder.is_partitioned() && (self.is_only || new.not_valid) {
+            let action = if self.is_only { "use ONLY for" } else { "add NOT VALID" };
+            let what = format!(
+                "cannot {action} foreign key on partitioned table \"{}\" referencing relation \"{}\"",
+                holder.name, referenced.name
+            );
+            return Err(CatalogError::new("42809", what));
+        }
         let referenced_columns = if new.referenced_columns.is_empty() {
             let primary = referenced.primary_index().ok_or_else(|| {
                 let what =
@@ -66,6 +74,7 @@ impl CatalogChange {
         if !new.not_valid {
             self.update.validations.push(Validation::Constraint { table, constraint: oid });
         }
+        self.constrain_partitions(table, oid)?;
         Ok(oid)
     }
 }

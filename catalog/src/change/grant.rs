@@ -104,7 +104,7 @@ impl CatalogChange {
         match object {
             Securable::Database(oid) => self.drop_default_acls(|own| own.database == oid),
             Securable::Schema(oid) => self.drop_default_acls(|own| own.schema == oid),
-            Securable::Relation(_) | Securable::Column(..) => {}
+            Securable::Relation(_) | Securable::Routine(_) | Securable::Column(..) => {}
         }
     }
 

@@ -44,7 +44,7 @@ impl CatalogChange {
         Ok(())
     }
 
-    fn edit_table_of(&self, index: Oid) -> Result<TableDescriptor> {
+    pub(super) fn edit_table_of(&self, index: Oid) -> Result<TableDescriptor> {
         let found = self.catalog.index(index);
         let (table, _) = found.ok_or_else(|| CatalogError::no_relation(&index.to_string()))?;
         self.edit_table(table.oid)

@@ -22,6 +22,7 @@ mod constraint;
 mod definition;
 mod definitions;
 mod dependency;
+mod dependents;
 mod extension;
 mod foreign_key;
 mod grant;
@@ -29,11 +30,15 @@ mod index_state;
 pub(crate) mod name;
 mod namespace;
 mod owned;
+mod partition;
+mod policy;
 pub mod restore;
 mod role;
+mod routine;
 mod sequence;
 mod table;
 mod temporary;
+mod trigger;
 mod type_users;
 mod types;
 mod view;
@@ -41,11 +46,12 @@ mod view;
 pub use collation::CollationChange;
 pub use constraint::PrimaryKeyPlacement;
 pub use definition::{
-    AutoIncrement, NewCheck, NewColumn, NewForeignKey, NewIndex, NewIndexColumn, NewKeyConstraint,
-    NewSequence, NewTable, NewView, SequenceOptions,
+    AutoIncrement, NewCheck, NewColumn, NewExclusion, NewForeignKey, NewIndex, NewIndexColumn,
+    NewKeyConstraint, NewPartitionKey, NewSequence, NewTable, NewView, SequenceOptions,
 };
 pub use dependency::{DropBehavior, DropKind, relation_comment};
 pub use grant::Grant;
+pub use trigger::TriggerSelector;
 pub use types::{NewType, NewTypeKind, TypeChange};
 
 use crate::conflict::RESOLUTION;
@@ -70,6 +76,11 @@ pub struct CatalogChange {
     touched: BTreeSet<ObjectKey>,
     /// It changes temporary objects only.
     is_local: bool,
+    /// The statement says ONLY.
+    is_only: bool,
+    /// A change of a partitioned table is being repeated on its partitions.
+    is_recursing: bool,
+    call_finder: Option<crate::definitions::CallFinder>,
     update: CatalogUpdate,
 }
 
@@ -96,6 +107,14 @@ pub struct CatalogUpdate {
     pub dropped_spans: Vec<Span>,
     /// Table groups that want a range of their own: `KvStore::split_at(Key::group_start(group))`.
     pub new_groups: Vec<u32>,
+    needs_format_7: bool,
+}
+
+impl CatalogUpdate {
+    /// Whether it stores something that a binary of format 6 would misread.
+    pub fn needs_format_7(&self) -> bool {
+        self.needs_format_7
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -132,6 +151,12 @@ pub enum Validation {
         domain: Oid,
         check: Option<Oid>,
     },
+    /// The rows of a leaf partition against its bound and those of its ancestors. `is_default`: it is, or is part of,
+    /// a default partition that has got a new sibling.
+    Partition {
+        table: Oid,
+        is_default: bool,
+    },
 }
 
 impl Catalog {
@@ -144,6 +169,9 @@ impl Catalog {
             search_path: search_path.to_vec(),
             touched: BTreeSet::new(),
             is_local: false,
+            is_only: false,
+            is_recursing: false,
+            call_finder: None,
             update: CatalogUpdate::default(),
         }
     }
@@ -173,7 +201,16 @@ impl CatalogChange {
         let mut update = self.update;
         // A rewritten table's indexes are rebuilt with it.
         let rewritten: BTreeSet<Oid> = update.rewrites.iter().map(|r| r.table).collect();
-        update.new_indexes.retain(|(table, _)| !rewritten.contains(table));
+        let has_rows =
+            |oid: &Oid| !self.catalog.table(*oid).is_some_and(|own| own.is_partitioned());
+        update.new_indexes.retain(|(table, _)| has_rows(table) && !rewritten.contains(table));
+        update.validations.retain(|validation| match validation {
+            Validation::NotNull { table, .. }
+            | Validation::Constraint { table, .. }
+            | Validation::Domain { table, .. }
+            | Validation::Partition { table, .. } => has_rows(table),
+        });
+        update.needs_format_7 = self.touched.iter().any(|key| key.needs_format_7(&self.catalog));
         update.writes = writes;
         update.catalog = Arc::new(self.catalog);
         update
@@ -217,11 +254,13 @@ impl CatalogChange {
         self.catalog.put_sequence(sequence);
     }
 
+    fn table(&self, oid: Oid) -> Result<Arc<TableDescriptor>> {
+        self.catalog.table(oid).cloned().ok_or_else(|| CatalogError::no_relation(&oid.to_string()))
+    }
+
     /// A copy to edit and `put_table` back; its version is already counted up.
     fn edit_table(&self, oid: Oid) -> Result<TableDescriptor> {
-        let table = self.catalog.table(oid);
-        let table = table.ok_or_else(|| CatalogError::no_relation(&oid.to_string()))?;
-        let mut table = TableDescriptor::clone(table);
+        let mut table = Arc::unwrap_or_clone(self.table(oid)?);
         table.version += 1;
         Ok(table)
     }
@@ -242,6 +281,9 @@ impl CatalogChange {
 
     /// Gives the table new storage and asks for its rows to be copied there.
     fn rewrite(&mut self, table: &mut TableDescriptor) -> Result<()> {
+        if table.is_partitioned() {
+            return Ok(());
+        }
         let was_keyed =
             self.catalog.table(table.oid).is_some_and(|old| old.row_key() != RowKey::Hidden);
         if was_keyed && table.options.iter().any(|(name, _)| name == RESOLUTION) {

@@ -123,7 +123,7 @@ pub(super) fn rename_table(table: &mut TableDescriptor, to: &str) {
     table.name = to.to_owned();
 }
 
-fn requalified(sql: &str, from: &str, to: &str) -> String {
+pub(super) fn requalified(sql: &str, from: &str, to: &str) -> String {
     let tokens: Vec<Token<'_>> = Tokens { rest: sql }.collect();
     let texts = tokens.iter().enumerate().map(|(at, token)| {
         let mut rest = tokens[at + 1..]
@@ -163,6 +163,13 @@ pub(crate) fn mentions(sql: &str, schema: &str, name: &str) -> bool {
             && is(&three[2], name)
             && is_type_or_call(at)
     })
+}
+
+/// The schema and the name of each `schema.name(` in stored text.
+pub(crate) fn qualified_calls(sql: &str) -> Vec<(String, String)> {
+    let tokens: Vec<Token<'_>> = Tokens { rest: sql }.collect();
+    let calls = tokens.windows(4).filter(|four| four[1].text() == "." && four[3].text() == "(");
+    calls.filter_map(|four| four[0].identifier().zip(four[2].identifier())).collect()
 }
 
 /// Whether stored text has `COLLATE schema.name`.

@@ -53,6 +53,9 @@ impl CatalogChange {
         for relation in relations.collect::<Vec<Oid>>() {
             self.remove_relation(relation);
         }
+        for routine in self.catalog.routines_of(oid).map(|r| r.oid).collect::<Vec<Oid>>() {
+            self.remove_routine(routine);
+        }
         for ty in self.catalog.types_of(oid).map(|t| t.oid).collect::<Vec<Oid>>() {
             self.remove_type(ty);
         }

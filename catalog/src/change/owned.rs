@@ -2,6 +2,7 @@
 //!
 //! Both commands reach the session's database, and databases themselves.
 
+use super::dependency::Object;
 use super::{CatalogChange, DropBehavior, TypeChange};
 use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::extension::ExtensionDescriptor;
@@ -19,6 +20,7 @@ impl CatalogChange {
                 Securable::Database(oid) => self.set_database_owner(oid, to)?,
                 Securable::Schema(oid) => self.set_schema_owner(oid, to)?,
                 Securable::Relation(oid) | Securable::Column(oid, _) => self.set_owner(oid, to)?,
+                Securable::Routine(oid) => self.alter_routine(oid, |own| own.owner = to)?,
             }
         }
         let before = self.catalog.clone();
@@ -46,6 +48,7 @@ impl CatalogChange {
         for &role in roles {
             self.refuse_system_role(role, "drop")?;
             self.revoke_everything(role)?;
+            self.remove_from_policies(role)?;
             owned
                 .extend(self.owned_by(role).into_iter().filter(|object| self.is_in_reach(*object)));
         }
@@ -73,7 +76,15 @@ impl CatalogChange {
                 .map(|own| (own.database, format!("owner of {}", self.shown_collation(own.oid)))),
         );
         let extensions = self.catalog.extensions.values().filter(|own| own.owner == role);
+        let policies = self.catalog.policies().filter(|(_, own)| own.roles.contains(&role));
+        let policies = policies.map(|(table, own)| {
+            (
+                table.database,
+                format!("target of {}", self.describe(Object::Policy(table.oid, own.oid))),
+            )
+        });
         for (database, line) in types
+            .chain(policies)
             .chain(extensions.map(|own| (own.database, format!("owner of extension {}", own.name))))
         {
             if database == self.database { lines.push(line) } else { elsewhere += 1 }
@@ -132,7 +143,8 @@ impl CatalogChange {
             .chain(sequences.map(|s| s.oid));
         let all = (catalog.databases.keys().map(|oid| Securable::Database(*oid)))
             .chain(catalog.schemas.keys().map(|oid| Securable::Schema(*oid)))
-            .chain(relations.map(Securable::Relation));
+            .chain(relations.map(Securable::Relation))
+            .chain(catalog.routines.keys().map(|oid| Securable::Routine(*oid)));
         all.filter(|object| catalog.owner(*object) == role).collect()
     }
 
@@ -161,6 +173,9 @@ impl CatalogChange {
     }
 
     fn name_of(&self, object: Securable) -> String {
+        if let Securable::Routine(oid) = object {
+            return self.shown_routine(oid);
+        }
         let (kind, name) = self.catalog.describe(object);
         let (Securable::Relation(oid) | Securable::Column(oid, _)) = object else {
             return format!("{kind} {name}");

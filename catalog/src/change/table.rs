@@ -49,6 +49,11 @@ impl CatalogChange {
             version: 0,
             row_id_min: 0,
             materialized: new.materialized,
+            triggers: Vec::new(),
+            foreign_keys_disabled: false,
+            row_security: Default::default(),
+            partition_key: None,
+            partition_of: None,
         });
         self.apply_default_acl(Securable::Relation(oid), new.schema);
         let mut names = std::collections::HashSet::new();
@@ -61,11 +66,20 @@ impl CatalogChange {
         for column in new.columns {
             self.append_column(oid, column)?;
         }
+        if let Some(key) = &new.partition_key {
+            self.set_partition_key(oid, key)?;
+        }
+        if let Some((parent, bound)) = new.partition_of {
+            self.link_partition(parent, oid, bound, PrimaryKeyPlacement::Empty)?;
+        }
         if let Some(key) = new.primary_key {
             self.attach_primary_key(oid, key, PrimaryKeyPlacement::Empty)?;
         }
         for key in new.uniques {
             self.add_unique(oid, key)?;
+        }
+        for exclusion in new.exclusions {
+            self.add_exclusion(oid, exclusion)?;
         }
         for index in new.indexes {
             self.create_index(NewIndex { table: oid, ..index })?;
@@ -81,6 +95,7 @@ impl CatalogChange {
         }
         self.update.new_indexes.truncate(before.0);
         self.update.validations.truncate(before.1);
+        self.validate_default_partition(oid)?;
         self.check_options(&self.edit_table(oid)?)?;
         Ok(oid)
     }
@@ -196,11 +211,15 @@ impl CatalogChange {
 
     /// CREATE INDEX. The index is public at once; `CatalogUpdate::new_indexes` asks to fill it.
     pub fn create_index(&mut self, new: NewIndex) -> Result<Oid> {
+        let (oid, _) = self.attach_index(new.table, self.index_descriptor(new, "idx")?)?;
+        self.index_partitions(oid, PrimaryKeyPlacement::Beside)?;
+        Ok(oid)
+    }
+
+    /// `label` ends the name of an index that has none.
+    pub(super) fn index_descriptor(&self, new: NewIndex, label: &str) -> Result<IndexDescriptor> {
         let table = self.edit_table(new.table)?;
         let method = if new.method.is_empty() { "btree" } else { new.method.as_str() };
-        if method != "btree" {
-            return Err(CatalogError::unsupported(format_args!("access method \"{method}\"")));
-        }
         let (mut columns, mut expressions, mut operator_classes) =
             (Vec::new(), Vec::new(), Vec::new());
         for (at, column) in new.columns.iter().enumerate() {
@@ -237,13 +256,13 @@ impl CatalogChange {
             None => {
                 let parts = new.columns.iter().map(|c| &c.name).chain(&new.include);
                 let parts = joined(parts.map(String::as_str));
-                self.free_relation_name(table.schema, &table.name, &parts, "idx")
+                self.free_relation_name(table.schema, &table.name, &parts, label)
             }
         };
         let collations = new.columns.iter().enumerate().filter_map(|(at, key)| {
             key.collation.map(|(oid, is_declared)| KeyCollation::new(at, Some(oid), is_declared))
         });
-        let index = IndexDescriptor {
+        Ok(IndexDescriptor {
             oid: 0,
             collations: collations.collect(),
             id: 0,
@@ -258,8 +277,8 @@ impl CatalogChange {
             state: IndexState::Public,
             expressions,
             operator_classes,
-        };
-        self.attach_index(table.oid, index).map(|(oid, _)| oid)
+            ..IndexDescriptor::default()
+        })
     }
 
     /// Gives an index its OID and number and puts it into its table.
@@ -273,7 +292,7 @@ impl CatalogChange {
             let what = format!("cannot use more than {INDEX_COLUMNS_MAX} columns in an index");
             return Err(CatalogError::new("54011", what));
         }
-        table.index_keys(&index).into_iter().try_for_each(|(_, ty)| check_indexable(ty))?;
+        self.settle_method(&table, &mut index)?;
         self.settle_collations(&table, &mut index);
         index.oid = self.allocate_oid();
         if index.id == 0 {
@@ -287,6 +306,21 @@ impl CatalogChange {
         Ok(ids)
     }
 
+    /// Checks that the index's access method takes the types of its keys, and chooses how it is stored.
+    pub(super) fn settle_method(
+        &mut self,
+        table: &TableDescriptor,
+        index: &mut IndexDescriptor,
+    ) -> Result<()> {
+        if index.method == "btree" {
+            table.index_keys(index).into_iter().try_for_each(|(_, ty)| check_indexable(ty))?;
+        }
+        if let Some(warning) = crate::index_method::settle_index(&self.catalog, table, index)? {
+            self.notices_push("01000", warning, None);
+        }
+        Ok(())
+    }
+
     /// TRUNCATE: new storage for each table. With `cascade`, tables that refer to them too.
     pub fn truncate(
         &mut self,
@@ -296,13 +330,21 @@ impl CatalogChange {
     ) -> Result<()> {
         let mut all: Vec<Oid> = Vec::new();
         for table in tables {
-            if !all.contains(table) {
-                all.push(*table);
+            if self.table(*table)?.is_partitioned() && self.is_only {
+                return Err(CatalogError::new("42809", "cannot truncate only a partitioned table"));
+            }
+            for table in self.tree_oids(*table) {
+                if !all.contains(&table) {
+                    all.push(table);
+                }
             }
         }
         let mut at = 0;
         while at < all.len() {
-            let holders = self.catalog.referenced_by(all[at]).map(|(holder, ..)| holder.oid);
+            let referenced = self.catalog.ancestors(all[at]).map(|own| own.oid).chain([all[at]]);
+            let holders = referenced
+                .flat_map(|oid| self.catalog.referenced_by(oid))
+                .map(|(holder, ..)| holder.oid);
             let holders: Vec<Oid> = holders.filter(|h| !all.contains(h)).collect();
             for holder in holders {
                 let name = |oid| self.catalog.table(oid).map(|t| t.name.clone());

@@ -1,5 +1,6 @@
 //! Changes of temporary objects, and the rules that keep shared objects from depending on them.
 
+use super::dependency::Object;
 use super::{CatalogChange, DropBehavior};
 use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::conflict::RESOLUTION;
@@ -52,6 +53,24 @@ impl CatalogChange {
         })
     }
 
+    /// Drops the temporary triggers and routines whose functions or types another session has dropped.
+    pub(crate) fn drop_temporary_orphans(&mut self) -> Result<()> {
+        let catalog = &self.catalog;
+        let is_gone = |oid| catalog.routine(oid).is_none() && catalog.type_place(0, oid).is_none();
+        let routines = catalog.temporary_routines().filter(|own| {
+            own.types().filter_map(ColumnType::defined_oid).chain(own.routines_used()).any(is_gone)
+        });
+        let mut orphans: Vec<_> = routines.map(|own| Object::Routine(own.oid)).collect();
+        for relation in catalog.temporary_relations() {
+            let triggers = catalog
+                .triggers_on(relation)
+                .iter()
+                .filter(|own| own.function.routine().is_some_and(is_gone));
+            orphans.extend(triggers.map(|own| Object::Trigger(relation, own.oid)));
+        }
+        self.drop_objects(&orphans, DropBehavior::Cascade)
+    }
+
     /// Call it last, before [`finish`](Self::finish).
     ///
     /// # Errors
@@ -77,11 +96,24 @@ impl CatalogChange {
                     check_place(oid, sequence.schema)?;
                     sequence.owned_by.map_or(Ok(()), |(table, _)| check_place(oid, table))?;
                 }
+                ObjectKey::Routine(oid) => {
+                    let Some(routine) = self.catalog.routine(oid) else { continue };
+                    check_place(oid, routine.schema)?;
+                    check_types(oid, routine.types())?;
+                }
                 ObjectKey::Type(oid) => self
                     .catalog
                     .defined_type(oid)
                     .map_or(Ok(()), |ty| check_types(oid, ty.parts()))?,
                 _ => {}
+            }
+            if self.catalog.layer.is_some()
+                && !key.is_temporary()
+                && self.named_by(*key).into_iter().any(is_temporary)
+            {
+                return Err(CatalogError::unsupported(
+                    "a temporary function or relation in the definition of a permanent object",
+                ));
             }
             if self.is_local && !key.is_temporary() {
                 return Err(CatalogError::unsupported(
@@ -92,12 +124,44 @@ impl CatalogChange {
         Ok(())
     }
 
+    /// The routines that an object calls, and the relations that its triggers, policies or body name.
+    fn named_by(&self, key: ObjectKey) -> Vec<Oid> {
+        let (ObjectKey::Table(oid)
+        | ObjectKey::View(oid)
+        | ObjectKey::Type(oid)
+        | ObjectKey::Routine(oid)) = key
+        else {
+            return Vec::new();
+        };
+        let (catalog, mut named, mut texts) = (&self.catalog, Vec::new(), Vec::new());
+        texts.extend(catalog.view(oid).into_iter().flat_map(|own| own.definitions()));
+        texts.extend(catalog.defined_type(oid).into_iter().flat_map(|own| own.definitions()));
+        if let Some(table) = catalog.table(oid) {
+            texts.extend(table.definitions());
+            let read = table.row_security.policies.iter().flat_map(|own| own.dependencies());
+            named.extend(read.map(|used| used.relation));
+        }
+        if let Some(routine) = catalog.routine(oid) {
+            texts.extend(routine.definitions());
+            let read = routine.standard_body.iter().flat_map(|body| &body.dependencies);
+            named.extend(read.map(|used| used.relation).chain(routine.routines_used()));
+        }
+        for trigger in catalog.triggers_on(oid) {
+            named.extend(trigger.function.routine());
+            named.extend(trigger.constraint.and_then(|own| own.referenced_table));
+        }
+        for (_, text) in texts {
+            named.extend(catalog.routines_called(self.database, text, None));
+        }
+        named
+    }
+
     /// # Errors
-    /// 0A000 for the temporary schema, which holds relations only.
+    /// 0A000 for the temporary schema, which holds relations and routines only.
     pub(super) fn expect_permanent_schema(&self, schema: Oid, name: &str) -> Result<()> {
         if schema == TEMPORARY_SCHEMA {
             return Err(CatalogError::unsupported(
-                "an object other than a table, view or sequence in the temporary schema",
+                "an object other than a table, view, sequence or function in the temporary schema",
             ));
         }
         self.expect_schema(schema, name)
@@ -109,6 +173,7 @@ impl CatalogChange {
         let tables = || self.catalog.tables.range(TEMPORARY_SCHEMA..);
         let is_used = |oid: Oid| {
             self.catalog.relation_by_oid(oid).is_some()
+                || self.catalog.routine(oid).is_some()
                 || tables().any(|(_, table)| table.constraint(oid).is_some())
         };
         std::iter::repeat_with(|| ids.oid()).find(|oid| !is_used(*oid))
@@ -146,7 +211,9 @@ impl CatalogChange {
             span.start.index().is_some() || !span.start.table().is_some_and(is_temporary_storage)
         });
         layer.on_commit.retain(|oid, _| self.catalog.table(*oid).is_some());
-        if self.catalog.temporary_relations().next().is_some() {
+        if self.catalog.temporary_relations().next().is_some()
+            || self.catalog.temporary_routines().next().is_some()
+        {
             self.catalog.layer = Some(layer);
         } else {
             Arc::make_mut(&mut self.catalog.schemas).remove(&TEMPORARY_SCHEMA);
@@ -159,9 +226,11 @@ impl CatalogChange {
 impl ObjectKey {
     fn is_temporary(self) -> bool {
         match self {
-            Self::Schema(oid) | Self::Table(oid) | Self::View(oid) | Self::Sequence(oid) => {
-                is_temporary(oid)
-            }
+            Self::Schema(oid)
+            | Self::Table(oid)
+            | Self::View(oid)
+            | Self::Sequence(oid)
+            | Self::Routine(oid) => is_temporary(oid),
             Self::Comment(key) => is_temporary(key.object),
             Self::Acl(object) => is_temporary_object(object),
             _ => false,
@@ -173,6 +242,7 @@ fn check_table(table: &TableDescriptor) -> Result<()> {
     let is_own = is_temporary(table.oid);
     check_place(table.oid, table.schema)?;
     check_types(table.oid, table.types())?;
+    crate::options::check_combinations(table)?;
     if table.foreign_keys().any(|(_, key)| is_temporary(key.referenced_table) != is_own) {
         let kind = if is_own { "temporary" } else { "permanent" };
         return Err(CatalogError::new(

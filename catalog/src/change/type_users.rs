@@ -20,6 +20,13 @@ pub(super) fn extension_users(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(
         Extension::named(&own.name).into_iter().flat_map(Extension::members).collect();
     let is_it = |ty: &ColumnType| ty.defined_oid().is_none() && names.contains(&ty.ty.sql_name());
     users(catalog, own.schema, &names, &is_it, add);
+    for table in catalog.tables_of(own.database) {
+        for index in &table.indexes {
+            if crate::index_method::extensions_of_index(table, index).contains(&own.name.as_str()) {
+                add(index_owner(catalog, index.oid), Edge::Normal);
+            }
+        }
+    }
 }
 
 fn users(
@@ -50,12 +57,17 @@ fn users(
         }
         let indexes =
             table.indexes.iter().filter(|index| index.expressions.iter().any(|key| is_it(&key.ty)));
-        indexes.for_each(|index| add(Object::Index(index.oid)));
+        indexes.for_each(|index| add(index_owner(catalog, index.oid)));
+        if table.partition_key_parts().iter().any(|part| is_it(part.ty(table))) {
+            add(Object::Relation(table.oid));
+        }
     }
     let views = catalog
         .views_of(schema.database)
         .filter(|view| view.columns.iter().any(|column| is_it(&column.ty)));
     views.for_each(|view| add(Object::Relation(view.oid)));
+    let routines = catalog.routines_of(schema.database).filter(|own| own.types().any(is_it));
+    routines.for_each(|routine| add(Object::Routine(routine.oid)));
     for (oid, place, definition) in catalog.definitions_of(schema.database) {
         if !names.iter().any(|name| mentions(definition.sql, &schema.name, name)) {
             continue;
@@ -64,7 +76,7 @@ fn users(
     }
 }
 
-/// What goes with a definition of the table, view or domain `oid`.
+/// What goes with a definition of the table, view, domain or routine `oid`.
 pub(super) fn definition_owner(catalog: &Catalog, oid: Oid, place: Place) -> Object {
     match (place, catalog.defined_type(oid)) {
         (Place::Check(check), Some(_)) => Object::DomainCheck(oid, check),
@@ -72,7 +84,18 @@ pub(super) fn definition_owner(catalog: &Catalog, oid: Oid, place: Place) -> Obj
         (Place::Default(column), None) => Object::Default(oid, column),
         (Place::Generated(column), None) => Object::Column(oid, column),
         (Place::Check(check), None) => Object::Constraint(oid, check),
-        (Place::Predicate(index) | Place::IndexKey(index, _), None) => Object::Index(index),
-        (Place::Query, None) => Object::Relation(oid),
+        (Place::Predicate(index) | Place::IndexKey(index, _), None) => index_owner(catalog, index),
+        (Place::When(trigger), None) => Object::Trigger(oid, trigger),
+        (Place::Using(policy) | Place::WithCheck(policy), None) => Object::Policy(oid, policy),
+        (Place::Parameter(_) | Place::Body, None) => Object::Routine(oid),
+        (Place::Query | Place::PartitionKey(_), None) => Object::Relation(oid),
     }
+}
+
+/// What is dropped to drop an index: its constraint, if it has one.
+pub(super) fn index_owner(catalog: &Catalog, index: Oid) -> Object {
+    let constraint = catalog.index(index).and_then(|(table, _)| {
+        Some(Object::Constraint(table.oid, table.constraint_of_index(index)?.oid))
+    });
+    constraint.unwrap_or(Object::Index(index))
 }

@@ -439,12 +439,17 @@ impl CatalogChange {
     /// 42P16 for a type that contains itself, 54001 for one that is too complex.
     pub fn link_types(&mut self) -> Result<()> {
         let changed = self.touched.iter().filter_map(|key| match key {
-            ObjectKey::Type(oid) | ObjectKey::Table(oid) | ObjectKey::View(oid) => Some(*oid),
+            ObjectKey::Type(oid)
+            | ObjectKey::Table(oid)
+            | ObjectKey::Routine(oid)
+            | ObjectKey::View(oid) => Some(*oid),
             _ => None,
         });
         let changed: HashSet<Oid> = changed.collect();
         let replaced = link(&mut self.catalog, &|oid| changed.contains(&oid), 1)?;
         self.touched.extend(replaced);
+        let routines = self.catalog.link_routines(&|oid| changed.contains(&oid), 1);
+        self.touched.extend(routines.into_iter().map(ObjectKey::Routine));
         Ok(())
     }
 

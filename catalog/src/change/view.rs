@@ -33,6 +33,7 @@ impl CatalogChange {
             dependencies: new.dependencies,
             version: 0,
             options: new.options,
+            triggers: Vec::new(),
         };
         match &existing {
             None => {
@@ -43,6 +44,7 @@ impl CatalogChange {
                 check_replacement(old, &view)?;
                 view.oid = old.oid;
                 view.owner = old.owner;
+                view.triggers.clone_from(&old.triggers);
                 view.version = old.version + 1;
             }
         }
@@ -52,6 +54,12 @@ impl CatalogChange {
             self.apply_default_acl(Securable::Relation(oid), new.schema);
         }
         Ok(oid)
+    }
+
+    /// ALTER VIEW ... SET and RESET.
+    pub fn set_view_options(&mut self, oid: Oid, options: crate::ViewOptions) -> Result<()> {
+        self.put_view(ViewDescriptor { options, ..self.edit_view(oid)? });
+        Ok(())
     }
 
     /// # Errors

@@ -48,6 +48,7 @@ pub enum Securable {
     /// A table, view or sequence.
     Relation(Oid),
     Column(Oid, ColumnId),
+    Routine(Oid),
 }
 
 /// Decides which privileges an object can have.
@@ -81,6 +82,7 @@ impl Securable {
         match self {
             Self::Database(oid) => (class::DATABASE, oid, 0),
             Self::Schema(oid) => (class::NAMESPACE, oid, 0),
+            Self::Routine(oid) => (class::PROC, oid, 0),
             Self::Relation(oid) => (class::RELATION, oid, 0),
             Self::Column(oid, column) => (class::RELATION, oid, column.0),
         }
@@ -90,6 +92,7 @@ impl Securable {
         match address {
             (class::DATABASE, oid, 0) => Some(Self::Database(oid)),
             (class::NAMESPACE, oid, 0) => Some(Self::Schema(oid)),
+            (class::PROC, oid, 0) => Some(Self::Routine(oid)),
             (class::RELATION, oid, 0) => Some(Self::Relation(oid)),
             (class::RELATION, oid, column) => Some(Self::Column(oid, ColumnId(column))),
             _ => None,
@@ -141,6 +144,7 @@ impl Catalog {
         let owner = match object {
             Securable::Database(oid) => self.database(oid).map(|database| database.owner),
             Securable::Schema(oid) => self.schema(oid).map(|schema| schema.owner),
+            Securable::Routine(oid) => self.routine(oid).map(|routine| routine.owner),
             Securable::Relation(oid) | Securable::Column(oid, _) => {
                 self.relation_by_oid(oid).map(|relation| relation.owner())
             }
@@ -155,6 +159,7 @@ impl Catalog {
             Securable::Relation(oid) if self.sequence(oid).is_some() => SecurableKind::Sequence,
             Securable::Relation(_) => SecurableKind::Table,
             Securable::Column(..) => SecurableKind::Column,
+            Securable::Routine(_) => SecurableKind::Function,
         }
     }
 
@@ -217,6 +222,9 @@ impl Catalog {
         let (kind, name) = match object {
             Securable::Database(oid) => ("database", self.database(oid).map(|d| d.name.clone())),
             Securable::Schema(oid) => ("schema", self.schema_name(oid).map(str::to_owned)),
+            Securable::Routine(oid) => self
+                .routine(oid)
+                .map_or(("function", None), |own| (own.kind.word(), Some(own.name.clone()))),
             Securable::Relation(oid) | Securable::Column(oid, _) => match self.relation_by_oid(oid)
             {
                 Some(relation) => (relation.kind(), Some(relation.name().to_owned())),
@@ -231,6 +239,7 @@ impl Catalog {
         let schema = match object {
             Securable::Database(_) => return None,
             Securable::Schema(oid) => oid,
+            Securable::Routine(oid) => self.routine(oid)?.schema,
             Securable::Relation(oid) | Securable::Column(oid, _) => {
                 self.relation_by_oid(oid)?.schema()
             }

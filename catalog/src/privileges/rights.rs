@@ -89,7 +89,7 @@ impl Rights {
         let (reads, writes) = (roles.contains(&READ_ALL_DATA), roles.contains(&WRITE_ALL_DATA));
         let mut held = catalog.acl(object).privileges_of(roles);
         match object {
-            Securable::Database(_) => {}
+            Securable::Database(_) | Securable::Routine(_) => {}
             Securable::Schema(crate::temporary::TEMPORARY_SCHEMA) => held |= Privileges::USAGE,
             Securable::Schema(_) if reads || writes => held |= Privileges::USAGE,
             Securable::Schema(_) => {}
@@ -196,6 +196,7 @@ impl Rights {
                 self.has(Privileges::CONNECT, Securable::Database(table.database), catalog)
                     && self.has(Privileges::USAGE, Securable::Schema(table.schema), catalog)
                     && self.has(Privileges::SELECT, Securable::Relation(table.oid), catalog)
+                    && !self.is_bound_by_policies(table, catalog)
             })
     }
 

@@ -263,15 +263,19 @@ fn defined(oid: Oid, name: &str, kind: DefinedKind) -> ColumnType {
 
 /// Whether values of `ty` are, or have inside them, values of the defined type `oid`.
 pub fn contains_type(ty: &ColumnType, oid: Oid) -> bool {
-    if ty.defined_oid() == Some(oid) {
+    contains_any_type(ty, &|own| own == oid)
+}
+
+pub(crate) fn contains_any_type(ty: &ColumnType, is_meant: &dyn Fn(Oid) -> bool) -> bool {
+    if ty.defined_oid().is_some_and(is_meant) {
         return true;
     }
     match (&ty.domain, ty.element()) {
-        (Some(domain), _) => contains_type(&domain.base, oid),
-        (None, Some(element)) => contains_type(&element, oid),
+        (Some(domain), _) => contains_any_type(&domain.base, is_meant),
+        (None, Some(element)) => contains_any_type(&element, is_meant),
         (None, None) => {
             let mut fields = ty.ty.composite().into_iter().flat_map(|composite| &composite.fields);
-            fields.any(|field| contains_type(field, oid))
+            fields.any(|field| contains_any_type(field, is_meant))
         }
     }
 }

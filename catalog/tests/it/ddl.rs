@@ -372,7 +372,7 @@ fn an_index_asks_to_be_filled_and_a_dropped_one_to_be_cleared() {
     assert_eq!(update.dropped_spans.len(), 1);
     let error =
         f.refuse(|c| c.create_index(NewIndex { method: "gin".into(), ..index(album, &["title"]) }));
-    assert_eq!(error.sqlstate, "0A000");
+    assert_eq!(error.sqlstate, "42704");
 }
 
 #[test]

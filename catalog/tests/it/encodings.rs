@@ -118,6 +118,11 @@ impl Table {
         self.values.clear();
         self.descriptor = Some(TableDescriptor {
             materialized: None,
+            triggers: Vec::new(),
+            foreign_keys_disabled: false,
+            row_security: Default::default(),
+            partition_key: None,
+            partition_of: None,
             oid: 16384,
             database: 6,
             schema: 2200,
@@ -193,6 +198,7 @@ impl Table {
             predicate: None,
             method: "btree".to_owned(),
             state: IndexState::Public,
+            ..IndexDescriptor::default()
         })
     }
 

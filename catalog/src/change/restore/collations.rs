@@ -26,6 +26,7 @@ impl Copier<'_> {
         }
         let keys =
             table.indexes.iter().flat_map(|index| &index.collations).map(|key| key.collation);
+        let keys = keys.chain(table.partition_key_parts().iter().map(|part| part.collation));
         let used: Vec<_> =
             table.columns.iter().map(|column| column.collation).chain(keys).collect();
         let texts: Vec<_> = table.definitions().into_iter().map(|(_, text)| text.sql).collect();

@@ -2,7 +2,7 @@
 
 use super::TableName;
 use crate::change::CatalogChange;
-use crate::change::name::{free_name, quoted_qualified, rename_table};
+use crate::change::name::{free_name, quoted_qualified, rename_table, requalified};
 use crate::privileges::{DefaultAcl, PUBLIC, is_initial_schema};
 use crate::virtual_tables::class;
 use crate::{
@@ -71,9 +71,10 @@ impl<'a> Copier<'a> {
         for sequence in source.sequences_of(old) {
             self.sequence(sequence, self.copies[&sequence.schema], sequence.name.clone());
         }
+        self.all_routines(old)?;
         for table in tables {
             let schema = self.copies[&table.schema];
-            self.table(TableDescriptor { database: oid, schema, ..table });
+            self.table(TableDescriptor { database: oid, schema, ..table })?;
         }
         source.views_of(old).for_each(|view| self.view(view));
         self.database_defaults(old, oid);
@@ -92,6 +93,7 @@ impl<'a> Copier<'a> {
         for table in &mut tables {
             self.collations_for(table)?;
             self.types_for(table)?;
+            self.routines_for(table)?;
             table.schema = match new_name.and_then(|name| name.schema.as_ref()) {
                 Some(name) => self
                     .change
@@ -101,7 +103,7 @@ impl<'a> Copier<'a> {
                 None => self.schema_like(table.schema)?,
             };
             table.database = database;
-            new_name.iter().for_each(|name| rename_table(table, &name.name));
+            new_name.iter().for_each(|name| self.rename(table, &name.name));
             self.change.expect_schema(table.schema, &table.name)?;
             self.change
                 .expect_free_name(table.schema, &table.name)
@@ -118,9 +120,31 @@ impl<'a> Copier<'a> {
             for used in table.columns.iter().flat_map(|column| &column.default_sequences) {
                 self.provide_sequence(*used, &mut taken)?;
             }
-            self.table(table);
+            self.table(table)?;
         }
         Ok(self.finish())
+    }
+
+    /// Applies `AS name`. If `events` becomes `old`, its partition `events_1` becomes `old_1`, and `rest` `old_rest`.
+    fn rename(&self, table: &mut TableDescriptor, to: &str) {
+        let restored =
+            self.source.ancestors(table.oid).filter(|own| self.copies.contains_key(&own.oid));
+        let name = match restored.last() {
+            None => to.to_owned(),
+            Some(root) => {
+                let own =
+                    table.name.strip_prefix(&format!("{}_", root.name)).unwrap_or(&table.name);
+                free_name(to, own, "", |name| {
+                    self.change.catalog.relation(table.schema, name).is_some()
+                })
+            }
+        };
+        for policy in &mut table.row_security.policies {
+            for own in policy.using.iter_mut().chain(&mut policy.with_check) {
+                own.sql = requalified(&own.sql, &table.name, &name);
+            }
+        }
+        rename_table(table, &name);
     }
 
     /// Names the indexes after the table, and copies the sequences that it owns.
@@ -211,7 +235,7 @@ impl<'a> Copier<'a> {
         self.copies.get(&old).or(self.substitutes.get(&old)).copied().unwrap_or(old)
     }
 
-    fn role(&mut self, old: Oid) -> Option<Oid> {
+    pub(super) fn role(&mut self, old: Oid) -> Option<Oid> {
         if old == PUBLIC {
             return Some(PUBLIC);
         }
@@ -246,7 +270,10 @@ impl<'a> Copier<'a> {
     }
 
     /// `table` has its new place and names. Its sequences exist.
-    fn table(&mut self, mut table: TableDescriptor) {
+    fn table(&mut self, mut table: TableDescriptor) -> Result<()> {
+        self.partition_links(&mut table);
+        self.triggers(&mut table.triggers, table.partition_of.is_some());
+        self.policies(&mut table.row_security.policies)?;
         (table.oid, table.owner) = (self.current(table.oid), self.owner(table.owner));
         table.indexes.iter_mut().for_each(|index| index.oid = self.current(index.oid));
         table.types_mut().for_each(|ty| *ty = self.retyped(ty));
@@ -271,7 +298,7 @@ impl<'a> Copier<'a> {
         }
         table.constraints.retain_mut(|constraint| {
             match &mut constraint.kind {
-                ConstraintKind::PrimaryKey { index } | ConstraintKind::Unique { index } => *index = self.current(*index),
+                ConstraintKind::PrimaryKey { index } | ConstraintKind::Unique { index } | ConstraintKind::Exclusion { index } => *index = self.current(*index),
                 ConstraintKind::Check(_) => {}
                 ConstraintKind::ForeignKey(key) if self.copies.contains_key(&key.referenced_table) => {
                     (key.referenced_table, key.referenced_index) = (self.current(key.referenced_table), self.current(key.referenced_index));
@@ -286,6 +313,20 @@ impl<'a> Copier<'a> {
             true
         });
         self.change.put_table(table);
+        Ok(())
+    }
+
+    /// A partition that is restored without its parent becomes a table of its own.
+    fn partition_links(&mut self, table: &mut TableDescriptor) {
+        table.partition_of.take_if(|link| !self.copies.contains_key(&link.parent));
+        table.partition_of.iter_mut().for_each(|link| link.parent = self.current(link.parent));
+        let of_indexes = table.indexes.iter_mut().map(|own| &mut own.parent);
+        for parent in of_indexes.chain(table.constraints.iter_mut().map(|own| &mut own.parent)) {
+            *parent = parent.filter(|_| table.partition_of.is_some()).map(|old| self.allocate(old));
+        }
+        for part in table.partition_key.iter_mut().flat_map(|key| &mut key.parts) {
+            self.recollate(&mut part.collation);
+        }
     }
 
     fn view(&mut self, old: &Arc<ViewDescriptor>) {
@@ -298,6 +339,7 @@ impl<'a> Copier<'a> {
         view.dependencies
             .iter_mut()
             .for_each(|dependency| dependency.relation = self.current(dependency.relation));
+        self.triggers(&mut view.triggers, false);
         self.change.put_view(view);
     }
 

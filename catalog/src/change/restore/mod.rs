@@ -9,6 +9,7 @@
 
 mod collations;
 mod copy;
+mod routines;
 mod types;
 
 use super::CatalogChange;
@@ -93,7 +94,7 @@ impl<'a> Source<'a> {
                     let within = database(within)?;
                     match catalog.resolve(within.oid, search_path, schema.as_deref(), name) {
                         Some(Relation::Table(table)) if table.materialized.is_none() => {
-                            tables.push(table)
+                            tables.extend(catalog.partition_tree(table.oid))
                         }
                         Some(_) => {
                             return Err(CatalogError::new(
@@ -263,7 +264,8 @@ fn first_user_object(catalog: &Catalog) -> Option<String> {
     let extensions = catalog.extensions.values().map(|own| ("extension", own.oid, &own.name));
     let all = databases.chain(roles).chain(schemas).chain(tables).chain(views).chain(sequences);
     let collations = catalog.collations.values().map(|own| ("collation", own.oid, &own.name));
-    let mut all = all.chain(types).chain(extensions).chain(collations);
+    let routines = catalog.routines.values().map(|own| (own.kind.word(), own.oid, &own.name));
+    let mut all = all.chain(types).chain(routines).chain(extensions).chain(collations);
     all.find(|(_, oid, _)| *oid >= FIRST_NORMAL_OID)
         .map(|(kind, _, name)| format!("{kind} \"{name}\""))
 }

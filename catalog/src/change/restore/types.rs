@@ -27,10 +27,30 @@ impl Copier<'_> {
     pub(super) fn types_for(&mut self, table: &TableDescriptor) -> Result<()> {
         let types: Vec<_> = table.types().collect();
         let texts: Vec<_> = table.definitions().into_iter().map(|(_, text)| text.sql).collect();
+        for index in &table.indexes {
+            for name in crate::index_method::extensions_of_index(table, index) {
+                if let Some(old) = self.source.extension_named(table.database, name) {
+                    self.provide_extension(old)?;
+                }
+            }
+        }
         self.provide(table.database, &types, &texts)
     }
 
-    fn provide(&mut self, database: Oid, types: &[&ColumnType], texts: &[&str]) -> Result<()> {
+    fn provide_extension(&mut self, old: &ExtensionDescriptor) -> Result<()> {
+        if self.change.catalog.extension_named(self.change.database, &old.name).is_none() {
+            let schema = self.schema_like(old.schema)?;
+            self.copy_extension(old, schema);
+        }
+        Ok(())
+    }
+
+    pub(super) fn provide(
+        &mut self,
+        database: Oid,
+        types: &[&ColumnType],
+        texts: &[&str],
+    ) -> Result<()> {
         let source = self.source;
         let is_named = |schema: Oid, name: &str| {
             let schema = source.schema_name(schema).unwrap_or_default();
@@ -41,12 +61,8 @@ impl Copier<'_> {
             let is_used = |name: &str| {
                 is_named(old.schema, name) || types.iter().any(|ty| ty.ty.sql_name() == name)
             };
-            let here = self.change.database;
-            if members.any(is_used)
-                && self.change.catalog.extension_named(here, &old.name).is_none()
-            {
-                let schema = self.schema_like(old.schema)?;
-                self.copy_extension(old, schema);
+            if members.any(is_used) {
+                self.provide_extension(old)?;
             }
         }
         let named = source.types_of(database).filter(|ty| is_named(ty.schema, &ty.name));

@@ -82,12 +82,18 @@ pub fn view() -> ViewDescriptor {
         dependencies: vec![Dependency { relation: 20_005, columns: vec![ColumnId(300)] }],
         version: 3,
         options: Default::default(),
+        triggers: Vec::new(),
     }
 }
 
 pub fn table() -> TableDescriptor {
     TableDescriptor {
         materialized: None,
+        triggers: Vec::new(),
+        foreign_keys_disabled: false,
+        row_security: Default::default(),
+        partition_key: None,
+        partition_of: None,
         oid: 20_005,
         database: 20_001,
         schema: 20_002,
@@ -166,6 +172,7 @@ fn index(id: u32, state: IndexState) -> IndexDescriptor {
         predicate: (id == 3).then(|| "c1 > 0".into()),
         method: "btree".into(),
         state,
+        ..IndexDescriptor::default()
     }
 }
 
@@ -197,6 +204,7 @@ fn constraints() -> Vec<ConstraintDescriptor> {
         validated: number != 2,
         deferrable: number > 3,
         initially_deferred: number == 5,
+        parent: None,
     };
     (0..).zip(kinds).map(constraint).collect()
 }

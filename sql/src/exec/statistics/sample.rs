@@ -267,6 +267,11 @@ mod tests {
             options: Vec::new(),
             version: 1,
             row_id_min: 0,
+            triggers: Vec::new(),
+            foreign_keys_disabled: false,
+            row_security: Default::default(),
+            partition_key: None,
+            partition_of: None,
         };
         let mut sample = Sample::new(Arc::new(table), Timestamp::ZERO);
         limit(&mut sample);

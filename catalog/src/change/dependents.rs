@@ -1,0 +1,215 @@
+//! The edges of the dependency graph, found in the descriptors when a DROP needs them.
+
+use super::dependency::{Edge, Object};
+use super::name::mentions_column;
+use super::routine::routine_users;
+use super::type_users::{extension_users, index_owner, type_users};
+use crate::definitions::CallFinder;
+use crate::{
+    Catalog, ColumnDescriptor, ColumnId, ConstraintKind, Dependency, Oid, Relation, TableDescriptor,
+};
+
+/// The objects that cannot exist without `object`.
+pub(super) fn dependents(
+    catalog: &Catalog,
+    object: Object,
+    finder: Option<CallFinder>,
+) -> Vec<(Object, Edge)> {
+    let mut out = Vec::new();
+    let mut add = |object, edge| out.push((object, edge));
+    match object {
+        Object::Type(oid) => type_users(catalog, oid, &mut add),
+        Object::Extension(oid) => extension_users(catalog, oid, &mut add),
+        Object::Collation(oid) => super::collation::collation_users(catalog, oid, &mut add),
+        Object::Routine(oid) => routine_users(catalog, oid, finder, &mut add),
+        Object::Trigger(relation, oid) => clones(catalog, relation, oid, &mut add),
+        Object::Schema(schema) => {
+            for collation in catalog.collations.values().filter(|own| own.schema == schema) {
+                add(Object::Collation(collation.oid), Edge::Normal);
+            }
+            for extension in catalog.extensions.values().filter(|own| own.schema == schema) {
+                add(Object::Extension(extension.oid), Edge::Normal);
+            }
+            for ty in catalog.types.values().filter(|own| own.schema == schema) {
+                add(Object::Type(ty.oid), Edge::Normal);
+            }
+            for relation in catalog.relations_in(schema) {
+                if !matches!(relation, Relation::Index(..)) {
+                    // An owned sequence goes with its table, silently.
+                    let owned = matches!(&relation, Relation::Sequence(s) if s.owned_by.is_some());
+                    let edge = if owned { Edge::Auto } else { Edge::Normal };
+                    add(Object::Relation(relation.oid()), edge);
+                }
+            }
+            for routine in catalog.routines.values().filter(|own| own.schema == schema) {
+                add(Object::Routine(routine.oid), Edge::Normal);
+            }
+        }
+        Object::Relation(oid) => relation_dependents(catalog, oid, &mut add),
+        Object::Column(oid, id) => column_dependents(catalog, oid, id, &mut add),
+        Object::Index(oid) => {
+            if let Some((table, _)) = catalog.index(oid) {
+                index_users(catalog, table.oid, oid, &mut add);
+                clones(catalog, table.oid, oid, &mut add);
+            }
+        }
+        Object::Constraint(oid, constraint) => {
+            clones(catalog, oid, constraint, &mut add);
+            let found = catalog.table(oid).and_then(|t| t.constraint(constraint));
+            if let Some(index) = found.and_then(|c| c.index()) {
+                index_users(catalog, oid, index, &mut add);
+            }
+        }
+        Object::Default(..)
+        | Object::Attribute(..)
+        | Object::DomainCheck(..)
+        | Object::Policy(..) => {}
+    }
+    out
+}
+
+fn relation_dependents(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(Object, Edge)) {
+    for sequence in catalog.sequences_owned_by(oid) {
+        add(Object::Relation(sequence.oid), Edge::Auto);
+    }
+    for partition in catalog.partitions_of(oid) {
+        add(Object::Relation(partition.oid), Edge::Auto);
+    }
+    for (relation, trigger) in catalog.triggers() {
+        if trigger.constraint.is_some_and(|own| own.referenced_table == Some(oid)) {
+            add(Object::Trigger(relation, trigger.oid), Edge::Auto);
+        }
+    }
+    let referenced = catalog.ancestors(oid).map(|own| own.oid).chain([oid]);
+    for (holder, constraint, _) in referenced.flat_map(|oid| catalog.referenced_by(oid)) {
+        if holder.oid != oid {
+            add(Object::Constraint(holder.oid, constraint.oid), Edge::Normal);
+        }
+    }
+    for reader in readers(catalog, &|used| used.relation == oid) {
+        add(reader, Edge::Normal);
+    }
+    type_users(catalog, oid, add);
+    if catalog.sequence(oid).is_some() {
+        for table in catalog.tables.values() {
+            for column in &table.columns {
+                if column.default_sequences.contains(&oid) {
+                    add(Object::Default(table.oid, column.id), Edge::Normal);
+                }
+            }
+        }
+    }
+}
+
+fn index_users(catalog: &Catalog, table: Oid, index: Oid, add: &mut impl FnMut(Object, Edge)) {
+    for (holder, constraint, key) in catalog.referenced_by(table) {
+        if key.referenced_index == index {
+            add(Object::Constraint(holder.oid, constraint.oid), Edge::Normal);
+        }
+    }
+}
+
+fn column_dependents(
+    catalog: &Catalog,
+    oid: Oid,
+    id: ColumnId,
+    add: &mut impl FnMut(Object, Edge),
+) {
+    let Some(table) = catalog.table(oid) else { return };
+    for index in &table.indexes {
+        let in_predicate = |sql: &String| {
+            table.column(id).is_some_and(|c| mentions_column(sql, &table.name, &c.name))
+        };
+        let uses = index.key_columns().any(|column| column == id)
+            || index.include.contains(&id)
+            || index.predicate.as_ref().is_some_and(in_predicate);
+        if uses {
+            add(index_owner(catalog, index.oid), Edge::Auto);
+        }
+    }
+    for constraint in &table.constraints {
+        let uses = match &constraint.kind {
+            // These were found by their indexes.
+            ConstraintKind::PrimaryKey { .. }
+            | ConstraintKind::Unique { .. }
+            | ConstraintKind::Exclusion { .. } => false,
+            ConstraintKind::Check(check) => check.columns.contains(&id),
+            ConstraintKind::ForeignKey(key) => key.columns.contains(&id),
+        };
+        if uses {
+            add(Object::Constraint(oid, constraint.oid), Edge::Auto);
+        }
+    }
+    for sequence in catalog.sequences_owned_by(oid) {
+        if sequence.owned_by == Some((oid, id)) {
+            add(Object::Relation(sequence.oid), Edge::Auto);
+        }
+    }
+    for (holder, constraint, key) in catalog.referenced_by(oid) {
+        if key.referenced_columns.contains(&id) {
+            add(Object::Constraint(holder.oid, constraint.oid), Edge::Normal);
+        }
+    }
+    for column in &table.columns {
+        if column.generated.as_ref().is_some_and(|g| g.uses.contains(&id)) {
+            add(Object::Column(oid, column.id), Edge::Normal);
+        }
+    }
+    for reader in table.column(id).into_iter().flat_map(|own| column_readers(catalog, table, own)) {
+        add(reader, Edge::Normal);
+    }
+    for partition in catalog.partitions_of(oid) {
+        add(Object::Column(partition.oid, table.column_in(id, partition)), Edge::Auto);
+    }
+    if table.is_partitioned_by(id) {
+        add(Object::Relation(oid), Edge::Normal);
+    }
+}
+
+/// The views, policies, routines and triggers whose definitions name a column.
+pub(super) fn column_readers(
+    catalog: &Catalog,
+    table: &TableDescriptor,
+    column: &ColumnDescriptor,
+) -> Vec<Object> {
+    let mut all =
+        readers(catalog, &|used| used.relation == table.oid && used.columns.contains(&column.id));
+    let names_it =
+        |sql: &String| ["old", "new"].iter().any(|row| mentions_column(sql, row, &column.name));
+    for trigger in &table.triggers {
+        if trigger.update_columns.contains(&column.id) || trigger.when.iter().any(names_it) {
+            all.push(Object::Trigger(table.oid, trigger.oid));
+        }
+    }
+    all
+}
+
+/// The views, policies and routines that have a dependency for which `is_meant` holds.
+fn readers(catalog: &Catalog, is_meant: &dyn Fn(&Dependency) -> bool) -> Vec<Object> {
+    let views = catalog.readers().filter(|(_, used)| used.iter().any(is_meant));
+    let policies = catalog.policies().filter(|(_, own)| own.dependencies().any(is_meant));
+    let routines = catalog
+        .routines
+        .values()
+        .filter(|own| own.standard_body.iter().flat_map(|body| &body.dependencies).any(is_meant));
+    views
+        .map(|(view, _)| Object::Relation(view))
+        .chain(policies.map(|(table, own)| Object::Policy(table.oid, own.oid)))
+        .chain(routines.map(|own| Object::Routine(own.oid)))
+        .collect()
+}
+
+/// What the partitions of `table` have cloned from its index, constraint or trigger `parent`.
+fn clones(catalog: &Catalog, table: Oid, parent: Oid, add: &mut impl FnMut(Object, Edge)) {
+    for partition in catalog.partitions_of(table) {
+        for index in partition.indexes.iter().filter(|own| own.parent == Some(parent)) {
+            add(index_owner(catalog, index.oid), Edge::Auto);
+        }
+        for constraint in partition.constraints.iter().filter(|own| own.parent == Some(parent)) {
+            add(Object::Constraint(partition.oid, constraint.oid), Edge::Auto);
+        }
+        for trigger in partition.triggers.iter().filter(|own| own.parent == Some(parent)) {
+            add(Object::Trigger(partition.oid, trigger.oid), Edge::Auto);
+        }
+    }
+}

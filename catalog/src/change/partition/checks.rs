@@ -1,0 +1,196 @@
+//! Whether a table and its bound fit the partitioned table that they are added to.
+
+use crate::collation::column_collation;
+use crate::partition::{PartitionBound, PartitionMap, PartitionStrategy, RangeValue};
+use crate::temporary::is_temporary;
+use crate::{Catalog, CatalogError, ColumnDescriptor, Result, TableDescriptor};
+
+/// Levels of partitions below one table. Changes and plans descend by recursion.
+const LEVELS_MAX: usize = 32;
+
+pub(super) fn expect_partitioned(table: &TableDescriptor) -> Result<()> {
+    match table.is_partitioned() {
+        true => Ok(()),
+        false => {
+            Err(CatalogError::new("42P17", format!("table \"{}\" is not partitioned", table.name)))
+        }
+    }
+}
+
+pub(super) fn check_table(
+    catalog: &Catalog,
+    parent: &TableDescriptor,
+    table: &TableDescriptor,
+) -> Result<()> {
+    let (name, above) = (&table.name, &parent.name);
+    let refuse = |sqlstate, message: String| Err(CatalogError::new(sqlstate, message));
+    if table.materialized.is_some() {
+        return refuse("42809", format!("\"{name}\" is not a table"));
+    }
+    if table.parent().is_some() {
+        return refuse("42809", format!("\"{name}\" is already a partition"));
+    }
+    let tree = catalog.partition_tree(table.oid);
+    if tree.iter().any(|own| own.oid == parent.oid) {
+        let detail = format!("\"{above}\" is already a child of \"{name}\".");
+        return Err(CatalogError::new("42P07", "circular inheritance not allowed").detail(detail));
+    }
+    let levels_below = tree.last().map_or(0, |deepest| catalog.ancestors(deepest.oid).count());
+    if catalog.ancestors(parent.oid).count() + levels_below >= LEVELS_MAX {
+        return refuse(
+            "54001",
+            format!("partitions can be nested at most {LEVELS_MAX} levels deep"),
+        );
+    }
+    let [own, other] = [table.oid, parent.oid]
+        .map(|oid| if is_temporary(oid) { "temporary" } else { "permanent" });
+    if own != other {
+        return refuse(
+            "42809",
+            format!("cannot attach a {own} relation as partition of {other} relation \"{above}\""),
+        );
+    }
+    let mut row_triggers = table.triggers.iter().filter(|own| own.for_each_row);
+    if let Some(own) = row_triggers.find(|own| own.old_table.is_some() || own.new_table.is_some()) {
+        return refuse(
+            "0A000",
+            format!("trigger \"{}\" prevents table \"{name}\" from becoming a partition", own.name),
+        );
+    }
+    if let Some(index) = tree.iter().find_map(|own| own.invalid_index()) {
+        return refuse("55006", format!("index \"{}\" is being built or dropped", index.name));
+    }
+    if let Some(extra) = table.columns.iter().find(|own| parent.column_named(&own.name).is_none()) {
+        return refuse(
+            "42804",
+            format!(
+                "table \"{name}\" contains column \"{}\" not found in parent \"{above}\"",
+                extra.name
+            ),
+        );
+    }
+    parent.columns.iter().try_for_each(|column| check_column(column, table))
+}
+
+fn check_column(wanted: &ColumnDescriptor, table: &TableDescriptor) -> Result<()> {
+    let name = &wanted.name;
+    let differs =
+        |what| format!("child table \"{}\" has different {what} for column \"{name}\"", table.name);
+    let must = |what| format!("column \"{name}\" in child table must {what}");
+    let collation = |column: &ColumnDescriptor| column_collation(&column.ty, column.collation);
+    let message = match table.column_named(name).map(|(_, column)| column) {
+        None => format!("child table is missing column \"{name}\""),
+        Some(own) if own.ty != wanted.ty => differs("type"),
+        Some(own) if collation(own) != collation(wanted) => {
+            return Err(CatalogError::new("42P21", differs("collation")));
+        }
+        Some(own) if wanted.not_null && !own.not_null => must("be marked NOT NULL"),
+        Some(own) => match (&wanted.generated, &own.generated) {
+            (Some(_), None) => must("be a generated column"),
+            (Some(a), Some(b)) if a.sql != b.sql => {
+                format!("column \"{name}\" in child table has a conflicting generation expression")
+            }
+            _ => return Ok(()),
+        },
+    };
+    Err(CatalogError::new("42804", message))
+}
+
+/// An existing table must already have its parent's checks.
+pub(super) fn check_constraints(parent: &TableDescriptor, table: &TableDescriptor) -> Result<()> {
+    for (constraint, wanted) in parent.checks() {
+        let (name, child) = (&constraint.name, &table.name);
+        let message = match table.checks().find(|(own, _)| own.name == *name) {
+            Some((_, own)) if own.sql == wanted.sql => continue,
+            Some(_) => format!(
+                "child table \"{child}\" has different definition for check constraint \"{name}\""
+            ),
+            None => format!("child table is missing constraint \"{name}\""),
+        };
+        return Err(CatalogError::new("42804", message));
+    }
+    Ok(())
+}
+
+/// `name` is that of the new partition.
+pub(super) fn check_bound(
+    catalog: &Catalog,
+    parent: &TableDescriptor,
+    name: &str,
+    bound: &PartitionBound,
+) -> Result<()> {
+    let map = catalog.partition_map(parent.oid)?;
+    match (map.strategy, bound) {
+        (PartitionStrategy::Hash, PartitionBound::Default) => {
+            return Err(CatalogError::new(
+                "42P16",
+                "a hash-partitioned table may not have a default partition",
+            ));
+        }
+        (_, PartitionBound::Default) | (PartitionStrategy::List, PartitionBound::List(_)) => {}
+        (PartitionStrategy::Hash, &PartitionBound::Hash { modulus, remainder }) => {
+            check_modulus(&map, modulus, remainder)?
+        }
+        (PartitionStrategy::Range, PartitionBound::Range { from, to }) => {
+            check_range_end(&map, from, "FROM")?;
+            check_range_end(&map, to, "TO")?;
+            if map.compare_bounds(from, to).is_ge() {
+                let message = format!("empty range bound specified for partition \"{name}\"");
+                return Err(CatalogError::new("42P17", message));
+            }
+        }
+        (strategy, _) => {
+            let message =
+                format!("invalid bound specification for a {} partition", strategy.name());
+            return Err(CatalogError::new("42P16", message));
+        }
+    }
+    let Some(other) = map.overlapping(bound).and_then(|oid| catalog.table(oid)) else {
+        return Ok(());
+    };
+    let clash = match bound {
+        PartitionBound::Default => "conflicts with existing default",
+        _ => "would overlap",
+    };
+    Err(CatalogError::new(
+        "42P17",
+        format!("partition \"{name}\" {clash} partition \"{}\"", other.name),
+    ))
+}
+
+fn check_modulus(map: &PartitionMap, modulus: u32, remainder: u32) -> Result<()> {
+    let fits = |other: &u32| other.is_multiple_of(modulus) || modulus.is_multiple_of(*other);
+    let (sqlstate, message) = if modulus == 0 {
+        ("42P16", "modulus for hash partition must be an integer value greater than zero")
+    } else if remainder >= modulus {
+        ("42P16", "remainder for hash partition must be less than modulus")
+    } else if !map.hashes.keys().all(fits) {
+        ("42P17", "every hash partition modulus must be a factor of the next larger modulus")
+    } else {
+        return Ok(());
+    };
+    Err(CatalogError::new(sqlstate, message))
+}
+
+fn check_range_end(map: &PartitionMap, values: &[RangeValue], clause: &str) -> Result<()> {
+    use RangeValue::{Max, Min, Value};
+    if values.len() != map.types.len() {
+        let message = format!("{clause} must specify exactly one value per partitioning column");
+        return Err(CatalogError::new("42P16", message));
+    }
+    if values.iter().any(|own| matches!(own, Value(value) if value.is_null())) {
+        return Err(CatalogError::new("42P17", "cannot specify NULL in range bound"));
+    }
+    for pair in values.windows(2) {
+        let word = match pair {
+            [Min, Value(_) | Max] => "MINVALUE",
+            [Max, Value(_) | Min] => "MAXVALUE",
+            _ => continue,
+        };
+        return Err(CatalogError::new(
+            "42804",
+            format!("every bound following {word} must also be {word}"),
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,284 @@
+//! CREATE, ALTER and DROP TRIGGER. The row triggers of a partitioned table are cloned to its partitions.
+
+use super::dependency::Object;
+use super::{CatalogChange, DropBehavior};
+use crate::trigger::{TriggerDescriptor, TriggerEnabled, TriggerEvent, TriggerTiming};
+use crate::virtual_tables::class;
+use crate::{CatalogError, Oid, Relation, Result, Securable};
+
+/// What ENABLE TRIGGER and DISABLE TRIGGER name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TriggerSelector {
+    Named(String),
+    User,
+    /// Also foreign keys, which PostgreSQL enforces with triggers.
+    All,
+}
+
+impl CatalogChange {
+    /// # Errors
+    /// 42809, 42P17 or 0A000 for a trigger that the relation cannot have; 42710 if the name is taken.
+    pub fn create_trigger(
+        &mut self,
+        relation: Oid,
+        mut new: TriggerDescriptor,
+        or_replace: bool,
+    ) -> Result<Oid> {
+        let found = self.catalog.relation_by_oid(relation);
+        let found = found.ok_or_else(|| CatalogError::no_relation(&relation.to_string()))?;
+        check_relation(&found, &new)?;
+        check_form(&new)?;
+        check_transition_tables(&found, &new)?;
+        let function = new.function.routine().and_then(|oid| self.catalog.routine(oid));
+        if let Some(function) = function.filter(|own| !own.returns_trigger()) {
+            let message = format!("function {} must return type trigger", function.name);
+            return Err(CatalogError::new("42P17", message));
+        }
+        let taken = |why| Err(self.trigger_clash(relation, &new.name, why));
+        let oid = match self.trigger_named(relation, &new.name).ok() {
+            None => self.allocate_oid(),
+            Some(_) if !or_replace => return taken("already exists"),
+            Some(old) if old.constraint.is_some() => return taken("is a constraint trigger"),
+            Some(old) if old.parent.is_some() && new.parent.is_none() => {
+                return taken("is an internal or a child trigger");
+            }
+            Some(old) => old.oid,
+        };
+        new.oid = oid;
+        new.events.sort_unstable();
+        if let Some(constraint) = &mut new.constraint {
+            constraint.oid = self.allocate_oid();
+        }
+        self.edit_triggers(relation, |all| {
+            all.retain(|own| own.oid != oid);
+            all.push(new.clone());
+        })?;
+        for partition in self.partition_oids(relation) {
+            self.clone_trigger(relation, &new, partition, or_replace)?;
+        }
+        Ok(oid)
+    }
+
+    /// # Errors
+    /// 42704 if there is no such trigger, 42710 if the name is taken, 0A000 for a partition's clone.
+    pub fn rename_trigger(&mut self, relation: Oid, from: &str, to: &str) -> Result<()> {
+        let TriggerDescriptor { oid, parent, for_each_row, .. } =
+            *self.trigger_named(relation, from)?;
+        if let Some((above, _)) =
+            parent.filter(|_| !self.is_recursing).and_then(|oid| self.catalog.trigger(oid))
+        {
+            let (table, above) = (self.relation_name(relation), self.relation_name(above));
+            let message = format!("cannot rename trigger \"{from}\" on table \"{table}\"");
+            let hint = format!("Rename the trigger on the partitioned table \"{above}\" instead.");
+            return Err(CatalogError::new("0A000", message).hint(hint));
+        }
+        if from != to && self.trigger_named(relation, to).is_ok() {
+            return Err(self.trigger_clash(relation, to, "already exists"));
+        }
+        self.edit_triggers(relation, |all| {
+            all.iter_mut().filter(|own| own.oid == oid).for_each(|own| own.name = to.to_owned());
+        })?;
+        if for_each_row {
+            self.in_partitions(relation, |change, own| change.rename_trigger(own, from, to))?;
+        }
+        Ok(())
+    }
+
+    /// # Errors
+    /// 42704 if there is no such trigger, 2BP01 for a partition's clone.
+    pub fn drop_trigger(&mut self, relation: Oid, name: &str, if_exists: bool) -> Result<()> {
+        let found = self.trigger_named(relation, name);
+        if found.is_err() && if_exists {
+            let relation = self.relation_name(relation);
+            self.notice(format!(
+                "trigger \"{name}\" for relation \"{relation}\" does not exist, skipping"
+            ));
+            return Ok(());
+        }
+        let TriggerDescriptor { oid, parent, .. } = *found?;
+        let object = Object::Trigger(relation, oid);
+        if let Some((above, parent)) = parent.and_then(|oid| self.catalog.trigger(oid)) {
+            return Err(self.required_by(object, Object::Trigger(above, parent.oid)));
+        }
+        self.drop_objects(&[object], DropBehavior::Restrict)
+    }
+
+    /// # Errors
+    /// 42704 if there is no trigger of the given name.
+    pub fn enable_triggers(
+        &mut self,
+        table: Oid,
+        which: &TriggerSelector,
+        enabled: TriggerEnabled,
+    ) -> Result<()> {
+        let mut oids: Vec<Oid> = match which {
+            TriggerSelector::Named(name) => vec![self.trigger_named(table, name)?.oid],
+            _ => self.catalog.triggers_on(table).iter().map(|own| own.oid).collect(),
+        };
+        for table in if self.is_only { vec![table] } else { self.tree_oids(table) } {
+            let mut table = self.edit_table(table)?;
+            if *which == TriggerSelector::All {
+                table.foreign_keys_disabled = enabled == TriggerEnabled::Disabled;
+            }
+            for trigger in &mut table.triggers {
+                if oids.iter().any(|oid| *oid == trigger.oid || Some(*oid) == trigger.parent) {
+                    trigger.enabled = enabled;
+                    oids.push(trigger.oid);
+                }
+            }
+            self.put_table(table);
+        }
+        Ok(())
+    }
+
+    pub(super) fn clone_trigger(
+        &mut self,
+        parent: Oid,
+        trigger: &TriggerDescriptor,
+        partition: Oid,
+        or_replace: bool,
+    ) -> Result<()> {
+        if !trigger.for_each_row {
+            // It may have replaced a row trigger.
+            return self.drop_trigger_clones(partition, |parent| parent == trigger.oid);
+        }
+        let (from, to) = (self.table(parent)?, self.table(partition)?);
+        let mut clone = TriggerDescriptor { parent: Some(trigger.oid), ..trigger.clone() };
+        clone.update_columns.iter_mut().for_each(|id| *id = from.column_in(*id, &to));
+        self.create_trigger(partition, clone, or_replace).map(drop)
+    }
+
+    /// Drops the clones of the triggers for which `is_meant` holds.
+    pub(super) fn drop_trigger_clones(
+        &mut self,
+        partition: Oid,
+        is_meant: impl Fn(Oid) -> bool,
+    ) -> Result<()> {
+        let clones = self
+            .catalog
+            .triggers_on(partition)
+            .iter()
+            .filter(|own| own.parent.is_some_and(&is_meant));
+        let clones: Vec<_> = clones.map(|own| Object::Trigger(partition, own.oid)).collect();
+        self.drop_objects(&clones, DropBehavior::Restrict)
+    }
+
+    pub(super) fn remove_trigger(&mut self, relation: Oid, oid: Oid) -> Result<()> {
+        if self.catalog.triggers_on(relation).is_empty() {
+            return Ok(());
+        }
+        self.drop_comments(class::TRIGGER, oid, None);
+        self.edit_triggers(relation, |all| all.retain(|own| own.oid != oid))
+    }
+
+    fn edit_triggers(
+        &mut self,
+        relation: Oid,
+        edit: impl FnOnce(&mut Vec<TriggerDescriptor>),
+    ) -> Result<()> {
+        let mut triggers = self.catalog.triggers_on(relation).to_vec();
+        edit(&mut triggers);
+        triggers.sort_by(|a, b| a.name.cmp(&b.name));
+        match self.edit_view(relation) {
+            Ok(view) => self.put_view(crate::ViewDescriptor { triggers, ..view }),
+            Err(_) => {
+                self.put_table(crate::TableDescriptor { triggers, ..self.edit_table(relation)? })
+            }
+        }
+        Ok(())
+    }
+
+    fn trigger_named(&self, relation: Oid, name: &str) -> Result<&TriggerDescriptor> {
+        self.catalog.triggers_on(relation).iter().find(|own| own.name == name).ok_or_else(|| {
+            let table = self.relation_name(relation);
+            CatalogError::new(
+                "42704",
+                format!("trigger \"{name}\" for table \"{table}\" does not exist"),
+            )
+        })
+    }
+
+    fn trigger_clash(&self, relation: Oid, name: &str, why: &str) -> CatalogError {
+        let relation = self.relation_name(relation);
+        CatalogError::new("42710", format!("trigger \"{name}\" for relation \"{relation}\" {why}"))
+    }
+
+    pub(super) fn relation_name(&self, oid: Oid) -> String {
+        self.catalog.describe(Securable::Relation(oid)).1
+    }
+}
+
+fn check_relation(relation: &Relation<'_>, new: &TriggerDescriptor) -> Result<()> {
+    let name = relation.name();
+    let is_instead = new.timing == TriggerTiming::InsteadOf;
+    let has_tables = new.old_table.is_some() || new.new_table.is_some();
+    let (kind, detail) = match relation.relkind() {
+        _ if matches!(relation, Relation::Virtual(_)) => return super::table::unreachable_system(),
+        b'r' | b'p' if is_instead => ("table", "Tables cannot have INSTEAD OF triggers."),
+        b'v' if new.for_each_row && !is_instead => {
+            ("view", "Views cannot have row-level BEFORE or AFTER triggers.")
+        }
+        b'v' if new.events.contains(&TriggerEvent::Truncate) => {
+            ("view", "Views cannot have TRUNCATE triggers.")
+        }
+        b'v' if has_tables => ("view", "Triggers on views cannot have transition tables."),
+        b'r' | b'p' | b'v' => return Ok(()),
+        _ => {
+            return Err(CatalogError::new(
+                "42809",
+                format!("relation \"{name}\" cannot have triggers"),
+            ));
+        }
+    };
+    Err(CatalogError::new("42809", format!("\"{name}\" is a {kind}")).detail(detail))
+}
+
+fn check_form(new: &TriggerDescriptor) -> Result<()> {
+    let message = if new.for_each_row && new.events.contains(&TriggerEvent::Truncate) {
+        "TRUNCATE FOR EACH ROW triggers are not supported"
+    } else if new.timing != TriggerTiming::InsteadOf {
+        return Ok(());
+    } else if !new.for_each_row {
+        "INSTEAD OF triggers must be FOR EACH ROW"
+    } else if new.when.is_some() {
+        "INSTEAD OF triggers cannot have WHEN conditions"
+    } else if !new.update_columns.is_empty() {
+        "INSTEAD OF triggers cannot have column lists"
+    } else {
+        return Ok(());
+    };
+    Err(CatalogError::new("0A000", message))
+}
+
+fn check_transition_tables(relation: &Relation<'_>, new: &TriggerDescriptor) -> Result<()> {
+    let Relation::Table(table) = relation else { return Ok(()) };
+    let (sqlstate, message) = if new.old_table.is_none() && new.new_table.is_none() {
+        return Ok(());
+    } else if new.for_each_row && table.is_partitioned() {
+        let detail = "ROW triggers with transition tables are not supported on partitioned tables.";
+        return Err(CatalogError::new(
+            "0A000",
+            format!("\"{}\" is a partitioned table", table.name),
+        )
+        .detail(detail));
+    } else if new.for_each_row && table.parent().is_some() {
+        ("0A000", "ROW triggers with transition tables are not supported on partitions")
+    } else if new.timing != TriggerTiming::After {
+        ("42P17", "transition table name can only be specified for an AFTER trigger")
+    } else if new.events.contains(&TriggerEvent::Truncate) {
+        ("0A000", "TRUNCATE triggers with transition tables are not supported")
+    } else if new.events.len() != 1 {
+        ("0A000", "transition tables cannot be specified for triggers with more than one event")
+    } else if !new.update_columns.is_empty() {
+        ("0A000", "transition tables cannot be specified for triggers with column lists")
+    } else if new.new_table.is_some() && new.events == [TriggerEvent::Delete] {
+        ("42P17", "NEW TABLE can only be specified for an INSERT or UPDATE trigger")
+    } else if new.old_table.is_some() && new.events == [TriggerEvent::Insert] {
+        ("42P17", "OLD TABLE can only be specified for a DELETE or UPDATE trigger")
+    } else if new.old_table == new.new_table {
+        ("42P17", "OLD TABLE name and NEW TABLE name cannot be the same")
+    } else {
+        return Ok(());
+    };
+    Err(CatalogError::new(sqlstate, message))
+}

@@ -1,0 +1,66 @@
+//! Row-level security: the policies of a table, and the roles that they bind.
+
+use crate::{Catalog, Dependency, Oid, Rights, TableDescriptor};
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RowSecurity {
+    pub enabled: bool,
+    /// The policies also bind the table's owner.
+    pub forced: bool,
+    /// In the order of their names.
+    pub policies: Vec<PolicyDescriptor>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PolicyDescriptor {
+    pub oid: Oid,
+    pub name: String,
+    pub command: PolicyCommand,
+    pub permissive: bool,
+    /// Never empty. [`PUBLIC`](crate::privileges::PUBLIC) stands for every role.
+    pub roles: Vec<Oid>,
+    pub using: Option<PolicyExpression>,
+    pub with_check: Option<PolicyExpression>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PolicyCommand {
+    #[default]
+    All,
+    Select,
+    Insert,
+    Update,
+    Delete,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PolicyExpression {
+    /// SQL text over the table's row. It may have subqueries.
+    pub sql: String,
+    /// The relations and columns that it reads, those of its own table included.
+    pub dependencies: Vec<Dependency>,
+}
+
+impl PolicyDescriptor {
+    pub fn dependencies(&self) -> impl Iterator<Item = &Dependency> {
+        self.using.iter().chain(&self.with_check).flat_map(|own| &own.dependencies)
+    }
+}
+
+impl Catalog {
+    /// Every policy of every database, with its table.
+    pub fn policies(&self) -> impl Iterator<Item = (&TableDescriptor, &PolicyDescriptor)> {
+        self.tables()
+            .flat_map(|table| table.row_security.policies.iter().map(move |own| (&**table, own)))
+    }
+}
+
+impl Rights {
+    /// Whether the table's policies limit the rows that this role reads and writes.
+    pub fn is_bound_by_policies(&self, table: &TableDescriptor, catalog: &Catalog) -> bool {
+        table.row_security.enabled
+            && !self.has_attribute(|role| role.bypass_rls, catalog)
+            && (table.row_security.forced || !self.inherits(table.owner))
+    }
+}

@@ -1,0 +1,448 @@
+//! Routines: the functions, procedures and aggregates that users define.
+//!
+//! A routine is identified by its schema, its name and the types of its input parameters. The catalog keeps its body as
+//! text and does not parse it.
+
+use crate::deparse::{Names, qualified};
+use crate::table::column_type_serde;
+use crate::temporary::TEMPORARY_SCHEMA;
+use crate::types::contains_any_type;
+use crate::{Catalog, Dependency, Oid};
+use datum::keywords::quote_identifier;
+use datum::{ColumnType, SqlType};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+pub type Routines = BTreeMap<Oid, Arc<RoutineDescriptor>>;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct RoutineDescriptor {
+    pub oid: Oid,
+    pub database: Oid,
+    pub schema: Oid,
+    pub name: String,
+    pub owner: Oid,
+    /// Counts the changes of the routine and of the types in its signature.
+    pub version: u64,
+    pub kind: RoutineKind,
+    pub language: Language,
+    /// In the order of their declaration, the columns of RETURNS TABLE last.
+    pub parameters: Vec<Parameter>,
+    /// `pg_proc.prorettype`: `record` if there are several output parameters.
+    pub returns: RoutineType,
+    pub returns_set: bool,
+    /// The string after AS, or the whole of `RETURN ...` or `BEGIN ATOMIC ... END`.
+    pub body: String,
+    /// Present if the body is in the SQL standard's form.
+    pub standard_body: Option<StandardBody>,
+    pub volatility: Volatility,
+    pub strict: bool,
+    pub security_definer: bool,
+    pub leakproof: bool,
+    pub parallel: Parallel,
+    pub cost: f32,
+    /// The expected size of the result set; zero unless `returns_set`.
+    pub rows: f32,
+    /// The SET clauses, as names and values.
+    pub settings: Vec<(String, String)>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RoutineKind {
+    Function,
+    Procedure,
+    Aggregate(Box<Aggregate>),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Language {
+    Sql,
+    Plpgsql,
+    /// Of aggregates, which have no body.
+    Internal,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Parameter {
+    pub name: Option<String>,
+    pub mode: ParameterMode,
+    /// Without a type modifier. For VARIADIC, the array type.
+    pub ty: RoutineType,
+    /// SQL text in the stored form.
+    pub default: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ParameterMode {
+    #[default]
+    In,
+    Out,
+    InOut,
+    Variadic,
+    /// A column of RETURNS TABLE.
+    Table,
+}
+
+/// The type of a parameter, a result or an aggregate's state.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RoutineType {
+    /// Includes `void` and `record`.
+    Concrete(#[serde(with = "column_type_serde")] ColumnType),
+    Pseudo(PseudoType),
+}
+
+/// The types that no value has. The discriminant is the OID.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum PseudoType {
+    Trigger = 2279,
+    EventTrigger = 3838,
+    AnyElement = 2283,
+    AnyArray = 2277,
+    AnyNonArray = 2776,
+    AnyEnum = 3500,
+    AnyRange = 3831,
+    AnyCompatible = 5077,
+    AnyCompatibleArray = 5078,
+    AnyCompatibleNonArray = 5079,
+    AnyCompatibleRange = 5080,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Volatility {
+    Immutable,
+    Stable,
+    #[default]
+    Volatile,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Parallel {
+    Safe,
+    Restricted,
+    #[default]
+    Unsafe,
+}
+
+/// A body in the SQL standard's form is bound when it is created, and depends on what it names.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StandardBody {
+    /// The body is always bound under this search path.
+    pub search_path: Vec<String>,
+    pub dependencies: Vec<Dependency>,
+    pub routines: Vec<Oid>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Aggregate {
+    /// SFUNC.
+    pub transition: FunctionRef,
+    /// STYPE.
+    pub state_type: RoutineType,
+    pub final_function: Option<FunctionRef>,
+    /// FINALFUNC_EXTRA: the final function also gets a NULL for each argument.
+    pub final_extra: bool,
+    /// COMBINEFUNC.
+    pub combine: Option<FunctionRef>,
+    /// INITCOND, in the text form of the state type.
+    pub initial: Option<String>,
+}
+
+/// The function of a trigger, or one of an aggregate's.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FunctionRef {
+    Routine(Oid),
+    /// By name.
+    BuiltIn(String),
+}
+
+impl RoutineDescriptor {
+    /// A function that returns void, with PostgreSQL's defaults. `create_routine` sets its OID, database and owner.
+    pub fn new(schema: Oid, name: impl Into<String>, language: Language) -> Self {
+        Self {
+            oid: 0,
+            database: 0,
+            schema,
+            name: name.into(),
+            owner: 0,
+            version: 0,
+            kind: RoutineKind::Function,
+            language,
+            parameters: Vec::new(),
+            returns: RoutineType::Concrete(ColumnType::plain(SqlType::Void)),
+            returns_set: false,
+            body: String::new(),
+            standard_body: None,
+            volatility: Volatility::Volatile,
+            strict: false,
+            security_definer: false,
+            leakproof: false,
+            parallel: Parallel::Unsafe,
+            cost: if language == Language::Internal { 1.0 } else { 100.0 },
+            rows: 0.0,
+            settings: Vec::new(),
+        }
+    }
+
+    pub fn inputs(&self) -> impl Iterator<Item = &Parameter> + Clone {
+        self.parameters.iter().filter(|parameter| parameter.mode.is_input())
+    }
+
+    pub fn outputs(&self) -> impl Iterator<Item = &Parameter> + Clone {
+        self.parameters.iter().filter(|parameter| parameter.mode.is_output())
+    }
+
+    /// `pg_proc.proargtypes`.
+    pub fn input_oids(&self) -> Vec<Oid> {
+        self.inputs().map(|parameter| parameter.ty.oid()).collect()
+    }
+
+    pub fn aggregate(&self) -> Option<&Aggregate> {
+        match &self.kind {
+            RoutineKind::Aggregate(aggregate) => Some(aggregate),
+            RoutineKind::Function | RoutineKind::Procedure => None,
+        }
+    }
+
+    pub fn is_procedure(&self) -> bool {
+        self.kind == RoutineKind::Procedure
+    }
+
+    pub fn returns_trigger(&self) -> bool {
+        self.returns == RoutineType::Pseudo(PseudoType::Trigger)
+    }
+
+    /// `name(integer,text)`, as `regprocedure` prints it.
+    pub fn signature(&self, catalog: &Catalog, names: Names<'_>) -> String {
+        let types: Vec<_> = self.inputs().map(|input| input.ty.name(catalog, names)).collect();
+        let name = match catalog.is_routine_visible(names.search_path, self) {
+            true => quote_identifier(&self.name).into_owned(),
+            false => qualified(catalog, self.schema, &self.name),
+        };
+        format!("{name}({})", types.join(","))
+    }
+
+    /// The routines that an aggregate is made of, or that a standard body calls.
+    pub fn routines_used(&self) -> impl Iterator<Item = Oid> {
+        let parts = self.aggregate().into_iter().flat_map(|own| {
+            std::iter::once(&own.transition).chain(&own.final_function).chain(&own.combine)
+        });
+        let called = self.standard_body.iter().flat_map(|body| body.routines.iter().copied());
+        parts.filter_map(FunctionRef::routine).chain(called)
+    }
+
+    /// The concrete types of its parameters, result and state.
+    pub fn types(&self) -> impl Iterator<Item = &ColumnType> {
+        let state = self.aggregate().map(|own| &own.state_type);
+        let parameters = self.parameters.iter().map(|parameter| &parameter.ty);
+        parameters.chain([&self.returns]).chain(state).filter_map(RoutineType::concrete)
+    }
+
+    pub(crate) fn types_mut(&mut self) -> impl Iterator<Item = &mut ColumnType> {
+        let state = match &mut self.kind {
+            RoutineKind::Aggregate(own) => Some(&mut own.state_type),
+            RoutineKind::Function | RoutineKind::Procedure => None,
+        };
+        let parameters = self.parameters.iter_mut().map(|parameter| &mut parameter.ty);
+        parameters.chain([&mut self.returns]).chain(state).filter_map(|ty| match ty {
+            RoutineType::Concrete(ty) => Some(ty),
+            RoutineType::Pseudo(_) => None,
+        })
+    }
+}
+
+impl RoutineKind {
+    /// As messages call it.
+    pub fn word(&self) -> &'static str {
+        match self {
+            Self::Function => "function",
+            Self::Procedure => "procedure",
+            Self::Aggregate(_) => "aggregate",
+        }
+    }
+}
+
+impl Language {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Sql => "sql",
+            Self::Plpgsql => "plpgsql",
+            Self::Internal => "internal",
+        }
+    }
+}
+
+impl ParameterMode {
+    pub fn is_input(self) -> bool {
+        matches!(self, Self::In | Self::InOut | Self::Variadic)
+    }
+
+    pub fn is_output(self) -> bool {
+        matches!(self, Self::Out | Self::InOut | Self::Table)
+    }
+}
+
+impl RoutineType {
+    pub fn oid(&self) -> Oid {
+        match self {
+            Self::Concrete(ty) => ty.oid(),
+            Self::Pseudo(ty) => *ty as Oid,
+        }
+    }
+
+    pub fn concrete(&self) -> Option<&ColumnType> {
+        match self {
+            Self::Concrete(ty) => Some(ty),
+            Self::Pseudo(_) => None,
+        }
+    }
+
+    pub fn is_polymorphic(&self) -> bool {
+        !matches!(
+            self,
+            Self::Concrete(_) | Self::Pseudo(PseudoType::Trigger | PseudoType::EventTrigger)
+        )
+    }
+
+    pub fn name(&self, catalog: &Catalog, names: Names<'_>) -> String {
+        match self {
+            Self::Concrete(ty) => names.format_type(catalog, ty.oid(), None),
+            Self::Pseudo(ty) => ty.name().to_owned(),
+        }
+    }
+}
+
+impl PseudoType {
+    const NAMES: [(Self, &'static str); 11] = [
+        (Self::Trigger, "trigger"),
+        (Self::EventTrigger, "event_trigger"),
+        (Self::AnyElement, "anyelement"),
+        (Self::AnyArray, "anyarray"),
+        (Self::AnyNonArray, "anynonarray"),
+        (Self::AnyEnum, "anyenum"),
+        (Self::AnyRange, "anyrange"),
+        (Self::AnyCompatible, "anycompatible"),
+        (Self::AnyCompatibleArray, "anycompatiblearray"),
+        (Self::AnyCompatibleNonArray, "anycompatiblenonarray"),
+        (Self::AnyCompatibleRange, "anycompatiblerange"),
+    ];
+
+    pub fn named(name: &str) -> Option<Self> {
+        Self::NAMES.iter().find(|(_, own)| *own == name).map(|(ty, _)| *ty)
+    }
+
+    pub fn name(self) -> &'static str {
+        Self::NAMES.iter().find(|(ty, _)| *ty == self).expect("every pseudo-type is listed").1
+    }
+}
+
+impl FunctionRef {
+    pub fn routine(&self) -> Option<Oid> {
+        match self {
+            Self::Routine(oid) => Some(*oid),
+            Self::BuiltIn(_) => None,
+        }
+    }
+}
+
+impl Catalog {
+    pub fn routine(&self, oid: Oid) -> Option<&Arc<RoutineDescriptor>> {
+        self.routines.get(&oid)
+    }
+
+    /// It is the same `Arc` for as long as no routine changes.
+    pub fn all_routines(&self) -> &Arc<Routines> {
+        &self.routines
+    }
+
+    pub fn routines_of(&self, database: Oid) -> impl Iterator<Item = &Arc<RoutineDescriptor>> {
+        self.routines.values().filter(move |routine| routine.database == database)
+    }
+
+    /// The overloads of a name in one schema.
+    pub fn routines_named<'a>(
+        &'a self,
+        schema: Oid,
+        name: &str,
+    ) -> impl Iterator<Item = &'a Arc<RoutineDescriptor>> + use<'a> {
+        let all = self.routine_names.get(name).into_iter().flatten();
+        all.filter_map(|oid| self.routine(*oid)).filter(move |routine| routine.schema == schema)
+    }
+
+    /// The routines that `name` or `schema.name` may mean, in the order of the search path. A routine hides later ones
+    /// with the same input types. Only a qualified name finds temporary routines.
+    pub fn resolve_routines(
+        &self,
+        database: Oid,
+        search_path: &[String],
+        schema: Option<&str>,
+        name: &str,
+    ) -> Vec<&Arc<RoutineDescriptor>> {
+        let mut found: Vec<&Arc<RoutineDescriptor>> = Vec::new();
+        if !self.routine_names.contains_key(name) {
+            return found;
+        }
+        let mut schemas = match schema {
+            Some(schema) => self.schema_oid(database, schema).into_iter().collect(),
+            None => self.search_schemas(database, search_path),
+        };
+        schemas.retain(|oid| schema.is_some() || *oid != TEMPORARY_SCHEMA);
+        for routine in schemas.into_iter().flat_map(|schema| self.routines_named(schema, name)) {
+            let inputs = routine.input_oids();
+            if !found.iter().any(|earlier| earlier.input_oids() == inputs) {
+                found.push(routine);
+            }
+        }
+        found
+    }
+
+    /// pg_function_is_visible.
+    pub fn is_routine_visible(&self, search_path: &[String], routine: &RoutineDescriptor) -> bool {
+        let found = self.resolve_routines(routine.database, search_path, None, &routine.name);
+        found.iter().any(|own| own.oid == routine.oid)
+    }
+
+    /// Gives routines the current definitions of their types, after relations and types are linked. `is_changed` is
+    /// asked about routines and types. Returns the routines that it replaced, their versions raised by `version_step`.
+    pub(crate) fn link_routines(
+        &mut self,
+        is_changed: &dyn Fn(Oid) -> bool,
+        version_step: u64,
+    ) -> Vec<Oid> {
+        let mut replaced = Vec::new();
+        for old in self.routines.clone().values() {
+            if !old
+                .types()
+                .any(|ty| contains_any_type(ty, &|oid| is_changed(oid) || is_changed(old.oid)))
+            {
+                continue;
+            }
+            let mut routine = RoutineDescriptor::clone(old);
+            for ty in routine.types_mut() {
+                if let Some(own) = ty.defined_oid().and_then(|oid| self.column_type(oid)) {
+                    *ty = if own.oid() == ty.oid() { own } else { own.array() };
+                }
+            }
+            routine.version += version_step;
+            replaced.push(routine.oid);
+            self.put_routine(routine);
+        }
+        replaced
+    }
+
+    pub(crate) fn put_routine(&mut self, routine: impl Into<Arc<RoutineDescriptor>>) {
+        let routine = routine.into();
+        self.remove_routine(routine.oid);
+        let names = Arc::make_mut(&mut self.routine_names);
+        names.entry(routine.name.clone()).or_default().insert(routine.oid);
+        Arc::make_mut(&mut self.routines).insert(routine.oid, routine);
+    }
+
+    pub(crate) fn remove_routine(&mut self, oid: Oid) {
+        let Some(routine) = Arc::make_mut(&mut self.routines).remove(&oid) else { return };
+        let names = Arc::make_mut(&mut self.routine_names);
+        if names.get_mut(&routine.name).is_some_and(|oids| oids.remove(&oid) && oids.is_empty()) {
+            names.remove(&routine.name);
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! Triggers. A table or view keeps its own, sorted by name, which is the order in which they fire.
+
+use crate::routine::FunctionRef;
+use crate::{Catalog, ColumnId, Oid};
+use serde::{Deserialize, Serialize};
+
+/// The built-in trigger functions, with their OIDs in `pg_proc`.
+pub const BUILT_IN_FUNCTIONS: [(&str, Oid); 3] = [
+    ("suppress_redundant_updates_trigger", 1291),
+    ("tsvector_update_trigger", 3752),
+    ("tsvector_update_trigger_column", 3753),
+];
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TriggerDescriptor {
+    pub oid: Oid,
+    pub name: String,
+    pub timing: TriggerTiming,
+    pub events: Vec<TriggerEvent>,
+    /// UPDATE OF. Empty: any column.
+    pub update_columns: Vec<ColumnId>,
+    pub for_each_row: bool,
+    /// SQL text over `old` and `new`.
+    pub when: Option<String>,
+    pub function: FunctionRef,
+    pub arguments: Vec<String>,
+    /// REFERENCING OLD TABLE AS.
+    pub old_table: Option<String>,
+    pub new_table: Option<String>,
+    pub constraint: Option<TriggerConstraint>,
+    pub enabled: TriggerEnabled,
+    /// The trigger of the partitioned table that this one is cloned from.
+    pub parent: Option<Oid>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum TriggerTiming {
+    Before,
+    After,
+    InsteadOf,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum TriggerEvent {
+    Insert,
+    Delete,
+    Update,
+    Truncate,
+}
+
+/// What CREATE CONSTRAINT TRIGGER adds. The constraint has the trigger's name.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TriggerConstraint {
+    /// In `pg_constraint`.
+    pub oid: Oid,
+    pub deferrable: bool,
+    pub initially_deferred: bool,
+    /// FROM.
+    pub referenced_table: Option<Oid>,
+}
+
+/// Under which `session_replication_role` a trigger fires.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TriggerEnabled {
+    #[default]
+    Origin,
+    Replica,
+    Always,
+    Disabled,
+}
+
+impl TriggerTiming {
+    pub fn sql(self) -> &'static str {
+        match self {
+            Self::Before => "BEFORE",
+            Self::After => "AFTER",
+            Self::InsteadOf => "INSTEAD OF",
+        }
+    }
+}
+
+impl TriggerEvent {
+    pub fn sql(self) -> &'static str {
+        match self {
+            Self::Insert => "INSERT",
+            Self::Delete => "DELETE",
+            Self::Update => "UPDATE",
+            Self::Truncate => "TRUNCATE",
+        }
+    }
+}
+
+impl TriggerEnabled {
+    /// `is_replica`: the session's `session_replication_role` is `replica`.
+    pub fn fires(self, is_replica: bool) -> bool {
+        match self {
+            Self::Origin => !is_replica,
+            Self::Replica => is_replica,
+            Self::Always => true,
+            Self::Disabled => false,
+        }
+    }
+}
+
+impl Catalog {
+    /// The triggers of a table or view, in the order of their names.
+    pub fn triggers_on(&self, relation: Oid) -> &[TriggerDescriptor] {
+        match self.table(relation) {
+            Some(table) => &table.triggers,
+            None => self.view(relation).map_or(&[], |view| &view.triggers),
+        }
+    }
+
+    /// Every trigger of every database, with the OID of its relation.
+    pub fn triggers(&self) -> impl Iterator<Item = (Oid, &TriggerDescriptor)> {
+        let tables = self.tables.values().map(|table| (table.oid, &table.triggers));
+        let views = self.views.values().map(|view| (view.oid, &view.triggers));
+        tables.chain(views).flat_map(|(oid, all)| all.iter().map(move |trigger| (oid, trigger)))
+    }
+
+    /// A trigger, with the OID of its relation.
+    pub fn trigger(&self, oid: Oid) -> Option<(Oid, &TriggerDescriptor)> {
+        self.triggers().find(|(_, trigger)| trigger.oid == oid)
+    }
+}
