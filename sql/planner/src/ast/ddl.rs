@@ -1,7 +1,10 @@
 //! Schema statements as written.
 
 use super::{Expr, Ident, ObjectName, Pos, Query, RoleSpec, TypeName};
+use catalog::change::TriggerSelector;
+use catalog::partition::{PartitionBound, PartitionStrategy};
 use catalog::temporary::OnCommit;
+use catalog::trigger::TriggerEnabled;
 use catalog::{ForeignKeyAction, ForeignKeyMatch};
 
 #[derive(Clone, Debug)]
@@ -12,11 +15,15 @@ pub struct CreateTableStmt {
     pub unlogged: bool,
     pub elements: Vec<TableElement>,
     pub options: Vec<(String, String)>,
+    pub partition_by: Option<(PartitionStrategy, Vec<IndexElement>)>,
+    pub partition_of: Option<(ObjectName, PartitionBound<Expr>)>,
 }
 
 #[derive(Clone, Debug)]
 pub enum TableElement {
     Column(ColumnClause),
+    /// In PARTITION OF: more constraints for a column of the parent.
+    ColumnOptions(Ident, Vec<ColumnConstraint>),
     Constraint(ConstraintClause),
     /// LIKE table, with which INCLUDING words ("defaults", "indexes", ...); ALL is spelled out.
     Like {
@@ -61,6 +68,7 @@ pub struct ConstraintClause {
     pub name: Option<Ident>,
     pub kind: ConstraintClauseKind,
     pub not_valid: bool,
+    pub no_inherit: bool,
     pub deferrable: bool,
     pub initially_deferred: bool,
 }
@@ -81,6 +89,7 @@ pub enum ConstraintClauseKind {
         primary: bool,
     },
     Check(StoredText),
+    Exclusion(ExclusionClause),
     ForeignKey {
         columns: Vec<Ident>,
         table: ObjectName,
@@ -89,6 +98,15 @@ pub enum ConstraintClauseKind {
         on_update: ForeignKeyAction,
         match_type: ForeignKeyMatch,
     },
+}
+
+#[derive(Clone, Debug)]
+pub struct ExclusionClause {
+    pub method: Option<Ident>,
+    /// Each with its operator.
+    pub elements: Vec<(IndexElement, String)>,
+    pub include: Vec<Ident>,
+    pub filter: Option<StoredText>,
 }
 
 #[derive(Clone, Debug)]
@@ -113,6 +131,7 @@ pub enum CreateAsSource {
 pub struct AlterTableStmt {
     pub name: ObjectName,
     pub if_exists: bool,
+    pub only: bool,
     pub actions: Vec<AlterTableAction>,
 }
 
@@ -185,6 +204,14 @@ pub enum AlterTableAction {
         options: Vec<(String, Option<String>)>,
     },
     Owner(RoleSpec),
+    EnableTriggers(TriggerSelector, TriggerEnabled),
+    EnableRowSecurity(bool),
+    ForceRowSecurity(bool),
+    AttachPartition(ObjectName, PartitionBound<Expr>),
+    DetachPartition {
+        partition: ObjectName,
+        concurrently: bool,
+    },
     /// Accepted without effect: SET STATISTICS, CLUSTER ON, REPLICA IDENTITY, SET LOGGED, ...
     Nothing,
     Unsupported(&'static str),
@@ -194,6 +221,7 @@ pub enum AlterTableAction {
 pub struct CreateIndexStmt {
     pub name: Option<Ident>,
     pub table: ObjectName,
+    pub only: bool,
     pub unique: bool,
     pub concurrently: bool,
     pub if_not_exists: bool,

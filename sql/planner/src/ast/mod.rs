@@ -5,13 +5,17 @@
 mod ddl;
 mod expr;
 mod query;
+mod routines;
 mod statement;
+mod triggers;
 mod types;
 
 pub use ddl::*;
 pub use expr::*;
 pub use query::*;
+pub use routines::*;
 pub use statement::*;
+pub use triggers::*;
 pub use types::*;
 
 pub type Pos = u32;
@@ -47,6 +51,13 @@ impl ObjectName {
         let n = self.parts.len();
         (n >= 3).then(|| self.parts[n - 3].name.as_str())
     }
+}
+
+/// `[ONLY] name`. ONLY leaves out the table's partitions.
+#[derive(Clone, Debug)]
+pub struct TableRef {
+    pub name: ObjectName,
+    pub only: bool,
 }
 
 impl std::fmt::Display for ObjectName {

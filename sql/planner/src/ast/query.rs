@@ -127,6 +127,7 @@ pub struct TableAlias {
 pub enum FromItem {
     Table {
         name: ObjectName,
+        only: bool,
         alias: Option<TableAlias>,
         sample: Option<SampleClause>,
     },
@@ -248,6 +249,7 @@ pub enum Indirection {
 pub struct Update {
     pub with: Option<With>,
     pub table: ObjectName,
+    pub only: bool,
     pub alias: Option<Ident>,
     pub set: Vec<Assignment>,
     pub from: Vec<FromItem>,
@@ -260,6 +262,7 @@ pub struct Update {
 pub struct Delete {
     pub with: Option<With>,
     pub table: ObjectName,
+    pub only: bool,
     pub alias: Option<Ident>,
     pub using: Vec<FromItem>,
     pub filter: Option<Expr>,
@@ -271,6 +274,7 @@ pub struct Delete {
 pub struct Merge {
     pub with: Option<With>,
     pub table: ObjectName,
+    pub only: bool,
     pub alias: Option<Ident>,
     pub source: FromItem,
     pub on: Expr,

@@ -88,6 +88,19 @@ pub enum Stmt {
     Type(Box<super::TypeStmt>),
     Extension(super::ExtensionStmt),
     Collation(super::CollationStmt),
+    Routine(super::RoutineStmt),
+    Trigger(super::NameOnTable, super::TriggerAction),
+    Policy(super::NameOnTable, super::PolicyAction),
+    Do {
+        language: Option<String>,
+        body: String,
+    },
+    Call(Box<super::Call>),
+    /// ALTER INDEX ... ATTACH PARTITION
+    AttachIndex {
+        parent: ObjectName,
+        index: ObjectName,
+    },
     Refresh {
         name: ObjectName,
         concurrently: bool,
@@ -99,7 +112,7 @@ pub enum Stmt {
     },
     Cluster(Option<ObjectName>),
     LockTable {
-        tables: Vec<ObjectName>,
+        tables: Vec<super::TableRef>,
         mode: TableLockMode,
         nowait: bool,
     },
@@ -174,7 +187,7 @@ pub enum Stmt {
         concurrently: bool,
     },
     Truncate {
-        tables: Vec<ObjectName>,
+        tables: Vec<super::TableRef>,
         restart_identity: bool,
         cascade: bool,
     },
@@ -223,7 +236,7 @@ pub enum Stmt {
         roles: Vec<RoleSpec>,
         cascade: bool,
     },
-    /// Understood, but not there: "CREATE FUNCTION", ...
+    /// Understood, but not there: "CREATE RULE", ...
     Unsupported(&'static str),
 }
 
@@ -279,6 +292,7 @@ pub enum AlterObjectAction {
     Rename(Ident),
     RenameColumn { from: Ident, to: Ident },
     SetSchema(Ident),
+    ViewOptions(Vec<(String, Option<String>)>),
     Owner(RoleSpec),
 }
 
@@ -321,6 +335,9 @@ pub enum CommentOn {
     DomainConstraint { name: Ident, domain: ObjectName },
     Extension(Ident),
     Collation(ObjectName),
+    Routine(super::RoutineRef),
+    Trigger(super::NameOnTable),
+    Policy(super::NameOnTable),
     Other(String),
 }
 
@@ -348,6 +365,8 @@ pub enum GrantOn {
     Schemas(Vec<Ident>),
     Databases(Vec<Ident>),
     Sequences(Vec<ObjectName>),
+    Routines(Vec<super::RoutineRef>),
+    AllRoutinesInSchema(super::RoutineClass, Vec<Ident>),
     AllInSchema(catalog::SecurableKind, Vec<Ident>),
     /// ALTER DEFAULT PRIVILEGES.
     Future {

@@ -5,7 +5,7 @@ use super::lexer::Tok;
 use super::options::{KEY_ORDER, SAME_STATISTICS};
 use crate::ast::{
     AlterDatabaseAction, AlterObjectAction, AlterTableAction, AlterTableStmt, ConstraintClause,
-    ConstraintClauseKind, Ident, ObjectName, OptionValue, SplitPoints, Stmt,
+    ConstraintClauseKind, Ident, ObjectName, OptionValue, SplitPoints, Stmt, TableRef,
 };
 use crate::error::Result;
 use crate::plan::{ObjectKind, SettingValue};
@@ -13,6 +13,9 @@ use crate::plan::{ObjectKind, SettingValue};
 impl Parser<'_> {
     pub(super) fn alter(&mut self) -> Result<Stmt> {
         self.expect_word("alter")?;
+        if let Some(class) = self.routine_class() {
+            return self.alter_routine(class);
+        }
         let Tok::Word(word) = self.peek() else { return Err(self.unexpected()) };
         match word.as_str() {
             "table" => self.alter_table(),
@@ -32,11 +35,9 @@ impl Parser<'_> {
             }
             "type" => self.alter_type(false),
             "domain" => self.alter_type(true),
-            "function" => self.unsupported("ALTER FUNCTION"),
-            "procedure" => self.unsupported("ALTER PROCEDURE"),
             "extension" => self.unsupported("ALTER EXTENSION"),
-            "trigger" => self.unsupported("ALTER TRIGGER"),
-            "policy" => self.unsupported("ALTER POLICY"),
+            "trigger" => self.alter_trigger(),
+            "policy" => self.alter_policy(),
             "publication" => self.unsupported("ALTER PUBLICATION"),
             "subscription" => self.unsupported("ALTER SUBSCRIPTION"),
             "language" => self.unsupported("ALTER LANGUAGE"),
@@ -46,11 +47,9 @@ impl Parser<'_> {
             "tablespace" => self.unsupported("ALTER TABLESPACE"),
             "foreign" if self.word_at(1, "data") => self.unsupported("ALTER FOREIGN DATA WRAPPER"),
             "foreign" => self.unsupported("ALTER FOREIGN TABLE"),
-            "aggregate" => self.unsupported("ALTER AGGREGATE"),
             "collation" => self.alter_collation(),
             "conversion" => self.unsupported("ALTER CONVERSION"),
             "event" => self.unsupported("ALTER EVENT TRIGGER"),
-            "routine" => self.unsupported("ALTER ROUTINE"),
             "rule" => self.unsupported("ALTER RULE"),
             "server" => self.unsupported("ALTER SERVER"),
             "text" => self.unsupported("ALTER TEXT SEARCH"),
@@ -61,15 +60,18 @@ impl Parser<'_> {
     fn alter_table(&mut self) -> Result<Stmt> {
         self.advance();
         let if_exists = self.if_exists();
-        let name = self.relation_name()?;
+        let TableRef { name, only } = self.table_ref()?;
         if let Some(stmt) = self.lone_action(ObjectKind::Table, &name, if_exists)? {
             return Ok(stmt);
         }
         if self.at_word("split") || self.at_word("unsplit") {
             return self.split(ObjectKind::Table, name, if_exists);
         }
-        let actions = self.list(|p| p.alter_table_action())?;
-        Ok(Stmt::AlterTable(Box::new(AlterTableStmt { name, if_exists, actions })))
+        let actions = match self.partition_action()? {
+            Some(action) => vec![action],
+            None => self.list(|p| p.alter_table_action())?,
+        };
+        Ok(Stmt::AlterTable(Box::new(AlterTableStmt { name, if_exists, only, actions })))
     }
 
     /// RENAME and SET SCHEMA stand alone; they apply to every kind of relation.
@@ -84,7 +86,7 @@ impl Parser<'_> {
                 let from = self.name()?;
                 self.expect_word("to")?;
                 let actions = vec![AlterTableAction::RenameConstraint { from, to: self.name()? }];
-                let stmt = AlterTableStmt { name: name.clone(), if_exists, actions };
+                let stmt = AlterTableStmt { name: name.clone(), if_exists, only: false, actions };
                 return Ok(Some(Stmt::AlterTable(Box::new(stmt))));
             }
             if self.accept_word("to") {
@@ -141,19 +143,14 @@ impl Parser<'_> {
         if let Some(options) = self.changed_options(Self::table_options)? {
             return Ok(A::SetOptions(options));
         }
+        if let Some(action) = self.enabling_action()? {
+            return Ok(action);
+        }
         if self.storage_action()? {
             return Ok(A::Nothing);
         }
         for (words, what) in [
-            (&["disable", "trigger"][..], A::Unsupported("DISABLE TRIGGER")),
-            (&["enable", "trigger"], A::Unsupported("ENABLE TRIGGER")),
-            (&["enable", "row"], A::Unsupported("ROW LEVEL SECURITY")),
-            (&["disable", "row"], A::Unsupported("ROW LEVEL SECURITY")),
-            (&["force", "row"], A::Unsupported("ROW LEVEL SECURITY")),
-            (&["no", "force", "row"], A::Unsupported("ROW LEVEL SECURITY")),
-            (&["enable", "always", "trigger"], A::Unsupported("ENABLE TRIGGER")),
-            (&["enable", "replica", "trigger"], A::Unsupported("ENABLE TRIGGER")),
-            (&["enable", "rule"], A::Unsupported("ENABLE RULE")),
+            (&["enable", "rule"][..], A::Unsupported("ENABLE RULE")),
             (&["enable", "always", "rule"], A::Unsupported("ENABLE RULE")),
             (&["enable", "replica", "rule"], A::Unsupported("ENABLE RULE")),
             (&["disable", "rule"], A::Unsupported("DISABLE RULE")),
@@ -161,8 +158,6 @@ impl Parser<'_> {
             (&["not", "of"], A::Unsupported("ALTER TABLE NOT OF")),
             (&["no", "inherit"], A::Unsupported("NO INHERIT")),
             (&["inherit"], A::Unsupported("INHERIT")),
-            (&["attach"], A::Unsupported("ATTACH PARTITION")),
-            (&["detach"], A::Unsupported("DETACH PARTITION")),
         ] {
             if self.at_words(words) {
                 return self.skip_action(what);
@@ -325,9 +320,18 @@ impl Parser<'_> {
             let action = AlterObjectAction::Owner(self.role_spec()?);
             return Ok(Stmt::AlterObject { kind, name, if_exists, action });
         }
+        if kind == ObjectKind::View
+            && let Some(options) = self.changed_options(Self::storage_options)?
+        {
+            let action = AlterObjectAction::ViewOptions(options);
+            return Ok(Stmt::AlterObject { kind, name, if_exists, action });
+        }
         match kind {
             ObjectKind::Index if self.at_word("split") || self.at_word("unsplit") => {
                 self.split(kind, name, if_exists)
+            }
+            ObjectKind::Index if self.accept_words(&["attach", "partition"]) => {
+                Ok(Stmt::AttachIndex { parent: name, index: self.object_name()? })
             }
             ObjectKind::Index => self.unsupported("this form of ALTER INDEX"),
             ObjectKind::MaterializedView => {

@@ -22,6 +22,12 @@ impl Parser<'_> {
             CommentOn::Extension(self.name()?)
         } else if self.accept_word("collation") {
             CommentOn::Collation(self.object_name()?)
+        } else if let Some(class) = self.routine_class() {
+            CommentOn::Routine(self.routine_ref(class)?)
+        } else if self.accept_word("trigger") {
+            CommentOn::Trigger(self.name_on_table()?)
+        } else if self.accept_word("policy") {
+            CommentOn::Policy(self.name_on_table()?)
         } else if self.accept_word("column") {
             CommentOn::Column(self.qualified_column()?)
         } else if self.accept_word("database") {

@@ -2,7 +2,9 @@
 
 use super::cursor::Parser;
 use super::lexer::Tok;
-use crate::ast::{ColumnConstraint, ConstraintClause, ConstraintClauseKind, Ident};
+use crate::ast::{
+    ColumnConstraint, ConstraintClause, ConstraintClauseKind, ExclusionClause, Ident,
+};
 use crate::error::Result;
 use catalog::{ForeignKeyAction, ForeignKeyMatch};
 
@@ -80,13 +82,37 @@ impl Parser<'_> {
         } else if self.at_word("exclude")
             && (self.peek_at(1) == &Tok::LParen || self.word_at(1, "using"))
         {
-            return Err(crate::PlanError::unsupported("EXCLUDE"));
+            ConstraintClauseKind::Exclusion(self.exclusion()?)
         } else if name.is_some() {
             return Err(self.unexpected());
         } else {
             return Ok(None);
         };
         self.constraint_attributes(name, kind).map(Some)
+    }
+
+    fn exclusion(&mut self) -> Result<ExclusionClause> {
+        self.expect_word("exclude")?;
+        let method = self.accept_word("using").then(|| self.name()).transpose()?;
+        let element = |p: &mut Self| {
+            let element = p.index_element()?;
+            p.expect_word("with")?;
+            Ok((element, p.operator_name()?))
+        };
+        let elements = self.parenthesised(|p| p.list(element))?;
+        let include = if self.accept_word("include") { self.name_list()? } else { Vec::new() };
+        self.index_parameters()?;
+        Ok(ExclusionClause { method, elements, include, filter: self.condition_after(&["where"])? })
+    }
+
+    /// `&&` or `OPERATOR(pg_catalog.&&)`.
+    pub(super) fn operator_name(&mut self) -> Result<String> {
+        if self.accept_word("operator") {
+            return Ok(self.qualified_operator()?.name);
+        }
+        let Tok::Op(name) = self.peek() else { return Err(self.unexpected()) };
+        self.advance();
+        Ok(if name == "!=" { "<>" } else { name }.to_owned())
     }
 
     fn key_constraint(&mut self, primary: bool) -> Result<ConstraintClauseKind> {
@@ -174,6 +200,7 @@ impl Parser<'_> {
             name,
             kind,
             not_valid: false,
+            no_inherit: false,
             deferrable: false,
             initially_deferred: false,
         };
@@ -190,6 +217,7 @@ impl Parser<'_> {
             } else if self.accept_words(&["not", "valid"]) {
                 clause.not_valid = true;
             } else if self.accept_words(&["no", "inherit"]) {
+                clause.no_inherit = true;
                 self.ignore("NO INHERIT", "there is no table inheritance");
             } else {
                 return Ok(clause);

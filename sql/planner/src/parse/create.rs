@@ -5,7 +5,7 @@ use super::lexer::Tok;
 use crate::ast::{
     ColumnClause, CreateAsSource, CreateIndexStmt, CreateSequenceStmt, CreateTableAsStmt,
     CreateTableStmt, Expr, Ident, IndexElement, ObjectName, OptionValue, SequenceOption, Stmt,
-    StoredText, TableElement,
+    StoredText, TableElement, TableRef,
 };
 use crate::error::Result;
 use catalog::CheckOption;
@@ -48,14 +48,13 @@ impl Parser<'_> {
             "access" => self.unsupported("CREATE ACCESS METHOD"),
             "recursive" => self.unsupported("CREATE RECURSIVE VIEW"),
             "materialized" => self.create_materialized_view(),
-            "function" => self.unsupported("CREATE FUNCTION"),
-            "procedure" => self.unsupported("CREATE PROCEDURE"),
-            "trigger" | "constraint" => self.unsupported("CREATE TRIGGER"),
+            "function" | "procedure" => self.create_routine(or_replace),
+            "trigger" | "constraint" => self.create_trigger(or_replace),
             "event" => self.unsupported("CREATE EVENT TRIGGER"),
             "type" => self.create_type(),
             "domain" => self.create_domain(),
             "extension" => self.create_extension(),
-            "aggregate" => self.unsupported("CREATE AGGREGATE"),
+            "aggregate" => self.create_aggregate(or_replace),
             "operator" => self.unsupported("CREATE OPERATOR"),
             "cast" => self.unsupported("CREATE CAST"),
             "collation" => self.create_collation(),
@@ -63,7 +62,7 @@ impl Parser<'_> {
             "foreign" => self.unsupported("CREATE FOREIGN TABLE"),
             "server" => self.unsupported("CREATE SERVER"),
             "language" | "trusted" | "procedural" => self.unsupported("CREATE LANGUAGE"),
-            "policy" => self.unsupported("CREATE POLICY"),
+            "policy" => self.create_policy(),
             "publication" => self.unsupported("CREATE PUBLICATION"),
             "subscription" => self.unsupported("CREATE SUBSCRIPTION"),
             "rule" => self.unsupported("CREATE RULE"),
@@ -80,19 +79,19 @@ impl Parser<'_> {
         self.expect_word("table")?;
         let if_not_exists = self.if_not_exists();
         let name = self.new_relation_name(temporary)?;
-        if self.at_words(&["partition", "of"]) {
-            return self.unsupported("PARTITION OF");
-        }
         if self.at_word("of") {
             return self.unsupported("CREATE TABLE OF");
         }
-        let (columns, elements) = self.table_elements()?;
+        let ((columns, elements), partition_of) = if self.accept_words(&["partition", "of"]) {
+            let (parent, elements) = (self.object_name()?, self.partition_elements()?);
+            ((Vec::new(), Some(elements)), Some((parent, self.partition_bound()?)))
+        } else {
+            (self.table_elements()?, None)
+        };
         if self.at_word("inherits") {
             return self.unsupported("INHERITS");
         }
-        if self.at_words(&["partition", "by"]) {
-            return self.unsupported("PARTITION BY");
-        }
+        let partition_by = self.partition_by()?;
         if self.accept_word("using") {
             self.table_access_method()?;
         }
@@ -110,7 +109,7 @@ impl Parser<'_> {
         if self.accept_word("tablespace") {
             self.tablespace()?;
         }
-        if self.accept_word("as") {
+        if partition_by.is_none() && partition_of.is_none() && self.accept_word("as") {
             let query = CreateAsSource::Query(Box::new(self.query_or_execute()?));
             let with_data = self.data_clause()?;
             return Ok(Stmt::CreateTableAs(Box::new(CreateTableAsStmt {
@@ -131,6 +130,8 @@ impl Parser<'_> {
             unlogged,
             elements,
             options,
+            partition_by,
+            partition_of,
         })))
     }
 
@@ -293,6 +294,9 @@ impl Parser<'_> {
                     Tok::Str(v) | Tok::Word(v) | Tok::Quoted(v) | Tok::Int(v) | Tok::Decimal(v) => {
                         v.clone()
                     }
+                    Tok::Op(_) if name.starts_with("n_distinct") => {
+                        return Ok((name, p.signed_number()?));
+                    }
                     Tok::Op(sign) if sign == "-" => {
                         return Err(crate::PlanError::unsupported("a negative storage parameter"));
                     }
@@ -405,7 +409,7 @@ impl Parser<'_> {
             false => Some(self.name()?),
         };
         self.expect_word("on")?;
-        let table = self.relation_name()?;
+        let TableRef { name: table, only } = self.table_ref()?;
         let method = match self.accept_word("using") {
             true => Some(self.name()?),
             false => None,
@@ -427,6 +431,7 @@ impl Parser<'_> {
         Ok(Stmt::CreateIndex(Box::new(CreateIndexStmt {
             name,
             table,
+            only,
             unique,
             concurrently,
             if_not_exists,
@@ -438,14 +443,20 @@ impl Parser<'_> {
         })))
     }
 
-    fn index_element(&mut self) -> Result<IndexElement> {
+    /// A column or an expression, with its collation and operator class.
+    pub(super) fn unordered_element(&mut self) -> Result<IndexElement> {
         let key = self.stored(Self::expr)?;
         let has_class = matches!(self.peek(), Tok::Word(_) | Tok::Quoted(_))
-            && !self.at_one_of(&["asc", "desc", "nulls"]);
+            && !self.at_one_of(&["asc", "desc", "nulls", "with"]);
         let class = has_class.then(|| self.object_name()).transpose()?;
         if has_class && self.peek() == &Tok::LParen {
-            return Err(crate::PlanError::unsupported("an operator class with parameters"));
+            self.operator_class_parameters()?;
         }
+        Ok(IndexElement { key, class, descending: false, nulls_first: None })
+    }
+
+    pub(super) fn index_element(&mut self) -> Result<IndexElement> {
+        let element = self.unordered_element()?;
         let descending = self.accept_one_of(&["asc", "desc"]) == Some(1);
         let nulls_first = match self.accept_word("nulls") {
             true => match self.accept_one_of(&["first", "last"]) {
@@ -454,7 +465,7 @@ impl Parser<'_> {
             },
             false => None,
         };
-        Ok(IndexElement { key, class, descending, nulls_first })
+        Ok(IndexElement { descending, nulls_first, ..element })
     }
 
     // ---- databases and schemas ----

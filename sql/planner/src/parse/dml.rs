@@ -4,7 +4,7 @@ use super::cursor::Parser;
 use super::lexer::Tok;
 use crate::ast::{
     AssignedColumn, Assignment, ConflictTarget, Delete, Expr, Ident, Indirection, Insert,
-    InsertFrom, OnConflictClause, Overriding, SelectItem, Update, With,
+    InsertFrom, OnConflictClause, Overriding, SelectItem, TableRef, Update, With,
 };
 use crate::error::Result;
 
@@ -148,23 +148,23 @@ impl Parser<'_> {
 
     pub(super) fn update(&mut self, with: Option<With>) -> Result<Update> {
         self.expect_word("update")?;
-        let table = self.relation_name()?;
+        let TableRef { name: table, only } = self.table_ref()?;
         let alias = self.target_alias("set")?;
         self.expect_word("set")?;
         let set = self.assignments()?;
         let from = if self.accept_word("from") { self.from_list()? } else { Vec::new() };
         let (filter, current_of) = self.where_clause()?;
         let returning = self.returning()?;
-        Ok(Update { with, table, alias, set, from, filter, current_of, returning })
+        Ok(Update { with, table, only, alias, set, from, filter, current_of, returning })
     }
 
     pub(super) fn delete(&mut self, with: Option<With>) -> Result<Delete> {
         self.expect_words(&["delete", "from"])?;
-        let table = self.relation_name()?;
+        let TableRef { name: table, only } = self.table_ref()?;
         let alias = self.target_alias("using")?;
         let using = if self.accept_word("using") { self.from_list()? } else { Vec::new() };
         let (filter, current_of) = self.where_clause()?;
         let returning = self.returning()?;
-        Ok(Delete { with, table, alias, using, filter, current_of, returning })
+        Ok(Delete { with, table, only, alias, using, filter, current_of, returning })
     }
 }

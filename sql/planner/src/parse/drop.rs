@@ -20,6 +20,12 @@ impl Parser<'_> {
             }
             return Ok(Stmt::DropDatabase { name, if_exists, force });
         }
+        if let Some(class) = self.routine_class() {
+            return self.drop_routines(class);
+        }
+        if self.at_one_of(&["trigger", "policy"]) {
+            return self.drop_trigger_or_policy();
+        }
         if self.at_word("owned") {
             return self.drop_owned();
         }
@@ -65,12 +71,7 @@ impl Parser<'_> {
 
     fn drop_other(&mut self) -> Result<Stmt> {
         let known = [
-            ("function", "DROP FUNCTION"),
-            ("procedure", "DROP PROCEDURE"),
-            ("trigger", "DROP TRIGGER"),
-            ("aggregate", "DROP AGGREGATE"),
             ("operator", "DROP OPERATOR"),
-            ("policy", "DROP POLICY"),
             ("publication", "DROP PUBLICATION"),
             ("rule", "DROP RULE"),
             ("tablespace", "DROP TABLESPACE"),
@@ -80,7 +81,6 @@ impl Parser<'_> {
             ("event", "DROP EVENT TRIGGER"),
             ("foreign", "DROP FOREIGN TABLE"),
             ("language", "DROP LANGUAGE"),
-            ("routine", "DROP ROUTINE"),
             ("server", "DROP SERVER"),
             ("statistics", "DROP STATISTICS"),
             ("subscription", "DROP SUBSCRIPTION"),

@@ -212,7 +212,7 @@ impl Parser<'_> {
     }
 
     /// `(pg_catalog.+)`, after the word OPERATOR.
-    fn qualified_operator(&mut self) -> Result<Operator> {
+    pub(super) fn qualified_operator(&mut self) -> Result<Operator> {
         self.parenthesised(|p| {
             while !matches!(p.peek(), Tok::Op(_)) {
                 p.label()?;

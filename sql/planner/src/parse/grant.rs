@@ -3,15 +3,19 @@
 use super::cursor::Parser;
 use super::lexer::Tok;
 use crate::PlanError;
-use crate::ast::{GrantOn, GrantStmt, Ident, PrivilegeItem, RoleSpec, Stmt};
+use crate::ast::{GrantOn, GrantStmt, Ident, PrivilegeItem, RoleSpec, RoutineClass, Stmt};
 use crate::error::Result;
 use catalog::SecurableKind;
 
+/// In the singular and in the plural.
+const ROUTINES: [(&str, &str, RoutineClass); 3] = [
+    ("function", "functions", RoutineClass::Function),
+    ("procedure", "procedures", RoutineClass::Procedure),
+    ("routine", "routines", RoutineClass::Routine),
+];
+
 /// Kinds of object that have no privileges here, by their first word.
-const OTHER_OBJECTS: [(&str, &str); 10] = [
-    ("function", "FUNCTION"),
-    ("procedure", "PROCEDURE"),
-    ("routine", "ROUTINE"),
+const OTHER_OBJECTS: [(&str, &str); 7] = [
     ("type", "TYPE"),
     ("domain", "DOMAIN"),
     ("language", "LANGUAGE"),
@@ -150,17 +154,18 @@ impl Parser<'_> {
     }
 
     fn grant_on(&mut self) -> Result<GrantOn> {
+        for (one, many, class) in ROUTINES {
+            if self.accept_words(&["all", many, "in", "schema"]) {
+                return Ok(GrantOn::AllRoutinesInSchema(class, self.names()?));
+            }
+            if self.accept_kind(one) {
+                return Ok(GrantOn::Routines(self.list(|p| p.routine_ref(class))?));
+            }
+        }
         if self.accept_word("all") {
-            let kind = match self.accept_one_of(&[
-                "tables",
-                "sequences",
-                "functions",
-                "procedures",
-                "routines",
-            ]) {
+            let kind = match self.accept_one_of(&["tables", "sequences"]) {
                 Some(0) => SecurableKind::Table,
-                Some(1) => SecurableKind::Sequence,
-                Some(_) => SecurableKind::Function,
+                Some(_) => SecurableKind::Sequence,
                 None => return Err(self.unexpected()),
             };
             self.expect_word("in")?;

@@ -2,7 +2,7 @@
 
 use super::cursor::Parser;
 use super::lexer::Tok;
-use crate::ast::{Merge, MergeAction, MergeClause, With};
+use crate::ast::{Merge, MergeAction, MergeClause, TableRef, With};
 use crate::error::{PlanError, Result};
 
 const CLAUSES_MAX: usize = 1000;
@@ -10,7 +10,7 @@ const CLAUSES_MAX: usize = 1000;
 impl Parser<'_> {
     pub(super) fn merge(&mut self, with: Option<With>) -> Result<Merge> {
         self.expect_words(&["merge", "into"])?;
-        let table = self.relation_name()?;
+        let TableRef { name: table, only } = self.table_ref()?;
         let alias = self.target_alias("using")?;
         self.expect_word("using")?;
         let source = self.from_item()?;
@@ -24,7 +24,7 @@ impl Parser<'_> {
             }
             clauses.push(self.merge_clause()?);
         }
-        Ok(Merge { with, table, alias, source, on, clauses })
+        Ok(Merge { with, table, only, alias, source, on, clauses })
     }
 
     fn merge_clause(&mut self) -> Result<MergeClause> {

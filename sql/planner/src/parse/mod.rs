@@ -12,6 +12,8 @@
 //! drop.rs      DROP                           comment.rs    COMMENT ON
 //! constraints.rs  constraints of columns and tables
 //! grant.rs     privileges                     jobs.rs       BACKUP, RESTORE, CANCEL JOB
+//! routines.rs  functions, CALL, DO            triggers.rs   triggers and policies
+//! partitions.rs  partition keys and bounds
 //! role.rs      roles                          fingerprint.rs  a statement without its literals
 //! ```
 //!
@@ -37,15 +39,20 @@ mod jobs;
 pub(crate) mod lexer;
 mod merge;
 mod options;
+mod partitions;
 mod query;
 mod role;
+mod routines;
 mod scanner;
 mod session;
 mod statement;
+mod triggers;
 mod types;
 mod utility;
 
 pub use fingerprint::Fingerprint;
+pub(crate) use options::set_view_option;
+pub(crate) use routines::parallel_named;
 pub(crate) use utility::option_is_on;
 
 use crate::ast::Stmt;
@@ -92,6 +99,7 @@ pub fn parse_one(sql: &str) -> Result<Statement> {
             fingerprint: Fingerprint::default(),
             ast: Arc::new(Stmt::Empty),
             as_of: None,
+            scope: None,
             ignored: Vec::new(),
         }),
         1 => Ok(statements.remove(0)),
@@ -99,6 +107,13 @@ pub fn parse_one(sql: &str) -> Result<Statement> {
             "cannot insert multiple commands into a prepared statement",
         )),
     }
+}
+
+/// The statements of `BEGIN ATOMIC ... END`. `RETURN expression` becomes a SELECT.
+pub fn parse_standard_body(sql: &str) -> Result<Vec<Statement>> {
+    let tokens = tokenize(sql)?;
+    Parser::new(sql, &tokens, &|| Ok(()))
+        .standard_body(|p| p.statement_with_text(Parser::body_statement))
 }
 
 /// An expression alone: a default, a check.
@@ -135,14 +150,21 @@ pub(crate) fn identifiers(text: &str) -> Option<Vec<String>> {
 }
 
 impl Parser<'_> {
-    /// A statement with its own text; positions inside count from its start.
     fn nested_statement(&mut self) -> Result<Statement> {
+        self.statement_with_text(Self::statement)
+    }
+
+    /// A statement with its own text; positions inside count from its start.
+    fn statement_with_text(
+        &mut self,
+        statement: fn(&mut Self) -> Result<Stmt>,
+    ) -> Result<Statement> {
         let outer = self.base;
         let (first, start) = (self.at, self.token().start);
         self.base = start;
         let outer_as_of = self.as_of.take();
         let ignored_before = self.ignored.len();
-        let ast = self.nested(|p| p.statement())?;
+        let ast = self.nested(statement)?;
         let as_of = std::mem::replace(&mut self.as_of, outer_as_of);
         self.base = outer;
         Ok(Statement {
@@ -150,6 +172,7 @@ impl Parser<'_> {
             offset: self.positions.of(start) - 1,
             fingerprint: Fingerprint::of(self.sql, &self.tokens[first..self.at]),
             ast: Arc::new(ast),
+            scope: None,
             as_of,
             ignored: self.ignored.split_off(ignored_before),
         })

@@ -16,8 +16,8 @@ const INDEX_PARAMETERS: [&str; 7] = [
     "gin_pending_list_limit",
     "pages_per_range",
 ];
-/// <https://www.postgresql.org/docs/15/sql-createview.html>
-const VIEW_PARAMETERS: [&str; 3] = ["check_option", "security_barrier", "security_invoker"];
+const OPERATOR_CLASS_PARAMETERS: [&str; 4] =
+    ["false_positive_rate", "n_distinct_per_range", "siglen", "values_per_range"];
 
 const ONE_LAYOUT: &str = "all tables and indexes are stored in the same way";
 pub(super) const SAME_STATISTICS: &str = "ANALYZE treats all columns in the same way";
@@ -89,20 +89,17 @@ impl Parser<'_> {
         Ok(())
     }
 
+    pub(super) fn operator_class_parameters(&mut self) -> Result<()> {
+        for (name, _) in self.known_options(&OPERATOR_CLASS_PARAMETERS)? {
+            self.ignore(format_args!("operator class parameter \"{name}\""), ONE_LAYOUT);
+        }
+        Ok(())
+    }
+
     pub(super) fn view_parameters(&mut self) -> Result<catalog::ViewOptions> {
         let mut options = catalog::ViewOptions::default();
-        for (name, value) in self.known_options(&VIEW_PARAMETERS)? {
-            match name.as_str() {
-                "security_barrier" => options.security_barrier = !is_off(&value),
-                "security_invoker" => options.security_invoker = !is_off(&value),
-                _ => {
-                    let mut all = [CheckOption::Local, CheckOption::Cascaded].into_iter();
-                    let message = format!("invalid value for enum option \"{name}\": {value}");
-                    let option = all.find(|option| value.eq_ignore_ascii_case(option.name()));
-                    options.check_option =
-                        Some(option.ok_or_else(|| PlanError::new("22023", message))?);
-                }
-            }
+        for (name, value) in self.storage_options()? {
+            set_view_option(&mut options, &name, Some(&value))?;
         }
         Ok(options)
     }
@@ -124,6 +121,27 @@ impl Parser<'_> {
             }
         }
     }
+}
+
+/// `None` resets the option. <https://www.postgresql.org/docs/15/sql-createview.html>
+pub(crate) fn set_view_option(
+    options: &mut catalog::ViewOptions,
+    name: &str,
+    value: Option<&str>,
+) -> Result<()> {
+    let check_option = |value: &str| {
+        let mut all = [CheckOption::Local, CheckOption::Cascaded].into_iter();
+        let message = format!("invalid value for enum option \"{name}\": {value}");
+        all.find(|option| value.eq_ignore_ascii_case(option.name()))
+            .ok_or_else(|| PlanError::new("22023", message))
+    };
+    match name {
+        "security_barrier" => options.security_barrier = !value.is_none_or(is_off),
+        "security_invoker" => options.security_invoker = !value.is_none_or(is_off),
+        "check_option" => options.check_option = value.map(check_option).transpose()?,
+        _ => return Err(PlanError::new("22023", format!("unrecognized parameter \"{name}\""))),
+    }
+    Ok(())
 }
 
 fn is_off(value: &str) -> bool {

@@ -5,7 +5,7 @@ use super::lexer::Tok;
 use crate::ast::{
     ColumnDefItem, CteBody, CteDef, Distinct, Expr, ExprKind, FromItem, GroupItem, Ident,
     IntoTable, JoinCondition, JoinType, Locking, ObjectName, Pos, Query, SampleClause, Select,
-    SelectItem, SetExpr, TableAlias, With,
+    SelectItem, SetExpr, TableAlias, TableRef, With,
 };
 use crate::error::Result;
 use crate::plan::{RowLockWait, SetOperator};
@@ -212,10 +212,10 @@ impl Parser<'_> {
     fn table_command(&mut self) -> Result<SetExpr> {
         let pos = self.pos();
         self.advance();
-        let name = self.relation_name()?;
+        let TableRef { name, only } = self.table_ref()?;
         let mut select = empty_select(pos);
         select.items.push(SelectItem::Star { qualifier: Vec::new(), pos });
-        select.from.push(FromItem::Table { name, alias: None, sample: None });
+        select.from.push(FromItem::Table { name, only, alias: None, sample: None });
         Ok(SetExpr::Select(Box::new(select)))
     }
 
@@ -480,10 +480,14 @@ impl Parser<'_> {
         if lateral {
             return Err(self.unexpected());
         }
-        let name = self.relation_name()?;
+        let TableRef { name, only } = self.table_ref()?;
         let alias = self.table_alias()?;
         let sample = self.sample()?;
-        Ok(FromItem::Table { name, alias, sample })
+        Ok(FromItem::Table { name, only, alias, sample })
+    }
+
+    pub(super) fn table_ref(&mut self) -> Result<TableRef> {
+        Ok(TableRef { only: self.at_word("only"), name: self.relation_name()? })
     }
 
     /// `name`, `ONLY name`, `ONLY (name)`, `name *`.
@@ -640,4 +644,19 @@ fn empty_select(pos: u32) -> Select {
 
 fn is_bare(query: &Query) -> bool {
     query.order.is_empty() && query.limit.is_none() && query.offset.is_none()
+}
+
+/// `SELECT expr`
+pub(super) fn select_of(expr: Expr) -> Query {
+    let mut select = empty_select(expr.pos);
+    select.items.push(SelectItem::Expr { expr, alias: None });
+    Query {
+        with: None,
+        body: SetExpr::Select(Box::new(select)),
+        order: Vec::new(),
+        limit: None,
+        offset: None,
+        with_ties: false,
+        locking: Vec::new(),
+    }
 }

@@ -277,7 +277,7 @@ impl Parser<'_> {
     pub(super) fn lock_table(&mut self) -> Result<Stmt> {
         self.expect_word("lock")?;
         self.accept_word("table");
-        let tables = self.list(|p| p.relation_name())?;
+        let tables = self.list(Self::table_ref)?;
         let mut mode = TableLockMode::AccessExclusive;
         if self.accept_word("in") {
             let modes: [(&[&str], TableLockMode); 8] = [
@@ -301,7 +301,7 @@ impl Parser<'_> {
     pub(super) fn truncate(&mut self) -> Result<Stmt> {
         self.expect_word("truncate")?;
         self.accept_word("table");
-        let tables = self.list(|p| p.relation_name())?;
+        let tables = self.list(Self::table_ref)?;
         let restart_identity = self.accept_words(&["restart", "identity"]);
         if !restart_identity {
             self.accept_words(&["continue", "identity"]);
