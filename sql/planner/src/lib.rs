@@ -26,13 +26,21 @@ pub mod optimize;
 mod parse;
 pub mod plan;
 mod position;
+mod variables;
 
-pub use bind::deparse::{check_definition, domain_check, print_definition, respell_definition};
-pub use bind::{bind, constant, type_named};
+pub use bind::deparse::{
+    bind_trigger_condition, check_definition, domain_check, print_definition, respell_definition,
+    routines_called,
+};
+pub use bind::{
+    bind, body_statements, bound_routine, column_type, constant, conversion, partition_constraint,
+    partition_tree, type_named,
+};
 pub use error::{PlanError, Result};
 pub use parse::lexer::{Tok, Token, tokenize};
 pub use parse::{Fingerprint, parse, parse_interruptible, parse_one};
 pub use plan::*;
+pub use variables::{VariableConflict, VariableName, VariableType, Variables};
 
 use std::sync::Arc;
 
@@ -49,6 +57,7 @@ pub struct Statement {
     pub(crate) as_of: Option<Arc<str>>,
     /// Warnings about options that the parser has dropped.
     pub(crate) ignored: Vec<String>,
+    pub(crate) scope: Option<variables::RoutineScope>,
 }
 
 /// The text of a warning about an option that has no effect.
@@ -89,5 +98,7 @@ pub struct BindContext<'a> {
     pub session_user: &'a str,
     /// What `user` may do. `search_path` must hold only schemas that it may use.
     pub rights: &'a catalog::Rights,
+    /// The setting `row_security`. If it is off, a policy that would apply is an error.
+    pub row_security: bool,
     pub interrupt: Interrupt<'a>,
 }

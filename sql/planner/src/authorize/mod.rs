@@ -4,12 +4,14 @@
 //! ```text
 //! mod.rs     rows and columns that the binder has noted; maintenance and range commands
 //! schema.rs  schema changes
+//! programs.rs  routines and triggers
 //! roles.rs   CREATE, ALTER and DROP ROLE, and memberships
 //! ```
 //!
 //! The rules and messages are those of PostgreSQL 15. What depends on values is checked when it runs: the sequence
 //! functions, signals, SET ROLE. GRANT depends on the ACL that it changes, and the catalog checks it.
 
+mod programs;
 mod roles;
 mod schema;
 
@@ -71,6 +73,8 @@ impl Authorizer<'_> {
             | Plan::DeclareCursor(_) => self.rows(),
             // What PREPARE and EXECUTE name is bound, and checked, by itself. The session checks jobs.
             Plan::Empty
+            | Plan::Call(_)
+            | Plan::Do(_)
             | Plan::Job(_)
             | Plan::Txn(_)
             | Plan::Session(_)
@@ -120,8 +124,12 @@ impl Authorizer<'_> {
                     TableLockMode::RowExclusive => Privileges::INSERT | changes,
                     _ => changes,
                 };
+                // The privilege on a partitioned table covers its partitions.
+                let is_covered =
+                    |oid: Oid| self.catalog.ancestors(oid).any(|own| tables.contains(&own.oid));
                 tables
                     .iter()
+                    .filter(|table| !is_covered(**table))
                     .try_for_each(|table| self.require(any_of, Securable::Relation(*table)))
             }
             UtilityPlan::Checkpoint if !self.rights.inherits(predefined::CHECKPOINT) => Err(

@@ -6,7 +6,7 @@ use crate::plan::{
     AlterDatabase, AlterRelation, AlterSchema, AlterTable, CommentTarget, DdlPlan, NewConstraint,
     ObjectKind,
 };
-use catalog::change::{AutoIncrement, TypeChange};
+use catalog::change::{AutoIncrement, TriggerSelector, TypeChange};
 use catalog::{
     CatalogError, NewColumn, NewForeignKey, NewTable, Oid, Privileges, Rights, Securable,
 };
@@ -28,12 +28,23 @@ impl Authorizer<'_> {
                 owner.map_or(Ok(()), |owner| self.require_member(owner))
             }
             DdlPlan::AlterSchema { schema, action } => self.alter_schema(*schema, action),
-            DdlPlan::CreateTable { table, .. } => self.create_table(table),
+            DdlPlan::CreateTable { table, partition_of, .. } => {
+                self.create_table(table)?;
+                partition_of
+                    .iter()
+                    .try_for_each(|(parent, _)| self.require_owner(Securable::Relation(*parent)))
+            }
+            DdlPlan::Routine(change) => self.change_routine(change),
+            DdlPlan::Trigger(relation, change) => self.change_trigger(*relation, change),
+            DdlPlan::Policy(table, _) => self.require_owner(Securable::Relation(*table)),
+            DdlPlan::AttachIndex { parent, index } => [parent, index]
+                .into_iter()
+                .try_for_each(|own| self.require_owner(Securable::Relation(*own))),
             DdlPlan::CreateTableAs { table, with_data, .. } => {
                 self.create_table(table)?;
                 if *with_data { self.rows() } else { Ok(()) }
             }
-            DdlPlan::AlterTable { table, actions } => {
+            DdlPlan::AlterTable { table, actions, .. } => {
                 self.require_owner(Securable::Relation(*table))?;
                 actions.iter().try_for_each(|action| self.alter_table(*table, action))
             }
@@ -161,7 +172,9 @@ impl Authorizer<'_> {
     fn alter_table(&self, table: Oid, action: &AlterTable) -> Result<()> {
         let schema = self.schema_of(table);
         let constraint = |constraint: &NewConstraint| match constraint {
-            NewConstraint::PrimaryKey(_) | NewConstraint::Unique(_) => self.create_in(schema),
+            NewConstraint::PrimaryKey(_)
+            | NewConstraint::Unique(_)
+            | NewConstraint::Exclusion(_) => self.create_in(schema),
             NewConstraint::ForeignKey(key) => self.reference(key),
             NewConstraint::UsingIndex { index, .. } => {
                 self.require_owner(Securable::Relation(*index))
@@ -177,6 +190,10 @@ impl Authorizer<'_> {
             AlterTable::AddIdentity { auto, .. } => {
                 self.create_in(sequence_schema(auto).unwrap_or(schema))
             }
+            AlterTable::AttachPartition(partition, _) => {
+                self.require_owner(Securable::Relation(*partition))
+            }
+            AlterTable::EnableTriggers(TriggerSelector::All, _) => self.switch_all_triggers(table),
             AlterTable::Owner(role) => self.give_away(table, *role),
             _ => Ok(()),
         }
@@ -186,7 +203,7 @@ impl Authorizer<'_> {
         self.require_owner(Securable::Relation(relation))?;
         match action {
             AlterRelation::Rename(_) => self.create_in(self.schema_of(relation)),
-            AlterRelation::RenameColumn { .. } => Ok(()),
+            AlterRelation::RenameColumn { .. } | AlterRelation::ViewOptions(_) => Ok(()),
             AlterRelation::SetSchema(schema) => self.create_in(*schema),
             AlterRelation::Owner(role) => self.give_away(relation, *role),
         }
@@ -273,7 +290,7 @@ impl Authorizer<'_> {
         }
     }
 
-    fn may_own_in(&self, to: Oid, schema: Oid) -> Result<()> {
+    pub(super) fn may_own_in(&self, to: Oid, schema: Oid) -> Result<()> {
         self.require_member(to)?;
         let schema = Securable::Schema(schema);
         Ok(Rights::of(to, self.database, self.catalog).require(
@@ -316,7 +333,13 @@ impl Authorizer<'_> {
                 })?;
             }
             if cascade {
-                pending.extend(self.catalog.referenced_by(table).map(|(holder, ..)| holder.oid));
+                let related = self
+                    .catalog
+                    .partition_tree(table)
+                    .into_iter()
+                    .chain(self.catalog.ancestors(table));
+                let keys = related.flat_map(|own| self.catalog.referenced_by(own.oid));
+                pending.extend(keys.map(|(holder, ..)| holder.oid));
             }
         }
         Ok(())
@@ -338,7 +361,10 @@ impl Authorizer<'_> {
             CommentTarget::Extension(oid) => return self.require_extension_owner(oid),
             CommentTarget::Database(oid) => Securable::Database(oid),
             CommentTarget::Schema(oid) => Securable::Schema(oid),
+            CommentTarget::Routine(oid) => Securable::Routine(oid),
             CommentTarget::Relation(relation)
+            | CommentTarget::Trigger { relation, .. }
+            | CommentTarget::Policy { table: relation, .. }
             | CommentTarget::Type(relation)
             | CommentTarget::Column { relation, .. } => Securable::Relation(relation),
             CommentTarget::Constraint(oid) => Securable::Relation(
@@ -348,7 +374,7 @@ impl Authorizer<'_> {
         })
     }
 
-    fn create_in(&self, schema: Oid) -> Result<()> {
+    pub(super) fn create_in(&self, schema: Oid) -> Result<()> {
         if !catalog::temporary::is_temporary(schema) {
             return self.require(Privileges::CREATE, Securable::Schema(schema));
         }

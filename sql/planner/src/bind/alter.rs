@@ -76,7 +76,7 @@ impl Binder<'_> {
                 actions.push(action);
             }
         }
-        Ok(ddl(DdlPlan::AlterTable { table: table.oid, actions }, "ALTER TABLE"))
+        Ok(ddl(DdlPlan::AlterTable { table: table.oid, actions, only: stmt.only }, "ALTER TABLE"))
     }
 
     fn alter_table_action(
@@ -121,6 +121,9 @@ impl Binder<'_> {
                     if_exists: *if_exists,
                     cascade: *cascade,
                 }
+            }
+            A::AddConstraint(clause) if clause.no_inherit && table.is_partitioned() => {
+                return Err(super::ddl::partition::no_inherit_on_partitioned(&table.name));
             }
             A::AddConstraint(clause) => {
                 AlterTable::AddConstraint(self.new_constraint(clause, name, &table.name, row)?)
@@ -222,6 +225,24 @@ impl Binder<'_> {
                 AlterTable::SetOptions(options.clone())
             }
             A::Owner(role) => AlterTable::Owner(self.role(role)?),
+            A::EnableTriggers(selector, enabled) => {
+                AlterTable::EnableTriggers(selector.clone(), *enabled)
+            }
+            A::EnableRowSecurity(on) => AlterTable::EnableRowSecurity(*on),
+            A::ForceRowSecurity(on) => AlterTable::ForceRowSecurity(*on),
+            A::AttachPartition(partition, bound) => {
+                let bound = self.new_bound(bound, table)?;
+                AlterTable::AttachPartition(self.target(partition)?.oid, bound)
+            }
+            A::DetachPartition { partition, concurrently } => {
+                if *concurrently {
+                    self.ignore(
+                        "CONCURRENTLY",
+                        "queries of the table wait until the partition is detached",
+                    );
+                }
+                AlterTable::DetachPartition(self.target(partition)?.oid)
+            }
             A::Nothing => return Ok(None),
             A::Unsupported(feature) => return Err(PlanError::unsupported(feature)),
         }))
@@ -233,7 +254,11 @@ impl Binder<'_> {
         let expr = self.stored_expr(sql, super::scope::Scope::default(), Clause::Default)?;
         let expr = self.resolver.coerce(expr, &column.ty, CoercionContext::Assignment)?;
         // What only the session knows is computed by the executor, for each row.
-        if expr.is_volatile() || expr.reads_session() || !expr.is_row_independent() {
+        if expr.is_volatile()
+            || expr.reads_session()
+            || expr.calls_routine()
+            || !expr.is_row_independent()
+        {
             return Ok(None);
         }
         Ok(Some(expr.eval(&[], self.resolver.ctx)?))
@@ -285,6 +310,9 @@ impl Binder<'_> {
             AlterObjectAction::RenameColumn { from, to } => {
                 AlterRelation::RenameColumn { from: from.name.clone(), to: to.name.clone() }
             }
+            AlterObjectAction::ViewOptions(changes) => {
+                AlterRelation::ViewOptions(self.view_options(relation, changes)?)
+            }
             AlterObjectAction::SetSchema(schema) => {
                 AlterRelation::SetSchema(self.schema(&schema.name, schema.pos)?)
             }
@@ -302,7 +330,9 @@ impl Binder<'_> {
         let action = match action {
             AlterObjectAction::Rename(to) => AlterSchema::Rename(to.name.clone()),
             AlterObjectAction::Owner(role) => AlterSchema::Owner(self.role(role)?),
-            AlterObjectAction::RenameColumn { .. } | AlterObjectAction::SetSchema(_) => {
+            AlterObjectAction::RenameColumn { .. }
+            | AlterObjectAction::SetSchema(_)
+            | AlterObjectAction::ViewOptions(_) => {
                 return Err(PlanError::unsupported("this ALTER SCHEMA"));
             }
         };

@@ -1,9 +1,18 @@
 //! The other schema statements: schemas, sequences, DROP, COMMENT.
 
+mod aggregate;
+mod like;
+pub(super) mod partition;
+mod policy;
+mod routine;
+mod signature;
+mod trigger;
+
 use super::Binder;
 use super::alter::ddl;
 use crate::ast::{
-    CommentOn, CreateSequenceStmt, Ident, ObjectName, RoleSpec, SequenceOption, Stmt, TypeName,
+    CommentOn, CreateSequenceStmt, Ident, ObjectName, RoleSpec, SequenceOption, Stmt, TableRef,
+    TypeName,
 };
 use crate::error::{PlanError, Result};
 use crate::plan::{CommentTarget, DdlPlan, ObjectKind, Planned};
@@ -36,12 +45,8 @@ impl Binder<'_> {
             }
             Stmt::CreateView { name, or_replace, columns, query, definition, options } => {
                 let view = self.new_view(name, columns, query, definition)?;
-                if options.check_option.is_some()
-                    && let Some(why) = self.why_not_updatable(query)?
-                {
-                    let message =
-                        "WITH CHECK OPTION is supported only on automatically updatable views";
-                    return Err(PlanError::new("0A000", message).hint(why));
+                if options.check_option.is_some() {
+                    self.allow_check_option(query)?;
                 }
                 let becomes_temporary = !is_temporary(view.schema)
                     && view.dependencies.iter().any(|used| is_temporary(used.relation));
@@ -55,6 +60,10 @@ impl Binder<'_> {
             Stmt::Refresh { name, concurrently, with_data } => {
                 self.refresh(name, *concurrently, *with_data)
             }
+            Stmt::Routine(stmt) => self.routine_statement(stmt),
+            Stmt::Trigger(on, action) => self.trigger_statement(on, action),
+            Stmt::Policy(on, action) => self.policy_statement(on, action),
+            Stmt::AttachIndex { parent, index } => self.attach_index(parent, index),
             Stmt::Type(stmt) => self.type_statement(stmt),
             Stmt::Collation(stmt) => self.collation_statement(stmt),
             Stmt::Extension(stmt) => self.extension_statement(stmt),
@@ -66,7 +75,7 @@ impl Binder<'_> {
             }
             Stmt::Truncate { tables, restart_identity, cascade } => {
                 let tables: Result<Vec<Oid>> =
-                    tables.iter().map(|name| Ok(self.target(name)?.oid)).collect();
+                    tables.iter().map(|table| self.truncated(table)).collect();
                 let plan = DdlPlan::Truncate {
                     tables: tables?,
                     restart_identity: *restart_identity,
@@ -81,6 +90,14 @@ impl Binder<'_> {
             Stmt::Unsupported(feature) => Err(PlanError::unsupported(feature)),
             other => self.role_statement(other),
         }
+    }
+
+    fn truncated(&mut self, TableRef { name, only }: &TableRef) -> Result<Oid> {
+        let table = self.target(name)?;
+        if *only && table.is_partitioned() {
+            return Err(PlanError::new("42809", "cannot truncate only a partitioned table"));
+        }
+        Ok(table.oid)
     }
 
     // ---- databases and schemas ----
@@ -203,6 +220,14 @@ impl Binder<'_> {
                 }
             }
         }
+        if concurrently
+            && let Some((table, index)) =
+                objects.first().and_then(|oid| self.context.catalog.index(*oid))
+            && table.is_partitioned()
+        {
+            let message = format!("cannot drop partitioned index \"{}\" concurrently", index.name);
+            return Err(PlanError::new("0A000", message));
+        }
         Ok(ddl(DdlPlan::Drop { kind, objects, missing, cascade, concurrently }, tag))
     }
 
@@ -298,6 +323,11 @@ impl Binder<'_> {
             }
             CommentOn::Collation(name) => CommentTarget::Collation(self.find_collation(name)?.oid),
             CommentOn::Extension(name) => CommentTarget::Extension(self.extension(name)?),
+            CommentOn::Routine(routine) => {
+                CommentTarget::Routine(self.existing_routine(routine)?.oid)
+            }
+            CommentOn::Trigger(on) => self.existing_trigger(on)?,
+            CommentOn::Policy(on) => self.existing_policy(on)?,
             CommentOn::Other(what) => {
                 return Err(PlanError::unsupported(format!("COMMENT ON {what}")));
             }

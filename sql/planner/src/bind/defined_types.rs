@@ -129,6 +129,7 @@ impl<'a> Binder<'a> {
         };
         let text = match &clause.kind {
             ConstraintClauseKind::Check(text) => text,
+            ConstraintClauseKind::Exclusion(_) => return refusal("exclusion"),
             ConstraintClauseKind::PrimaryKey { .. } => return refusal("primary key"),
             ConstraintClauseKind::ForeignKey { .. } => return refusal("foreign key"),
             ConstraintClauseKind::Unique { .. } | ConstraintClauseKind::UsingIndex { .. } => {

@@ -48,13 +48,28 @@ impl<'a> Binder<'a> {
             }
             GrantOn::Sequences(names) => self.sequence_targets(&self.relations(names)?, items)?,
             GrantOn::Relations(names) => self.table_targets(&self.relations(names)?, items)?,
+            GrantOn::Routines(routines) => {
+                let wanted = of_whole_objects(items, SecurableKind::Function)?;
+                let target =
+                    |own| Ok((Securable::Routine(self.existing_routine(own)?.oid), wanted));
+                routines.iter().map(target).collect::<Result<_>>()?
+            }
+            GrantOn::AllRoutinesInSchema(class, schemas) => {
+                let wanted = of_whole_objects(items, SecurableKind::Function)?;
+                let schemas = schemas
+                    .iter()
+                    .map(|name| self.usable_schema(name))
+                    .collect::<Result<Vec<_>>>()?;
+                let all = self.context.catalog.routines_of(self.context.database);
+                all.filter(|own| schemas.contains(&own.schema) && class.includes(own))
+                    .map(|own| (Securable::Routine(own.oid), wanted))
+                    .collect()
+            }
             GrantOn::AllInSchema(kind, schemas) => {
                 let relations = self.all_in(schemas, *kind)?;
                 match kind {
                     SecurableKind::Table => self.table_targets(&relations, items)?,
-                    SecurableKind::Sequence => self.sequence_targets(&relations, items)?,
-                    // Stored schemas have no functions.
-                    _ => of_whole_objects(items, *kind).map(|_| Vec::new())?,
+                    _ => self.sequence_targets(&relations, items)?,
                 }
             }
         };
@@ -95,12 +110,21 @@ impl<'a> Binder<'a> {
         names.iter().map(|name| self.relation(name)).collect()
     }
 
+    fn usable_schema(&self, name: &Ident) -> Result<catalog::Oid> {
+        let schema = self.schema(&name.name, name.pos)?;
+        self.context.rights.require(
+            Privileges::USAGE,
+            Securable::Schema(schema),
+            self.context.catalog,
+        )?;
+        Ok(schema)
+    }
+
     fn all_in(&self, schemas: &[Ident], kind: SecurableKind) -> Result<Vec<Relation<'a>>> {
         let catalog = self.context.catalog;
         let mut found = Vec::new();
         for name in schemas {
-            let schema = self.schema(&name.name, name.pos)?;
-            self.context.rights.require(Privileges::USAGE, Securable::Schema(schema), catalog)?;
+            let schema = self.usable_schema(name)?;
             found.extend(catalog.relations_in(schema).filter(|relation| {
                 !matches!(relation, Relation::Index(..))
                     && catalog.kind_of(Securable::Relation(relation.oid())) == kind

@@ -1,17 +1,21 @@
-//! CREATE INDEX.
+//! CREATE INDEX and EXCLUDE.
 
 use super::Binder;
 use super::alter::ddl;
 use super::call::column_name;
 use super::deparse::Tree;
 use super::scope::Clause;
-use super::table::{names, row_of};
-use crate::ast::{CreateIndexStmt, ExprKind, IndexElement, ObjectName};
+use super::table::{NamedType, names, row_of};
+use crate::ast::{
+    ConstraintClause, CreateIndexStmt, ExclusionClause, ExprKind, Ident, IndexElement, ObjectName,
+    StoredText,
+};
 use crate::error::{PlanError, Result};
 use crate::plan::{Collation, DdlPlan, Planned};
+use catalog::change::NewExclusion;
 use catalog::collation::DEFAULT_COLLATION;
 use catalog::virtual_tables::{is_default_operator_class, operator_class_accepts};
-use catalog::{NewIndex, NewIndexColumn, Relation, TableDescriptor};
+use catalog::{ExclusionOperator, NewIndex, NewIndexColumn, Relation};
 use datum::SqlType;
 use expr::Volatility;
 
@@ -21,58 +25,101 @@ impl Binder<'_> {
             Relation::Table(table) => table.clone(),
             _ => self.target(&stmt.table)?,
         };
-        let method = stmt.method.as_ref().map_or("btree", |m| m.name.as_str());
-        if !matches!(method, "btree" | "hash" | "brin") {
-            let known = matches!(method, "gin" | "gist" | "spgist");
-            let error = match known {
-                true => PlanError::unsupported(format!("access method {method}")),
-                false => {
-                    PlanError::new("42704", format!("access method \"{method}\" does not exist"))
-                }
-            };
-            return Err(error);
+        if stmt.concurrently && table.is_partitioned() {
+            let message =
+                format!("cannot create index on partitioned table \"{}\" concurrently", table.name);
+            return Err(PlanError::new("0A000", message));
         }
-        let columns = stmt.columns.iter().map(|element| self.index_key(element, &table, method));
-        let columns = columns.collect::<Result<Vec<_>>>()?;
-        for name in &stmt.include {
-            if table.column_named(&name.name).is_none() {
-                return Err(PlanError::new(
-                    "42703",
-                    format!("column \"{}\" does not exist", name.name),
-                ));
-            }
-        }
-        let predicate = match &stmt.filter {
-            None => None,
-            Some(text) => {
-                let row = row_of(&table);
-                Some(self.over_row(text, &table.name, &row, Clause::IndexPredicate)?.0)
-            }
-        };
+        let row = row_of(&table);
         let index = NewIndex {
             table: table.oid,
             name: stmt.name.as_ref().map(|n| n.name.clone()),
             unique: stmt.unique,
             nulls_not_distinct: stmt.nulls_not_distinct,
-            columns,
-            include: names(&stmt.include),
-            predicate,
-            method: method.to_string(),
+            ..self.new_index(
+                (&table.name, &row),
+                stmt.method.as_ref(),
+                stmt.columns.iter(),
+                &stmt.include,
+                stmt.filter.as_ref(),
+            )?
         };
         let plan = DdlPlan::CreateIndex {
             index,
+            only: stmt.only,
             if_not_exists: stmt.if_not_exists,
             concurrently: stmt.concurrently,
         };
         Ok(ddl(plan, "CREATE INDEX"))
     }
 
-    fn index_key(
+    pub(super) fn new_exclusion(
+        &mut self,
+        clause: &ConstraintClause,
+        exclusion: &ExclusionClause,
+        table: &str,
+        row: &[NamedType],
+    ) -> Result<NewExclusion> {
+        use ExclusionOperator as O;
+        let ExclusionClause { method, elements, include, filter } = exclusion;
+        let keys = elements.iter().map(|(key, _)| key);
+        let index =
+            self.new_index((table, row), method.as_ref(), keys, include, filter.as_ref())?;
+        let operator = |(_, symbol): &(IndexElement, String)| {
+            let found = [O::Equal, O::NotEqual, O::Overlaps, O::Adjacent]
+                .into_iter()
+                .find(|own| own.sql() == symbol);
+            found.ok_or_else(|| PlanError::unsupported(format!("operator {symbol} in EXCLUDE")))
+        };
+        Ok(NewExclusion {
+            index: NewIndex { name: clause.name.as_ref().map(|own| own.name.clone()), ..index },
+            operators: elements.iter().map(operator).collect::<Result<_>>()?,
+            deferrable: clause.deferrable,
+            initially_deferred: clause.initially_deferred,
+        })
+    }
+
+    fn new_index<'e>(
+        &mut self,
+        (table, row): (&str, &[NamedType]),
+        method: Option<&Ident>,
+        keys: impl Iterator<Item = &'e IndexElement>,
+        include: &[Ident],
+        filter: Option<&StoredText>,
+    ) -> Result<NewIndex> {
+        let method = method.map_or("btree", |own| own.name.as_str());
+        let columns =
+            keys.map(|key| self.index_key(key, (table, row), method, Clause::IndexPredicate));
+        let columns = columns.collect::<Result<Vec<_>>>()?;
+        if let Some(name) = include.iter().find(|name| row.iter().all(|own| own.name != name.name))
+        {
+            return Err(PlanError::new(
+                "42703",
+                format!("column \"{}\" does not exist", name.name),
+            ));
+        }
+        let predicate = filter.map(|text| self.over_row(text, table, row, Clause::IndexPredicate));
+        Ok(NewIndex {
+            columns,
+            include: names(include),
+            predicate: predicate.transpose()?.map(|(sql, _)| sql),
+            method: method.to_owned(),
+            ..NewIndex::default()
+        })
+    }
+
+    /// A key of an index, or a part of a partition key.
+    pub(super) fn index_key(
         &mut self,
         element: &IndexElement,
-        table: &TableDescriptor,
+        (table, row): (&str, &[NamedType]),
         method: &str,
+        clause: Clause,
     ) -> Result<NewIndexColumn> {
+        let (what, place) = match clause {
+            Clause::PartitionKey => ("partition key", " named in partition key"),
+            _ => ("index", ""),
+        };
         let (descending, nulls_first) = (element.descending, element.nulls_first);
         let (mut ast, mut declared) = (&element.key.expr, None);
         while let ExprKind::Collate(inner, name) = &ast.kind {
@@ -82,20 +129,22 @@ impl Binder<'_> {
         let (ty, collation) = match &ast.kind {
             ExprKind::Column(parts) if parts.len() == 1 => {
                 key.name.clone_from(&parts[0].name);
-                let missing =
-                    || PlanError::new("42703", format!("column \"{}\" does not exist", key.name));
-                let (_, column) = table.column_named(&key.name).ok_or_else(missing)?;
-                (column.ty.ty.clone(), Collation::of_column(&column.ty, column.collation))
+                let missing = || {
+                    PlanError::new(
+                        "42703",
+                        format!("column \"{}\"{place} does not exist", key.name),
+                    )
+                };
+                let column = row.iter().find(|own| own.name == key.name).ok_or_else(missing)?;
+                (column.ty.ty.clone(), column.collation.clone())
             }
             _ => {
-                let row = row_of(table);
-                let ((bound, collation), notes) = self.noting(|b| {
-                    b.collated(|b| b.row_expr(ast, &table.name, &row, Clause::IndexPredicate))
-                })?;
+                let ((bound, collation), notes) =
+                    self.noting(|b| b.collated(|b| b.row_expr(ast, table, row, clause)))?;
                 if bound.volatility() != Volatility::Immutable {
                     return Err(PlanError::new(
                         "42P17",
-                        "functions in index expression must be marked IMMUTABLE",
+                        format!("functions in {what} expression must be marked IMMUTABLE"),
                     ));
                 }
                 let uses = bound.columns().into_iter().map(|at| row[at].name.clone()).collect();
@@ -116,7 +165,8 @@ impl Binder<'_> {
                 .hint("Use the COLLATE clause to set the collation explicitly."));
         };
         key.collation = Some((oid, Some(oid) != own));
-        // The catalog refuses the other methods.
+        // The catalog checks the operator classes of the other methods.
+        key.operator_class = element.class.as_ref().map(|class| class.name().to_owned());
         if let Some(class) = element.class.as_ref().filter(|_| method == "btree") {
             check_operator_class(class, method, &ty)?;
             key.operator_class =

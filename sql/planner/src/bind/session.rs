@@ -129,12 +129,27 @@ impl Binder<'_> {
                 )
             }
             Stmt::LockTable { tables, mode, nowait } => {
-                let tables = self.tables(tables)?;
+                let tables = self.locked_tables(tables)?;
                 (UtilityPlan::LockTable { tables, mode: *mode, nowait: *nowait }, "LOCK TABLE")
             }
             _ => return Ok(None),
         };
         Ok(Some(planned(Plan::Utility(plan), Tag(tag))))
+    }
+
+    /// Each table, followed by its partitions unless it has ONLY.
+    fn locked_tables(&mut self, named: &[crate::ast::TableRef]) -> Result<Vec<Oid>> {
+        let mut tables = Vec::new();
+        for table in named {
+            let oid = self.tables(std::slice::from_ref(&table.name))?[0];
+            tables.push(oid);
+            if !table.only {
+                tables.extend(
+                    self.context.catalog.partition_tree(oid).iter().skip(1).map(|own| own.oid),
+                );
+            }
+        }
+        Ok(tables)
     }
 
     fn tables(&mut self, names: &[ObjectName]) -> Result<Vec<Oid>> {
@@ -176,7 +191,14 @@ impl Binder<'_> {
                     Some((_, column)) => columns.push(column.id),
                 }
             }
-            tables.push(MaintainedTable { oid, columns });
+            for leaf in self.context.catalog.leaf_partitions(oid) {
+                let columns = columns.iter().map(|id| table.column_in(*id, leaf)).collect();
+                tables.push(MaintainedTable { oid: leaf.oid, columns });
+            }
+            // An empty list would mean the whole database.
+            if tables.is_empty() {
+                tables.push(MaintainedTable { oid, columns });
+            }
         }
         Ok(tables)
     }

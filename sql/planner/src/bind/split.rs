@@ -43,6 +43,15 @@ impl Binder<'_> {
                 return Err(self.error("42809", message, name.pos()));
             }
         };
+        if table.is_partitioned() {
+            return Err(PlanError::unsupported("splitting a partitioned table")
+                .hint("Split its partitions."));
+        }
+        if index.is_some_and(|index| !index.is_ordered())
+            && matches!(points, SplitPoints::Values(_) | SplitPoints::UnsplitValues(_))
+        {
+            return Err(PlanError::unsupported("AT VALUES for an index that is not ordered"));
+        }
         let all = Span::prefix(match index {
             Some(index) => Key::index_prefix(table.id, index.id),
             None => Key::table_prefix(table.id),

@@ -1,5 +1,6 @@
 //! CREATE TABLE, CREATE TABLE AS, and the columns and constraints that ALTER TABLE adds.
 
+use super::ddl::partition::no_inherit_on_partitioned;
 use super::deparse::{Notes, Tree};
 use super::scope::{Clause, Scope, ScopeColumn, ScopeTable};
 use super::{Binder, planned};
@@ -13,8 +14,8 @@ use crate::parse::lexer::{Tok, tokenize};
 use crate::plan::{Collation, DdlPlan, NewConstraint, Plan, Planned, Tag};
 use catalog::change::{AutoIncrement, SequenceOptions};
 use catalog::{
-    ConstraintKind, IndexDescriptor, Materialized, NewCheck, NewColumn, NewForeignKey, NewIndex,
-    NewIndexColumn, NewKeyConstraint, NewTable, Oid, Relation, TableDescriptor,
+    Materialized, NewCheck, NewColumn, NewForeignKey, NewKeyConstraint, NewTable, Oid, Relation,
+    TableDescriptor,
 };
 use datum::{ColumnType, SqlType};
 use expr::Expr;
@@ -87,6 +88,12 @@ impl Binder<'_> {
             ..NewTable::default()
         };
         let mut row: Vec<NamedType> = Vec::new();
+        let mut partition_of = None;
+        if let Some((parent, bound)) = &stmt.partition_of {
+            let parent = self.target(parent)?;
+            (table.columns, row) = (NewColumn::inherited(&parent), row_of(&parent));
+            partition_of = Some((parent.oid, self.new_bound(bound, &parent)?));
+        }
         for element in &stmt.elements {
             match element {
                 TableElement::Column(column) => {
@@ -97,7 +104,12 @@ impl Binder<'_> {
                 TableElement::Like { table: like, .. } => {
                     row.extend(row_of(&*self.like_source(like)?));
                 }
-                TableElement::Constraint(_) => {}
+                TableElement::Constraint(clause)
+                    if clause.no_inherit && stmt.partition_by.is_some() =>
+                {
+                    return Err(no_inherit_on_partitioned(&table.name));
+                }
+                TableElement::Constraint(_) | TableElement::ColumnOptions(..) => {}
             }
         }
         for (i, column) in row.iter().enumerate() {
@@ -115,6 +127,13 @@ impl Binder<'_> {
                         self.add_constraint(&mut table, constraint, &stmt.name)?;
                     }
                 }
+                TableElement::ColumnOptions(name, options) => {
+                    for constraint in
+                        self.column_options(&mut table, &stmt.name, (name, options), &row)?
+                    {
+                        self.add_constraint(&mut table, constraint, &stmt.name)?;
+                    }
+                }
                 TableElement::Constraint(clause) => {
                     let constraint =
                         self.new_constraint(clause, &stmt.name, &table.name.clone(), &row)?;
@@ -126,6 +145,9 @@ impl Binder<'_> {
             }
         }
         merge_equal_keys(&mut table);
+        if let Some(key) = &stmt.partition_by {
+            table.partition_key = Some(self.new_partition_key(key, &table.name, &row)?);
+        }
         let generated = || table.columns.iter().filter(|c| c.generated.is_some());
         for column in generated() {
             refuse_generated(column, generated().map(|c| c.name.as_str()))?;
@@ -134,6 +156,7 @@ impl Binder<'_> {
             table,
             if_not_exists: stmt.if_not_exists,
             unlogged: stmt.unlogged,
+            partition_of,
         };
         Ok(planned(Plan::Ddl(Box::new(plan)), Tag("CREATE TABLE")))
     }
@@ -156,6 +179,7 @@ impl Binder<'_> {
                 table.primary_key = Some(key);
             }
             NewConstraint::Unique(key) => table.uniques.push(key),
+            NewConstraint::Exclusion(exclusion) => table.exclusions.push(exclusion),
             NewConstraint::Check(check) => table.checks.push(check),
             NewConstraint::ForeignKey(key) => table.foreign_keys.push(key),
             NewConstraint::UsingIndex { .. } => {
@@ -366,7 +390,16 @@ impl Binder<'_> {
         row: &[NamedType],
         clause: Clause,
     ) -> Result<Expr> {
-        self.push_level(named_scope(table, row), clause);
+        self.expr_without_subquery(ast, named_scope(table, row), clause)
+    }
+
+    pub(super) fn expr_without_subquery(
+        &mut self,
+        ast: &crate::ast::Expr,
+        scope: Scope,
+        clause: Clause,
+    ) -> Result<Expr> {
+        self.push_level(scope, clause);
         let bound = self.expr(ast);
         let level = self.pop_level();
         let bound = bound?;
@@ -421,6 +454,9 @@ impl Binder<'_> {
                     return Err(self.error("42809", message, index.pos).detail(detail));
                 }
                 NewConstraint::UsingIndex { name, index: found.oid, primary: *primary }
+            }
+            ConstraintClauseKind::Exclusion(exclusion) => {
+                NewConstraint::Exclusion(self.new_exclusion(clause, exclusion, table, row)?)
             }
             ConstraintClauseKind::Check(text) => {
                 let (sql, columns) = self.over_row(text, table, row, Clause::Check)?;
@@ -501,138 +537,6 @@ impl Binder<'_> {
         })
     }
 
-    // ---- LIKE ----
-
-    fn like_source(&self, name: &ObjectName) -> Result<std::sync::Arc<TableDescriptor>> {
-        match self.relation(name)? {
-            Relation::Table(table) => {
-                let source = catalog::Securable::Relation(table.oid);
-                self.context.rights.require(
-                    catalog::Privileges::SELECT,
-                    source,
-                    self.context.catalog,
-                )?;
-                Ok(table.clone())
-            }
-            _ => Err(PlanError::unsupported("LIKE of something that is not a table")
-                .at(self.at(name.pos()))),
-        }
-    }
-
-    fn copy_like(
-        &mut self,
-        new: &mut NewTable,
-        name: &ObjectName,
-        including: &[String],
-    ) -> Result<()> {
-        let source = self.like_source(name)?;
-        let has = |word: &str| including.iter().any(|w| w == word);
-        let catalog = self.context.catalog;
-        if has("comments")
-            && catalog.comments().any(|(key, _)| key.object == source.oid && key.sub > 0)
-        {
-            self.ignore("INCLUDING COMMENTS", "comments are not copied");
-        }
-        for column in &source.columns {
-            let mut copy = NewColumn::new(column.name.clone(), column.ty.clone());
-            copy.not_null = column.not_null;
-            copy.collation = column.collation;
-            if has("defaults") {
-                copy.default.clone_from(&column.default);
-            }
-            if let (true, Some(generated)) = (has("generated"), &column.generated) {
-                let uses = generated.uses.iter().filter_map(|id| source.column(*id));
-                let uses = uses.map(|c| c.name.clone()).collect();
-                copy.generated = Some((generated.sql.clone(), uses));
-            }
-            if let (true, Some(identity)) = (has("identity"), &column.identity) {
-                let options = catalog.sequence(identity.sequence).map(|sequence| SequenceOptions {
-                    name: None,
-                    start: Some(sequence.start),
-                    increment: Some(sequence.increment),
-                    min: Some(sequence.min),
-                    max: Some(sequence.max),
-                    cache: Some(sequence.cache),
-                    cycle: Some(sequence.cycle),
-                });
-                let options = options.unwrap_or_default();
-                copy.auto = Some(AutoIncrement::Identity { always: identity.always, options });
-            }
-            new.columns.push(copy);
-        }
-        let column_names = |ids: &[catalog::ColumnId]| -> Vec<String> {
-            ids.iter().filter_map(|id| source.column(*id)).map(|c| c.name.clone()).collect()
-        };
-        for constraint in &source.constraints {
-            match &constraint.kind {
-                ConstraintKind::Check(check) if has("constraints") => new.checks.push(NewCheck {
-                    name: Some(constraint.name.clone()),
-                    sql: check.sql.clone(),
-                    columns: column_names(&check.columns),
-                    not_valid: false,
-                }),
-                ConstraintKind::PrimaryKey { index } | ConstraintKind::Unique { index }
-                    if has("indexes") =>
-                {
-                    let Some(index) = source.index(*index) else { continue };
-                    let ids: Vec<_> = index.columns.iter().map(|c| c.column).collect();
-                    let key = NewKeyConstraint {
-                        columns: column_names(&ids),
-                        include: column_names(&index.include),
-                        nulls_not_distinct: index.nulls_not_distinct,
-                        deferrable: constraint.deferrable,
-                        ..NewKeyConstraint::default()
-                    };
-                    match index.primary {
-                        true => new.primary_key = Some(key),
-                        false => new.uniques.push(key),
-                    }
-                }
-                ConstraintKind::Check(_)
-                | ConstraintKind::PrimaryKey { .. }
-                | ConstraintKind::Unique { .. }
-                | ConstraintKind::ForeignKey(_) => {}
-            }
-        }
-        let is_plain = |index: &&IndexDescriptor| source.constraint_of_index(index.oid).is_none();
-        for index in source.valid_indexes().filter(|index| has("indexes") && is_plain(index)) {
-            let mut expressions = index.expressions.iter();
-            let columns = index.columns.iter().zip(source.index_keys(index)).enumerate().map(
-                |(at, (place, (name, _)))| {
-                    let key = (place.column == catalog::ColumnId::EXPRESSION)
-                        .then(|| expressions.next())
-                        .flatten();
-                    let class = index.operator_classes.iter().find(|(own, _)| *own == at);
-                    NewIndexColumn {
-                        name: name.to_owned(),
-                        expression: key.map(|key| {
-                            (key.sql.clone(), key.ty.clone(), column_names(&key.columns))
-                        }),
-                        operator_class: class.map(|(_, name)| name.clone()),
-                        collation: index
-                            .collations
-                            .iter()
-                            .find(|own| own.at == at)
-                            .and_then(|own| Some((own.collation?, own.is_declared))),
-                        descending: place.descending,
-                        nulls_first: Some(place.nulls_first),
-                    }
-                },
-            );
-            new.indexes.push(NewIndex {
-                table: 0,
-                name: None,
-                unique: index.unique,
-                nulls_not_distinct: index.nulls_not_distinct,
-                columns: columns.collect(),
-                include: column_names(&index.include),
-                predicate: index.predicate.clone(),
-                method: index.method.clone(),
-            });
-        }
-        Ok(())
-    }
-
     // ---- CREATE TABLE AS ----
 
     pub(crate) fn create_table_as(&mut self, stmt: &CreateTableAsStmt) -> Result<Planned> {
@@ -642,6 +546,8 @@ impl Binder<'_> {
             CreateAsSource::Materialized(query, text) => {
                 let (rel, definition) = self.view_query(query, text)?;
                 let (search_path, dependencies) = (self.search_path.clone(), self.dependencies());
+                // The definition was bound without policies, so the query that runs is bound again.
+                let rel = if stmt.with_data { self.top_query(query)? } else { rel };
                 (
                     rel,
                     Some(Materialized {

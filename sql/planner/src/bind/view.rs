@@ -45,6 +45,35 @@ impl Binder<'_> {
         })
     }
 
+    /// The options of a view after SET or RESET.
+    pub(super) fn view_options(
+        &mut self,
+        view: catalog::Oid,
+        changes: &[(String, Option<String>)],
+    ) -> Result<catalog::ViewOptions> {
+        let view = self
+            .context
+            .catalog
+            .view(view)
+            .ok_or_else(|| PlanError::unsupported("altering a system view"))?;
+        let mut options = view.options;
+        for (name, value) in changes {
+            crate::parse::set_view_option(&mut options, name, value.as_deref())?;
+        }
+        if options.check_option.is_some()
+            && let Stmt::Query(query) = &*crate::parse_one(&view.definition)?.ast
+        {
+            self.apart(Some(view.search_path.clone()), |b| b.allow_check_option(query))?;
+        }
+        Ok(options)
+    }
+
+    pub(super) fn allow_check_option(&mut self, query: &Query) -> Result<()> {
+        let Some(why) = self.why_not_updatable(query)? else { return Ok(()) };
+        let message = "WITH CHECK OPTION is supported only on automatically updatable views";
+        Err(PlanError::new("0A000", message).hint(why))
+    }
+
     /// The bound query, and its text as the catalog keeps it.
     pub(super) fn view_query(
         &mut self,

@@ -5,10 +5,19 @@
 //! here, so it is known to be right. Whoever executes the plan does so on the newest catalog, and
 //! binds again if its version moved.
 
+mod programs;
+
+pub use programs::*;
+
 use super::{Planned, SettingValue};
-use catalog::change::{AutoIncrement, CollationChange, NewType, SequenceOptions, TypeChange};
+use catalog::change::{
+    AutoIncrement, CollationChange, NewExclusion, NewType, SequenceOptions, TriggerSelector,
+    TypeChange,
+};
 use catalog::extension::Extension;
+use catalog::partition::PartitionBound;
 use catalog::temporary::is_temporary;
+use catalog::trigger::TriggerEnabled;
 use catalog::{
     Grant, NewCheck, NewColumn, NewForeignKey, NewIndex, NewKeyConstraint, NewSequence, NewTable,
     NewView, Oid, Privileges, Securable, SecurableKind,
@@ -50,6 +59,8 @@ pub enum DdlPlan {
         table: NewTable,
         if_not_exists: bool,
         unlogged: bool,
+        /// The parent, and the bound that the executor evaluates.
+        partition_of: Option<(Oid, PartitionBound<expr::Expr>)>,
     },
     /// CREATE TABLE AS, SELECT INTO. The table's columns are the query's.
     CreateTableAs {
@@ -62,9 +73,11 @@ pub enum DdlPlan {
     AlterTable {
         table: Oid,
         actions: Vec<AlterTable>,
+        only: bool,
     },
     CreateIndex {
         index: NewIndex,
+        only: bool,
         if_not_exists: bool,
         concurrently: bool,
     },
@@ -85,6 +98,14 @@ pub enum DdlPlan {
     Refresh {
         table: Oid,
         query: Option<Box<Planned>>,
+    },
+    Routine(RoutineChange),
+    /// On this table or view.
+    Trigger(Oid, TriggerChange),
+    Policy(Oid, PolicyChange),
+    AttachIndex {
+        parent: Oid,
+        index: Oid,
     },
     CreateType(NewType),
     AlterType {
@@ -225,14 +246,23 @@ impl DdlPlan {
             Self::CreateSequence { sequence, .. } => is_temporary(sequence.schema),
             Self::CreateView { view, .. } => is_temporary(view.schema),
             Self::CreateIndex { index, .. } => is_temporary(index.table),
+            Self::Routine(RoutineChange::Create { routine, .. }) => is_temporary(routine.schema),
+            Self::Routine(RoutineChange::Drop { routines, .. }) => all(routines),
             Self::AlterTable { table: oid, .. }
+            | Self::Routine(RoutineChange::Alter(oid, _))
+            | Self::Trigger(oid, _)
+            | Self::Policy(oid, _)
+            | Self::AttachIndex { parent: oid, .. }
             | Self::AlterSequence { sequence: oid, .. }
             | Self::AlterRelation { relation: oid, .. }
             | Self::Comment {
                 target:
                     CommentTarget::Relation(oid)
                     | CommentTarget::Column { relation: oid, .. }
-                    | CommentTarget::Constraint(oid),
+                    | CommentTarget::Constraint(oid)
+                    | CommentTarget::Routine(oid)
+                    | CommentTarget::Trigger { relation: oid, .. }
+                    | CommentTarget::Policy { table: oid, .. },
                 ..
             } => is_temporary(*oid),
             Self::Drop { kind, objects, .. } => *kind != ObjectKind::Schema && all(objects),
@@ -252,9 +282,14 @@ impl DdlPlan {
     /// Whether stored SQL text may name what it renames or moves.
     pub fn affects_definitions(&self) -> bool {
         match self {
-            Self::AlterRelation { action, .. } => !matches!(action, AlterRelation::Owner(_)),
+            Self::AlterRelation { action, .. } => {
+                !matches!(action, AlterRelation::Owner(_) | AlterRelation::ViewOptions(_))
+            }
             Self::AlterSchema { action, .. } => matches!(action, AlterSchema::Rename(_)),
             Self::AlterType { changes, .. } => changes.iter().any(TypeChange::affects_definitions),
+            Self::Routine(RoutineChange::Alter(_, action)) => {
+                matches!(action, AlterRoutine::Rename(_) | AlterRoutine::SetSchema(_))
+            }
             Self::Collation(change) => {
                 matches!(change, CollationChange::Rename(..) | CollationChange::SetSchema(..))
             }
@@ -284,6 +319,7 @@ pub enum AlterRelation {
     Rename(String),
     RenameColumn { from: String, to: String },
     SetSchema(Oid),
+    ViewOptions(catalog::ViewOptions),
     Owner(Oid),
 }
 
@@ -354,6 +390,11 @@ pub enum AlterTable {
     },
     /// `None` resets an option.
     SetOptions(Vec<(String, Option<String>)>),
+    EnableTriggers(TriggerSelector, TriggerEnabled),
+    EnableRowSecurity(bool),
+    ForceRowSecurity(bool),
+    AttachPartition(Oid, PartitionBound<expr::Expr>),
+    DetachPartition(Oid),
     Owner(Oid),
 }
 
@@ -369,6 +410,7 @@ pub enum NewConstraint {
         primary: bool,
     },
     Check(NewCheck),
+    Exclusion(NewExclusion),
     ForeignKey(NewForeignKey),
 }
 
@@ -418,4 +460,13 @@ pub enum CommentTarget {
     Type(Oid),
     Extension(Oid),
     Collation(Oid),
+    Routine(Oid),
+    Trigger {
+        relation: Oid,
+        trigger: Oid,
+    },
+    Policy {
+        table: Oid,
+        policy: Oid,
+    },
 }

@@ -85,10 +85,7 @@ fn errors_are_postgresql_s() {
         ("drop table nope", "42P01 table \"nope\" does not exist"),
         ("drop view t", "42809 \"t\" is not a view"),
         ("create table t2 (id int, id int)", "42701 column \"id\" specified more than once"),
-        (
-            "create function f() returns int as 'select 1' language sql",
-            "0A000 CREATE FUNCTION is not supported yet",
-        ),
+        ("create rule r as on delete to t do nothing", "0A000 CREATE RULE is not supported yet"),
         (
             "copy (merge into t using u on true when matched then delete) to stdout",
             "0A000 MERGE not supported in COPY",

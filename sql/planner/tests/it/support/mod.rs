@@ -78,6 +78,7 @@ impl World {
             user: "shanghai",
             session_user: "shanghai",
             rights: &catalog::Rights::unrestricted(catalog::bootstrap::BOOTSTRAP_ROLE),
+            row_security: true,
             interrupt: &|| Ok(()),
         };
         planner::bind(&statement, &context)
@@ -150,6 +151,7 @@ fn access(access: &planner::Access) -> String {
         Access::Values(rows) => format!("values {}", rows.len()),
         Access::PkGet { key } => format!("get {}", key.len()),
         Access::Index { range: own, .. } => range(own),
+        Access::Inverted(scan) => format!("search of {} matches", scan.search.matches().len()),
         Access::Union(ranges) => ranges.iter().map(range).collect::<Vec<_>>().join(" or "),
     }
 }

@@ -1,0 +1,331 @@
+//! CREATE FUNCTION and CREATE PROCEDURE; ALTER and DROP of all routines; finding a routine by its signature.
+
+use super::signature::{check_pseudo_types, invalid};
+use crate::ast::{
+    AlterRoutineAction, BodyClause, CreateRoutineStmt, ObjectName, Pos, RoutineClass, RoutineRef,
+    RoutineStmt, Stmt,
+};
+use crate::bind::Binder;
+use crate::bind::alter::ddl;
+use crate::bind::deparse::Notes;
+use crate::error::{PlanError, Result};
+use crate::parse::lexer::{Tok, tokenize};
+use crate::plan::{AlterRoutine, DdlPlan, Planned, RoutineChange, RoutineOption};
+use catalog::routine::{
+    Language, ParameterMode, RoutineDescriptor, RoutineKind, RoutineType, StandardBody,
+};
+use datum::ColumnType;
+use datum::keywords::quote_identifier;
+use std::sync::Arc;
+
+/// The estimate for a set-returning function without ROWS.
+const DEFAULT_ROWS: f32 = 1000.0;
+
+impl<'a> Binder<'a> {
+    pub(super) fn routine_statement(&mut self, stmt: &RoutineStmt) -> Result<Planned> {
+        let (change, tag) = match stmt {
+            RoutineStmt::Create(stmt) => (
+                self.create_routine(stmt)?,
+                if stmt.is_procedure { "CREATE PROCEDURE" } else { "CREATE FUNCTION" },
+            ),
+            RoutineStmt::CreateAggregate(stmt) => {
+                (self.create_aggregate(stmt)?, "CREATE AGGREGATE")
+            }
+            RoutineStmt::Alter { routine, action } => {
+                (self.alter_routine(routine, action)?, routine.class.tags().0)
+            }
+            RoutineStmt::Drop { class, routines, if_exists, cascade } => {
+                (self.drop_routines(routines, *if_exists, *cascade)?, class.tags().1)
+            }
+        };
+        Ok(ddl(DdlPlan::Routine(change), tag))
+    }
+
+    /// # Errors
+    /// Those of [`find_routine`](Self::find_routine); 0A000 for a built-in function.
+    pub(in crate::bind) fn existing_routine(
+        &self,
+        wanted: &RoutineRef,
+    ) -> Result<&'a RoutineDescriptor> {
+        self.find_routine(wanted).map_err(|error| {
+            let is_built_in = error.sqlstate == "42883"
+                && expr::Resolver::exists(wanted.name.name())
+                && self.routines_named(&wanted.name).is_ok_and(|found| found.is_empty());
+            if is_built_in {
+                PlanError::unsupported(format!("changing the built-in function {}", wanted.name))
+            } else {
+                error
+            }
+        })
+    }
+
+    /// The overloads that the search path shows.
+    pub(super) fn routines_named(
+        &self,
+        name: &ObjectName,
+    ) -> Result<Vec<&'a Arc<RoutineDescriptor>>> {
+        self.check_database(name)?;
+        name.schema().map(|schema| self.schema(schema, name.pos())).transpose()?;
+        self.check_usage(name)?;
+        let context = self.context;
+        Ok(context.catalog.resolve_routines(
+            context.database,
+            &self.search_path,
+            name.schema(),
+            name.name(),
+        ))
+    }
+
+    /// # Errors
+    /// 42883 if there is none, 42725 if there are several, 42809 if it is of another class.
+    fn find_routine(
+        &self,
+        RoutineRef { class, name, parameters }: &RoutineRef,
+    ) -> Result<&'a RoutineDescriptor> {
+        let (mut found, word) = (self.routines_named(name)?, class.word());
+        let mut signature = None;
+        if let Some(parameters) = parameters {
+            let inputs = parameters.iter().filter(|own| own.mode != Some(ParameterMode::Out));
+            let types = inputs.map(|own| self.routine_type(&own.ty)).collect::<Result<Vec<_>>>()?;
+            let oids = Vec::from_iter(types.iter().map(RoutineType::oid));
+            // The SQL standard names a procedure by all of its parameters.
+            let may_list_outputs = matches!(class, RoutineClass::Procedure | RoutineClass::Routine)
+                && parameters.iter().all(|own| own.mode.is_none());
+            found.retain(|own| {
+                let all = own.parameters.iter().map(|own| own.ty.oid());
+                own.input_oids() == oids || (may_list_outputs && all.eq(oids.iter().copied()))
+            });
+            signature = Some(self.signature_text(name, &types));
+        } else {
+            found.retain(|own| class.includes(own));
+        }
+        Err(match (&found[..], signature) {
+            (&[only], _) if class.includes(only) => return Ok(only),
+            ([], None) => {
+                PlanError::new("42883", format!("could not find a {word} named \"{name}\""))
+            }
+            ([], Some(signature)) => {
+                PlanError::new("42883", format!("{word} {signature} does not exist"))
+            }
+            ([_], Some(signature)) if *class == RoutineClass::Aggregate => {
+                PlanError::new("42809", format!("function {signature} is not an aggregate"))
+            }
+            ([_], Some(signature)) => {
+                PlanError::new("42809", format!("{signature} is not a {word}"))
+            }
+            _ => PlanError::new("42725", format!("{word} name \"{name}\" is not unique"))
+                .hint("Add the argument list."),
+        })
+    }
+
+    fn create_routine(&mut self, stmt: &CreateRoutineStmt) -> Result<RoutineChange> {
+        let schema = self.creation_schema(&stmt.name)?;
+        let mut routine =
+            Box::new(RoutineDescriptor::new(schema, stmt.name.name(), language(stmt)?));
+        if stmt.is_procedure {
+            routine.kind = RoutineKind::Procedure;
+        }
+        if stmt.returns_set {
+            (routine.returns_set, routine.rows) = (true, DEFAULT_ROWS);
+        }
+        check_options(&stmt.options, &routine)?;
+        routine.parameters = self.routine_parameters(&stmt.parameters, stmt.is_procedure)?;
+        routine.returns = self.routine_result(stmt, &routine)?;
+        check_pseudo_types(&routine)?;
+        match (&stmt.source[..], &stmt.standard_body) {
+            ([source], None) => routine.body.clone_from(source),
+            ([], Some(body)) => self.set_standard_body(&mut routine, body)?,
+            ([], None) => return Err(invalid("no function body specified")),
+            (_, Some(_)) => return Err(invalid("duplicate function body specified")),
+            (_, None) => {
+                let language = routine.language.name();
+                return Err(invalid(format!(
+                    "only one AS item needed for language \"{language}\""
+                )));
+            }
+        }
+        Ok(RoutineChange::Create {
+            routine,
+            options: stmt.options.clone(),
+            or_replace: stmt.or_replace,
+        })
+    }
+
+    fn set_standard_body(
+        &mut self,
+        routine: &mut RoutineDescriptor,
+        body: &BodyClause,
+    ) -> Result<()> {
+        if routine.language != Language::Sql {
+            return Err(invalid("inline SQL function body only valid for language SQL"));
+        }
+        if routine.inputs().any(|own| own.ty.is_polymorphic()) {
+            return Err(invalid(
+                "SQL function with unquoted function body cannot have polymorphic arguments",
+            ));
+        }
+        let bind = |b: &mut Self| {
+            body.statements.iter().try_for_each(|stmt| match stmt {
+                Stmt::Query(_)
+                | Stmt::Insert(_)
+                | Stmt::Update(_)
+                | Stmt::Delete(_)
+                | Stmt::Merge(_) => b.statement(stmt).map(drop),
+                _ => Err(PlanError::unsupported(
+                    "a utility statement in an unquoted SQL function body",
+                )),
+            })
+        };
+        let ((), notes) = self.with_parameters(routine, |b| b.noting(bind))?;
+        routine.body = self.qualified_body(body, &notes)?;
+        routine.standard_body = Some(StandardBody {
+            search_path: self.search_path.clone(),
+            dependencies: self.dependencies(),
+            routines: notes
+                .routines
+                .values()
+                .map(|(oid, _)| *oid)
+                .collect::<std::collections::BTreeSet<_>>()
+                .into_iter()
+                .collect(),
+        });
+        Ok(())
+    }
+
+    /// The body's text with a schema before each relation, routine and type, so that a dump restores under any search path.
+    fn qualified_body(&self, body: &BodyClause, notes: &Notes) -> Result<String> {
+        let catalog = self.context.catalog;
+        let element_oid = |ty: &ColumnType| {
+            ty.defined_oid().unwrap_or_else(|| ty.element().as_ref().unwrap_or(ty).oid())
+        };
+        let schema_at = |pos: Pos| {
+            let relation = || Some(catalog.relation_by_oid(*notes.relations.get(&pos)?)?.schema());
+            let routine = || Some(catalog.routine(notes.routines.get(&pos)?.0)?.schema);
+            let ty = || {
+                Some(
+                    catalog
+                        .type_place(self.context.database, element_oid(notes.types.get(&pos)?))?
+                        .schema,
+                )
+            };
+            catalog.schema_name(relation().or_else(routine).or_else(ty)?)
+        };
+        let (mut sql, mut copied) = (String::new(), 0);
+        for pair in tokenize(&body.sql)?.windows(2).filter(|pair| pair[1].tok != Tok::Dot) {
+            let start = pair[0].start;
+            if let Some(schema) = schema_at(body.pos + start as Pos) {
+                sql.extend([&body.sql[copied..start], &*quote_identifier(schema), "."]);
+                copied = start;
+            }
+        }
+        Ok(sql + &body.sql[copied..])
+    }
+
+    fn alter_routine(
+        &self,
+        wanted: &RoutineRef,
+        action: &AlterRoutineAction,
+    ) -> Result<RoutineChange> {
+        let routine = self.existing_routine(wanted)?;
+        let action = match action {
+            AlterRoutineAction::Rename(to) => AlterRoutine::Rename(to.name.clone()),
+            AlterRoutineAction::SetSchema(to) => {
+                AlterRoutine::SetSchema(self.schema(&to.name, to.pos)?)
+            }
+            AlterRoutineAction::Owner(role) => AlterRoutine::Owner(self.role(role)?),
+            AlterRoutineAction::Options(_) if routine.aggregate().is_some() => {
+                return Err(is_an_aggregate(&wanted.name));
+            }
+            AlterRoutineAction::Options(options) => {
+                check_options(options, routine)?;
+                AlterRoutine::Options(options.clone())
+            }
+        };
+        Ok(RoutineChange::Alter(routine.oid, action))
+    }
+
+    fn drop_routines(
+        &self,
+        named: &[RoutineRef],
+        if_exists: bool,
+        cascade: bool,
+    ) -> Result<RoutineChange> {
+        let (mut routines, mut missing) = (Vec::new(), Vec::new());
+        for wanted in named {
+            match if if_exists { self.find_routine(wanted) } else { self.existing_routine(wanted) }
+            {
+                Ok(routine)
+                    if wanted.class == RoutineClass::Function && routine.aggregate().is_some() =>
+                {
+                    return Err(is_an_aggregate(&wanted.name).hint("Use DROP AGGREGATE."));
+                }
+                Ok(routine) if routines.contains(&routine.oid) => {}
+                Ok(routine) => routines.push(routine.oid),
+                // The routine, its schema or one of its types is missing.
+                Err(error)
+                    if if_exists && matches!(error.sqlstate, "42883" | "3F000" | "42704") =>
+                {
+                    missing.push(error.message)
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(RoutineChange::Drop { routines, missing, cascade })
+    }
+}
+
+impl RoutineClass {
+    pub(in crate::bind) fn includes(self, routine: &RoutineDescriptor) -> bool {
+        match self {
+            Self::Function => !routine.is_procedure(),
+            Self::Procedure => routine.is_procedure(),
+            Self::Aggregate => routine.aggregate().is_some(),
+            Self::Routine => true,
+        }
+    }
+
+    fn word(self) -> &'static str {
+        match self {
+            Self::Function | Self::Routine => "function",
+            Self::Procedure => "procedure",
+            Self::Aggregate => "aggregate",
+        }
+    }
+
+    /// The command tags of ALTER and DROP.
+    fn tags(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Function => ("ALTER FUNCTION", "DROP FUNCTION"),
+            Self::Procedure => ("ALTER PROCEDURE", "DROP PROCEDURE"),
+            Self::Aggregate => ("ALTER AGGREGATE", "DROP AGGREGATE"),
+            Self::Routine => ("ALTER ROUTINE", "DROP ROUTINE"),
+        }
+    }
+}
+
+fn language(stmt: &CreateRoutineStmt) -> Result<Language> {
+    match stmt.language.as_deref() {
+        None if stmt.standard_body.is_none() => Err(invalid("no language specified")),
+        None | Some("sql") => Ok(Language::Sql),
+        Some("plpgsql") => Ok(Language::Plpgsql),
+        Some(name @ ("c" | "internal")) => Err(PlanError::unsupported(format!("LANGUAGE {name}"))),
+        Some(name) => Err(PlanError::new("42704", format!("language \"{name}\" does not exist"))),
+    }
+}
+
+fn check_options(options: &[RoutineOption], routine: &RoutineDescriptor) -> Result<()> {
+    use RoutineOption as O;
+    options.iter().try_for_each(|option| match option {
+        O::SecurityDefiner(_) | O::Set(..) | O::SetFromCurrent(_) | O::ResetAll => Ok(()),
+        _ if routine.is_procedure() => Err(invalid("invalid attribute in procedure definition")),
+        O::Rows(_) if !routine.returns_set => Err(PlanError::new(
+            "22023",
+            "ROWS is not applicable when function does not return a set",
+        )),
+        _ => Ok(()),
+    })
+}
+
+fn is_an_aggregate(name: &ObjectName) -> PlanError {
+    PlanError::new("42809", format!("\"{name}\" is an aggregate function"))
+}

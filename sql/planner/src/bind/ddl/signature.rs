@@ -1,0 +1,269 @@
+//! The parameters and result of a routine that is being defined, and the rules that they must obey.
+
+use crate::ast::{CreateRoutineStmt, ObjectName, ParameterClause, StoredText, TypeRef};
+use crate::bind::Binder;
+use crate::bind::deparse::Tree;
+use crate::bind::routine_call::pattern;
+use crate::bind::scope::Clause;
+use crate::error::{PlanError, Result};
+use catalog::deparse::Names;
+use catalog::routine::{
+    Language, Parameter, ParameterMode, PseudoType, RoutineDescriptor, RoutineType,
+};
+use catalog::{CatalogError, Relation};
+use datum::{ColumnType, SqlType};
+use expr::{CoercionContext, Resolver};
+
+const INPUTS_MAX: usize = 100;
+
+/// PostgreSQL's pseudo-types that no routine can have here.
+const MISSING_TYPES: [&str; 5] =
+    ["any", "anycompatiblemultirange", "anymultirange", "cstring", "internal"];
+
+impl Binder<'_> {
+    pub(super) fn routine_parameters(
+        &mut self,
+        clauses: &[ParameterClause],
+        is_procedure: bool,
+    ) -> Result<Vec<Parameter>> {
+        let mut parameters = Vec::with_capacity(clauses.len());
+        for clause in clauses {
+            if matches!(&clause.ty, TypeRef::Named(ty) if ty.set_of) {
+                return Err(invalid("functions cannot accept set arguments"));
+            }
+            let ty = self.routine_type(&clause.ty)?;
+            let parameter = Parameter {
+                name: clause.name.as_ref().map(|name| name.name.clone()),
+                mode: clause.mode.unwrap_or_default(),
+                default: clause
+                    .default
+                    .as_ref()
+                    .map(|text| self.parameter_default(text, &ty))
+                    .transpose()?,
+                ty,
+            };
+            check_parameter(&parameter, &parameters, is_procedure)?;
+            parameters.push(parameter);
+        }
+        if parameters.iter().filter(|own| own.mode.is_input()).count() > INPUTS_MAX {
+            return Err(PlanError::new(
+                "54023",
+                format!("functions cannot have more than {INPUTS_MAX} arguments"),
+            ));
+        }
+        Ok(parameters)
+    }
+
+    pub(super) fn routine_result(
+        &self,
+        stmt: &CreateRoutineStmt,
+        routine: &RoutineDescriptor,
+    ) -> Result<RoutineType> {
+        let implied = match Vec::from_iter(routine.outputs())[..] {
+            [] => stmt.is_procedure.then(|| RoutineType::Concrete(SqlType::Void.into())),
+            [only] if !stmt.is_procedure => Some(only.ty.clone()),
+            _ => Some(RoutineType::Concrete(SqlType::Record.into())),
+        };
+        match (stmt.returns.as_ref().map(|ty| self.routine_type(ty)).transpose()?, implied) {
+            (Some(declared), Some(implied)) if declared.oid() != implied.oid() => {
+                let name = self.routine_type_name(&implied);
+                Err(invalid(format!(
+                    "function result type must be {name} because of OUT parameters"
+                )))
+            }
+            (declared, implied) => declared
+                .or(implied)
+                .ok_or_else(|| invalid("function result type must be specified")),
+        }
+    }
+
+    /// As in PostgreSQL, a type modifier is dropped.
+    pub(super) fn routine_type(&self, ty: &TypeRef) -> Result<RoutineType> {
+        let ty = match ty {
+            TypeRef::OfColumn(name) => self.type_of_column(name)?,
+            TypeRef::Named(ty) => {
+                let name = ty.name.name();
+                let is_built_in =
+                    !ty.array && ty.name.schema().is_none_or(|own| own == "pg_catalog");
+                if is_built_in && let Some(pseudo) = PseudoType::named(name) {
+                    return Ok(RoutineType::Pseudo(pseudo));
+                }
+                if is_built_in && MISSING_TYPES.contains(&name) {
+                    return Err(PlanError::unsupported(format!("type {name}")));
+                }
+                self.ty(ty)?
+            }
+        };
+        Ok(RoutineType::Concrete(if ty.domain.is_some() { ty } else { ColumnType::plain(ty.ty) }))
+    }
+
+    pub(super) fn routine_type_name(&self, ty: &RoutineType) -> String {
+        ty.name(self.context.catalog, Names::new(self.context.database, &self.search_path))
+    }
+
+    /// `name(integer, text)`
+    pub(super) fn signature_text(&self, name: &ObjectName, types: &[RoutineType]) -> String {
+        let types = Vec::from_iter(types.iter().map(|ty| self.routine_type_name(ty)));
+        format!("{name}({})", types.join(", "))
+    }
+
+    fn type_of_column(&self, name: &ObjectName) -> Result<ColumnType> {
+        let table = ObjectName { parts: name.parts[..name.parts.len() - 1].to_vec() };
+        let row = self.find_type(&table)?;
+        let Some(row) = row.as_ref().and_then(|row| row.ty.composite()) else {
+            return Err(match self.relation(&table)? {
+                Relation::Virtual(_) => PlanError::unsupported("%TYPE of a system table's column"),
+                _ => CatalogError::no_column(name.name(), table.name()).into(),
+            });
+        };
+        let at = row.names.iter().position(|own| **own == *name.name());
+        Ok(row.fields[at.ok_or_else(|| CatalogError::no_column(name.name(), table.name()))?]
+            .clone())
+    }
+
+    fn parameter_default(&mut self, text: &StoredText, ty: &RoutineType) -> Result<String> {
+        let (bound, notes) = self.noting(|b| b.row_expr(&text.expr, "", &[], Clause::Default))?;
+        let from = bound.sql_type().clone();
+        let fits = match ty.concrete() {
+            Some(to) => self.resolver.can_coerce(&from, &to.ty, CoercionContext::Assignment),
+            None => {
+                bound.is_unknown()
+                    || Resolver::concrete_type(
+                        &pattern(ty),
+                        &[pattern(ty)],
+                        std::slice::from_ref(&from),
+                    )
+                    .is_ok()
+            }
+        };
+        if !fits {
+            let (to, from) = (self.routine_type_name(ty), from.name());
+            let message = format!("argument of DEFAULT must be type {to}, not type {from}");
+            return Err(self.error("42804", message, text.expr.pos));
+        }
+        if let Some(to) = ty.concrete() {
+            self.resolver.coerce(bound, to, CoercionContext::Assignment)?;
+        }
+        self.stored_text(Tree::Expr(&text.expr, ty.concrete()), &notes, text)
+    }
+}
+
+/// 42P13.
+pub(super) fn invalid(message: impl Into<String>) -> PlanError {
+    PlanError::new("42P13", message)
+}
+
+/// Checks that a call can determine the routine's types, and that its language can handle them.
+pub(super) fn check_pseudo_types(routine: &RoutineDescriptor) -> Result<()> {
+    for ty in routine.outputs().map(|own| &own.ty).chain([&routine.returns]) {
+        check_determined(ty, routine, "result")?;
+    }
+    let trigger_name = |ty: &RoutineType| match ty {
+        RoutineType::Pseudo(pseudo) if !ty.is_polymorphic() => Some(pseudo.name()),
+        _ => None,
+    };
+    let is_sql = routine.language == Language::Sql;
+    for Parameter { ty, .. } in routine.inputs() {
+        let name = match ty.concrete().map(|ty| &ty.ty) {
+            Some(SqlType::Record) if is_sql => Some("record"),
+            Some(SqlType::Void) => Some("void"),
+            Some(SqlType::Unknown) => Some("unknown"),
+            _ => trigger_name(ty),
+        };
+        match name {
+            Some(name) if is_sql => {
+                return Err(invalid(format!("SQL functions cannot have arguments of type {name}")));
+            }
+            Some(name) => {
+                return Err(PlanError::new(
+                    "0A000",
+                    format!("PL/pgSQL functions cannot accept type {name}"),
+                ));
+            }
+            None => {}
+        }
+    }
+    match trigger_name(&routine.returns) {
+        Some(name) if is_sql => Err(invalid(format!("SQL functions cannot return type {name}"))),
+        Some(_) if !routine.returns_trigger() => {
+            Err(PlanError::unsupported("an event trigger function"))
+        }
+        Some(_) if routine.inputs().next().is_some() => {
+            Err(invalid("trigger functions cannot have declared arguments")
+                .hint("Read the trigger's arguments from TG_ARGV."))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// A polymorphic type needs an input of its family, and a range needs a range. `what` names the type in the error.
+pub(super) fn check_determined(
+    ty: &RoutineType,
+    routine: &RoutineDescriptor,
+    what: &str,
+) -> Result<()> {
+    use PseudoType as P;
+    let RoutineType::Pseudo(ty) = *ty else { return Ok(()) };
+    let sources: &[P] = match ty {
+        P::Trigger | P::EventTrigger => return Ok(()),
+        P::AnyRange | P::AnyCompatibleRange => &[ty],
+        P::AnyElement | P::AnyArray | P::AnyNonArray | P::AnyEnum => {
+            &[P::AnyElement, P::AnyArray, P::AnyNonArray, P::AnyEnum, P::AnyRange]
+        }
+        P::AnyCompatible | P::AnyCompatibleArray | P::AnyCompatibleNonArray => &[
+            P::AnyCompatible,
+            P::AnyCompatibleArray,
+            P::AnyCompatibleNonArray,
+            P::AnyCompatibleRange,
+        ],
+    };
+    if routine
+        .inputs()
+        .any(|own| matches!(&own.ty, RoutineType::Pseudo(own) if sources.contains(own)))
+    {
+        return Ok(());
+    }
+    let sources = Vec::from_iter(sources.iter().map(|own| own.name())).join(" or ");
+    Err(invalid(format!("cannot determine {what} data type"))
+        .detail(format!("Type {} needs an input of type {sources}.", ty.name())))
+}
+
+fn check_parameter(new: &Parameter, earlier: &[Parameter], is_procedure: bool) -> Result<()> {
+    // An input and an output may share a name.
+    let clashes = |own: &Parameter| {
+        own.name == new.name
+            && (own.mode.is_input() == new.mode.is_input()
+                || own.mode.is_output() == new.mode.is_output())
+    };
+    if let Some(name) = new.name.as_ref().filter(|_| earlier.iter().any(clashes)) {
+        return Err(invalid(format!("parameter name \"{name}\" used more than once")));
+    }
+    let is_input = new.mode.is_input();
+    let follows_variadic = earlier.iter().any(|own| own.mode == ParameterMode::Variadic);
+    let lacks_default = new.default.is_none() && earlier.iter().any(|own| own.default.is_some());
+    let rules = [
+        (follows_variadic && is_input, "VARIADIC parameter must be the last input parameter"),
+        (follows_variadic && is_procedure, "VARIADIC parameter must be the last parameter"),
+        (
+            new.mode == ParameterMode::Variadic && !is_array(&pattern(&new.ty)),
+            "VARIADIC parameter must be an array",
+        ),
+        (new.default.is_some() && !is_input, "only input parameters can have default values"),
+        (
+            lacks_default && is_input,
+            "input parameters after one with a default value must also have defaults",
+        ),
+        (
+            lacks_default && is_procedure,
+            "procedure OUT parameters cannot appear after one with a default value",
+        ),
+    ];
+    rules
+        .into_iter()
+        .find(|(is_broken, _)| *is_broken)
+        .map_or(Ok(()), |(_, rule)| Err(invalid(rule)))
+}
+
+pub(super) fn is_array(ty: &expr::ArgPattern) -> bool {
+    ty.collected() != *ty
+}
