@@ -7,6 +7,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::ddl::{self, SchemaChange};
 use crate::exec::outcome::Outcome;
+use crate::exec::table_code::TableCode;
 use crate::jobs::{Task, store};
 use crate::online_index::{Goal, IndexTask};
 use crate::session::prepared::{Prepared, VersionedPlan};
@@ -66,7 +67,20 @@ impl Session {
         }
         hold_table(self, table.oid, TableLockMode::ShareUpdateExclusive, ctx).await?;
         let (change, index) = SchemaChange::first_step(plan, ctx)?;
+        if change.needs_format_7() {
+            self.server.require_feature(Feature::Applications)?;
+        }
         let changed = change.catalog().clone();
+        if let Some((table, index)) = index.and_then(|index| changed.index(index))
+            && !matches!(plan, DdlPlan::Drop { .. })
+            && TableCode::new(table, &changed)?.index(index.id)?.calls_routine()
+        {
+            // A job has no session to run the function in.
+            let why =
+                "the statement blocks writers, because the index calls a user-defined function";
+            self.core.warn_once(&planner::ignored_text("CONCURRENTLY", why));
+            return Ok(false);
+        }
         let work = change.carry_out(ctx).await?;
         ctx.warn_of_ignored(planned);
         self.txn.at_commit.append(work);

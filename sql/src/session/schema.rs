@@ -5,12 +5,14 @@ use super::transaction::Block;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::ddl::{self, SchemaChange};
+use crate::exec::write::fire_truncate;
 use crate::server::audit::audit_kind;
 use crate::server::{Server, catalog_cache};
 use crate::session::prepared::Prepared;
 use crate::settings::Effective;
+use catalog::trigger::TriggerTiming;
 use catalog::{Catalog, TableDescriptor, persistence};
-use core_domain::{Key, KvTransaction, ReadAt, Span};
+use core_domain::{Feature, Key, KvTransaction, ReadAt, Span};
 use planner::{DdlPlan, Plan, Planned, TableLockMode};
 use std::sync::Arc;
 
@@ -29,6 +31,7 @@ pub(super) async fn execute(
     for (table, mode) in &named {
         hold_table(session, *table, *mode, ctx).await?;
     }
+
     let ids = match plan.is_local() && !matches!(plan, DdlPlan::Drop { .. }) {
         true => Some(session.server.temporary_ids().await?),
         false => None,
@@ -40,6 +43,9 @@ pub(super) async fn execute(
     {
         return Err(too_early);
     }
+    if !plan.is_local() && change.needs_format_7() {
+        session.server.require_feature(Feature::Applications)?;
+    }
     // CASCADE may reach tables that the statement does not name.
     let is_named = |oid| named.iter().any(|(table, _)| *table == oid);
     let stays = |old: &Arc<TableDescriptor>| {
@@ -48,10 +54,23 @@ pub(super) async fn execute(
     for old in ctx.catalog.tables().filter(|old| !is_named(old.oid) && !stays(old)) {
         hold_table(session, old.oid, TableLockMode::AccessExclusive, ctx).await?;
     }
-    let work = change.carry_out(ctx).await?;
+    for table in change.validated_tables().into_iter().filter(|oid| !is_named(*oid)) {
+        hold_table(session, table, TableLockMode::Share, ctx).await?;
+    }
+    refuse_pending_events(planned.tag.0, &changed, ctx)?;
+    let truncated = truncated_tables(plan, &named, &ctx.catalog, &changed);
+    let created_routine = change.created_routine();
+    let work = session.carry_out(change, &truncated, ctx).await?;
     ctx.warn_of_ignored(planned);
     session.txn.at_commit.append(work);
     session.note_change(&ctx.catalog, &changed, plan.is_local());
+    if !truncated.is_empty() {
+        let ctx = Arc::new(ctx.with_catalog(changed.clone(), &[]));
+        session.lending(fire_all(&truncated, TriggerTiming::After, &ctx)).await?;
+    }
+    if let Some(routine) = created_routine {
+        Box::pin(session.validate_routine(routine)).await?;
+    }
     match plan {
         DdlPlan::CreateTableAs { table, query, with_data, .. } => {
             let Some(table) = created_table else {
@@ -61,7 +80,7 @@ pub(super) async fn execute(
                 );
             };
             let rows = match with_data {
-                true => ddl::fill_table(table, query, &changed, ctx).await?,
+                true => session.lending(ddl::fill_table(table, query, &changed, ctx)).await?,
                 false => 0,
             };
             Ok(if planned.tag.0 == "CREATE MATERIALIZED VIEW" {
@@ -93,7 +112,85 @@ pub(super) async fn execute(
     }
 }
 
+/// The tables with triggers that a TRUNCATE empties: the named ones, then those of CASCADE.
+fn truncated_tables(
+    plan: &DdlPlan,
+    named: &[(u32, TableLockMode)],
+    before: &Catalog,
+    after: &Catalog,
+) -> Vec<u32> {
+    let mut tables = Vec::new();
+    if !matches!(plan, DdlPlan::Truncate { .. }) {
+        return tables;
+    }
+    let emptied =
+        before.tables().filter(|old| after.table(old.oid).is_some_and(|new| new.id != old.id));
+    for oid in named.iter().map(|(oid, _)| *oid).chain(emptied.map(|old| old.oid)) {
+        if !before.triggers_on(oid).is_empty() && !tables.contains(&oid) {
+            tables.push(oid);
+        }
+    }
+    tables
+}
+
+async fn fire_all(
+    truncated: &[u32],
+    timing: TriggerTiming,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<()> {
+    for oid in truncated {
+        if let Some(table) = ctx.catalog.table(*oid) {
+            fire_truncate(ctx, table, timing).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Deferred trigger events hold rows in the layout that their table has now.
+fn refuse_pending_events(command: &str, after: &Catalog, ctx: &ExecContext) -> SqlResult<()> {
+    let keeps_rows = |old: &Arc<TableDescriptor>| {
+        after.table(old.oid).is_some_and(|new| {
+            Arc::ptr_eq(old, new) || (new.id == old.id && new.columns == old.columns)
+        })
+    };
+    let deferred = ctx.host.deferred().lock();
+    let pending =
+        ctx.catalog.tables().find(|old| !keeps_rows(old) && deferred.has_trigger_events(old.oid));
+    let Some(name) = pending.map(|table| &table.name) else { return Ok(()) };
+    Err(SqlError::new(
+        "55006",
+        format!("cannot {command} \"{name}\" because it has pending trigger events"),
+    ))
+}
+
 impl Session {
+    /// Fires BEFORE TRUNCATE triggers and carries out the change.
+    ///
+    /// # Errors
+    /// 0A000 if a routine changes the schema meanwhile: `change` would undo that.
+    async fn carry_out(
+        &mut self,
+        change: SchemaChange,
+        truncated: &[u32],
+        ctx: &Arc<ExecContext>,
+    ) -> SqlResult<ddl::AtCommit> {
+        fn is_same<T>(old: Option<Arc<T>>, new: Option<&Arc<T>>) -> bool {
+            old.as_ref().map(Arc::as_ptr) == new.map(Arc::as_ptr)
+        }
+        let (shared, temporary) = (self.txn.catalog.clone(), self.txn.temporary.clone().flatten());
+        let work = async {
+            fire_all(truncated, TriggerTiming::Before, ctx).await?;
+            change.carry_out(ctx).await
+        };
+        let work = self.lending(work).await?;
+        if is_same(shared, self.txn.catalog.as_ref())
+            && is_same(temporary, self.txn.temporary.iter().flatten().next())
+        {
+            return Ok(work);
+        }
+        Err(SqlError::unsupported("a schema change in a function that another schema change calls"))
+    }
+
     /// The owner wrote the query, so it must not run with the privileges of the role that refreshes it.
     async fn refresh_as_owner(
         &mut self,
@@ -119,7 +216,7 @@ impl Session {
             return Err(SqlError::internal("REFRESH has no query"));
         };
         let ctx = ctx.acting_for(view.owner);
-        ddl::fill_table(table, &query, changed, &ctx).await.map(drop)
+        self.lending(ddl::fill_table(table, &query, changed, &ctx)).await.map(drop)
     }
 
     /// The event has the statement without its literals, so it never shows a password.
@@ -170,6 +267,9 @@ fn refuse_in_block(session: &Session, plan: &DdlPlan) -> SqlResult<()> {
         DdlPlan::Drop { concurrently: true, .. } => "DROP INDEX CONCURRENTLY",
         _ => return Ok(()),
     };
+    if session.is_nested() {
+        return Err(SqlError::new("25001", format!("{what} cannot be executed from a function")));
+    }
     if session.txn.block == Block::None {
         return Ok(());
     }

@@ -1,16 +1,17 @@
 //! A DDL plan in the words of `catalog::CatalogChange`.
 
-use super::role;
+use super::{programs, role};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use catalog::keys::SequenceState;
+use catalog::partition::PartitionBound;
 use catalog::placement;
 use catalog::temporary::TEMPORARY_SCHEMA;
-use catalog::{Catalog, CatalogChange, CommentKey, DropBehavior, PrimaryKeyPlacement, Relation};
+use catalog::{Catalog, CatalogChange, CommentKey, DropBehavior, PrimaryKeyPlacement};
 use expr::Expr;
 use planner::{
     AlterDatabase, AlterRelation, AlterSchema, AlterSequence, AlterTable, CommentTarget, DdlPlan,
-    NewConstraint, ObjectKind, SettingValue, TableLockMode,
+    NewConstraint, ObjectKind, SettingValue,
 };
 use std::collections::HashMap;
 
@@ -18,68 +19,13 @@ use std::collections::HashMap;
 #[derive(Default)]
 pub(super) struct More {
     pub created_table: Option<u32>,
+    pub created_routine: Option<u32>,
     pub created_index: Option<u32>,
     pub altered_sequences: Vec<u32>,
     /// RESTART: values to store.
     pub sequence_values: Vec<(u32, SequenceState)>,
     /// ALTER COLUMN TYPE: table to (column name, value over the old row).
     pub conversions: HashMap<u32, Vec<(String, Expr)>>,
-}
-
-/// How existing tables must be held while the plan is carried out.
-pub(crate) fn tables_of(plan: &DdlPlan, catalog: &Catalog) -> Vec<(u32, TableLockMode)> {
-    let tables_behind = |oids: &[u32]| -> Vec<(u32, TableLockMode)> {
-        let table = |oid: &u32| match catalog.relation_by_oid(*oid) {
-            Some(Relation::Table(table) | Relation::Index(table, _)) => {
-                Some((table.oid, TableLockMode::AccessExclusive))
-            }
-            Some(Relation::View(_) | Relation::Sequence(_) | Relation::Virtual(_)) | None => None,
-        };
-        oids.iter().filter_map(table).collect()
-    };
-    match plan {
-        DdlPlan::AlterTable { table, actions } => {
-            // Whoever writes meanwhile heeds a constraint that is to be validated already.
-            let validates = |action| matches!(action, &AlterTable::ValidateConstraint(_));
-            let mut mode = match actions.iter().all(validates) {
-                true => TableLockMode::ShareUpdateExclusive,
-                false => TableLockMode::ShareRowExclusive,
-            };
-            let mut tables = Vec::new();
-            for action in actions.iter().filter(|action| !validates(action)) {
-                let constraints = match action {
-                    AlterTable::AddConstraint(constraint) => std::slice::from_ref(constraint),
-                    AlterTable::AddColumn { constraints, .. } => constraints.as_slice(),
-                    _ => &[],
-                };
-                let keys = constraints.iter().filter_map(|constraint| match constraint {
-                    NewConstraint::ForeignKey(key) => {
-                        Some((key.referenced_table, TableLockMode::ShareRowExclusive))
-                    }
-                    _ => None,
-                });
-                tables.extend(keys);
-                if !matches!(action, AlterTable::AddConstraint(NewConstraint::ForeignKey(_))) {
-                    mode = TableLockMode::AccessExclusive;
-                }
-            }
-            tables.insert(0, (*table, mode));
-            tables
-        }
-        DdlPlan::CreateTable { table, .. } => {
-            let referenced = table.foreign_keys.iter().map(|key| key.referenced_table);
-            let others = referenced.filter(|oid| *oid != 0);
-            others.map(|oid| (oid, TableLockMode::ShareRowExclusive)).collect()
-        }
-        DdlPlan::CreateIndex { index, .. } => vec![(index.table, TableLockMode::Share)],
-        DdlPlan::Truncate { tables, .. } => {
-            tables.iter().map(|table| (*table, TableLockMode::AccessExclusive)).collect()
-        }
-        DdlPlan::Refresh { table, .. } => vec![(*table, TableLockMode::AccessExclusive)],
-        DdlPlan::Drop { objects, .. } => tables_behind(objects),
-        DdlPlan::AlterRelation { relation, .. } => tables_behind(&[*relation]),
-        _ => Vec::new(),
-    }
 }
 
 pub(super) fn apply(
@@ -138,10 +84,14 @@ pub(super) fn apply(
             AlterSchema::Rename(to) => change.rename_schema(*schema, to)?,
             AlterSchema::Owner(role) => change.set_schema_owner(*schema, *role)?,
         },
-        DdlPlan::CreateTable { table, if_not_exists, .. } => {
+        DdlPlan::CreateTable { table, if_not_exists, partition_of, .. } => {
             if !skip_existing(table.schema, &table.name, *if_not_exists, change) {
                 refuse_deferred(table)?;
-                more.created_table = Some(change.create_table(table.clone())?);
+                let mut table = table.clone();
+                if let Some((parent, bound)) = partition_of {
+                    table.partition_of = Some((*parent, evaluated(bound, ctx)?));
+                }
+                more.created_table = Some(change.create_table(table)?);
             }
         }
         DdlPlan::CreateTableAs { table, if_not_exists, .. } => {
@@ -149,12 +99,19 @@ pub(super) fn apply(
                 more.created_table = Some(change.create_table(table.clone())?);
             }
         }
-        DdlPlan::AlterTable { table, actions } => {
+        DdlPlan::AlterTable { table, actions, only } => {
+            change.set_only(*only);
             for action in actions {
-                alter_table(*table, action, change, &mut more)?;
+                alter_table(*table, action, change, &mut more, ctx)?;
             }
+            convert_partitions(*table, &ctx.catalog, &mut more);
         }
-        DdlPlan::CreateIndex { index, if_not_exists, .. } => {
+        DdlPlan::Routine(own) => more.created_routine = programs::change_routine(own, change, ctx)?,
+        DdlPlan::Trigger(relation, own) => programs::change_trigger(*relation, own, change)?,
+        DdlPlan::Policy(table, own) => programs::change_policy(*table, own, change)?,
+        DdlPlan::AttachIndex { parent, index } => change.attach_partition_index(*parent, *index)?,
+        DdlPlan::CreateIndex { index, if_not_exists, only, .. } => {
+            change.set_only(*only);
             let schema = ctx.catalog.table(index.table).map_or(0, |table| table.schema);
             let name = index.name.as_deref().unwrap_or_default();
             if name.is_empty() || !skip_existing(schema, name, *if_not_exists, change) {
@@ -197,6 +154,7 @@ pub(super) fn apply(
             AlterRelation::RenameColumn { from, to } => {
                 change.rename_column(*relation, from, to)?;
             }
+            AlterRelation::ViewOptions(options) => change.set_view_options(*relation, *options)?,
             AlterRelation::SetSchema(schema) => change.set_schema(*relation, *schema)?,
             AlterRelation::Owner(role) => change.set_owner(*relation, *role)?,
         },
@@ -212,7 +170,7 @@ pub(super) fn apply(
             for (object, privileges) in targets {
                 change.grant(grant, *object, *privileges, ctx.host.rights())?;
             }
-            warn_if_open(ctx);
+            warn_if_open("privileges are stored", ctx);
         }
         DdlPlan::DefaultPrivileges { grant, kind, privileges, roles, schemas } => {
             let or = |given: &[u32], default| {
@@ -223,7 +181,7 @@ pub(super) fn apply(
                     change.grant_by_default(grant, (role, schema, *kind), *privileges)?;
                 }
             }
-            warn_if_open(ctx);
+            warn_if_open("privileges are stored", ctx);
         }
         DdlPlan::ReassignOwned { roles, to } => {
             roles.iter().try_for_each(|role| change.reassign_owned(*role, *to))?;
@@ -261,10 +219,10 @@ pub(super) fn owner_of(ctx: &ExecContext) -> u32 {
     }
 }
 
-fn warn_if_open(ctx: &ExecContext) {
+fn warn_if_open(what: &str, ctx: &ExecContext) {
     if !ctx.host.rights().is_enforced() {
         let message =
-            "privileges are stored but not enforced, because the setting \"privileges\" is 'open'";
+            format!("{what} but not enforced, because the setting \"privileges\" is 'open'");
         ctx.notice(
             SqlError::warning("01000", message)
                 .with_hint("Use ALTER SYSTEM SET privileges = 'enforced'."),
@@ -272,7 +230,25 @@ fn warn_if_open(ctx: &ExecContext) {
     }
 }
 
-fn behavior(cascade: bool) -> DropBehavior {
+fn evaluated(bound: &PartitionBound<Expr>, ctx: &ExecContext) -> SqlResult<PartitionBound> {
+    let eval = ctx.eval();
+    Ok(bound.try_map(|_, value| value.eval(&[], &eval))?)
+}
+
+/// Gives each partition the conversions of `table`, over its own order of columns.
+fn convert_partitions(table: u32, catalog: &Catalog, more: &mut More) {
+    let (Some(parent), Some(conversions)) = (catalog.table(table), more.conversions.remove(&table))
+    else {
+        return;
+    };
+    for leaf in catalog.leaf_partitions(table) {
+        let (ordinals, mut own) = (parent.ordinals_in(leaf), conversions.clone());
+        own.iter_mut().for_each(|(_, value)| value.map_columns(&|at| ordinals[at]));
+        more.conversions.insert(leaf.oid, own);
+    }
+}
+
+pub(super) fn behavior(cascade: bool) -> DropBehavior {
     if cascade { DropBehavior::Cascade } else { DropBehavior::Restrict }
 }
 
@@ -362,6 +338,7 @@ fn alter_table(
     action: &AlterTable,
     change: &mut CatalogChange,
     more: &mut More,
+    ctx: &ExecContext,
 ) -> SqlResult<()> {
     match action {
         AlterTable::AddColumn { column, constraints, if_not_exists } => {
@@ -429,6 +406,20 @@ fn alter_table(
         }
         AlterTable::DropExpression { column } => change.drop_expression(table, column)?,
         AlterTable::SetOptions(options) => change.set_options(table, options)?,
+        AlterTable::EnableTriggers(selector, enabled) => {
+            change.enable_triggers(table, selector, *enabled)?
+        }
+        AlterTable::EnableRowSecurity(on) => {
+            change.set_row_security(table, Some(*on), None)?;
+            if *on {
+                warn_if_open("row-level security is enabled", ctx);
+            }
+        }
+        AlterTable::ForceRowSecurity(on) => change.set_row_security(table, None, Some(*on))?,
+        AlterTable::AttachPartition(partition, bound) => {
+            change.attach_partition(table, *partition, evaluated(bound, ctx)?)?
+        }
+        AlterTable::DetachPartition(partition) => change.detach_partition(table, *partition)?,
         AlterTable::Owner(role) => change.set_owner(table, *role)?,
     }
     Ok(())
@@ -451,6 +442,9 @@ fn add_constraint(
         }
         NewConstraint::UsingIndex { name, index, primary } => {
             change.add_unique_using_index(*index, name.clone(), *primary)?;
+        }
+        NewConstraint::Exclusion(exclusion) => {
+            change.add_exclusion(table, exclusion.clone())?;
         }
         NewConstraint::Check(check) => {
             change.add_check(table, check.clone())?;
@@ -484,20 +478,24 @@ fn alter_settings(
     if placement::is_placement(&name.to_ascii_lowercase()) {
         return alter_placement(role, database, &name.to_ascii_lowercase(), value, change);
     }
-    let value = match value {
-        SettingValue::Default => None,
-        SettingValue::Values(values) => {
-            let text = crate::settings::join_values(name, values);
-            if crate::settings::is_causal_token(name) {
-                return Err(SqlError::new("55P02", "parameter \"causal_token\" cannot be stored"));
-            }
-            let (_, text) = ctx.host.settings().lock().check(name, &text)?;
-            Some(text)
-        }
-    };
+    let value = stored_value(name, value, ctx)?;
     let name = crate::settings::Settings::canonical_name(name);
     change.set_setting(database, role, &name, value);
     Ok(())
+}
+
+/// The checked value of a setting for a role, a database or a routine. `None` for DEFAULT.
+pub(super) fn stored_value(
+    name: &str,
+    value: &SettingValue,
+    ctx: &ExecContext,
+) -> SqlResult<Option<String>> {
+    let SettingValue::Values(values) = value else { return Ok(None) };
+    if crate::settings::is_causal_token(name) {
+        return Err(SqlError::new("55P02", "parameter \"causal_token\" cannot be stored"));
+    }
+    let text = crate::settings::join_values(name, values);
+    Ok(Some(ctx.host.settings().lock().check(name, &text)?.1))
 }
 
 fn alter_placement(
@@ -534,6 +532,9 @@ fn comment_key(target: &CommentTarget) -> CommentKey {
         CommentTarget::Type(oid) => (1247, *oid, 0),
         CommentTarget::Extension(oid) => (3079, *oid, 0),
         CommentTarget::Collation(oid) => (3456, *oid, 0),
+        CommentTarget::Routine(oid) => (1255, *oid, 0),
+        CommentTarget::Trigger { trigger, .. } => (2620, *trigger, 0),
+        CommentTarget::Policy { policy, .. } => (3256, *policy, 0),
     };
     CommentKey { class, object, sub }
 }

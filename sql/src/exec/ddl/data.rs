@@ -9,7 +9,7 @@ use crate::exec::context::ExecContext;
 use crate::exec::outcome::Row;
 use crate::exec::statistics::activity::Changes;
 use crate::exec::table_code::TableCode;
-use crate::exec::write::{check_old_rows, violation};
+use crate::exec::write::{check_old_rows, check_partition_rows, violation};
 use catalog::change::Validation;
 use catalog::{Catalog, ConstraintKind, Rewrite};
 use core_domain::{Key, ReadAt, Value};
@@ -122,7 +122,8 @@ pub(super) async fn rewrite(
         new.extend(rows.into_iter().map(|(key, row)| (key, code.encoder.encode(&row))));
         insert(&code, new, ctx).await?;
     }
-    insert(&code, Vec::new(), ctx).await
+    insert(&code, Vec::new(), ctx).await?;
+    super::index_build::fill_inverted(rewrite.table, ctx).await
 }
 
 fn contains_nulls(code: &TableCode, ordinal: usize) -> SqlError {
@@ -155,16 +156,39 @@ pub(super) async fn validate(validation: &Validation, ctx: &Arc<ExecContext>) ->
             let Some(ordinal) = code.table.ordinal(column) else { return Ok(()) };
             validate_domain(&code, ordinal, domain, check, ctx).await
         }
+        Validation::Partition { table, is_default } => {
+            validate_partition(&*code_of(table, ctx)?, is_default, ctx).await
+        }
         Validation::Constraint { table, constraint } => {
             let code = code_of(table, ctx)?;
             let Some(found) = code.table.constraint(constraint).cloned() else { return Ok(()) };
             match &found.kind {
-                ConstraintKind::PrimaryKey { .. } | ConstraintKind::Unique { .. } => Ok(()),
+                ConstraintKind::PrimaryKey { .. }
+                | ConstraintKind::Unique { .. }
+                | ConstraintKind::Exclusion { .. } => Ok(()),
                 ConstraintKind::Check(_) => validate_check(&code, &found.name, ctx).await,
                 ConstraintKind::ForeignKey(key) => check_old_rows(ctx, &code, &found, key).await,
             }
         }
     }
+}
+
+async fn validate_partition(
+    code: &TableCode,
+    is_default: bool,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<()> {
+    if check_partition_rows(ctx, &code.table).await? {
+        return Ok(());
+    }
+    let table = &code.table.name;
+    let message = match is_default {
+        true => format!(
+            "updated partition constraint for default partition \"{table}\" would be violated by some row"
+        ),
+        false => format!("partition constraint of relation \"{table}\" is violated by some row"),
+    };
+    Err(SqlError::new("23514", message).with_table(&code.schema_name, table))
 }
 
 /// Tests a column against one check of its domain, or else against NOT NULL.

@@ -7,6 +7,7 @@
 //! change.rs     plan ─▶ CatalogChange ─▶ new catalog, key writes, work to do
 //! index_build.rs  fills new indexes
 //! data.rs       copy rewritten tables, check constraints: in the same transaction
+//! programs.rs   routines, triggers and policies
 //! role.rs       roles: passwords as SCRAM verifiers
 //! at commit     the new catalog becomes the process's; what was dropped is on record with it, and the store
 //!               erases that when nobody reads by the old one any more
@@ -17,9 +18,11 @@
 mod change;
 mod data;
 mod index_build;
+mod locks;
+mod programs;
 pub(crate) mod role;
 
-pub(crate) use change::tables_of;
+pub(crate) use locks::tables_of;
 
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
@@ -27,6 +30,7 @@ use crate::exec::dispatch::{Produced, run_rows};
 use crate::exec::outcome::RowStream;
 use crate::exec::table_code::{IndexCode, TableCode};
 use crate::exec::write::{CHUNK_ROWS, Effects, Rules, Writer};
+use catalog::change::Validation;
 use catalog::keys::{SequenceState, sequence_key};
 use catalog::temporary::{TemporaryIds, is_temporary};
 use catalog::{Catalog, CatalogChange, CatalogUpdate, IndexState, TableDescriptor};
@@ -68,6 +72,7 @@ impl SchemaChange {
         ctx: &ExecContext,
     ) -> SqlResult<Self> {
         let mut change = ctx.catalog.change(ctx.database, change::owner_of(ctx), &ctx.schemas);
+        change.find_calls_with(planner::routines_called);
         if plan.is_local() {
             change.keep_in_session(ids);
         }
@@ -116,6 +121,25 @@ impl SchemaChange {
 
     pub fn created_table(&self) -> Option<u32> {
         self.more.created_table
+    }
+
+    pub fn created_routine(&self) -> Option<u32> {
+        self.more.created_routine
+    }
+
+    pub fn needs_format_7(&self) -> bool {
+        self.update.needs_format_7()
+    }
+
+    /// The tables whose rows are checked against a constraint or a partition bound. Their descriptors may stay the same.
+    pub fn validated_tables(&self) -> Vec<u32> {
+        let table = |validation: &Validation| match *validation {
+            Validation::Constraint { table, .. } | Validation::Partition { table, .. } => {
+                Some(table)
+            }
+            Validation::NotNull { .. } | Validation::Domain { .. } => None,
+        };
+        self.update.validations.iter().filter_map(table).collect()
     }
 
     /// The caller holds every table that changes.
@@ -178,9 +202,15 @@ fn check_immutable(old: &TableCode, new: &TableCode) -> SqlResult<()> {
             .chain(&index.expressions)
             .all(|own| own.volatility() == Volatility::Immutable)
     };
-    let was_immutable =
-        |oid| old.indexes.iter().any(|own| own.index.oid == oid && is_immutable(own));
-    match new.indexes.iter().any(|own| !is_immutable(own) && was_immutable(own.index.oid)) {
+    let was_immutable = |oid| {
+        old.indexes.iter().chain(&old.inverted).any(|own| own.index.oid == oid && is_immutable(own))
+    };
+    match new
+        .indexes
+        .iter()
+        .chain(&new.inverted)
+        .any(|own| !is_immutable(own) && was_immutable(own.index.oid))
+    {
         true => {
             Err(SqlError::new("42P17", "functions in index expression must be marked IMMUTABLE"))
         }
@@ -242,6 +272,8 @@ async fn carry_out(
         data::rewrite(rewrite, &old, &more.conversions, &ctx).await?;
     }
     for (table, index) in &update.new_indexes {
+        // The owner chose the functions that the index calls, so they run with its privileges.
+        let ctx = new.table(*table).map_or_else(|| ctx.clone(), |own| ctx.acting_for(own.owner));
         index_build::fill_index(*table, *index, &ctx).await?;
     }
     for validation in &update.validations {

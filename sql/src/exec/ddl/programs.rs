@@ -1,0 +1,122 @@
+//! Changes of routines, triggers and policies in the words of `catalog::CatalogChange`.
+
+use super::change::{behavior, stored_value};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::context::ExecContext;
+use crate::settings::Settings;
+use catalog::routine::RoutineDescriptor;
+use catalog::{CatalogChange, Oid};
+use planner::{AlterRoutine, PolicyChange, RoutineChange, RoutineOption, TriggerChange};
+
+/// Returns the routine that was created or replaced.
+pub(super) fn change_routine(
+    plan: &RoutineChange,
+    change: &mut CatalogChange,
+    ctx: &ExecContext,
+) -> SqlResult<Option<Oid>> {
+    match plan {
+        RoutineChange::Create { routine, options, or_replace } => {
+            let mut routine = RoutineDescriptor::clone(routine);
+            apply_options(options, &mut routine, ctx)?;
+            return Ok(Some(change.create_routine(routine, *or_replace)?));
+        }
+        RoutineChange::Alter(oid, action) => {
+            let old = ctx
+                .catalog
+                .routine(*oid)
+                .ok_or_else(|| SqlError::internal("the routine is gone"))?;
+            let mut new = RoutineDescriptor::clone(old);
+            match action {
+                AlterRoutine::Rename(name) => new.name.clone_from(name),
+                AlterRoutine::SetSchema(schema) => new.schema = *schema,
+                AlterRoutine::Owner(role) => new.owner = *role,
+                AlterRoutine::Options(options) => apply_options(options, &mut new, ctx)?,
+            }
+            change.alter_routine(*oid, |own| *own = new)?;
+        }
+        RoutineChange::Drop { routines, missing, cascade } => {
+            missing.iter().for_each(|message| change.notice(format!("{message}, skipping")));
+            change.drop_routines(routines, behavior(*cascade))?;
+        }
+    }
+    Ok(None)
+}
+
+pub(super) fn change_trigger(
+    relation: Oid,
+    plan: &TriggerChange,
+    change: &mut CatalogChange,
+) -> catalog::Result<()> {
+    match plan {
+        TriggerChange::Create { trigger, or_replace } => {
+            change.create_trigger(relation, *trigger.clone(), *or_replace).map(drop)
+        }
+        TriggerChange::Rename { from, to } => change.rename_trigger(relation, from, to),
+        TriggerChange::Drop(name) => change.drop_trigger(relation, name, false),
+    }
+}
+
+pub(super) fn change_policy(
+    table: Oid,
+    plan: &PolicyChange,
+    change: &mut CatalogChange,
+) -> catalog::Result<()> {
+    match plan.clone() {
+        PolicyChange::Create(policy) => change.create_policy(table, policy).map(drop),
+        PolicyChange::Alter { name, roles, using, with_check } => {
+            change.alter_policy(table, &name, |own| {
+                if let Some(roles) = roles {
+                    own.roles = roles;
+                }
+                own.using = using.or(own.using.take());
+                own.with_check = with_check.or(own.with_check.take());
+            })
+        }
+        PolicyChange::Rename { from, to } => change.alter_policy(table, &from, |own| own.name = to),
+        PolicyChange::Drop(name) => change.drop_policy(table, &name, false),
+    }
+}
+
+fn apply_options(
+    options: &[RoutineOption],
+    routine: &mut RoutineDescriptor,
+    ctx: &ExecContext,
+) -> SqlResult<()> {
+    for option in options {
+        match option {
+            RoutineOption::Volatility(volatility) => routine.volatility = *volatility,
+            RoutineOption::Strict(is) => routine.strict = *is,
+            RoutineOption::SecurityDefiner(is) => routine.security_definer = *is,
+            RoutineOption::Leakproof(is) => routine.leakproof = *is,
+            RoutineOption::Parallel(parallel) => routine.parallel = *parallel,
+            RoutineOption::Cost(cost) => routine.cost = *cost,
+            RoutineOption::Rows(rows) => routine.rows = *rows,
+            RoutineOption::Set(name, value) => {
+                set(routine, name, stored_value(name, value, ctx)?, ctx)?
+            }
+            RoutineOption::SetFromCurrent(name) => {
+                let value = ctx.host.settings().lock().show(name)?;
+                set(routine, name, Some(value), ctx)?;
+            }
+            RoutineOption::ResetAll => routine.settings.clear(),
+        }
+    }
+    Ok(())
+}
+
+/// Adds, replaces or removes a SET clause.
+fn set(
+    routine: &mut RoutineDescriptor,
+    name: &str,
+    value: Option<String>,
+    ctx: &ExecContext,
+) -> SqlResult<()> {
+    ctx.host.authorize_stored_setting(name)?;
+    let name = Settings::canonical_name(name);
+    match (routine.settings.iter_mut().find(|(own, _)| *own == name), value) {
+        (Some((_, old)), Some(value)) => *old = value,
+        (None, Some(value)) => routine.settings.push((name, value)),
+        (_, None) => routine.settings.retain(|(own, _)| *own != name),
+    }
+    Ok(())
+}
