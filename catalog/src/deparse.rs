@@ -5,15 +5,20 @@
 //!
 //! Expressions and queries go through the session's [`Printer`]. Without one, they come back as they are stored.
 
+pub mod partition;
+pub mod routine;
+pub mod trigger;
+
 use crate::Oid;
 use crate::definitions::{Context, Definition, Printer};
 use crate::extension::Extension;
+use crate::index_method::class_of_key;
 use crate::snapshot::Catalog;
 use crate::table::{
     ConstraintDescriptor, ConstraintKind, ForeignKey, ForeignKeyAction, ForeignKeyMatch,
     IndexColumn, IndexDescriptor, TableDescriptor,
 };
-use crate::virtual_tables::{class, types, view_of_rule};
+use crate::virtual_tables::{class, class_schema, policies, types, view_of_rule};
 use crate::{ColumnId, Relation};
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, SqlType};
@@ -139,12 +144,13 @@ pub fn index_definition(
         qualified(catalog, table.schema, &table.name)
     };
     let unique = if index.unique { "UNIQUE " } else { "" };
+    let only = if table.is_partitioned() { "ONLY " } else { "" };
     let mut text = format!(
-        "CREATE {unique}INDEX {} ON {} USING {} ({})",
+        "CREATE {unique}INDEX {} ON {only}{} USING {} ({})",
         quote_identifier(&index.name),
         of,
         index.method,
-        index_columns(catalog, names, index, index_keys(catalog, names, table, index, pretty))
+        index_columns(catalog, names, table, index, pretty).join(", ")
     );
     if !index.include.is_empty() {
         text.push_str(&format!(" INCLUDE ({})", column_list(table, &index.include)));
@@ -178,6 +184,12 @@ pub fn index_column_definition(
 }
 
 /// An expression has parentheses of its own, unless it looks like a function call.
+fn as_key(sql: String) -> String {
+    let arguments = sql.trim_start_matches(|c: char| c.is_alphanumeric() || "_.\"".contains(c));
+    let is_call = arguments.len() < sql.len() && is_wrapped(arguments) && !sql.starts_with("ROW(");
+    if is_call { sql } else { format!("({sql})") }
+}
+
 fn index_keys(
     catalog: &Catalog,
     names: Names<'_>,
@@ -185,13 +197,10 @@ fn index_keys(
     index: &IndexDescriptor,
     pretty: bool,
 ) -> Vec<String> {
-    let mut expressions = index.expressions.iter().map(|key| {
-        let sql = names.over_row(catalog, Some(table), &key.sql, pretty);
-        let arguments = sql.trim_start_matches(|c: char| c.is_alphanumeric() || "_.\"".contains(c));
-        let is_call =
-            arguments.len() < sql.len() && is_wrapped(arguments) && !sql.starts_with("ROW(");
-        if is_call { sql } else { format!("({sql})") }
-    });
+    let mut expressions = index
+        .expressions
+        .iter()
+        .map(|key| as_key(names.over_row(catalog, Some(table), &key.sql, pretty)));
     let key = |key: &IndexColumn| match key.column {
         ColumnId::EXPRESSION => expressions.next().unwrap_or_default(),
         id => column_list(table, &[id]),
@@ -202,15 +211,25 @@ fn index_keys(
 fn index_columns(
     catalog: &Catalog,
     names: Names<'_>,
+    table: &TableDescriptor,
     index: &IndexDescriptor,
-    keys: Vec<String>,
-) -> String {
+    pretty: bool,
+) -> Vec<String> {
+    let keys = index_keys(catalog, names, table, index, pretty);
     let one = |(at, (column, key)): (usize, (&IndexColumn, String))| {
         let collation = index.key_collation(at).filter(|own| own.is_declared);
         let collation = collation.and_then(|own| names.collation(catalog, own.collation?));
         let collation = collation.map_or_else(String::new, |name| format!(" COLLATE {name}"));
         let class = index.operator_classes.iter().find(|(own, _)| *own == at);
-        let class = class.map_or_else(String::new, |(_, name)| format!(" {name}"));
+        let class = class.map_or_else(String::new, |(_, name)| {
+            let schema = class_of_key(table, index, at)
+                .and_then(|own| class_schema(own, catalog, table.database));
+            let searched = catalog.search_schemas(names.database, names.search_path);
+            match schema.filter(|schema| !searched.contains(schema)) {
+                Some(schema) => format!(" {}", qualified(catalog, schema, name)),
+                None => format!(" {name}"),
+            }
+        });
         let direction = match (column.descending, column.nulls_first) {
             (false, false) => "",
             (false, true) => " NULLS FIRST",
@@ -219,7 +238,7 @@ fn index_columns(
         };
         format!("{key}{collation}{class}{direction}")
     };
-    index.columns.iter().zip(keys).enumerate().map(one).collect::<Vec<_>>().join(", ")
+    index.columns.iter().zip(keys).enumerate().map(one).collect()
 }
 
 fn column_list(table: &TableDescriptor, columns: &[crate::ColumnId]) -> String {
@@ -242,7 +261,11 @@ pub fn constraint_definition(
         let validity = if check.validated { "" } else { " NOT VALID" };
         return Some(format!("CHECK ({}){validity}", names.print(catalog, definition, pretty)));
     }
-    let (table, constraint) = catalog.constraint(oid)?;
+    let Some((table, constraint)) = catalog.constraint(oid) else {
+        let own =
+            catalog.triggers().find_map(|(_, own)| own.constraint.filter(|own| own.oid == oid))?;
+        return Some(format!("TRIGGER{}", deferral(own.deferrable, own.initially_deferred)));
+    };
     constraint_text(catalog, names, table, constraint, pretty)
 }
 
@@ -267,17 +290,47 @@ pub(crate) fn constraint_text(
             format!("CHECK ({})", names.over_row(catalog, Some(table), &check.sql, pretty))
         }
         ConstraintKind::ForeignKey(key) => foreign_key_text(catalog, names, table, key)?,
+        ConstraintKind::Exclusion { index } => {
+            exclusion_text(catalog, names, table, table.index(*index)?, pretty)
+        }
     };
-    if constraint.deferrable {
-        text.push_str(" DEFERRABLE");
-    }
-    if constraint.initially_deferred {
-        text.push_str(" INITIALLY DEFERRED");
-    }
+    text.push_str(deferral(constraint.deferrable, constraint.initially_deferred));
     if !constraint.validated {
         text.push_str(" NOT VALID");
     }
     Some(text)
+}
+
+fn deferral(is_deferrable: bool, is_deferred: bool) -> &'static str {
+    match (is_deferrable, is_deferred) {
+        (_, true) => " DEFERRABLE INITIALLY DEFERRED",
+        (true, false) => " DEFERRABLE",
+        (false, false) => "",
+    }
+}
+
+fn exclusion_text(
+    catalog: &Catalog,
+    names: Names<'_>,
+    table: &TableDescriptor,
+    index: &IndexDescriptor,
+    pretty: bool,
+) -> String {
+    let keys =
+        index_columns(catalog, names, table, index, pretty).into_iter().zip(&index.exclusion);
+    let keys: Vec<String> =
+        keys.map(|(key, operator)| format!("{key} WITH {}", operator.sql())).collect();
+    let mut text = format!("EXCLUDE USING {} ({})", index.method, keys.join(", "));
+    if !index.include.is_empty() {
+        text.push_str(&format!(" INCLUDE ({})", column_list(table, &index.include)));
+    }
+    if let Some(predicate) = &index.predicate {
+        text.push_str(&format!(
+            " WHERE ({})",
+            names.over_row(catalog, Some(table), predicate, pretty)
+        ));
+    }
+    text
 }
 
 fn key_text(word: &str, table: &TableDescriptor, index: &IndexDescriptor) -> String {
@@ -313,7 +366,7 @@ fn foreign_key_text(
     Some(text)
 }
 
-/// pg_get_expr. `stored` is from `pg_attrdef`, `pg_constraint`, `pg_index` or `pg_type`.
+/// pg_get_expr. `stored` is from a system relation. What is no expression, such as a partition's bound, stays as it is.
 pub fn expression(
     catalog: &Catalog,
     names: Names<'_>,
@@ -323,13 +376,24 @@ pub fn expression(
 ) -> String {
     let table = catalog.table(relation).map(|table| &**table);
     let keys = table.iter().flat_map(|table| &table.indexes).map(|index| &index.expressions);
-    // `pg_index.indexprs` is a list.
-    let mut lists = keys.map(|keys| Vec::from_iter(keys.iter().map(|key| key.sql.as_str())));
+    // `indexprs` and `partexprs` are lists.
+    let lists = keys.map(|keys| Vec::from_iter(keys.iter().map(|key| key.sql.as_str())));
+    let parts = table.iter().flat_map(|table| table.partition_key_parts());
     let list = lists
+        .chain([parts.filter_map(|part| Some(part.expression()?.sql.as_str())).collect()])
         .find(|list| list.len() > 1 && list.join(", ") == stored)
         .unwrap_or_else(|| vec![stored]);
-    Vec::from_iter(list.into_iter().map(|sql| names.over_row(catalog, table, sql, pretty)))
-        .join(", ")
+    let has_it_in_policy = |table: &&TableDescriptor| {
+        let policies = table.row_security.policies.iter();
+        policies
+            .flat_map(|own| own.using.iter().chain(&own.with_check))
+            .any(|own| own.sql == stored)
+    };
+    let context = table.filter(has_it_in_policy).map_or(Context::Row(table), Context::Policy);
+    Vec::from_iter(
+        list.into_iter().map(|sql| names.print(catalog, Definition { sql, context }, pretty)),
+    )
+    .join(", ")
 }
 
 /// A default as `pg_attrdef.adbin` has it. `pg_get_expr` is not told the column, so a bare literal gets its type.
@@ -405,6 +469,13 @@ pub fn describe_object(
         class::TYPE => {
             catalog.column_type(oid).map(|ty| format!("type {}", names.type_name(catalog, &ty)))
         }
+        class::PROC => names.regproc(catalog, oid, true).map(|name| format!("function {name}")),
+        class::TRIGGER => catalog
+            .trigger(oid)
+            .and_then(|(on, own)| within(format!("trigger {} on", own.name), on)),
+        class::POLICY => policies::all(catalog, names.database)
+            .find(|(_, own)| own.oid == oid)
+            .and_then(|(on, own)| within(format!("policy {} on", own.name), on.oid)),
         class::EXTENSION => catalog.extension(oid).map(|own| format!("extension {}", own.name)),
         other => {
             let what = format_args!("pg_describe_object() for the catalog with OID {other}");
@@ -432,6 +503,10 @@ pub fn format_type(oid: Oid, typmod: Option<i32>) -> String {
         None => types::by_oid(oid)
             .map_or_else(|| "???".to_owned(), |t| quote_identifier(t.name).into_owned()),
     }
+}
+
+fn quote_literal(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "''"))
 }
 
 fn is_wrapped(sql: &str) -> bool {

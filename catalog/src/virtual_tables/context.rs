@@ -18,6 +18,7 @@ pub struct VirtualContext {
     pub rights: Rights,
     pub search_path: Vec<String>,
     pub printer: Option<crate::definitions::Printer>,
+    pub call_finder: Option<crate::definitions::CallFinder>,
     /// The start of the transaction, in microseconds since 1970.
     pub now: i64,
     /// The start of the node, in the same unit.

@@ -1,15 +1,22 @@
 //! pg_depend, by which pg_dump orders what it writes.
 
-use super::relations::{constrained, default_oid, rule_oid};
+use super::constraints::constrained;
+use super::relations::{default_oid, rule_oid, stored};
 use super::row::Row;
-use super::{VirtualContext, VirtualTable, class, types};
+use super::{VirtualContext, VirtualTable, class, partitions, policies, triggers, types};
+use crate::definitions::Place;
 use crate::extension::Extension;
-use crate::{Catalog, ColumnId, Oid, Securable};
+use crate::index_method::operator_classes;
+use crate::{Catalog, ColumnId, Dependency, Oid, Relation, Securable};
 use datum::defined::ARRAY_OID_OFFSET;
 use datum::{ColumnType, Datum};
+use std::collections::BTreeSet;
 
-/// (class, object, column), what it depends on, and how.
-type Depends = ((Oid, Oid, i32), (Oid, Oid, i32), u8);
+/// Class, object and column.
+type Address = (Oid, Oid, i32);
+
+/// An object, what it depends on, and how.
+type Depends = (Address, Address, u8);
 
 pub(super) fn pg_depend(
     table: &VirtualTable,
@@ -54,13 +61,12 @@ pub(super) fn pg_depend(
     for (view, dependencies) in catalog.readers().filter(is_here) {
         let rule = (class::REWRITE, rule_oid(view), 0);
         edges.push((rule, (class::RELATION, view, 0), b'i'));
-        for dependency in dependencies {
-            let of = dependency.relation;
-            let columns = dependency.columns.iter().map(|c| i32::from(c.0));
-            let columns = if dependency.columns.is_empty() { vec![0] } else { columns.collect() };
-            edges.extend(columns.into_iter().map(|c| (rule, (class::RELATION, of, c), b'n')));
-        }
+        edges.extend(dependencies.iter().flat_map(read_by).map(|read| (rule, read, b'n')));
     }
+    routine_edges(catalog, context.database, &mut edges);
+    call_edges(catalog, context, &mut edges);
+    trigger_and_policy_edges(catalog, context, &mut edges);
+    partition_edges(catalog, context, &mut edges);
     type_edges(catalog, context.database, &mut edges);
     collation_edges(catalog, context.database, &mut edges);
     let row = |((classid, objid, objsubid), (refclass, refobj, refsub), how): Depends| {
@@ -75,6 +81,83 @@ pub(super) fn pg_depend(
             .done()
     };
     edges.into_iter().map(row).collect()
+}
+
+/// The columns that are read, or the relation if none is.
+fn read_by(dependency: &Dependency) -> impl Iterator<Item = Address> {
+    let columns = dependency.columns.iter().map(|id| i32::from(id.0));
+    let whole = dependency.columns.is_empty().then_some(0);
+    columns.chain(whole).map(|column| (class::RELATION, dependency.relation, column))
+}
+
+fn routine_edges(catalog: &Catalog, database: Oid, edges: &mut Vec<Depends>) {
+    for routine in catalog.routines_of(database) {
+        let mut used = BTreeSet::from([(class::NAMESPACE, routine.schema, 0)]);
+        let types = routine.types().filter(|ty| ty.defined_oid().is_some());
+        used.extend(types.map(|ty| (class::TYPE, ty.oid(), 0)));
+        used.extend(routine.routines_used().map(|oid| (class::PROC, oid, 0)));
+        used.extend(
+            routine.standard_body.iter().flat_map(|body| &body.dependencies).flat_map(read_by),
+        );
+        edges.extend(used.into_iter().map(|on| ((class::PROC, routine.oid, 0), on, b'n')));
+    }
+}
+
+/// From defaults, checks, views and other stored text to the routines that they call.
+fn call_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depends>) {
+    if catalog.routines_of(context.database).next().is_none() {
+        return;
+    }
+    for (holder, place, definition) in catalog.definitions_of(context.database) {
+        let (class, caller) = match place {
+            Place::Default(_) if catalog.defined_type(holder).is_some() => (class::TYPE, holder),
+            Place::Default(id) | Place::Generated(id) => (class::ATTRDEF, default_oid(holder, id)),
+            Place::Check(oid) => (class::CONSTRAINT, oid),
+            Place::Predicate(oid) | Place::IndexKey(oid, _) => (class::RELATION, oid),
+            Place::Query => (class::REWRITE, rule_oid(holder)),
+            Place::When(oid) => (class::TRIGGER, oid),
+            Place::Using(oid) | Place::WithCheck(oid) => (class::POLICY, oid),
+            Place::PartitionKey(_) => (class::RELATION, holder),
+            Place::Parameter(_) => (class::PROC, holder),
+            // `routine_edges` has these.
+            Place::Body => continue,
+        };
+        let called = catalog.routines_called(context.database, definition, context.call_finder);
+        edges.extend(
+            called.into_iter().map(|oid| ((class, caller, 0), (class::PROC, oid, 0), b'n')),
+        );
+    }
+}
+
+fn trigger_and_policy_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depends>) {
+    for (on, trigger) in triggers::all(catalog, context) {
+        let (this, relation) = ((class::TRIGGER, trigger.oid, 0), (class::RELATION, on.oid(), 0));
+        edges.push((this, relation, b'a'));
+        edges.extend(trigger.function.routine().map(|oid| (this, (class::PROC, oid, 0), b'n')));
+        edges.extend(trigger.constraint.map(|own| ((class::CONSTRAINT, own.oid, 0), this, b'i')));
+        if let Some(parent) = trigger.parent {
+            edges.extend([(this, (class::TRIGGER, parent, 0), b'P'), (this, relation, b'S')]);
+        }
+    }
+    for (on, policy) in policies::all(catalog, context.database) {
+        let this = (class::POLICY, policy.oid, 0);
+        edges.push((this, (class::RELATION, on.oid, 0), b'a'));
+        edges.extend(policy.dependencies().flat_map(read_by).map(|read| (this, read, b'n')));
+    }
+}
+
+fn partition_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depends>) {
+    let whole = |oid| (class::RELATION, oid, 0);
+    for relation in stored(catalog, context) {
+        let Some(parent) = partitions::parent(&relation) else { continue };
+        let this = whole(relation.oid());
+        match relation {
+            Relation::Index(table, _) => {
+                edges.extend([(this, whole(parent), b'P'), (this, whole(table.oid), b'S')])
+            }
+            _ => edges.push((this, whole(parent), b'a')),
+        }
+    }
 }
 
 fn type_edges(catalog: &Catalog, database: Oid, edges: &mut Vec<Depends>) {
@@ -123,6 +206,9 @@ fn type_edges(catalog: &Catalog, database: Oid, edges: &mut Vec<Depends>) {
         let members =
             members.filter_map(types::by_name).flat_map(|member| [member.oid, member.array]);
         edges.extend(members.map(|oid| (ty(oid), extension, b'e')));
+        let classes =
+            operator_classes().iter().filter(|class| class.extension == Some(own.name.as_str()));
+        edges.extend(classes.map(|member| ((class::OPCLASS, member.oid, 0), extension, b'e')));
     }
 }
 

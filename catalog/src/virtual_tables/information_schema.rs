@@ -1,12 +1,13 @@
 //! information_schema: the standard's views.
 
 mod data_types;
+mod routines;
 mod usage;
 
 use super::collations::with_collation;
-use super::relations::constrained;
+use super::constraints::constrained;
 use super::row::Row;
-use super::{Rows, SystemSchema, VirtualContext, VirtualTable, types};
+use super::{Rows, SystemSchema, VirtualContext, VirtualTable};
 use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::definitions::{Context, Definition};
 use crate::deparse;
@@ -15,6 +16,7 @@ use crate::snapshot::Catalog;
 use crate::table::{
     ColumnDescriptor, ConstraintDescriptor, ConstraintKind, ForeignKeyMatch, TableDescriptor,
 };
+use crate::trigger::{TriggerEvent, TriggerTiming};
 use crate::{ColumnId, Oid, Securable};
 use datum::{ColumnType, Datum, SqlType};
 use std::sync::Arc;
@@ -35,10 +37,13 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
         "views" => views,
         "view_table_usage" => view_table_usage,
         "sequences" => sequences,
-        "routines" => routines,
         "information_schema_catalog_name" => catalog_name,
         "character_sets" => character_sets,
-        _ => return data_types::rows_of(name).or_else(|| usage::rows_of(name)),
+        _ => {
+            return data_types::rows_of(name)
+                .or_else(|| usage::rows_of(name))
+                .or_else(|| routines::rows_of(name));
+        }
     })
 }
 
@@ -392,6 +397,7 @@ fn table_constraints(
             }
             ConstraintKind::Check(_) => ("CHECK", None),
             ConstraintKind::ForeignKey(_) => ("FOREIGN KEY", None),
+            ConstraintKind::Exclusion { .. } => continue,
         };
         let row = row(of, &c.name, word)
             .put("is_deferrable", yes_no(c.deferrable))
@@ -462,7 +468,7 @@ fn key_column_usage(
     let mut rows = Vec::new();
     for (of, constraint) in constraints(catalog, context) {
         let key = match &constraint.kind {
-            ConstraintKind::Check(_) => continue,
+            ConstraintKind::Check(_) | ConstraintKind::Exclusion { .. } => continue,
             ConstraintKind::ForeignKey(key) => Some(key),
             ConstraintKind::PrimaryKey { .. } | ConstraintKind::Unique { .. } => None,
         };
@@ -535,6 +541,7 @@ fn used<'a>(
         ConstraintKind::PrimaryKey { .. }
         | ConstraintKind::Unique { .. }
         | ConstraintKind::Check(_) => Some((of, constrained(of, constraint))),
+        ConstraintKind::Exclusion { .. } => None,
     }
 }
 
@@ -589,9 +596,13 @@ fn constraint_table_usage(
 fn views(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
     let database = database(catalog, context);
     let updates = ["is_updatable", "is_insertable_into"];
-    let triggers = ["is_trigger_updatable", "is_trigger_deletable", "is_trigger_insertable_into"];
     let rows = catalog.views_of(context.database).map(|v| {
         let is_owner = context.rights.owns(Securable::Relation(v.oid), catalog);
+        let diverts = |event| {
+            let mut triggers =
+                v.triggers.iter().filter(|own| own.timing == TriggerTiming::InsteadOf);
+            yes_no(triggers.any(|own| own.events.contains(&event)))
+        };
         Row::new(table)
             .put("table_catalog", &database)
             .put("table_schema", schema(catalog, v.schema))
@@ -606,7 +617,9 @@ fn views(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> V
                 v.options.check_option.map_or("none", |own| own.name()).to_uppercase(),
             )
             .all(&updates, "NO")
-            .all(&triggers, "NO")
+            .put("is_trigger_updatable", diverts(TriggerEvent::Update))
+            .put("is_trigger_deletable", diverts(TriggerEvent::Delete))
+            .put("is_trigger_insertable_into", diverts(TriggerEvent::Insert))
             .done()
     });
     rows.collect()
@@ -657,41 +670,6 @@ fn sequences(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) 
             .put("maximum_value", s.max.to_string())
             .put("increment", s.increment.to_string())
             .put("cycle_option", yes_no(s.cycle))
-            .done()
-    });
-    rows.collect()
-}
-
-fn routines(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
-    let database = database(catalog, context);
-    let pg_catalog = SystemSchema::PgCatalog.name();
-    let rows = context.functions.iter().filter(|f| matches!(f.kind, b'f' | b'p' | 0)).map(|f| {
-        let ty = types::by_oid(f.returns);
-        Row::new(table)
-            .put("specific_catalog", &database)
-            .put("specific_schema", pg_catalog)
-            .put("specific_name", format!("{}_{}", f.name, f.oid))
-            .put("routine_catalog", &database)
-            .put("routine_schema", pg_catalog)
-            .put("routine_name", &f.name)
-            .put("routine_type", if f.kind == b'p' { "PROCEDURE" } else { "FUNCTION" })
-            .put("data_type", deparse::format_type(f.returns, Some(-1)))
-            .put("type_udt_catalog", &database)
-            .put("type_udt_schema", pg_catalog)
-            .put("type_udt_name", ty.map(|t| t.name))
-            .put("dtd_identifier", "0")
-            .put("routine_body", "EXTERNAL")
-            .put("routine_definition", &f.name)
-            .put("external_language", "INTERNAL")
-            .put("parameter_style", "GENERAL")
-            .put("is_deterministic", yes_no(f.volatility == b'i'))
-            .put("sql_data_access", "MODIFIES")
-            .put("is_null_call", yes_no(f.strict))
-            .put("schema_level_routine", "YES")
-            .put("max_dynamic_result_sets", 0i32)
-            .put("security_type", "INVOKER")
-            .put("as_locator", "NO")
-            .put("is_udt_dependent", "NO")
             .done()
     });
     rows.collect()

@@ -1,10 +1,11 @@
 //! The readable listings: pg_tables, pg_views, pg_indexes, pg_sequences, pg_timezone_names.
 
 use super::row::Row;
+use super::triggers::has_triggers;
 use super::{Rows, SystemSchema, VirtualContext, VirtualTable};
 use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::snapshot::Catalog;
-use crate::{Privileges, Securable, deparse};
+use crate::{Privileges, Securable, TableDescriptor, deparse};
 use datum::{Datum, Interval, TimeZone, ZoneInstant};
 
 pub(super) fn rows_of(name: &str) -> Option<Rows> {
@@ -21,28 +22,21 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
 }
 
 fn pg_tables(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
-    let row = |schema: &str, name: &str, owner: String, indexes: bool, triggers: bool| {
+    let row = |schema: &str, name: &str, stored: Option<&TableDescriptor>| {
         Row::new(table)
             .put("schemaname", schema)
             .put("tablename", name)
-            .put("tableowner", owner)
-            .put("hasindexes", indexes)
+            .put("tableowner", catalog.role_name(stored.map_or(BOOTSTRAP_ROLE, |t| t.owner)))
+            .put("hasindexes", stored.is_some_and(|t| !t.indexes.is_empty()))
             .put("hasrules", false)
-            .put("hastriggers", triggers)
-            .put("rowsecurity", false)
+            .put("hastriggers", stored.is_some_and(|t| has_triggers(catalog, t.oid)))
+            .put("rowsecurity", stored.is_some_and(|t| t.row_security.enabled))
             .done()
     };
-    let system = super::listed().filter(|t| !t.is_view);
-    let system = system
-        .map(|t| row(t.schema.name(), t.name, catalog.role_name(BOOTSTRAP_ROLE), false, false));
+    let system = super::listed().filter(|t| !t.is_view).map(|t| row(t.schema.name(), t.name, None));
+    let stored = catalog.tables_of(context.database).filter(|t| t.materialized.is_none());
     let stored =
-        catalog.tables_of(context.database).filter(|t| t.materialized.is_none()).map(|t| {
-            let schema = catalog.schema_name(t.schema).unwrap_or_default();
-            // PostgreSQL enforces foreign keys by triggers, on both tables.
-            let foreign =
-                t.foreign_keys().next().is_some() || catalog.referenced_by(t.oid).next().is_some();
-            row(schema, &t.name, catalog.role_name(t.owner), !t.indexes.is_empty(), foreign)
-        });
+        stored.map(|t| row(catalog.schema_name(t.schema).unwrap_or_default(), &t.name, Some(t)));
     system.chain(stored).collect()
 }
 

@@ -3,7 +3,7 @@
 //! Their names, OIDs and columns are in `definitions.txt` (one line per relation: schema, name,
 //! OID, relkind, columns with types), the same in every database. Kind `f` is a function without
 //! arguments, which only FROM can call. A relation without a function
-//! for its rows is empty. That is the truth for most, since there are no triggers, policies,
+//! for its rows is empty. That is the truth for most, since there are no foreign tables,
 //! publications, ...; the others are listed in `UNFILLED`, and reading one warns the client.
 //!
 //! ```text
@@ -12,11 +12,14 @@
 //! types.rs                pg_type
 //! defined_types.rs        the types that the catalog defines, pg_enum
 //! extensions.rs           pg_extension and what is available        depend.rs  pg_depend
-//! relations.rs            pg_class, pg_attribute, pg_attrdef, pg_index, pg_constraint, ...
+//! relations.rs            pg_class, pg_attribute, pg_attrdef, pg_index, ...
 //! cluster.rs              pg_database, pg_roles, ..., pg_settings, pg_stat_activity, shanghai.*
 //! activity.rs             pg_stat_statements, pg_stat_database, pg_stat_*_tables, shanghai.last_trace
 //! operations.rs           shanghai.jobs, shanghai.versions, shanghai.check_ranges()
-//! programs.rs             pg_proc, pg_am, pg_opclass, pg_language
+//! programs.rs             pg_am, pg_opclass                         text_search.rs  pg_ts_*
+//! routines.rs             pg_proc, pg_aggregate, pg_language
+//! triggers.rs             pg_trigger                                policies.rs  pg_policy
+//! partitions.rs           pg_partitioned_table, pg_inherits         constraints.rs  pg_constraint
 //! collations.rs           pg_collation
 //! listings.rs             pg_tables, pg_views, pg_indexes, pg_sequences, pg_timezone_*
 //! statistics.rs           pg_stats
@@ -27,6 +30,7 @@
 mod activity;
 mod cluster;
 mod collations;
+mod constraints;
 mod context;
 mod defined_types;
 mod depend;
@@ -34,11 +38,16 @@ mod extensions;
 mod information_schema;
 mod listings;
 mod operations;
+pub mod partitions;
+pub(crate) mod policies;
 mod privileges;
 mod programs;
 mod relations;
+mod routines;
 mod row;
 mod statistics;
+mod text_search;
+mod triggers;
 pub mod types;
 
 pub use activity::{
@@ -49,8 +58,10 @@ pub use context::{
     ProvisionalInfo, RangeInfo, SessionInfo, SettingInfo, VirtualContext,
 };
 pub use operations::{JobInfo, RangeCheckInfo, VersionInfo};
+pub(crate) use programs::class_schema;
 pub use programs::{is_default_operator_class, operator_class_accepts};
 pub(crate) use relations::view_of_rule;
+pub use routines::LANGUAGES;
 
 use crate::Oid;
 use crate::snapshot::Catalog;
@@ -74,8 +85,11 @@ pub mod class {
     pub const ATTRDEF: Oid = 2604;
     pub const CONSTRAINT: Oid = 2606;
     pub const NAMESPACE: Oid = 2615;
+    pub const OPCLASS: Oid = 2616;
     pub const REWRITE: Oid = 2618;
+    pub const TRIGGER: Oid = 2620;
     pub const EXTENSION: Oid = 3079;
+    pub const POLICY: Oid = 3256;
     pub const COLLATION: Oid = 3456;
 }
 
@@ -130,13 +144,9 @@ impl SystemSchema {
 }
 
 /// Relations that are empty although what they describe exists.
-const UNFILLED: [&str; 28] = [
-    "attributes",
-    "column_domain_usage",
+const UNFILLED: &[&str] = &[
+    "check_constraint_routine_usage",
     "data_type_privileges",
-    "domain_constraints",
-    "domain_udt_usage",
-    "parameters",
     "pg_amop",
     "pg_amproc",
     "pg_cast",
@@ -153,12 +163,15 @@ const UNFILLED: [&str; 28] = [
     "pg_statio_sys_indexes",
     "pg_statio_sys_tables",
     "pg_statio_user_sequences",
-    "role_routine_grants",
+    "pg_ts_config_map",
     "role_udt_grants",
-    "routine_privileges",
+    "routine_column_usage",
+    "routine_routine_usage",
+    "routine_sequence_usage",
+    "routine_table_usage",
     "udt_privileges",
     "view_column_usage",
-    "user_defined_types",
+    "view_routine_usage",
 ];
 
 /// A system relation.
@@ -269,15 +282,20 @@ fn rows_of(schema: SystemSchema, name: &str) -> Rows {
             .or_else(|| cluster::rows_of(name))
             .or_else(|| activity::rows_of(name))
             .or_else(|| programs::rows_of(name))
+            .or_else(|| routines::rows_of(name))
+            .or_else(|| triggers::rows_of(name))
+            .or_else(|| policies::rows_of(name))
+            .or_else(|| partitions::rows_of(name))
+            .or_else(|| text_search::rows_of(name))
             .or_else(|| defined_types::rows_of(name))
             .or_else(|| extensions::rows_of(name))
             .or_else(|| listings::rows_of(name))
             .or_else(|| privileges::rows_of(name))
             .or_else(|| (name == "pg_stats").then_some(statistics::pg_stats as Rows))
             .or_else(|| (name == "pg_type").then_some(types::rows as Rows)),
-        SystemSchema::InformationSchema => {
-            information_schema::rows_of(name).or_else(|| privileges::rows_of(name))
-        }
+        SystemSchema::InformationSchema => information_schema::rows_of(name)
+            .or_else(|| triggers::rows_of(name))
+            .or_else(|| privileges::rows_of(name)),
         SystemSchema::Shanghai => cluster::shanghai_rows_of(name),
         SystemSchema::PgToast => None,
     }

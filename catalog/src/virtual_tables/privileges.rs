@@ -70,7 +70,7 @@ fn pg_default_acl(
 }
 
 /// A row for each privilege among `listed` in `acl`, as far as the session takes part in the grant.
-fn grants<'t>(
+pub(super) fn grants<'t>(
     table: &'t VirtualTable,
     (acl, owner, listed): (&Acl, Oid, Privileges),
     catalog: &Catalog,

@@ -1,17 +1,14 @@
-//! What comes with the server: pg_proc, pg_am, pg_opclass, pg_language, pg_aggregate.
+//! Access methods and operator classes: pg_am and pg_opclass.
 
-use super::relations::vector;
 use super::row::Row;
-use super::{FunctionInfo, Rows, SystemSchema, VirtualContext, VirtualTable};
+use super::{Rows, SystemSchema, VirtualContext, VirtualTable};
 use crate::Oid;
 use crate::bootstrap::BOOTSTRAP_ROLE;
+use crate::index_method::{self, OperatorClass, method_oid};
 use crate::snapshot::Catalog;
 use datum::{Datum, SqlType};
 
-/// OID of the access method that every index has.
-pub(super) const BTREE: Oid = 403;
 const ANYENUM: Oid = 3500;
-const INTERNAL_LANGUAGE: Oid = 12;
 
 /// (OID, name, family, input type OID, default) of btree operator classes; PostgreSQL's numbers.
 const BTREE_CLASSES: &[(Oid, &str, Oid, Oid, bool)] = &[
@@ -49,19 +46,18 @@ const BTREE_CLASSES: &[(Oid, &str, Oid, Oid, bool)] = &[
     (10047, "money_ops", 2099, 790, true),
     (10065, "uuid_ops", 2968, 2950, true),
     (10069, "enum_ops", 3522, ANYENUM, true),
+    (10071, "tsvector_ops", 3626, 3614, true),
+    (10074, "tsquery_ops", 3683, 3615, true),
     (10076, "range_ops", 3901, 3831, true),
     (10088, "jsonb_ops", 4033, 3802, true),
 ];
 
 pub(super) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
-        "pg_proc" => pg_proc,
         "pg_range" => super::types::pg_range,
-        "pg_aggregate" => pg_aggregate,
         "pg_am" => pg_am,
         "pg_opclass" => pg_opclass,
         "pg_collation" => super::collations::pg_collation,
-        "pg_language" => pg_language,
         _ => return None,
     })
 }
@@ -105,50 +101,21 @@ pub(super) fn btree_class(ty: &SqlType) -> Oid {
     found.map_or(0, |(oid, ..)| *oid)
 }
 
-fn pg_proc(table: &VirtualTable, _catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
-    let row = |f: &FunctionInfo| {
-        let arguments = f.arguments.iter().map(|oid| Datum::Oid(*oid)).collect();
-        let letter = |byte: u8, otherwise: u8| if byte == 0 { otherwise } else { byte };
-        Row::new(table)
-            .put("oid", f.oid)
-            .put("proname", &f.name)
-            .put("pronamespace", SystemSchema::PgCatalog.oid())
-            .put("proowner", BOOTSTRAP_ROLE)
-            .put("prolang", INTERNAL_LANGUAGE)
-            .put("procost", 1f32)
-            .put("prorows", if f.returns_set { 1000f32 } else { 0f32 })
-            .put("provariadic", f.variadic)
-            .put("prosupport", 0u32)
-            .put("prokind", letter(f.kind, b'f'))
-            .put("prosecdef", false)
-            .put("proleakproof", false)
-            .put("proisstrict", f.strict)
-            .put("proretset", f.returns_set)
-            .put("provolatile", letter(f.volatility, b'v'))
-            .put("proparallel", b's')
-            .put("pronargs", f.arguments.len() as i16)
-            .put("pronargdefaults", f.defaults)
-            .put("prorettype", f.returns)
-            .put("proargtypes", vector(SqlType::Oid, arguments))
-            .put("prosrc", &f.name)
-            .done()
-    };
-    context.functions.iter().map(row).collect()
+/// The class of a hash partition key. It has the name of the type's btree class.
+pub(super) fn hash_class(ty: &SqlType) -> Oid {
+    let name = BTREE_CLASSES.iter().find(|(oid, ..)| *oid == btree_class(ty)).map(|class| class.1);
+    let mut classes = index_method::operator_classes().iter();
+    classes
+        .find(|own| own.method == "hash" && Some(own.name.as_str()) == name)
+        .map_or(0, |own| own.oid)
 }
 
-fn pg_aggregate(
-    table: &VirtualTable,
-    _catalog: &Catalog,
-    context: &VirtualContext,
-) -> Vec<Vec<Datum>> {
-    let rows = context.functions.iter().filter(|f| f.kind == b'a').map(|f| {
-        Row::new(table)
-            .put("aggfnoid", f.oid)
-            .put("aggkind", if f.direct_arguments.is_some() { b'o' } else { b'n' })
-            .put("aggnumdirectargs", f.direct_arguments.unwrap_or(0))
-            .done()
-    });
-    rows.collect()
+/// `None` if the class belongs to an extension that the database lacks.
+pub(crate) fn class_schema(class: &OperatorClass, catalog: &Catalog, database: Oid) -> Option<Oid> {
+    match class.extension {
+        Some(name) => Some(catalog.extension_named(database, name)?.schema),
+        None => Some(SystemSchema::PgCatalog.oid()),
+    }
 }
 
 fn pg_am(table: &VirtualTable, _catalog: &Catalog, _context: &VirtualContext) -> Vec<Vec<Datum>> {
@@ -160,44 +127,34 @@ fn pg_am(table: &VirtualTable, _catalog: &Catalog, _context: &VirtualContext) ->
             .put("amtype", kind)
             .done()
     };
-    [(2, "heap", b't'), (BTREE, "btree", b'i')].into_iter().map(row).collect()
+    let methods = ["btree", "hash", "gist", "gin", "spgist", "brin"]
+        .map(|name| (method_oid(name), name, b'i'));
+    [(2, "heap", b't')].into_iter().chain(methods).map(row).collect()
 }
 
 fn pg_opclass(
     table: &VirtualTable,
-    _catalog: &Catalog,
-    _context: &VirtualContext,
+    catalog: &Catalog,
+    context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
-    let row = |(oid, name, family, input, default): &(Oid, &str, Oid, Oid, bool)| {
-        Row::new(table)
-            .put("oid", *oid)
-            .put("opcmethod", BTREE)
-            .put("opcname", *name)
-            .put("opcnamespace", SystemSchema::PgCatalog.oid())
-            .put("opcowner", BOOTSTRAP_ROLE)
-            .put("opcfamily", *family)
-            .put("opcintype", *input)
-            .put("opcdefault", *default)
-            .put("opckeytype", 0u32)
-            .done()
-    };
-    BTREE_CLASSES.iter().map(row).collect()
-}
-
-fn pg_language(
-    table: &VirtualTable,
-    _catalog: &Catalog,
-    _context: &VirtualContext,
-) -> Vec<Vec<Datum>> {
-    let row = |(oid, name, trusted): (Oid, &str, bool)| {
-        Row::new(table)
-            .put("oid", oid)
-            .put("lanname", name)
-            .put("lanowner", BOOTSTRAP_ROLE)
-            .put("lanispl", false)
-            .put("lanpltrusted", trusted)
-            .all(&["lanplcallfoid", "laninline", "lanvalidator"], 0u32)
-            .done()
-    };
-    [(INTERNAL_LANGUAGE, "internal", false), (14, "sql", true)].into_iter().map(row).collect()
+    let row =
+        |(oid, name, family, input, default): (Oid, &str, Oid, Oid, bool), method, schema: Oid| {
+            Row::new(table)
+                .put("oid", oid)
+                .put("opcmethod", method_oid(method))
+                .put("opcname", name)
+                .put("opcnamespace", schema)
+                .put("opcowner", BOOTSTRAP_ROLE)
+                .put("opcfamily", family)
+                .put("opcintype", input)
+                .put("opcdefault", default)
+                .put("opckeytype", 0u32)
+                .done()
+        };
+    let btree = BTREE_CLASSES.iter().map(|own| row(*own, "btree", SystemSchema::PgCatalog.oid()));
+    let others = index_method::operator_classes().iter().filter_map(|own| {
+        let schema = class_schema(own, catalog, context.database)?;
+        Some(row((own.oid, &own.name, 0, own.input, own.is_default), own.method, schema))
+    });
+    btree.chain(others).collect()
 }

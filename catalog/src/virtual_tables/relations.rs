@@ -1,18 +1,18 @@
-//! What is stored in this database: pg_class, pg_attribute, pg_attrdef, pg_index, pg_constraint,
+//! What is stored in this database: pg_class, pg_attribute, pg_attrdef, pg_index,
 //! pg_namespace, pg_sequence, pg_rewrite, pg_description.
 
 use super::privileges::acl_column;
 use super::row::Row;
-use super::{Rows, SystemSchema, VirtualContext, VirtualTable, class, programs};
+use super::{
+    Rows, SystemSchema, VirtualContext, VirtualTable, class, partitions, programs, triggers,
+};
 use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::collation::column_collation;
 use crate::definitions::{Context, Definition};
 use crate::deparse;
+use crate::index_method::{class_of_key, method_oid};
 use crate::snapshot::Catalog;
-use crate::table::{
-    ColumnId, ConstraintDescriptor, ConstraintKind, ForeignKeyMatch, IndexDescriptor, IndexState,
-    TableDescriptor,
-};
+use crate::table::{ColumnId, IndexDescriptor, IndexState, TableDescriptor};
 use crate::types::TypeKind;
 use crate::{Oid, Relation, Securable};
 use datum::{ArrayDim, ArrayValue, ColumnType, Datum, SqlType};
@@ -24,7 +24,7 @@ pub(super) fn rows_of(name: &str) -> Option<Rows> {
         "pg_attribute" => pg_attribute,
         "pg_attrdef" => pg_attrdef,
         "pg_index" => pg_index,
-        "pg_constraint" => pg_constraint,
+        "pg_constraint" => super::constraints::pg_constraint,
         "pg_namespace" => pg_namespace,
         "pg_sequence" => pg_sequence,
         "pg_depend" => super::depend::pg_depend,
@@ -89,8 +89,11 @@ fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
             | Relation::Virtual(_) => None,
         };
         let (method, storage): (Oid, Oid) = match &relation {
+            Relation::Table(t) if t.is_partitioned() => (0, 0),
             Relation::Table(t) => (2, t.id.number),
-            Relation::Index(..) => (programs::BTREE, oid),
+            Relation::Index(t, i) => {
+                (method_oid(&i.method), if t.is_partitioned() { 0 } else { oid })
+            }
             Relation::Sequence(_) => (0, oid),
             Relation::Virtual(v) if !v.is_view => (2, 0),
             Relation::View(_) | Relation::Virtual(_) => (0, 0),
@@ -101,9 +104,6 @@ fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
             Relation::Index(t, index) if index.predicate.is_none() => rows_of(t.oid),
             _ => rows_of(oid),
         };
-        let foreign = stored.is_some_and(|t| {
-            t.foreign_keys().next().is_some() || catalog.referenced_by(t.oid).next().is_some()
-        });
         let options: Vec<String> = match &relation {
             Relation::Table(t) => t.options.iter().map(|(k, v)| format!("{k}={v}")).collect(),
             Relation::View(v) => v.options.texts(),
@@ -123,7 +123,18 @@ fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
             .put("relhasindex", stored.is_some_and(|t| !t.indexes.is_empty()))
             .put("relnatts", natts)
             .put("relchecks", stored.map_or(0, |t| t.checks().count() as i16))
-            .put("relhastriggers", foreign)
+            .put("relhastriggers", triggers::has_triggers(catalog, oid))
+            .put(
+                "relhassubclass",
+                partitions::children(catalog, oid).is_some_and(|all| !all.is_empty()),
+            )
+            .put("relrowsecurity", stored.is_some_and(|t| t.row_security.enabled))
+            .put("relforcerowsecurity", stored.is_some_and(|t| t.row_security.forced))
+            .put("relispartition", partitions::parent(&relation).is_some())
+            .put(
+                "relpartbound",
+                stored.and_then(|t| deparse::partition::bound(catalog, t, &context.types)),
+            )
             .put(
                 "relispopulated",
                 stored.and_then(|t| t.materialized.as_ref()).is_none_or(|view| view.is_populated),
@@ -161,7 +172,7 @@ fn class_row(table: &VirtualTable, oid: Oid, kind: u8) -> Row<'_> {
         .put("relhasrules", matches!(kind, b'v' | b'm'))
         .all(&["relhastriggers", "relhassubclass", "relrowsecurity", "relforcerowsecurity"], false)
         .put("relispopulated", true)
-        .put("relreplident", if matches!(kind, b'r' | b'm') { b'd' } else { b'n' })
+        .put("relreplident", if matches!(kind, b'r' | b'm' | b'p') { b'd' } else { b'n' })
         .put("relispartition", false)
         .all(&["relrewrite", "relfrozenxid", "relminmxid"], 0u32)
 }
@@ -199,6 +210,7 @@ impl<'a> Attribute<'a> {
 
     fn row(self, table: &VirtualTable, catalog: &Catalog) -> Vec<Datum> {
         let (by_value, align, storage) = super::defined_types::layout(self.ty);
+        let is_inherited = catalog.table(self.relation).is_some_and(|t| t.parent().is_some());
         Row::new(table)
             .put("attrelid", self.relation)
             .put("attname", self.name)
@@ -219,8 +231,8 @@ impl<'a> Attribute<'a> {
             .put("attidentity", self.identity)
             .put("attgenerated", self.generated)
             .put("attisdropped", false)
-            .put("attislocal", true)
-            .put("attinhcount", 0i32)
+            .put("attislocal", !is_inherited)
+            .put("attinhcount", i32::from(is_inherited))
             .put("attcollation", column_collation(self.ty, self.collation).unwrap_or(0))
             .put(
                 "attacl",
@@ -360,6 +372,9 @@ fn index_row(
         Datum::Oid(column_collation(ty, key_collation(stored, index, at)).unwrap_or(0))
     });
     let classes = types.iter().enumerate().map(|(at, (_, ty))| {
+        if let Some(class) = class_of_key(stored, index, at) {
+            return Datum::Oid(class.oid);
+        }
         let declared = index.operator_classes.iter().find(|(own, _)| *own == at);
         let declared = declared.and_then(|(_, name)| programs::btree_class_named(name));
         Datum::Oid(declared.unwrap_or_else(|| programs::btree_class(&ty.ty)))
@@ -378,10 +393,10 @@ fn index_row(
         .put("indisunique", index.unique)
         .put("indnullsnotdistinct", index.nulls_not_distinct)
         .put("indisprimary", index.primary)
-        .put("indisexclusion", false)
+        .put("indisexclusion", !index.exclusion.is_empty())
         .put("indimmediate", constraint.is_none_or(|c| !c.deferrable))
         .put("indisclustered", false)
-        .put("indisvalid", index.is_valid())
+        .put("indisvalid", index.is_valid() && !index.lacks_partitions)
         .put("indcheckxmin", false)
         .put("indisready", index.state != IndexState::DeleteOnly)
         .put("indislive", true)
@@ -406,105 +421,6 @@ pub(super) fn vector(element: SqlType, items: Vec<Datum>) -> Datum {
     let dims = vec![ArrayDim { length: items.len() as i32, lower: 0 }];
     let dims = if items.is_empty() { Vec::new() } else { dims };
     Datum::Array(Arc::new(ArrayValue { element, dims, items }))
-}
-
-fn pg_constraint(
-    table: &VirtualTable,
-    catalog: &Catalog,
-    context: &VirtualContext,
-) -> Vec<Vec<Datum>> {
-    let mut rows = Vec::new();
-    for stored in catalog.tables_of(context.database) {
-        for constraint in &stored.constraints {
-            rows.push(constraint_row(table, stored, constraint));
-        }
-    }
-    for ty in catalog.types_of(context.database) {
-        rows.extend(ty.domain().iter().flat_map(|domain| &domain.checks).map(|check| {
-            Row::new(table)
-                .put("oid", check.oid)
-                .put("conname", &check.name)
-                .put("connamespace", ty.schema)
-                .put("contype", b'c')
-                .all(&["condeferrable", "condeferred", "connoinherit"], false)
-                .put("convalidated", check.validated)
-                .put("contypid", ty.oid)
-                .all(&["conrelid", "conindid", "conparentid", "confrelid"], 0u32)
-                .all(&["confupdtype", "confdeltype", "confmatchtype"], b' ')
-                .put("conislocal", true)
-                .put("coninhcount", 0i32)
-                .put("conbin", &check.sql)
-                .done()
-        }));
-    }
-    rows
-}
-
-/// Column numbers as int2[].
-fn numbers(columns: impl IntoIterator<Item = ColumnId>) -> Datum {
-    let items = columns.into_iter().map(|c| Datum::Int2(c.0 as i16)).collect();
-    Datum::array(SqlType::Int2, items)
-}
-
-/// The columns that a constraint is about, in its own order.
-pub(super) fn constrained(
-    table: &TableDescriptor,
-    constraint: &ConstraintDescriptor,
-) -> Vec<ColumnId> {
-    match &constraint.kind {
-        ConstraintKind::PrimaryKey { index } | ConstraintKind::Unique { index } => {
-            let index = table.index(*index);
-            index.map(|i| i.columns.iter().map(|c| c.column).collect()).unwrap_or_default()
-        }
-        ConstraintKind::Check(check) => check.columns.clone(),
-        ConstraintKind::ForeignKey(key) => key.columns.clone(),
-    }
-}
-
-fn constraint_row(
-    table: &VirtualTable,
-    stored: &TableDescriptor,
-    constraint: &ConstraintDescriptor,
-) -> Vec<Datum> {
-    let key = match &constraint.kind {
-        ConstraintKind::ForeignKey(key) => Some(key),
-        ConstraintKind::PrimaryKey { .. }
-        | ConstraintKind::Unique { .. }
-        | ConstraintKind::Check(_) => None,
-    };
-    let (letter, index, check) = match &constraint.kind {
-        ConstraintKind::PrimaryKey { index } => (b'p', *index, None),
-        ConstraintKind::Unique { index } => (b'u', *index, None),
-        ConstraintKind::Check(check) => (b'c', 0, Some(check.sql.as_str())),
-        ConstraintKind::ForeignKey(key) => (b'f', key.referenced_index, None),
-    };
-    let matches = key.map_or(b' ', |k| match k.match_type {
-        ForeignKeyMatch::Simple => b's',
-        ForeignKeyMatch::Full => b'f',
-    });
-    Row::new(table)
-        .put("oid", constraint.oid)
-        .put("conname", &constraint.name)
-        .put("connamespace", stored.schema)
-        .put("contype", letter)
-        .put("condeferrable", constraint.deferrable)
-        .put("condeferred", constraint.initially_deferred)
-        .put("convalidated", constraint.validated)
-        .put("conrelid", stored.oid)
-        .put("contypid", 0u32)
-        .put("conindid", index)
-        .put("conparentid", 0u32)
-        .put("confrelid", key.map_or(0, |k| k.referenced_table))
-        .put("confupdtype", key.map_or(b' ', |k| k.on_update.code()))
-        .put("confdeltype", key.map_or(b' ', |k| k.on_delete.code()))
-        .put("confmatchtype", matches)
-        .put("conislocal", true)
-        .put("coninhcount", 0i32)
-        .put("connoinherit", letter != b'c')
-        .put("conkey", numbers(constrained(stored, constraint)))
-        .put("confkey", key.map(|k| numbers(k.referenced_columns.iter().copied())))
-        .put("conbin", check)
-        .done()
 }
 
 fn pg_namespace(

@@ -13,7 +13,9 @@ pub(super) fn pg_stats(
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
-    for of in catalog.tables_of(context.database) {
+    // Common values and histograms would show rows that the policies hide.
+    let tables = catalog.tables_of(context.database);
+    for of in tables.filter(|of| !context.rights.is_bound_by_policies(of, catalog)) {
         let Some(analysis) = context.analyses.get(&of.oid) else { continue };
         let statistics = analysis.valid_for(of);
         for found in &statistics.columns {

@@ -2,7 +2,7 @@
 //!
 //! Beside the registry's functions there are those that `pg_type` names, such as `int4in` and
 //! `array_recv`. Drivers recognise kinds of types by them. They are listed in `pg_proc` under
-//! PostgreSQL's oids, but cannot be called.
+//! PostgreSQL's oids, but cannot be called. The same holds for the built-in trigger functions.
 
 use crate::cast;
 use crate::context::EvalContext;
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 /// The pseudo-types that are no [`SqlType`].
-const PSEUDO_TYPES: [(u32, &str); 11] = [
+const PSEUDO_TYPES: [(u32, &str); 14] = [
     (2275, "cstring"),
     (2276, "\"any\""),
     (2277, "anyarray"),
@@ -24,8 +24,11 @@ const PSEUDO_TYPES: [(u32, &str); 11] = [
     (2776, "anynonarray"),
     (3500, "anyenum"),
     (3831, "anyrange"),
+    (3838, "event_trigger"),
     (5077, "anycompatible"),
     (5078, "anycompatiblearray"),
+    (5079, "anycompatiblenonarray"),
+    (5080, "anycompatiblerange"),
 ];
 
 pub struct Routine {
@@ -49,7 +52,7 @@ static BY_OID: LazyLock<BTreeMap<u32, Routine>> = LazyLock::new(|| {
     callable.chain(type_functions()).map(|routine| (routine.oid, routine)).collect()
 });
 
-/// The input, output and modifier functions of the types.
+/// The input, output and modifier functions of the types, and the trigger functions.
 pub fn type_functions() -> impl Iterator<Item = Routine> {
     TYPE_FUNCTIONS.lines().filter_map(|line| {
         let mut words = line.split(' ');
@@ -57,6 +60,11 @@ pub fn type_functions() -> impl Iterator<Item = Routine> {
         let mut types = words.filter_map(|word| word.parse().ok());
         Some(Routine { oid, name, returns: types.next()?, arguments: types.collect() })
     })
+}
+
+/// The function of the registry that has this oid.
+pub(crate) fn built_in(oid: u32) -> Option<&'static registry::FunctionDef> {
+    registry::functions(BY_OID.get(&oid)?.name).iter().find(|def| def.oid == oid)
 }
 
 pub(crate) fn register(r: &mut Registry) {
@@ -117,17 +125,21 @@ pub(crate) fn parse(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> Result<u
         (_, Some((name, rest))) => (name, Some(argument_types(rest, ctx)?)),
         (_, None) => return Err(ExprError::new("22P02", "expected a left parenthesis")),
     };
+    ctx.facts.authorize_lookup(name.trim())?;
+    let defined = ctx.facts.routines_named(name.trim());
     let name = cast::display_name(name.trim());
     let name = name.strip_prefix("pg_catalog.").unwrap_or(&name);
-    let mut found = BY_OID.values().filter(|routine| {
-        routine.name == name && arguments.as_ref().is_none_or(|types| *types == routine.arguments)
-    });
+    let built_in =
+        BY_OID.values().filter(|own| own.name == name).map(|own| (own.oid, own.arguments.clone()));
+    let mut found = built_in
+        .chain(defined)
+        .filter(|(_, own)| arguments.as_ref().is_none_or(|types| types == own));
     match (found.next(), found.next()) {
         (None, _) => Err(ExprError::new("42883", format!("function \"{text}\" does not exist"))),
         (Some(_), Some(_)) if arguments.is_none() => {
             Err(ExprError::new("42725", format!("more than one function named \"{text}\"")))
         }
-        (Some(routine), _) => Ok(routine.oid),
+        (Some((oid, _)), _) => Ok(oid),
     }
 }
 

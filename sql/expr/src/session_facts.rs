@@ -4,7 +4,10 @@
 //! (`tokio::task::block_in_place`) or answers from what it prefetched; `Expr::is_volatile` and
 //! `registry` names tell the planner beforehand that such a function occurs.
 
+use crate::BoundRoutine;
 use crate::error::{ExprError, Result};
+use datum::{Datum, TypeContext};
+use std::sync::Arc;
 
 /// The defaults describe no session at all: absent objects, and 0A000. A client never sees them, since
 /// what [reads the session](crate::Expr::reads_session) is only evaluated by its executors.
@@ -89,6 +92,15 @@ pub trait SessionFacts: Send + Sync {
         None
     }
 
+    /// Runs a routine of the catalog. Returns one value for each row.
+    fn call_routine(&self, routine: &Arc<BoundRoutine>, _args: &[Datum]) -> Result<Vec<Datum>> {
+        Err(ExprError::unsupported(format!("calling function {} here", routine.name)))
+    }
+    /// How many triggers are running inside each other.
+    fn trigger_depth(&self) -> u32 {
+        0
+    }
+
     /// `current_setting`; `None`: no such parameter.
     fn setting(&self, _name: &str) -> Result<Option<String>> {
         Ok(None)
@@ -161,6 +173,14 @@ pub trait SessionFacts: Send + Sync {
     fn type_name(&self, _oid: u32) -> Option<String> {
         None
     }
+    /// The oid and argument types of each routine of the catalog that a possibly qualified name finds.
+    fn routines_named(&self, _name: &str) -> Vec<(u32, Vec<u32>)> {
+        Vec::new()
+    }
+    /// A routine of the catalog, as `regproc` or, with arguments, `regprocedure` prints it.
+    fn routine_name(&self, _oid: u32, _with_arguments: bool) -> Option<String> {
+        None
+    }
 
     /// `pg_get_indexdef(oid, column, pretty)`; column 0 is the whole statement.
     fn index_definition(&self, _index: u32, _column: i32, _pretty: bool) -> Option<String> {
@@ -171,6 +191,26 @@ pub trait SessionFacts: Send + Sync {
     }
     fn view_definition(&self, _view: u32, _pretty: bool) -> Option<String> {
         None
+    }
+    fn definition(
+        &self,
+        _of: DefinitionOf,
+        _oid: u32,
+        _types: &TypeContext,
+    ) -> Result<Option<String>> {
+        Ok(None)
+    }
+    /// The table or index, its parent, and so on. Empty if it is neither partitioned nor a partition.
+    fn partition_ancestors(&self, _relation: u32) -> Vec<u32> {
+        Vec::new()
+    }
+    /// Its direct partitions; `None` if it is not partitioned.
+    fn partitions(&self, _relation: u32) -> Option<Vec<u32>> {
+        None
+    }
+    /// `row_security_active`.
+    fn is_bound_by_policies(&self, _table: u32) -> bool {
+        false
     }
     /// `pg_get_expr`.
     fn expression(&self, stored: &str, _relation: u32, _pretty: bool) -> String {
@@ -296,6 +336,24 @@ pub trait SessionFacts: Send + Sync {
     fn reset_statistics(&self, _reset: StatisticsReset) -> Result<()> {
         Err(ExprError::unsupported("resetting statistics"))
     }
+}
+
+/// An object, or a part of one, that a `pg_get_` function prints.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DefinitionOf {
+    Trigger {
+        pretty: bool,
+    },
+    PartitionKey,
+    PartitionConstraint,
+    Routine,
+    Arguments {
+        with_defaults: bool,
+    },
+    /// By the parameter's position, from zero.
+    ArgumentDefault(usize),
+    Result,
+    StandardBody,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

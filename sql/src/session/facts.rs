@@ -18,10 +18,13 @@ use crate::settings::Actor;
 use crate::settings::registry::{at, position};
 use catalog::keys::SequenceState;
 use catalog::privileges::predefined::READ_ALL_STATS;
+use catalog::virtual_tables::partitions;
 use catalog::{Catalog, CommentKey, Privileges, Relation, Securable, deparse};
 use core_domain::{ConsistencyLevel, KvTransaction, TxnId, TxnStatus, WaitPolicy};
-use datum::TypeContext;
-use expr::session_facts::{AdvisoryKey, ObjectKind, ObjectName, RelationSize, StatisticsReset};
+use datum::{Datum, TypeContext};
+use expr::session_facts::{
+    AdvisoryKey, DefinitionOf, ObjectKind, ObjectName, RelationSize, StatisticsReset,
+};
 use expr::{ExprError, SessionFacts};
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,7 +60,7 @@ impl From<SqlError> for ExprError {
 }
 
 /// Runs a future to its end on this worker thread, which the runtime replaces meanwhile.
-fn block_on<T>(future: impl Future<Output = T>) -> T {
+pub(super) fn block_on<T>(future: impl Future<Output = T>) -> T {
     tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(future))
 }
 
@@ -104,7 +107,7 @@ impl Facts {
     }
 
     /// How this session spells names of relations.
-    fn spelling(&self) -> deparse::Names<'_> {
+    pub(super) fn spelling(&self) -> deparse::Names<'_> {
         deparse::Names {
             database: self.database,
             search_path: &self.authority.schemas,
@@ -215,6 +218,18 @@ impl SessionFacts for Facts {
         let mut state = self.core.random_state.lock();
         *state = state.map(|state| state.wrapping_add(step));
         *state
+    }
+
+    fn call_routine(
+        &self,
+        routine: &Arc<expr::BoundRoutine>,
+        args: &[Datum],
+    ) -> expr::Result<Vec<Datum>> {
+        self.call_blocking(routine, args)
+    }
+
+    fn trigger_depth(&self) -> u32 {
+        self.core.trigger_depth.load(std::sync::atomic::Ordering::Relaxed)
     }
 
     fn setting(&self, name: &str) -> expr::Result<Option<String>> {
@@ -381,6 +396,36 @@ impl SessionFacts for Facts {
         self.spelling().placed_type(&self.catalog, oid)
     }
 
+    fn routines_named(&self, name: &str) -> Vec<(u32, Vec<u32>)> {
+        self.spelling().overloads(&self.catalog, &crate::settings::identifiers(name, '.'))
+    }
+
+    fn routine_name(&self, oid: u32, with_arguments: bool) -> Option<String> {
+        self.spelling().regproc(&self.catalog, oid, with_arguments)
+    }
+
+    fn definition(
+        &self,
+        of: DefinitionOf,
+        oid: u32,
+        types: &TypeContext,
+    ) -> expr::Result<Option<String>> {
+        Ok(self.print_definition(of, oid, types)?)
+    }
+
+    fn partition_ancestors(&self, relation: u32) -> Vec<u32> {
+        partitions::ancestors(&self.catalog, relation)
+    }
+
+    fn partitions(&self, relation: u32) -> Option<Vec<u32>> {
+        partitions::children(&self.catalog, relation)
+    }
+
+    fn is_bound_by_policies(&self, table: u32) -> bool {
+        let table = self.catalog.table(table);
+        table.is_some_and(|table| self.authority.rights.is_bound_by_policies(table, &self.catalog))
+    }
+
     fn index_definition(&self, index: u32, column: i32, pretty: bool) -> Option<String> {
         match usize::try_from(column).ok()? {
             0 => deparse::index_definition(&self.catalog, self.spelling(), index, pretty),
@@ -401,16 +446,7 @@ impl SessionFacts for Facts {
     }
 
     fn object_description(&self, object: u32, catalog: &str) -> Option<String> {
-        let class = match catalog {
-            "" => None,
-            name => Some(self.relation_oid(&format!("pg_catalog.{name}"))?),
-        };
-        let initial = self.catalog.initial_comment(self.database);
-        let mut all = self.catalog.comments().chain(initial.iter().map(|(key, text)| (key, *text)));
-        let found = all.find(|(key, _)| {
-            key.object == object && key.sub == 0 && class.is_none_or(|class| class == key.class)
-        });
-        found.map(|(_, text)| text.to_owned())
+        self.comment_on(object, catalog)
     }
 
     fn shared_object_description(&self, object: u32, catalog: &str) -> Option<String> {
@@ -424,31 +460,7 @@ impl SessionFacts for Facts {
     }
 
     fn is_visible(&self, kind: ObjectKind, oid: u32) -> Option<bool> {
-        match kind {
-            ObjectKind::Table | ObjectKind::Sequence => {
-                if self.catalog.defined_type(oid).is_some() {
-                    return self.spelling().finds_type(&self.catalog, oid);
-                }
-                self.catalog.relation_by_oid(oid)?;
-                Some(self.catalog.is_visible(self.database, &self.authority.schemas, oid))
-            }
-            ObjectKind::Type => self.spelling().finds_type(&self.catalog, oid),
-            // What is built in lies in pg_catalog, which is always searched.
-            ObjectKind::Function => self.has_oid(kind, oid).then_some(true),
-            ObjectKind::Collation => self.spelling().finds_collation(&self.catalog, oid),
-            ObjectKind::Operator | ObjectKind::OperatorClass => {
-                (1..catalog::FIRST_NORMAL_OID).contains(&oid).then_some(true)
-            }
-            ObjectKind::Column
-            | ObjectKind::AnyColumn
-            | ObjectKind::Schema
-            | ObjectKind::Database
-            | ObjectKind::Language
-            | ObjectKind::Tablespace
-            | ObjectKind::Conversion
-            | ObjectKind::TextSearch
-            | ObjectKind::Statistics => None,
-        }
+        self.is_on_search_path(kind, oid)
     }
 
     fn rule_definition(&self, rule: u32) -> Option<String> {
@@ -467,7 +479,11 @@ impl SessionFacts for Facts {
     }
 
     fn relation_filenode(&self, relation: u32) -> Option<u32> {
-        match self.catalog.relation_by_oid(relation)? {
+        match self
+            .catalog
+            .relation_by_oid(relation)
+            .filter(|own| !partitions::is_partitioned(own))?
+        {
             Relation::Table(table) => Some(table.id.number),
             Relation::Index(..) | Relation::Sequence(_) => Some(relation),
             Relation::View(_) | Relation::Virtual(_) => None,

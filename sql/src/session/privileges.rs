@@ -5,14 +5,13 @@
 use super::facts::Facts;
 use crate::error::{SqlError, SqlResult};
 use crate::settings::Actor;
-use catalog::virtual_tables::types;
+use catalog::virtual_tables::{LANGUAGES, types};
 use catalog::{Oid, Privileges, Relation, Rights, Securable};
 use expr::SessionFacts;
 use expr::session_facts::{ObjectKind, ObjectName};
 
 pub(super) const PG_GLOBAL: Oid = 1664;
 const TABLESPACES: [(Oid, &str); 2] = [(1663, "pg_default"), (PG_GLOBAL, "pg_global")];
-const LANGUAGES: [(Oid, &str); 2] = [(12, "internal"), (14, "sql")];
 
 impl Facts {
     /// `None` if no object has that oid.
@@ -73,6 +72,9 @@ impl Facts {
             _ if rights.is_unrestricted() => Privileges::all(),
             (ObjectKind::Database, _) => on(Securable::Database(oid)),
             (ObjectKind::Schema, _) => on(Securable::Schema(oid)),
+            (ObjectKind::Function, _) if self.catalog.routine(oid).is_some() => {
+                on(Securable::Routine(oid))
+            }
             (ObjectKind::Table | ObjectKind::Sequence, _) => on(Securable::Relation(oid)),
             (_, ObjectName::Column { column, number, .. }) => columns
                 .filter(|(id, name)| {
@@ -163,7 +165,10 @@ impl Facts {
         match kind {
             ObjectKind::Schema => self.catalog.schema_name(oid).is_some(),
             ObjectKind::Database => self.catalog.database(oid).is_some(),
-            ObjectKind::Function => crate::session::virtual_context::has_function(oid),
+            ObjectKind::Function => {
+                self.catalog.routine(oid).is_some()
+                    || crate::session::virtual_context::has_function(oid)
+            }
             ObjectKind::Type => {
                 types::by_oid(oid).is_some() || self.catalog.column_type(oid).is_some()
             }
@@ -176,16 +181,10 @@ impl Facts {
     fn oid_of(&self, kind: ObjectKind, name: &str) -> SqlResult<Oid> {
         let among =
             |all: &[(Oid, &str)]| all.iter().find(|(_, own)| *own == name).map(|(oid, _)| *oid);
-        // A function or type, without its schema and what stands in parentheses.
-        let bare = name.split('(').next().unwrap_or(name).trim().to_ascii_lowercase();
-        let bare = bare.trim_start_matches("pg_catalog.");
         let (found, sqlstate, word) = match kind {
             ObjectKind::Schema => (self.catalog.schema_oid(self.database, name), "3F000", "schema"),
             ObjectKind::Database => {
                 (self.catalog.database_named(name).map(|found| found.oid), "3D000", "database")
-            }
-            ObjectKind::Function => {
-                (expr::registry::functions(bare).first().map(|def| def.oid), "42883", "function")
             }
             ObjectKind::Type => (self.type_oid(name), "42704", "type"),
             ObjectKind::Language => (among(&LANGUAGES), "42704", "language"),

@@ -3,13 +3,16 @@
 use crate::args::{int4, oid, text};
 use crate::cast;
 use crate::error::{EvalResult, ExprError};
-use crate::registry::{FuncRef, Invocation, Registry, Volatility};
-use crate::session_facts::{ObjectKind, ObjectName, RelationSize};
+use crate::registry::{Invocation, Registry, Volatility};
+use crate::session_facts::{DefinitionOf, ObjectKind, ObjectName, RelationSize};
 use datum::{ColumnType, Datum, Numeric, SqlType};
+use std::collections::VecDeque;
 
 pub(super) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
     register_definitions(r);
+    register_routines(r);
+    register_partitions(r);
     register_descriptions(r);
     register_visibility(r);
     register_names(r);
@@ -55,59 +58,110 @@ fn register_definitions(r: &mut Registry) {
             Ok(call.ctx.facts.view_definition(view, is_pretty(args)).into())
         });
     }
-    // No objects of these kinds exist.
-    for signature in [
-        "pg_get_triggerdef(oid) text",
-        "pg_get_triggerdef(oid, bool) text",
-        "pg_get_statisticsobjdef(oid) text",
-        "pg_get_statisticsobjdef_columns(oid) text",
-        "pg_get_partition_constraintdef(oid) text",
-        "pg_get_partkeydef(oid) text",
-    ] {
+    for signature in ["pg_get_triggerdef(oid) text", "pg_get_triggerdef(oid, bool) text"] {
+        r.strict(signature, |args, call| {
+            definition(DefinitionOf::Trigger { pretty: is_pretty(args) }, args, call)
+        });
+    }
+    // No extended statistics exist.
+    for signature in
+        ["pg_get_statisticsobjdef(oid) text", "pg_get_statisticsobjdef_columns(oid) text"]
+    {
         r.strict(signature, |_, _| Ok(Datum::Null));
     }
     for signature in ["pg_get_ruledef(oid) text", "pg_get_ruledef(oid, bool) text"] {
         r.strict(signature, |args, call| Ok(call.ctx.facts.rule_definition(oid(args, 0)?).into()));
     }
-    r.strict("pg_get_functiondef(oid) text", |args, _| match function(oid(args, 0)?) {
-        Some(_) => Err(ExprError::unsupported("pg_get_functiondef() of a built-in function")),
-        None => Ok(Datum::Null),
-    });
-    for signature in
-        ["pg_get_function_arguments(oid) text", "pg_get_function_identity_arguments(oid) text"]
-    {
-        r.strict(signature, |args, _| {
-            let found = function(oid(args, 0)?);
-            Ok(found
-                .map(|def| def.args.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "))
-                .into())
-        });
-    }
-    r.strict("pg_get_function_result(oid) text", |args, _| {
-        let found = function(oid(args, 0)?);
-        Ok(found
-            .map(|def| format!("{}{}", if def.returns_set() { "SETOF " } else { "" }, def.returns))
-            .into())
-    });
-    r.strict("pg_get_function_arg_default(oid, int4) text", |args, _| {
-        let number = int4(args, 1)?;
-        let default = function(oid(args, 0)?).and_then(|def| {
-            let from_end = def.args.len().checked_sub(usize::try_from(number).ok()?)?;
-            Some(match *def.0.defaults.iter().rev().nth(from_end)? {
-                "null" => "NULL".to_owned(),
-                text => format!("'{text}'"),
-            })
-        });
-        Ok(default.into())
-    });
-    r.strict("pg_get_function_sqlbody(oid) text", |_, _| Ok(Datum::Null));
 }
 
-fn function(oid: u32) -> Option<FuncRef> {
-    crate::registry::all_functions().into_iter().find(|def| def.oid == oid)
+fn definition(of: DefinitionOf, args: &[Datum], call: &Invocation<'_>) -> EvalResult {
+    Ok(call.ctx.facts.definition(of, oid(args, 0)?, call.ctx.types)?.into())
 }
 
-fn relation(name: &str, call: &Invocation<'_>) -> crate::Result<u32> {
+fn register_routines(r: &mut Registry) {
+    r.strict("pg_get_functiondef(oid) text", |args, call| {
+        routine(DefinitionOf::Routine, args, call)
+    });
+    r.strict("pg_get_function_arguments(oid) text", |args, call| {
+        routine(DefinitionOf::Arguments { with_defaults: true }, args, call)
+    });
+    r.strict("pg_get_function_identity_arguments(oid) text", |args, call| {
+        routine(DefinitionOf::Arguments { with_defaults: false }, args, call)
+    });
+    r.strict("pg_get_function_result(oid) text", |args, call| {
+        routine(DefinitionOf::Result, args, call)
+    });
+    r.strict("pg_get_function_arg_default(oid, int4) text", |args, call| match int4(args, 1)? {
+        number @ 1.. => routine(DefinitionOf::ArgumentDefault(number as usize - 1), args, call),
+        _ => Ok(Datum::Null),
+    });
+    r.strict("pg_get_function_sqlbody(oid) text", |args, call| {
+        routine(DefinitionOf::StandardBody, args, call)
+    });
+}
+
+/// A part of a built-in function, or else of a routine of the catalog.
+fn routine(part: DefinitionOf, args: &[Datum], call: &Invocation<'_>) -> EvalResult {
+    let Some(def) = crate::routines::built_in(oid(args, 0)?) else {
+        return definition(part, args, call);
+    };
+    Ok(match part {
+        DefinitionOf::Routine => {
+            return Err(ExprError::unsupported("pg_get_functiondef() of a built-in function"));
+        }
+        DefinitionOf::Arguments { .. } => {
+            Vec::from_iter(def.args.iter().map(ToString::to_string)).join(", ").into()
+        }
+        DefinitionOf::Result => {
+            format!("{}{}", if def.returns_set() { "SETOF " } else { "" }, def.returns).into()
+        }
+        DefinitionOf::ArgumentDefault(at) => {
+            let from_end = def.args.len().checked_sub(at + 1);
+            let default = from_end.and_then(|from_end| def.defaults.iter().rev().nth(from_end));
+            default
+                .map(|text| if *text == "null" { "NULL".to_owned() } else { format!("'{text}'") })
+                .into()
+        }
+        _ => Datum::Null,
+    })
+}
+
+fn register_partitions(r: &mut Registry) {
+    r.strict("pg_get_partkeydef(oid) text", |args, call| {
+        definition(DefinitionOf::PartitionKey, args, call)
+    });
+    r.strict("pg_get_partition_constraintdef(oid) text", |args, call| {
+        definition(DefinitionOf::PartitionConstraint, args, call)
+    });
+    r.strict("pg_partition_root(regclass) regclass", |args, call| {
+        Ok(call.ctx.facts.partition_ancestors(oid(args, 0)?).pop().into())
+    });
+    r.set_of("pg_partition_ancestors(regclass) regclass", "relid regclass", |args, call| {
+        let ancestors = call.ctx.facts.partition_ancestors(oid(args, 0)?);
+        Ok(ancestors.into_iter().map(|own| vec![Datum::Oid(own)]).collect())
+    });
+    let columns = "relid regclass, parentrelid regclass, isleaf bool, level int4";
+    r.set_of("pg_partition_tree(regclass) record", columns, |args, call| {
+        let mut ancestors = call.ctx.facts.partition_ancestors(oid(args, 0)?).into_iter();
+        let mut queue = VecDeque::from_iter(ancestors.next().map(|top| (top, ancestors.next(), 0)));
+        let mut rows = Vec::new();
+        while let Some((relation, parent, level)) = queue.pop_front() {
+            let partitions = call.ctx.facts.partitions(relation);
+            rows.push(vec![
+                Datum::Oid(relation),
+                parent.into(),
+                partitions.is_none().into(),
+                Datum::Int4(level),
+            ]);
+            queue.extend(
+                partitions.into_iter().flatten().map(|own| (own, Some(relation), level + 1)),
+            );
+        }
+        Ok(rows)
+    });
+}
+
+pub(super) fn relation(name: &str, call: &Invocation<'_>) -> crate::Result<u32> {
     call.ctx.facts.authorize_lookup(name)?;
     call.ctx
         .facts
@@ -312,8 +366,6 @@ fn size_bytes(input: &str) -> EvalResult {
 }
 
 fn register_odds(r: &mut Registry) {
-    // There are no partitions.
-    r.set("pg_partition_ancestors(regclass) regclass", |_, _| Ok(Vec::new()));
     // `name[n]`: a name is 64 bytes, counted from zero and padded with zeros.
     r.strict("name_subscript(name, int4) char", |args, _| {
         let name = crate::args::text(args, 0)?.as_bytes();
@@ -359,14 +411,19 @@ fn register_odds(r: &mut Registry) {
         })
     });
     r.strict("pg_indexam_has_property(oid, text) bool", |args, _| {
-        const BTREE: u32 = 403;
-        Ok(match (oid(args, 0)?, text(args, 1)?) {
-            (BTREE, "can_order" | "can_unique" | "can_multi_col" | "can_include") => {
-                Datum::Bool(true)
-            }
-            (BTREE, "can_exclude") => Datum::Bool(false),
-            _ => Datum::Null,
-        })
+        let [btree, hash, gist, gin, brin, spgist] = [403, 405, 783, 2742, 3580, 4000];
+        let methods: &[u32] = match text(args, 1)? {
+            "can_order" | "can_unique" => &[btree],
+            "can_multi_col" => &[btree, gist, gin, brin],
+            "can_exclude" => &[btree, hash, gist, spgist],
+            "can_include" => &[btree, gist, spgist],
+            _ => return Ok(Datum::Null),
+        };
+        let method = oid(args, 0)?;
+        Ok([btree, hash, gist, gin, brin, spgist]
+            .contains(&method)
+            .then(|| methods.contains(&method))
+            .into())
     });
     for signature in [
         "pg_stat_get_numscans(oid) int8",
@@ -378,6 +435,11 @@ fn register_odds(r: &mut Registry) {
         });
     }
     r.strict("pg_describe_object(oid, oid, int4) text", |args, call| {
-        Ok(call.ctx.facts.describe_object(oid(args, 0)?, oid(args, 1)?, int4(args, 2)?)?.into())
+        const PG_PROC: u32 = 1255;
+        let (class, object) = (oid(args, 0)?, oid(args, 1)?);
+        match crate::routines::name(&SqlType::Regprocedure, object).filter(|_| class == PG_PROC) {
+            Some(built_in) => Ok(format!("function {built_in}").into()),
+            None => Ok(call.ctx.facts.describe_object(class, object, int4(args, 2)?)?.into()),
+        }
     });
 }

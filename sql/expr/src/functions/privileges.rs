@@ -1,11 +1,11 @@
 //! has_*_privilege and pg_has_role: (user, object, privilege) or (object, privilege), each by name or oid.
 
-use crate::args::{array, mismatch, texts};
+use crate::args::{array, mismatch, oid, text, texts};
 use crate::error::{EvalResult, ExprError};
 use crate::registry::{Invocation, Registry, Volatility};
 use crate::session_facts::{ObjectKind, ObjectName};
-use datum::Datum;
 use datum::keywords::quote_identifier;
+use datum::{Datum, SqlType};
 
 pub(super) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
@@ -63,8 +63,13 @@ pub(super) fn register(r: &mut Registry) {
             Ok(Datum::Bool(call.ctx.facts.has_role(user.as_deref(), &object, privilege)?))
         });
     }
-    r.strict("row_security_active(oid) bool", |_, _| Ok(Datum::Bool(false)));
-    r.strict("row_security_active(text) bool", |_, _| Ok(Datum::Bool(false)));
+    r.strict("row_security_active(oid) bool", |args, call| {
+        Ok(call.ctx.facts.is_bound_by_policies(oid(args, 0)?).into())
+    });
+    r.strict("row_security_active(text) bool", |args, call| {
+        let table = super::catalog::relation(text(args, 0)?, call)?;
+        Ok(call.ctx.facts.is_bound_by_policies(table).into())
+    });
     r.strict("acldefault(\"char\", oid) text[]", default_acl);
     r.set_of(
         "aclexplode(text[]) record",
@@ -187,6 +192,12 @@ fn user_name(user: &Datum, call: &Invocation<'_>) -> String {
 fn has_privilege(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     let (user, object, privilege) = split(args, call)?;
     let kind = kind(call.bound.def.name);
+    let object = match (kind, object) {
+        (ObjectKind::Function, ObjectName::Name(name)) => {
+            ObjectName::Oid(crate::routines::parse(&SqlType::Regprocedure, name.trim(), call.ctx)?)
+        }
+        _ => object,
+    };
     Ok(call.ctx.facts.has_privilege(kind, user.as_deref(), &object, privilege)?.into())
 }
 

@@ -109,7 +109,9 @@ fn register_server(r: &mut Registry) {
     });
     // A session sees no temporary schema but its own.
     r.strict("pg_is_other_temp_schema(oid) bool", |_, _| Ok(Datum::Bool(false)));
-    r.strict("pg_trigger_depth() int4", |_, _| Ok(Datum::Int4(0)));
+    r.strict("pg_trigger_depth() int4", |_, call| {
+        Ok(Datum::Int4(call.ctx.facts.trigger_depth() as i32))
+    });
     r.strict("pg_jit_available() bool", |_, _| Ok(Datum::Bool(false)));
 }
 

@@ -1,0 +1,124 @@
+//! pg_constraint: the constraints of tables and domains, and constraint triggers.
+
+use super::row::Row;
+use super::{VirtualContext, VirtualTable, triggers};
+use crate::{
+    Catalog, ColumnId, ConstraintDescriptor, ConstraintKind, ForeignKeyMatch, Oid, TableDescriptor,
+};
+use datum::{Datum, SqlType};
+
+pub(super) fn pg_constraint(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let mut rows = Vec::new();
+    for stored in catalog.tables_of(context.database) {
+        for constraint in &stored.constraints {
+            rows.push(constraint_row(table, stored, constraint));
+        }
+    }
+    for ty in catalog.types_of(context.database) {
+        rows.extend(ty.domain().iter().flat_map(|domain| &domain.checks).map(|check| {
+            plain_row(table, check.oid, &check.name, ty.schema)
+                .put("contype", b'c')
+                .put("convalidated", check.validated)
+                .put("contypid", ty.oid)
+                .put("conbin", &check.sql)
+                .done()
+        }));
+    }
+    for (on, trigger) in triggers::all(catalog, context) {
+        rows.extend(trigger.constraint.map(|own| {
+            plain_row(table, own.oid, &trigger.name, on.schema())
+                .put("contype", b't')
+                .put("condeferrable", own.deferrable)
+                .put("condeferred", own.initially_deferred)
+                .put("conrelid", on.oid())
+                .put("connoinherit", true)
+                .done()
+        }));
+    }
+    rows
+}
+
+fn plain_row<'t>(table: &'t VirtualTable, oid: Oid, name: &str, schema: Oid) -> Row<'t> {
+    Row::new(table)
+        .put("oid", oid)
+        .put("conname", name)
+        .put("connamespace", schema)
+        .all(&["condeferrable", "condeferred", "connoinherit"], false)
+        .all(&["convalidated", "conislocal"], true)
+        .all(&["conrelid", "contypid", "conindid", "conparentid", "confrelid"], 0u32)
+        .all(&["confupdtype", "confdeltype", "confmatchtype"], b' ')
+        .put("coninhcount", 0i32)
+}
+
+/// Column numbers as int2[].
+fn numbers(columns: impl IntoIterator<Item = ColumnId>) -> Datum {
+    let items = columns.into_iter().map(|c| Datum::Int2(c.0 as i16)).collect();
+    Datum::array(SqlType::Int2, items)
+}
+
+/// The columns that a constraint is about, in its own order.
+pub(super) fn constrained(
+    table: &TableDescriptor,
+    constraint: &ConstraintDescriptor,
+) -> Vec<ColumnId> {
+    match &constraint.kind {
+        ConstraintKind::PrimaryKey { index }
+        | ConstraintKind::Unique { index }
+        | ConstraintKind::Exclusion { index } => {
+            let index = table.index(*index);
+            index.map(|i| i.columns.iter().map(|c| c.column).collect()).unwrap_or_default()
+        }
+        ConstraintKind::Check(check) => check.columns.clone(),
+        ConstraintKind::ForeignKey(key) => key.columns.clone(),
+    }
+}
+
+fn constraint_row(
+    table: &VirtualTable,
+    stored: &TableDescriptor,
+    constraint: &ConstraintDescriptor,
+) -> Vec<Datum> {
+    let key = match &constraint.kind {
+        ConstraintKind::ForeignKey(key) => Some(key),
+        ConstraintKind::PrimaryKey { .. }
+        | ConstraintKind::Unique { .. }
+        | ConstraintKind::Exclusion { .. }
+        | ConstraintKind::Check(_) => None,
+    };
+    let (letter, index, check) = match &constraint.kind {
+        ConstraintKind::PrimaryKey { index } => (b'p', *index, None),
+        ConstraintKind::Unique { index } => (b'u', *index, None),
+        ConstraintKind::Exclusion { index } => (b'x', *index, None),
+        ConstraintKind::Check(check) => (b'c', 0, Some(check.sql.as_str())),
+        ConstraintKind::ForeignKey(key) => (b'f', key.referenced_index, None),
+    };
+    let matches = key.map_or(b' ', |k| match k.match_type {
+        ForeignKeyMatch::Simple => b's',
+        ForeignKeyMatch::Full => b'f',
+    });
+    let is_clone = constraint.parent.is_some();
+    let is_inheritable = is_clone || check.is_some() || (key.is_some() && stored.is_partitioned());
+    plain_row(table, constraint.oid, &constraint.name, stored.schema)
+        .put("contype", letter)
+        .put("condeferrable", constraint.deferrable)
+        .put("condeferred", constraint.initially_deferred)
+        .put("convalidated", constraint.validated)
+        .put("conrelid", stored.oid)
+        .put("conindid", index)
+        .put("conparentid", constraint.parent.filter(|_| check.is_none()).unwrap_or(0))
+        .put("confrelid", key.map_or(0, |k| k.referenced_table))
+        .put("confupdtype", key.map_or(b' ', |k| k.on_update.code()))
+        .put("confdeltype", key.map_or(b' ', |k| k.on_delete.code()))
+        .put("confmatchtype", matches)
+        .put("conislocal", !is_clone)
+        .put("coninhcount", i32::from(is_clone))
+        .put("connoinherit", !is_inheritable)
+        .put("conkey", numbers(constrained(stored, constraint)))
+        .put("confkey", key.map(|k| numbers(k.referenced_columns.iter().copied())))
+        .put("conbin", check)
+        .done()
+}

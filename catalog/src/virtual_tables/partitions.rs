@@ -1,0 +1,104 @@
+//! pg_partitioned_table and pg_inherits, and the trees that partitioned tables and their indexes form.
+
+use super::relations::{stored, vector};
+use super::row::Row;
+use super::{Rows, VirtualContext, VirtualTable, programs};
+use crate::collation::column_collation;
+use crate::partition::{KeyPart, KeySource, PartitionStrategy};
+use crate::{Catalog, Oid, Relation};
+use datum::{Datum, SqlType};
+
+/// pg_partition_ancestors: the relation, its parent, and so on. Empty if it is neither partitioned nor a partition.
+pub fn ancestors(catalog: &Catalog, relation: Oid) -> Vec<Oid> {
+    let first = catalog
+        .relation_by_oid(relation)
+        .filter(|own| is_partitioned(own) || parent(own).is_some());
+    let all = std::iter::successors(first, |own| catalog.relation_by_oid(parent(own)?));
+    all.map(|own| own.oid()).collect()
+}
+
+/// The direct partitions of a table or index; `None` if it is not partitioned.
+pub fn children(catalog: &Catalog, relation: Oid) -> Option<Vec<Oid>> {
+    Some(match catalog.relation_by_oid(relation).filter(is_partitioned)? {
+        Relation::Index(table, _) => {
+            let indexes = catalog.partitions_of(table.oid).flat_map(|own| &own.indexes);
+            indexes.filter(|own| own.parent == Some(relation)).map(|own| own.oid).collect()
+        }
+        _ => catalog.partitions_of(relation).map(|own| own.oid).collect(),
+    })
+}
+
+pub fn is_partitioned(relation: &Relation<'_>) -> bool {
+    matches!(relation.relkind(), b'p' | b'I')
+}
+
+pub(super) fn parent(relation: &Relation<'_>) -> Option<Oid> {
+    match relation {
+        Relation::Table(table) => table.parent(),
+        Relation::Index(_, index) => index.parent,
+        Relation::View(_) | Relation::Sequence(_) | Relation::Virtual(_) => None,
+    }
+}
+
+pub(super) fn rows_of(name: &str) -> Option<Rows> {
+    Some(match name {
+        "pg_inherits" => pg_inherits,
+        "pg_partitioned_table" => pg_partitioned_table,
+        _ => return None,
+    })
+}
+
+fn pg_inherits(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let rows = stored(catalog, context).filter_map(|relation| {
+        let parent = parent(&relation)?;
+        let row = Row::new(table).put("inhrelid", relation.oid()).put("inhparent", parent);
+        Some(row.put("inhseqno", 1i32).put("inhdetachpending", false).done())
+    });
+    rows.collect()
+}
+
+fn pg_partitioned_table(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let rows = catalog.tables_of(context.database).filter_map(|of| {
+        let key = of.partition_key.as_ref()?;
+        let column = |part: &KeyPart| match part.source {
+            KeySource::Column(id) => of.column(id),
+            KeySource::Expression(_) => None,
+        };
+        let numbers =
+            key.parts.iter().map(|part| Datum::Int2(column(part).map_or(0, |own| own.id.0 as i16)));
+        let classes = key.parts.iter().map(|part| match key.strategy {
+            PartitionStrategy::Hash => programs::hash_class(&part.ty(of).ty),
+            PartitionStrategy::Range | PartitionStrategy::List => {
+                programs::btree_class(&part.ty(of).ty)
+            }
+        });
+        let collations = key.parts.iter().map(|part| {
+            let declared = part.collation.or_else(|| column(part)?.collation);
+            Datum::Oid(column_collation(part.ty(of), declared).unwrap_or(0))
+        });
+        let expressions = key.parts.iter().filter_map(|part| Some(part.expression()?.sql.as_str()));
+        let default = catalog.partition_map(of.oid).ok().and_then(|map| map.default);
+        let row = Row::new(table)
+            .put("partrelid", of.oid)
+            .put("partstrat", key.strategy.name().as_bytes()[0])
+            .put("partnatts", key.parts.len() as i16)
+            .put("partdefid", default.unwrap_or(0))
+            .put("partattrs", vector(SqlType::Int2, numbers.collect()))
+            .put("partclass", vector(SqlType::Oid, classes.map(Datum::Oid).collect()))
+            .put("partcollation", vector(SqlType::Oid, collations.collect()))
+            .put(
+                "partexprs",
+                Some(Vec::from_iter(expressions).join(", ")).filter(|list| !list.is_empty()),
+            );
+        Some(row.done())
+    });
+    rows.collect()
+}

@@ -1,0 +1,54 @@
+//! pg_ts_config, pg_ts_dict and pg_ts_parser. All of them are built in.
+
+use super::row::Row;
+use super::{Rows, SystemSchema, VirtualContext, VirtualTable};
+use crate::bootstrap::BOOTSTRAP_ROLE;
+use crate::{Catalog, Oid};
+use datum::Datum;
+use datum::search::{Config, Dictionary};
+
+const DEFAULT_PARSER: Oid = 3722;
+
+pub(super) fn rows_of(name: &str) -> Option<Rows> {
+    Some(match name {
+        "pg_ts_config" => pg_ts_config,
+        "pg_ts_dict" => pg_ts_dict,
+        "pg_ts_parser" => pg_ts_parser,
+        _ => return None,
+    })
+}
+
+fn pg_ts_config(table: &VirtualTable, _: &Catalog, _: &VirtualContext) -> Vec<Vec<Datum>> {
+    let rows = Config::all().map(|config| {
+        Row::new(table)
+            .put("oid", config.oid)
+            .put("cfgname", config.name)
+            .put("cfgnamespace", SystemSchema::PgCatalog.oid())
+            .put("cfgowner", BOOTSTRAP_ROLE)
+            .put("cfgparser", DEFAULT_PARSER)
+            .done()
+    });
+    rows.collect()
+}
+
+fn pg_ts_dict(table: &VirtualTable, _: &Catalog, _: &VirtualContext) -> Vec<Vec<Datum>> {
+    let rows = Dictionary::all().map(|dictionary| {
+        Row::new(table)
+            .put("oid", dictionary.oid())
+            .put("dictname", dictionary.name())
+            .put("dictnamespace", SystemSchema::PgCatalog.oid())
+            .put("dictowner", BOOTSTRAP_ROLE)
+            .put("dicttemplate", 0u32)
+            .done()
+    });
+    rows.collect()
+}
+
+fn pg_ts_parser(table: &VirtualTable, _: &Catalog, _: &VirtualContext) -> Vec<Vec<Datum>> {
+    let row = Row::new(table)
+        .put("oid", DEFAULT_PARSER)
+        .put("prsname", "default")
+        .put("prsnamespace", SystemSchema::PgCatalog.oid())
+        .all(&["prsstart", "prstoken", "prsend", "prsheadline", "prslextype"], 0u32);
+    vec![row.done()]
+}
