@@ -1,6 +1,6 @@
 //! Function calls, with the syntax that some have of their own, and windows.
 
-use super::Printer;
+use super::{Printer, Style};
 use crate::ast::{Call, Expr as Ast, ExprKind, FrameEdge, OrderItem, Over, WindowSpec};
 use crate::error::Result;
 use crate::plan::{FrameExclude, FrameMode};
@@ -20,7 +20,14 @@ impl Printer<'_> {
         let types = self.argument_types(call);
         // AT TIME ZONE is an operator in all but name.
         let is_infix = call.special && name == "timezone";
+        // With the exact types, no later overload of the routine can capture a stored call.
+        let spells_types =
+            self.style == Style::Stored && self.notes.routines.contains_key(&call.name.pos());
         let args = values.iter().enumerate().map(|(at, arg)| match is_infix {
+            false if spells_types && types[at] != self.type_of(arg) => {
+                let inner = self.converted(arg, types.get(at))?;
+                Ok(self.cast_of(inner, &types[at].clone().into()).sql)
+            }
             true => self.operand(arg, types.get(at)),
             false => Ok(self.converted(arg, types.get(at))?.sql),
         });
@@ -74,6 +81,13 @@ impl Printer<'_> {
 
     fn function_name(&self, call: &Call) -> String {
         let (name, database) = (call.name.name(), self.names.database);
+        let routine = self.notes.routines.get(&call.name.pos());
+        if let Some(routine) = routine.and_then(|(oid, _)| self.catalog.routine(*oid)) {
+            return match self.catalog.is_routine_visible(self.names.search_path, routine) {
+                true => quote_identifier(&routine.name).into_owned(),
+                false => catalog::deparse::qualified(self.catalog, routine.schema, &routine.name),
+            };
+        }
         let given = call.name.schema().filter(|schema| *schema != "pg_catalog");
         // PostgreSQL's own function comes first in every search path.
         let is_built_in = name == "gen_random_uuid" && given.is_none();
@@ -93,6 +107,9 @@ impl Printer<'_> {
 
     /// What the function takes; nothing if the arguments are not in its order.
     fn argument_types(&self, call: &Call) -> Vec<SqlType> {
+        if let Some((_, types)) = self.notes.routines.get(&call.name.pos()) {
+            return types.clone();
+        }
         if call.args.iter().any(|arg| arg.name.is_some()) {
             return Vec::new();
         }

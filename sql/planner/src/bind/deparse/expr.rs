@@ -108,7 +108,10 @@ impl Printer<'_> {
             ExprKind::Unary(op, arg) => {
                 let types = self.operand_types(&op.name, &[self.type_of(arg)]);
                 let arg = self.operand(arg, types.first())?;
-                Ok(self.shaped(format!("{} {arg}", op.name), Shape::Operator))
+                Ok(self.shaped(
+                    format!("{} {arg}", self.operator_name(&op.name, &types)),
+                    Shape::Operator,
+                ))
             }
             ExprKind::Binary(op, left, right) => self.binary(&op.name, left, right),
             ExprKind::And(terms) | ExprKind::Or(terms) => {
@@ -195,12 +198,12 @@ impl Printer<'_> {
                 };
                 atom(format!("ARRAY[{}]", self.exprs(elements, to.as_ref())?))
             }
-            ExprKind::ArrayQuery(query) => atom(format!("ARRAY({})", self.query(query, &[])?.0)),
+            ExprKind::ArrayQuery(query) => atom(format!("ARRAY({})", self.subquery(query)?)),
             ExprKind::Scalar(query) => {
-                Ok(Text { sql: format!("({})", self.query(query, &[])?.0), shape: Shape::Operator })
+                Ok(Text { sql: format!("({})", self.subquery(query)?), shape: Shape::Operator })
             }
             ExprKind::Exists(query) => Ok(Text {
-                sql: format!("(EXISTS ({}))", self.query(query, &[])?.0),
+                sql: format!("(EXISTS ({}))", self.subquery(query)?),
                 shape: Shape::Operator,
             }),
             ExprKind::Collate(arg, name) => {
@@ -231,7 +234,9 @@ impl Printer<'_> {
     pub(super) fn column(&self, column: &ColumnSource) -> String {
         let name = quote_identifier(self.column_name(column));
         match (self.tree, &column.qualifier) {
-            (Tree::Query(..), Some(qualifier)) => format!("{}.{name}", self.qualifier(qualifier)),
+            (_, Some(qualifier)) if self.qualifies_columns => {
+                format!("{}.{name}", self.qualifier(qualifier))
+            }
             (Tree::OverValue(_), _) => "VALUE".to_owned(),
             _ => name.into_owned(),
         }
@@ -285,7 +290,31 @@ impl Printer<'_> {
     }
 
     fn binary(&mut self, symbol: &str, left: &Ast, right: &Ast) -> Result<Text> {
-        self.infix(symbol, if symbol == "!=" { "<>" } else { symbol }, left, right)
+        let symbol = if symbol == "!=" { "<>" } else { symbol };
+        let types = self.operand_types(symbol, &[self.type_of(left), self.type_of(right)]);
+        self.infix(symbol, &self.operator_name(symbol, &types), left, right)
+    }
+
+    /// PostgreSQL finds an extension's operator only through the search path, which is empty while it loads a dump.
+    fn operator_name(&self, symbol: &str, types: &[SqlType]) -> String {
+        let extension = match types {
+            _ if self.style == Style::Stored => None,
+            _ if types.contains(&SqlType::Hstore) => Some("hstore"),
+            [SqlType::Citext, _] => Some("citext"),
+            [SqlType::Text, SqlType::Text] if symbol.contains('%') || symbol.contains("<->") => {
+                Some("pg_trgm")
+            }
+            _ => None,
+        };
+        let (catalog, names) = (self.catalog, self.names);
+        let schema =
+            extension.and_then(|name| Some(catalog.extension_named(names.database, name)?.schema));
+        let schema = schema
+            .filter(|own| !catalog.search_schemas(names.database, names.search_path).contains(own));
+        match schema.and_then(|own| catalog.schema_name(own)) {
+            Some(schema) => format!("OPERATOR({}.{symbol})", quote_identifier(schema)),
+            None => symbol.to_owned(),
+        }
     }
 
     /// `left words right`, with the operands that the operator `symbol` takes.
@@ -398,7 +427,7 @@ impl Printer<'_> {
     }
 
     fn quantified_query(&mut self, left: &Ast, words: &str, query: &Query) -> Result<Text> {
-        let (left, query) = (self.operand(left, None)?, self.query(query, &[])?.0);
+        let (left, query) = (self.operand(left, None)?, self.subquery(query)?);
         Ok(Text { sql: format!("({left} {words} ({query}))"), shape: Shape::Operator })
     }
 

@@ -14,8 +14,9 @@ use datum::keywords::quote_identifier;
 impl Printer<'_> {
     pub(super) fn source(&mut self, item: &FromItem) -> Result<String> {
         self.deeper(|p| match item {
-            FromItem::Table { name, alias, sample } => {
-                p.table(name, alias.as_ref(), sample.as_ref())
+            FromItem::Table { name, only, alias, sample } => {
+                let only = if *only { "ONLY " } else { "" };
+                Ok(format!("{only}{}", p.table(name, alias.as_ref(), sample.as_ref())?))
             }
             FromItem::Query { lateral, query, alias, .. } => {
                 let lateral = if *lateral { "LATERAL " } else { "" };

@@ -141,6 +141,12 @@ impl Printer<'_> {
             (SqlType::Regnamespace, Datum::Oid(oid)) => Some(
                 datum::keywords::quote_identifier(self.catalog.schema_name(*oid)?).into_owned(),
             ),
+            (SqlType::Regproc | SqlType::Regprocedure, Datum::Oid(oid)) => {
+                self.names.regproc(self.catalog, *oid, *ty == SqlType::Regprocedure)
+            }
+            (SqlType::Regconfig | SqlType::Regdictionary, _) => {
+                Some(datum::text::to_string(value, ty, &types))
+            }
             _ if ty.element_type().as_ref().unwrap_or(ty).is_oid_like() => None,
             // Labels may have other names by now, but their keys are the same.
             _ if ColumnType::plain(ty.clone()).defined_oid().is_some() => {

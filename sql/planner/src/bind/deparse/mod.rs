@@ -14,8 +14,10 @@
 //! notes.rs  what the binder records      expr.rs     operators and other constructs
 //! call.rs   functions and windows        literal.rs  constants and casts
 //! query.rs  SELECT, WITH and set operations          from.rs  FROM
+//! body.rs   the bodies of routines
 //! ```
 
+mod body;
 mod call;
 mod expr;
 mod from;
@@ -37,7 +39,7 @@ use catalog::definitions::{Context, Definition};
 use catalog::deparse::Names;
 use catalog::{Catalog, Oid, Rights, ViewDescriptor};
 use datum::{ColumnType, TypeContext};
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -59,6 +61,14 @@ pub(super) enum Tree<'t> {
     Expr(&'t Ast, Option<&'t ColumnType>),
     /// A domain's check.
     OverValue(&'t Ast),
+    /// May have subqueries.
+    Policy(&'t Ast),
+    /// Over `old` and `new`.
+    TriggerCondition(&'t Ast),
+    /// After RETURN in a routine's body.
+    Returned(&'t Ast),
+    /// In BEGIN ATOMIC.
+    Statement(&'t Query),
     /// With the names that a view gives its columns, if they are to be shown.
     Query(&'t Query, &'t [&'t str]),
 }
@@ -74,6 +84,7 @@ struct Printer<'a> {
     style: Style,
     tree: Tree<'a>,
     indent: usize,
+    qualifies_columns: bool,
     /// Each name in FROM, with its relation unless it is an alias or has several.
     taken: HashMap<String, Option<Oid>>,
     aliases: HashSet<String>,
@@ -83,7 +94,14 @@ impl Printer<'_> {
     fn print(mut self) -> Result<String> {
         let text = match self.tree {
             Tree::Expr(ast, to) => self.assigned(ast, to)?,
-            Tree::OverValue(ast) => self.assigned(ast, None)?,
+            Tree::OverValue(ast) | Tree::TriggerCondition(ast) => self.assigned(ast, None)?,
+            // In two passes, as a query is.
+            Tree::Policy(ast) | Tree::Returned(ast) => {
+                self.assigned(ast, None).and_then(|_| self.assigned(ast, None))?
+            }
+            Tree::Statement(query) => {
+                self.indented(1, |p| p.subquery(query).and_then(|_| p.subquery(query)))?
+            }
             Tree::Query(query, names) => {
                 // The first pass collects the names in FROM, which relations without an alias must keep clear of.
                 self.query(query, names)?;
@@ -93,6 +111,13 @@ impl Printer<'_> {
         let lines: Vec<&str> = text.split(BREAK).map(|line| line.trim_end_matches(' ')).collect();
         let text = lines.join("\n");
         Ok(if self.style == Style::Stored { text.trim_start().to_owned() } else { text })
+    }
+
+    fn subquery(&mut self, query: &Query) -> Result<String> {
+        let around = std::mem::replace(&mut self.qualifies_columns, true);
+        let printed = self.query(query, &[]);
+        self.qualifies_columns = around;
+        Ok(printed?.0)
     }
 
     /// A new line, indented by `more` relative to the current level.
@@ -130,7 +155,9 @@ impl Binder<'_> {
         bind: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<(T, Notes)> {
         let around = self.notes.replace(Some(Notes::default()));
+        let was_off = std::mem::replace(&mut self.policies.is_off, true);
         let bound = bind(self);
+        self.policies.is_off = was_off;
         let notes = self.notes.replace(around).unwrap_or_default();
         Ok((bound?, notes))
     }
@@ -162,6 +189,7 @@ impl Binder<'_> {
             style,
             tree,
             indent: 0,
+            qualifies_columns: matches!(tree, Tree::Query(..) | Tree::TriggerCondition(_)),
             taken,
             aliases,
         }
@@ -187,15 +215,24 @@ fn with_binder<T>(
         user: "",
         session_user: "",
         rights: &Rights::unrestricted(catalog::bootstrap::BOOTSTRAP_ROLE),
+        row_security: false,
         interrupt: &|| Ok(()),
     };
-    let (facts, params) = (
-        BindFacts { context: &context, is_stored_text: AtomicBool::new(true) },
-        ParamTypes::default(),
-    );
-    let eval = EvalContext::new(&types, &facts);
+    with_context(&context, sql, |binder| {
+        binder.view.clone_from(&view);
+        bind(binder)
+    })
+}
+
+fn with_context<T>(
+    context: &BindContext<'_>,
+    sql: &str,
+    bind: impl FnOnce(&mut Binder<'_>) -> Result<T>,
+) -> Result<T> {
+    let (facts, params) =
+        (BindFacts { context, is_stored_text: AtomicBool::new(true) }, ParamTypes::default());
+    let eval = EvalContext::new(context.types, &facts);
     let mut binder = Binder::new(&facts, sql, Resolver::new(&eval, &params));
-    binder.view.clone_from(&view);
     bind(&mut binder)
 }
 
@@ -208,7 +245,12 @@ fn with_bound<T>(
 ) -> Result<T> {
     let view = match definition.context {
         Context::Query(relation) => catalog.as_view(relation),
-        Context::Default(_) | Context::Row(_) | Context::Value(_) => None,
+        Context::Default(_)
+        | Context::Row(_)
+        | Context::Policy(_)
+        | Context::Trigger(_)
+        | Context::Body(_)
+        | Context::Value(_) => None,
     };
     with_binder(catalog, database, view, definition.sql, |binder| {
         bind_and_print(binder, definition, print)
@@ -230,17 +272,25 @@ fn bind_and_print<T>(
             let names: Vec<&str> = view.columns.iter().map(|column| column.name.as_str()).collect();
             return print(binder, Tree::Query(query, &names), &notes);
         }
+        Context::Body(_) => {
+            return Err(PlanError::new("XX000", "a routine's body is not an expression"));
+        }
         Context::Default(_) | Context::Row(None) => Scope::default(),
         Context::Row(Some(table)) => Binder::row_scope(table, &table.name, 0),
+        Context::Policy(table) => binder.policy_scope(table),
+        Context::Trigger(table) => Binder::trigger_scope(table),
         Context::Value(ty) => named_scope("", &[NamedType::value(ty)]),
     };
     let ast = parse_expr(definition.sql)?;
-    binder.push_level(scope, Clause::Check);
+    let is_policy = matches!(definition.context, Context::Policy(_));
+    binder.push_level(scope, if is_policy { Clause::Policy } else { Clause::Check });
     let (_, notes) = binder.noting(|b| b.expr(&ast))?;
     let tree = match definition.context {
         Context::Default(ty) => Tree::Expr(&ast, Some(ty)),
+        Context::Policy(_) => Tree::Policy(&ast),
+        Context::Trigger(_) => Tree::TriggerCondition(&ast),
         Context::Value(_) => Tree::OverValue(&ast),
-        Context::Row(_) | Context::Query(_) => Tree::Expr(&ast, None),
+        Context::Row(_) | Context::Query(_) | Context::Body(_) => Tree::Expr(&ast, None),
     };
     print(binder, tree, &notes)
 }
@@ -252,6 +302,9 @@ pub fn print_definition(
     definition: Definition<'_>,
     is_pretty: bool,
 ) -> Option<String> {
+    if let Context::Body(routine) = definition.context {
+        return body::print(catalog, names, routine).ok();
+    }
     let style = if is_pretty { Style::Pretty } else { Style::Shown };
     let print = |binder: &Binder<'_>, tree: Tree<'_>, notes: &Notes| {
         binder.print(tree, notes, catalog, names, style)
@@ -266,6 +319,9 @@ pub fn respell_definition(
     database: Oid,
     definition: Definition<'_>,
 ) -> Option<String> {
+    if let Context::Body(routine) = definition.context {
+        return body::respell(before, after, routine);
+    }
     let names = Names::qualifying(database);
     let print = |binder: &Binder<'_>, tree: Tree<'_>, notes: &Notes| {
         let tree = match tree {
@@ -277,6 +333,37 @@ pub fn respell_definition(
         Ok((new != old).then_some(new))
     };
     with_bound(before, database, definition, print).ok()?
+}
+
+/// A [`catalog::definitions::CallFinder`].
+pub fn routines_called(
+    catalog: &Catalog,
+    database: Oid,
+    definition: Definition<'_>,
+) -> Option<Vec<Oid>> {
+    if let Context::Body(routine) = definition.context {
+        return Some(routine.routines_used().collect());
+    }
+    let called = |_: &Binder<'_>, _: Tree<'_>, notes: &Notes| {
+        Ok(notes.routines.values().map(|(oid, _)| *oid).collect::<BTreeSet<_>>())
+    };
+    with_bound(catalog, database, definition, called).ok().map(Vec::from_iter)
+}
+
+/// A trigger's WHEN, over the old row followed by the new one.
+///
+/// # Errors
+/// Those of binding its text.
+pub fn bind_trigger_condition(
+    table: &catalog::TableDescriptor,
+    sql: &str,
+    context: &BindContext<'_>,
+) -> Result<::expr::Expr> {
+    with_context(context, sql, |binder| {
+        let condition =
+            binder.stored_expr(sql, Binder::trigger_scope(table), Clause::TriggerWhen)?;
+        Ok(binder.resolver.coerce_to_boolean(condition, "argument of WHEN")?)
+    })
 }
 
 /// A check of a domain, over column zero.
@@ -299,5 +386,8 @@ pub fn check_definition(
     database: Oid,
     definition: Definition<'_>,
 ) -> Result<()> {
+    if let Context::Body(routine) = definition.context {
+        return body::with_statements(catalog, routine, |_, _, _| Ok(())).map(drop);
+    }
     with_bound(catalog, database, definition, |_, _, _| Ok(()))
 }

@@ -14,6 +14,8 @@ use std::mem::{Discriminant, discriminant};
 pub(in crate::bind) struct Notes {
     exprs: HashMap<NodeKey, Note>,
     pub relations: HashMap<Pos, Oid>,
+    /// With the type that each argument is converted to.
+    pub routines: HashMap<Pos, (Oid, Vec<datum::SqlType>)>,
     pub collations: HashMap<Pos, Oid>,
     pub types: HashMap<Pos, ColumnType>,
     /// The columns behind each `*`. Missing if their names do not tell them apart.
@@ -56,6 +58,10 @@ pub(super) enum Qualifier {
 impl Notes {
     pub(super) fn of(&self, ast: &Ast) -> Option<&Note> {
         self.exprs.get(&key(ast))
+    }
+
+    pub(super) fn column_at(&self, pos: Pos) -> Option<&ColumnSource> {
+        self.exprs.get(&(pos, discriminant(&ExprKind::Column(Vec::new())), 0))?.column.as_ref()
     }
 
     /// For `(record).*` of an anonymous record.
