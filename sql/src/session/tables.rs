@@ -6,8 +6,10 @@
 //! AccessShare    what else it reads
 //! ```
 //!
-//! All are held before the statement's snapshot, so relatives also where no row turns out to need them.
+//! All are held before the statement's snapshot, so relatives also where no row turns out to need them. A partitioned
+//! table is held with all its partitions.
 
+use catalog::trigger::TriggerTiming;
 use catalog::{Catalog, ForeignKeyAction, TableDescriptor};
 use expr::Expr;
 use planner::{
@@ -45,7 +47,9 @@ pub(super) fn shared_tables(plan: &Plan, catalog: &Catalog) -> Box<[Shared]> {
         Plan::WithValues { body, .. } => return shared_tables(body, catalog),
         Plan::Copy(copy) => {
             if let CopyDirection::From(from) = &copy.direction {
-                add_with_parents(&from.table, |_| true, &mut shared);
+                for table in catalog.partition_tree(from.table.oid) {
+                    add_with_parents(table, |_| true, catalog, &mut shared);
+                }
             }
         }
         Plan::Explain(explain) if explain.options.analyze => {
@@ -54,6 +58,8 @@ pub(super) fn shared_tables(plan: &Plan, catalog: &Catalog) -> Box<[Shared]> {
         // Who changes the schema has tables alone; the others write no rows.
         Plan::Ddl(_)
         | Plan::Explain(_)
+        | Plan::Call(_)
+        | Plan::Do(_)
         | Plan::Empty
         | Plan::Oltp(_)
         | Plan::Query(_)
@@ -82,9 +88,9 @@ pub(super) fn read_tables(planned: &Planned, shared: &[Shared], catalog: &Catalo
     if matches!(&planned.plan, Plan::Ddl(ddl) if !ddl.is_local()) {
         return Box::default();
     }
-    let used = planned.uses.iter().map(|used| used.relation);
-    used.filter(|oid| catalog.table(*oid).is_some() && shared.iter().all(|(table, _)| table != oid))
-        .collect()
+    let used = planned.uses.iter().flat_map(|used| catalog.partition_tree(used.relation));
+    let mut seen: HashSet<u32> = shared.iter().map(|(table, _)| *table).collect();
+    used.map(|table| table.oid).filter(|oid| seen.insert(*oid)).collect()
 }
 
 fn add_written(write: &WritePlan, catalog: &Catalog, shared: &mut Vec<Shared>) {
@@ -114,19 +120,36 @@ fn add_written(write: &WritePlan, catalog: &Catalog, shared: &mut Vec<Shared>) {
             MergeAction::Insert(_) | MergeAction::Nothing => false,
         }),
     };
-    add_with_parents(&write.table, gets_value, shared);
-    add_children(&write.table, &loses_value, catalog, &mut HashSet::new(), shared);
+    let mut followed = HashSet::new();
+    for table in catalog.partition_tree(write.table.oid) {
+        // A row that moves to another partition, or passes a BEFORE trigger, may change in any column.
+        let is_open = write.table.is_partitioned()
+            || table.triggers.iter().any(|trigger| trigger.timing == TriggerTiming::Before);
+        let mut all = 0..table.columns.len();
+        let (gets_any, loses_any) =
+            (is_open && all.clone().any(gets_value), is_open && all.any(loses_value));
+        add_with_parents(table, |ordinal| gets_any || gets_value(ordinal), catalog, shared);
+        add_children(
+            table,
+            &|ordinal| loses_any || loses_value(ordinal),
+            catalog,
+            &mut followed,
+            shared,
+        );
+    }
 }
 
 fn add_with_parents(
     table: &TableDescriptor,
     gets_value: impl Fn(usize) -> bool,
+    catalog: &Catalog,
     shared: &mut Vec<Shared>,
 ) {
     shared.push((table.oid, TableLockMode::RowExclusive));
     for (_, key) in table.foreign_keys() {
         if table.ordinals(key.columns.iter().copied()).into_iter().any(&gets_value) {
-            shared.push((key.referenced_table, TableLockMode::RowShare));
+            let parents = catalog.partition_tree(key.referenced_table);
+            shared.extend(parents.iter().map(|parent| (parent.oid, TableLockMode::RowShare)));
         }
     }
 }
@@ -141,14 +164,16 @@ fn add_children(
 ) {
     let refuses =
         |action| matches!(action, ForeignKeyAction::NoAction | ForeignKeyAction::Restrict);
-    for (child, _, key) in catalog.referenced_by(table.oid) {
+    let inherited = catalog.referenced_through_ancestors(table);
+    let inherited = inherited.iter().map(|(child, constraint, key)| (*child, *constraint, key));
+    for (child, _, key) in inherited.chain(catalog.referenced_by(table.oid)) {
         if !table.ordinals(key.referenced_columns.iter().copied()).into_iter().any(loses_value) {
             continue;
         }
         if refuses(key.on_update) && refuses(key.on_delete) {
             shared.push((child.oid, TableLockMode::RowShare));
         } else if followed.insert(child.oid) {
-            add_with_parents(child, |_| true, shared);
+            add_with_parents(child, |_| true, catalog, shared);
             add_children(child, &|_| true, catalog, followed, shared);
         }
     }

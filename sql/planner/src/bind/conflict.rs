@@ -1,13 +1,15 @@
 //! INSERT ... ON CONFLICT: its arbiters and its action.
 
 use super::Binder;
-use super::scope::{Clause, Scope};
+use super::from::table_fields;
+use super::scope::{Clause, Scope, placeholders};
 use super::updatable::Target;
 use crate::access::{implies, is_same};
 use crate::ast::{
     Assignment, ConflictTarget, Expr as Ast, Ident, Insert, OnConflictClause, TableAlias,
 };
 use crate::error::{PlanError, Result};
+use crate::optimize::barrier::only_if;
 use crate::plan::{ConflictAction, OnConflict};
 use catalog::{IndexDescriptor, IndexId, Privileges, TableDescriptor};
 use expr::Expr;
@@ -39,6 +41,17 @@ impl Binder<'_> {
                 .error("42601", message, clause.pos)
                 .hint("For example, ON CONFLICT (column_name)."));
         }
+        if arbiters
+            .iter()
+            .flatten()
+            .filter_map(|id| table.index_by_id(*id))
+            .any(|index| !index.exclusion.is_empty())
+        {
+            return Err(PlanError::new(
+                "42809",
+                "ON CONFLICT DO UPDATE not supported with exclusion constraints",
+            ));
+        }
         let name = Ident { name: "excluded".to_owned(), pos: clause.pos };
         let alias = TableAlias { name, columns: Vec::new() };
         let excluded = self.target_scope(target, &insert.table, Some(&alias))?;
@@ -47,16 +60,23 @@ impl Binder<'_> {
         self.push_level(scope, Clause::UpdateSet);
         let bound = self.conflict_update(set, filter.as_ref(), target);
         let level = self.pop_level();
-        let (set, filter) = bound?;
-        if !level.subqueries.is_empty() {
-            return Err(PlanError::unsupported("a subquery in ON CONFLICT DO UPDATE"));
+        let (mut set, mut filter) = bound?;
+        for (_, value) in set.iter_mut().filter(|(_, value)| !placeholders(value).is_empty()) {
+            // The subqueries of SET must not run for a row that WHERE rejects.
+            if let Some(filter) = filter.as_ref().filter(|filter| !filter.is_volatile()) {
+                *value = only_if(filter, value);
+            }
         }
+        let mut exprs: Vec<&mut Expr> =
+            set.iter_mut().map(|(_, value)| value).chain(&mut filter).collect();
+        let fields = [table_fields(table), table_fields(table)].concat();
+        let subqueries = self.row_subqueries(fields, level.subqueries, &mut exprs)?;
         let assigned: Vec<usize> = set.iter().map(|(o, _)| *o).collect();
-        let changes_key = super::update::changes_key(table, &assigned);
+        let changes_key = self.assigns_key(table, &assigned);
         let mut touched = assigned;
         touched.extend(self.generated(table, Some(&touched))?.iter().map(|(o, _)| *o));
         let checks = self.checks(table, Some(&touched))?;
-        let action = ConflictAction::Update { set, filter, changes_key, checks };
+        let action = ConflictAction::Update { set, filter, subqueries, changes_key, checks };
         Ok(OnConflict { arbiters, action })
     }
 
@@ -109,7 +129,7 @@ impl Binder<'_> {
             ));
         }
         let mut found = Vec::new();
-        for index in table.unique_indexes() {
+        for index in table.unique_indexes().filter(|index| !index.lacks_partitions) {
             let keys = self.index_keys(table, index)?;
             let has_all = |these: &[Expr], those: &[Expr]| {
                 those.iter().all(|a| these.iter().any(|b| is_same(a, b)))

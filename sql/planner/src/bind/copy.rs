@@ -1,6 +1,8 @@
 //! COPY.
 
+use super::instead::has_instead_trigger;
 use super::scope::Clause;
+use super::updatable::{Command, Target};
 use super::{Binder, planned};
 use crate::ast::{CopySource, CopyStmt, Ident, OptionValue, Stmt};
 use crate::error::{PlanError, Result};
@@ -15,12 +17,16 @@ impl Binder<'_> {
     pub(crate) fn copy(&mut self, copy: &CopyStmt) -> Result<Planned> {
         let direction = match (&copy.source, copy.from) {
             (CopySource::Table(name), true) => {
-                if let Relation::View(view) = self.relation(name)? {
+                if let Relation::View(view) = self.relation(name)?
+                    && !has_instead_trigger(view, Command::Insert)
+                {
                     let message = format!("cannot copy to view \"{}\"", view.name);
-                    return Err(PlanError::new("42809", message));
+                    return Err(PlanError::new("42809", message).hint(
+                        "To enable copying to a view, provide an INSTEAD OF INSERT trigger.",
+                    ));
                 }
-                let table = self.target(name)?;
-                CopyDirection::From(self.copy_from(copy, table)?)
+                let target = self.write_target(name, Command::Insert)?;
+                CopyDirection::From(self.copy_from(copy, target)?)
             }
             (CopySource::Table(name), false) => {
                 if let Relation::View(view) = self.relation(name)? {
@@ -83,11 +89,12 @@ impl Binder<'_> {
         Ok(columns)
     }
 
-    fn copy_from(
-        &mut self,
-        copy: &CopyStmt,
-        table: std::sync::Arc<TableDescriptor>,
-    ) -> Result<CopyFrom> {
+    fn copy_from(&mut self, copy: &CopyStmt, target: Target) -> Result<CopyFrom> {
+        if target.policies.is_some() {
+            return Err(PlanError::new("0A000", "COPY FROM not supported with row-level security")
+                .hint("Use INSERT statements instead."));
+        }
+        let table = target.table;
         let columns = self.copy_columns(&copy.columns, &table)?;
         let values = columns
             .iter()
@@ -112,6 +119,7 @@ impl Binder<'_> {
             checks: self.checks(&table, None)?,
             generated: self.generated(&table, None)?,
             table,
+            instead: target.instead.is_some(),
             columns,
             project,
             filter,
@@ -121,6 +129,12 @@ impl Binder<'_> {
     /// `COPY t (a, b) TO` is `COPY (SELECT a, b FROM t) TO`.
     fn copy_table_to(&mut self, copy: &CopyStmt, name: &crate::ast::ObjectName) -> Result<Planned> {
         let source = match self.relation(name)? {
+            Relation::Table(table) if table.is_partitioned() => {
+                let message = format!("cannot copy from partitioned table \"{}\"", table.name);
+                return Err(
+                    PlanError::new("42809", message).hint("Try the COPY (SELECT ...) TO variant.")
+                );
+            }
             Relation::Table(table) => {
                 let table = table.clone();
                 let columns = self.copy_columns(&copy.columns, &table)?;
@@ -132,11 +146,15 @@ impl Binder<'_> {
                     .collect();
                 let names: Vec<String> =
                     columns.iter().map(|o| table.columns[*o].name.clone()).collect();
-                super::select::project(source.rel, exprs, &names)
+                super::select::project(self.readable(source.rel, &table, false)?, exprs, &names)
             }
             _ => {
-                let item =
-                    crate::ast::FromItem::Table { name: name.clone(), alias: None, sample: None };
+                let item = crate::ast::FromItem::Table {
+                    name: name.clone(),
+                    alias: None,
+                    sample: None,
+                    only: false,
+                };
                 self.from_item(&item)?.rel
             }
         };

@@ -5,11 +5,13 @@
 //! them is joined, and its outer references move up by one.
 
 use super::Binder;
+use super::condition::barrier;
 use super::cte::CteBinding;
 use super::scope::{Clause, Scope, ScopeColumn, ScopeTable};
 use crate::ast::{FromItem, Ident, ObjectName, Pos, Query, SampleClause, TableAlias};
 use crate::error::{PlanError, Result};
 use crate::plan::{ApplyKind, Collation, Field, JoinKind, Rel, RelNode, Sample, VirtualTableRef};
+use catalog::policy::PolicyCommand;
 use catalog::virtual_tables::{self, VirtualTable};
 use catalog::{ColumnId, Oid, Privileges, Relation, RowKey, TableDescriptor, ViewDescriptor};
 use datum::{ColumnType, SqlType};
@@ -115,8 +117,8 @@ impl Binder<'_> {
 
     pub(crate) fn from_item(&mut self, item: &FromItem) -> Result<Source> {
         let mut source = self.deeper(|b| match item {
-            FromItem::Table { name, alias, sample } => {
-                b.table(name, alias.as_ref(), sample.as_ref())
+            FromItem::Table { name, alias, sample, only } => {
+                b.table(name, alias.as_ref(), sample.as_ref(), *only)
             }
             FromItem::Query { lateral, query, alias, pos } => {
                 b.derived(*lateral, query, alias.as_ref(), *pos)
@@ -139,6 +141,7 @@ impl Binder<'_> {
         name: &ObjectName,
         alias: Option<&TableAlias>,
         sample: Option<&SampleClause>,
+        only: bool,
     ) -> Result<Source> {
         if name.parts.len() == 1
             && let Some(source) = self.cte_reference(name, alias)?
@@ -149,17 +152,21 @@ impl Binder<'_> {
             return Err(self.missing_relation(name));
         };
         self.note_read(relation.oid(), None);
-        if self.is_locked(alias.map_or(name.name(), |alias| &alias.name.name)) {
+        let is_locked = self.is_locked(alias.map_or(name.name(), |alias| &alias.name.name));
+        if is_locked {
             self.need(Privileges::UPDATE, relation.oid(), None);
         }
         match relation {
             Relation::Table(table) => {
                 let table = table.clone();
                 let sample = sample.map(|s| self.sample(s)).transpose()?;
-                let mut source = self.stored(&table, name, alias, self.locking.is_some())?;
+                let mut source = self.scanned(&table, name, alias, self.locking.is_some(), only)?;
                 if let RelNode::Scan { sample: slot, .. } = &mut source.rel.node {
                     *slot = sample;
                 }
+                // The scan is the source, so that a row that has changed meets the policies again.
+                self.note_part(&mut source);
+                source.rel = self.readable(source.rel, &table, is_locked)?;
                 Ok(source)
             }
             _ if sample.is_some() => {
@@ -181,6 +188,23 @@ impl Binder<'_> {
                 Err(self.error("42809", format!("\"{}\" is an index", name.name()), name.pos()))
             }
         }
+    }
+
+    /// The rows of a `scan` of `table` that its policies let the statement read, or lock.
+    pub(super) fn readable(
+        &mut self,
+        scan: Rel,
+        table: &Arc<TableDescriptor>,
+        is_locked: bool,
+    ) -> Result<Rel> {
+        let Some(policies) = self.policies_of(table)? else { return Ok(scan) };
+        let commands: &[_] = if is_locked {
+            &[PolicyCommand::Update, PolicyCommand::Select]
+        } else {
+            &[PolicyCommand::Select]
+        };
+        let condition = self.visible_rows(&policies, commands)?;
+        self.restricted(scan, [condition])
     }
 
     fn missing_relation(&self, name: &ObjectName) -> PlanError {
@@ -209,7 +233,8 @@ impl Binder<'_> {
         if row_id {
             fields.push(Field::new("", ColumnType::plain(SqlType::Int8)));
         }
-        let node = RelNode::Scan { table: table.clone(), columns, row_id, sample: None };
+        let node =
+            RelNode::Scan { table: table.clone(), columns, row_id, sample: None, partitions: None };
         let mut source = self.named(Rel::new(node, fields), name, alias)?;
         if row_id {
             // Not to be seen by name.
@@ -223,13 +248,13 @@ impl Binder<'_> {
         for (ordinal, column) in source.scope.columns.iter_mut().enumerate() {
             column.origin = Some((table.oid, ordinal));
         }
-        if let Some(view) = &self.view {
+        if let Some(view) = self.view_of_text() {
             show_known(view, table.oid, &mut source.scope, |ordinal| table.columns[ordinal].id);
         }
         Ok(source)
     }
 
-    fn view(
+    pub(super) fn view(
         &mut self,
         view: &Arc<ViewDescriptor>,
         name: &ObjectName,
@@ -243,11 +268,12 @@ impl Binder<'_> {
         let called = alias.map_or(name.name(), |alias| alias.name.name.as_str());
         let path = Some(view.search_path.clone());
         let around = self.view.replace(view.clone());
-        let barred = view.options.security_barrier.then(|| behind_barrier(query));
-        let handed =
-            self.apart(path, |b| b.query_in_from(barred.as_ref().unwrap_or(query), called));
+        let handed = self.apart(path, |b| b.query_in_from(query, called));
         self.view = around;
         let mut handed = handed?;
+        if view.options.security_barrier {
+            handed.rel = barrier(handed.rel);
+        }
         crate::limits::check_plan_depth(handed.rel.depth())?;
         for (i, (field, column)) in handed.rel.fields.iter_mut().zip(&view.columns).enumerate() {
             field.name.clone_from(&column.name);
@@ -257,7 +283,7 @@ impl Binder<'_> {
         for (ordinal, column) in source.scope.columns.iter_mut().enumerate() {
             column.origin = Some((view.oid, ordinal));
         }
-        if let Some(around) = &self.view {
+        if let Some(around) = self.view_of_text() {
             let id = |ordinal| ColumnId(ordinal as u16 + 1);
             show_known(around, view.oid, &mut source.scope, id);
         }
@@ -439,15 +465,6 @@ impl Binder<'_> {
         source.scope.tables[0].rowless = Some("a WITH query");
         Ok(Some(source))
     }
-}
-
-/// The query with an OFFSET, through which the optimizer moves no condition.
-fn behind_barrier(query: &Query) -> Query {
-    let mut query = query.clone();
-    if query.limit.is_none() && query.offset.is_none() {
-        query.offset = Some(crate::parse::parse_expr("0").expect("a number is an expression"));
-    }
-    query
 }
 
 /// The columns of a table, by ordinal.

@@ -1,6 +1,7 @@
 //! INSERT.
 
 use super::indirection::Part;
+use super::policy::Action;
 use super::scope::{Clause, Scope};
 use super::target::Given;
 use super::updatable::{Command, Target};
@@ -11,7 +12,7 @@ use crate::ast::{
 };
 use crate::error::{PlanError, Result};
 use crate::optimize::Plans;
-use crate::plan::{InsertOp, InsertSource, Plan, Planned, Tag, WriteOp, WritePlan};
+use crate::plan::{Field, InsertOp, InsertSource, Plan, Planned, Tag, WriteOp, WritePlan};
 use catalog::{ColumnDescriptor, Privileges, TableDescriptor};
 use datum::{ColumnType, SqlType};
 use expr::Expr;
@@ -51,6 +52,24 @@ impl Binder<'_> {
         let new =
             NewRow { target: &target, columns, overriding: insert.overriding, pos: insert.pos };
         let mut source = self.insert_source(&insert.source, &new)?;
+        let alias = insert.alias.clone().map(|name| TableAlias { name, columns: Vec::new() });
+        let mut scope = match insert.on_conflict.is_some() || !insert.returning.is_empty() {
+            true => self.target_scope(&target, &insert.table, alias.as_ref())?,
+            false => Scope::default(),
+        };
+        let on_conflict = insert.on_conflict.as_ref();
+        let on_conflict =
+            on_conflict.map(|c| self.on_conflict(insert, c, &target, scope.clone())).transpose()?;
+        let table = &target.table;
+        if !target.is_view() && target.instead.is_none() && !insert.returning.is_empty() {
+            scope.add_xmax(table.columns.len());
+            if table.is_partitioned() {
+                scope.add_tableoid(table.columns.len() + 1);
+            }
+        }
+        let extras = ["xmax", "tableoid"].map(|name| Field::new(name, SqlType::Oid.into()));
+        let (returning, returns_columns) =
+            self.returning(&insert.returning, scope, table, &extras)?;
         if let Some(open) = open {
             source = match source {
                 InsertSource::Query { rel, plans, project } => {
@@ -63,24 +82,19 @@ impl Binder<'_> {
                 }
             };
         }
-        let alias = insert.alias.clone().map(|name| TableAlias { name, columns: Vec::new() });
-        let mut scope = match insert.on_conflict.is_some() || !insert.returning.is_empty() {
-            true => self.target_scope(&target, &insert.table, alias.as_ref())?,
-            false => Scope::default(),
-        };
-        let on_conflict = insert.on_conflict.as_ref();
-        let on_conflict =
-            on_conflict.map(|c| self.on_conflict(insert, c, &target, scope.clone())).transpose()?;
-        let table = &target.table;
-        if !target.is_view() {
-            scope.add_xmax(table.columns.len());
-        }
-        let returning = self.returning(&insert.returning, scope, table)?;
+        let clause = insert.on_conflict.as_ref();
+        let is_read = returns_columns || clause.is_some_and(|clause| clause.target.is_some());
+        let mut actions = vec![Action::Insert];
+        actions.extend(
+            clause.filter(|clause| clause.update.is_some()).map(|_| Action::ConflictUpdate),
+        );
         self.close_target(&target)?;
         Ok(WritePlan {
             op: WriteOp::Insert(InsertOp { source, on_conflict }),
             checks: self.checks(table, None)?,
-            view_checks: target.checks()?,
+            view_checks: self.view_checks(&target)?,
+            policies: self.policy_checks(target.policies.as_ref(), &actions, is_read)?,
+            instead: target.instead.is_some(),
             generated: self.generated(table, None)?,
             returning,
             table: target.table,
@@ -113,10 +127,12 @@ impl Binder<'_> {
         };
         let Some(rows) = plain_values(query) else { return self.insert_query(query, new) };
         self.push_level(Scope::default(), Clause::InsertValues);
+        let mut width = None;
         let bound: Result<Vec<_>> = rows
             .iter()
             .map(|row| {
-                if row.len() != rows[0].len() {
+                let values = self.given_row(row)?;
+                if *width.get_or_insert(values.len()) != values.len() {
                     let pos = row.first().map_or(0, |e| e.pos);
                     return Err(self.error(
                         "42601",
@@ -124,7 +140,7 @@ impl Binder<'_> {
                         pos,
                     ));
                 }
-                self.written_row(new, row)
+                self.checked_row(new, values)
             })
             .collect();
         let level = self.pop_level();
@@ -162,8 +178,27 @@ impl Binder<'_> {
 
     /// The table's row for one list of VALUES, bound at the current level.
     pub(super) fn written_row(&mut self, new: &NewRow<'_>, values: &[Ast]) -> Result<Vec<Expr>> {
-        self.check_width(new, values.len(), |excess| values[excess].pos)?;
-        self.new_row(new, values.iter().map(Given::Written).collect())
+        let values = self.given_row(values)?;
+        self.checked_row(new, values)
+    }
+
+    /// A list of VALUES with `x.*` expanded.
+    fn given_row<'s>(&mut self, list: &'s [Ast]) -> Result<Vec<Given<'s>>> {
+        let mut values = Vec::with_capacity(list.len());
+        for ast in list {
+            match self.expand_star(ast)? {
+                Some(fields) => {
+                    values.extend(fields.into_iter().map(|field| Given::Bound(field, ast.pos)))
+                }
+                None => values.push(Given::Written(ast)),
+            }
+        }
+        Ok(values)
+    }
+
+    fn checked_row(&mut self, new: &NewRow<'_>, values: Vec<Given<'_>>) -> Result<Vec<Expr>> {
+        self.check_width(new, values.len(), |excess| values[excess].pos())?;
+        self.new_row(new, values)
     }
 
     fn new_row(&mut self, new: &NewRow<'_>, values: Vec<Given<'_>>) -> Result<Vec<Expr>> {

@@ -9,14 +9,16 @@
 use super::Binder;
 use super::from::Source;
 use super::insert::NewRow;
+use super::policy::Action;
 use super::scope::{Clause, Scope, placeholders};
 use super::select::project;
-use super::updatable::{Command, Target, only_if};
+use super::updatable::{Command, Target};
 use crate::ast::{
     JoinCondition, JoinType, Merge, MergeAction as AstAction, MergeClause, TableAlias,
 };
 use crate::error::{PlanError, Result};
 use crate::optimize::Plans;
+use crate::optimize::barrier::only_if;
 use crate::plan::{MergeAction, MergeOp, Planned, Rel, Tag, WriteOp, WritePlan};
 use catalog::{Privileges, Relation, RowKey};
 use datum::SqlType;
@@ -29,7 +31,7 @@ struct Joined {
     /// What WHEN NOT MATCHED sees.
     without_target: Scope,
     target_row: Range<usize>,
-    /// The columns of the target's row key.
+    /// The columns of the target's row key. For a partitioned table: the partition's OID, then all that may be in one.
     key: Vec<usize>,
 }
 
@@ -48,7 +50,7 @@ impl Binder<'_> {
             return Err(PlanError::new("0A000", message)
                 .detail(format!("This operation is not supported for {kind}.")));
         }
-        let target = Target::of_table(self.target(&merge.table)?, Command::Update);
+        let target = self.write_target(&merge.table, Command::Update)?;
         let [source, target_id] = [self.fresh_source(), self.fresh_source()];
         let joined = self.merge_join(merge, &target, [source, target_id])?;
         self.push_level(joined.source.scope.clone(), Clause::MergeWhen);
@@ -64,13 +66,16 @@ impl Binder<'_> {
         if let Some(open) = open {
             rel = self.close_with(open, rel)?;
         }
+        let checked: Vec<Action> = actions.iter().filter_map(checked_action).collect();
+        let partition = target.table.is_partitioned().then(|| joined.key[0]);
         let op = MergeOp {
             rel: Box::new(crate::access::simplify(rel)),
             plans: Plans::default(),
             source,
             target: target_id,
             target_row: joined.target_row,
-            key: joined.key,
+            key: if partition.is_some() { Vec::new() } else { joined.key },
+            partition,
             choice,
             actions,
         };
@@ -78,6 +83,8 @@ impl Binder<'_> {
             op: WriteOp::Merge(op),
             checks: self.checks(&target.table, None)?,
             view_checks: Vec::new(),
+            policies: self.policy_checks(target.policies.as_ref(), &checked, true)?,
+            instead: false,
             generated: self.generated(&target.table, None)?,
             returning: None,
             table: target.table,
@@ -100,8 +107,10 @@ impl Binder<'_> {
             scope,
         };
         let alias = merge.alias.clone().map(|name| TableAlias { name, columns: Vec::new() });
-        let mut stored = self.stored(&target.table, &merge.table, alias.as_ref(), true)?;
+        let mut stored =
+            self.scanned(&target.table, &merge.table, alias.as_ref(), true, merge.only)?;
         stored.rel.source = Some(target_id);
+        stored.rel = self.readable(stored.rel, &target.table, false)?;
         let called = &stored.scope.tables[0].alias;
         if source.scope.tables.iter().any(|table| table.alias == *called) {
             return Err(PlanError::new(
@@ -114,6 +123,11 @@ impl Binder<'_> {
         let start = source.rel.width();
         let target_row = start..start + stored.rel.width();
         let key = match target.table.row_key() {
+            _ if target.table.is_partitioned() => {
+                let columns =
+                    self.row_key_columns(&target.table).into_iter().map(|ordinal| start + ordinal);
+                [target_row.end - 1, target_row.end - 2].into_iter().chain(columns).collect()
+            }
             RowKey::Hidden => vec![target_row.end - 1],
             _ => target.table.row_key_ordinals().iter().map(|ordinal| start + ordinal).collect(),
         };
@@ -168,7 +182,7 @@ impl Binder<'_> {
                 let set =
                     self.in_clause(Clause::UpdateSet, |b| b.assignments(list, target, start))?;
                 let assigned: Vec<usize> = set.iter().map(|(ordinal, _)| *ordinal).collect();
-                let changes_key = super::update::changes_key(&target.table, &assigned);
+                let changes_key = self.assigns_key(&target.table, &assigned);
                 MergeAction::Update { set, changes_key }
             }
             AstAction::Insert { columns, overriding, values } => {
@@ -219,6 +233,15 @@ fn check_clauses(merge: &Merge) -> Result<()> {
         }
     }
     Ok(())
+}
+
+fn checked_action(action: &MergeAction) -> Option<Action> {
+    match action {
+        MergeAction::Nothing => None,
+        MergeAction::Delete => Some(Action::MergeDelete),
+        MergeAction::Update { .. } => Some(Action::MergeUpdate),
+        MergeAction::Insert(_) => Some(Action::MergeInsert),
+    }
 }
 
 fn values_of(action: &mut MergeAction) -> Vec<&mut Expr> {

@@ -55,6 +55,8 @@ pub(crate) struct ScopeTable {
     pub rowless: Option<&'static str>,
     /// Its OID, for the system column `tableoid`.
     pub relation: Option<Oid>,
+    /// For a partitioned table, the position of `tableoid` in `Scope::columns`.
+    pub tableoid: Option<usize>,
     /// A function of one scalar column: its name alone is the value.
     pub scalar: bool,
     /// Not visible to this side (RIGHT JOIN LATERAL and the like): a reference is an error.
@@ -93,6 +95,7 @@ impl ScopeTable {
             stored: None,
             rowless: None,
             relation: None,
+            tableoid: None,
             scalar: false,
             blocked: false,
             presence: Presence::Always,
@@ -112,6 +115,7 @@ impl Scope {
             for column in &mut table.columns {
                 *column += shift;
             }
+            table.tableoid = table.tableoid.map(|column| column + shift);
             if let Some((_, start)) = &mut table.stored {
                 *start += width;
             }
@@ -135,6 +139,18 @@ impl Scope {
             name: "xmax".to_owned(),
             expr,
             bare: true,
+            origin: None,
+            collation: Collation::Default,
+        });
+    }
+
+    /// The system column `tableoid` of the first table, at `index`.
+    pub(crate) fn add_tableoid(&mut self, index: usize) {
+        self.tables[0].tableoid = Some(self.columns.len());
+        self.columns.push(ScopeColumn {
+            name: "tableoid".to_owned(),
+            expr: Expr::column(index, SqlType::Oid),
+            bare: false,
             origin: None,
             collation: Collation::Default,
         });
@@ -172,6 +188,11 @@ pub(crate) enum Clause {
     Check,
     Generated,
     IndexPredicate,
+    Policy,
+    TriggerWhen,
+    PartitionKey,
+    PartitionBound,
+    Call,
     AlterType,
     Execute,
     CopyWhere,
@@ -211,6 +232,11 @@ impl Clause {
             Clause::Check => "check constraints",
             Clause::Generated => "column generation expressions",
             Clause::IndexPredicate => "index predicates",
+            Clause::Policy => "policy expressions",
+            Clause::TriggerWhen => "trigger WHEN conditions",
+            Clause::PartitionKey => "partition key expressions",
+            Clause::PartitionBound => "partition bound",
+            Clause::Call => "CALL arguments",
             Clause::AlterType => "transform expressions",
             Clause::Execute => "EXECUTE parameters",
             Clause::CopyWhere => "COPY FROM WHERE conditions",
@@ -242,6 +268,11 @@ pub(crate) struct Level {
 }
 
 impl Level {
+    /// Whether an expression has read one of the first `width` columns.
+    pub(crate) fn has_read(&self, width: usize) -> bool {
+        self.mentions.keys().any(|column| *column < width)
+    }
+
     pub(crate) fn new(scope: Scope, clause: Clause) -> Self {
         Self {
             scope,
@@ -434,7 +465,11 @@ impl Binder<'_> {
                 [] => level.scope.tables.first(),
                 qualifier => level.scope.table_named(qualifier),
             };
-            let column = level.scope.xmax.filter(|_| name.name == "xmax");
+            let column = match name.name.as_str() {
+                "xmax" => level.scope.xmax,
+                "tableoid" => table?.tableoid,
+                _ => None,
+            };
             Some((table?.relation?, column.map(|column| (at, column))))
         });
         let (relation, column) = match tables.next() {
@@ -451,6 +486,14 @@ impl Binder<'_> {
         if name.name != "tableoid" {
             let what = format!("system column {}", name.name);
             return Err(crate::PlanError::unsupported(what).at(self.at(name.pos)));
+        }
+        if !self.policies.is_off
+            && self.context.catalog.table(relation).is_some_and(|table| table.is_partitioned())
+        {
+            return Err(crate::PlanError::unsupported(
+                "tableoid of a partitioned table in this clause",
+            )
+            .at(self.at(name.pos)));
         }
         let ty = ColumnType::plain(SqlType::Oid);
         Ok(Some(Expr::Const(datum::Datum::Oid(relation), ty)))

@@ -270,6 +270,16 @@ impl Binder<'_> {
                 let table = self.levels[l].scope.table_named(qualifier)?;
                 Some((l, table.columns.clone()))
             });
+            if found.is_none()
+                && let Some(fields) = self.variable_fields(qualifier)?
+            {
+                outputs.extend(fields.into_iter().map(|(name, expr)| Output {
+                    collation: Collation::of_column(expr.ty(), None),
+                    expr,
+                    name,
+                }));
+                return Ok(());
+            }
             found.ok_or_else(|| self.no_table(qualifier))?
         };
         self.note_star(pos, level, &columns);
@@ -616,7 +626,7 @@ pub(crate) fn project(input: Rel, exprs: Vec<Expr>, names: &[String]) -> Rel {
 }
 
 /// Leaves out the `hidden` columns.
-fn strip(rel: Rel, hidden: Range<usize>) -> Rel {
+pub(super) fn strip(rel: Rel, hidden: Range<usize>) -> Rel {
     if hidden.is_empty() {
         return rel;
     }

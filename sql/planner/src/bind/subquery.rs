@@ -196,6 +196,33 @@ impl Binder<'_> {
         *predicate = Expr::conjunction(conjuncts);
     }
 
+    /// The same for a policy, and any column: `owner = (SELECT ...)` becomes a condition that a scan can test.
+    pub(super) fn compute_operands_first(&mut self, policy: &mut Expr) {
+        let mut params = HashMap::new();
+        let mut open = vec![&*policy];
+        while let Some(term) = open.pop() {
+            match term {
+                Expr::And(terms) | Expr::Or(terms) => open.extend(terms),
+                Expr::Call { .. } | Expr::Cast { .. } | Expr::AnyAll { .. } => {
+                    open.extend(term.children())
+                }
+                Expr::Column { index, .. } => {
+                    if let Some(Placeholder::Subquery(number, 0)) = Placeholder::of(*index) {
+                        params.extend(self.run_first(number).map(|param| (*index, param)));
+                    }
+                }
+                _ => {}
+            }
+        }
+        policy.transform(&mut |part| {
+            if let Expr::Column { index, .. } = part
+                && let Some(param) = params.get(index)
+            {
+                *part = param.clone();
+            }
+        });
+    }
+
     /// Whether rows may be found by the level's column `index`.
     fn leads_a_key(&self, index: usize) -> bool {
         let is_it = |e: &Expr| matches!(e, Expr::Column { index: own, .. } if *own == index);
@@ -205,7 +232,8 @@ impl Binder<'_> {
         let Some((oid, ordinal)) = origin else { return false };
         let Some(table) = self.context.catalog.table(oid) else { return false };
         let leads = |ordinals: Vec<usize>| ordinals.first() == Some(&ordinal);
-        let mut indexes = table.secondary_indexes().filter(|i| i.state == IndexState::Public);
+        let mut indexes =
+            table.secondary_indexes().filter(|i| i.state == IndexState::Public && i.is_ordered());
         leads(table.row_key_ordinals())
             || indexes.any(|i| i.predicate.is_none() && leads(table.index_ordinals(i)))
     }

@@ -7,7 +7,7 @@ use super::scope::{Clause, Scope, ScopeColumn, ScopeTable};
 use super::select::project;
 use crate::ast::{Expr as Ast, ExprKind, Ident, Indirection, ObjectName, Pos, SelectItem};
 use crate::error::{PlanError, Result};
-use crate::plan::{Check, OutColumn, Returning};
+use crate::plan::{Check, Field, OutColumn, Returning};
 use catalog::{ColumnDescriptor, Relation, TableDescriptor};
 use expr::{CoercionContext, Expr};
 use std::sync::Arc;
@@ -24,7 +24,7 @@ impl Given<'_> {
         matches!(self, Given::Written(Ast { kind: ExprKind::Default, .. }))
     }
 
-    fn pos(&self) -> Pos {
+    pub fn pos(&self) -> Pos {
         match self {
             Given::Written(ast) => ast.pos,
             Given::Bound(_, pos) => *pos,
@@ -246,34 +246,35 @@ impl Binder<'_> {
 
     // ---- RETURNING ----
 
+    /// `extras`: the columns that follow the table's. Also returns whether it reads one of the table's.
     pub(crate) fn returning(
         &mut self,
         items: &[SelectItem],
         scope: Scope,
         table: &TableDescriptor,
-    ) -> Result<Option<Returning>> {
+        extras: &[Field],
+    ) -> Result<(Option<Returning>, bool)> {
         if items.is_empty() {
-            return Ok(None);
+            return Ok((None, false));
         }
         self.push_level(scope, Clause::Returning);
         let outputs = self.select_list(items);
         let level = self.pop_level();
         let mut outputs = outputs?;
-        if !level.subqueries.is_empty() {
-            return Err(PlanError::unsupported("a subquery in RETURNING"));
-        }
         for output in &mut outputs {
             let expr = std::mem::replace(&mut output.expr, Expr::bool(false));
             output.expr = self.resolver.default_unknown(expr)?;
         }
         let names: Vec<String> = outputs.iter().map(|o| o.name.clone()).collect();
-        let exprs: Vec<Expr> = outputs.into_iter().map(|o| o.expr).collect();
-        let row = crate::plan::Rel::new(
-            crate::plan::RelNode::Values { rows: Vec::new() },
-            super::from::table_fields(table),
-        );
+        let mut exprs: Vec<Expr> = outputs.into_iter().map(|o| o.expr).collect();
+        let (own, is_read) =
+            (super::from::table_fields(table), level.has_read(table.columns.len()));
+        let mut all: Vec<&mut Expr> = exprs.iter_mut().collect();
+        let subqueries =
+            self.row_subqueries([&own, extras].concat(), level.subqueries, &mut all)?;
+        let row = crate::plan::Rel::new(crate::plan::RelNode::Values { rows: Vec::new() }, own);
         let fields = project(row, exprs.clone(), &names).fields;
-        Ok(Some(Returning { exprs, fields }))
+        Ok((Some(Returning { exprs, subqueries, fields }), is_read))
     }
 
     pub(crate) fn returning_columns(returning: Option<&Returning>) -> Option<Vec<OutColumn>> {

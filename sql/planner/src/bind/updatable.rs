@@ -12,15 +12,16 @@
 //! <https://www.postgresql.org/docs/15/sql-createview.html#SQL-CREATEVIEW-UPDATABLE-VIEWS>
 
 use super::Binder;
+use super::condition::Condition;
 use super::from::show_known;
+use super::instead::{has_instead_trigger, view_as_table};
+use super::policy::Policies;
 use super::scope::{Clause, Level, Scope, placeholders};
 use super::select::Output;
-use super::subquery::PendingSubquery;
-use crate::access::key_column;
 use crate::ast::{FromItem, Ident, ObjectName, Query, Select, SetExpr, Stmt, TableAlias};
 use crate::authorize::Requirement;
 use crate::error::{PlanError, Result};
-use crate::plan::{Check, Field, Rel, RelNode};
+use crate::plan::{Field, Rel, RelNode, RowCheck};
 use catalog::{ColumnId, Oid, Privileges, Relation, TableDescriptor, ViewDescriptor};
 use expr::Expr;
 use std::collections::BTreeSet;
@@ -45,8 +46,11 @@ pub(super) struct Target {
     command: Command,
     /// From the one that reads the table to the one that the statement names.
     views: Vec<View>,
-    /// Those in the conditions of `views`. They come first at the level that finds the rows.
-    pub subqueries: Vec<PendingSubquery>,
+    /// The view that `table` stands for, if INSTEAD OF triggers do the writing.
+    pub instead: Option<Arc<ViewDescriptor>>,
+    pub policies: Option<Policies>,
+    /// A view reads ONLY the table.
+    pub only: bool,
 }
 
 struct View {
@@ -57,14 +61,14 @@ struct View {
     sources: Vec<Option<usize>>,
     /// Positions in `columns` of those with a subquery, which are NULL there.
     unreadable: Vec<usize>,
-    condition: Option<Expr>,
+    condition: Option<Condition>,
     /// Privileges for reading the relation below. They are needed only if the statement reads the view.
     reads: BTreeSet<Requirement>,
 }
 
 impl Target {
-    pub fn of_table(table: Arc<TableDescriptor>, command: Command) -> Self {
-        Self { table, command, views: Vec::new(), subqueries: Vec::new() }
+    fn of_table(table: Arc<TableDescriptor>, command: Command) -> Self {
+        Self { table, command, views: Vec::new(), instead: None, policies: None, only: false }
     }
 
     pub fn is_view(&self) -> bool {
@@ -108,52 +112,56 @@ impl Target {
         })
     }
 
-    /// The condition for the rows to change: those of the views, then the statement's `own`.
-    pub fn restrict(&self, own: Option<Expr>) -> Option<Expr> {
-        self.views.iter().rev().fold(own, |above, view| {
-            let Some(condition) = view.condition.clone() else { return above };
-            let mut terms = above.map(Expr::into_conjuncts).unwrap_or_default();
-            if view.descriptor.options.security_barrier {
-                let guarded = terms.iter_mut().filter(|term| !is_leakproof(term));
-                guarded.for_each(|term| *term = only_if(&condition, term));
+    /// The conditions of the views, the innermost first.
+    pub fn conditions(&self) -> Vec<Condition> {
+        let mut conditions: Vec<Condition> = Vec::new();
+        for view in &self.views {
+            conditions.extend(view.condition.clone());
+            if let Some(last) = conditions.last_mut() {
+                last.is_barrier |= view.descriptor.options.security_barrier;
             }
-            Some(Expr::conjunction([condition.into_conjuncts(), terms].concat()))
-        })
-    }
-
-    /// The conditions that new rows must meet WITH CHECK OPTION, named after their views.
-    ///
-    /// # Errors
-    /// 0A000 for one with a subquery.
-    pub fn checks(&self) -> Result<Vec<Check>> {
-        let (mut checks, mut is_cascaded) = (Vec::new(), false);
-        for View { descriptor, condition, .. } in self.views.iter().rev() {
-            let option = descriptor.options.check_option;
-            is_cascaded |= option == Some(catalog::CheckOption::Cascaded);
-            let Some(expr) = condition.clone().filter(|_| is_cascaded || option.is_some()) else {
-                continue;
-            };
-            if !placeholders(&expr).is_empty() {
-                return Err(PlanError::unsupported("a subquery in a view WITH CHECK OPTION"));
-            }
-            checks.insert(0, Check { name: descriptor.name.clone(), expr });
         }
-        Ok(checks)
+        conditions
     }
 }
 
 impl Binder<'_> {
+    /// The conditions that new rows must meet WITH CHECK OPTION, named after their views.
+    pub(super) fn view_checks(&mut self, target: &Target) -> Result<Vec<RowCheck>> {
+        let (mut checks, mut is_cascaded) = (Vec::new(), false);
+        for View { descriptor, condition, .. } in target.views.iter().rev() {
+            let option = descriptor.options.check_option;
+            is_cascaded |= option == Some(catalog::CheckOption::Cascaded);
+            if let Some(condition) = condition.as_ref().filter(|_| is_cascaded || option.is_some())
+            {
+                checks
+                    .insert(0, self.row_check(&descriptor.name, condition.clone(), &target.table)?);
+            }
+        }
+        Ok(checks)
+    }
+
     /// # Errors
     /// 55000 for a view that is not updatable, and those of [`Binder::target`].
     pub(super) fn write_target(&mut self, name: &ObjectName, command: Command) -> Result<Target> {
         let Relation::View(view) = self.relation(name)? else {
-            return Ok(Target::of_table(self.target(name)?, command));
+            let table = self.target(name)?;
+            return Ok(Target {
+                policies: self.policies_of(&table)?,
+                ..Target::of_table(table, command)
+            });
         };
+        self.note_use(view.oid, None);
+        if has_instead_trigger(view, command) {
+            return Ok(Target {
+                instead: Some(view.clone()),
+                ..Target::of_table(Arc::new(view_as_table(view)), command)
+            });
+        }
         let statement = crate::parse_one(&view.definition)?;
         let Stmt::Query(query) = &*statement.ast else {
             return Err(PlanError::new("XX000", format!("view \"{}\" is not a query", view.name)));
         };
-        self.note_use(view.oid, None);
         let around = self.view.replace(view.clone());
         let target =
             self.apart(Some(view.search_path.clone()), |b| b.view_target(view, query, command));
@@ -167,8 +175,10 @@ impl Binder<'_> {
             Ok((select, ..)) => select,
             Err(why) => return Ok(Some(why)),
         };
-        let scope = self.from(&select.from)?.scope;
-        let (columns, level) = self.view_columns(select, scope)?;
+        let was_off = std::mem::replace(&mut self.policies.is_off, true);
+        let bound = self.from(&select.from).and_then(|from| self.view_columns(select, from.scope));
+        self.policies.is_off = was_off;
+        let (columns, level) = bound?;
         let is_plain = |output: &Output| level.scope.columns.iter().any(|c| c.expr == output.expr);
         Ok(why_not_rows(&level).or((!columns.iter().any(is_plain))
             .then_some("Views that have no updatable columns are not automatically updatable.")))
@@ -236,15 +246,19 @@ impl Binder<'_> {
         self.view = around;
     }
 
+    /// Whether any part of the statement so far needs SELECT on the target.
+    pub(super) fn needs_to_read(&self, target: &Target) -> bool {
+        self.needed
+            .iter()
+            .any(|need| (need.relation, need.privilege) == (target.oid(), Privileges::SELECT))
+    }
+
     /// After all clauses of the statement are bound.
     ///
     /// # Errors
     /// 0A000 if they read a column of a view that has a subquery.
     pub(super) fn close_target(&mut self, target: &Target) -> Result<()> {
-        let reads = |need: &Requirement| {
-            (need.relation, need.privilege) == (target.oid(), Privileges::SELECT)
-        };
-        let is_read = target.is_view() && self.needed.iter().any(reads);
+        let is_read = target.is_view() && self.needs_to_read(target);
         for view in &target.views {
             if is_read {
                 self.needed.extend(&view.reads);
@@ -268,6 +282,8 @@ impl Binder<'_> {
         let (select, name, alias) =
             self.simple_select(query)?.map_err(|why| command.not_updatable(view, why))?;
         let mut target = self.write_target(name, command)?;
+        target.only |=
+            !target.is_view() && matches!(select.from[..], [FromItem::Table { only: true, .. }]);
         let scope = self.target_scope(&target, name, alias)?;
         let needed = std::mem::take(&mut self.needed);
         self.note_read(target.oid(), None);
@@ -286,14 +302,14 @@ impl Binder<'_> {
             }
         }
         self.push_level(level.scope, Clause::Where);
-        self.level().subqueries = std::mem::take(&mut target.subqueries);
         let condition = select.filter.as_ref().map(|ast| self.condition(ast, "argument of WHERE"));
-        target.subqueries = self.pop_level().subqueries;
-        let condition = condition.transpose()?;
+        let subqueries = self.pop_level().subqueries;
         let mut reads = std::mem::replace(&mut self.needed, needed);
-        if !target.subqueries.is_empty() {
+        if !subqueries.is_empty() {
             self.needed.append(&mut reads);
         }
+        let condition =
+            condition.transpose()?.map(|expr| Condition { expr, subqueries, is_barrier: false });
         let descriptor = view.clone();
         target.views.push(View { descriptor, columns, sources, unreadable, condition, reads });
         Ok(target)
@@ -385,19 +401,4 @@ fn why_not_rows(level: &Level) -> Option<&'static str> {
     } else {
         None
     }
-}
-
-/// Whether `term` can neither fail nor have an effect, and so cannot reveal a row that a view hides.
-fn is_leakproof(term: &Expr) -> bool {
-    let is_plain = |side: &Expr| {
-        placeholders(side).is_empty()
-            && (key_column(side).is_some() || side.columns().is_empty() && !side.is_volatile())
-    };
-    term.as_comparison().is_some_and(|(_, left, right)| is_plain(left) && is_plain(right))
-}
-
-/// `CASE WHEN condition THEN value END`
-pub(super) fn only_if(condition: &Expr, value: &Expr) -> Expr {
-    let branches = vec![(condition.clone(), value.clone())];
-    Expr::Case { branches, otherwise: None, ty: value.ty().clone() }
 }

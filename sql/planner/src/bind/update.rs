@@ -1,22 +1,25 @@
 //! UPDATE and DELETE.
 
 use super::Binder;
+use super::condition::{Condition, all_of};
 use super::cte::is_volatile;
-use super::from::{Source, filter};
-use super::scope::{Clause, Scope};
+use super::from::{Source, filter, one_row};
+use super::policy::Action;
+use super::scope::{Clause, Presence};
 use super::target::Given;
 use super::updatable::{Command, Target};
 use crate::ast::{
-    Assignment, Delete, Expr as Ast, ExprKind, FromItem, Ident, ObjectName, TableAlias, Update,
+    Assignment, Delete, Expr as Ast, ExprKind, FromItem, Ident, ObjectName, SelectItem, TableAlias,
+    Update,
 };
 use crate::error::{PlanError, Result};
 use crate::optimize::{Choice, Plans, access_without_statistics};
 use crate::plan::{
-    DeleteOp, Field, Planned, Rel, RelNode, SourceId, Tag, TargetSource, UpdateOp, WriteOp,
-    WritePlan,
+    DeleteOp, Planned, PolicyChecks, Rel, RelNode, Returning, SourceId, Tag, TargetSource,
+    UpdateOp, WriteOp, WritePlan,
 };
+use catalog::policy::PolicyCommand;
 use catalog::{ColumnDescriptor, Privileges, RowKey, TableDescriptor};
-use datum::{ColumnType, SqlType};
 use expr::Expr;
 
 /// The rows to change, found and with what the other clauses need.
@@ -24,18 +27,21 @@ struct Found {
     source: TargetSource,
     /// Over [old row][extra columns].
     set: Vec<(usize, Expr)>,
-    /// For RETURNING: [table row][extra columns].
-    scope: Scope,
+    returning: Option<Returning>,
+    policies: PolicyChecks,
 }
 
 /// The clauses that UPDATE and DELETE share.
 struct Clauses<'s> {
+    command: PolicyCommand,
     name: &'s ObjectName,
+    only: bool,
     alias: Option<&'s Ident>,
     others: &'s [FromItem],
     filter: Option<&'s Ast>,
     current_of: Option<&'s Ident>,
     set: &'s [Assignment],
+    returning: &'s [SelectItem],
 }
 
 impl Binder<'_> {
@@ -54,29 +60,33 @@ impl Binder<'_> {
         let target = self.write_target(&update.table, Command::Update)?;
         let table = target.table.clone();
         let clauses = Clauses {
+            command: PolicyCommand::Update,
             name: &update.table,
+            only: update.only,
             alias: update.alias.as_ref(),
             others: &update.from,
             filter: update.filter.as_ref(),
             current_of: update.current_of.as_ref(),
             set: &update.set,
+            returning: &update.returning,
         };
-        let Found { mut source, set, scope } = self.found(&target, &clauses)?;
+        let Found { mut source, set, returning, policies } = self.found(&target, &clauses)?;
         self.close_target_with(open, &mut source)?;
         let assigned: Vec<usize> = set.iter().map(|(o, _)| *o).collect();
-        let returning = self.returning(&update.returning, scope, &table)?;
         self.close_target(&target)?;
-        let changes_key = changes_key(&table, &assigned);
+        let changes_key = self.assigns_key(&table, &assigned);
         let generated = self.generated(&table, Some(&assigned))?;
         let mut touched = assigned;
         touched.extend(generated.iter().map(|(o, _)| *o));
         Ok(WritePlan {
             op: WriteOp::Update(UpdateOp { source, set, changes_key }),
             checks: self.checks(&table, Some(&touched))?,
-            view_checks: target.checks()?,
+            view_checks: self.view_checks(&target)?,
+            policies,
             generated,
             returning,
             table,
+            instead: target.instead.is_some(),
         })
     }
 
@@ -86,24 +96,28 @@ impl Binder<'_> {
         let table = target.table.clone();
         self.need_on_target(Privileges::DELETE, &target, &[]);
         let clauses = Clauses {
+            command: PolicyCommand::Delete,
             name: &delete.table,
+            only: delete.only,
             alias: delete.alias.as_ref(),
             others: &delete.using,
             filter: delete.filter.as_ref(),
             current_of: delete.current_of.as_ref(),
             set: &[],
+            returning: &delete.returning,
         };
-        let Found { mut source, scope, .. } = self.found(&target, &clauses)?;
+        let Found { mut source, returning, policies, .. } = self.found(&target, &clauses)?;
         self.close_target_with(open, &mut source)?;
-        let returning = self.returning(&delete.returning, scope, &table)?;
         self.close_target(&target)?;
         Ok(WritePlan {
             op: WriteOp::Delete(DeleteOp { source }),
             checks: Vec::new(),
             view_checks: Vec::new(),
+            policies,
             generated: Vec::new(),
             returning,
             table,
+            instead: target.instead.is_some(),
         })
     }
 
@@ -115,11 +129,9 @@ impl Binder<'_> {
         if let Some(open) = open {
             let rel = match source {
                 TargetSource::Rel { rel, .. } => &mut **rel,
-                TargetSource::Keys { .. } | TargetSource::CurrentOf(_) => {
-                    &mut super::from::one_row()
-                }
+                TargetSource::Keys { .. } | TargetSource::CurrentOf(_) => &mut one_row(),
             };
-            let body = std::mem::replace(rel, super::from::one_row());
+            let body = std::mem::replace(rel, one_row());
             *rel = self.close_with(open, body)?;
         }
         // Asked twice, they may answer others: all partners are kept from the first time.
@@ -131,105 +143,197 @@ impl Binder<'_> {
         Ok(())
     }
 
-    fn found(&mut self, written: &Target, clauses: &Clauses<'_>) -> Result<Found> {
-        let table = &written.table;
-        let alias = clauses.alias.map(|a| TableAlias { name: a.clone(), columns: Vec::new() });
-        let mut target = self.stored(table, clauses.name, alias.as_ref(), true)?;
-        if written.is_view() {
-            if clauses.current_of.is_some() {
-                return Err(PlanError::new(
-                    "0A000",
-                    "WHERE CURRENT OF on a view is not implemented",
-                ));
-            }
-            target.scope = self.target_scope(written, clauses.name, alias.as_ref())?;
-        }
-        let id = self.fresh_source();
-        target.rel.source = Some(id);
-        let Source { mut rel, scope } = self.from_after(target, clauses.others)?;
-        let joined = match clauses.others {
-            [] => id,
-            _ => self.fresh_source(),
-        };
-        rel.source = Some(joined);
+    fn found(&mut self, target: &Target, clauses: &Clauses<'_>) -> Result<Found> {
+        let (table, id) = (&target.table, self.fresh_source());
+        let mut rows = self.target_rows(target, clauses)?;
+        rows.rel.source = Some(id);
+        let Source { rel, scope } = self.from_after(rows, clauses.others)?;
         self.push_level(scope, Clause::UpdateSet);
-        self.level().subqueries.clone_from(&written.subqueries);
-        let target = (joined != id).then_some(id);
-        let result = self.found_at_level(written, clauses, rel, joined, target);
+        let bound = self.where_and_set(target, clauses);
         let level = self.pop_level();
-        let (source, set) = result?;
-        let mut scope = level.scope;
-        let width = table.columns.len();
-        let hidden = usize::from(table.row_key() == RowKey::Hidden);
+        let (predicate, mut set) = bound?;
+
+        // The writer's rows lack the hidden row id.
+        let (width, hidden) = (table.columns.len(), usize::from(has_row_id(target)));
+        let place = |at: usize| if at < width { at } else { at - hidden };
+        let mut scope = level.scope.clone();
         for column in &mut scope.columns {
-            column.expr.map_columns(&|i| if i < width { i } else { i - hidden });
+            column.expr.map_columns(&place);
         }
-        Ok(Found { source, set, scope })
+        for table in &mut scope.tables {
+            if let Presence::Witness(at, _) = &mut table.presence {
+                *at = place(*at);
+            }
+        }
+        let (returning, returns_columns) =
+            self.returning(clauses.returning, scope, table, &rel.fields[width + hidden..])?;
+        let is_read = returns_columns || level.has_read(width);
+        let (conditions, policies) = self.restrictions(target, clauses, is_read)?;
+        let is_plain = clauses.others.is_empty()
+            && level.subqueries.iter().all(|query| query.placed)
+            && conditions.iter().all(Condition::is_plain)
+            && target.instead.is_none()
+            && !table.is_partitioned();
+        let source = match clauses.current_of {
+            Some(cursor) if is_plain => TargetSource::CurrentOf(cursor.name.clone()),
+            Some(_) => return Err(PlanError::unsupported("WHERE CURRENT OF with other tables")),
+            None if is_plain => {
+                let recheck = all_of(&conditions, predicate);
+                let conjuncts = recheck.clone().map(Expr::into_conjuncts).unwrap_or_default();
+                let Choice { access, filter, is_contested, .. } =
+                    access_without_statistics(table, conjuncts, &[]);
+                TargetSource::Keys { access, filter, recheck, is_contested }
+            }
+            None => {
+                let (rel, joined) = self.restricted_join(rel, id, conditions)?;
+                self.levels.push(level);
+                let rel = self.matching_rows(rel, predicate, &mut set);
+                self.pop_level();
+                for (_, value) in &mut set {
+                    value.map_columns(&place);
+                }
+                let (rel, key_width) = self.keyed(rel?, target);
+                let (rel, target) =
+                    (Box::new(crate::access::simplify(rel)), (joined != id).then_some(id));
+                TargetSource::Rel { rel, plans: Plans::default(), key_width, joined, target }
+            }
+        };
+        Ok(Found { source, set, returning, policies })
     }
 
-    fn found_at_level(
-        &mut self,
-        written: &Target,
-        clauses: &Clauses<'_>,
-        mut rel: Rel,
-        joined: SourceId,
-        target: Option<SourceId>,
-    ) -> Result<(TargetSource, Vec<(usize, Expr)>)> {
-        let mut predicate = match clauses.filter {
-            Some(ast) => {
-                Some(self.in_clause(Clause::Where, |b| b.condition(ast, "argument of WHERE"))?)
-            }
-            None => None,
+    /// All rows of the target, under the names that the statement uses.
+    fn target_rows(&mut self, target: &Target, clauses: &Clauses<'_>) -> Result<Source> {
+        if clauses.current_of.is_some() && (target.is_view() || target.instead.is_some()) {
+            return Err(PlanError::new("0A000", "WHERE CURRENT OF on a view is not implemented"));
+        }
+        if clauses.current_of.is_some() && target.table.is_partitioned() {
+            return Err(PlanError::unsupported("WHERE CURRENT OF on a partitioned table"));
+        }
+        let alias = clauses.alias.map(|a| TableAlias { name: a.clone(), columns: Vec::new() });
+        let only = if target.is_view() { target.only } else { clauses.only };
+        let mut rows = match &target.instead {
+            Some(view) => self.view(view, clauses.name, alias.as_ref())?,
+            None => self.scanned(&target.table, clauses.name, alias.as_ref(), true, only)?,
         };
-        predicate.iter_mut().for_each(|predicate| self.compute_first(predicate));
-        let (table, predicate) = (&written.table, written.restrict(predicate));
-        let mut set = self.assignments(clauses.set, written, 0)?;
-        if clauses.others.is_empty() && self.level().subqueries.iter().all(|query| query.placed) {
-            if let Some(cursor) = clauses.current_of {
-                return Ok((TargetSource::CurrentOf(cursor.name.clone()), set));
+        if target.is_view() {
+            rows.scope = self.target_scope(target, clauses.name, alias.as_ref())?;
+        }
+        Ok(rows)
+    }
+
+    fn where_and_set(
+        &mut self,
+        target: &Target,
+        clauses: &Clauses<'_>,
+    ) -> Result<(Option<Expr>, Vec<(usize, Expr)>)> {
+        let bind = |ast| self.in_clause(Clause::Where, |b| b.condition(ast, "argument of WHERE"));
+        let mut predicate = clauses.filter.map(bind).transpose()?;
+        if let Some(predicate) = &mut predicate {
+            self.compute_first(predicate);
+        }
+        Ok((predicate, self.assignments(clauses.set, target, 0)?))
+    }
+
+    /// The conditions of policies and views on the rows to change, the innermost first, and the policies' checks.
+    fn restrictions(
+        &mut self,
+        target: &Target,
+        clauses: &Clauses<'_>,
+        is_read: bool,
+    ) -> Result<(Vec<Condition>, PolicyChecks)> {
+        let mut conditions = target.conditions();
+        let action = (clauses.command == PolicyCommand::Update).then_some(Action::Update);
+        // A lateral reference in FROM also reads the target.
+        let is_read = is_read || !clauses.others.is_empty() && self.needs_to_read(target);
+        let mut checks =
+            self.policy_checks(target.policies.as_ref(), action.as_slice(), is_read)?;
+        if let Some(policies) = &target.policies {
+            let mut commands = vec![clauses.command];
+            commands.extend(is_read.then_some(PolicyCommand::Select));
+            match clauses.current_of {
+                Some(_) => checks.current_row = self.visibility_checks(policies, &commands)?,
+                None => conditions.insert(0, self.visible_rows(policies, &commands)?),
             }
-            let conjuncts = predicate.clone().map(Expr::into_conjuncts).unwrap_or_default();
-            let Choice { access, filter, is_contested, .. } =
-                access_without_statistics(table, conjuncts, &[]);
-            return Ok((
-                TargetSource::Keys { access, filter, recheck: predicate, is_contested },
-                set,
-            ));
         }
-        if clauses.current_of.is_some() {
-            return Err(PlanError::unsupported("WHERE CURRENT OF with other tables"));
+        Ok((conditions, checks))
+    }
+
+    /// Applies `conditions` to `rel`, which is the source `target` or a join that begins with it. Also returns the
+    /// source for which changed rows stand in.
+    fn restricted_join(
+        &mut self,
+        mut rel: Rel,
+        target: SourceId,
+        conditions: Vec<Condition>,
+    ) -> Result<(Rel, SourceId)> {
+        if rel.source == Some(target) {
+            return Ok((self.restricted(rel, conditions)?, target));
         }
+        // Barriers go below the joins, whose conditions must not see hidden rows. All conditions are tested above the
+        // joins as well, where they meet the changed rows.
+        if let Some(last) = conditions.iter().rposition(|condition| condition.is_barrier) {
+            let mut first = &mut rel;
+            while first.source != Some(target) {
+                first = first.inputs_mut().swap_remove(0).0;
+            }
+            *first =
+                self.restricted(std::mem::replace(first, one_row()), conditions[..=last].to_vec())?;
+        }
+        let joined = self.fresh_source();
+        rel.source = Some(joined);
+        let open =
+            conditions.into_iter().map(|condition| Condition { is_barrier: false, ..condition });
+        Ok((self.restricted(rel, open)?, joined))
+    }
+
+    /// The rows of `rel` for which `predicate` holds, with the values of the subqueries in `set`.
+    fn matching_rows(
+        &mut self,
+        mut rel: Rel,
+        predicate: Option<Expr>,
+        set: &mut [(usize, Expr)],
+    ) -> Result<Rel> {
         let same = |e: &Expr| Some(e.clone());
         if let Some(mut predicate) = predicate {
             rel = self.place_subqueries(rel, &mut [&mut predicate], &same)?;
             rel = filter(rel, predicate);
         }
         let mut values: Vec<&mut Expr> = set.iter_mut().map(|(_, e)| e).collect();
-        rel = self.place_subqueries(rel, &mut values, &same)?;
+        self.place_subqueries(rel, &mut values, &same)
+    }
 
-        // [row key][everything beyond the target's row]
-        let width = table.columns.len();
-        let hidden = usize::from(table.row_key() == RowKey::Hidden);
-        let key: Vec<(usize, ColumnType)> = match hidden {
-            1 => vec![(width, ColumnType::plain(SqlType::Int8))],
-            _ => {
-                let ordinals = table.row_key_ordinals().into_iter();
-                ordinals.map(|o| (o, table.columns[o].ty.clone())).collect()
-            }
+    /// The rows of `TargetSource::Rel`, and its `key_width`.
+    fn keyed(&self, rel: Rel, target: &Target) -> (Rel, usize) {
+        let (table, width) = (&target.table, target.table.columns.len());
+        let (key, extras) = match table.row_key() {
+            _ if target.instead.is_some() => (Vec::new(), 0),
+            _ if table.is_partitioned() => ((0..=width).collect(), width + 1),
+            RowKey::Hidden => (vec![width], width + 1),
+            _ => (table.row_key_ordinals(), width),
         };
-        let key_width = key.len();
-        let extras = (width + hidden..rel.width()).map(|i| (i, rel.fields[i].ty.clone()));
-        let wanted: Vec<(usize, ColumnType)> = key.into_iter().chain(extras).collect();
-        let fields: Vec<Field> = wanted.iter().map(|(i, _)| rel.fields[*i].clone()).collect();
-        let exprs = wanted.into_iter().map(|(i, ty)| Expr::column(i, ty)).collect();
-        let rel = Rel::new(RelNode::Project { input: Box::new(rel), exprs }, fields);
-        let rel = Box::new(crate::access::simplify(rel));
-
-        let place = |i: usize| if i < width { i } else { i - hidden };
-        for (_, value) in &mut set {
-            value.map_columns(&place);
+        let column =
+            |at: usize| (Expr::column(at, rel.fields[at].ty.clone()), rel.fields[at].clone());
+        let (mut exprs, fields): (Vec<Expr>, _) =
+            key.iter().copied().chain(extras..rel.width()).map(column).unzip();
+        if table.is_partitioned() {
+            let needed = self.row_key_columns(table);
+            for at in (0..width).filter(|at| !needed.contains(at)) {
+                exprs[at] = Expr::null(table.columns[at].ty.clone());
+            }
         }
-        Ok((TargetSource::Rel { rel, plans: Plans::default(), key_width, joined, target }, set))
+        (Rel::new(RelNode::Project { input: Box::new(rel), exprs }, fields), key.len())
+    }
+
+    /// Whether an assignment may move the row or collide with another: row key, unique and partition key columns.
+    pub(super) fn assigns_key(&self, table: &TableDescriptor, assigned: &[usize]) -> bool {
+        self.context.catalog.partition_tree(table.oid).into_iter().any(|own| {
+            let mut keys = own.key_ordinals();
+            keys.extend(own.ordinals(
+                own.partition_key_parts().iter().flat_map(|part| part.columns().iter().copied()),
+            ));
+            let ordinals = table.ordinals_in(own);
+            assigned.iter().any(|ordinal| keys.contains(&ordinals[*ordinal]))
+        })
     }
 
     /// SET, bound at the current level, where the table's row begins at column `start`.
@@ -317,8 +421,8 @@ impl Binder<'_> {
     }
 }
 
-/// Whether an assignment may move the row or collide with another: row key and unique columns.
-pub(crate) fn changes_key(table: &TableDescriptor, assigned: &[usize]) -> bool {
-    let keys = table.key_ordinals();
-    assigned.iter().any(|o| keys.contains(o))
+/// Whether a hidden row id follows the target's columns in the query that finds its rows.
+fn has_row_id(target: &Target) -> bool {
+    target.instead.is_none()
+        && (target.table.is_partitioned() || target.table.row_key() == RowKey::Hidden)
 }

@@ -11,12 +11,12 @@ use super::logical::{
     Apply, Col, Columns, Joins, Lock, Logical, Member, Output, Query, Tree, WithQuery,
 };
 use super::switches::{self, Switch};
+use crate::Result;
 use crate::plan::physical::JoinType;
 use crate::plan::{
     AggregateCall, ApplyKind, CteId, Field, JoinKind, ProjectItem, Rel, RelNode, RowSource,
     SetOperator, SortKey, WindowCall,
 };
-use crate::{PlanError, Result};
 use datum::SqlType;
 use expr::work::STEP;
 use expr::{EvalContext, Expr, Volatility};
@@ -31,9 +31,6 @@ const FOLDED_BYTES_MAX: usize = 4096;
 
 /// Grouping sets copy their input only up to this size in all.
 const REPEATED_NODES_MAX: usize = 100_000;
-
-/// Each grouping set repeats its input, so nested ones multiply the columns.
-const COLUMNS_MAX: usize = 4_000_000;
 
 pub(super) fn import(rel: &Rel, eval: &EvalContext<'_>) -> Result<Query> {
     let mut importer = Importer {
@@ -53,6 +50,7 @@ pub(super) fn import(rel: &Rel, eval: &EvalContext<'_>) -> Result<Query> {
         variable_scans: Vec::new(),
         variable_counts: Vec::new(),
         switches,
+        prunings: Vec::new(),
     })
 }
 
@@ -68,18 +66,22 @@ struct Importer<'a> {
 impl Importer<'_> {
     fn rel(&mut self, rel: &Rel) -> Result<Output> {
         self.eval.charge(STEP * (1 + rel.width()))?;
-        if self.columns.len() > COLUMNS_MAX {
-            return Err(PlanError::new("54001", "the query's plan is too large"));
-        }
+        self.columns.check_size()?;
         deeper(|| self.node(rel))
     }
 
     fn node(&mut self, rel: &Rel) -> Result<Output> {
         let start = self.columns.len();
         let (node, exprs) = match &rel.node {
-            RelNode::Scan { table, columns, row_id, sample } => {
-                let scan = self.columns.add_table(table, &rel.fields);
-                let ordinals = columns.iter().copied().chain(row_id.then_some(table.columns.len()));
+            RelNode::Scan { table, columns, row_id, sample, partitions } => {
+                let mut scan = self.columns.add_table(table, &rel.fields);
+                let mut hidden = usize::from(*row_id);
+                if let Some(partitions) = partitions {
+                    self.columns.partitions.insert(scan.table, partitions.clone());
+                    self.columns.add(Field::new("tableoid", SqlType::Oid.into()));
+                    (scan.cols.end, hidden) = (self.columns.len(), 2);
+                }
+                let ordinals = columns.iter().copied().chain((table.columns.len()..).take(hidden));
                 let exprs = ordinals.map(|ordinal| self.columns.expr(start + ordinal)).collect();
                 let mut node = Logical::Scan(scan);
                 if let Some(sample) = sample {
@@ -107,6 +109,10 @@ impl Importer<'_> {
                 let Output { tree, exprs } = self.rel(input)?;
                 let conjuncts = self.translated(predicate, &exprs).into_conjuncts();
                 (Logical::Filter { input: tree, conjuncts }, exprs)
+            }
+            RelNode::Barrier { input } => {
+                let Output { tree, exprs } = self.rel(input)?;
+                (Logical::Barrier { input: tree }, exprs)
             }
             RelNode::Project { input, exprs } => {
                 let input = self.rel(input)?;
@@ -510,7 +516,9 @@ impl Importer<'_> {
         };
         let is_foldable = match &*expr {
             Expr::Call { func, args, .. } => {
-                !func.def.reads_session && args.iter().all(|arg| arg.as_const().is_some())
+                !func.def.reads_session
+                    && func.routine.is_none()
+                    && args.iter().all(|arg| arg.as_const().is_some())
             }
             Expr::Cast { arg, .. } => arg.as_const().is_some() && !is_by_settings(arg),
             _ => false,

@@ -6,17 +6,23 @@
 //!
 //! Columns are numbered as the tree is imported, inputs first, so the columns that a subtree defines are a range.
 
+use super::partitions::Pruning;
 use super::switches::Switch;
 use crate::plan::physical::JoinType;
 use crate::plan::{
-    AggregateCall, ApplyKind, CteId, Field, Rel, RowSource, Sample, SetCall, SortKey,
-    TableFunctionCall, VirtualTableRef, WindowCall,
+    AggregateCall, ApplyKind, CteId, Field, PartitionTree, Rel, RowSource, Sample, SetCall,
+    SortKey, TableFunctionCall, VirtualTableRef, WindowCall,
 };
+use crate::{PlanError, Result};
 use catalog::TableDescriptor;
 use datum::{ColumnType, SqlType};
-use expr::Expr;
+use expr::{EvalContext, Expr};
+use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
+
+/// Grouping sets and partitions multiply the columns of a query.
+const COLUMNS_MAX: usize = 4_000_000;
 
 pub(super) type Col = usize;
 
@@ -30,6 +36,15 @@ pub(super) struct Query {
     pub variable_counts: Vec<Expr>,
     /// It is the query only for parameters for which all of these hold.
     pub switches: Vec<Switch>,
+    pub prunings: Vec<Pruning>,
+}
+
+impl Query {
+    /// Whether its switches and its choice of partitions are right for this execution.
+    pub fn fits(&self, eval: &EvalContext<'_>) -> bool {
+        self.switches.iter().all(|switch| switch.holds(eval))
+            && self.prunings.iter().all(|pruning| pruning.holds(eval))
+    }
 }
 
 /// What is known of each column.
@@ -40,6 +55,8 @@ pub(super) struct Columns {
     pub origins: Vec<Option<(usize, usize)>>,
     /// One entry for each scan.
     pub tables: Vec<Arc<TableDescriptor>>,
+    /// By index into `tables`: the partitioned tables whose scans are not expanded yet.
+    pub partitions: HashMap<usize, Arc<PartitionTree>>,
 }
 
 pub(super) struct Tree {
@@ -83,6 +100,10 @@ pub(super) enum Logical {
     Filter {
         input: Tree,
         conjuncts: Vec<Expr>,
+    },
+    /// As `RelNode::Barrier`.
+    Barrier {
+        input: Tree,
     },
     /// Adds columns that must be computed here, in this order.
     Map {
@@ -154,7 +175,7 @@ pub(super) enum Logical {
 pub(super) struct Scan {
     /// An index into `Columns::tables`.
     pub table: usize,
-    /// The columns by ordinal, then the hidden row id.
+    /// The columns by ordinal, then the hidden row id, and for a partitioned table the partition's OID.
     pub cols: Range<Col>,
     pub conjuncts: Vec<Expr>,
     /// The ordinals that nodes above read.
@@ -208,6 +229,13 @@ pub(super) struct Lock {
 impl Columns {
     pub fn len(&self) -> usize {
         self.fields.len()
+    }
+
+    pub fn check_size(&self) -> Result<()> {
+        if self.len() > COLUMNS_MAX {
+            return Err(PlanError::new("54001", "the query's plan is too large"));
+        }
+        Ok(())
     }
 
     pub fn add(&mut self, field: Field) -> Col {
@@ -304,6 +332,7 @@ impl Logical {
             | Logical::WithRef { .. } => Vec::new(),
             Logical::Sample { input, .. }
             | Logical::Filter { input, .. }
+            | Logical::Barrier { input }
             | Logical::Map { input, .. }
             | Logical::Sets { input, .. }
             | Logical::Aggregate { input, .. }
@@ -328,7 +357,9 @@ impl Logical {
     /// The expressions of this node itself, its inputs' select lists included.
     pub fn exprs_mut(&mut self) -> Vec<&mut Expr> {
         match self {
-            Logical::Virtual { .. } | Logical::WithRef { .. } => Vec::new(),
+            Logical::Virtual { .. } | Logical::WithRef { .. } | Logical::Barrier { .. } => {
+                Vec::new()
+            }
             Logical::Scan(Scan { conjuncts: all, .. })
             | Logical::Filter { conjuncts: all, .. }
             | Logical::FullJoin { on: all, .. }

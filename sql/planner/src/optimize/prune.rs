@@ -13,6 +13,8 @@ use expr::{Comparison, Expr, Volatility};
 
 pub(super) fn prune(query: &mut Query) {
     let Query { root, columns, variable_scans, variable_counts, .. } = query;
+    variable_scans.clear();
+    variable_counts.clear();
     let used = vec![false; columns.len()];
     let mut pruner = Pruner { columns, used, variable_scans, variable_counts };
     root.exprs.iter().for_each(|expr| pruner.mark(expr));
@@ -141,7 +143,10 @@ impl Pruner<'_> {
         let table = &self.columns.tables[scan.table];
         let mut whole = table.unique_indexes().filter(|index| {
             let is_deferrable = table.constraint_of_index(index.oid).is_some_and(|c| c.deferrable);
-            index.state == IndexState::Public && index.is_plain() && !is_deferrable
+            index.state == IndexState::Public
+                && index.is_plain()
+                && !is_deferrable
+                && !index.lacks_partitions
         });
         !member.on.iter().chain(&scan.conjuncts).any(Expr::is_volatile)
             && whole.any(|index| table.index_ordinals(index).iter().all(is_given))

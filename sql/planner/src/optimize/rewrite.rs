@@ -5,7 +5,7 @@
 
 use super::conditions::{count_with_offset, factored, rejects_nulls};
 use super::logical::{Col, Joins, Logical, Member, Output, Query, Tree, reads, substituted};
-use super::{deeper, join_graph};
+use super::{barrier, deeper, join_graph, partitions, prune};
 use crate::Result;
 use crate::plan::physical::JoinType;
 use crate::plan::{SortKey, WindowCall};
@@ -18,7 +18,12 @@ const COPIED_NODES_MAX: usize = 200_000;
 const GROWN_NODES_MAX: usize = 1000;
 
 pub(super) fn rewrite(query: &mut Query, eval: &EvalContext<'_>) -> Result<()> {
-    push(&mut query.root.tree, Vec::new(), eval)
+    push(&mut query.root.tree, Vec::new(), eval)?;
+    if query.columns.partitions.is_empty() {
+        return Ok(());
+    }
+    prune::prune(query);
+    partitions::expand(query, eval)
 }
 
 /// Rewrites `tree` so that it gives only the rows for which all `conjuncts` hold.
@@ -34,6 +39,10 @@ pub(super) fn push(tree: &mut Tree, conjuncts: Vec<Expr>, eval: &EvalContext<'_>
         if let Logical::Scan(scan) = &mut *tree.node {
             scan.conjuncts.append(&mut conjuncts);
             return Ok(());
+        }
+        if let Logical::Barrier { input } = &mut *tree.node {
+            *tree = input.take();
+            return barrier::push(tree, conjuncts, eval);
         }
         let (volatile, movable): (Vec<Expr>, Vec<Expr>) =
             conjuncts.into_iter().partition(Expr::is_volatile);
@@ -183,7 +192,7 @@ fn is_column(expr: &Expr, col: Col) -> bool {
 }
 
 /// The first rows of a sorted union are among the first rows of its arms, which their indexes may give at once.
-fn limit_arms(tree: &mut Tree) -> Result<()> {
+pub(super) fn limit_arms(tree: &mut Tree) -> Result<()> {
     let Logical::Limit { input, limit: Some(limit), offset, ties: None } = &mut *tree.node else {
         return Ok(());
     };

@@ -26,6 +26,8 @@ pub enum CopyDirection {
 #[derive(Clone, Debug)]
 pub struct CopyFrom {
     pub table: Arc<TableDescriptor>,
+    /// Like `WritePlan::instead`.
+    pub instead: bool,
     /// Ordinals of the columns in the file, in its order.
     pub columns: Vec<usize>,
     /// One expression per table column over the row read (positions in `columns`): a column or the

@@ -22,7 +22,7 @@
 //!     Aggregate max(#1) (Filter #0 = outer(0, 0) (Scan u))
 //! ```
 
-use super::{Collation, RowLock};
+use super::{Collation, PartitionTree, RowLock};
 use catalog::{Oid, TableDescriptor, VirtualTable};
 use datum::ColumnType;
 use expr::{BoundFunction, Expr};
@@ -87,6 +87,12 @@ pub enum RelNode {
         columns: Vec<usize>,
         row_id: bool,
         sample: Option<Sample>,
+        /// Of a partitioned table. The scan then gives [located rows](PartitionTree).
+        partitions: Option<Arc<PartitionTree>>,
+    },
+    /// The rows of `input`. Conditions from above move into it only if they cannot reveal the rows that it filters out.
+    Barrier {
+        input: Box<Rel>,
     },
     /// pg_catalog, information_schema, shanghai.
     VirtualScan {
@@ -397,7 +403,8 @@ pub struct RowSource {
     pub id: SourceId,
     /// That node's columns, as the input has them; all NULL on the empty side of an outer join.
     pub columns: Range<usize>,
-    /// If it is a stored table's row: every column by ordinal, then a hidden row id if it has one.
+    /// If it is a stored table's row: every column by ordinal, then a hidden row id if it has one. A partitioned
+    /// table has a [located row](PartitionTree).
     pub table: Option<Arc<TableDescriptor>>,
     pub lock: Option<RowLock>,
 }

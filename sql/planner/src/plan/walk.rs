@@ -25,6 +25,7 @@ impl Rel {
             | RelNode::Sort { input, .. }
             | RelNode::Limit { input, .. }
             | RelNode::Distinct { input }
+            | RelNode::Barrier { input }
             | RelNode::DistinctOn { input, .. }
             | RelNode::LockRows { input, .. } => vec![(&mut **input, false)],
             RelNode::Join { left, right, .. } | RelNode::SetOp { left, right, .. } => {
@@ -55,6 +56,7 @@ impl Rel {
             },
             RelNode::VirtualScan { .. }
             | RelNode::Distinct { .. }
+            | RelNode::Barrier { .. }
             | RelNode::SetOp { .. }
             | RelNode::With { .. }
             | RelNode::CteRef { .. }
@@ -171,7 +173,13 @@ impl Rel {
 
     /// Whether the rows of `table` are read anywhere in it.
     pub fn reads(&self, table: Oid) -> bool {
-        self.has(|node| matches!(node, RelNode::Scan { table: own, .. } if own.oid == table))
+        self.has(|node| match node {
+            RelNode::Scan { partitions: Some(tree), .. } => {
+                tree.tables().any(|own| own.oid == table)
+            }
+            RelNode::Scan { table: own, .. } => own.oid == table,
+            _ => false,
+        })
     }
 
     /// Whether rows are locked anywhere in it.

@@ -7,8 +7,11 @@
 //! `update t set a = u.a from u where t.id = u.id` becomes
 //! `Update { source: Rel(..), set: [(1, #5)] }`: the relational engine answers rows of [row key of t][extra
 //! columns: those of u]; each target is locked and read again, and `set` sees [newest old row of t][extra columns].
+//!
+//! A write to a partitioned table is planned in that table's ordinals. One query finds the rows of all partitions, so
+//! that its subqueries, LIMITs and locks happen once.
 
-use super::{Access, Field, Rel, SourceId};
+use super::{Access, CteId, Field, Rel, SourceId};
 use crate::optimize::Plans;
 use catalog::{IndexId, TableDescriptor};
 use core_domain::LockMode;
@@ -19,13 +22,16 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 pub struct WritePlan {
     pub table: Arc<TableDescriptor>,
+    /// `table` stands for a view, whose INSTEAD OF triggers do the writing.
+    pub instead: bool,
     pub op: WriteOp,
     /// CHECK constraints to test on the new row: all for INSERT, for UPDATE those that read an
     /// assigned column. Violated by false only, not by NULL.
     pub checks: Vec<Check>,
     /// The conditions of views WITH CHECK OPTION, to test on each row that has been written.
     /// Violated by NULL, too.
-    pub view_checks: Vec<Check>,
+    pub view_checks: Vec<RowCheck>,
+    pub policies: PolicyChecks,
     /// Stored generated columns to compute after `set`/defaults, in this order; `Expr`s over the
     /// new row.
     pub generated: Vec<(usize, Expr)>,
@@ -36,6 +42,27 @@ impl WritePlan {
     /// Whether FOR UPDATE or its kin stands in what finds the rows.
     pub fn locks_what_it_reads(&self) -> bool {
         self.op.rel().is_some_and(Rel::locks_rows)
+    }
+
+    /// Whether the writer evaluates any [`Subqueries`].
+    pub fn has_row_subqueries(&self) -> bool {
+        let in_conflict = matches!(
+            &self.op,
+            WriteOp::Insert(InsertOp {
+                on_conflict: Some(OnConflict {
+                    action: ConflictAction::Update { subqueries: Some(_), .. },
+                    ..
+                }),
+                ..
+            })
+        );
+        in_conflict
+            || self.returning.as_ref().is_some_and(|returning| returning.subqueries.is_some())
+            || self
+                .view_checks
+                .iter()
+                .chain(self.policies.all())
+                .any(|check| check.subqueries.is_some())
     }
 }
 
@@ -76,10 +103,68 @@ pub struct Check {
     pub expr: Expr,
 }
 
-/// Over [row][extra columns]. The extra one of INSERT is `xmax`, an oid: zero for a row that is new.
+/// The subqueries of expressions that the writer evaluates on a row. The expressions read their values as further
+/// columns of that row.
+#[derive(Debug)]
+pub struct Subqueries {
+    /// The position of the first value.
+    pub start: usize,
+    /// Reads rows of `start` columns from [`Subqueries::INPUT`], and gives each with the values added.
+    pub rel: Rel,
+    pub plans: Plans,
+}
+
+impl Subqueries {
+    /// The binder numbers WITH queries from one.
+    pub const INPUT: CteId = CteId(0);
+}
+
+/// A condition on a row of `WritePlan::table`. NULL violates it.
+#[derive(Clone, Debug)]
+pub struct RowCheck {
+    /// The view or the restrictive policy. Empty for the permissive policies together.
+    pub name: String,
+    pub expr: Expr,
+    pub subqueries: Option<Arc<Subqueries>>,
+}
+
+/// What row-level security asks of the writer. The plan's source has already left out the rows that policies hide.
+#[derive(Clone, Debug, Default)]
+pub struct PolicyChecks {
+    /// Policies apply, so error messages must not show the values of rows or keys.
+    pub is_active: bool,
+    /// On each row proposed for insertion, after BEFORE triggers and before constraints.
+    pub insert: Vec<RowCheck>,
+    /// The same on the new version of an updated row.
+    pub update: Vec<RowCheck>,
+    /// On the existing row that ON CONFLICT or MERGE is about to update.
+    pub existing_update: Vec<RowCheck>,
+    /// On the existing row that MERGE is about to delete.
+    pub existing_delete: Vec<RowCheck>,
+    /// On the row of WHERE CURRENT OF, which is skipped without an error if it fails.
+    pub current_row: Vec<RowCheck>,
+}
+
+impl PolicyChecks {
+    fn all(&self) -> impl Iterator<Item = &RowCheck> {
+        [
+            &self.insert,
+            &self.update,
+            &self.existing_update,
+            &self.existing_delete,
+            &self.current_row,
+        ]
+        .into_iter()
+        .flatten()
+    }
+}
+
+/// Over [row][extra columns]. The extra one of INSERT is `xmax`, an oid: zero for a row that is new. For a partitioned
+/// table, the OID of the row's partition follows `xmax`, and is the first extra column of UPDATE and DELETE.
 #[derive(Clone, Debug)]
 pub struct Returning {
     pub exprs: Vec<Expr>,
+    pub subqueries: Option<Arc<Subqueries>>,
     pub fields: Vec<Field>,
 }
 
@@ -112,6 +197,8 @@ pub enum ConflictAction {
     Update {
         set: Vec<(usize, Expr)>,
         filter: Option<Expr>,
+        /// Those of `set` and `filter`.
+        subqueries: Option<Arc<Subqueries>>,
         changes_key: bool,
         checks: Vec<Check>,
     },
@@ -150,6 +237,9 @@ pub struct MergeOp {
     pub target_row: Range<usize>,
     /// Where the target's row key is, in key order.
     pub key: Vec<usize>,
+    /// For a partitioned target, the column with the partition's OID. `target_row` is then a
+    /// [located row](super::PartitionTree), and `key` is empty.
+    pub partition: Option<usize>,
     /// The column with the row's position in `actions`; NULL if no WHEN clause applies.
     pub choice: usize,
     pub actions: Vec<MergeAction>,
@@ -187,6 +277,10 @@ pub enum TargetSource {
     /// FROM or USING, which the extra columns begin with: rows that have changed since the snapshot take its place, and
     /// the query is asked again. `target`: the table alone, within `joined`, where a target may be found beside
     /// several rows, and the query answers the same twice.
+    ///
+    /// For a partitioned table, the rows begin with a [located row](super::PartitionTree) in which only row key columns
+    /// have values. Its last column, the partition's OID, counts as the first extra column. For a view with INSTEAD OF
+    /// triggers they are [old row][extra columns], and `key_width` is zero.
     Rel {
         rel: Box<Rel>,
         plans: Plans,

@@ -21,6 +21,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::displaced;
 use crate::exec::outcome::Row;
+use crate::exec::partitions::{locate, reordered};
 use crate::exec::relational::Kept;
 use crate::exec::row_locks;
 use crate::exec::table_code::TableCode;
@@ -147,7 +148,7 @@ pub(super) fn watch(exec: &ExecContext, sources: &[RowSource], found: &[Row]) ->
         let (Some(table), Some(_)) = (&source.table, source.lock) else { continue };
         let code = exec.code(table)?;
         for row in found {
-            if let Some(key) = key_of(&code, &row[source.columns.clone()])? {
+            if let Some((_, key)) = key_of(&code, &row[source.columns.clone()], exec)? {
                 exec.watch(&key);
             }
         }
@@ -174,36 +175,61 @@ struct Locked<'a> {
     in_order: bool,
 }
 
-/// Locks what a source has given to the rows that were `found`.
-async fn lock_source(
+/// A stored row to lock.
+struct Wanted {
+    code: Arc<TableCode>,
+    key: Key,
+    /// The found rows that it is a part of.
+    rows: Vec<usize>,
+}
+
+/// The stored rows that a source has given to those that were `found`, each once, in the order in which to lock them.
+fn wanted_rows(
     exec: &ExecContext,
-    Locked { source, table, lock, in_order }: &Locked<'_>,
+    Locked { source, table, in_order, .. }: &Locked<'_>,
     found: &[Row],
-    fates: &mut [Fate],
-) -> SqlResult<()> {
+    fates: &[Fate],
+) -> SqlResult<Vec<Wanted>> {
     let code = exec.code(table)?;
-    // A row may come by several times: one lock.
-    let mut wanted: Vec<(Key, Vec<usize>)> = Vec::new();
+    let mut wanted: Vec<Wanted> = Vec::new();
     let mut places = HashMap::new();
     for (at, row) in found.iter().enumerate().filter(|(at, _)| !fates[*at].is_out) {
         let row = &row[source.columns.clone()];
-        if let Some(key) = key_of(&code, row)? {
-            if exec.is_displaced_row(&code, &key, row)? {
-                return Err(displaced::changed(&key).into());
-            }
-            let place = *places.entry(key.clone()).or_insert(wanted.len());
-            match wanted.get_mut(place) {
-                Some((_, rows)) => rows.push(at),
-                None => wanted.push((key, vec![at])),
-            }
+        let Some((code, key)) = key_of(&code, row, exec)? else { continue };
+        if exec.is_displaced(&key)
+            && exec.is_displaced_row(&code, &key, &reordered(row, table, &code.table))?
+        {
+            return Err(displaced::changed(&key).into());
+        }
+        let place = *places.entry(key.clone()).or_insert(wanted.len());
+        match wanted.get_mut(place) {
+            Some(known) => known.rows.push(at),
+            None => wanted.push(Wanted { code, key, rows: vec![at] }),
         }
     }
     if !in_order {
-        wanted.sort_unstable();
+        wanted.sort_unstable_by(|a, b| a.key.cmp(&b.key));
     }
-    let keys: Vec<Key> = wanted.iter().map(|(key, _)| key.clone()).collect();
-    let locked = row_locks::lock(exec, &code, &keys, *lock).await?;
-    for ((key, rows), locked) in wanted.into_iter().zip(locked) {
+    Ok(wanted)
+}
+
+/// Locks what a source has given to the rows that were `found`.
+async fn lock_source(
+    exec: &ExecContext,
+    source: &Locked<'_>,
+    found: &[Row],
+    fates: &mut [Fate],
+) -> SqlResult<()> {
+    let wanted = wanted_rows(exec, source, found, fates)?;
+    let Locked { source, table, lock, .. } = source;
+    let runs: Vec<&[Wanted]> =
+        wanted.chunk_by(|a, b| a.code.table.oid == b.code.table.oid).collect();
+    let mut locked = Vec::with_capacity(wanted.len());
+    for run in runs {
+        let keys: Vec<Key> = run.iter().map(|row| row.key.clone()).collect();
+        locked.extend(row_locks::lock(exec, &run[0].code, &keys, *lock).await?);
+    }
+    for (Wanted { code, key, rows }, locked) in wanted.into_iter().zip(locked) {
         let newest = match locked {
             _ if exec.is_written_since(&key) => None,
             LockedValue::Locked { committed_at, .. } if committed_at <= exec.snapshot => continue,
@@ -213,7 +239,7 @@ async fn lock_source(
                 {
                     continue;
                 }
-                Some(code.decode_all(&value)?)
+                Some(reordered(&code.decode_all(&value)?, &code.table, table))
             }
             LockedValue::Locked { value: None, .. } | LockedValue::Skipped => None,
         };
@@ -222,7 +248,7 @@ async fn lock_source(
                 None => fates[at].is_out = true,
                 Some(newest) => {
                     let mut newest = newest.clone();
-                    // A hidden row id stays what it is.
+                    // The hidden row id and the partition stay the same.
                     newest.extend_from_slice(&found[at][source.columns.clone()][newest.len()..]);
                     fates[at].changed.insert(source.id, newest);
                 }
@@ -232,16 +258,23 @@ async fn lock_source(
     Ok(())
 }
 
-/// The key of a table's row; `None` on the empty side of an outer join.
-pub(super) fn key_of(code: &TableCode, row: &[Datum]) -> SqlResult<Option<Key>> {
+/// The table or partition that stores a row, and its key; `None` on the empty side of an outer join.
+pub(super) fn key_of(
+    code: &Arc<TableCode>,
+    row: &[Datum],
+    exec: &ExecContext,
+) -> SqlResult<Option<(Arc<TableCode>, Key)>> {
     if row.iter().all(Datum::is_null) {
         return Ok(None);
     }
+    if code.table.is_partitioned() {
+        return locate(&code.table, row, exec).map(Some);
+    }
     if !code.row_keys.is_hidden() {
-        return Ok(Some(code.row_keys.of_row(row)?));
+        return Ok(Some((code.clone(), code.row_keys.of_row(row)?)));
     }
     match row.last() {
-        Some(Datum::Int8(id)) => Ok(Some(code.row_keys.hidden(*id))),
+        Some(Datum::Int8(id)) => Ok(Some((code.clone(), code.row_keys.hidden(*id)))),
         _ => Err(SqlError::internal("a hidden row id is not an int8")),
     }
 }

@@ -205,7 +205,8 @@ impl ToLock {
                     && self.current.as_ref().is_some_and(|own| Arc::ptr_eq(own, &pending.plan))
             })
         });
-        let key = last.map(|row| key_of(&code, &row[columns])).transpose()?.flatten();
-        key.ok_or_else(|| refused("is not positioned on a row".to_owned()))
+        let key =
+            last.map(|row| key_of(&code, &row[columns], &self.context.exec)).transpose()?.flatten();
+        key.map(|(_, key)| key).ok_or_else(|| refused("is not positioned on a row".to_owned()))
     }
 }

@@ -1,0 +1,132 @@
+//! Conditions that policies and updatable views put on a table's rows. Each is bound once, and then becomes a filter
+//! on the rows that are read or a check on those that are written.
+
+use super::Binder;
+use super::from::{filter, table_fields};
+use super::scope::{Clause, Level, Scope};
+use super::select::strip;
+use super::subquery::PendingSubquery;
+use crate::error::{PlanError, Result};
+use crate::optimize::Plans;
+use crate::optimize::barrier::{is_leakproof, only_if};
+use crate::plan::{Field, Rel, RelNode, RowCheck, Subqueries};
+use catalog::TableDescriptor;
+use expr::Expr;
+use std::sync::Arc;
+
+#[derive(Clone)]
+pub(super) struct Condition {
+    /// Over the table's row, with placeholders for `subqueries`.
+    pub expr: Expr,
+    pub subqueries: Vec<PendingSubquery>,
+    /// The rows that it rejects are secret: only leakproof conditions may see them.
+    pub is_barrier: bool,
+}
+
+impl Condition {
+    /// Whether [`all_of`] can take it: it needs no subquery, and may be evaluated twice if it is a barrier.
+    pub fn is_plain(&self) -> bool {
+        self.subqueries.iter().all(|query| query.placed)
+            && !(self.is_barrier && self.expr.is_volatile())
+    }
+}
+
+/// One predicate for plain `conditions`, the innermost first, and the statement's `own`.
+pub(super) fn all_of(conditions: &[Condition], own: Option<Expr>) -> Option<Expr> {
+    conditions.iter().rev().fold(own, |above, condition| {
+        let above = above.map(Expr::into_conjuncts).unwrap_or_default();
+        let (free, guarded): (Vec<Expr>, _) = above
+            .into_iter()
+            .partition(|term| !condition.is_barrier || is_leakproof(term, &|_| true));
+        let mut terms = [condition.expr.clone().into_conjuncts(), free].concat();
+        if !guarded.is_empty() {
+            terms.push(only_if(&condition.expr, &Expr::conjunction(guarded)));
+        }
+        Some(Expr::conjunction(terms))
+    })
+}
+
+pub(super) fn barrier(input: Rel) -> Rel {
+    let fields = input.fields.clone();
+    Rel::new(RelNode::Barrier { input: Box::new(input) }, fields)
+}
+
+impl Binder<'_> {
+    /// The rows of `rel` that meet all `conditions`. They begin with the table's columns.
+    pub(super) fn restricted(
+        &mut self,
+        mut rel: Rel,
+        conditions: impl IntoIterator<Item = Condition>,
+    ) -> Result<Rel> {
+        for Condition { mut expr, subqueries, is_barrier } in conditions {
+            let width = rel.width();
+            rel = self.with_subqueries(rel, subqueries, &mut [&mut expr])?;
+            let added = width..rel.width();
+            rel = strip(filter(rel, expr), added);
+            if is_barrier {
+                rel = barrier(rel);
+            }
+        }
+        Ok(rel)
+    }
+
+    pub(super) fn row_check(
+        &mut self,
+        name: &str,
+        condition: Condition,
+        table: &TableDescriptor,
+    ) -> Result<RowCheck> {
+        let Condition { mut expr, subqueries, .. } = condition;
+        let subqueries = self.row_subqueries(table_fields(table), subqueries, &mut [&mut expr])?;
+        Ok(RowCheck { name: name.to_owned(), expr, subqueries })
+    }
+
+    /// Plans the subqueries of `exprs`, which the writer evaluates on a row with these `fields`.
+    ///
+    /// # Errors
+    /// 0A000 if one reads a WITH query of the statement, other than one that writes.
+    pub(super) fn row_subqueries(
+        &mut self,
+        fields: Vec<Field>,
+        pending: Vec<PendingSubquery>,
+        exprs: &mut [&mut Expr],
+    ) -> Result<Option<Arc<Subqueries>>> {
+        if pending.is_empty() {
+            return Ok(None);
+        }
+        let start = fields.len();
+        let input =
+            Rel::new(RelNode::CteRef { id: Subqueries::INPUT, name: "row".to_owned() }, fields);
+        let mut rel = self.with_subqueries(input, pending, exprs)?;
+        let is_streamed = |id| {
+            self.ctes.iter().any(|cte| cte.id == id)
+                && self.writes.iter().all(|(own, _)| *own != id)
+        };
+        let mut reads_with = false;
+        rel.walk_mut(0, &mut |node, _| {
+            reads_with |= matches!(node.node, RelNode::CteRef { id, .. } if is_streamed(id))
+        });
+        if reads_with {
+            return Err(PlanError::unsupported(
+                "reading the statement's WITH query in RETURNING or ON CONFLICT",
+            ));
+        }
+        Ok(Some(Arc::new(Subqueries {
+            start,
+            rel: crate::access::simplify(rel),
+            plans: Plans::default(),
+        })))
+    }
+
+    fn with_subqueries(
+        &mut self,
+        rel: Rel,
+        subqueries: Vec<PendingSubquery>,
+        exprs: &mut [&mut Expr],
+    ) -> Result<Rel> {
+        self.levels.push(Level { subqueries, ..Level::new(Scope::default(), Clause::Where) });
+        let placed = self.place_subqueries(rel, exprs, &|expr| Some(expr.clone()));
+        self.pop_level();
+        placed
+    }
+}

@@ -1,0 +1,58 @@
+//! Views whose INSTEAD OF triggers take the writes. A statement is planned as if such a view were a table without
+//! keys, defaults or constraints.
+
+use super::updatable::Command;
+use catalog::table::ROWS_INDEX;
+use catalog::trigger::{TriggerEvent, TriggerTiming};
+use catalog::{ColumnDescriptor, ColumnId, TableDescriptor, ViewColumn, ViewDescriptor};
+use core_domain::TableId;
+
+pub(super) fn has_instead_trigger(view: &ViewDescriptor, command: Command) -> bool {
+    let event = match command {
+        Command::Insert => TriggerEvent::Insert,
+        Command::Update => TriggerEvent::Update,
+        Command::Delete => TriggerEvent::Delete,
+    };
+    view.triggers
+        .iter()
+        .any(|own| own.timing == TriggerTiming::InsteadOf && own.events.contains(&event))
+}
+
+/// A table with the view's OID, name, columns and triggers. It has no storage.
+pub(crate) fn view_as_table(view: &ViewDescriptor) -> TableDescriptor {
+    let column = |(column, id): (&ViewColumn, u16)| ColumnDescriptor {
+        id: ColumnId(id),
+        name: column.name.clone(),
+        ty: column.ty.clone(),
+        not_null: false,
+        default: None,
+        missing: None,
+        generated: None,
+        identity: None,
+        default_sequences: Vec::new(),
+        collation: column.collation,
+    };
+    let columns: Vec<ColumnDescriptor> = view.columns.iter().zip(1..).map(column).collect();
+    TableDescriptor {
+        oid: view.oid,
+        database: view.database,
+        schema: view.schema,
+        name: view.name.clone(),
+        owner: view.owner,
+        id: TableId::new(0, 0),
+        next_column: ColumnId(columns.last().map_or(1, |last| last.id.0 + 1)),
+        columns,
+        next_index: ROWS_INDEX,
+        indexes: Vec::new(),
+        constraints: Vec::new(),
+        options: Vec::new(),
+        version: view.version,
+        row_id_min: 0,
+        materialized: None,
+        triggers: view.triggers.clone(),
+        foreign_keys_disabled: false,
+        row_security: catalog::policy::RowSecurity::default(),
+        partition_key: None,
+        partition_of: None,
+    }
+}

@@ -1,0 +1,130 @@
+//! Partitioned tables. The binder makes one scan of such a table, and the optimizer chooses its partitions.
+
+use super::Binder;
+use super::from::Source;
+use super::scope::Clause;
+use super::variables::standalone;
+use crate::BindContext;
+use crate::ast::{ObjectName, TableAlias};
+use crate::error::Result;
+use crate::plan::{Field, PartitionConstraint, PartitionTree, RelNode};
+use catalog::TableDescriptor;
+use catalog::partition::KeySource;
+use datum::SqlType;
+use expr::Expr;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// # Errors
+/// XX001 if a bound is damaged.
+pub fn partition_tree(
+    table: &Arc<TableDescriptor>,
+    context: &BindContext<'_>,
+) -> Result<Arc<PartitionTree>> {
+    standalone(context, |binder| binder.partitions_below(table, table).map(Arc::new))
+}
+
+/// Admits every row if `table` is not a partition.
+///
+/// # Errors
+/// XX001 if a bound is damaged.
+pub fn partition_constraint(
+    table: &Arc<TableDescriptor>,
+    context: &BindContext<'_>,
+) -> Result<PartitionConstraint> {
+    standalone(context, |binder| {
+        let (mut levels, mut child) = (Vec::new(), table.oid);
+        for parent in context.catalog.ancestors(table.oid) {
+            levels.push((
+                binder.key_over(parent, table)?,
+                context.catalog.partition_map(parent.oid)?,
+                child,
+            ));
+            child = parent.oid;
+        }
+        levels.reverse();
+        Ok(PartitionConstraint { levels })
+    })
+}
+
+impl Binder<'_> {
+    /// As [`Binder::stored`]. A partitioned table gives the located rows of its partitions, and with `only` no rows.
+    pub(super) fn scanned(
+        &mut self,
+        table: &Arc<TableDescriptor>,
+        name: &ObjectName,
+        alias: Option<&TableAlias>,
+        row_id: bool,
+        only: bool,
+    ) -> Result<Source> {
+        if !table.is_partitioned() {
+            return self.stored(table, name, alias, row_id);
+        }
+        let mut source = self.stored(table, name, alias, false)?;
+        // A view must not come to depend on the columns of partition keys.
+        let uses = std::mem::take(&mut self.uses);
+        let mut tree = self.partitions_below(table, table)?;
+        self.uses = uses;
+        if only {
+            tree.children.clear();
+            tree.positions.clear();
+        }
+        if let RelNode::Scan { partitions, .. } = &mut source.rel.node {
+            *partitions = Some(Arc::new(tree));
+        }
+        source.rel.fields.extend([
+            Field::new("", SqlType::Int8.into()),
+            Field::new("tableoid", SqlType::Oid.into()),
+        ]);
+        source.scope.add_tableoid(table.columns.len() + 1);
+        Ok(source)
+    }
+
+    /// The ordinals of a partitioned table's columns that are in the row key of any partition.
+    pub(super) fn row_key_columns(&self, table: &TableDescriptor) -> BTreeSet<usize> {
+        let mut columns = BTreeSet::new();
+        for leaf in self.context.catalog.leaf_partitions(table.oid) {
+            let ordinals = leaf.ordinals_in(table);
+            columns.extend(leaf.row_key_ordinals().into_iter().map(|own| ordinals[own]));
+        }
+        columns
+    }
+
+    fn partitions_below(
+        &mut self,
+        table: &Arc<TableDescriptor>,
+        root: &TableDescriptor,
+    ) -> Result<PartitionTree> {
+        let catalog = self.context.catalog;
+        let map = table.is_partitioned().then(|| catalog.partition_map(table.oid)).transpose()?;
+        let mut children = Vec::new();
+        for child in map.iter().flat_map(|map| map.in_order()).filter_map(|oid| catalog.table(oid))
+        {
+            children.push(self.deeper(|b| b.partitions_below(child, root))?);
+        }
+        let positions = children.iter().map(|child| child.table.oid).zip(0..).collect();
+        Ok(PartitionTree {
+            table: table.clone(),
+            key: self.key_over(table, root)?,
+            children,
+            map,
+            positions,
+        })
+    }
+
+    /// The partition key of `table` over a row of `other`, which is in the same tree.
+    fn key_over(&mut self, table: &TableDescriptor, other: &TableDescriptor) -> Result<Vec<Expr>> {
+        let parts = table.partition_key_parts().iter().map(|part| match &part.source {
+            KeySource::Column(id) => {
+                let ordinal = other.ordinals([table.column_in(*id, other)])[0];
+                Ok(Expr::column(ordinal, part.ty(table).clone()))
+            }
+            KeySource::Expression(expression) => self.stored_expr(
+                &expression.sql,
+                Self::row_scope(other, &table.name, 0),
+                Clause::IndexPredicate,
+            ),
+        });
+        parts.collect()
+    }
+}
