@@ -1,7 +1,7 @@
 //! The `.slt` scripts of `tests/slt`, against Shanghai and against PostgreSQL. `SHANGHAI_SLT=query.slt` selects one.
 
-use crate::{file, node};
-use testkit::{Postgres, Server, psql, slt};
+use crate::{binary, file};
+use testkit::{NodeProcess, Postgres, Server, psql, slt};
 
 async fn run_all(server: &Server) {
     let mut scripts: Vec<_> = std::fs::read_dir(file("tests/slt"))
@@ -28,7 +28,9 @@ async fn run_all(server: &Server) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn scripts_pass_on_shanghai() {
-    let node = node();
+    let mut node = NodeProcess::new(binary(), Vec::new(), &["-c", "privileges=enforced"]);
+    node.start();
+    node.wait_ready();
     run_all(&node.server()).await;
 }
 
