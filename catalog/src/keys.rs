@@ -5,6 +5,7 @@
 //!   without key   /table/<id>/1/<hidden int8>
 //! unique index    /table/<id>/<index>/<columns>                value: the row key's columns
 //! other index     /table/<id>/<index>/<columns><row key>       value: empty
+//! inverted index  /table/<id>/<index>/<term><row key>          see `planner::access::inverted`
 //! sequence        /system/sequence/<oid, ten digits>           value: SequenceState
 //! ```
 //!
@@ -378,7 +379,8 @@ pub fn readable(key: &Key, catalog: &Catalog) -> String {
     };
     text.push_str(&format!("/{}", index.name));
     let mut rest = &key.as_slice()[TABLE_KEY_HEADER..];
-    for column in IndexKeys::new(table, index).columns {
+    let columns = IndexKeys::new(table, index).columns;
+    for column in columns.into_iter().filter(|_| index.is_ordered()) {
         if rest.is_empty() {
             return text;
         }
