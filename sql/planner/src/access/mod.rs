@@ -6,6 +6,7 @@
 //! implication.rs  whether the conditions imply a partial index's predicate
 //! expressions.rs  where conditions contain an indexed expression
 //! spans.rs        a path's spans of keys, once its values are known
+//! inverted/       the same steps for inverted indexes
 //! oltp.rs         statements over one table that need no optimizer
 //! simplify.rs     EXISTS and IN become semi and anti joins
 //! ```
@@ -14,6 +15,7 @@
 
 mod expressions;
 mod implication;
+pub mod inverted;
 mod oltp;
 pub(crate) mod path;
 mod simplify;

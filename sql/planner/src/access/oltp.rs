@@ -26,7 +26,9 @@ pub fn oltp_plan(rel: &Rel) -> Option<OltpPlan> {
     let (parts, bottom) = take_apart(rel)?;
     match &bottom.node {
         RelNode::Values { rows } => values_plan(rel, &parts, rows),
-        RelNode::Scan { table, sample: None, .. } => table_plan(rel, &parts, table),
+        RelNode::Scan { table, sample: None, partitions: None, .. } => {
+            table_plan(rel, &parts, table)
+        }
         _ => None,
     }
 }

@@ -60,19 +60,20 @@ impl Path {
                 Some(KeyRange { prefix, is_unique: true, ..KeyRange::all(ROWS_INDEX) })
             }
             Access::Index { range, .. } => Some(KeyRange { reverse: false, ..range }),
-            Access::Values(_) | Access::Union(_) => None,
+            Access::Values(_) | Access::Union(_) | Access::Inverted(_) => None,
         }
     }
 }
 
 impl Request<'_> {
-    /// One path by the rows' own key, which may be a full scan, then one for each secondary index that helps.
+    /// One path by the rows' own key, which may be a full scan, then one for each ordered index that helps.
     pub fn paths(&self) -> Vec<Path> {
         let mut paths = vec![match self.table.row_key() {
             RowKey::PrimaryKey(index) => self.through(index, None),
             RowKey::Hidden => Path::full_scan(),
         }];
-        for index in self.table.secondary_indexes().filter(|i| i.state == IndexState::Public) {
+        let ordered = self.table.secondary_indexes().filter(|index| index.is_ordered());
+        for index in ordered.filter(|i| i.state == IndexState::Public) {
             let predicate = match index.predicate {
                 None => None,
                 Some(_) => match (self.predicate_of)(index) {
@@ -86,6 +87,14 @@ impl Request<'_> {
             }
         }
         paths
+    }
+
+    /// How many of the wanted sort keys are in order if rows come in the order of their keys.
+    pub fn sorted_by_row_key(&self) -> usize {
+        let RowKey::PrimaryKey(index) = self.table.row_key() else { return 0 };
+        let (mut range, mut path) = (KeyRange::all(ROWS_INDEX), Path::full_scan());
+        self.follow_order(index, &mut range, &mut path);
+        if range.reverse { 0 } else { path.sorted }
     }
 
     fn through_secondary(&self, index: &IndexDescriptor, predicate: Option<Expr>) -> Option<Path> {
@@ -257,8 +266,12 @@ impl Request<'_> {
 
     /// Whether the entries of a secondary index hold all that is read.
     fn covers(&self, index: &IndexDescriptor, guaranteed: &[usize]) -> bool {
-        let Some(columns) = self.columns.filter(|_| index.id != ROWS_INDEX) else { return false };
-        let mut held = self.table.index_ordinals(index);
+        index.id != ROWS_INDEX && self.reads_only(self.table.index_ordinals(index), guaranteed)
+    }
+
+    /// Whether keys with the columns `held` and those of the row key hold all that is read.
+    pub fn reads_only(&self, mut held: Vec<usize>, guaranteed: &[usize]) -> bool {
+        let Some(columns) = self.columns else { return false };
         held.extend(self.table.row_key_ordinals());
         let tested = self.conjuncts.iter().enumerate().filter(|(at, _)| !guaranteed.contains(at));
         let tested = tested.flat_map(|(_, conjunct)| conjunct.columns());

@@ -268,6 +268,7 @@ pub fn key_column(expr: &Expr) -> Option<usize> {
 pub(crate) fn as_pattern(condition: &Expr) -> Option<(PatternKind, &Expr, &Expr)> {
     let Expr::Call { func, args, .. } = condition else { return None };
     let kind = match func.def.name {
+        _ if func.routine.is_some() => return None,
         "~~" => PatternKind::Like,
         "~" => PatternKind::Regex,
         "^@" | "starts_with" => PatternKind::Literal,
@@ -280,7 +281,7 @@ pub(crate) fn as_pattern(condition: &Expr) -> Option<(PatternKind, &Expr, &Expr)
 }
 
 /// The same for every row of one scan.
-fn is_free(expr: &Expr) -> bool {
+pub(super) fn is_free(expr: &Expr) -> bool {
     !expr.is_volatile()
         && !expr.any(&mut |part| matches!(part, Expr::Column { index, .. } if *index < FOREIGN))
 }

@@ -37,6 +37,7 @@ impl Builder<'_> {
             Wanted { order: &[], rows: wanted.rows.filter(|_| wanted.order.is_empty()) };
         Ok(match node {
             Logical::Scan(scan) => self.scan(scan, wanted),
+            Logical::Barrier { input } => self.tree(input, wanted)?,
             Logical::Sample { input, sample } => {
                 let (input, mut sample) = (self.tree(input, Wanted::default())?, sample.clone());
                 self.place(std::iter::once(&mut sample.percent).chain(&mut sample.seed), &[]);
@@ -401,6 +402,9 @@ impl Builder<'_> {
             else {
                 return None;
             };
+            if call.function.routine.is_some() {
+                return None;
+            }
             let mut own = scan.clone();
             own.conjuncts.push(Expr::IsNull { arg: Box::new(column.clone()), negated: true });
             let expr = column.clone().sort_key(call.function.order.as_ref());

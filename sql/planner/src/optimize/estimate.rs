@@ -26,6 +26,8 @@ const DEFAULT_NULLS: f64 = 0.005;
 const DEFAULT_OPEN_RANGE: f64 = 0.2;
 const DEFAULT_RANGE: f64 = 0.005;
 const DEFAULT_PATTERN: f64 = 0.02;
+/// Containment, overlap and text search.
+const DEFAULT_SEARCH: f64 = 0.01;
 const DEFAULT_CONDITION: f64 = 0.4;
 /// Of a longer IN list or OR, so many items are looked at.
 const ITEMS_MAX: usize = 16;
@@ -195,6 +197,9 @@ impl<'a> Estimator<'a> {
             Expr::RowCompare { op: Comparison::Eq, pairs } => {
                 pairs.iter().map(|pair| self.equality(&pair.left, &pair.right, is_local)).product()
             }
+            Expr::Call { func, .. } if matches!(func.def.name, "@@" | "@>" | "<@" | "&&" | "%") => {
+                DEFAULT_SEARCH
+            }
             _ => match (condition.as_comparison(), as_pattern(condition)) {
                 (Some((Comparison::Eq, a, b)), _) => self.equality(a, b, is_local),
                 (Some((Comparison::Ne, a, b)), _) => 1.0 - self.equality(a, b, is_local),
@@ -311,7 +316,7 @@ impl<'a> Estimator<'a> {
             }
             _ => false,
         };
-        if expr.is_volatile() || expr.any(&mut |part| is_costly(part)) {
+        if expr.is_volatile() || expr.calls_routine() || expr.any(&mut |part| is_costly(part)) {
             return None;
         }
         expr.eval(&[], self.env.eval).ok()

@@ -12,21 +12,26 @@
 //! read.rs        the index for one table      join_order.rs  the order and methods of joins
 //! build.rs       all other operators          builder.rs     column positions and correlation
 //! switches.rs    conditions that parameters turn off
+//! barrier.rs     conditions at security barriers
+//! partitions.rs  partition pruning            inverted.rs    scans of inverted indexes
 //! ```
 //!
 //! Apart from switches, statistics and parameter values steer only the estimates: every plan is right for all of them.
 //! [`Plans`] keeps a
 //! plan for each order of magnitude of the row counts that a statement's parameters select.
 
+pub(crate) mod barrier;
 mod build;
 mod builder;
 pub(crate) mod conditions;
 mod cost;
 mod estimate;
 mod import;
+mod inverted;
 mod join_graph;
 mod join_order;
 mod logical;
+mod partitions;
 mod prune;
 mod read;
 mod rewrite;
@@ -132,7 +137,7 @@ impl Plans {
     /// As [`optimize`].
     pub fn get(&self, rel: &Rel, env: Environment<'_>) -> Result<Arc<Node>> {
         let slot = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let fits = |known: &Known| known.query.switches.iter().all(|switch| switch.holds(env.eval));
+        let fits = |known: &Known| known.query.fits(env.eval);
         let known = slot().iter().find(|known| fits(known)).cloned();
         let query = match &known {
             Some(known) => known.query.clone(),

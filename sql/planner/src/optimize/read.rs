@@ -3,6 +3,7 @@
 use super::conditions::{comparison, terms_of};
 use super::cost::{self, Wanted, bounded};
 use super::estimate::Estimator;
+use super::inverted;
 use super::logical::{Col, Scan};
 use crate::access::path::{self, Path};
 use crate::access::terms::FOREIGN;
@@ -40,7 +41,7 @@ impl<'a> Request<'a> {
         Self { scan, joined: &[], wanted, needs_rows: false }
     }
 
-    fn conjunct(&self, at: usize) -> &'a Expr {
+    pub fn conjunct(&self, at: usize) -> &'a Expr {
         let own = &self.scan.conjuncts;
         own.get(at).unwrap_or_else(|| self.joined[at - own.len()])
     }
@@ -74,7 +75,7 @@ pub(super) fn best(estimator: &Estimator<'_>, request: &Request<'_>) -> Best {
 pub(super) fn candidates(estimator: &Estimator<'_>, request: &Request<'_>) -> Vec<Best> {
     let scan = request.scan;
     let table_rows = estimator.table_rows(scan.table);
-    let rows = bounded(table_rows * estimator.of_scan(scan, request.conjuncts()));
+    let mut rows = bounded(table_rows * estimator.of_scan(scan, request.conjuncts()));
     let mut priced = Vec::new();
     if estimator.env.options.avoids_indexes {
         priced.push((
@@ -91,6 +92,15 @@ pub(super) fn candidates(estimator: &Estimator<'_>, request: &Request<'_>) -> Ve
                 priced.extend(union(estimator, scan, branches, at));
             }
         }
+    }
+    if let Some((found, test_cost)) = priced.iter().find_map(|(path, cost)| match &path.access {
+        Access::Inverted(scan) => Some((cost.rows, inverted::test_cost(&scan.search))),
+        _ => None,
+    }) {
+        rows = rows.min(found);
+        let others =
+            priced.iter_mut().filter(|(path, _)| !matches!(path.access, Access::Inverted(_)));
+        others.for_each(|(_, cost)| cost.total += cost.rows * test_cost);
     }
     let rivals = priced.len() - 1;
     let finish = |(path, cost): (Path, Estimate)| {
@@ -138,7 +148,7 @@ fn paths(estimator: &Estimator<'_>, request: &Request<'_>) -> Vec<(Path, Estimat
         };
         (path, cost)
     });
-    priced.collect()
+    priced.chain(inverted::path(estimator, request, &found)).collect()
 }
 
 /// Of an access whose conditions are no longer at hand: they are made again from its keys.
@@ -181,6 +191,7 @@ pub(super) fn estimate_access(estimator: &Estimator<'_>, scan: &Scan, access: &A
     match access {
         Access::Values(_) | Access::PkGet { .. } => one_row(estimator, scan),
         Access::Index { range, covering } => of_range(range, *covering),
+        Access::Inverted(search) => inverted::estimate(estimator, scan, search),
         Access::Union(ranges) => ranges
             .iter()
             .map(|range| of_range(range, false))
@@ -194,7 +205,7 @@ fn row_miss(estimator: &Estimator<'_>, scan: &Scan) -> f64 {
     cost::cache_miss(estimator.table_rows(scan.table) * row_bytes)
 }
 
-fn one_row(estimator: &Estimator<'_>, scan: &Scan) -> Estimate {
+pub(super) fn one_row(estimator: &Estimator<'_>, scan: &Scan) -> Estimate {
     let total = cost::GET + row_miss(estimator, scan);
     Estimate { rows: 1.0, startup: total, total }
 }
@@ -254,8 +265,9 @@ fn union(
             output: Vec::new(),
         };
         let request = Request { needs_rows: true, ..Request::new(&own, Wanted::default()) };
-        let narrow =
-            paths(estimator, &request).into_iter().filter(|(path, _)| !path.used.is_empty());
+        let narrow = paths(estimator, &request).into_iter().filter(|(path, _)| {
+            !path.used.is_empty() && !matches!(path.access, Access::Inverted(_))
+        });
         let (path, estimate) = narrow.min_by(|a, b| a.1.total.total_cmp(&b.1.total))?;
         ranges.push(path.into_range()?);
         cost.rows += estimate.rows;

@@ -6,6 +6,7 @@
 //! Key expressions read no column of the table. They are constants, parameters and stable functions of these; in a
 //! lookup join they also read the left row. Their type may differ from the key column's: see `access::spans`.
 
+use crate::access::inverted::InvertedScan;
 use catalog::IndexId;
 use catalog::table::ROWS_INDEX;
 use expr::{Comparison, Expr};
@@ -21,6 +22,8 @@ pub enum Access {
     Index { range: KeyRange, covering: bool },
     /// The rows that any of the ranges finds, each once, in the order of their row keys.
     Union(Vec<KeyRange>),
+    /// The rows that a search of inverted indexes finds, in the same order.
+    Inverted(Box<InvertedScan>),
 }
 
 impl Access {
@@ -39,7 +42,7 @@ impl Access {
         match self {
             Access::PkGet { .. } => true,
             Access::Index { range, .. } => range.is_unique && range.prefix.iter().all(is_single),
-            Access::Values(_) | Access::Union(_) => false,
+            Access::Values(_) | Access::Union(_) | Access::Inverted(_) => false,
         }
     }
 
@@ -52,6 +55,7 @@ impl Access {
             Access::Values(_) | Access::PkGet { .. } => 1,
             Access::Index { range, .. } => of_range(range),
             Access::Union(ranges) => ranges.iter().map(of_range).fold(0, usize::saturating_add),
+            Access::Inverted(_) => usize::MAX,
         }
     }
 
@@ -61,6 +65,7 @@ impl Access {
             Access::PkGet { key } => key.iter_mut().collect(),
             Access::Index { range, .. } => range.exprs_mut(),
             Access::Union(ranges) => ranges.iter_mut().flat_map(KeyRange::exprs_mut).collect(),
+            Access::Inverted(scan) => scan.search.values_mut(),
         }
     }
 }

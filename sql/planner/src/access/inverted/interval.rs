@@ -1,0 +1,85 @@
+//! Ranges and networks as intervals of 64-bit positions. Values that overlap have intervals that overlap.
+//!
+//! A position is an integer, a day, a second, an IPv4 address, or the upper half of an IPv6 address. Signed numbers have
+//! their sign bit flipped.
+//!
+//! ```text
+//! term ::= <level: 1 byte><first position: 8 bytes>       level: the hexadecimal digits of last - first
+//! ```
+//!
+//! An interval of level L that reaches a position starts less than 16^L before it. So a search reads one short span for
+//! each of the 17 levels, and long intervals do not slow the search among short ones.
+
+use super::TermKeys;
+use core_domain::Span;
+use datum::{Cut, Datum};
+
+const LEVEL_BITS: u32 = 4;
+const SECOND_MICROS: i128 = 1_000_000;
+
+/// Both ends belong to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Interval {
+    pub first: u64,
+    pub last: u64,
+}
+
+impl Interval {
+    pub const ALL: Self = Self { first: 0, last: u64::MAX };
+
+    /// Of a range, one of a range's elements, or a network. `None` for NULL and the empty range.
+    pub fn of(value: &Datum) -> Option<Self> {
+        let [first, last] = match value {
+            Datum::Null => return None,
+            Datum::Range(range) => {
+                let (lower, upper) = range.cuts()?;
+                let is_open = matches!(upper, Cut::Before(_));
+                let last = upper.value().map_or(u64::MAX, |bound| position(bound, is_open));
+                [lower.value().map_or(0, |bound| position(bound, false)), last]
+            }
+            Datum::Inet(network) => {
+                let (number, hosts) = (network.number(), network.host_mask());
+                [number & !hosts, number | hosts]
+                    .map(|end| (end >> network.width().saturating_sub(64)) as u64)
+            }
+            element => [position(element, false); 2],
+        };
+        Some(Self { first, last: last.max(first) })
+    }
+
+    pub fn term(self) -> Vec<u8> {
+        let bits = u64::BITS - (self.last - self.first).leading_zeros();
+        term(bits.div_ceil(LEVEL_BITS), self.first)
+    }
+
+    /// Spans, ascending, that hold the entries of all intervals that overlap this one.
+    pub fn overlapping(self, keys: &TermKeys) -> Vec<Span> {
+        let span = |level: u32| {
+            let reach = ((1_u128 << (level * LEVEL_BITS)) - 1) as u64;
+            keys.between(&term(level, self.first.saturating_sub(reach)), &term(level, self.last))
+        };
+        (0..=u64::BITS / LEVEL_BITS).map(span).collect()
+    }
+}
+
+fn term(level: u32, first: u64) -> Vec<u8> {
+    [&[level as u8][..], &first.to_be_bytes()].concat()
+}
+
+/// That of `value`, or of the values `just_below` it.
+fn position(value: &Datum, just_below: bool) -> u64 {
+    let step = i128::from(just_below);
+    let number = match value {
+        Datum::Date(days) => i128::from(*days) - step,
+        Datum::Timestamp(micros) | Datum::Timestamptz(micros) => {
+            (i128::from(*micros) - step).div_euclid(SECOND_MICROS)
+        }
+        Datum::Numeric(number) => {
+            let whole = if just_below { number.ceil() } else { number.floor() };
+            let beyond = if number.is_negative() { i128::MIN } else { i128::MAX };
+            whole.to_i128_at_scale(0).unwrap_or(beyond).saturating_sub(step)
+        }
+        integer => i128::from(integer.as_i64().unwrap_or_default()) - step,
+    };
+    (number.clamp(i64::MIN.into(), i64::MAX.into()) as i64 ^ i64::MIN) as u64
+}
