@@ -3,10 +3,13 @@
 //! A cursor is opened by evaluating the plan's key expressions once. It then answers pages of rows in the access's
 //! order. Of a filter it tests only what needs no decoding; it takes no locks.
 
+mod search;
+
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::displaced::{self, Shown};
 use crate::exec::hits::{Hit, Hits};
+use crate::exec::inverted::{Merge, Recheck};
 use crate::exec::outcome::Row;
 use crate::exec::prefetch::Prefetched;
 use crate::exec::relational::Kept;
@@ -63,6 +66,8 @@ pub(crate) struct Cursor {
     /// What was asked of a secondary index, ascending.
     asked: Vec<Span>,
     filter: Option<Arc<StoredFilter>>,
+    /// Of a search of inverted indexes.
+    recheck: Option<Box<Recheck>>,
     /// It is asked before the store; or else it `records` what the store answers.
     pub prefetched: Option<Arc<Prefetched>>,
     records: bool,
@@ -89,6 +94,8 @@ enum Source {
         displaced: Vec<(Key, Value)>,
         _kept: Kept,
     },
+    /// The posting lists of a search, and the indexes that they are in.
+    Postings(Box<Merge>, Vec<catalog::IndexId>),
 }
 
 impl Cursor {
@@ -104,7 +111,7 @@ impl Cursor {
             cursor.asked = match &cursor.source {
                 Source::Points(keys) => keys.iter().cloned().map(Span::point).collect(),
                 Source::Spans(spans) => spans.iter().cloned().collect(),
-                Source::Branches(_) | Source::Merged { .. } => Vec::new(),
+                Source::Branches(_) | Source::Merged { .. } | Source::Postings(..) => Vec::new(),
             };
             spans::merge(&mut cursor.asked);
         }
@@ -134,6 +141,7 @@ impl Cursor {
                 let cursor = Self::of_range(range, code, rows, eval, read_at)?;
                 return Ok(Self { covering: *covering, uncounted_scans, ..cursor });
             }
+            Access::Inverted(scan) => return Self::of_search(scan, code, rows, eval, read_at),
             Access::Union(ranges) => {
                 let branch = |range| Self::of_range(range, code, rows.clone(), eval, read_at);
                 Source::Branches(ranges.iter().map(branch).collect::<SqlResult<_>>()?)
@@ -184,6 +192,7 @@ impl Cursor {
             covering: false,
             asked,
             filter: None,
+            recheck: None,
             prefetched: None,
             records: false,
             counts: ReadCounts::default(),
@@ -254,9 +263,9 @@ impl Cursor {
         }
     }
 
-    /// One cursor for all keys and spans of `cursors`, which are fresh and of one access. `None` for a union.
+    /// One cursor for all keys and spans of `cursors`, which are fresh and of one access. `None` for a union or a search.
     pub fn combined(mut cursors: impl Iterator<Item = Self>) -> Option<Self> {
-        let mut all = cursors.next()?;
+        let mut all = cursors.next().filter(|first| first.recheck.is_none())?;
         for cursor in cursors {
             match (&mut all.source, cursor.source) {
                 (Source::Points(keys), Source::Points(more)) => keys.extend(more),
@@ -271,7 +280,7 @@ impl Cursor {
                 spans::merge(&mut spans);
                 Source::Spans(spans.into())
             }
-            Source::Branches(_) | Source::Merged { .. } => return None,
+            Source::Branches(_) | Source::Merged { .. } | Source::Postings(..) => return None,
         };
         Some(Self { reverse: false, ..all })
     }
@@ -285,7 +294,10 @@ impl Cursor {
     pub fn take_spans(&mut self) -> Vec<Span> {
         match &mut self.source {
             Source::Spans(spans) => std::mem::take(spans).into(),
-            Source::Points(_) | Source::Branches(_) | Source::Merged { .. } => Vec::new(),
+            Source::Points(_)
+            | Source::Branches(_)
+            | Source::Merged { .. }
+            | Source::Postings(..) => Vec::new(),
         }
     }
 
@@ -307,6 +319,9 @@ impl Cursor {
     /// Whether the access would find this row (all columns) under this key: asked of the newest
     /// version of a row that an index has found.
     pub fn admits(&self, key: &Key, row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<bool> {
+        if let Some(recheck) = &self.recheck {
+            return Ok(recheck.condition.holds(row, eval)?);
+        }
         let Some(index) = self.index else { return Ok(true) };
         let Some(entry) = self.code.indexes[index].entry(row, key, eval)?.map(|own| own.key) else {
             return Ok(false);
@@ -326,6 +341,9 @@ impl Cursor {
                 branches.iter().any(|branch| branch.may_meet_displaced(ctx))
             }
             Source::Merged { displaced, .. } => !displaced.is_empty(),
+            Source::Postings(..) => {
+                ctx.displaced_in(&self.code.row_keys.span(), self.read_at).is_some()
+            }
         }
     }
 
@@ -338,6 +356,7 @@ impl Cursor {
             Source::Points(keys) => keys.is_empty(),
             Source::Spans(spans) => spans.is_empty(),
             Source::Branches(_) => false,
+            Source::Postings(merge, _) => merge.is_at_end(),
             Source::Merged { keys, displaced, .. } => keys.is_empty() && displaced.is_empty(),
         }
     }
@@ -385,7 +404,7 @@ impl Cursor {
             self.source = Source::Spans(keys.drain(..).map(Span::point).collect());
         }
         let page = |keys: &mut VecDeque<Key>| keys.drain(..keys.len().min(PAGE_ROWS)).collect();
-        let hits = match &mut self.source {
+        let mut hits = match &mut self.source {
             Source::Points(keys) => {
                 let keys = page(keys);
                 let entries = self.get(ctx, keys).await?;
@@ -398,7 +417,11 @@ impl Cursor {
                 hits
             }
             Source::Spans(_) | Source::Branches(_) => self.scan(ctx, rows_max).await?,
+            Source::Postings(..) => Box::pin(self.search(ctx, rows_max)).await?,
         };
+        if let Some(recheck) = self.recheck.as_ref().filter(|recheck| recheck.is_needed) {
+            hits = recheck.apply(hits, &self.code, &ctx.eval())?;
+        }
         self.counts.remote += remote_calls();
         self.count_usage(hits.left() as u64 + self.counts.removed - removed_before);
         Ok(Some(hits))
@@ -406,7 +429,7 @@ impl Cursor {
 
     /// A union's branches count for it, and what is read ahead counts when it is used.
     fn count_usage(&mut self, rows: u64) {
-        if self.records || matches!(self.source, Source::Merged { .. }) {
+        if self.records || matches!(self.source, Source::Merged { .. } | Source::Postings(..)) {
             return;
         }
         let scans = std::mem::take(&mut self.uncounted_scans);
@@ -465,8 +488,10 @@ impl Cursor {
         }
         let later = spans.iter().take(PAGE_SPANS).skip(1);
         let count = 1 + later.take_while(|span| ctx.displaced_in(span, read_at).is_none()).count();
+        // A pushdown would drop the columns that only the recheck reads.
+        let pushes_down = self.index.is_none() && self.recheck.is_none();
         let pushdown =
-            self.filter.as_deref().filter(|_| self.index.is_none()).map(|own| own as &dyn Pushdown);
+            self.filter.as_deref().filter(|_| pushes_down).map(|own| own as &dyn Pushdown);
         let asked = &spans.make_contiguous()[..count];
         let known = self
             .prefetched

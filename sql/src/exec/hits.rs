@@ -13,6 +13,8 @@ pub(crate) struct Hits {
     rows: PackedRows,
     /// They are entries of this covering index, by its position in `TableCode::indexes`; except the displaced ones.
     covering: Option<usize>,
+    /// They are the keys of rows, without their values.
+    has_only_keys: bool,
     /// The positions of displaced rows, ascending.
     displaced: Vec<usize>,
     /// So many have been taken.
@@ -30,11 +32,16 @@ pub(crate) struct Hit<'h> {
 enum Body<'h> {
     Row(RowView<'h>),
     Entry(&'h IndexKeys),
+    RowKey,
 }
 
 impl Hits {
     pub fn new(rows: PackedRows, covering: Option<usize>) -> Self {
         Self { rows, covering, ..Self::default() }
+    }
+
+    pub fn of_row_keys(keys: PackedRows) -> Self {
+        Self { rows: keys, has_only_keys: true, ..Self::default() }
     }
 
     pub fn of_rows(rows: impl IntoIterator<Item = (Key, Value)>) -> Self {
@@ -52,6 +59,23 @@ impl Hits {
     pub fn push_displaced(&mut self, key: &Key, value: &Value) {
         self.displaced.push(self.rows.len());
         self.rows.push(key.as_ref(), value);
+    }
+
+    /// Those of the remaining hits that pass `test`.
+    pub fn filtered(
+        mut self,
+        code: &TableCode,
+        mut test: impl FnMut(&Hit<'_>) -> SqlResult<bool>,
+    ) -> SqlResult<Self> {
+        let mut kept =
+            Self { covering: self.covering, has_only_keys: self.has_only_keys, ..Self::default() };
+        while let Some(hit) = self.take(code)? {
+            if test(&hit)? {
+                kept.displaced.extend(hit.is_displaced.then_some(kept.rows.len()));
+                kept.rows.push(hit.key, hit.value);
+            }
+        }
+        Ok(kept)
     }
 
     /// How many have not been taken.
@@ -78,6 +102,7 @@ impl Hits {
         self.taken += 1;
         let body = match self.covering.filter(|_| !is_displaced) {
             Some(index) => Body::Entry(&code.indexes[index].keys),
+            None if self.has_only_keys => Body::RowKey,
             None => Body::Row(RowView::new(value)?),
         };
         Ok(Some(Hit { code, key, value, body, is_displaced }))
@@ -90,7 +115,7 @@ impl<'h> Hit<'h> {
     pub fn row(&self) -> Option<&RowView<'h>> {
         match &self.body {
             Body::Row(row) => Some(row),
-            Body::Entry(_) => None,
+            Body::Entry(_) | Body::RowKey => None,
         }
     }
 
@@ -101,7 +126,7 @@ impl<'h> Hit<'h> {
 
     pub fn row_key(&self) -> SqlResult<Key> {
         match self.body {
-            Body::Row(_) => Ok(Key::from(self.key)),
+            Body::Row(_) | Body::RowKey => Ok(Key::from(self.key)),
             Body::Entry(keys) => Ok(keys.row_key(self.key, self.value)?),
         }
     }
@@ -128,6 +153,7 @@ impl<'h> Hit<'h> {
                     row[*ordinal] = self.code.column(view, *ordinal)?;
                 }
             }
+            Body::RowKey => self.code.row_keys.keys().decode_into(self.key, ordinals, row)?,
             Body::Entry(keys) => {
                 keys.decode_into(self.key, ordinals, row)?;
                 if !ordinals.iter().all(|wanted| keys.ordinals().any(|own| own == *wanted)) {

@@ -334,8 +334,9 @@ impl Compiler<'_> {
 
     /// The value of an expression that is the same for all rows. One that fails is left for a row to reach.
     fn constant(&self, expr: &Expr, ty: &SqlType, column: Column<'_>) -> Option<Datum> {
-        let is_constant =
-            !expr.is_volatile() && !expr.any(&mut |part| matches!(part, Expr::Column { .. }));
+        let is_constant = !expr.is_volatile()
+            && !expr.calls_routine()
+            && !expr.any(&mut |part| matches!(part, Expr::Column { .. }));
         (is_constant && compares_exactly(ty, column.ty)).then(|| expr.eval(&[], self.eval).ok())?
     }
 

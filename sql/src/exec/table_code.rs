@@ -7,7 +7,9 @@
 
 use crate::error::{SqlError, SqlResult};
 use crate::exec::usage::{Counters, Usage};
+use crate::exec::write::Bindings;
 use catalog::keys::{IndexEntry, IndexKeys, RowKeys};
+use catalog::routine::Routines;
 use catalog::rows::{RowEncoder, RowView, Slot, decode_missing};
 use catalog::{Catalog, ConstraintKind, IndexDescriptor, IndexState, TableDescriptor};
 use core_domain::{Key, Value};
@@ -27,12 +29,17 @@ pub(crate) struct TableCode {
     pub encoder: RowEncoder,
     /// Per ordinal: what rows without the column read as.
     missing: Vec<Datum>,
-    /// Secondary indexes that writers maintain.
+    /// The ordered secondary indexes.
     pub indexes: Vec<IndexCode>,
+    /// The others. One that has no entries is like an inverted index whose values have no terms.
+    pub inverted: Vec<IndexCode>,
     /// Of the table itself, and of its primary key.
     pub usage: Arc<Counters>,
     pub key_usage: Arc<Counters>,
+    /// Those that its expressions were bound to. Some are inlined.
+    routines: Arc<Routines>,
     parts: OnceLock<Arc<TableParts>>,
+    pub bindings: Bindings,
 }
 
 pub(crate) struct IndexCode {
@@ -67,7 +74,10 @@ impl TableCode {
         });
         let schema_name = catalog.schema_name(table.schema).unwrap_or_default().to_owned();
         let mut indexes = Vec::new();
-        for index in table.secondary_indexes() {
+        // A partitioned table has no entries. Only foreign keys use its indexes, and only the plain ones.
+        for index in
+            table.secondary_indexes().filter(|own| own.is_plain() || !table.is_partitioned())
+        {
             let predicate = match &index.predicate {
                 Some(text) => Some(bind_over_row(table, &schema_name, catalog, text)?),
                 None => None,
@@ -84,7 +94,9 @@ impl TableCode {
                 usage: Arc::default(),
             });
         }
+        let (indexes, inverted) = indexes.into_iter().partition(|own| own.index.is_ordered());
         Ok(Self {
+            inverted,
             missing: missing.collect::<Result<_, _>>()?,
             row_keys: RowKeys::new(table),
             encoder: RowEncoder::new(table),
@@ -92,7 +104,9 @@ impl TableCode {
             schema_name,
             usage: Arc::default(),
             key_usage: Arc::default(),
+            routines: catalog.all_routines().clone(),
             parts: OnceLock::new(),
+            bindings: Bindings::default(),
             table: table.clone(),
         })
     }
@@ -149,9 +163,9 @@ impl TableCode {
     }
 
     pub fn index(&self, id: catalog::IndexId) -> SqlResult<&IndexCode> {
-        self.indexes.iter().find(|code| code.index.id == id).ok_or_else(|| {
-            SqlError::internal(format!("table {} has no index {id}", self.table.name))
-        })
+        self.indexes.iter().chain(&self.inverted).find(|code| code.index.id == id).ok_or_else(
+            || SqlError::internal(format!("table {} has no index {id}", self.table.name)),
+        )
     }
 
     /// The index that `key` is an entry of; `None`: it is a row's.
@@ -243,13 +257,21 @@ impl IndexCode {
         key: &Key,
         eval: &EvalContext<'_>,
     ) -> SqlResult<Option<IndexEntry>> {
-        let is_about_the_row = |error: &SqlError| {
-            ["22", "23", "54"].iter().any(|class| error.sqlstate.starts_with(class))
-        };
         match self.entry(row, key, eval) {
-            Err(error) if !self.index.is_valid() && is_about_the_row(&error) => Ok(None),
+            Err(error) if self.may_lack_entries(&error) => Ok(None),
             entry => entry,
         }
+    }
+
+    /// Whether a stored row can exist although computing its entries fails with `error`.
+    pub fn may_lack_entries(&self, error: &SqlError) -> bool {
+        !self.index.is_valid()
+            && ["22", "23", "54"].iter().any(|class| error.sqlstate.starts_with(class))
+    }
+
+    /// Whether computing its entries needs a session.
+    pub fn calls_routine(&self) -> bool {
+        self.predicate.iter().chain(&self.expressions).any(Expr::calls_routine)
     }
 
     /// Whether a row's `entry` may be removed, if its key holds `stored`. While a unique index is not valid, the
@@ -333,6 +355,15 @@ fn plan_text(sql: &str, catalog: &Catalog, database: u32) -> SqlResult<planner::
     let [statement] = statements.as_slice() else {
         return Err(SqlError::internal("one statement became several"));
     };
+    with_bind_context(catalog, database, |context| Ok(planner::bind(statement, context)?))
+}
+
+/// Binds stored text, which depends on no session.
+pub(crate) fn with_bind_context<T>(
+    catalog: &Catalog,
+    database: u32,
+    bind: impl FnOnce(&planner::BindContext<'_>) -> SqlResult<T>,
+) -> SqlResult<T> {
     let search_path = ["public".to_owned(), catalog::temporary::TEMPORARY_ALIAS.to_owned()];
     let types = TypeContext::default();
     let context = planner::BindContext {
@@ -344,9 +375,10 @@ fn plan_text(sql: &str, catalog: &Catalog, database: u32) -> SqlResult<planner::
         user: "shanghai",
         session_user: "shanghai",
         rights: &catalog::Rights::unrestricted(catalog::bootstrap::BOOTSTRAP_ROLE),
+        row_security: false,
         interrupt: &|| Ok(()),
     };
-    Ok(planner::bind(statement, &context)?)
+    bind(&context)
 }
 
 /// Code by table, for the descriptor versions in use.
@@ -372,6 +404,7 @@ impl TableCodes {
     ) -> SqlResult<Arc<TableCode>> {
         if let Some(code) = self.codes.read().get(&table.oid)
             && Arc::ptr_eq(&code.table, table)
+            && Arc::ptr_eq(&code.routines, catalog.all_routines())
             // Its stored texts are read by that name.
             && catalog.schema_name(table.schema) == Some(code.schema_name.as_str())
         {
@@ -382,7 +415,10 @@ impl TableCodes {
         if let Some(primary) = table.primary_index() {
             code.key_usage = self.usage.of(primary.oid);
         }
-        code.indexes.iter_mut().for_each(|index| index.usage = self.usage.of(index.index.oid));
+        code.indexes
+            .iter_mut()
+            .chain(&mut code.inverted)
+            .for_each(|index| index.usage = self.usage.of(index.index.oid));
         let code = Arc::new(code);
         self.codes.write().insert(table.oid, code.clone());
         Ok(code)

@@ -126,24 +126,18 @@ async fn write_batch(
     }
     let (mut skipped, mut unique) = (Skipped::default(), BTreeMap::new());
     for (row, locked) in rows.iter().zip(locked) {
-        let entry = match locked {
-            LockedValue::Locked { value: Some(stored), .. } => target.entry(row, &stored)?,
-            LockedValue::Locked { value: None, .. } => None,
-            LockedValue::Skipped => {
-                skipped.add(row, row);
-                None
-            }
+        let LockedValue::Locked { value: stored, .. } = locked else {
+            skipped.add(row, row);
+            continue;
         };
-        match entry {
-            Some(IndexEntry { key, value, exclusive: true }) => {
-                let earlier = unique.insert(key.clone(), (row, value));
-                if earlier.is_some() {
-                    return Err(violation::duplicate_in_new(&target.code, &key, &target.types)?);
-                }
+        let Some(stored) = stored else { continue };
+        for IndexEntry { key, value, exclusive } in target.entries(row, &stored)? {
+            if !exclusive {
+                // Only a writer of the row writes this key.
+                txn.put(key, value)?;
+            } else if unique.insert(key.clone(), (row, value)).is_some() {
+                return Err(violation::duplicate_in_new(&target.code, &key, &target.types)?);
             }
-            // Only a writer of the row writes this key.
-            Some(entry) => txn.put(entry.key, entry.value)?,
-            None => {}
         }
     }
     write_unique(&*txn, &target, unique, &mut skipped).await?;

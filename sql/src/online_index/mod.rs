@@ -178,10 +178,13 @@ impl Target {
         self.code.index(self.id)
     }
 
-    /// `None` if a partial index leaves the row out.
-    fn entry(&self, key: &Key, stored: &[u8]) -> SqlResult<Option<IndexEntry>> {
+    fn entries(
+        &self,
+        key: &Key,
+        stored: &[u8],
+    ) -> SqlResult<impl Iterator<Item = IndexEntry> + use<>> {
         let row = self.code.decode(stored, &self.columns)?;
-        self.index()?.entry(&row, key, &EvalContext::new(&self.types, &NoSession))
+        self.index()?.entries(&self.code, &row, key, &EvalContext::new(&self.types, &NoSession))
     }
 }
 

@@ -22,7 +22,7 @@ pub(super) async fn compare(task: &IndexTask, run: &Run) -> SqlResult<()> {
     let target = task.target(&run.server).await?;
     let (mut expected, mut found) = (Digest::default(), Digest::default());
     scan(run, &*txn, target.code.row_keys.span(), |key, stored| {
-        if let Some(entry) = target.entry(key, stored)? {
+        for entry in target.entries(key, stored)? {
             expected.add(&entry.key, &entry.value);
         }
         Ok(())
@@ -37,8 +37,10 @@ pub(super) async fn compare(task: &IndexTask, run: &Run) -> SqlResult<()> {
         return Ok(());
     }
     let error = SqlError::new("XX002", format!("index \"{}\" does not match its table", task.name));
-    Err(error
-        .with_detail(format!("It has {} entries for {} rows.", found.entries, expected.entries)))
+    Err(error.with_detail(format!(
+        "It has {} entries, and its rows need {}.",
+        found.entries, expected.entries
+    )))
 }
 
 impl Digest {

@@ -13,6 +13,7 @@ use crate::exec::context::ExecContext;
 use crate::exec::relational::{Kept, memory};
 use crate::exec::rows::{cut_span, readers_max};
 use crate::exec::table_code::TableCode;
+use crate::exec::write::exclusion;
 use catalog::IndexId;
 use core_domain::key::TABLE_KEY_HEADER;
 use core_domain::{Key, PackedRows, ReadAt, Span, Value};
@@ -62,7 +63,15 @@ struct Place {
     entry: u32,
 }
 
-/// Puts every row of the table into a new index.
+/// Fills the inverted indexes of a table whose rows have been rewritten.
+pub(super) async fn fill_inverted(table: u32, ctx: &Arc<ExecContext>) -> SqlResult<()> {
+    for index in &code_of(table, ctx)?.inverted {
+        fill_index(table, index.index.id, ctx).await?;
+    }
+    Ok(())
+}
+
+/// Puts every row of the table into a new index, and validates its exclusion constraint if it has one.
 pub(super) async fn fill_index(
     table: u32,
     index: IndexId,
@@ -70,17 +79,25 @@ pub(super) async fn fill_index(
 ) -> SqlResult<()> {
     let code = code_of(table, ctx)?;
     // The same statement may have dropped it again.
-    if code.index(index).is_err() {
-        return Ok(());
-    }
-    let readers = readers_max(ctx);
+    let Ok(own) = code.index(index) else { return Ok(()) };
+    // Routines run one at a time, in the statement's own task.
+    let readers = if own.calls_routine() { 1 } else { readers_max(ctx) };
     // This read also waits for the transaction's own rows that are on their way, which readers cannot do side by side.
     let mut pieces = cut_span(&code.row_keys.span(), readers, ReadAt::Latest, ctx).await?;
     pieces.reverse();
     let bytes_max = RUN_BYTES_MAX.min(memory::budget() / RUN_SHARE) / readers;
-    let build =
-        Arc::new(Build { ctx: ctx.clone(), code, index, unread: Mutex::new(pieces), bytes_max });
+    let build = Arc::new(Build {
+        ctx: ctx.clone(),
+        code: code.clone(),
+        index,
+        unread: Mutex::new(pieces),
+        bytes_max,
+    });
     while !build.unread.lock().is_empty() {
+        if readers == 1 {
+            build.write(vec![build.clone().read_part().await?]).await?;
+            continue;
+        }
         let mut tasks = JoinSet::new();
         for _ in 0..readers {
             tasks.spawn(supervised(build.clone().read_part()));
@@ -91,7 +108,11 @@ pub(super) async fn fill_index(
         }
         build.write(parts).await?;
     }
-    insert(&build.code, Vec::new(), ctx).await
+    insert(&code, Vec::new(), ctx).await?;
+    if !own.index.exclusion.is_empty() {
+        exclusion::validate(&code, own, ctx).await?;
+    }
+    Ok(())
 }
 
 impl Build {
@@ -113,7 +134,7 @@ impl Build {
             let (before, eval) = (part.bytes(), ctx.eval());
             while let Some(hit) = hits.take(code)? {
                 hit.decode(&wanted, &mut row)?;
-                if let Some(entry) = index.entry(&row, &hit.row_key()?, &eval)? {
+                for entry in index.entries(code, &row, &hit.row_key()?, &eval)? {
                     part.entries.push(entry.key.as_ref(), &entry.value);
                 }
             }

@@ -22,11 +22,11 @@ pub(super) fn sort_keys(keys: &[SortKey], printer: Printer<'_>) -> Vec<String> {
 }
 
 pub(super) fn set_call(call: &SetCall, printer: Printer<'_>) -> String {
-    format!("{}({})", quote_identifier(call.function.def.name), printer.list(&call.args))
+    format!("{}({})", quote_identifier(call.function.name()), printer.list(&call.args))
 }
 
 pub(super) fn aggregate(call: &AggregateCall, printer: Printer<'_>) -> String {
-    let name = quote_identifier(call.function.def.name);
+    let name = quote_identifier(call.function.name());
     let order = sort_keys(&call.order, printer).join(", ");
     let is_ordered_set = matches!(
         &call.function.def.kind,
@@ -52,7 +52,7 @@ pub(super) fn aggregate(call: &AggregateCall, printer: Printer<'_>) -> String {
 pub(super) fn window(call: &WindowCall, printer: Printer<'_>) -> String {
     let function = match &call.function {
         WindowFunction::Window { function, args } => {
-            format!("{}({})", quote_identifier(function.def.name), printer.list(args))
+            format!("{}({})", quote_identifier(function.name()), printer.list(args))
         }
         WindowFunction::Aggregate(call) => aggregate(call, printer),
     };

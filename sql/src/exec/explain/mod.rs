@@ -19,6 +19,7 @@ mod joins;
 mod operators;
 mod output;
 mod scans;
+mod searches;
 mod statement;
 
 use crate::error::{SqlError, SqlResult};

@@ -3,6 +3,7 @@
 use super::calls;
 use super::entry::{Columns, Entry, Relationship, Run};
 use super::operators::{Described, Describer, shared};
+use super::searches::{SearchDescriber, bitmap_index_scan};
 use crate::error::SqlResult;
 use catalog::table::ROWS_INDEX;
 use catalog::{IndexId, TableDescriptor};
@@ -59,15 +60,14 @@ impl Describer<'_> {
             }
             Access::Union(ranges) => {
                 let union = ranges.iter().fold(Entry::new("BitmapOr"), |union, range| {
-                    let index = index_name(table, range.index);
-                    let title = format!("Bitmap Index Scan on {}", quote_identifier(&index));
-                    let member = Entry::titled("Bitmap Index Scan", title)
-                        .identified("Index Name", index)
-                        .condition("Index Cond", &conditions(range));
+                    let member = bitmap_index_scan(table, range.index, &conditions(range));
                     union.child(Relationship::Member, member)
                 });
                 Entry::titled("Bitmap Heap Scan", format!("Bitmap Heap Scan on {on}"))
                     .child(Relationship::Outer, union)
+            }
+            Access::Inverted(scan) => {
+                SearchDescriber { describer: self, table, own: &own, left }.scan(&scan.search, &on)
             }
             Access::Values(_) => Entry::new("Result"),
         };
@@ -110,8 +110,8 @@ impl Describer<'_> {
 
     pub fn functions(&mut self, functions: &[TableFunctionCall], fields: &[Field]) -> Described {
         let name = match functions.first().map(|function| &function.source) {
-            Some(TableFunctionSource::Set(call)) => call.function.def.name,
-            Some(TableFunctionSource::Scalar(Expr::Call { func, .. })) => func.def.name,
+            Some(TableFunctionSource::Set(call)) => call.function.name(),
+            Some(TableFunctionSource::Scalar(Expr::Call { func, .. })) => func.name(),
             _ => "*FUNCTION*",
         };
         let mut scan = self.source("Function Scan", Some("Function Name"), name, fields);

@@ -15,6 +15,7 @@ pub(crate) use to_fetch::ToFetch;
 
 use crate::error::{SqlError, SqlResult};
 use crate::exec::access::{Cursor, Found};
+use crate::exec::calls;
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::{Row, RowSource, RowStream};
 use crate::exec::relational::{Computed, Kept, row_bytes};
@@ -39,7 +40,7 @@ pub(crate) async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResul
     let eval = ctx.eval();
     let mut window = Window::of(plan, &eval)?;
     let Some(table) = &plan.table else {
-        let rows = computed_rows(plan, &mut window, ctx)?;
+        let rows = computed_rows(plan, &mut window, ctx).await?;
         return Ok(RowStream::ready(rows));
     };
     if window.is_over() {
@@ -56,14 +57,14 @@ pub(crate) async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResul
         let kept = Kept::new();
         while let Some(page) = cursor.next(ctx, &plan.columns, usize::MAX).await? {
             ctx.check_cancel()?;
-            let page = filter(page, plan.filter.as_ref(), usize::MAX, &eval)?;
+            let page = filter(page, plan.filter.as_ref(), usize::MAX, ctx).await?;
             let before = rows.len();
             rows.extend(page.into_iter().map(|found| found.row));
             kept.rows_once(&rows[before..])?;
         }
         let rows = sort(rows, &plan.ties, &eval)?;
         let rows = window.cut(rows);
-        return Ok(RowStream::ready(project_all(&plan.project, &rows, &eval)?));
+        return Ok(RowStream::ready(project_all(&plan.project, &rows, Row::as_slice, ctx).await?));
     }
     // The first page is read at once: most results end there.
     let first = match picked(plan) {
@@ -195,19 +196,19 @@ async fn page(
                     if kept.len() >= window.wanted() {
                         break;
                     }
-                    if passes(plan.filter.as_ref(), &one.row, &eval)? {
+                    if holds(plan.filter.as_ref(), &one.row, &eval, ctx).await? {
                         kept.extend(lock(vec![one], plan, code, cursor, ctx).await?);
                     }
                 }
                 kept
             }
             _ => {
-                let found = filter(found, plan.filter.as_ref(), window.wanted(), &eval)?;
+                let found = filter(found, plan.filter.as_ref(), window.wanted(), ctx).await?;
                 lock(found, plan, code, cursor, ctx).await?
             }
         };
         let found = window.cut(found);
-        let rows = project_all(&plan.project, found.iter().map(|found| &found.row), &eval)?;
+        let rows = project_all(&plan.project, &found, |found| &found.row, ctx).await?;
         let more = !cursor.is_at_end() && !window.is_over();
         if !rows.is_empty() || !more {
             return Ok(Page { rows, more });
@@ -242,39 +243,45 @@ impl RowSource for Scan {
     }
 }
 
-fn computed_rows(plan: &OltpPlan, window: &mut Window, ctx: &ExecContext) -> SqlResult<Vec<Row>> {
+async fn computed_rows(
+    plan: &OltpPlan,
+    window: &mut Window,
+    ctx: &ExecContext,
+) -> SqlResult<Vec<Row>> {
     let Access::Values(exprs) = &plan.access else {
         return Err(SqlError::internal("a plan without a table reads one"));
     };
     let eval = ctx.eval();
     let mut rows = Vec::with_capacity(exprs.len());
     for exprs in exprs {
-        let row = project(exprs, &[], &eval)?;
-        if passes(plan.filter.as_ref(), &row, &eval)? {
+        let row = calls::project(exprs, &[], &eval, ctx).await?;
+        if holds(plan.filter.as_ref(), &row, &eval, ctx).await? {
             rows.push(row);
         }
     }
     let rows = window.cut(rows);
-    project_all(&plan.project, &rows, &eval)
+    project_all(&plan.project, &rows, Row::as_slice, ctx).await
 }
 
 /// # Errors
 /// Those of the expressions; 53200 if their values are too large together.
-fn project_all<'r>(
+async fn project_all<T>(
     exprs: &[Expr],
-    rows: impl IntoIterator<Item = &'r Row>,
-    eval: &EvalContext<'_>,
+    rows: &[T],
+    columns: fn(&T) -> &[Datum],
+    ctx: &ExecContext,
 ) -> SqlResult<Vec<Row>> {
     let computes = exprs.iter().any(|expr| !matches!(expr, Expr::Column { .. }));
     let mut computed = Computed::default();
-    let one = |row: &Row| {
-        let row = project(exprs, row, eval)?;
+    let (mut out, eval) = (Vec::with_capacity(rows.len()), ctx.eval());
+    for row in rows {
+        let row = calls::project(exprs, columns(row), &eval, ctx).await?;
         if computes {
             computed.bytes(row_bytes(&row))?;
         }
-        Ok(row)
-    };
-    rows.into_iter().map(one).collect()
+        out.push(row);
+    }
+    Ok(out)
 }
 
 pub(crate) fn project(exprs: &[Expr], row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<Row> {
@@ -308,20 +315,33 @@ pub(crate) fn passes(
     }
 }
 
+/// As [`passes`], but it holds no thread while a routine waits.
+async fn holds(
+    filter: Option<&Expr>,
+    row: &[Datum],
+    eval: &EvalContext<'_>,
+    ctx: &ExecContext,
+) -> SqlResult<bool> {
+    match filter {
+        Some(filter) if ctx.calls_routines => Box::pin(calls::holds(filter, row, eval, ctx)).await,
+        _ => passes(filter, row, eval),
+    }
+}
+
 /// No more are asked than it takes to find `enough`: the filter may take advisory locks.
-fn filter(
+async fn filter(
     found: Vec<Found>,
     filter: Option<&Expr>,
     enough: usize,
-    eval: &EvalContext<'_>,
+    ctx: &ExecContext,
 ) -> SqlResult<Vec<Found>> {
     let Some(filter) = filter else { return Ok(found) };
-    let mut kept = Vec::with_capacity(found.len());
+    let (mut kept, eval) = (Vec::with_capacity(found.len()), ctx.eval());
     for found in found {
         if kept.len() >= enough {
             break;
         }
-        if passes(Some(filter), &found.row, eval)? {
+        if holds(Some(filter), &found.row, &eval, ctx).await? {
             kept.push(found);
         }
     }

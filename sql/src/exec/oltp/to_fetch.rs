@@ -9,9 +9,10 @@
 //!
 //! No more are found than a LIMIT takes. If some of them drop out, the scan goes on at its snapshot.
 
-use super::{Window, lock, passes, project};
+use super::{Window, lock, passes};
 use crate::error::SqlResult;
 use crate::exec::access::{Cursor, Found};
+use crate::exec::calls;
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::Row;
 use crate::exec::relational::{Kept, row_bytes};
@@ -72,7 +73,10 @@ impl ToFetch {
             }
             let locked = lock(chosen, &self.plan, &self.code, &self.cursor, &self.ctx).await?;
             for found in self.window.cut(locked) {
-                rows.push(project(&self.plan.project, &found.row, &self.ctx.eval())?);
+                rows.push(
+                    calls::project(&self.plan.project, &found.row, &self.ctx.eval(), &self.ctx)
+                        .await?,
+                );
             }
         }
         Ok(rows)

@@ -4,6 +4,7 @@ use super::context::QueryContext;
 use super::operator::{Batch, Operator};
 use crate::error::SqlResult;
 use crate::exec::access::Cursor;
+use crate::exec::calls;
 use crate::exec::hits::{Hit, Hits};
 use crate::exec::outcome::Row;
 use crate::exec::stored_filter::StoredFilter;
@@ -44,6 +45,7 @@ struct Filter {
 struct Condition {
     expr: Expr,
     ordinals: Vec<usize>,
+    calls_routine: bool,
 }
 
 impl Reader {
@@ -72,7 +74,11 @@ impl Reader {
                 let (code, whole) = (exec.code(&self.plan.table)?, self.plan.filter.as_ref());
                 let (stored, rest) =
                     StoredFilter::split(whole, Some(&self.plan.columns), &code, &eval);
-                let condition = |expr: Expr| Condition { ordinals: expr.columns(), expr };
+                let condition = |expr: Expr| Condition {
+                    ordinals: expr.columns(),
+                    calls_routine: exec.calls_routines && expr.calls_routine(),
+                    expr,
+                };
                 let of_entry =
                     whole.filter(|_| !self.plan.access.is_by_row_key()).cloned().map(condition);
                 self.filter.insert(Filter {
@@ -140,7 +146,13 @@ impl Reader {
             let mut passes = cursor.passes(&hit)?;
             if let Some(rest) = rest.as_ref().filter(|_| passes) {
                 hit.decode(&rest.ordinals, &mut self.scratch)?;
-                passes = rest.expr.holds(&self.scratch, &eval)?;
+                passes = match rest.calls_routine {
+                    true => {
+                        Box::pin(calls::holds(&rest.expr, &self.scratch, &eval, &context.exec))
+                            .await?
+                    }
+                    false => rest.expr.holds(&self.scratch, &eval)?,
+                };
             }
             match passes {
                 true => {

@@ -1,0 +1,62 @@
+//! A cursor over the rows that a search of inverted indexes finds. If terms cannot narrow them, it rechecks every row.
+
+use super::{Cursor, PAGE_ROWS, Source};
+use crate::error::SqlResult;
+use crate::exec::context::ExecContext;
+use crate::exec::hits::Hits;
+use crate::exec::inverted::{self, Merge};
+use crate::exec::table_code::TableCode;
+use core_domain::{Key, ReadAt};
+use datum::Datum;
+use expr::EvalContext;
+use planner::access::inverted::{InvertedScan, Postings};
+use std::sync::Arc;
+
+impl Cursor {
+    pub(super) fn of_search<'r>(
+        scan: &InvertedScan,
+        code: &Arc<TableCode>,
+        rows: impl Iterator<Item = &'r [Datum]>,
+        eval: &EvalContext<'_>,
+        read_at: ReadAt,
+    ) -> SqlResult<Self> {
+        let (postings, recheck) = inverted::evaluate(&scan.search, code, rows, eval)?;
+        let mut cursor = Self::by_key_prefix(code, &[], read_at)?;
+        if postings != Postings::Everything {
+            let mut indexes: Vec<_> = scan.search.matches().iter().map(|own| own.index).collect();
+            indexes.sort_unstable();
+            indexes.dedup();
+            cursor.source = Source::Postings(Box::new(Merge::new(postings, code)), indexes);
+        }
+        Ok(Self { covering: scan.covering, recheck: Some(Box::new(recheck)), ..cursor })
+    }
+
+    /// The next page, before its recheck.
+    pub(super) async fn search(&mut self, ctx: &ExecContext, rows_max: usize) -> SqlResult<Hits> {
+        // Entries may be those of another version of their row: of a displaced one, or of one under a provisional write.
+        let is_first = self.uncounted_scans > 0;
+        let (has_displaced, has_stale) = (self.may_meet_displaced(ctx), ctx.txn.sees_hints());
+        let (Source::Postings(merge, indexes), Some(recheck)) =
+            (&mut self.source, &mut self.recheck)
+        else {
+            return Ok(Hits::default());
+        };
+        recheck.is_needed |= has_displaced || has_stale;
+        if is_first && (has_displaced || (has_stale && merge.subtracts())) {
+            self.read_instead(vec![self.code.row_keys.span()]);
+            return self.scan(ctx, rows_max).await;
+        }
+        let keys =
+            merge.next(rows_max.clamp(1, PAGE_ROWS), self.read_at, &mut self.counts, ctx).await?;
+        let fetches = recheck.is_needed || !self.covering;
+        let (scans, rows) = (std::mem::take(&mut self.uncounted_scans), keys.len() as u64);
+        for index in indexes {
+            self.code.index(*index)?.usage.count_reads(scans, rows, if fetches { rows } else { 0 });
+        }
+        if !fetches {
+            return Ok(Hits::of_row_keys(keys));
+        }
+        let keys = keys.iter().map(|(key, _)| Key::from(key)).collect();
+        Ok(Hits::new(self.get(ctx, keys).await?, None))
+    }
+}

@@ -1,0 +1,83 @@
+//! Reads and computes the entries of inverted indexes. `planner::access::inverted` defines their terms and keys.
+//!
+//! ```text
+//! entries.rs  the entries of a row
+//! merge.rs    intersections and unions of posting lists
+//! list.rs     one posting list, read page by page
+//! ```
+
+mod entries;
+mod list;
+mod merge;
+
+pub(crate) use entries::ExclusionKey;
+pub(crate) use list::rows_in;
+pub(crate) use merge::Merge;
+
+use super::hits::Hits;
+use super::table_code::TableCode;
+use crate::error::SqlResult;
+use datum::Datum;
+use expr::{EvalContext, Expr};
+use planner::access::inverted::{Postings, Search, TermQuery};
+
+/// The condition of a search, for the rows that its terms do not decide.
+pub(crate) struct Recheck {
+    /// Over the table's row.
+    pub condition: Expr,
+    pub is_needed: bool,
+}
+
+/// Evaluates the values of `search` for each left row of a lookup join. The result finds the partners of any of them.
+pub(crate) fn evaluate<'r>(
+    search: &Search,
+    code: &TableCode,
+    rows: impl Iterator<Item = &'r [Datum]>,
+    eval: &EvalContext<'_>,
+) -> SqlResult<(Postings, Recheck)> {
+    let each = rows.map(|row| evaluate_for(search, code, row, eval));
+    let (queries, conditions): (Vec<_>, _) = each.collect::<SqlResult<_>>()?;
+    let TermQuery { postings, is_exact } = TermQuery::any(queries);
+    Ok((postings, Recheck { condition: Expr::Or(conditions), is_needed: !is_exact }))
+}
+
+fn evaluate_for(
+    search: &Search,
+    code: &TableCode,
+    row: &[Datum],
+    eval: &EvalContext<'_>,
+) -> SqlResult<(TermQuery, Expr)> {
+    let each = |parts: &[Search]| -> SqlResult<(Vec<TermQuery>, Vec<Expr>)> {
+        parts.iter().map(|part| evaluate_for(part, code, row, eval)).collect()
+    };
+    match search {
+        Search::All(parts) => {
+            each(parts).map(|(queries, tests)| (TermQuery::all(queries), Expr::And(tests)))
+        }
+        Search::Any(parts) => {
+            each(parts).map(|(queries, tests)| (TermQuery::any(queries), Expr::Or(tests)))
+        }
+        Search::Match(own) => {
+            let (value, mut test) = (own.value.eval(row, eval)?, own.test.clone());
+            test.transform(&mut |part| {
+                if matches!(part, Expr::Column { index, .. } if *index == code.table.first_expression()) {
+                    *part = Expr::Const(value.clone(), part.ty().clone());
+                }
+            });
+            // The key's expression may fail for the rows that a partial index leaves out.
+            let tests = own.predicate.iter().cloned().chain([test]).collect();
+            Ok((own.query(code.table.id, &value, eval)?, Expr::conjunction(tests)))
+        }
+    }
+}
+
+impl Recheck {
+    /// Those of `hits` that satisfy the condition.
+    pub fn apply(&self, hits: Hits, code: &TableCode, eval: &EvalContext<'_>) -> SqlResult<Hits> {
+        let (ordinals, mut row) = (self.condition.columns(), vec![Datum::Null; code.width()]);
+        hits.filtered(code, |hit| {
+            hit.decode(&ordinals, &mut row)?;
+            Ok(self.condition.holds(&row, eval)?)
+        })
+    }
+}
