@@ -1,0 +1,348 @@
+//! Exclusion constraints: no two rows agree in all `=` keys and overlap in all `&&` keys.
+//!
+//! ```text
+//! write the row and its entries ─▶ lock its interval ─▶ search the newest entries ─▶ 23P01, or done
+//!                                        ▲                        │ the conflicting row is being changed
+//!                                        └── wait for that row ◀──┘
+//! ```
+//!
+//! The locks are held until the transaction ends, and the search does not use its snapshot. So of two writers of
+//! conflicting rows, on any nodes and at any isolation level, the second finds the row of the first.
+//!
+//! A constraint is checked after each chunk of rows; if it is DEFERRABLE, after the statement or the transaction.
+
+mod locks;
+
+use super::writer::Writer;
+use super::{CHUNK_ROWS, lock_refused};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::access::Cursor;
+use crate::exec::context::ExecContext;
+use crate::exec::inverted::{ExclusionKey, rows_in};
+use crate::exec::relational::Kept;
+use crate::exec::table_code::{IndexCode, TableCode};
+use catalog::{ConstraintDescriptor, IndexId, Oid};
+use core_domain::{Key, KvError, LockMode, LockedValue, ReadAt, WaitPolicy};
+use datum::Datum;
+use locks::IntervalLocks;
+use parking_lot::Mutex;
+use planner::access::inverted::Interval;
+use std::collections::{BTreeMap, HashMap};
+use std::slice::from_ref;
+use std::sync::Arc;
+
+/// An interval takes dozens of locks. A check of more rows, or in a transaction that has written more bytes, locks their
+/// whole groups instead.
+const INTERVAL_ROWS_MAX: usize = 64;
+const INTERVAL_BYTES_MAX: u64 = 64 << 10;
+
+/// The keys of rows, by their table and constraint.
+type Rows = BTreeMap<(Oid, Oid), Vec<Key>>;
+
+/// Rows that have been written and not yet checked. A check reads them again, so they may have been changed since.
+#[derive(Default)]
+pub(crate) struct Unchecked(Mutex<Option<(Rows, Kept)>>);
+
+/// One constraint, for one statement.
+struct Checker<'a> {
+    ctx: &'a ExecContext,
+    code: &'a TableCode,
+    index: &'a IndexCode,
+}
+
+struct KeyedRow {
+    key: Key,
+    values: ExclusionKey,
+}
+
+impl Unchecked {
+    pub fn is_empty(&self) -> bool {
+        self.0.lock().is_none()
+    }
+
+    /// Those of `constraints`, or of all. They stay, since ROLLBACK TO can bring a conflict back.
+    pub fn of(&self, constraints: Option<&[Oid]>) -> Rows {
+        let mut rows = self.0.lock().as_ref().map(|(rows, _)| rows.clone()).unwrap_or_default();
+        rows.retain(|(_, constraint), _| constraints.is_none_or(|some| some.contains(constraint)));
+        rows
+    }
+
+    /// At the end of a statement: checks the rows, or leaves them to the transaction if their constraint is deferred.
+    ///
+    /// # Errors
+    /// As [`check`].
+    pub async fn finish(&self, ctx: &Arc<ExecContext>) -> SqlResult<()> {
+        for (of, keys) in self.take() {
+            let is_deferred = constraint(ctx, of)
+                .is_some_and(|own| ctx.host.deferred().lock().timing.defers(own));
+            match is_deferred {
+                true => ctx.host.deferred().lock().exclusions.add(of, &keys)?,
+                false => Box::pin(check(ctx, of, &keys)).await?,
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn note(&self, code: &TableCode, index: &IndexCode, key: &Key) -> SqlResult<()> {
+        let constraint = code.table.constraint_of_index(index.index.oid);
+        let constraint =
+            constraint.ok_or_else(|| SqlError::internal("an exclusion index has no constraint"))?;
+        self.add((code.table.oid, constraint.oid), from_ref(key))
+    }
+
+    fn add(&self, of: (Oid, Oid), keys: &[Key]) -> SqlResult<()> {
+        let mut all = self.0.lock();
+        let (rows, kept) = all.get_or_insert_default();
+        kept.bytes(keys.iter().map(|key| size_of::<Key>() + key.len()).sum())?;
+        rows.entry(of).or_default().extend_from_slice(keys);
+        Ok(())
+    }
+
+    fn take(&self) -> Rows {
+        self.0.lock().take().map(|(rows, _)| rows).unwrap_or_default()
+    }
+}
+
+impl Writer<'_> {
+    /// Checks the rows written since the last call. Those of DEFERRABLE constraints go to `later`.
+    ///
+    /// # Errors
+    /// As [`check`].
+    pub(super) async fn check_exclusions(&self, later: &Unchecked) -> SqlResult<()> {
+        for (of, keys) in self.unchecked.take() {
+            match constraint(self.ctx, of).is_some_and(|own| own.deferrable) {
+                true => later.add(of, &keys)?,
+                false => Box::pin(check(self.ctx, of, &keys)).await?,
+            }
+        }
+        Ok(())
+    }
+
+    /// For ON CONFLICT DO NOTHING: whether a row conflicts with `row` in one of `arbiters`, or in any constraint if there
+    /// is no list. If none does, none will until the transaction ends.
+    ///
+    /// # Errors
+    /// 55000 for a DEFERRABLE arbiter; 40001 if the transaction's snapshot lacks the conflicting row.
+    pub(super) async fn is_excluded(
+        &self,
+        row: &[Datum],
+        arbiters: Option<&[IndexId]>,
+    ) -> SqlResult<bool> {
+        let (ctx, code) = (&**self.ctx, &*self.code);
+        let mut before = None;
+        for index in &code.inverted {
+            if index.index.exclusion.is_empty()
+                || arbiters.is_some_and(|list| !list.contains(&index.index.id))
+            {
+                continue;
+            }
+            if code.table.constraint_of_index(index.index.oid).is_some_and(|own| own.deferrable) {
+                let message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
+                return Err(SqlError::new("55000", message));
+            }
+            let Some(values) = index.exclusion_key(row, &ctx.eval())? else { continue };
+            let before = *before.get_or_insert_with(|| ctx.txn.savepoint_of_locks());
+            let (checker, new) =
+                (Checker { ctx, code, index }, [KeyedRow { key: Key::default(), values }]);
+            if let Some((_, other)) = Box::pin(checker.lock_and_search(&new)).await? {
+                ctx.txn.release_since(before).await?;
+                if ctx.txn.options().isolation.keeps_snapshot() {
+                    ctx.txn.lock(&[other.key], LockMode::Unchanged, ctx.wait()).await?;
+                }
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+/// Checks the rows that are under `keys` now against one constraint of one table, unless that has been dropped.
+///
+/// # Errors
+/// 23P01, and what ends a wait.
+pub(crate) async fn check(ctx: &Arc<ExecContext>, of: (Oid, Oid), keys: &[Key]) -> SqlResult<()> {
+    let Some((table, index)) = constraint(ctx, of).and_then(|own| ctx.catalog.index(own.index()?))
+    else {
+        return Ok(());
+    };
+    let code = ctx.code(table)?;
+    let (checker, span) =
+        (Checker { ctx, code: &code, index: code.index(index.id)? }, code.row_keys.span());
+    for chunk in keys.chunks(CHUNK_ROWS) {
+        // A rewrite of the table has moved its rows, and validated them.
+        let current = chunk.iter().filter(|key| span.contains(key)).cloned().collect();
+        let rows = checker.read(current).await?;
+        if let Some((row, other)) = checker.lock_and_search(&rows).await? {
+            return Err(checker.violation(
+                "conflicting key value violates",
+                row,
+                "existing key",
+                &other,
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Checks all rows of a table against a new index, which has been filled. No other transaction can write the table.
+///
+/// # Errors
+/// 23P01.
+pub(crate) async fn validate(
+    code: &Arc<TableCode>,
+    index: &IndexCode,
+    ctx: &ExecContext,
+) -> SqlResult<()> {
+    let checker = Checker { ctx, code, index };
+    let columns: Vec<usize> = index.columns().collect();
+    let mut cursor = Cursor::by_key_prefix(code, &[], ReadAt::Latest)?;
+    while let Some(page) = cursor.next(ctx, &columns, usize::MAX).await? {
+        for found in page {
+            let Some(values) = index.exclusion_key(&found.row, &ctx.eval())? else { continue };
+            let row = KeyedRow { key: found.key, values };
+            if let Some(other) = checker.conflict_of(&row, &|other| *other != row.key).await? {
+                return Err(checker.violation("could not create", &row, "key", &other));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn constraint(ctx: &ExecContext, (table, constraint): (Oid, Oid)) -> Option<&ConstraintDescriptor> {
+    ctx.catalog.table(table)?.constraint(constraint)
+}
+
+impl Checker<'_> {
+    /// Locks the intervals of `rows`. Returns the first that has a conflict, and the other row.
+    async fn lock_and_search<'r>(
+        &self,
+        rows: &'r [KeyedRow],
+    ) -> SqlResult<Option<(&'r KeyedRow, KeyedRow)>> {
+        let (txn, locks) = (&self.ctx.txn, self.locks_for(rows));
+        loop {
+            let before = txn.savepoint_of_locks();
+            locks.acquire(self.ctx).await?;
+            let Some((row, other)) = self.first_conflict(rows).await? else { return Ok(None) };
+            match txn.claim(from_ref(&other.key), LockMode::Unchanged, WaitPolicy::NoWait).await {
+                Ok(mut locked) => {
+                    let Some(LockedValue::Locked { value, .. }) = locked.pop() else {
+                        return Err(lock_refused());
+                    };
+                    let newest = self.keyed(other.key, value.as_deref())?;
+                    if let Some(other) =
+                        newest.filter(|own| own.values.conflicts_with(&row.values, self.index))
+                    {
+                        return Ok(Some((row, other)));
+                    }
+                }
+                Err(KvError::LockNotAvailable { .. }) => {
+                    // The transaction that changes the row may need the interval next.
+                    txn.release_since(before).await?;
+                    txn.claim(from_ref(&other.key), LockMode::Unchanged, self.ctx.wait()).await?;
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+
+    fn locks_for(&self, rows: &[KeyedRow]) -> IntervalLocks {
+        let txn = &self.ctx.txn;
+        let is_small = rows.len() <= INTERVAL_ROWS_MAX
+            && txn.buffered_bytes() <= INTERVAL_BYTES_MAX
+            && !txn.has_sent_ahead();
+        let mut locks = IntervalLocks::default();
+        for KeyedRow { values, .. } in rows {
+            let interval = values.interval.filter(|_| is_small).unwrap_or(Interval::ALL);
+            locks.add(&values.lock_keys(self.code, self.index), interval);
+        }
+        locks
+    }
+
+    /// A conflict between two of `rows` counts for the later one.
+    async fn first_conflict<'r>(
+        &self,
+        rows: &'r [KeyedRow],
+    ) -> SqlResult<Option<(&'r KeyedRow, KeyedRow)>> {
+        let positions: HashMap<&Key, usize> = rows.iter().map(|row| &row.key).zip(0..).collect();
+        for (at, row) in rows.iter().enumerate() {
+            let is_earlier = |other: &Key| positions.get(other).is_none_or(|own| *own < at);
+            if let Some(other) = self.conflict_of(row, &is_earlier).await? {
+                return Ok(Some((row, other)));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn conflict_of(
+        &self,
+        row: &KeyedRow,
+        counts: &(dyn Fn(&Key) -> bool + Sync),
+    ) -> SqlResult<Option<KeyedRow>> {
+        let (spans, kept) = (row.values.neighbors(self.code, self.index), Kept::new());
+        let found =
+            rows_in(spans, ReadAt::Latest, &kept, &mut Default::default(), self.ctx).await?;
+        let prefix = self.code.row_keys.span().start;
+        let keys: Vec<Key> = found
+            .iter()
+            .map(|(suffix, _)| [prefix.as_slice(), suffix].concat().into())
+            .filter(counts)
+            .collect();
+        for chunk in keys.chunks(CHUNK_ROWS) {
+            let mut others = self.read(chunk.to_vec()).await?.into_iter();
+            if let Some(other) =
+                others.find(|own| own.values.conflicts_with(&row.values, self.index))
+            {
+                return Ok(Some(other));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The newest versions of those rows that exist and can conflict.
+    async fn read(&self, keys: Vec<Key>) -> SqlResult<Vec<KeyedRow>> {
+        self.ctx.check_cancel()?;
+        let stored = self.ctx.txn.multi_get(&keys, ReadAt::Latest).await?;
+        keys.into_iter()
+            .zip(stored)
+            .filter_map(|(key, value)| self.keyed(key, value.as_deref()).transpose())
+            .collect()
+    }
+
+    fn keyed(&self, key: Key, stored: Option<&[u8]>) -> SqlResult<Option<KeyedRow>> {
+        let Some(stored) = stored else { return Ok(None) };
+        let row = self.code.decode(stored, &self.index.columns().collect::<Vec<_>>())?;
+        Ok(self.index.exclusion_key(&row, &self.ctx.eval())?.map(|values| KeyedRow { key, values }))
+    }
+
+    fn violation(
+        &self,
+        failure: &str,
+        row: &KeyedRow,
+        other_is: &str,
+        other: &KeyedRow,
+    ) -> SqlError {
+        let (table, name) = (&self.code.table, self.code.constraint_name(&self.index.index));
+        let [own, other] = [row, other].map(|row| self.key_text(&row.values));
+        SqlError::new("23P01", format!("{failure} exclusion constraint \"{name}\""))
+            .with_detail(format!("Key {own} conflicts with {other_is} {other}."))
+            .showing(table, table.ordinals(self.index.index.key_columns()))
+            .with_table(&self.code.schema_name, &table.name)
+            .with_constraint(name)
+    }
+
+    /// `(room, during)=(1, [1,5))`.
+    fn key_text(&self, key: &ExclusionKey) -> String {
+        let table = self.code.table.with_keys_of(&self.index.index);
+        let columns =
+            self.index.ordinals.iter().map(|ordinal| &table.columns[*ordinal]).zip(&key.values);
+        let (names, values): (Vec<&str>, Vec<String>) = columns
+            .map(|(column, value)| {
+                (
+                    column.name.as_str(),
+                    datum::text::to_string(value, &column.ty.ty, &self.ctx.types),
+                )
+            })
+            .unzip();
+        format!("({})=({})", names.join(", "), values.join(", "))
+    }
+}
