@@ -118,6 +118,22 @@ pub struct Guarantee {
     pub by_quorum: bool,
 }
 
+impl Guarantee {
+    /// Extends the receipt to a statement that has run as a part of this one.
+    pub fn cover(&mut self, nested: &Self) {
+        self.served = self.served.min(nested.served);
+        self.staleness = self.staleness.max(nested.staleness);
+        self.waited += nested.waited;
+        self.redirects += nested.redirects;
+        self.by_quorum &= nested.by_quorum;
+        for replica in &nested.replicas {
+            if !self.replicas.contains(replica) {
+                self.replicas.push(*replica);
+            }
+        }
+    }
+}
+
 impl fmt::Display for Guarantee {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let replicas: Vec<String> = self.replicas.iter().map(NodeId::to_string).collect();

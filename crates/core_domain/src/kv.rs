@@ -49,6 +49,17 @@ pub enum ReadAt {
 }
 
 impl ReadAt {
+    /// What it means in a statement with this snapshot, which may be [pinned](KvTransaction::pin_statement).
+    #[must_use]
+    pub fn within(self, snapshot: Option<Timestamp>, pinned: Option<SavepointId>) -> Self {
+        match (self, snapshot, pinned) {
+            (ReadAt::Snapshot, Some(snapshot), Some(SavepointId(mark))) => {
+                ReadAt::Earlier { snapshot, mark }
+            }
+            _ => self,
+        }
+    }
+
     /// Up to which place the transaction's own writes are seen.
     pub fn own_until(self) -> u64 {
         match self {
@@ -56,6 +67,19 @@ impl ReadAt {
             ReadAt::Snapshot | ReadAt::Latest | ReadAt::At(_) => u64::MAX,
         }
     }
+}
+
+/// What a statement reads by. A transaction returns to it after the statements of a routine.
+#[derive(Clone, Debug, Default)]
+pub struct StatementState {
+    pub snapshot: Option<Timestamp>,
+    /// Up to this savepoint, [`ReadAt::Snapshot`] sees the transaction's own writes.
+    pub pinned: Option<SavepointId>,
+    /// The snapshot may be read at any replica.
+    pub near: Option<ReadWish>,
+    /// Provisional writes on top of the snapshot.
+    pub hints: Option<Arc<crate::WriteBuffer>>,
+    pub guarantee: Guarantee,
 }
 
 /// A row lock's strength. Conflicts: see [`LockMode::conflicts_with`].
@@ -249,6 +273,15 @@ pub trait KvTransaction: Send + Sync {
     /// # Errors
     /// `Behind` if no replica gets as far as that.
     async fn begin_reading(&self, wish: &ReadWish, spans: &[Span]) -> KvResult<Timestamp>;
+
+    /// Hides all later writes of the transaction from the running statement's [`ReadAt::Snapshot`] reads, which become
+    /// [`ReadAt::Earlier`]. A second call in one statement changes nothing.
+    fn pin_statement(&self);
+
+    fn statement(&self) -> StatementState;
+
+    /// Goes on with an earlier statement.
+    fn resume_statement(&self, state: StatementState);
 
     /// From now on writes are provisional: nothing is locked, `lock` answers what is seen here, and the
     /// commit leaves a hint on this node and `copies` others. Returns the mode that the writes will have:

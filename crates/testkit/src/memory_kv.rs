@@ -21,8 +21,8 @@ use core_domain::{
     Clock, CommitReceipt, ConsistencyLevel, Guarantee, HandOff, IsolationLevel, Key, KvError,
     KvResult, KvStore, KvTransaction, LeftHint, LockMode, LockWait, LockedValue, NodeId,
     OtherWaits, PageBuilder, PointRead, Pushdown, PushdownDecoder, RangeId, ReadAt, ReadSet,
-    ReadWish, ReplicationMode, SavepointId, ScanOptions, ScanPage, Span, SpansPage, SystemClock,
-    Timestamp, TxnId, TxnOptions, TxnStatus, Value, WaitPolicy, WriteBuffer,
+    ReadWish, ReplicationMode, SavepointId, ScanOptions, ScanPage, Span, SpansPage, StatementState,
+    SystemClock, Timestamp, TxnId, TxnOptions, TxnStatus, Value, WaitPolicy, WriteBuffer,
 };
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -297,6 +297,7 @@ impl KvStore for MemoryKv {
             shared: self.shared.clone(),
             own: Mutex::new(Own {
                 snapshot: options.as_of,
+                pinned: None,
                 buffer: WriteBuffer::default(),
                 reads: ReadSet::default(),
                 fresh: Vec::new(),
@@ -413,6 +414,7 @@ impl KvStore for MemoryKv {
 
 struct Own {
     snapshot: Option<Timestamp>,
+    pinned: Option<SavepointId>,
     buffer: WriteBuffer,
     /// What a SERIALIZABLE transaction has read.
     reads: ReadSet,
@@ -423,6 +425,12 @@ struct Own {
     /// The newest version that a lock has found.
     newest_met: Timestamp,
     ended: bool,
+}
+
+impl Own {
+    fn in_statement(&self, at: ReadAt) -> ReadAt {
+        at.within(self.snapshot, self.pinned)
+    }
 }
 
 struct MemoryTransaction {
@@ -490,7 +498,7 @@ impl MemoryTransaction {
             Some(snapshot) => snapshot,
             None => self.shared.draw(&mut self.shared.state.lock()),
         };
-        own.snapshot = Some(snapshot);
+        (own.snapshot, own.pinned) = (Some(snapshot), None);
         own.waited = Duration::ZERO;
         snapshot
     }
@@ -662,8 +670,30 @@ impl KvTransaction for MemoryTransaction {
         Some(at)
     }
 
+    fn pin_statement(&self) {
+        let own = &mut *self.own.lock();
+        own.pinned.get_or_insert_with(|| own.buffer.savepoint());
+    }
+
+    fn statement(&self) -> StatementState {
+        let (guarantee, own) = (self.guarantee(), self.own.lock());
+        StatementState {
+            snapshot: own.snapshot,
+            pinned: own.pinned,
+            guarantee,
+            ..Default::default()
+        }
+    }
+
+    fn resume_statement(&self, state: StatementState) {
+        let mut own = self.own.lock();
+        own.snapshot = state.snapshot.or(own.snapshot);
+        (own.pinned, own.waited) = (state.pinned, state.guarantee.waited);
+    }
+
     async fn get(&self, key: &Key, at: ReadAt) -> KvResult<Option<Value>> {
         self.alive()?;
+        let at = self.own.lock().in_statement(at);
         if let Some(write) = self.own.lock().buffer.get_until(key, at.own_until()) {
             return Ok(write.clone());
         }
@@ -736,7 +766,12 @@ impl KvTransaction for MemoryTransaction {
         let state = self.shared.state.lock();
         state.refuse_old(at)?;
         let page = state.scan_spans(spans, &options, pushdown.as_deref(), at);
-        let page = own.buffer.merge_spans(spans, &options, page, options.read_at.own_until());
+        let page = own.buffer.merge_spans(
+            spans,
+            &options,
+            page,
+            own.in_statement(options.read_at).own_until(),
+        );
         page.covered(spans, options.reverse).for_each(|span| self.note(&mut own, &state, span, at));
         Ok(page)
     }

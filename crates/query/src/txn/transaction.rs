@@ -24,7 +24,8 @@ use core_domain::{
     CommitReceipt, ConsistencyLevel, Guarantee, IsolationLevel, Key, KvError, KvResult,
     KvTransaction, LeftHint, LockMode, LockedValue, NodeId, PointRead, Pushdown, RangeId, ReadAt,
     ReadSet, ReadSpan, ReadWish, ReplicationMode, SavepointId, ScanOptions, ScanPage, Seen, Span,
-    SpansPage, Timestamp, TxnId, TxnOptions, TxnStatus, Value, WaitLimit, WaitPolicy, WriteBuffer,
+    SpansPage, StatementState, Timestamp, TxnId, TxnOptions, TxnStatus, Value, WaitLimit,
+    WaitPolicy, WriteBuffer,
 };
 use hashbrown::HashMap;
 use parking_lot::Mutex;
@@ -68,6 +69,8 @@ pub(crate) struct Transaction {
 
 pub(crate) struct TxnState {
     pub snapshot: Option<Timestamp>,
+    /// See [`KvTransaction::pin_statement`].
+    pinned: Option<SavepointId>,
     pub buffer: WriteBuffer,
     pub locked: HashMap<Key, HeldLock>,
     /// What was asked for since there have been savepoints, oldest first.
@@ -130,6 +133,7 @@ impl Transaction {
             turn: tokio::sync::Mutex::default(),
             state: Mutex::new(TxnState {
                 snapshot: options.as_of,
+                pinned: None,
                 buffer: WriteBuffer::default(),
                 locked: HashMap::new(),
                 lock_steps: Vec::new(),
@@ -407,6 +411,18 @@ impl KvTransaction for Transaction {
         self.start_writing().await
     }
 
+    fn pin_statement(&self) {
+        self.state.lock().pin_statement();
+    }
+
+    fn statement(&self) -> StatementState {
+        self.state.lock().statement()
+    }
+
+    fn resume_statement(&self, state: StatementState) {
+        self.state.lock().resume_statement(state);
+    }
+
     fn try_get(&self, key: &Key) -> Option<PointRead> {
         self.get_at_once(key)
     }
@@ -425,6 +441,7 @@ impl KvTransaction for Transaction {
 
     async fn get(&self, key: &Key, at: ReadAt) -> KvResult<Option<Value>> {
         self.running()?;
+        let at = self.in_statement(at);
         if let Some(own) = self.state.lock().buffer.get_until(key, at.own_until()) {
             return Ok(own.clone());
         }
@@ -443,6 +460,7 @@ impl KvTransaction for Transaction {
 
     async fn multi_get(&self, keys: &[Key], at: ReadAt) -> KvResult<Vec<Option<Value>>> {
         self.running()?;
+        let at = self.in_statement(at);
         let own: Vec<Option<Option<Value>>> = {
             let state = self.state.lock();
             keys.iter().map(|key| state.buffer.get_until(key, at.own_until()).cloned()).collect()
@@ -530,6 +548,7 @@ impl KvTransaction for Transaction {
         if spans.is_empty() {
             return Ok(SpansPage::default());
         }
+        let options = ScanOptions { read_at: self.in_statement(options.read_at), ..options };
         let at = self.timestamp(options.read_at).await?;
         let mut page = self.read_page(spans, &options, pushdown, at).await?;
         if let Some(hints) = self.hints() {

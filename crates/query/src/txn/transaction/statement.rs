@@ -6,10 +6,10 @@
 //! causal, eventual   what the replicas here serve together, provisional writes on top; or else as a strong one
 //! ```
 
-use super::Transaction;
+use super::{Transaction, TxnState};
 use core_domain::{
     ConsistencyLevel, Guarantee, IsolationLevel, KvError, KvResult, KvTransaction, ReadAt,
-    ReadWish, Span, Timestamp, TxnId, WriteBuffer,
+    ReadWish, Span, StatementState, Timestamp, TxnId, WriteBuffer,
 };
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -77,7 +77,7 @@ impl Transaction {
                 state.held = Some(self.shared.snapshots.hold_past(snapshot));
             }
         }
-        state.snapshot = Some(snapshot);
+        (state.snapshot, state.pinned) = (Some(snapshot), None);
         state.near = Some(*wish);
         if kept.is_none() {
             state.hints = hints;
@@ -140,6 +140,11 @@ impl Transaction {
         }
     }
 
+    pub(super) fn in_statement(&self, at: ReadAt) -> ReadAt {
+        let state = self.state.lock();
+        at.within(state.snapshot, state.pinned)
+    }
+
     async fn draw_snapshot(&self) -> KvResult<Timestamp> {
         self.shared.oracle.draw_by(self.is_by_quorum()).await
     }
@@ -157,7 +162,7 @@ impl Transaction {
             state.by_quorum = by_quorum;
             state.hints = None;
         }
-        state.snapshot = Some(snapshot);
+        (state.snapshot, state.pinned) = (Some(snapshot), None);
         // What is closed is the same at every replica.
         let is_near = self.options.as_of.is_some() && !by_quorum;
         state.near = is_near.then(ReadWish::default);
@@ -183,5 +188,33 @@ impl Transaction {
             true => self.state.lock().snapshot,
             false => self.options.as_of,
         }
+    }
+}
+
+impl TxnState {
+    /// Like a savepoint, it keeps writes in the buffer for as long as they fit: those that are sent cannot be hidden.
+    pub(super) fn pin_statement(&mut self) {
+        if self.pinned.is_none() {
+            self.pinned = Some(self.buffer.savepoint());
+            self.may_return_to = self.pinned;
+        }
+    }
+
+    pub(super) fn statement(&self) -> StatementState {
+        StatementState {
+            snapshot: self.snapshot,
+            pinned: self.pinned,
+            near: self.near,
+            hints: self.hints.clone(),
+            guarantee: self.guarantee.clone(),
+        }
+    }
+
+    pub(super) fn resume_statement(&mut self, state: StatementState) {
+        self.snapshot = state.snapshot.or(self.snapshot);
+        self.pinned = state.pinned;
+        self.near = state.near;
+        self.hints = state.hints;
+        self.guarantee = state.guarantee;
     }
 }
