@@ -1,6 +1,8 @@
 //! The one error of this crate, in the fields that reach the client.
 
 use datum::{Datum, DatumError};
+use std::any::Any;
+use std::sync::Arc;
 
 pub type Result<T, E = ExprError> = std::result::Result<T, E>;
 pub type EvalResult = Result<Datum>;
@@ -18,7 +20,20 @@ pub struct Fields {
     pub hint: Option<String>,
     /// Character in the statement's text, from one.
     pub position: Option<u32>,
+    /// The error of a routine, with the fields that this crate does not know.
+    pub original: Option<Original>,
 }
+
+#[derive(Debug, Clone)]
+pub struct Original(pub Arc<dyn Any + Send + Sync>);
+
+impl PartialEq for Original {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Eq for Original {}
 
 impl std::ops::Deref for ExprError {
     type Target = Fields;
@@ -42,6 +57,7 @@ impl ExprError {
             detail: None,
             hint: None,
             position: None,
+            original: None,
         }))
     }
 
@@ -52,6 +68,12 @@ impl ExprError {
 
     pub fn with_hint(mut self, hint: impl Into<String>) -> Self {
         self.0.hint = Some(hint.into());
+        self
+    }
+
+    #[must_use]
+    pub fn with_original(mut self, original: impl Any + Send + Sync) -> Self {
+        self.0.original = Some(Original(Arc::new(original)));
         self
     }
 

@@ -133,7 +133,10 @@ impl Expr {
         {
             return;
         }
-        if !self.is_row_independent() || self.volatility() != Volatility::Immutable {
+        if !self.is_row_independent()
+            || self.volatility() != Volatility::Immutable
+            || self.calls_routine()
+        {
             return;
         }
         if let Ok(value) = self.eval(&[], ctx) {

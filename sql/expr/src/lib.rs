@@ -19,6 +19,7 @@
 //! regex/          regular expressions              ctype.rs       letters and their cases
 //! aggregates/     accumulators                     window.rs      window functions over one partition
 //! work.rs         cancellation of long loops       same.rs        when two expressions are the same
+//! routine_call.rs calls of user-defined functions and aggregates
 //! defined/        enums, composite types and domains
 //! value_set.rs    long IN lists as hash sets       print.rs       Expr as SQL text
 //! jsonpath/       SQL/JSON paths over jsonb        routines.rs    functions by oid and name: regproc
@@ -45,6 +46,7 @@ pub mod print;
 mod regex;
 pub mod registry;
 pub mod resolve;
+mod routine_call;
 pub mod routines;
 mod same;
 pub mod session_facts;
@@ -61,6 +63,7 @@ pub use ctype::Ctype;
 pub use error::{EvalResult, ExprError, Result};
 pub use evaluate::number_key;
 pub use functions::sets::Integers;
+pub use functions::{search, trigram};
 pub use registry::{
     AggregateDef, ArgPattern, BoundFunction, FuncRef, FunctionDef, FunctionKind, Invocation,
     Kernel, RecordShape, Volatility,
@@ -69,6 +72,7 @@ pub use resolve::{
     AggregateCall, CallOptions, CoercionContext, ParamTypes, ResolvedCall, Resolver, SetCall,
     WindowCall,
 };
+pub use routine_call::{AggregateSteps, BoundRoutine, RoutineForm};
 pub use same::is_identical;
 pub use session_facts::{NoSession, SessionFacts};
 pub use tree::{BoolTest, Comparison, Expr, Position, Subscript};

@@ -68,6 +68,8 @@ pub enum ArgPattern {
     /// As `AnyElement`, but arguments are brought to their common type.
     AnyCompatible,
     AnyCompatibleArray,
+    AnyCompatibleNonArray,
+    AnyCompatibleRange,
 }
 
 impl ArgPattern {
@@ -86,6 +88,8 @@ impl fmt::Display for ArgPattern {
             Self::AnyNonArray => f.write_str("anynonarray"),
             Self::AnyRange => f.write_str("anyrange"),
             Self::AnyEnum => f.write_str("anyenum"),
+            Self::AnyCompatibleNonArray => f.write_str("anycompatiblenonarray"),
+            Self::AnyCompatibleRange => f.write_str("anycompatiblerange"),
             Self::AnyCompatible => f.write_str("anycompatible"),
             Self::AnyCompatibleArray => f.write_str("anycompatiblearray"),
         }
@@ -237,6 +241,8 @@ pub struct BoundFunction {
     pub variadic_array: bool,
     /// Set functions: the columns of a row.
     pub columns: Vec<(Arc<str>, ColumnType)>,
+    /// For a routine of the catalog. `def` is then a stand-in.
+    pub routine: Option<Arc<crate::BoundRoutine>>,
 }
 
 impl BoundFunction {

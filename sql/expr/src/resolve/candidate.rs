@@ -8,18 +8,19 @@ use datum::{Category, SqlType};
 
 /// An overload with its declared arguments stretched to the number of actual ones.
 #[derive(Clone)]
-pub(super) struct Candidate {
-    pub def: &'static FunctionDef,
+pub(super) struct Candidate<D = &'static FunctionDef> {
+    pub def: D,
+    pub is_variadic: bool,
     pub args: Vec<ArgPattern>,
 }
 
-pub(super) enum Choice {
-    One(Candidate),
+pub(super) enum Choice<D> {
+    One(Candidate<D>),
     None,
     Ambiguous,
 }
 
-impl Candidate {
+impl<D> Candidate<D> {
     fn is_exact(&self, types: &[SqlType]) -> bool {
         is_exact(&self.args, types)
     }
@@ -46,7 +47,11 @@ pub(super) fn can_coerce(from: &SqlType, to: &SqlType) -> bool {
 
 /// The overload that these types mean. `assume_same` is the rule for operators: an unknown operand is first
 /// tried as the type of the other one.
-pub(super) fn choose(candidates: Vec<Candidate>, types: &[SqlType], assume_same: bool) -> Choice {
+pub(super) fn choose<D: Clone>(
+    candidates: Vec<Candidate<D>>,
+    types: &[SqlType],
+    assume_same: bool,
+) -> Choice<D> {
     if let Some(exact) = candidates.iter().find(|candidate| candidate.is_exact(types)) {
         return Choice::One(exact.clone());
     }
@@ -59,14 +64,14 @@ pub(super) fn choose(candidates: Vec<Candidate>, types: &[SqlType], assume_same:
             return Choice::One(exact.clone());
         }
     }
-    let mut left: Vec<Candidate> =
+    let mut left: Vec<Candidate<D>> =
         candidates.into_iter().filter(|candidate| candidate.accepts(types)).collect();
     if left.is_empty() {
         return Choice::None;
     }
     // A fixed signature hides a variadic one that it matches.
-    if left.len() > 1 && left.iter().any(|candidate| !candidate.def.variadic) {
-        left.retain(|candidate| !candidate.def.variadic);
+    if left.len() > 1 && left.iter().any(|candidate| !candidate.is_variadic) {
+        left.retain(|candidate| !candidate.is_variadic);
     }
     keep_best(&mut left, |candidate| {
         zip(candidate, types).filter(|(arg, ty)| is_type(arg, ty)).count()
@@ -95,7 +100,7 @@ pub(super) fn choose(candidates: Vec<Candidate>, types: &[SqlType], assume_same:
 
 /// Unknown literals look like strings if any candidate takes one there; else they must agree on a category. Failing
 /// that, they are taken to be of the type that all known arguments have.
-fn narrow_by_unknowns(left: &mut Vec<Candidate>, types: &[SqlType]) {
+fn narrow_by_unknowns<D: Clone>(left: &mut Vec<Candidate<D>>, types: &[SqlType]) {
     let mut slots: Vec<(usize, Category, bool)> = Vec::new();
     let mut conflict = false;
     for (index, _) in types.iter().enumerate().filter(|(_, ty)| **ty == SqlType::Unknown) {
@@ -126,7 +131,7 @@ fn narrow_by_unknowns(left: &mut Vec<Candidate>, types: &[SqlType]) {
         slots.push((index, category.unwrap_or(Category::Unknown), preferred));
     }
     if !conflict {
-        let kept: Vec<Candidate> = left
+        let kept: Vec<Candidate<D>> = left
             .iter()
             .filter(|candidate| {
                 slots.iter().all(|(index, category, preferred)| {
@@ -148,7 +153,7 @@ fn narrow_by_unknowns(left: &mut Vec<Candidate>, types: &[SqlType]) {
         && known.all(|ty| ty == first)
     {
         let assumed: Vec<SqlType> = vec![first.clone(); types.len()];
-        let fitting: Vec<Candidate> =
+        let fitting: Vec<Candidate<D>> =
             left.iter().filter(|candidate| candidate.accepts(&assumed)).cloned().collect();
         if fitting.len() == 1 {
             *left = fitting;
@@ -156,13 +161,13 @@ fn narrow_by_unknowns(left: &mut Vec<Candidate>, types: &[SqlType]) {
     }
 }
 
-fn keep_best(left: &mut Vec<Candidate>, score: impl Fn(&Candidate) -> usize) {
+fn keep_best<D>(left: &mut Vec<Candidate<D>>, score: impl Fn(&Candidate<D>) -> usize) {
     let best = left.iter().map(&score).max().unwrap_or(0);
     left.retain(|candidate| score(candidate) == best);
 }
 
-fn zip<'a>(
-    candidate: &'a Candidate,
+fn zip<'a, D>(
+    candidate: &'a Candidate<D>,
     types: &'a [SqlType],
 ) -> impl Iterator<Item = (&'a ArgPattern, &'a SqlType)> {
     candidate.args.iter().zip(types)

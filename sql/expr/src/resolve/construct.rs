@@ -352,6 +352,9 @@ impl Resolver<'_> {
         if *array.sql_type() == SqlType::Jsonb {
             return self.jsonb_subscript(array, subscripts, position);
         }
+        if *array.sql_type() == SqlType::Hstore {
+            return self.hstore_subscript(array, &subscripts, position);
+        }
         if let (SqlType::Name, [Subscript::Index(index)]) =
             (array.sql_type(), subscripts.as_slice())
         {

@@ -40,17 +40,7 @@ impl Resolver<'_> {
         let candidate = match choose(candidates, &types, false) {
             Choice::One(candidate) => candidate,
             Choice::None => return Err(self.missing(name, &given, options)),
-            Choice::Ambiguous => {
-                return Err(ExprError::new(
-                    "42725",
-                    format!("function {name}({}) is not unique", type_names(&given)),
-                )
-                .with_hint(
-                    "Could not choose a best candidate function. \
-                     You might need to add explicit type casts.",
-                )
-                .at(options.position));
-            }
+            Choice::Ambiguous => return Err(not_unique(name, &given, options)),
         };
         self.bind_call(candidate, given, &types, options)
     }
@@ -147,6 +137,7 @@ impl Resolver<'_> {
             _ => -1,
         };
         let bound = Arc::new(BoundFunction {
+            routine: None,
             def: FuncRef(def),
             arg_types,
             result_shape: shape.filter(|_| ty == SqlType::Record),
@@ -214,7 +205,8 @@ impl Resolver<'_> {
         cast.map(Some).map_err(|error| error.at(options.position))
     }
 
-    fn missing(&self, name: &str, args: &[Expr], options: &CallOptions) -> ExprError {
+    /// The error for a call that no function fits.
+    pub fn missing(&self, name: &str, args: &[Expr], options: &CallOptions) -> ExprError {
         if UNSUPPORTED.split_whitespace().any(|known| known == name) {
             let error = ExprError::unsupported(format!("function {name}"));
             return error.at(options.position);
@@ -232,9 +224,21 @@ impl Resolver<'_> {
     }
 }
 
+pub(super) fn not_unique(name: &str, args: &[Expr], options: &CallOptions) -> ExprError {
+    ExprError::new("42725", format!("function {name}({}) is not unique", type_names(args)))
+        .with_hint(
+            "Could not choose a best candidate function. You might need to add explicit type casts.",
+        )
+        .at(options.position)
+}
+
 /// Overloads that can take so many arguments, and the arguments in their order with defaults filled in. Named
 /// notation could order them differently per overload; none here do.
-fn candidates(name: &str, args: Vec<Expr>, options: &CallOptions) -> (Vec<Expr>, Vec<Candidate>) {
+pub(super) fn candidates(
+    name: &str,
+    args: Vec<Expr>,
+    options: &CallOptions,
+) -> (Vec<Expr>, Vec<Candidate>) {
     let mut given: Option<Vec<Expr>> = None;
     let mut candidates = Vec::new();
     for def in registry::functions(name) {
@@ -242,7 +246,11 @@ fn candidates(name: &str, args: Vec<Expr>, options: &CallOptions) -> (Vec<Expr>,
         if given.as_ref().is_some_and(|first| first.len() != arranged.len()) {
             continue;
         }
-        candidates.push(Candidate { def, args: stretch(def, arranged.len(), options.variadic) });
+        candidates.push(Candidate {
+            def,
+            is_variadic: def.variadic,
+            args: stretch(def, arranged.len(), options.variadic),
+        });
         given.get_or_insert(arranged);
     }
     (given.unwrap_or(args), candidates)

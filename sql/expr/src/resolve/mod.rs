@@ -18,7 +18,10 @@ mod common_type;
 mod construct;
 mod function;
 mod operator;
+mod overload;
 mod polymorphic;
+
+pub use overload::{Overload, OverloadParameter, Placement};
 
 use crate::context::EvalContext;
 use crate::error::{ExprError, Result};
@@ -249,7 +252,7 @@ impl SetCall {
     #[must_use]
     pub fn with_columns(mut self, columns: Vec<(Arc<str>, ColumnType)>) -> Self {
         let mut bound = (*self.bound).clone();
-        bound.columns = columns;
+        bound.set_columns(columns);
         self.bound = Arc::new(bound);
         self
     }

@@ -48,7 +48,8 @@ impl Resolver<'_> {
             .map_or(all, std::slice::from_ref)
             .iter()
             .filter(|def| def.args.len() == types.len())
-            .map(|def| Candidate { def, args: def.args.clone() })
+            .filter(|def| crate::functions::hstore::is_candidate(def, types))
+            .map(|def| Candidate { def, is_variadic: def.variadic, args: def.args.clone() })
             .collect();
         let describe = || match types {
             [left, right] => format!("{} {symbol} {}", left.name(), right.name()),
@@ -92,6 +93,7 @@ impl Resolver<'_> {
             .collect::<Result<Vec<_>>>()?;
         let ty = concrete(&candidate.def.returns, &SqlType::Unknown)?;
         Ok(Arc::new(BoundFunction {
+            routine: None,
             def: FuncRef(candidate.def),
             arg_types,
             ctype: crate::Ctype::default(),

@@ -14,6 +14,7 @@ pub(super) struct Binding {
     range: Option<SqlType>,
     /// The common type of `anycompatible`.
     pub compatible: Option<SqlType>,
+    compatible_range: Option<SqlType>,
 }
 
 /// Whether actual types fit declared ones; unknown fits everything.
@@ -43,7 +44,17 @@ pub(super) fn bind(args: &[ArgPattern], types: &[SqlType]) -> Option<Binding> {
                 agree(&mut binding.range, ty)?;
             }
             ArgPattern::AnyArray => agree(&mut binding.element, &ty.element_type()?)?,
-            ArgPattern::AnyCompatible => compatible.push(ty.clone()),
+            ArgPattern::AnyCompatibleNonArray if ty.is_array() => return None,
+            ArgPattern::AnyCompatible | ArgPattern::AnyCompatibleNonArray => {
+                compatible.push(ty.clone())
+            }
+            ArgPattern::AnyCompatibleRange => {
+                let SqlType::Range(range) = ty else { return None };
+                agree(&mut binding.compatible_range, ty)?;
+                // A range cannot be converted, so its element type must be the common one.
+                binding.compatible = Some(range.element());
+                compatible.push(range.element());
+            }
             ArgPattern::AnyCompatibleArray => compatible.push(ty.element_type()?),
         }
     }
@@ -59,7 +70,7 @@ pub(super) fn bind(args: &[ArgPattern], types: &[SqlType]) -> Option<Binding> {
         if common.is_array() && args.contains(&ArgPattern::AnyCompatibleArray) {
             return None;
         }
-        binding.compatible = Some(common);
+        agree(&mut binding.compatible, &common)?;
     }
     Some(binding)
 }
@@ -91,7 +102,10 @@ impl Binding {
                 _ => self.element.clone().map(SqlType::array_of),
             },
             ArgPattern::AnyRange => self.range.clone(),
-            ArgPattern::AnyCompatible => self.compatible.clone(),
+            ArgPattern::AnyCompatible | ArgPattern::AnyCompatibleNonArray => {
+                self.compatible.clone()
+            }
+            ArgPattern::AnyCompatibleRange => self.compatible_range.clone(),
             ArgPattern::AnyCompatibleArray => self.compatible.clone().map(SqlType::array_of),
         }
     }

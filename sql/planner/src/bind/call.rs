@@ -34,7 +34,7 @@ impl Binder<'_> {
         let name = call.name.name().to_string();
         match bound {
             Bound::Expr(expr) => Ok(expr),
-            Bound::Resolved(ResolvedCall::Scalar(expr)) => {
+            Bound::Resolved(ResolvedCall::Scalar(expr), _) => {
                 if call.over.is_some() {
                     let message = format!(
                         "OVER specified, but {name} is not a window function nor an aggregate function"
@@ -46,7 +46,7 @@ impl Binder<'_> {
                 let func = func.clone();
                 self.check_row_from_json(expr, &func)
             }
-            Bound::Resolved(ResolvedCall::Aggregate(aggregate)) => {
+            Bound::Resolved(ResolvedCall::Aggregate(aggregate), _) => {
                 let filter_and_order = self.aggregate_clauses(call)?;
                 let (order, filter) = filter_and_order;
                 let direct = match &aggregate.bound.def.0.kind {
@@ -88,14 +88,14 @@ impl Binder<'_> {
                     None => self.aggregate(aggregate, pos),
                 }
             }
-            Bound::Resolved(ResolvedCall::Window(window)) => match &call.over {
+            Bound::Resolved(ResolvedCall::Window(window), _) => match &call.over {
                 Some(over) => self.window_call(window, over, pos),
                 None => {
                     let message = format!("window function {name} requires an OVER clause");
                     Err(PlanError::new("42809", message).at(at))
                 }
             },
-            Bound::Resolved(ResolvedCall::Set(set)) => {
+            Bound::Resolved(ResolvedCall::Set(set), _) => {
                 let clause = self.level().clause;
                 if !clause.allows_sets() || self.level().in_aggregate {
                     let clause = if self.level().in_aggregate { Clause::Aggregate } else { clause };
@@ -117,7 +117,10 @@ impl Binder<'_> {
     /// The function behind a call and its bound arguments.
     pub(crate) fn resolve_call(&mut self, call: &Call, name: &str, pos: Pos) -> Result<Bound> {
         let at = self.at(pos);
-        self.check_function_schema(call, pos)?;
+        let routines = self.routines_for(call)?;
+        if routines.is_empty() {
+            self.check_function_schema(call, pos)?;
+        }
         self.notifies |= name == "pg_notify";
         self.acts_until_end |= matches!(
             name,
@@ -136,7 +139,9 @@ impl Binder<'_> {
         if let ("pg_collation_for", [arg]) = (name, call.args.as_slice()) {
             return self.collation_for(&arg.value).map(Bound::Expr);
         }
-        let aggregate = Resolver::is_aggregate(name) && call.over.is_none();
+        let is_aggregate =
+            Resolver::is_aggregate(name) || routines.iter().any(|own| own.aggregate().is_some());
+        let aggregate = is_aggregate && call.over.is_none();
         let was = self.level().in_aggregate;
         self.level().in_aggregate |= aggregate;
         let args = self.collated(|b| b.call_args(&call.args));
@@ -153,13 +158,21 @@ impl Binder<'_> {
             position: at,
         };
         args.extend(within);
-        if call.star && !Resolver::is_aggregate(name) && !Resolver::is_window_only(name) {
+        if call.star && !is_aggregate && !Resolver::is_window_only(name) {
             let message = format!("{name}(*) specified, but {name} is not an aggregate function");
             return Err(self.error("42809", message, pos));
         }
         if args.is_empty() && !call.star && name == "count" {
             let message = "count(*) must be used to call a parameterless aggregate function";
             return Err(self.error("42809", message, pos));
+        }
+        if !routines.is_empty() {
+            if let Some(resolved) = self.resolve_routine(call, &routines, &args, &options, pos)? {
+                return Ok(resolved);
+            }
+            if self.check_function_schema(call, pos).is_err() {
+                return Err(self.resolver.missing(&call.name.to_string(), &args, &options).into());
+            }
         }
         match self.resolver.resolve_function(name, args, &options) {
             Ok(mut resolved) => {
@@ -168,7 +181,7 @@ impl Binder<'_> {
                 {
                     self.tell_function(func, &collation)?;
                 }
-                Ok(Bound::Resolved(resolved))
+                Ok(Bound::Resolved(resolved, None))
             }
             Err(error) => {
                 let mut error = PlanError::from(error).at(at);
@@ -180,7 +193,7 @@ impl Binder<'_> {
         }
     }
 
-    fn check_function_schema(&self, call: &Call, pos: Pos) -> Result<()> {
+    pub(super) fn check_function_schema(&self, call: &Call, pos: Pos) -> Result<()> {
         match self.finds_extension_function(&call.name) {
             Some(true) => return Ok(()),
             Some(false) => {
@@ -210,12 +223,27 @@ impl Binder<'_> {
         }
     }
 
-    fn call_args(&mut self, args: &[Arg]) -> Result<(Vec<Expr>, Vec<Option<String>>)> {
+    pub(super) fn call_args(&mut self, args: &[Arg]) -> Result<(Vec<Expr>, Vec<Option<String>>)> {
         let mut bound = Vec::with_capacity(args.len());
-        let mut names = Vec::with_capacity(args.len());
+        let mut names: Vec<Option<String>> = Vec::with_capacity(args.len());
         for arg in args {
+            let name = arg.name.as_ref().map(|name| name.name.clone());
+            if name.is_none() && names.last().is_some_and(Option::is_some) {
+                return Err(self.error(
+                    "42601",
+                    "positional argument cannot follow named argument",
+                    arg.value.pos,
+                ));
+            }
+            if let Some(twice) = name.as_ref().filter(|_| names.contains(&name)) {
+                return Err(self.error(
+                    "42601",
+                    format!("argument name \"{twice}\" used more than once"),
+                    arg.value.pos,
+                ));
+            }
             bound.push(self.expr(&arg.value)?);
-            names.push(arg.name.as_ref().map(|n| n.name.clone()));
+            names.push(name);
         }
         if names.iter().all(Option::is_none) {
             names.clear();
@@ -426,7 +454,8 @@ impl Binder<'_> {
 pub(crate) enum Bound {
     /// COALESCE and its kind.
     Expr(Expr),
-    Resolved(ResolvedCall),
+    /// With the name of a routine's only OUT parameter, which its column has in FROM.
+    Resolved(ResolvedCall, Option<String>),
 }
 
 /// One column, or a record of several.

@@ -55,11 +55,11 @@ impl Binder<'_> {
                 &SqlType::Bit.into(),
                 expr::CoercionContext::Implicit,
             )?),
-            ExprKind::Param(number) => Ok(self.resolver.params.reference(*number as usize, at)?),
-            ExprKind::Column(parts) => self.column_or_field(parts, ast.pos),
+            ExprKind::Param(number) => self.parameter(*number as usize, ast.pos),
+            ExprKind::Column(parts) => self.column_or_variable(parts, ast.pos),
             ExprKind::Star(parts) => match self.whole_row(parts) {
                 Some(row) => Ok(row),
-                None => Err(self.no_table(parts)),
+                None => self.variable(parts)?.ok_or_else(|| self.no_table(parts)),
             },
             ExprKind::Field(inner, name) => {
                 let (record, collation) = self.collated(|b| b.expr(inner))?;
@@ -185,21 +185,15 @@ impl Binder<'_> {
         }
     }
 
-    /// `a.b` is a column; failing that, `a` may be a composite column with field `b`, and `f(t)` may
-    /// be written `t.f`.
-    fn column_or_field(&mut self, parts: &[crate::ast::Ident], _pos: Pos) -> Result<Expr> {
-        self.column(parts)
-    }
-
     pub(super) fn row_fields(&mut self, fields: &[Ast]) -> Result<Vec<Expr>> {
         let mut bound = Vec::with_capacity(fields.len());
         let mut collations = Vec::with_capacity(fields.len());
         for field in fields {
             match &field.kind {
                 // ROW(t.*) has the table's columns as fields.
-                ExprKind::Star(parts) => {
-                    let (found, row) = self.collated(|b| Ok(b.table_fields(parts)))?;
-                    let (fields, ..) = found.ok_or_else(|| self.no_table(parts))?;
+                ExprKind::Star(_) | ExprKind::FieldStar(_)
+                    if let (Some(fields), row) = self.collated(|b| b.expand_star(field))? =>
+                {
                     collations.extend((0..fields.len()).map(|at| self.field_collation(&row, at)));
                     bound.extend(fields);
                 }
@@ -233,7 +227,10 @@ impl Binder<'_> {
         right: Expr,
     ) -> Result<Expr> {
         let at = self.at(op.pos);
-        Ok(self.resolver.resolve_operator(&op.name, left, right, Position(at))?)
+        let call = self.resolver.resolve_operator(&op.name, left, right, Position(at))?;
+        let Expr::Call { func, .. } = &call else { return Ok(call) };
+        let func = func.clone();
+        self.check_row_from_json(call, &func)
     }
 
     fn binary(&mut self, op: &Operator, left: &Ast, right: &Ast) -> Result<Expr> {

@@ -1,6 +1,7 @@
 //! Functions in FROM. A result of a composite type becomes one column for each of its fields.
 
 use super::Binder;
+use super::call::Bound;
 use super::from::{Source, lateral_apply, one_row, virtual_scan};
 use super::scope::{Clause, Scope};
 use crate::ast::{Call, ColumnDefItem, Expr as Ast, ExprKind, Ident, Pos, TableAlias};
@@ -100,6 +101,16 @@ impl Binder<'_> {
             let field = Field::new("ordinality", ColumnType::plain(SqlType::Int8));
             outputs.push(Output { field, parts: None });
         }
+        if let ([TableFunctionCall { source: TableFunctionSource::Set(call), .. }], false) =
+            (&functions[..], ordinality)
+        {
+            let shown = |own: &Output| own.parts.clone().unwrap_or_else(|| vec![own.field.clone()]);
+            if let Some(rel) =
+                self.inline_set(call, &Vec::from_iter(outputs.iter().flat_map(shown)))?
+            {
+                return Ok((rel, names_alone));
+            }
+        }
         let fields = outputs.iter().map(|output| output.field.clone()).collect();
         let makers =
             functions.iter().flat_map(|call| std::iter::repeat_n(function_of(call), call.width));
@@ -122,20 +133,35 @@ impl Binder<'_> {
         };
         let at = self.at(ast.pos);
         let function = call.name.name().to_string();
-        let set = match self.resolve_call(call, &function, ast.pos)? {
-            super::call::Bound::Expr(expr)
-            | super::call::Bound::Resolved(ResolvedCall::Scalar(expr)) => {
+        let (bound, output_name) = match self.resolve_call(call, &function, ast.pos)? {
+            Bound::Resolved(call, name) => (call, name),
+            Bound::Expr(expr) => (ResolvedCall::Scalar(expr), None),
+        };
+        let name = output_name.clone().unwrap_or(name);
+        if let ResolvedCall::Scalar(Expr::Call { func, .. })
+        | ResolvedCall::Set(expr::SetCall { bound: func, .. }) = &bound
+            && let Some(problem) =
+                func.routine.as_ref().and_then(|own| list_problem(own, definitions))
+        {
+            return Err(self.error(
+                "42601",
+                format!("a column definition list is {problem}"),
+                ast.pos,
+            ));
+        }
+        let set = match bound {
+            ResolvedCall::Scalar(expr) => {
                 let expr = self.resolver.default_unknown(expr)?;
                 if definitions.is_empty() {
                     return Ok(scalar_source(expr, name));
                 }
                 return self.record_source(expr, name, definitions, ast.pos);
             }
-            super::call::Bound::Resolved(ResolvedCall::Set(set)) => set,
-            super::call::Bound::Resolved(ResolvedCall::Aggregate(_)) => {
+            ResolvedCall::Set(set) => set,
+            ResolvedCall::Aggregate(_) => {
                 return Err(self.refuse("aggregate functions", "42803", Clause::From, ast.pos));
             }
-            super::call::Bound::Resolved(ResolvedCall::Window(_)) => {
+            ResolvedCall::Window(_) => {
                 return Err(self.refuse("window functions", "42P20", Clause::From, ast.pos));
             }
         };
@@ -154,7 +180,7 @@ impl Binder<'_> {
         };
         let is_one_value = set.bound.columns.len() == 1 && set.bound.ty.ty != SqlType::Record;
         let output = |(name, ty): &(Arc<str>, ColumnType)| Output {
-            field: Field::new(&**name, ty.clone()),
+            field: Field::new(output_name.as_deref().unwrap_or(name), ty.clone()),
             parts: fields_of(&ty.ty).filter(|_| is_one_value),
         };
         let columns: Vec<Output> = set.bound.columns.iter().map(output).collect();
@@ -181,8 +207,10 @@ impl Binder<'_> {
         let columns = self.defined_columns(definitions)?;
         let parts = columns.iter().map(|(name, ty)| Field::new(&**name, ty.clone())).collect();
         match &mut expr {
-            Expr::Call { func, .. } if func.def.name.ends_with("_populate_record") => {
-                Arc::make_mut(func).columns = columns
+            Expr::Call { func, .. }
+                if func.routine.is_some() || func.def.name.ends_with("_populate_record") =>
+            {
+                Arc::make_mut(func).set_columns(columns)
             }
             _ => {
                 return Err(PlanError::unsupported("a column definition list for this function")
@@ -239,14 +267,16 @@ impl Binder<'_> {
         Ok(Rel::new(RelNode::Project { input: Box::new(input), exprs }, fields))
     }
 
-    /// Adds the checks of domains to a value that `function` yields, if it is one that fills rows from JSON.
+    /// Adds the checks of domains to a value that `function` yields, if it is one that fills rows from JSON or hstore.
     pub(super) fn check_row_from_json(
         &mut self,
         value: Expr,
         function: &BoundFunction,
     ) -> Result<Expr> {
         let name = function.def.name;
-        if !name.starts_with("json") || !name.trim_end_matches("set").ends_with("_record") {
+        let reads_json =
+            name.starts_with("json") && name.trim_end_matches("set").ends_with("_record");
+        if !reads_json && !matches!(name, "populate_record" | "#=") {
             return Ok(value);
         }
         // The result of `json_populate_record` is of its first argument's domain.
@@ -286,14 +316,36 @@ impl Binder<'_> {
 }
 
 fn scalar_source(expr: Expr, name: String) -> (TableFunctionCall, Vec<Output>, bool) {
-    let output =
-        Output { field: Field::new(name, expr.ty().clone()), parts: fields_of(expr.sql_type()) };
+    let parts = match &expr {
+        Expr::Call { func, .. } if func.routine.is_some() && func.ty.ty == SqlType::Record => {
+            Some(func.columns.iter().map(|(name, ty)| Field::new(&**name, ty.clone())).collect())
+        }
+        _ => fields_of(expr.sql_type()),
+    };
+    let output = Output { field: Field::new(name, expr.ty().clone()), parts };
     let is_scalar = output.parts.is_none();
     (
         TableFunctionCall { source: TableFunctionSource::Scalar(expr), width: 1 },
         vec![output],
         is_scalar,
     )
+}
+
+/// What is wrong with the column definition list of a routine, or with its absence.
+fn list_problem(
+    routine: &expr::BoundRoutine,
+    definitions: &[ColumnDefItem],
+) -> Option<&'static str> {
+    let ty = &routine.result.ty;
+    match (*ty == SqlType::Record && routine.columns.is_empty(), definitions.is_empty()) {
+        (true, true) => Some("required for functions returning \"record\""),
+        (true, false) | (false, true) => None,
+        _ if *ty == SqlType::Record => Some("redundant for a function with OUT parameters"),
+        _ if ty.composite().is_some() => {
+            Some("redundant for a function returning a named composite type")
+        }
+        _ => Some("only allowed for functions returning \"record\""),
+    }
 }
 
 fn fields_of(ty: &SqlType) -> Option<Vec<Field>> {

@@ -118,6 +118,9 @@ impl Binder<'_> {
             Expr::Subscript { subscripts, .. } if whole.sql_type().is_array() => {
                 array_arguments(subscripts)
             }
+            Expr::Call { args, .. } if *whole.sql_type() == SqlType::Hstore => {
+                ("hstore_assign", vec![args[1].clone()])
+            }
             // The operator `#>`, whose right side is the path.
             Expr::Call { args, .. } if *whole.sql_type() == SqlType::Jsonb => {
                 ("jsonb_assign", vec![args[1].clone(), Expr::bool(is_index)])
@@ -185,6 +188,7 @@ fn subscripted(ty: &ColumnType, subscripts: &[&AstSubscript]) -> Option<ColumnTy
     let is_slice = subscripts.iter().any(|subscript| matches!(subscript, AstSubscript::Slice(..)));
     match ty.ty {
         SqlType::Jsonb => Some(SqlType::Jsonb.into()),
+        SqlType::Hstore => Some(SqlType::Text.into()),
         _ if is_slice => ty.element().map(ColumnType::array),
         _ => ty.element(),
     }

@@ -15,6 +15,7 @@
 //! table.rs, alter.rs, ddl.rs, index.rs, database.rs, role.rs, grant.rs  schema changes
 //! view.rs, defined_types.rs, extension.rs  more of them            domains.rs  the constraints of domains
 //! defined_collations.rs  CREATE COLLATION
+//! routine_call.rs, inline.rs  calls of user-defined routines       variables.rs  their variables
 //! deparse/    definitions as text
 //! ```
 //!
@@ -26,6 +27,7 @@
 mod alter;
 mod call;
 mod collation;
+mod condition;
 mod conflict;
 mod copy;
 mod cte;
@@ -43,15 +45,20 @@ mod grant;
 mod group;
 mod index;
 mod indirection;
+mod inline;
 mod insert;
+mod instead;
 mod jobs;
 mod join;
 mod locking;
 mod merge;
 mod outer_join;
+mod partitions;
+mod policy;
 mod query;
 mod record_fields;
 mod role;
+mod routine_call;
 mod scope;
 mod select;
 mod session;
@@ -63,6 +70,7 @@ mod target;
 mod types;
 mod updatable;
 mod update;
+mod variables;
 mod view;
 mod window;
 
@@ -78,11 +86,15 @@ use catalog::{Oid, Privileges, Relation, Securable, ViewDescriptor};
 use cte::CteBinding;
 use datum::{ColumnType, Datum, SqlType};
 pub(crate) use from::one_row;
+pub use inline::body_statements;
+pub use partitions::{partition_constraint, partition_tree};
+pub use routine_call::bound_routine;
 use scope::{Level, Witnesses};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+pub use variables::{column_type, conversion};
 
 /// Binds one statement.
 ///
@@ -139,6 +151,9 @@ fn bind_once(
     binder.witnesses = witnesses;
     binder.ignored.clone_from(&statement.ignored);
     binder.national = national;
+    if let Some(scope) = &statement.scope {
+        binder.enter_routine(scope, &statement.ast);
+    }
     let mut planned = match binder.statement(&statement.ast) {
         Err(error)
             if binder.national == National::Typed
@@ -165,6 +180,10 @@ fn bind_once(
     planned.params = params.finish().map_err(PlanError::from)?;
     planned.cacheable &= !binder.resolver.is_session_dependent();
     planned.uses = binder.uses();
+    planned.calls_routines = binder.calls_routines;
+    planned.cursor_variable = statement.cursor_variable();
+    planned.variables =
+        binder.variables_read.iter().copied().chain(planned.cursor_variable).collect();
     planned.notifies = binder.notifies;
     planned.acts_until_end = binder.acts_until_end;
     if let Some(as_of) = &statement.as_of {
@@ -251,6 +270,15 @@ pub(crate) struct Binder<'a> {
     ignored: Vec<String>,
     /// While text is bound that is to be printed.
     notes: RefCell<Option<deparse::Notes>>,
+    policies: policy::PolicyState,
+    /// The routines that the text names.
+    pub(crate) routines: BTreeSet<Oid>,
+    /// Some call of a routine has not been inlined.
+    calls_routines: bool,
+    /// The functions whose bodies are being bound, outermost first.
+    inlined: Vec<Oid>,
+    variables: Option<Arc<crate::Variables>>,
+    variables_read: BTreeSet<usize>,
 }
 
 /// The cost of binding one node, in the units of `expr::work`.
@@ -290,6 +318,12 @@ impl<'a> Binder<'a> {
             national: National::Unmet,
             ignored: Vec::new(),
             notes: RefCell::default(),
+            policies: policy::PolicyState::default(),
+            routines: BTreeSet::new(),
+            calls_routines: false,
+            inlined: Vec::new(),
+            variables: None,
+            variables_read: BTreeSet::new(),
         }
     }
 
@@ -336,7 +370,7 @@ impl<'a> Binder<'a> {
     pub(crate) fn find_relation(&self, name: &ObjectName) -> Result<Option<Relation<'a>>> {
         self.check_database(name)?;
         // The names in a view were looked up by its creator.
-        if self.view.is_none() {
+        if self.view.is_none() && !self.policies.is_binding() {
             self.check_usage(name)?;
         }
         let found = self.context.catalog.resolve(
@@ -441,6 +475,8 @@ impl<'a> Binder<'a> {
             Stmt::Delete(delete) => self.delete_statement(delete),
             Stmt::Merge(merge) => self.merge_statement(merge),
             Stmt::Copy(copy) => self.copy(copy),
+            Stmt::Call(call) => self.call_statement(call),
+            Stmt::Do { language, body } => self.do_statement(language.as_deref(), body),
             other => match self.session_statement(other)? {
                 Some(planned) => Ok(planned),
                 None => self.ddl_statement(other),
@@ -482,6 +518,10 @@ impl<'a> Binder<'a> {
         }
     }
 
+    fn in_stored_text(&self) -> bool {
+        self.facts.is_stored_text.load(Ordering::Relaxed)
+    }
+
     /// Binds text of the catalog's (a view, a default) in the same statement, with no outer scope.
     pub(crate) fn apart<T>(
         &mut self,
@@ -511,7 +551,9 @@ impl<'a> Binder<'a> {
         };
         let old_path = search_path.map(|path| std::mem::replace(&mut self.search_path, path));
         let was_stored = self.facts.is_stored_text.swap(true, Ordering::Relaxed);
+        let variables = self.variables.take();
         let result = self.deeper(inner);
+        self.variables = variables;
         self.facts.is_stored_text.store(was_stored, Ordering::Relaxed);
         if let Some(path) = old_path {
             self.search_path = path;
@@ -556,6 +598,9 @@ pub(crate) fn planned(plan: Plan, tag: Tag) -> Planned {
         notifies,
         acts_until_end,
         ignored: Vec::new(),
+        calls_routines: false,
+        variables: Vec::new(),
+        cursor_variable: None,
     }
 }
 
@@ -624,6 +669,17 @@ impl SessionFacts for BindFacts<'_> {
     fn type_name(&self, oid: u32) -> Option<String> {
         let BindContext { catalog, database, search_path, .. } = self.context;
         catalog::deparse::Names::new(*database, search_path).placed_type(catalog, oid)
+    }
+
+    fn routines_named(&self, name: &str) -> Vec<(u32, Vec<u32>)> {
+        let BindContext { catalog, database, search_path, .. } = self.context;
+        catalog::deparse::Names::new(*database, search_path)
+            .overloads(catalog, &crate::parse::identifiers(name).unwrap_or_default())
+    }
+
+    fn routine_name(&self, oid: u32, with_arguments: bool) -> Option<String> {
+        let BindContext { catalog, database, search_path, .. } = self.context;
+        catalog::deparse::Names::new(*database, search_path).regproc(catalog, oid, with_arguments)
     }
 
     fn namespace_oid(&self, name: &str) -> Option<u32> {

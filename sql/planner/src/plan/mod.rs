@@ -35,6 +35,7 @@ mod collation;
 mod copy;
 mod ddl;
 mod oltp;
+mod partitions;
 pub mod physical;
 mod rel;
 mod session;
@@ -47,6 +48,7 @@ pub use collation::*;
 pub use copy::*;
 pub use ddl::*;
 pub use oltp::*;
+pub use partitions::*;
 pub use rel::*;
 pub use session::*;
 pub use write::*;
@@ -79,6 +81,12 @@ pub struct Planned {
     pub acts_until_end: bool,
     /// Warnings about options of the statement that have no effect.
     pub ignored: Vec<String>,
+    /// One of its expressions calls a user-defined routine. Triggers and indexes are not part of a plan.
+    pub calls_routines: bool,
+    /// The [variables](crate::Variables) that it reads.
+    pub variables: Vec<usize>,
+    /// The variable that holds the name of the cursor in WHERE CURRENT OF.
+    pub cursor_variable: Option<usize>,
 }
 
 /// A result column as RowDescription shows it.
@@ -149,6 +157,9 @@ pub enum Plan {
     Utility(UtilityPlan),
     Ranges(RangesPlan),
     Job(Box<JobPlan>),
+    Call(Box<CallPlan>),
+    /// A block of PL/pgSQL.
+    Do(std::sync::Arc<str>),
     Explain(Box<ExplainPlan>),
     Prepare(PreparePlan),
     Execute(ExecutePlan),
@@ -188,6 +199,8 @@ impl Plan {
             | Plan::Utility(_)
             | Plan::Ranges(_)
             | Plan::Job(_)
+            | Plan::Call(_)
+            | Plan::Do(_)
             | Plan::Prepare(_)
             | Plan::Execute(_)
             | Plan::Deallocate(_)
@@ -198,6 +211,15 @@ impl Plan {
             | Plan::Notify { .. } => false,
         }
     }
+}
+
+#[derive(Clone, Debug)]
+pub struct CallPlan {
+    pub routine: std::sync::Arc<expr::BoundRoutine>,
+    /// Of the input parameters.
+    pub args: Vec<Expr>,
+    /// For each output parameter, the variable that is its argument.
+    pub outputs: Vec<Option<usize>>,
 }
 
 /// A query that `optimize` plans when it runs.

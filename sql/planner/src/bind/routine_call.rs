@@ -1,0 +1,423 @@
+//! Calls of user-defined functions, aggregates and procedures: overloads, defaults and polymorphic types.
+
+use super::call::Bound;
+use super::scope::{Clause, Scope};
+use super::{Binder, planned};
+use crate::ast::{Call, Pos};
+use crate::error::{PlanError, Result};
+use crate::plan::{CallPlan, OutColumn, Plan, Planned, Tag};
+use catalog::routine::{
+    self, Aggregate, FunctionRef, Parameter, ParameterMode, PseudoType, RoutineDescriptor,
+    RoutineType,
+};
+use catalog::{Privileges, Securable};
+use datum::{ColumnType, Datum, SqlType};
+use expr::resolve::{Overload, OverloadParameter, Placement};
+use expr::{
+    AggregateSteps, ArgPattern, BoundRoutine, CallOptions, CoercionContext, Expr, Position,
+    ResolvedCall, Resolver, RoutineForm, Volatility,
+};
+use std::sync::Arc;
+
+/// A routine with one argument for each parameter that a call passes.
+struct Filled {
+    bound: BoundRoutine,
+    args: Vec<Expr>,
+    /// Of an aggregate.
+    state_type: Option<ColumnType>,
+}
+
+/// A routine whose types are `concrete` of the declared ones.
+///
+/// # Errors
+/// Those of `concrete`.
+pub fn bound_routine(
+    routine: &RoutineDescriptor,
+    concrete: impl Fn(&RoutineType) -> Result<ColumnType>,
+) -> Result<BoundRoutine> {
+    let column = |(at, own): (usize, &Parameter)| {
+        let name = own.name.clone().unwrap_or_else(|| format!("column{}", at + 1));
+        Ok((Arc::<str>::from(name), concrete(&own.ty)?))
+    };
+    let mut columns: Vec<_> = routine.outputs().enumerate().map(column).collect::<Result<_>>()?;
+    if columns.len() == 1 && !routine.is_procedure() {
+        columns.clear();
+    }
+    Ok(BoundRoutine {
+        oid: routine.oid,
+        name: routine.name.as_str().into(),
+        parameters: routine
+            .parameters
+            .iter()
+            .map(|own| concrete(&own.ty))
+            .collect::<Result<_>>()?,
+        result: if columns.is_empty() {
+            concrete(&routine.returns)?
+        } else {
+            SqlType::Record.into()
+        },
+        columns,
+        form: if routine.returns_set { RoutineForm::Set } else { RoutineForm::Scalar },
+    })
+}
+
+impl<'a> Binder<'a> {
+    /// The routines that a call may mean, in the order of the search path.
+    pub(super) fn routines_for(&self, call: &Call) -> Result<Vec<&'a Arc<RoutineDescriptor>>> {
+        if call.special {
+            return Ok(Vec::new());
+        }
+        let (context, name) = (self.context, &call.name);
+        // Stored text qualifies its routines, so that none can take the place of a built-in function.
+        let path = if self.in_stored_text() { &[] } else { &self.search_path[..] };
+        let found =
+            context.catalog.resolve_routines(context.database, path, name.schema(), name.name());
+        if !found.is_empty() && !self.in_stored_text() {
+            self.check_database(name)?;
+            self.check_usage(name)?;
+        }
+        Ok(found)
+    }
+
+    /// `None` if none of `routines` fits, or a built-in function fits better.
+    pub(super) fn resolve_routine(
+        &mut self,
+        call: &Call,
+        routines: &[&Arc<RoutineDescriptor>],
+        args: &[Expr],
+        options: &CallOptions,
+        pos: Pos,
+    ) -> Result<Option<Bound>> {
+        let with_built_ins = self.check_function_schema(call, pos).is_ok();
+        let Some(placement) =
+            choose(&call.name.to_string(), routines, with_built_ins, args, options)?
+        else {
+            return Ok(None);
+        };
+        let routine = routines[placement.overload];
+        if routine.is_procedure() {
+            let message = format!("{} is a procedure", spelled(call, args));
+            return Err(self.error("42809", message, pos).hint("To call a procedure, use CALL."));
+        }
+        if options.within_group > 0 {
+            let message = format!(
+                "{} is not an ordered-set aggregate, so it cannot have WITHIN GROUP",
+                call.name
+            );
+            return Err(self.error("42809", message, pos));
+        }
+        let filled = self.fill(routine, &placement, args)?;
+        self.note(|notes| {
+            let declared = |parameter: &usize| {
+                let ty = filled.args[*parameter].sql_type();
+                let is_collected = placement.collects && parameter + 1 == filled.args.len();
+                ty.element_type().filter(|_| is_collected).unwrap_or_else(|| ty.clone())
+            };
+            let types = placement.parameters.iter().map(declared).collect();
+            notes.routines.insert(call.name.pos(), (routine.oid, types));
+        });
+        let output = routine.outputs().next().filter(|_| filled.bound.result.ty != SqlType::Record);
+        let resolved = self.function_call(routine, filled, options.position)?;
+        Ok(Some(Bound::Resolved(resolved, output.and_then(|own| own.name.clone()))))
+    }
+
+    fn function_call(
+        &mut self,
+        routine: &RoutineDescriptor,
+        Filled { mut bound, args, state_type }: Filled,
+        position: Option<u32>,
+    ) -> Result<ResolvedCall> {
+        if let Some(inlined) = self.inline_scalar(routine, &bound, &args)? {
+            return Ok(ResolvedCall::Scalar(inlined));
+        }
+        self.calls_routines = true;
+        let types: Vec<ColumnType> = args.iter().map(|arg| arg.ty().clone()).collect();
+        if let (Some(aggregate), Some(state)) = (routine.aggregate(), state_type) {
+            let called = std::mem::take(&mut self.routines);
+            let steps = self.aggregate_steps(routine, aggregate, &state, &types);
+            self.routines = called;
+            bound.form = RoutineForm::Aggregate(Arc::new(steps?));
+        }
+        let form = bound.form.clone();
+        let bound = Arc::new(bound.into_function(types, volatility(routine), routine.strict));
+        Ok(match form {
+            RoutineForm::Scalar => {
+                ResolvedCall::Scalar(Expr::Call { func: bound, args, position: Position(position) })
+            }
+            RoutineForm::Set => ResolvedCall::Set(expr::SetCall { bound, args }),
+            RoutineForm::Aggregate(_) => {
+                ResolvedCall::Aggregate(expr::AggregateCall { bound, args })
+            }
+        })
+    }
+
+    /// Checks the privilege, and then [arranges](Self::arrange) the arguments.
+    fn fill(
+        &mut self,
+        routine: &RoutineDescriptor,
+        placement: &Placement,
+        args: &[Expr],
+    ) -> Result<Filled> {
+        let context = self.context;
+        context.rights.require(
+            Privileges::EXECUTE,
+            Securable::Routine(routine.oid),
+            context.catalog,
+        )?;
+        self.routines.insert(routine.oid);
+        self.arrange(routine, placement, args)
+    }
+
+    /// Puts the arguments into the order and the types of the parameters, with the defaults of the missing ones.
+    fn arrange(
+        &mut self,
+        routine: &RoutineDescriptor,
+        placement: &Placement,
+        args: &[Expr],
+    ) -> Result<Filled> {
+        let passed: Vec<&Parameter> = passed(routine).collect();
+        let mut given: Vec<Vec<Expr>> = vec![Vec::new(); passed.len()];
+        for (arg, parameter) in args.iter().zip(&placement.parameters) {
+            given[*parameter].push(arg.clone());
+        }
+        let collects =
+            |parameter: &Parameter| placement.collects && parameter.mode == ParameterMode::Variadic;
+        let (mut declared, mut actual) = (Vec::new(), Vec::new());
+        for (parameter, given) in passed.iter().zip(&mut given) {
+            if let Some(default) = parameter.default.as_ref().filter(|_| given.is_empty()) {
+                given.push(self.stored_expr(default, Scope::default(), Clause::Default)?);
+            }
+            let own = pattern(&parameter.ty);
+            let own = if collects(parameter) { own.collected() } else { own };
+            actual.extend(given.iter().map(|arg| arg.sql_type().clone()));
+            declared.resize(actual.len(), own);
+        }
+        let concrete = |ty: &RoutineType| match ty {
+            RoutineType::Concrete(ty) => Ok(ty.clone()),
+            _ if ty.is_polymorphic() => {
+                Ok(Resolver::concrete_type(&pattern(ty), &declared, &actual)?.into())
+            }
+            _ => Err(PlanError::new("0A000", "trigger functions can only be called as triggers")),
+        };
+        let mut args = Vec::with_capacity(passed.len());
+        for (parameter, given) in passed.iter().zip(given) {
+            let ty: ColumnType = concrete(&parameter.ty)?;
+            let element = ty.element().filter(|_| collects(parameter));
+            let to = element.as_ref().unwrap_or(&ty);
+            let converted = given.into_iter().map(|arg| self.argument(arg, to));
+            let mut elements = converted.collect::<Result<Vec<Expr>>>()?;
+            match element {
+                Some(_) => args.push(Expr::Array { elements, ty }),
+                None => args.append(&mut elements),
+            }
+        }
+        let state_type = routine.aggregate().map(|own| concrete(&own.state_type)).transpose()?;
+        Ok(Filled { bound: bound_routine(routine, concrete)?, args, state_type })
+    }
+
+    fn argument(&mut self, arg: Expr, to: &ColumnType) -> Result<Expr> {
+        if to.ty == SqlType::Record && !arg.is_unknown() {
+            return Ok(arg);
+        }
+        let arg = self.resolver.coerce(arg, to, CoercionContext::Assignment)?;
+        self.as_domain(arg, to)
+    }
+
+    fn aggregate_steps(
+        &mut self,
+        routine: &RoutineDescriptor,
+        aggregate: &Aggregate,
+        state_type: &ColumnType,
+        types: &[ColumnType],
+    ) -> Result<AggregateSteps> {
+        let state = Expr::column(0, state_type.clone());
+        let values = types.iter().enumerate().map(|(at, ty)| Expr::column(at + 1, ty.clone()));
+        let args = std::iter::once(state.clone()).chain(values).collect();
+        let (transition, is_strict) = self.step(routine, &aggregate.transition, args)?;
+        let finish = match &aggregate.final_function {
+            None => state,
+            Some(function) => {
+                let extra = types.iter().filter(|_| aggregate.final_extra).cloned().map(Expr::null);
+                self.step(routine, function, std::iter::once(state).chain(extra).collect())?.0
+            }
+        };
+        let initial = match &aggregate.initial {
+            Some(text) => expr::cast::parse_input(state_type, text, self.resolver.ctx)?,
+            None => Datum::Null,
+        };
+        Ok(AggregateSteps { initial, transition, is_strict, finish })
+    }
+
+    /// A call of one of an aggregate's functions, and whether that is strict.
+    fn step(
+        &mut self,
+        aggregate: &RoutineDescriptor,
+        function: &FunctionRef,
+        args: Vec<Expr>,
+    ) -> Result<(Expr, bool)> {
+        let oid = match function {
+            FunctionRef::Routine(oid) => *oid,
+            FunctionRef::BuiltIn(name) => {
+                let call = self.resolver.resolve_scalar(name, args, None)?;
+                let is_strict = matches!(&call, Expr::Call { func, .. } if func.def.strict);
+                return Ok((call, is_strict));
+            }
+        };
+        let unfit = || {
+            PlanError::new(
+                "42804",
+                format!("a function of aggregate {} does not take these types", aggregate.name),
+            )
+        };
+        let routine = self.context.catalog.routine(oid).ok_or_else(unfit)?;
+        let options = CallOptions { variadic: true, ..CallOptions::default() };
+        let placement =
+            choose(&routine.name, &[routine], false, &args, &options)?.ok_or_else(unfit)?;
+        let filled = self.arrange(routine, &placement, &args)?;
+        match self.function_call(routine, filled, None)? {
+            ResolvedCall::Scalar(call) => Ok((call, routine.strict)),
+            _ => Err(unfit()),
+        }
+    }
+
+    pub(super) fn call_statement(&mut self, call: &Call) -> Result<Planned> {
+        let pos = call.name.pos();
+        self.push_level(Scope::default(), Clause::Call);
+        let bound = self.call_args(&call.args);
+        if !self.pop_level().subqueries.is_empty() {
+            return Err(self.error("0A000", "cannot use subquery in CALL argument", pos));
+        }
+        let (args, names) = bound?;
+        let options =
+            CallOptions { names, variadic: call.variadic, ..CallOptions::at(self.at(pos)) };
+        let routines = self.routines_for(call)?;
+        let placement = match choose(&call.name.to_string(), &routines, false, &args, &options)? {
+            Some(placement) if routines[placement.overload].is_procedure() => placement,
+            None if !Resolver::exists(call.name.name()) => {
+                return Err(self.error("42883", format!("procedure {} does not exist", spelled(call, &args)), pos).hint(
+                    "No procedure matches the given name and argument types. You might need to add explicit type casts.",
+                ));
+            }
+            _ => {
+                let message = format!("{} is not a procedure", spelled(call, &args));
+                return Err(self
+                    .error("42809", message, pos)
+                    .hint("To call a function, use SELECT."));
+            }
+        };
+        let routine = routines[placement.overload];
+        let variable = |(parameter, _): (usize, &Parameter)| match args
+            [placement.parameters.iter().position(|own| *own == parameter)?]
+        {
+            Expr::Param { index, .. } => Some(index),
+            _ => None,
+        };
+        let outputs = routine.parameters.iter().enumerate().filter(|(_, own)| own.mode.is_output());
+        let outputs = outputs.map(variable).collect();
+        let Filled { bound, args, .. } = self.fill(routine, &placement, &args)?;
+        let inputs =
+            args.into_iter().zip(&routine.parameters).filter(|(_, own)| own.mode.is_input());
+        let column = |(name, ty): &(Arc<str>, ColumnType)| OutColumn {
+            name: name.to_string(),
+            ty: ty.clone(),
+            table_oid: 0,
+            attnum: 0,
+        };
+        let columns =
+            (!bound.columns.is_empty()).then(|| bound.columns.iter().map(column).collect());
+        self.calls_routines = true;
+        let plan = CallPlan {
+            routine: Arc::new(bound),
+            args: inputs.map(|(arg, _)| arg).collect(),
+            outputs,
+        };
+        Ok(Planned { columns, cacheable: true, ..planned(Plan::Call(Box::new(plan)), Tag("CALL")) })
+    }
+
+    pub(super) fn do_statement(&mut self, language: Option<&str>, body: &str) -> Result<Planned> {
+        self.calls_routines = true;
+        match language {
+            None | Some("plpgsql") => Ok(planned(Plan::Do(body.into()), Tag("DO"))),
+            Some(name @ ("sql" | "c" | "internal")) => Err(PlanError::new(
+                "0A000",
+                format!("language \"{name}\" does not support inline code execution"),
+            )),
+            Some(name) => {
+                Err(PlanError::new("42704", format!("language \"{name}\" does not exist")))
+            }
+        }
+    }
+}
+
+fn choose(
+    name: &str,
+    routines: &[&Arc<RoutineDescriptor>],
+    with_built_ins: bool,
+    args: &[Expr],
+    options: &CallOptions,
+) -> Result<Option<Placement>> {
+    let mut overloads = Vec::with_capacity(routines.len());
+    for routine in routines {
+        let parameters = passed(routine).map(|own| OverloadParameter {
+            name: own.name.as_deref(),
+            ty: pattern(&own.ty),
+            has_default: own.default.is_some(),
+        });
+        overloads.push(Overload {
+            parameters: parameters.collect(),
+            is_variadic: passed(routine).any(|own| own.mode == ParameterMode::Variadic),
+            rank: 1 + routines
+                .iter()
+                .take_while(|earlier| earlier.schema != routine.schema)
+                .count(),
+        });
+    }
+    let built_in = routines.first().filter(|_| with_built_ins).map(|own| own.name.as_str());
+    Ok(Resolver::choose_overload(
+        built_in.unwrap_or(name),
+        &overloads,
+        with_built_ins,
+        args,
+        options,
+    )?)
+}
+
+/// The parameters that a call has arguments for. CALL also passes the outputs.
+fn passed(routine: &RoutineDescriptor) -> impl Iterator<Item = &Parameter> {
+    routine.parameters.iter().filter(|own| own.mode.is_input() || routine.is_procedure())
+}
+
+pub(super) fn pattern(ty: &RoutineType) -> ArgPattern {
+    match ty {
+        RoutineType::Concrete(ty) => ArgPattern::Exact(ty.ty.clone()),
+        RoutineType::Pseudo(ty) => match ty {
+            PseudoType::Trigger | PseudoType::EventTrigger => ArgPattern::Exact(SqlType::Void),
+            PseudoType::AnyElement => ArgPattern::AnyElement,
+            PseudoType::AnyArray => ArgPattern::AnyArray,
+            PseudoType::AnyNonArray => ArgPattern::AnyNonArray,
+            PseudoType::AnyEnum => ArgPattern::AnyEnum,
+            PseudoType::AnyRange => ArgPattern::AnyRange,
+            PseudoType::AnyCompatible => ArgPattern::AnyCompatible,
+            PseudoType::AnyCompatibleArray => ArgPattern::AnyCompatibleArray,
+            PseudoType::AnyCompatibleNonArray => ArgPattern::AnyCompatibleNonArray,
+            PseudoType::AnyCompatibleRange => ArgPattern::AnyCompatibleRange,
+        },
+    }
+}
+
+pub(super) fn volatility(routine: &RoutineDescriptor) -> Volatility {
+    match routine.volatility {
+        routine::Volatility::Immutable => Volatility::Immutable,
+        routine::Volatility::Stable => Volatility::Stable,
+        routine::Volatility::Volatile => Volatility::Volatile,
+    }
+}
+
+/// `name(integer, text)`.
+fn spelled(call: &Call, args: &[Expr]) -> String {
+    format!(
+        "{}({})",
+        call.name,
+        Vec::from_iter(args.iter().map(|arg| arg.sql_type().name())).join(", ")
+    )
+}
