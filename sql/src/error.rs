@@ -58,6 +58,8 @@ pub struct Fields {
     pub position: Option<u32>,
     /// The CONTEXT line ("COPY t, line 3").
     pub context: Option<String>,
+    /// A statement of a routine, and the character in it that the error points at.
+    pub internal_query: Option<(String, u32)>,
     pub schema: Option<String>,
     pub table: Option<String>,
     pub column: Option<String>,
@@ -195,6 +197,23 @@ impl SqlError {
         self
     }
 
+    /// Appends a line to CONTEXT, which lists the innermost call first.
+    pub fn add_context(mut self, line: impl Into<String>) -> Self {
+        match &mut self.context {
+            Some(context) => context.extend(["\n", &line.into()]),
+            None => self.context = Some(line.into()),
+        }
+        self
+    }
+
+    /// Its position is in `sql`, which is not the client's statement.
+    pub(crate) fn within(mut self, sql: &str) -> Self {
+        if let Some(position) = self.position.take() {
+            self.internal_query = Some((sql.to_owned(), position));
+        }
+        self
+    }
+
     pub fn with_table(mut self, schema: &str, table: &str) -> Self {
         self.schema = Some(schema.to_owned());
         self.table = Some(table.to_owned());
@@ -299,6 +318,10 @@ impl From<planner::PlanError> for SqlError {
 
 impl From<expr::ExprError> for SqlError {
     fn from(error: expr::ExprError) -> Self {
+        if let Some(original) = error.original.as_ref().and_then(|own| own.0.downcast_ref::<Self>())
+        {
+            return original.clone();
+        }
         let below = (*error).clone();
         Self::from_below(below.sqlstate, below.message, below.detail, below.hint)
             .with_position(below.position)

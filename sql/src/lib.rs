@@ -4,6 +4,7 @@
 //! server/    what the sessions of one process share
 //! session/   one client's settings, transaction and statements
 //! exec/      runs a plan in a transaction; imports neither `session` nor `server`
+//! plpgsql/   the parser and interpreter of PL/pgSQL
 //! locks/     table locks, advisory locks, and the views of all locks
 //! handoff/   applies provisional writes to their tables, and resolves conflicts
 //! jobs/      long work that outlives its statement and its node
@@ -41,7 +42,7 @@
 //! Execute a second time on the same portal = `RowStream::next` again: the stream is the portal.
 //!
 //! Invariants, as absences: nothing here knows ranges, replicas or sockets; no statement is retried
-//! after a row of it has left; no plan outlives the catalog version that it was made for.
+//! after a row or a notice of it has left; no plan outlives the catalog version that it was made for.
 
 mod backups;
 mod cpu;
@@ -53,6 +54,7 @@ mod locks;
 mod monitor;
 mod notify;
 mod online_index;
+mod plpgsql;
 pub mod server;
 pub mod session;
 pub mod settings;

@@ -217,6 +217,10 @@ impl Outgoing {
         if let Some(position) = report.position {
             self.field(b'P', &position.to_string());
         }
+        if let Some((query, position)) = &report.internal_query {
+            self.field(b'p', &position.to_string());
+            self.field(b'q', query);
+        }
         for (code, text) in optional {
             if let Some(text) = text {
                 self.field(code, text);

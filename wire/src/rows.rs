@@ -132,12 +132,10 @@ impl Outgoing {
             Datum::Int2(value) => self.integer(i64::from(*value)),
             Datum::Bool(value) => self.bytes.push(if *value { b't' } else { b'f' }),
             // regclass and its kin print as names, which only the session knows.
-            Datum::Oid(oid) if !matches!(ty, SqlType::Oid | SqlType::Xid) => {
-                match session.reg_name(ty, *oid) {
-                    Some(name) => self.bytes.extend_from_slice(name.as_bytes()),
-                    None => self.integer(i64::from(*oid)),
-                }
-            }
+            Datum::Oid(oid) if ty.is_reg() => match session.reg_name(ty, *oid) {
+                Some(name) => self.bytes.extend_from_slice(name.as_bytes()),
+                None => self.integer(i64::from(*oid)),
+            },
             Datum::Array(array) if ty.element_type().is_some_and(|element| element.is_reg()) => {
                 let element = ty.element_type().unwrap_or(SqlType::Oid);
                 let name = |item: &Datum| match item {

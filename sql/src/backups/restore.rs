@@ -101,7 +101,11 @@ impl RestoreTask {
         // What would fail at the end fails now, before any row is read.
         let mut trial = change.catalog().change(self.database, self.role, &self.search_path);
         trial.restore(source, &reservation, 0)?;
-        check(&trial.finish(), &source.storage(&reservation))?;
+        let trial = trial.finish();
+        if trial.needs_format_7() {
+            run.server.require_feature(core_domain::Feature::Applications)?;
+        }
+        check(&trial, &source.storage(&reservation))?;
         write(&*txn, change.finish().writes)?;
         self.reservation = Some(reservation.clone());
         self.commit(run, &*txn).await.map(|()| reservation)

@@ -50,7 +50,9 @@ pub(crate) struct ExecContext {
     pub lock_timeout: Option<Duration>,
     /// What it writes is laid over rows that may change meanwhile, index entries included.
     pub(crate) is_provisional: bool,
-    /// RETURNING rows of writing CTEs, for `RelNode::CteRef`.
+    /// The statement may call routines, triggers included.
+    pub calls_routines: bool,
+    /// RETURNING rows of writing CTEs and transition tables, for `RelNode::CteRef`.
     pub cte_rows: HashMap<CteId, Arc<Vec<Row>>>,
     /// The one that WHERE CURRENT OF means.
     pub current_row: Option<Key>,
@@ -191,6 +193,7 @@ impl ExecContext {
             limits: self.limits,
             lock_timeout: self.lock_timeout,
             is_provisional: self.is_provisional,
+            calls_routines: self.calls_routines,
             cte_rows: self.cte_rows.clone(),
             current_row: self.current_row.clone(),
             named: self.named.clone(),

@@ -2,7 +2,9 @@
 
 use super::context::ExecContext;
 use super::limits::{Deadline, Limits};
+use super::nested::TriggerCall;
 use super::number_blocks::NumberBlocks;
+use super::outcome::Row;
 use super::statistics::Statistics;
 use super::statistics::uncommitted::Uncommitted;
 use super::table_code::TableCodes;
@@ -13,7 +15,8 @@ use async_trait::async_trait;
 use catalog::virtual_tables::{RangeInfo, VirtualTable};
 use catalog::{Catalog, Oid, Rights, VirtualContext};
 use core_domain::{KvStore, KvTransaction, NodeId};
-use expr::SessionFacts;
+use datum::Datum;
+use expr::{BoundRoutine, SessionFacts};
 use parking_lot::Mutex;
 use std::sync::Arc;
 
@@ -87,6 +90,17 @@ pub(crate) trait Host: SessionFacts {
         ctx: &ExecContext,
         table: &VirtualTable,
     ) -> SqlResult<VirtualContext>;
+
+    /// Runs a user-defined function. Returns one value for each row.
+    async fn call_function(
+        &self,
+        routine: &Arc<BoundRoutine>,
+        args: &[Datum],
+    ) -> SqlResult<Vec<Datum>>;
+
+    async fn call_trigger(&self, call: TriggerCall) -> SqlResult<Option<Row>>;
+
+    fn nested_writes(&self) -> u64;
 
     /// A copy whose functions read and write through `txn`.
     fn with_txn(&self, txn: Arc<dyn KvTransaction>) -> Arc<dyn Host>;

@@ -5,10 +5,14 @@
 //! host.rs           what it may ask of its session and server
 //! limits.rs         its time limits
 //! dispatch.rs       hands a plan to the executor for its kind
+//! calls.rs          expressions that call routines
+//! nested.rs         the entry through which routines run statements
 //! rows/             the row executor, for the optimizer's plans
 //! relational/       their large parts, on DataFusion
 //! oltp/             reads of one table that need no optimizer
 //! access.rs         the rows of a table, by keys and spans of an index
+//! inverted/         the same by an inverted index
+//! partitions.rs     the partitions that a statement needs
 //! hits.rs           those rows before they are decoded
 //! stored_filter.rs  conditions that are tested on them, here or at the range
 //! prefetch.rs       keys that were read ahead for a subquery
@@ -32,6 +36,7 @@
 //! crate. A test checks that.
 
 pub(crate) mod access;
+pub(crate) mod calls;
 pub(crate) mod context;
 pub(crate) mod copy;
 pub(crate) mod ddl;
@@ -40,15 +45,19 @@ pub(crate) mod displaced;
 pub(crate) mod explain;
 pub(crate) mod hits;
 pub(crate) mod host;
+mod inverted;
 pub(crate) mod limits;
+pub(crate) mod nested;
 pub(crate) mod number_blocks;
 pub(crate) mod oltp;
 pub(crate) mod outcome;
+pub(crate) mod partitions;
 pub(crate) mod parts;
 pub(crate) mod point;
 pub(crate) mod prefetch;
 pub(crate) mod relational;
 pub(crate) mod row_locks;
+pub(crate) mod row_subqueries;
 pub(crate) mod rows;
 pub(crate) mod sequence;
 pub(crate) mod statistics;

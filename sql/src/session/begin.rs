@@ -28,7 +28,6 @@ use core_domain::{
 };
 use datum::{Datum, TypeContext};
 use planner::TableLockMode;
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::time::Instant;
@@ -56,7 +55,8 @@ impl Session {
             if self.txn.catalog.is_some() || !catalog.is_outdated() && is_current(&plan) {
                 return Ok((plan, ctx));
             }
-            let keeps_snapshot = self.txn.isolation.keeps_snapshot();
+            let keeps_snapshot =
+                self.txn.isolation.keeps_snapshot() || !is_first && self.fixed_view().is_some();
             let writes = plan.planned.plan.writes();
             // Whether the snapshot goes with the schema that is known by then.
             let fits = match ctx.is_provisional {
@@ -145,6 +145,7 @@ impl Session {
             }
             let mode = mode_of_reading(&plan.planned.plan);
             if self.txn.is_explicit()
+                || self.is_nested()
                 || mode != TableLockMode::AccessShare
                 || self.server.table_locks.any_against_readers()
             {
@@ -175,10 +176,13 @@ impl Session {
         plan: Arc<VersionedPlan>,
         prepared: &Prepared,
     ) -> SqlResult<Arc<VersionedPlan>> {
-        let Some(then) = &self.txn.snapshot_catalog else { return Ok(plan) };
-        if !self.txn.isolation.keeps_snapshot() || then.version() == plan.catalog.version() {
+        let then = match self.txn.isolation.keeps_snapshot() {
+            true => self.txn.snapshot_catalog.as_ref(),
+            false => self.fixed_view().map(|(_, catalog)| catalog),
+        };
+        let Some(then) = then.filter(|then| then.version() != plan.catalog.version()) else {
             return Ok(plan);
-        }
+        };
         let mut unseen = Vec::new();
         for used in plan.planned.uses.iter().filter(|used| !is_temporary(used.relation)) {
             let (Some(old), Some(new)) =
@@ -258,7 +262,11 @@ impl Session {
 
     /// The guarantee that this session asks for when it reads.
     pub(super) fn read_wish(&self, plan: &VersionedPlan) -> ReadWish {
-        let floor = match (self.effective.consistency, self.txn.isolation.keeps_snapshot()) {
+        // Other statements may read other tables at this snapshot.
+        let is_shared = self.txn.isolation.keeps_snapshot()
+            || plan.calls_routines
+            || self.outermost_read_only().is_some();
+        let floor = match (self.effective.consistency, is_shared) {
             (ConsistencyLevel::Strong, _) => Timestamp::ZERO,
             (_, false) => self.server.catalog.since(plan.tables()),
             (_, true) => self.server.catalog.since_all(),
@@ -266,7 +274,7 @@ impl Session {
         let keeps_snapshot =
             self.txn.isolation.keeps_snapshot() && self.txn.snapshot_catalog.is_some();
         // At every level a session reads its temporary tables as it has left them.
-        let may_read_temporary = match self.txn.isolation.keeps_snapshot() {
+        let may_read_temporary = match is_shared {
             true => !keeps_snapshot && plan.catalog.temporary_version() != 0,
             false => plan.tables().any(|table| is_temporary(*table)),
         };
@@ -292,7 +300,9 @@ impl Session {
     /// What ends a statement that begins now.
     pub(super) fn limits(&self) -> Limits {
         Limits {
-            statement: self.effective.statement_timeout.map(|limit| Instant::now() + limit),
+            statement: self.outer_deadline().unwrap_or_else(|| {
+                self.effective.statement_timeout.map(|limit| Instant::now() + limit)
+            }),
             transaction: self.txn.deadline,
             lock: self.effective.lock_timeout,
         }
@@ -313,7 +323,15 @@ impl Session {
         {
             self.await_own_hints().await?;
         }
+        let fixed = self.fixed_view().map(|(state, _)| state.clone());
         let begun = async {
+            if let Some(mut state) = fixed
+                && let Some(snapshot) = state.snapshot
+            {
+                (state.guarantee.waited, state.guarantee.redirects) = Default::default();
+                kv.resume_statement(state);
+                return Ok(snapshot);
+            }
             match (is_raft, self.txn.as_of) {
                 // Its id comes along with the snapshot: the tables were held without one.
                 (true, _) => kv.begin_writing().await,
@@ -327,6 +345,10 @@ impl Session {
             error = self.limits().reached(&self.core) => return Err(error),
         };
         self.go_by(kv.id());
+        match self.is_nested() {
+            true => self.fix_view(&*kv, &plan.catalog),
+            false => self.routines.statement_timestamp = now_micros(),
+        }
         if !self.dots_awaited.is_zero() {
             kv.note_wait(std::mem::take(&mut self.dots_awaited));
         }
@@ -339,7 +361,7 @@ impl Session {
         self.txn.snapshot_catalog.get_or_insert_with(|| plan.catalog.clone());
         self.last_actor = plan.made_for.actor;
         let types = self.transaction_types();
-        let current_row = self.current_row(&plan.planned.plan)?;
+        let current_row = self.current_row(&plan.planned, &params)?;
         let is_system = |used: &planner::RelationUse| used.relation < FIRST_NORMAL_OID;
         let reads_system = plan.planned.uses.iter().any(is_system);
         let limits = self.limits();
@@ -368,12 +390,13 @@ impl Session {
             catalog: plan.catalog.clone(),
             types,
             params,
-            statement_timestamp: now_micros(),
+            statement_timestamp: self.routines.statement_timestamp,
             deadline,
             limits,
             lock_timeout: self.effective.lock_timeout,
             is_provisional: self.txn.replication == Some(ReplicationMode::Provisional),
-            cte_rows: HashMap::new(),
+            calls_routines: plan.calls_routines,
+            cte_rows: self.transition_rows(),
             current_row,
             named: reads_system.then(|| Arc::new(self.named())),
             unseen: None,

@@ -246,7 +246,7 @@ impl Session {
         }
     }
 
-    fn modes(&self) -> TxnModes {
+    pub(super) fn modes(&self) -> TxnModes {
         let deferrable = &**self.core.settings.lock().get(at::TRANSACTION_DEFERRABLE) == "on";
         TxnModes {
             isolation: Some(self.txn.isolation),
@@ -269,6 +269,11 @@ impl Session {
         if !self.txn.is_explicit() {
             return Err(no_block("SAVEPOINT"));
         }
+        self.push_savepoint(name);
+        Ok("SAVEPOINT")
+    }
+
+    pub(super) fn push_savepoint(&mut self, name: &str) {
         let savepoint = Savepoint {
             name: name.to_owned(),
             kv: self.txn.kv.as_ref().map(|kv| kv.savepoint()),
@@ -286,7 +291,6 @@ impl Session {
             at_commit: self.txn.at_commit.clone(),
         };
         self.txn.savepoints.push(savepoint);
-        Ok("SAVEPOINT")
     }
 
     fn release_savepoint(&mut self, name: &str) -> SqlResult<&'static str> {
@@ -304,6 +308,11 @@ impl Session {
             return Err(no_block("ROLLBACK TO SAVEPOINT"));
         }
         let at = self.find_savepoint(name)?;
+        self.rollback_to_savepoint(at).await.map(|()| "ROLLBACK")
+    }
+
+    /// `at` is its position among the transaction's savepoints.
+    pub(super) async fn rollback_to_savepoint(&mut self, at: usize) -> SqlResult<()> {
         self.txn.savepoints.truncate(at + 1);
         self.undo_to_savepoint().await?;
         self.undo_portals(self.txn.savepoints[at].portals_mark);
@@ -319,7 +328,7 @@ impl Session {
         self.txn.failed = false;
         self.txn.stream_failed.store(false, Ordering::Release);
         self.renew_effective();
-        Ok("ROLLBACK")
+        Ok(())
     }
 
     /// Undoes the writes since the latest savepoint, and frees what was locked since.

@@ -44,11 +44,11 @@ impl Session {
     /// # Errors
     /// A bad line or row; the COPY is over and the session has noted it.
     pub async fn copy_write(&mut self, copy: &mut CopyIn, chunk: Bytes) -> SqlResult<()> {
-        let limits = copy.state.ctx().limits;
+        let (limits, core) = (copy.state.ctx().limits, self.core.clone());
         let result = tokio::select! {
             biased;
-            result = copy.state.write(&chunk) => result,
-            error = unconstrained(limits.reached(&self.core)) => Err(error),
+            result = self.lending(copy.state.write(&chunk)) => result,
+            error = unconstrained(limits.reached(&core)) => Err(error),
         };
         if let Err(error) = result {
             return Err(self.end_copy(copy, error).await);
@@ -61,11 +61,11 @@ impl Session {
     /// # Errors
     /// As `copy_write`, or the commit's.
     pub async fn copy_finish(&mut self, mut copy: Box<CopyIn>) -> SqlResult<String> {
-        let limits = copy.state.ctx().limits;
+        let (limits, core) = (copy.state.ctx().limits, self.core.clone());
         let finished = tokio::select! {
             biased;
-            finished = copy.state.finish() => finished,
-            error = unconstrained(limits.reached(&self.core)) => Err(error),
+            finished = self.lending(copy.state.finish()) => finished,
+            error = unconstrained(limits.reached(&core)) => Err(error),
         };
         let rows = match finished {
             Ok(rows) => rows,

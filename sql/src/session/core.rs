@@ -2,6 +2,7 @@
 //! pg_stat_activity.
 
 use crate::error::{Notice, SqlError, SqlResult};
+use crate::exec::relational::Kept;
 use crate::exec::statistics::uncommitted::Uncommitted;
 use crate::exec::write::deferred::Deferred;
 use crate::locks::advisory::Advisory;
@@ -15,7 +16,7 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use telemetry::trace::Trace;
 use tokio::sync::Notify;
 
@@ -38,6 +39,16 @@ pub struct SessionCore {
     pub(crate) in_transaction: AtomicBool,
     notices: Mutex<Vec<Notice>>,
     has_notices: AtomicBool,
+    /// How often notices were taken to be sent.
+    notices_sent: AtomicU64,
+    /// Counts the waiting notices of routines.
+    notices_kept: Kept,
+    /// The session, while its statement may call routines.
+    pub(super) lent: Mutex<Option<Box<super::Session>>>,
+    /// How many triggers are running within each other.
+    pub(crate) trigger_depth: AtomicU32,
+    /// Counts the statements of routines that may have written.
+    pub(super) nested_writes: AtomicU64,
     cancelled: AtomicBool,
     terminated: AtomicBool,
     wake: Notify,
@@ -66,6 +77,12 @@ pub struct SessionCore {
     /// Up to when it was shown more than its statements' snapshots: by notifications, advisory locks, and functions
     /// that commit something beside its transaction.
     seen_beside: AtomicU64,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct NoticeMark {
+    waiting: usize,
+    sent: u64,
 }
 
 /// A statement whose rows are still coming.
@@ -125,6 +142,11 @@ impl SessionCore {
             in_transaction: AtomicBool::new(false),
             notices: Mutex::default(),
             has_notices: AtomicBool::new(false),
+            notices_sent: AtomicU64::new(0),
+            notices_kept: Kept::new(),
+            lent: Mutex::default(),
+            trigger_depth: AtomicU32::new(0),
+            nested_writes: AtomicU64::new(0),
             cancelled: AtomicBool::new(false),
             terminated: AtomicBool::new(false),
             wake: Notify::new(),
@@ -185,8 +207,43 @@ impl SessionCore {
         }
         let wanted = severity_rank(self.settings.lock().get(at::CLIENT_MIN_MESSAGES));
         let mut notices = std::mem::take(&mut *self.notices.lock());
+        self.notices_kept.give_back();
         notices.retain(|notice| severity_rank(notice.severity.as_str()) >= wanted);
+        self.notices_sent.fetch_add(u64::from(!notices.is_empty()), Ordering::Relaxed);
         notices
+    }
+
+    /// RAISE: gives the connection a turn to send the notice.
+    ///
+    /// # Errors
+    /// 53200 if too many are waiting.
+    pub(super) async fn send_notice(&self, notice: Notice) -> SqlResult<()> {
+        let wanted = severity_rank(self.settings.lock().get(at::CLIENT_MIN_MESSAGES));
+        if !self.is_client || severity_rank(notice.severity.as_str()) < wanted {
+            return Ok(());
+        }
+        let texts = [&notice.detail, &notice.hint, &notice.context].into_iter().flatten();
+        let bytes = texts.chain([&notice.message]).map(String::len).sum::<usize>();
+        self.notices_kept.bytes(size_of_val(&*notice) + bytes)?;
+        self.notice_now(notice);
+        tokio::task::yield_now().await;
+        Ok(())
+    }
+
+    pub(super) fn notice_mark(&self) -> NoticeMark {
+        NoticeMark {
+            waiting: self.notices.lock().len(),
+            sent: self.notices_sent.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Drops the notices since `mark`. False, and drops none, if any has been sent since.
+    pub(super) fn withdraw_notices(&self, mark: NoticeMark) -> bool {
+        let are_unsent = self.notices_sent.load(Ordering::Relaxed) == mark.sent;
+        if are_unsent {
+            self.notices.lock().truncate(mark.waiting);
+        }
+        are_unsent
     }
 
     /// A notice that should reach the client before the statement ends.

@@ -59,17 +59,28 @@ impl Session {
                 "DECLARE CURSOR can only be used in transaction blocks",
             ));
         }
-        self.check_new_portal(&plan.name)?;
+        self.open_cursor(&plan.name, outer, prepared, params).await?;
+        Ok(Outcome::Complete { tag: "DECLARE CURSOR".to_owned() })
+    }
+
+    pub(super) async fn open_cursor(
+        &mut self,
+        name: &str,
+        outer: &Arc<VersionedPlan>,
+        prepared: &Arc<Prepared>,
+        params: Vec<Datum>,
+    ) -> SqlResult<()> {
+        self.check_new_portal(name)?;
         let alone = self.txn.block == Block::None;
         let (outer, ctx) = self.hold_and_begin(outer, prepared, &params.into()).await?;
         let Plan::DeclareCursor(plan) = &outer.planned.plan else {
             return Err(SqlError::internal("DECLARE CURSOR has become another statement"));
         };
-        let core = self.core.clone();
+        let (core, server) = (self.core.clone(), self.server.clone());
         let limits = ctx.limits.reached(&core);
         let found = tokio::select! {
             biased;
-            found = Found::find(&self.server, plan, &ctx) => found,
+            found = self.lending(Found::find(&server, plan, &ctx)) => found,
             error = tokio::task::coop::unconstrained(limits) => Err(error),
         };
         let (found, guarantee) = found?;
@@ -81,7 +92,7 @@ impl Session {
             attnum: c.attnum,
         });
         let info = CursorInfo {
-            name: plan.name.clone(),
+            name: name.to_owned(),
             statement: prepared.text.to_string(),
             is_holdable: plan.hold,
             is_binary: plan.binary,
@@ -100,11 +111,11 @@ impl Session {
             info,
         };
         self.txn.cursors += 1;
-        self.cursors.insert(plan.name.clone(), cursor);
+        self.cursors.insert(name.to_owned(), cursor);
         if alone {
             self.commit().await?;
         }
-        Ok(Outcome::Complete { tag: "DECLARE CURSOR".to_owned() })
+        Ok(())
     }
 
     pub(super) async fn fetch(&mut self, plan: &FetchPlan) -> SqlResult<Outcome> {
@@ -114,7 +125,8 @@ impl Session {
             return self.fetch_from_portal(plan).await;
         };
         cursor.tables.refuse_changed(&plan.cursor, changed.as_deref())?;
-        let kept = Kept::new();
+        let (kept, columns) = (Kept::new(), cursor.columns.clone());
+        let (guarantee, read) = (cursor.guarantee.clone(), cursor.read);
         let (rows, count) = match &mut cursor.found {
             Found::Rows(rows) => {
                 let rows = rows.fetch(plan.direction)?;
@@ -128,38 +140,49 @@ impl Session {
                 })?;
                 let rows = tokio::select! {
                     biased;
-                    rows = found.fetch(plan, limits, &kept) => rows?,
+                    rows = self.lending(found.fetch(plan, limits, &kept)) => rows?,
                     error = tokio::task::coop::unconstrained(limits.reached(&core)) => {
                         return Err(error);
                     }
                 };
-                *next = Some(found);
+                // A function of the cursor's query may have closed it.
+                if let Some(Cursor { found: Found::Next(next @ None), .. }) =
+                    self.cursors.get_mut(&plan.cursor)
+                {
+                    *next = Some(found);
+                }
                 rows
             }
         };
         if plan.is_move {
             return Ok(Outcome::Complete { tag: format!("MOVE {count}") });
         }
-        let columns = cursor.columns.clone();
-        let staleness = cursor.guarantee.staleness.saturating_add(cursor.read.elapsed());
-        let guarantee = Guarantee { staleness, ..cursor.guarantee.clone() };
-        *self.new_receipt() = guarantee;
+        let staleness = guarantee.staleness.saturating_add(read.elapsed());
+        *self.new_receipt() = Guarantee { staleness, ..guarantee };
         let rows = RowStream::ready(rows).counted("FETCH ").keeping(kept);
         Ok(Outcome::Rows { columns, rows })
     }
 
-    /// The row that `plan` names by WHERE CURRENT OF.
+    /// The row that `planned` names by WHERE CURRENT OF.
     ///
     /// # Errors
     /// 34000, 24000: there is none.
-    pub(super) fn current_row(&self, plan: &Plan) -> SqlResult<Option<Key>> {
-        let Plan::Write(write) = plan else { return Ok(None) };
+    pub(super) fn current_row(
+        &self,
+        planned: &planner::Planned,
+        params: &[Datum],
+    ) -> SqlResult<Option<Key>> {
+        let Plan::Write(write) = &planned.plan else { return Ok(None) };
         let source = match &write.op {
             WriteOp::Update(update) => &update.source,
             WriteOp::Delete(delete) => &delete.source,
             WriteOp::Insert(_) | WriteOp::Merge(_) => return Ok(None),
         };
         let TargetSource::CurrentOf(name) = source else { return Ok(None) };
+        let name: &str = match planned.cursor_variable.and_then(|variable| params.get(variable)) {
+            Some(Datum::Text(name)) => name,
+            _ => name,
+        };
         let next = match self.cursors.get(name).map(|cursor| &cursor.found) {
             Some(Found::Next(Some(next))) => Some(&**next),
             Some(Found::Next(None)) => {

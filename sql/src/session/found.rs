@@ -145,7 +145,7 @@ async fn apart(
     let options = txn.options();
     // Its commit looks at what was read.
     let is_checked = options.isolation == IsolationLevel::Serializable && !options.read_only;
-    let acts = cursor.is_volatile || cursor.query.plan.writes();
+    let acts = cursor.is_volatile || ctx.calls_routines || cursor.query.plan.writes();
     // Leaders answer, and by their leases.
     let is_plain = settings.consistency == ConsistencyLevel::Strong && !settings.reads_by_quorum;
     let goes_back = cursor.scroll == Some(true);

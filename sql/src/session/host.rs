@@ -6,6 +6,8 @@ use crate::error::{Notice, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::host::{Host, Shared};
 use crate::exec::limits::{Deadline, Limits};
+use crate::exec::nested::TriggerCall;
+use crate::exec::outcome::Row;
 use crate::exec::statistics::uncommitted::Uncommitted;
 use crate::exec::write::deferred::Deferred;
 use crate::settings::registry::position;
@@ -14,8 +16,11 @@ use async_trait::async_trait;
 use catalog::virtual_tables::{RangeInfo, VirtualTable};
 use catalog::{Catalog, Oid, Rights, VirtualContext};
 use core_domain::{KvTransaction, NodeId};
+use datum::Datum;
+use expr::BoundRoutine;
 use parking_lot::Mutex;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 #[async_trait]
 impl Host for Facts {
@@ -86,6 +91,22 @@ impl Host for Facts {
         self.gather_virtual_context(ctx, table).await
     }
 
+    async fn call_function(
+        &self,
+        routine: &Arc<BoundRoutine>,
+        args: &[Datum],
+    ) -> SqlResult<Vec<Datum>> {
+        self.run_function(routine, args).await
+    }
+
+    async fn call_trigger(&self, call: TriggerCall) -> SqlResult<Option<Row>> {
+        self.run_trigger(call).await
+    }
+
+    fn nested_writes(&self) -> u64 {
+        self.core.nested_writes.load(Ordering::Relaxed)
+    }
+
     fn with_txn(&self, txn: Arc<dyn KvTransaction>) -> Arc<dyn Host> {
         Arc::new(Self { txn, ..self.clone() })
     }
@@ -96,9 +117,9 @@ impl Host for Facts {
         let actor = Actor { role, is_enforced };
         let authority = Authority {
             rights: actor.rights(self.database, &self.catalog),
-            schemas: self.authority.schemas.clone(),
             identity_sequences: Vec::new(),
             on_behalf_of: Some(actor),
+            ..Authority::clone(&self.authority)
         };
         Arc::new(Self { authority: Arc::new(authority), ..self.clone() })
     }

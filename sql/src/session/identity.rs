@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// What a plan may do while it runs.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Authority {
     pub rights: Rights,
     /// The search path, without the schemas that the role may not use.
@@ -19,6 +19,10 @@ pub(crate) struct Authority {
     pub identity_sequences: Vec<Oid>,
     /// The role that one of the server's own sessions evaluates a user's expressions for.
     pub on_behalf_of: Option<Actor>,
+    /// The tables of the plan. The routines that it calls may not alter them.
+    pub tables: Vec<Oid>,
+    /// It calls routines in the middle of a schema change, so they may not make another.
+    pub changes_schema: bool,
 }
 
 impl Authority {
@@ -32,7 +36,7 @@ impl Authority {
             true => effective.schemas.clone(),
             false => effective.schemas.iter().filter(is_usable).cloned().collect(),
         };
-        Self { rights, schemas, identity_sequences: Vec::new(), on_behalf_of: None }
+        Self { rights, schemas, ..Self::default() }
     }
 
     /// For a plan that holds `tables` to write them.
@@ -63,6 +67,9 @@ impl SessionCore {
         catalog: &Catalog,
     ) -> SqlResult<()> {
         let identity = self.effective().identity.clone();
+        if let Some(at::ROLE) = position(name) {
+            self.settings.lock().check_role_change(name)?;
+        }
         match (position(name), value) {
             (Some(at::ROLE), Some("none") | None) | (None, _) => Ok(()),
             (Some(at::ROLE), Some(name)) => {
@@ -98,6 +105,7 @@ impl SessionCore {
         local: bool,
         catalog: &Catalog,
     ) -> SqlResult<()> {
+        self.settings.lock().check_role_change("session_authorization")?;
         let user = user.filter(|user| **user != *self.user);
         if let Some(name) = user {
             let role = catalog.role_named(name).ok_or_else(|| no_role(name))?;
@@ -156,6 +164,9 @@ impl Session {
                 || catalog.as_ref().is_some_and(|catalog| {
                     let rights = actor.rights(self.database.oid, catalog);
                     rights.has_on_columns(Privileges::SELECT, table, &columns, catalog)
+                        && !catalog
+                            .table(table)
+                            .is_some_and(|own| rights.is_bound_by_policies(own, catalog))
                 })
         };
         // The error's rollback may have ended a SET LOCAL ROLE.

@@ -136,7 +136,10 @@ fn row_text(table: &Arc<TableDescriptor>, key: &Key, types: &TypeContext) -> Opt
         }
         rows.keys().clone()
     } else {
-        IndexKeys::new(table, table.secondary_indexes().find(|known| known.id == index)?)
+        IndexKeys::new(
+            table,
+            table.secondary_indexes().find(|known| known.id == index && known.is_ordered())?,
+        )
     };
     let values = keys.decode(key).ok()?;
     let table = table.with_keys_of(table.index_by_id(index)?);

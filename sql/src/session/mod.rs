@@ -8,7 +8,9 @@
 //! literals.rs     texts that differ only in integers share a plan
 //! begin.rs        where a statement begins: transaction, tables, snapshot
 //! point.rs        one row by its key, the shortest way
-//! statement.rs    running a plan: retries, time-outs, cancel
+//! statement.rs    running a plan: time-outs, cancel
+//! retry.rs        running it again after a retryable error
+//! routines/       functions, procedures, triggers and DO
 //! lost_race.rs    40001: begin again, or say why not
 //! unavailable.rs  58030: what is out of reach
 //! past.rs         AS OF SYSTEM TIME
@@ -48,6 +50,7 @@ mod control;
 mod copying;
 pub(crate) mod core;
 mod cursor;
+mod definitions;
 pub(crate) mod facts;
 mod found;
 mod host;
@@ -71,6 +74,8 @@ pub(crate) mod prepared;
 mod privileges;
 pub(crate) mod provisional;
 mod ranges;
+mod retry;
+mod routines;
 mod schema;
 mod set_config;
 pub(crate) mod statement;
@@ -158,6 +163,10 @@ pub struct Session {
     retries: u64,
     /// The job that the running statement creates if it commits.
     index_job: Option<u64>,
+    routines: routines::Routines,
+    /// Takes the session's place while that is lent to routines.
+    stand_in: Option<Box<Session>>,
+    is_stand_in: bool,
 }
 
 impl Session {
@@ -166,10 +175,27 @@ impl Session {
         core: Arc<SessionCore>,
         database: Arc<DatabaseDescriptor>,
     ) -> SqlResult<Self> {
-        let (effective, system_version) = (core.effective(), core.settings.lock().system_version());
         let counters = server.monitor.databases.of(database.oid);
         counters.lock().sessions += u64::from(core.is_client);
-        let mut session = Self {
+        let mut session = Self::new(server, core, database, counters, false);
+        // A token given as a connection option is checked like one given by SET.
+        let token = session.core.settings.lock().get(at::CAUSAL_TOKEN).to_string();
+        if !token.is_empty() {
+            session.accept_token(&token).await?;
+        }
+        session.core.settings.lock().take_changes();
+        Ok(session)
+    }
+
+    fn new(
+        server: Arc<Server>,
+        core: Arc<SessionCore>,
+        database: Arc<DatabaseDescriptor>,
+        counters: DatabaseCounters,
+        is_stand_in: bool,
+    ) -> Self {
+        let (effective, system_version) = (core.effective(), core.settings.lock().system_version());
+        Self {
             server,
             core,
             database,
@@ -197,14 +223,20 @@ impl Session {
             planning: None,
             retries: 0,
             index_job: None,
-        };
-        // A token given as a connection option is checked like one given by SET.
-        let token = session.core.settings.lock().get(at::CAUSAL_TOKEN).to_string();
-        if !token.is_empty() {
-            session.accept_token(&token).await?;
+            routines: routines::Routines::default(),
+            stand_in: None,
+            is_stand_in,
         }
-        session.core.settings.lock().take_changes();
-        Ok(session)
+    }
+
+    fn new_stand_in(&self) -> Self {
+        Self::new(
+            self.server.clone(),
+            self.core.clone(),
+            self.database.clone(),
+            self.counters.clone(),
+            true,
+        )
     }
 
     /// For BackendKeyData: process id and secret.
@@ -352,6 +384,9 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
+        if self.is_stand_in {
+            return;
+        }
         self.stop_listening();
         self.temporary = None;
         self.free_temporary();

@@ -378,7 +378,7 @@ impl Session {
         self.binding(catalog, types, |context| planner::bind(parsed, context))
     }
 
-    fn binding<T>(
+    pub(super) fn binding<T>(
         &self,
         catalog: &Catalog,
         param_types: &[SqlType],
@@ -402,6 +402,7 @@ impl Session {
             user: role_name(identity.actor, &identity.user, catalog),
             session_user: role_name(identity.session_actor, &identity.session_user, catalog),
             rights: &rights,
+            row_security: self.effective.row_security,
             interrupt: &|| limits.check(),
         })
     }
@@ -421,19 +422,29 @@ impl Session {
         let shared_tables = shared_tables(&planned.plan, catalog);
         // After a rollback, another schema gets the version that this transaction's has.
         let version = if self.txn.catalog.is_some() { u64::MAX } else { catalog.version() };
-        let authority = Authority::new(&self.effective, self.database.oid, catalog);
+        let mut authority = Authority::new(&self.effective, self.database.oid, catalog);
+        let read_tables = read_tables(&planned, &shared_tables, catalog);
+        let calls_routines =
+            super::routines::may_call(&planned, &shared_tables, self.database.oid, catalog);
+        if calls_routines {
+            authority.tables =
+                shared_tables.iter().map(|(table, _)| table).chain(&read_tables).copied().collect();
+            authority.changes_schema = matches!(&planned.plan, Plan::Ddl(ddl) if !matches!(**ddl, planner::DdlPlan::CreateTableAs { .. }));
+        }
         VersionedPlan {
             authority: Arc::new(authority.writing(&shared_tables, catalog)),
-            read_tables: read_tables(&planned, &shared_tables, catalog),
+            read_tables,
+            calls_routines,
             shared_tables,
-            point: PointPlan::of(&planned),
-            point_write: PointWrite::of(&planned, catalog),
+            point: PointPlan::of(&planned).filter(|_| !calls_routines),
+            point_write: PointWrite::of(&planned, catalog).filter(|_| !calls_routines),
             planned,
             made_for: PlanKey {
                 catalog: version,
                 database: self.database.oid,
                 search_path: self.effective.search_path.clone(),
                 actor: self.effective.identity.actor,
+                row_security: self.effective.row_security,
             },
             catalog: catalog.clone(),
         }
@@ -505,7 +516,13 @@ pub(super) fn reg_name(session: &Session, ty: &SqlType, oid: u32) -> Option<Stri
             let names = Names::new(session.database.oid, &session.effective.schemas);
             names.placed_type(&catalog, oid).or_else(|| expr::routines::type_name(oid))
         }
-        SqlType::Regproc | SqlType::Regprocedure => expr::routines::name(ty, oid),
+        SqlType::Regproc | SqlType::Regprocedure => expr::routines::name(ty, oid).or_else(|| {
+            Names::new(session.database.oid, &session.effective.schemas).regproc(
+                &catalog,
+                oid,
+                *ty == SqlType::Regprocedure,
+            )
+        }),
         _ => None,
     }
 }

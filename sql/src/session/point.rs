@@ -96,17 +96,26 @@ impl Session {
 
     /// The row that `prepared` asks for, if it is a read by key.
     fn try_point(&mut self, prepared: &Prepared, params: &[Datum]) -> Option<Option<Row>> {
+        let row = self.read_at_once(prepared, params)?;
+        self.core.clear_cancel();
+        let shown = self.shown_text.take();
+        self.note_point(shown.as_ref().unwrap_or(&prepared.text));
+        Some(row)
+    }
+
+    /// The same without a trace in the session's activity.
+    pub(super) fn read_at_once(
+        &mut self,
+        prepared: &Prepared,
+        params: &[Datum],
+    ) -> Option<Option<Row>> {
         let question = self.point_question(prepared, params)?;
         let read = match self.txn.kv.clone() {
             None => self.server.kv.try_get(&question.key, &question.wish)?,
             Some(kv) if self.holds_read_tables(&question.plan) => kv.try_get(&question.key)?,
             Some(_) => return None,
         };
-        let row = self.point_answer(&question, read, params)?;
-        self.core.clear_cancel();
-        let shown = self.shown_text.take();
-        self.note_point(shown.as_ref().unwrap_or(&prepared.text));
-        Some(row)
+        self.point_answer(&question, read, params)
     }
 
     /// The same as part of a statement's execution, which may wait. `None`: go on with that.
@@ -142,8 +151,8 @@ impl Session {
     fn point_question(&self, prepared: &Prepared, params: &[Datum]) -> Option<Question> {
         let plan = prepared.plan();
         let point = plan.point.as_ref()?;
-        let in_block = self.txn.block == Block::Explicit;
-        if self.txn.block == Block::Implicit
+        let in_block = self.txn.block == Block::Explicit || self.is_nested();
+        if self.txn.block == Block::Implicit && !in_block
             || in_block != self.txn.kv.is_some()
             || in_block && !self.reads_newest()
             || self.has_private_catalog()

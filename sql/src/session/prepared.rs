@@ -54,6 +54,8 @@ pub(crate) struct VersionedPlan {
     pub shared_tables: Box<[(u32, TableLockMode)]>,
     /// Other tables that it reads.
     pub read_tables: Box<[u32]>,
+    /// It may call routines, triggers included.
+    pub calls_routines: bool,
     /// If it is one read by key.
     pub point: Option<PointPlan>,
     /// If it locks or writes one row and nothing else.
@@ -68,11 +70,16 @@ impl VersionedPlan {
         database: u32,
         effective: &Effective,
     ) -> bool {
-        let (made, search_path) = (&self.made_for, &effective.search_path);
-        made.catalog == catalog
+        self.made_for.catalog == catalog
             && self.catalog.temporary_version() == temporary
-            && made.actor == effective.identity.actor
-            && made.database == database
+            && self.made_for.database == database
+            && self.fits_settings(effective)
+    }
+
+    pub fn fits_settings(&self, effective: &Effective) -> bool {
+        let (made, search_path) = (&self.made_for, &effective.search_path);
+        made.actor == effective.identity.actor
+            && made.row_security == effective.row_security
             && (Arc::ptr_eq(&made.search_path, search_path) || made.search_path == *search_path)
     }
 }
@@ -85,12 +92,14 @@ pub(crate) struct PlanKey {
     pub search_path: Arc<str>,
     /// Its privileges were checked when the plan was made.
     pub actor: Actor,
+    pub row_security: bool,
 }
 
 impl Prepared {
     /// Whether its notices are to be sent while it runs.
     pub fn reports_progress(&self) -> bool {
-        self.kind == StatementKind::Other && matches!(self.plan.read().planned.plan, Plan::Job(_))
+        let plan = self.plan.read();
+        plan.calls_routines || matches!(plan.planned.plan, Plan::Job(_))
     }
 
     pub(crate) fn new(
@@ -107,7 +116,8 @@ impl Prepared {
             || (plan.planned.tag.0 == "ALTER SYSTEM" && text.to_ascii_lowercase().contains("backup_destination"));
         Self {
             public_text: if may_have_password { &parsed.fingerprint.text } else { &text }.clone(),
-            has_receipt: kind.can_be_explained() || matches!(plan.planned.plan, Plan::Execute(_)),
+            has_receipt: kind.can_be_explained()
+                || matches!(plan.planned.plan, Plan::Execute(_) | Plan::Call(_) | Plan::Do(_)),
             text,
             param_types: plan.planned.params.clone(),
             columns,
@@ -132,9 +142,17 @@ impl Prepared {
             notifies: false,
             acts_until_end: false,
             ignored: Vec::new(),
+            calls_routines: false,
+            variables: Vec::new(),
+            cursor_variable: None,
         };
-        let made_for =
-            PlanKey { catalog: 0, database: 0, search_path: "".into(), actor: Actor::default() };
+        let made_for = PlanKey {
+            catalog: 0,
+            database: 0,
+            search_path: "".into(),
+            actor: Actor::default(),
+            row_security: true,
+        };
         let plan = RwLock::new(Arc::new(VersionedPlan {
             planned,
             made_for,
@@ -142,6 +160,7 @@ impl Prepared {
             authority: Arc::default(),
             shared_tables: Box::default(),
             read_tables: Box::default(),
+            calls_routines: false,
             point: None,
             point_write: None,
         }));

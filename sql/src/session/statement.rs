@@ -24,7 +24,6 @@ use crate::exec::dispatch::run_plan;
 use crate::exec::limits::Deadline;
 use crate::exec::outcome::{Outcome, Row, RowSource, RowStream};
 use crate::exec::parts::{self, FirstPart, Tables};
-use crate::locks::advisory::{SessionLocks, are_waited_for};
 use crate::server::{Server, catalog_cache};
 use crate::session::prepared::{Prepared, VersionedPlan};
 use crate::settings::Effective;
@@ -36,9 +35,6 @@ use planner::{CopyDirection, Plan, UtilityPlan};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-
-/// How often a statement on its own is executed again after a lost race.
-const ATTEMPTS_MAX: u32 = 20;
 
 /// Rows that a block's next statement must not disturb.
 pub(super) type OpenStream = Weak<SharedStream>;
@@ -244,84 +240,13 @@ impl Session {
             | Plan::Copy(_)
             | Plan::Utility(_)
             | Plan::Ddl(_)
+            | Plan::Call(_)
+            | Plan::Do(_)
             | Plan::Explain(_) => self.run(plan, prepared, params).await,
         }
     }
 
-    /// Runs a statement that reads or writes, again if it may and must.
-    pub(super) async fn run(
-        &mut self,
-        plan: &Arc<VersionedPlan>,
-        prepared: &Arc<Prepared>,
-        params: Vec<Datum>,
-    ) -> SqlResult<Outcome> {
-        if self.txn.block == Block::None
-            && plan.point.is_some()
-            && let Some(outcome) = Box::pin(self.await_point(prepared, &params)).await?
-        {
-            return Ok(outcome);
-        }
-        let params: Arc<[Datum]> = params.into();
-        let alone = self.txn.block == Block::None;
-        let first = !alone && self.is_untouched();
-        let said_before = first.then(|| self.core.pending.lock().mark());
-        let locked_before = self.core.advisory.session_locks();
-        let mut attempt = 0;
-        loop {
-            attempt += 1;
-            let result = self.attempt(plan, prepared, &params, alone).await;
-            match result {
-                Err(error) if alone => {
-                    self.abort().await;
-                    if attempt == ATTEMPTS_MAX
-                        || !Box::pin(self.may_pass(&error, &locked_before)).await
-                    {
-                        return Err(error);
-                    }
-                    self.back_off(&error, attempt).await;
-                }
-                Err(error)
-                    if first
-                        && attempt < ATTEMPTS_MAX
-                        && Box::pin(self.may_pass(&error, &locked_before)).await =>
-                {
-                    if let Some(mark) = said_before {
-                        self.core.pending.lock().rollback_to(mark);
-                    }
-                    self.begin_block_again().await;
-                    self.txn.temporary = None;
-                    self.back_off(&error, attempt).await;
-                }
-                other => return other,
-            }
-        }
-    }
-
-    /// Between one attempt and the next.
-    async fn back_off(&mut self, error: &SqlError, attempt: u32) {
-        tracing::debug!(%error, attempt, "retrying a statement");
-        let _span = telemetry::trace::span("retry");
-        self.retries += 1;
-        self.server.monitor.metrics.retries.inc();
-        self.counters.lock().deadlocks += u64::from(error.sqlstate == "40P01");
-        if attempt > 2 {
-            tokio::time::sleep(Duration::from_millis(1 << attempt.min(6))).await;
-        }
-    }
-
-    /// Whether another attempt may do without `error`. If so, the session's advisory locks are those of before again.
-    async fn may_pass(&self, error: &SqlError, locked_before: &SessionLocks) -> bool {
-        if !error.retryable {
-            return false;
-        }
-        // What the session itself holds stays, and would close the same circle again.
-        if error.sqlstate == "40P01" && are_waited_for(locked_before, &*self.server.kv).await {
-            return false;
-        }
-        self.core.advisory.back_to(locked_before).await
-    }
-
-    async fn attempt(
+    pub(super) async fn attempt(
         &mut self,
         plan: &Arc<VersionedPlan>,
         prepared: &Arc<Prepared>,
@@ -352,8 +277,26 @@ impl Session {
                 }
                 error = limits => Err(error),
             }
+        } else if let Plan::Call(_) | Plan::Do(_) = &plan.planned.plan {
+            Box::pin(self.run_procedural(&plan.planned, columns, &ctx)).await
+        } else if plan.calls_routines && !self.is_nested() {
+            // Routines can run only while the session is lent, so the client gets no row before the last is made.
+            let whole = Box::pin(self.lending(async {
+                let mut outcome = run_plan(&plan.planned, &columns, &ctx, None).await?;
+                if let Some(rows) = rows_to_come(&mut outcome) {
+                    rows.read_ahead().await?;
+                }
+                Ok(outcome)
+            }));
+            tokio::select! {
+                biased;
+                result = whole => result,
+                error = limits => Err(error),
+            }
         } else {
-            let first = self.first_part.map(|rows| FirstPart { rows, is_last: alone });
+            let first =
+                self.first_part.map(|rows| FirstPart { rows, is_last: alone || self.is_nested() });
+            let _loan = plan.calls_routines.then(|| self.lend());
             tokio::select! {
                 biased;
                 result = run_plan(&plan.planned, &columns, &ctx, first) => result,
@@ -373,7 +316,10 @@ impl Session {
             }
         }
         let (asked, writes) = (self.effective.consistency, plan.planned.plan.writes());
-        let guarantee = Guarantee { asked, ..ctx.txn.guarantee() };
+        let mut guarantee = Guarantee { asked, ..ctx.txn.guarantee() };
+        if let Some(nested) = self.routines.served.as_ref().filter(|_| !self.is_nested()) {
+            guarantee.cover(nested);
+        }
         let (served, waited) = (guarantee.served, guarantee.waited);
         *self.new_receipt() = guarantee;
         match rows_to_come(&mut outcome) {
@@ -401,7 +347,8 @@ impl Session {
             }
             return Ok(outcome);
         }
-        let only_reads = !plan.planned.plan.writes() && !plan.planned.acts_until_end;
+        let only_reads =
+            !plan.planned.plan.writes() && !plan.planned.acts_until_end && !plan.calls_routines;
         let rows = match &mut outcome {
             // Rows still to come: the stream keeps its transaction, which only reads.
             Outcome::Rows { rows, .. } if !rows.is_ready() && only_reads => {

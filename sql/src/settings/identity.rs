@@ -94,6 +94,7 @@ impl Settings {
             if current.is_superuser || !is_enforced { "on" } else { "off" },
         );
         let actor = |role: KnownRole| Actor { role: role.oid, is_enforced };
-        Identity { user, actor: actor(current), session_user, session_actor: actor(session) }
+        let (acting, user) = self.acting.clone().unwrap_or((actor(current), user));
+        Identity { user, actor: acting, session_user, session_actor: actor(session) }
     }
 }

@@ -19,10 +19,12 @@
 mod domain;
 mod identity;
 pub mod registry;
+mod routine;
 pub mod system;
 mod view;
 
 pub use identity::{Actor, Identity};
+pub(crate) use routine::RoutineSettings;
 
 use crate::error::{SqlError, SqlResult};
 use core_domain::{ConsistencyLevel, IsolationLevel};
@@ -64,6 +66,9 @@ pub struct Effective {
     pub idle_in_transaction_timeout: Option<Duration>,
     pub default_isolation: IsolationLevel,
     pub default_read_only: bool,
+    pub row_security: bool,
+    /// `session_replication_role` is `replica`.
+    pub is_replica: bool,
     /// `log_min_duration_statement`.
     pub slow_statement: Option<Duration>,
     /// `tracing`.
@@ -76,6 +81,8 @@ pub struct Effective {
 pub struct Settings {
     /// By setting and name.
     roles: HashMap<(usize, Arc<str>), identity::KnownRole>,
+    /// The role that a running routine has instead of its caller's, and its name.
+    acting: Option<(Actor, Arc<str>)>,
     system: Arc<SystemSettings>,
     slots: Vec<Slot>,
     /// `SET myapp.tenant = ...`: names with a dot that nobody knows.
@@ -122,6 +129,7 @@ impl Settings {
     pub fn new(user: &str, system: Arc<SystemSettings>) -> Self {
         let mut settings = Self {
             roles: HashMap::new(),
+            acting: None,
             system,
             slots: vec![Slot::default(); SPECS.len()],
             custom: BTreeMap::new(),
@@ -147,6 +155,8 @@ impl Settings {
                 idle_in_transaction_timeout: None,
                 default_isolation: IsolationLevel::ReadCommitted,
                 default_read_only: false,
+                row_security: true,
+                is_replica: false,
                 slow_statement: None,
                 is_tracing: false,
                 trace_sample_rate: 0.0,
@@ -523,6 +533,9 @@ impl Settings {
                 .and_then(timeout),
             default_isolation: domain::isolation(text(at::DEFAULT_ISOLATION)),
             default_read_only: text(at::DEFAULT_READ_ONLY) == "on",
+            row_security: position("row_security").is_none_or(|at| text(at) == "on"),
+            is_replica: position("session_replication_role")
+                .is_some_and(|at| text(at) == "replica"),
             slow_statement: number("log_min_duration_statement")
                 .filter(|ms| *ms >= 0.0)
                 .map(|ms| Duration::from_millis(ms as u64)),

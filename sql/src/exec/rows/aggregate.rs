@@ -92,7 +92,9 @@ impl Aggregate {
     async fn read_all(&mut self, context: &QueryContext) -> SqlResult<Vec<Row>> {
         let mut held = Held::default();
         let is_row_only = || context.exec.host.effective().planner.executor == Executor::Row;
-        let may_hand_over = !self.groups.plan.groups.is_empty() && !is_row_only();
+        // The states of a user-defined aggregate cannot be merged after a spill.
+        let can_spill = self.groups.plan.calls.iter().all(|call| call.function.routine.is_none());
+        let may_hand_over = can_spill && !self.groups.plan.groups.is_empty() && !is_row_only();
         while let Some(rows) = self.input.next(context, ALL).await? {
             if !may_hand_over {
                 rows.iter().try_for_each(|row| self.groups.add(row, context))?;

@@ -4,7 +4,7 @@ use super::context::QueryContext;
 use super::keys::values;
 use super::operator::{BATCH_ROWS, Batch, Input, Operator};
 use crate::error::SqlResult;
-use crate::exec::oltp::project;
+use crate::exec::calls;
 use crate::exec::outcome::Row;
 use crate::exec::relational::{Kept, row_bytes};
 use async_trait::async_trait;
@@ -37,7 +37,7 @@ impl Operator for Values {
             && bytes < BATCH_BYTES_MAX
             && let Some(exprs) = self.rows.get(self.given)
         {
-            let row = project(exprs, &[], &context.eval.borrow())?;
+            let row = calls::project(exprs, &[], &context.eval.borrow(), &context.exec).await?;
             bytes += row_bytes(&row);
             rows.push(row);
             self.given += 1;
@@ -100,7 +100,7 @@ impl Operator for Functions {
                 }
             }
             Some(functions) => {
-                let rows = table_function(functions, self.ordinality, context)?;
+                let rows = table_function(functions, self.ordinality, context).await?;
                 self.kept.rows_once(&rows)?;
                 return Ok(Some(rows));
             }
@@ -138,20 +138,21 @@ impl Operator for ProjectSet {
         while out.len() < wanted.min(BATCH_ROWS)
             && let Some(row) = self.pending.next()
         {
-            out.append(&mut project_set(vec![row], &self.items, context, &self.kept)?);
+            out.append(&mut project_set(vec![row], &self.items, context, &self.kept).await?);
         }
         Ok(Some(out))
     }
 }
 
-fn call(call: &SetCall, row: &[Datum], context: &QueryContext) -> SqlResult<Vec<Row>> {
-    let arguments = values(&call.args, row, context)?;
-    Ok(call.function.call_set(&arguments, &context.eval.borrow())?)
+async fn call(call: &SetCall, row: &[Datum], context: &QueryContext) -> SqlResult<Vec<Row>> {
+    let eval = context.eval.borrow();
+    let arguments = calls::project(&call.args, row, &eval, &context.exec).await?;
+    calls::set(&call.function, &arguments, &eval, &context.exec).await
 }
 
 /// Each input row with its sets unrolled side by side; shorter sets are padded with NULL. What comes
 /// out is counted as kept.
-fn project_set(
+async fn project_set(
     rows: Vec<Row>,
     items: &[ProjectItem],
     context: &QueryContext,
@@ -169,11 +170,11 @@ fn project_set(
         let mut longest = 0;
         for item in items {
             filled.push(match item {
-                ProjectItem::Scalar(expr) => {
-                    Filled::Scalar(expr.eval(&row, &context.eval.borrow())?)
-                }
+                ProjectItem::Scalar(expr) => Filled::Scalar(
+                    calls::evaluate(expr, &row, &context.eval.borrow(), &context.exec).await?,
+                ),
                 ProjectItem::Set(set) => {
-                    let set = one_column(set, call(set, &row, context)?);
+                    let set = one_column(set, call(set, &row, context).await?);
                     sets.rows_once(&set)?;
                     longest = longest.max(set.len());
                     Filled::Set(set)
@@ -215,7 +216,7 @@ fn one_value(row: Option<&Row>) -> Datum {
 }
 
 /// Functions in FROM, side by side, padded with NULLs; with ordinality, a counter from one.
-fn table_function(
+async fn table_function(
     functions: &[TableFunctionCall],
     ordinality: bool,
     context: &QueryContext,
@@ -224,12 +225,14 @@ fn table_function(
     let mut sources: Vec<(Vec<Row>, usize)> = Vec::new();
     for function in functions {
         let rows = match &function.source {
-            TableFunctionSource::Set(set) => call(set, &[], context)?,
-            TableFunctionSource::Scalar(expr) => match expr.eval(&[], &context.eval.borrow())? {
-                Datum::Record(record) if function.width != 1 => vec![record.fields.clone()],
-                Datum::Null if function.width != 1 => vec![vec![Datum::Null; function.width]],
-                value => vec![vec![value]],
-            },
+            TableFunctionSource::Set(set) => call(set, &[], context).await?,
+            TableFunctionSource::Scalar(expr) => {
+                match calls::evaluate(expr, &[], &context.eval.borrow(), &context.exec).await? {
+                    Datum::Record(record) if function.width != 1 => vec![record.fields.clone()],
+                    Datum::Null if function.width != 1 => vec![vec![Datum::Null; function.width]],
+                    value => vec![vec![value]],
+                }
+            }
         };
         sets.rows_once(&rows)?;
         sources.push((rows, function.width));

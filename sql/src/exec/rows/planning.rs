@@ -30,7 +30,12 @@ impl Tables for ExecContext {
 
 fn in_environment<T>(ctx: &ExecContext, work: impl FnOnce(Environment<'_>) -> T) -> T {
     let _span = telemetry::trace::span("optimize");
-    work(Environment { tables: ctx, eval: &ctx.eval(), options: ctx.host.effective().planner })
+    let mut options = ctx.host.effective().planner;
+    if ctx.calls_routines {
+        // Routines run one at a time, and no other task may read meanwhile.
+        (options.executor, options.parallel_cost) = (Executor::Row, None);
+    }
+    work(Environment { tables: ctx, eval: &ctx.eval(), options })
 }
 
 /// The plan of a statement's query for this execution, from `plans` if it has one.

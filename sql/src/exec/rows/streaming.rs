@@ -4,6 +4,7 @@ use super::context::QueryContext;
 use super::keys::{compare_keys, values};
 use super::operator::{ALL, Batch, Demand, Input, Operator};
 use crate::error::{SqlError, SqlResult};
+use crate::exec::calls;
 use crate::exec::oltp::project;
 use crate::exec::outcome::Row;
 use crate::exec::relational::{Computed, row_bytes};
@@ -32,7 +33,11 @@ impl Operator for Filter {
         let Some(rows) = self.input.next(context, wanted).await? else { return Ok(None) };
         let (eval, mut passed) = (context.eval.borrow(), Vec::new());
         for row in rows {
-            if self.predicate.holds(&row, &eval)? {
+            let holds = match context.exec.calls_routines {
+                true => calls::holds(&self.predicate, &row, &eval, &context.exec).await?,
+                false => self.predicate.holds(&row, &eval)?,
+            };
+            if holds {
                 passed.push(row);
             }
         }
@@ -55,9 +60,9 @@ impl Gate {
         Self { input, condition: Some(condition.clone()) }
     }
 
-    fn test(&mut self, context: &QueryContext) -> SqlResult<()> {
+    async fn test(&mut self, context: &QueryContext) -> SqlResult<()> {
         if let Some(condition) = self.condition.take()
-            && !condition.holds(&[], &context.eval.borrow())?
+            && !calls::holds(&condition, &[], &context.eval.borrow(), &context.exec).await?
         {
             self.input.take();
         }
@@ -68,12 +73,12 @@ impl Gate {
 #[async_trait]
 impl Operator for Gate {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
-        self.test(context)?;
+        self.test(context).await?;
         self.input.next(context, wanted).await
     }
 
     async fn find(&mut self, context: &QueryContext) -> SqlResult<()> {
-        self.test(context)?;
+        self.test(context).await?;
         self.input.find(context).await
     }
 }
@@ -112,7 +117,10 @@ impl Operator for Project {
             && rows.len() < wanted
             && let Some(row) = self.pending.next()
         {
-            let row = project(&self.exprs, &row, &eval)?;
+            let row = match context.exec.calls_routines {
+                true => calls::project(&self.exprs, &row, &eval, &context.exec).await?,
+                false => project(&self.exprs, &row, &eval)?,
+            };
             if computes {
                 let own = row_bytes(&row);
                 self.computed.bytes(own)?;

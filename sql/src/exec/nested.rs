@@ -1,0 +1,143 @@
+//! The one entry through which the body of a routine runs statements.
+//!
+//! ```text
+//! statement ─▶ Host::call_routine, Host::call_trigger ─▶ body ─▶ Nested::execute ─▶ statement ─▶ ...
+//! ```
+//!
+//! A nested statement is an ordinary statement of the caller's transaction. The session applies what the routine's
+//! definition says before the body starts: its role, its settings, and whether it may write.
+
+use super::outcome::{ColumnDesc, Row};
+use super::relational::Kept;
+use crate::error::{Notice, SqlResult};
+use async_trait::async_trait;
+use catalog::{Catalog, Oid};
+use datum::{ColumnType, Datum};
+use expr::EvalContext;
+use planner::{FetchPlan, Planned, Variables};
+use std::any::Any;
+use std::sync::Arc;
+
+/// A planned statement of a routine. It belongs to one session, and plans itself again when the catalog, the role or
+/// the search path has changed.
+#[derive(Clone)]
+pub(crate) struct NestedPlan(pub Arc<dyn CachedPlan>);
+
+pub(crate) trait CachedPlan: Any + Send + Sync {
+    /// The first plan. Its kind, its tag and its variables are those of all later ones.
+    fn planned(&self) -> &Planned;
+}
+
+/// The whole result of a nested statement.
+#[derive(Default)]
+pub(crate) struct Executed {
+    /// `None` for a statement that returns no rows.
+    pub columns: Option<Arc<[ColumnDesc]>>,
+    pub rows: Vec<Row>,
+    /// The rows returned, changed or moved over.
+    pub count: u64,
+    /// Counts `rows` against the memory budget.
+    pub kept: Kept,
+}
+
+/// The session as the body of a routine sees it.
+#[async_trait]
+pub(crate) trait Nested: Send {
+    /// Parses text that may be long.
+    fn parse(&self, sql: &str) -> SqlResult<Vec<planner::Statement>>;
+
+    /// Plans a statement that may name `variables`, and the transition tables of the running trigger.
+    async fn plan(
+        &mut self,
+        statement: &planner::Statement,
+        variables: Variables,
+    ) -> SqlResult<NestedPlan>;
+
+    /// Runs a statement with one value for each variable. A query stops after `rows_max` rows; a write runs to its
+    /// end. `SELECT` of expressions alone takes no snapshot.
+    ///
+    /// # Errors
+    /// The statement's. The transaction can go on only after [`rollback_subtransaction`](Self::rollback_subtransaction).
+    async fn execute(
+        &mut self,
+        plan: &NestedPlan,
+        values: &[Datum],
+        rows_max: usize,
+    ) -> SqlResult<Executed>;
+
+    /// The value and type of a `SELECT` of one expression that reads no table and calls no routine. `None`: use
+    /// [`execute`](Self::execute).
+    fn try_evaluate(
+        &mut self,
+        plan: &NestedPlan,
+        values: &[Datum],
+    ) -> Option<SqlResult<(Datum, ColumnType)>>;
+
+    /// Converts by an assignment cast, or else through text. Applies the type modifier and the constraints of domains.
+    async fn convert(
+        &mut self,
+        value: Datum,
+        from: &ColumnType,
+        to: &ColumnType,
+    ) -> SqlResult<Datum>;
+
+    /// The type that `text` names, as a cast reads it.
+    fn type_named(&self, text: &str) -> SqlResult<ColumnType>;
+
+    /// Runs a DECLARE CURSOR, under `name` instead of its own. Without one, the session chooses a name and returns it.
+    async fn open_cursor(
+        &mut self,
+        name: Option<&str>,
+        declare: &NestedPlan,
+        values: &[Datum],
+    ) -> SqlResult<String>;
+
+    async fn fetch(&mut self, fetch: &FetchPlan) -> SqlResult<Executed>;
+
+    fn close_cursor(&mut self, name: &str) -> SqlResult<()>;
+
+    fn begin_subtransaction(&mut self);
+
+    /// Ends the innermost subtransaction, and keeps its effects.
+    fn release_subtransaction(&mut self);
+
+    /// Ends the innermost subtransaction, and undoes its effects.
+    async fn rollback_subtransaction(&mut self) -> SqlResult<()>;
+
+    /// COMMIT or ROLLBACK in a procedure or in DO. The next transaction begins at once.
+    ///
+    /// # Errors
+    /// 2D000 where the transaction is not the routine's to end.
+    async fn end_transaction(&mut self, commits: bool, chain: bool) -> SqlResult<()>;
+
+    /// Sends a notice while the statement runs.
+    async fn notice(&mut self, notice: Notice) -> SqlResult<()>;
+
+    /// For casts, output functions, settings, and `charge` in loops.
+    fn eval(&self) -> EvalContext<'_>;
+
+    fn catalog(&self) -> &Arc<Catalog>;
+
+    /// The CONTEXT lines of the running routines, outermost first. Each body maintains its own.
+    fn call_stack(&mut self) -> &mut Vec<Arc<dyn std::fmt::Display + Send + Sync>>;
+}
+
+/// One firing of a trigger.
+#[derive(Clone)]
+pub(crate) struct TriggerCall {
+    pub function: Oid,
+    pub name: Arc<str>,
+    pub arguments: Arc<[String]>,
+    /// The table or view. Its row type has the same OID.
+    pub relation: Oid,
+    /// `BEFORE`, `AFTER` or `INSTEAD OF`.
+    pub timing: &'static str,
+    /// `INSERT`, `UPDATE`, `DELETE` or `TRUNCATE`.
+    pub operation: &'static str,
+    pub is_for_row: bool,
+    /// The relation's columns, by ordinal.
+    pub old: Option<Row>,
+    pub new: Option<Row>,
+    /// By the names that REFERENCING gives them.
+    pub transition_tables: Vec<(String, Arc<Vec<Row>>)>,
+}

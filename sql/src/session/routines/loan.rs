@@ -1,0 +1,109 @@
+//! A running statement lends its session to the routines that it calls.
+//!
+//! Executors share their context and hold no reference to the session, but a nested statement needs all of it. So
+//! while a plan runs, the session's state waits in `SessionCore::lent`, and an empty stand-in takes its place:
+//!
+//! ```text
+//! statement ── lend ──▶ lent ── borrow ──▶ routine ─▶ nested statement ── lend ──▶ lent ...
+//! ```
+//!
+//! Both moves are undone by guards, so a cancelled statement gets its session back too. This relies on routines being
+//! called one at a time, from the statement's own task.
+
+use super::frame::Origin;
+use crate::error::{SqlError, SqlResult};
+use crate::exec::nested::TriggerCall;
+use crate::exec::outcome::Row;
+use crate::session::facts::{Facts, block_on};
+use crate::session::{Session, SessionCore};
+use datum::Datum;
+use expr::{BoundRoutine, ExprError};
+use futures::FutureExt;
+use std::sync::Arc;
+use tokio::task::coop::unconstrained;
+
+/// Takes the session back when it is dropped.
+pub(in crate::session) struct Loan<'s>(&'s mut Session);
+
+/// Returns the session to the statement when it is dropped.
+struct Borrowed<'c> {
+    core: &'c SessionCore,
+    session: Option<Box<Session>>,
+}
+
+impl Session {
+    /// Runs `work`, which may call routines.
+    pub(crate) async fn lending<T>(&mut self, work: impl Future<Output = T>) -> T {
+        let _loan = self.lend();
+        work.await
+    }
+
+    pub(in crate::session) fn lend(&mut self) -> Loan<'_> {
+        let mut lent = self.stand_in.take().unwrap_or_else(|| Box::new(self.new_stand_in()));
+        std::mem::swap(self, &mut *lent);
+        *self.core.lent.lock() = Some(lent);
+        Loan(self)
+    }
+}
+
+impl Drop for Loan<'_> {
+    fn drop(&mut self) {
+        let Some(mut lent) = self.0.core.lent.lock().take() else {
+            tracing::error!("a routine has outlived its statement; ending the session");
+            self.0.core.terminate();
+            return;
+        };
+        std::mem::swap(self.0, &mut *lent);
+        self.0.stand_in = Some(lent);
+    }
+}
+
+impl<'c> Borrowed<'c> {
+    fn from(core: &'c SessionCore) -> Self {
+        Self { core, session: core.lent.lock().take() }
+    }
+
+    fn session(&mut self) -> SqlResult<&mut Session> {
+        self.session
+            .as_deref_mut()
+            .ok_or_else(|| SqlError::unsupported("a user-defined function in this place"))
+    }
+}
+
+impl Drop for Borrowed<'_> {
+    fn drop(&mut self) {
+        if let Some(session) = self.session.take() {
+            *self.core.lent.lock() = Some(session);
+        }
+    }
+}
+
+impl Facts {
+    pub(in crate::session) async fn run_function(
+        &self,
+        routine: &Arc<BoundRoutine>,
+        args: &[Datum],
+    ) -> SqlResult<Vec<Datum>> {
+        let mut borrowed = Borrowed::from(&self.core);
+        borrowed.session()?.call(&self.catalog, routine, args, Origin::Statement(self)).await
+    }
+
+    pub(in crate::session) async fn run_trigger(
+        &self,
+        call: TriggerCall,
+    ) -> SqlResult<Option<Row>> {
+        let mut borrowed = Borrowed::from(&self.core);
+        borrowed.session()?.fire(&self.catalog, call, Origin::Statement(self)).await
+    }
+
+    /// For callers that cannot await. It gives up the runtime's worker only if the routine has to wait.
+    pub(in crate::session) fn call_blocking(
+        &self,
+        routine: &Arc<BoundRoutine>,
+        args: &[Datum],
+    ) -> expr::Result<Vec<Datum>> {
+        let mut call = Box::pin(self.run_function(routine, args));
+        let result = unconstrained(&mut call).now_or_never().unwrap_or_else(|| block_on(call));
+        result.map_err(|error| ExprError::from(error.clone()).with_original(error))
+    }
+}

@@ -1,0 +1,490 @@
+//! The statements of a routine's body. They take the same path through the session as those of a client.
+
+use super::frame::{Body, Origin};
+use crate::error::{Notice, SqlError, SqlResult};
+use crate::exec::calls::{Caller, evaluate_in};
+use crate::exec::nested::{CachedPlan, Executed, Nested, NestedPlan};
+use crate::exec::outcome::Outcome;
+use crate::session::Answer;
+use crate::session::planning::describe;
+use crate::session::prepared::{Prepared, VersionedPlan};
+use async_trait::async_trait;
+use catalog::Catalog;
+use datum::{ColumnType, Datum, SqlType};
+use expr::{BoundRoutine, EvalContext, Expr, SessionFacts};
+use parking_lot::Mutex;
+use planner::{Access, FetchPlan, OltpPlan, Plan, Planned, SessionPlan, TxnPlan, Variables};
+use std::any::Any;
+use std::fmt::Display;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use tokio::task::coop::unconstrained;
+
+struct RoutinePlan {
+    statement: Arc<planner::Statement>,
+    first: Arc<VersionedPlan>,
+    current: Mutex<Arc<Current>>,
+}
+
+/// A plan for one catalog, role and search path.
+struct Current {
+    prepared: Arc<Prepared>,
+    plan: Arc<VersionedPlan>,
+}
+
+impl CachedPlan for RoutinePlan {
+    fn planned(&self) -> &Planned {
+        &self.first.planned
+    }
+}
+
+impl RoutinePlan {
+    fn of(plan: &NestedPlan) -> &Self {
+        let plan: &dyn Any = &*plan.0;
+        plan.downcast_ref().expect("the session has made every nested plan")
+    }
+}
+
+impl Current {
+    /// The select list, if the statement has nothing else, and none of its functions acts on the transaction.
+    fn expressions(&self) -> Option<&[Expr]> {
+        let Planned { plan: Plan::Oltp(plan), acts_until_end: false, .. } = &self.plan.planned
+        else {
+            return None;
+        };
+        match &**plan {
+            OltpPlan {
+                access: Access::Values(rows),
+                filter: None,
+                limit: None,
+                offset: None,
+                project,
+                ..
+            } if matches!(&rows[..], [only] if only.is_empty()) => Some(project),
+            _ => None,
+        }
+    }
+}
+
+impl Body<'_> {
+    /// As [`Nested::plan`], under a search path of the statement's own.
+    pub(super) async fn plan_under(
+        &mut self,
+        statement: &planner::Statement,
+        mut variables: Variables,
+        search_path: Option<Vec<String>>,
+    ) -> SqlResult<NestedPlan> {
+        variables.tables = self.frame().table_names();
+        for untyped in variables.types.iter_mut().filter(|own| own.ty.ty == SqlType::Unknown) {
+            untyped.ty = SqlType::Text.into();
+        }
+        let types: Vec<SqlType> = variables.types.iter().map(|own| own.ty.ty.clone()).collect();
+        let statement = Arc::new(statement.in_routine(variables, search_path));
+        let current = self.bind(&statement, &types).await?;
+        Ok(NestedPlan(Arc::new(RoutinePlan {
+            statement,
+            first: current.plan.clone(),
+            current: Mutex::new(current),
+        })))
+    }
+
+    async fn bind(
+        &mut self,
+        statement: &Arc<planner::Statement>,
+        types: &[SqlType],
+    ) -> SqlResult<Arc<Current>> {
+        let plan = self
+            .session
+            .bind(statement, types)
+            .await
+            .map_err(|error| error.within(&statement.text))?;
+        self.refresh()?;
+        let columns = plan.planned.columns.as_deref().map(describe);
+        let prepared =
+            Arc::new(Prepared::new(statement.text.clone(), 0, statement.clone(), columns, plan));
+        Ok(Arc::new(Current { plan: prepared.plan(), prepared }))
+    }
+
+    fn if_current(&self, plan: &NestedPlan) -> Option<Arc<Current>> {
+        let current = RoutinePlan::of(plan).current.lock();
+        let is_current = Arc::ptr_eq(&current.plan.catalog, &self.facts.catalog)
+            && current.plan.fits_settings(&self.session.effective);
+        is_current.then(|| current.clone())
+    }
+
+    async fn current(&mut self, plan: &NestedPlan) -> SqlResult<Arc<Current>> {
+        if let Some(current) = self.if_current(plan) {
+            return Ok(current);
+        }
+        let plan = RoutinePlan::of(plan);
+        let current = Box::pin(self.bind(&plan.statement, &plan.first.planned.params)).await?;
+        *plan.current.lock() = current.clone();
+        Ok(current)
+    }
+
+    /// Checks that the routine may run a statement, and gets the session ready for it.
+    fn begin(&mut self, planned: &Planned) -> SqlResult<()> {
+        self.facts.check_cancel()?;
+        let tag = planned.tag.0;
+        let only_reads = match &planned.plan {
+            Plan::Txn(TxnPlan::SetTransaction(_)) => {
+                // After a COMMIT, the body has opened a transaction that has not read anything yet.
+                let txn = &mut self.session.txn;
+                if txn.snapshot_catalog.is_none()
+                    && txn.savepoints.is_empty()
+                    && txn.guards.is_none()
+                {
+                    txn.kv = None;
+                }
+                false
+            }
+            Plan::Txn(TxnPlan::SetConstraints { .. } | TxnPlan::SetSessionCharacteristics(_)) => {
+                false
+            }
+            Plan::Txn(_) => {
+                return Err(SqlError::new("0A000", format!("{tag} is not allowed in a function")));
+            }
+            Plan::Copy(_) => {
+                return Err(SqlError::new("0A000", "cannot COPY to/from client in a function"));
+            }
+            Plan::Job(_) | Plan::Session(SessionPlan::AlterSystem { .. }) => {
+                return Err(SqlError::new(
+                    "25001",
+                    format!("{tag} cannot be executed from a function"),
+                ));
+            }
+            Plan::Oltp(_)
+            | Plan::Query(_)
+            | Plan::WithValues { .. }
+            | Plan::DeclareCursor(_)
+            | Plan::Empty => !planned.plan.writes(),
+            _ => false,
+        };
+        if !only_reads {
+            if self.frame().is_read_only {
+                let command = if tag == "SELECT" { "SELECT FOR UPDATE" } else { tag };
+                return Err(SqlError::new(
+                    "0A000",
+                    format!("{command} is not allowed in a non-volatile function"),
+                ));
+            }
+            self.session.core.nested_writes.fetch_add(1, Ordering::Relaxed);
+        }
+        self.session.suspend_caller();
+        (self.session.tells_columns, self.session.first_part) = (true, None);
+        *self.session.last_guarantee.lock() = None;
+        Ok(())
+    }
+
+    /// After a statement, whether it has failed or not.
+    fn end<T>(&mut self, result: SqlResult<T>) -> SqlResult<T> {
+        let session = &mut *self.session;
+        session.open_stream = None;
+        session.carry_out_setting_requests();
+        match (session.last_guarantee.lock().take(), &mut session.routines.served) {
+            (Some(own), Some(all)) => all.cover(&own),
+            (own, all @ None) => *all = own,
+            (None, Some(_)) => {}
+        }
+        // An exception handler can read the error, so it must be as the client would get it.
+        let result = result.map_err(|error| {
+            let mut error = session.explain_conflict(error).with_position(None);
+            session.redact(&mut error);
+            error
+        });
+        let refreshed = self.refresh();
+        result.and_then(|value| refreshed.map(|()| value))
+    }
+
+    async fn run(
+        &mut self,
+        current: &Current,
+        values: &[Datum],
+        rows_max: usize,
+    ) -> SqlResult<Executed> {
+        let Current { prepared, plan } = current;
+        if rows_max < usize::MAX {
+            self.session.fetch_at_first(prepared, rows_max);
+        }
+        let session = &mut *self.session;
+        let outcome = session.execute_plan(plan, prepared, values.to_vec()).await;
+        session.txn.open(&session.server).await?;
+        let outcome = outcome?;
+        if let Plan::Ddl(_) = plan.planned.plan {
+            session.check_suspended_statements(plan.planned.tag.0, &plan.catalog)?;
+        }
+        self.collect(outcome, rows_max).await
+    }
+
+    async fn collect(&mut self, outcome: Outcome, rows_max: usize) -> SqlResult<Executed> {
+        let (columns, mut stream) = match outcome {
+            Outcome::Rows { columns, rows } => (columns, rows),
+            Outcome::Complete { tag } => {
+                return Ok(Executed { count: count_of(&tag), ..Executed::default() });
+            }
+            Outcome::Empty | Outcome::CopyIn(_) | Outcome::CopyOut(_) => {
+                return Ok(Executed::default());
+            }
+        };
+        let mut executed = Executed { columns: Some(columns), ..Executed::default() };
+        let _loan = (!stream.is_ready()).then(|| self.session.lend());
+        while executed.rows.len() < rows_max {
+            let batch = tokio::select! {
+                biased;
+                batch = stream.next(rows_max - executed.rows.len()) => batch?,
+                error = unconstrained(self.facts.limits.reached(&self.facts.core)) => return Err(error),
+            };
+            let Some(mut rows) = batch else { break };
+            executed.kept.rows_once(&rows)?;
+            executed.rows.append(&mut rows);
+        }
+        executed.count = count_of(&stream.tag()).max(executed.rows.len() as u64);
+        Ok(executed)
+    }
+
+    /// The short paths for one row. They take a new snapshot.
+    fn try_short_path(&mut self, current: &Current, values: &[Datum]) -> Option<Executed> {
+        if self.frame().is_read_only {
+            return None;
+        }
+        let Current { prepared, plan } = current;
+        let (count, row) = match self.session.read_at_once(prepared, values) {
+            Some(row) => (u64::from(row.is_some()), row),
+            None => self
+                .session
+                .write_at_once(plan, prepared, values)
+                .map(|Answer { row, tag }| (count_of(tag), row))?,
+        };
+        Some(Executed {
+            columns: prepared.columns.clone(),
+            rows: Vec::from_iter(row),
+            count,
+            ..Executed::default()
+        })
+    }
+
+    /// `Expr::eval`. With `may_call`, the constraint of a domain can call a routine.
+    fn value(
+        &mut self,
+        expr: &Expr,
+        row: &[Datum],
+        values: &[Datum],
+        may_call: bool,
+    ) -> SqlResult<Datum> {
+        let eval = EvalContext::new(&self.types, &self.facts)
+            .with_params(values)
+            .with_statement_timestamp(self.session.routines.statement_timestamp);
+        let _loan = may_call.then(|| self.session.lend());
+        expr.eval(row, &eval).map_err(|error| SqlError::from(error).with_position(None))
+    }
+}
+
+#[async_trait]
+impl Nested for Body<'_> {
+    fn parse(&self, sql: &str) -> SqlResult<Vec<planner::Statement>> {
+        let limits = self.session.planning_limits();
+        planner::parse_interruptible(sql, &|| limits.check())
+            .map_err(|error| SqlError::from(error).within(sql))
+    }
+
+    async fn plan(
+        &mut self,
+        statement: &planner::Statement,
+        variables: Variables,
+    ) -> SqlResult<NestedPlan> {
+        self.plan_under(statement, variables, None).await
+    }
+
+    async fn execute(
+        &mut self,
+        plan: &NestedPlan,
+        values: &[Datum],
+        rows_max: usize,
+    ) -> SqlResult<Executed> {
+        let current = self.current(plan).await?;
+        if let Some(exprs) = current.expressions() {
+            let (mut row, mut caller) =
+                (Vec::with_capacity(exprs.len()), InBody { body: self, values });
+            for expr in exprs {
+                row.push(evaluate_in(expr, &mut caller).await?);
+            }
+            return Ok(Executed {
+                columns: current.prepared.columns.clone(),
+                rows: vec![row],
+                count: 1,
+                ..Executed::default()
+            });
+        }
+        self.begin(&current.plan.planned)?;
+        let result = match self.try_short_path(&current, values) {
+            Some(executed) => Ok(executed),
+            None => Box::pin(self.run(&current, values, rows_max)).await,
+        };
+        self.end(result)
+    }
+
+    fn try_evaluate(
+        &mut self,
+        plan: &NestedPlan,
+        values: &[Datum],
+    ) -> Option<SqlResult<(Datum, ColumnType)>> {
+        let current = self.if_current(plan).filter(|own| !own.plan.calls_routines)?;
+        let [expr] = current.expressions()? else { return None };
+        Some(self.value(expr, &[], values, false).map(|value| (value, expr.ty().clone())))
+    }
+
+    async fn convert(
+        &mut self,
+        value: Datum,
+        from: &ColumnType,
+        to: &ColumnType,
+    ) -> SqlResult<Datum> {
+        let has_no_limits = to.domain.is_none() && (to.typmod < 0 || to.typmod == from.typmod);
+        if has_no_limits && (from.ty == to.ty || value.is_null()) {
+            return Ok(value);
+        }
+        let from = if from.ty == SqlType::Unknown { SqlType::Text.into() } else { from.clone() };
+        let key = (from, to.clone());
+        let conversion = match self.cache().conversions.get(&key) {
+            Some(known) => known.clone(),
+            None => {
+                let bind =
+                    |context: &planner::BindContext<'_>| planner::conversion(&key.0, to, context);
+                let conversion = Arc::new(self.session.binding(&self.facts.catalog, &[], bind)?);
+                self.cache().conversions.insert(key, conversion.clone());
+                conversion
+            }
+        };
+        self.value(&conversion.0, &[value], &[], conversion.1)
+    }
+
+    fn type_named(&self, text: &str) -> SqlResult<ColumnType> {
+        Ok(self
+            .session
+            .binding(&self.facts.catalog, &[], |context| planner::column_type(text, context))?)
+    }
+
+    async fn open_cursor(
+        &mut self,
+        name: Option<&str>,
+        declare: &NestedPlan,
+        values: &[Datum],
+    ) -> SqlResult<String> {
+        let current = self.current(declare).await?;
+        let name = name.map(str::to_owned).unwrap_or_else(|| {
+            self.session.routines.unnamed_cursors += 1;
+            format!("<unnamed portal {}>", self.session.routines.unnamed_cursors)
+        });
+        if self.session.cursors.contains_key(&name) {
+            return Err(SqlError::new("42P03", format!("cursor \"{name}\" already in use")));
+        }
+        self.begin(&current.plan.planned)?;
+        let opened = self
+            .session
+            .open_cursor(&name, &current.plan, &current.prepared, values.to_vec())
+            .await;
+        self.end(opened.map(|()| name))
+    }
+
+    async fn fetch(&mut self, fetch: &FetchPlan) -> SqlResult<Executed> {
+        self.session.suspend_caller();
+        let result = match self.session.fetch(fetch).await {
+            Ok(outcome) => self.collect(outcome, usize::MAX).await,
+            Err(error) => Err(error),
+        };
+        self.end(result)
+    }
+
+    fn close_cursor(&mut self, name: &str) -> SqlResult<()> {
+        self.session.close_cursor(Some(name)).map(drop)
+    }
+
+    fn begin_subtransaction(&mut self) {
+        self.session.push_savepoint("");
+    }
+
+    fn release_subtransaction(&mut self) {
+        if let Some(savepoint) = self.session.txn.savepoints.pop() {
+            self.session.txn.read_only = savepoint.read_only;
+        }
+    }
+
+    async fn rollback_subtransaction(&mut self) -> SqlResult<()> {
+        let last = self.session.txn.savepoints.len().checked_sub(1);
+        let last = last.ok_or_else(|| SqlError::internal("there is no subtransaction"))?;
+        let undone = self.session.rollback_to_savepoint(last).await;
+        self.release_subtransaction();
+        undone?;
+        self.refresh()
+    }
+
+    async fn end_transaction(&mut self, commits: bool, chain: bool) -> SqlResult<()> {
+        if !self.frame().may_end_transaction {
+            return Err(SqlError::new("2D000", "invalid transaction termination"));
+        }
+        let session = &mut *self.session;
+        if !session.txn.savepoints.is_empty() {
+            let verb = if commits { "commit" } else { "roll back" };
+            return Err(SqlError::new(
+                "2D000",
+                format!("cannot {verb} while a subtransaction is active"),
+            ));
+        }
+        let modes = session.modes();
+        match commits {
+            true => session.commit().await?,
+            false => session.abort().await,
+        }
+        session.routines.has_ended_transaction = true;
+        session.refuse_if_shut_down()?;
+        session.begin_implicit();
+        if chain {
+            session.set_modes(&modes)?;
+        }
+        session.txn.open(&session.server).await?;
+        self.refresh()
+    }
+
+    async fn notice(&mut self, notice: Notice) -> SqlResult<()> {
+        self.facts.core.send_notice(notice).await
+    }
+
+    fn eval(&self) -> EvalContext<'_> {
+        EvalContext::new(&self.types, &self.facts)
+            .with_statement_timestamp(self.session.routines.statement_timestamp)
+    }
+
+    fn catalog(&self) -> &Arc<Catalog> {
+        &self.facts.catalog
+    }
+
+    fn call_stack(&mut self) -> &mut Vec<Arc<dyn Display + Send + Sync>> {
+        &mut self.session.routines.call_stack
+    }
+}
+
+/// Evaluates the expressions of a body that need no statement.
+struct InBody<'a, 's> {
+    body: &'a mut Body<'s>,
+    values: &'a [Datum],
+}
+
+#[async_trait]
+impl Caller for InBody<'_, '_> {
+    fn value(&mut self, expr: &Expr) -> SqlResult<Datum> {
+        let has_cast = expr.any(&mut |part| matches!(part, Expr::Cast { .. }));
+        self.body.value(expr, &[], self.values, has_cast)
+    }
+
+    async fn call(&mut self, routine: &Arc<BoundRoutine>, args: &[Datum]) -> SqlResult<Vec<Datum>> {
+        let Body { session, facts, .. } = &mut *self.body;
+        let result = session.call(&facts.catalog, routine, args, Origin::Expression(facts)).await;
+        self.body.refresh()?;
+        result
+    }
+}
+
+/// The number at the end of a command tag.
+fn count_of(tag: &str) -> u64 {
+    tag.rsplit(' ').next().and_then(|count| count.parse().ok()).unwrap_or(0)
+}

@@ -1,0 +1,80 @@
+//! The role and the settings of a routine, which last until it returns.
+
+use super::{Actor, Name, Settings};
+use crate::error::{SqlError, SqlResult};
+use catalog::Catalog;
+use std::sync::Arc;
+
+/// What the session returns to.
+pub(crate) struct RoutineSettings {
+    acting: Option<(Actor, Arc<str>)>,
+    /// The local value of each setting that the routine has a SET clause for.
+    locals: Vec<(Name, Option<Arc<str>>)>,
+    mark: usize,
+    /// The body's own changes are undone too.
+    is_restricted: bool,
+}
+
+impl Settings {
+    /// With an `actor`, that is `current_user` until [`leave_routine`](Self::leave_routine).
+    pub(crate) fn enter_routine(
+        &mut self,
+        actor: Option<Actor>,
+        is_restricted: bool,
+        catalog: &Catalog,
+    ) -> RoutineSettings {
+        let saved = RoutineSettings {
+            acting: self.acting.clone(),
+            locals: Vec::new(),
+            mark: self.mark(),
+            is_restricted,
+        };
+        if let Some(actor) = actor {
+            let name =
+                catalog.role(actor.role).map_or(&*self.effective.identity.user, |role| &role.name);
+            self.acting = Some((actor, name.into()));
+            self.recompute();
+        }
+        saved
+    }
+
+    /// # Errors
+    /// As [`set`](Self::set).
+    pub(crate) fn set_for_routine(
+        &mut self,
+        name: &str,
+        value: &str,
+        saved: &mut RoutineSettings,
+    ) -> SqlResult<()> {
+        self.set(name, value, true, true)?;
+        saved
+            .locals
+            .extend(self.undo.last().map(|undo| (undo.name.clone(), undo.before.local.clone())));
+        Ok(())
+    }
+
+    pub(crate) fn leave_routine(&mut self, saved: RoutineSettings) {
+        self.acting = saved.acting;
+        if saved.is_restricted || self.mark() == saved.mark + saved.locals.len() {
+            self.rollback_to(saved.mark);
+        } else {
+            for (name, local) in saved.locals.into_iter().rev() {
+                // A plain SET in the body has removed the local value, and outlasts the routine.
+                self.change(name, true, |slot| slot.local = slot.local.take().and(local));
+            }
+        }
+        self.recompute();
+    }
+
+    /// # Errors
+    /// 42501 while a routine runs as another role than its caller.
+    pub(crate) fn check_role_change(&self, name: &str) -> SqlResult<()> {
+        match self.acting {
+            Some(_) => Err(SqlError::new(
+                "42501",
+                format!("cannot set parameter \"{name}\" within security-definer function"),
+            )),
+            None => Ok(()),
+        }
+    }
+}
