@@ -31,6 +31,8 @@ pub enum Feature {
     OnlineIndexes,
     /// The list of all ranges in the system range.
     RangeDirectory,
+    /// Routines, triggers, policies, partitions, inverted indexes, and the types of text search and hstore.
+    Applications,
 }
 
 impl Feature {
@@ -42,6 +44,7 @@ impl Feature {
             | Self::ClusterTableLocks
             | Self::OnlineIndexes
             | Self::RangeDirectory => 6,
+            Self::Applications => 7,
         }
     }
 }
@@ -54,6 +57,9 @@ impl fmt::Display for Feature {
             Self::ClusterTableLocks => "table locks across the cluster",
             Self::OnlineIndexes => "concurrent index builds",
             Self::RangeDirectory => "range directories",
+            Self::Applications => {
+                "functions, triggers, policies, partitions, and the types and indexes for search"
+            }
         })
     }
 }

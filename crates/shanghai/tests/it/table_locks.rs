@@ -24,11 +24,7 @@ const CONFLICTS: [&str; 8] = [
 
 /// Three nodes that know each other, with the tables `t`, `u`, `child` and `heap`.
 fn cluster() -> Vec<NodeProcess> {
-    cluster_with(&[])
-}
-
-fn cluster_with(flags: &[&str]) -> Vec<NodeProcess> {
-    let mut nodes = NodeProcess::cluster(binary(), 3, flags);
+    let mut nodes = NodeProcess::cluster(binary(), 3, &[]);
     nodes.iter_mut().for_each(NodeProcess::wait_ready);
     has_three_replicas(&nodes[0].server());
     psql(
@@ -350,18 +346,4 @@ async fn ordinary_statements_make_no_call_for_table_locks() {
     assert_eq!(calls(), before);
     run(&mut client, "BEGIN; LOCK t; COMMIT").await;
     assert!(calls() > before);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn before_cluster_version_6_table_locks_stay_on_their_node() {
-    let nodes = cluster_with(&["--act-as-previous-release"]);
-    let (mut changer, mut writer) = (connect(&nodes[0]).await, connect(&nodes[1]).await);
-    fails(&mut changer, "SELECT 1; LOCK t IN SHARE MODE", "0A000").await;
-    run(&mut writer, "BEGIN; UPDATE t SET n = 1").await;
-    run(&mut changer, "BEGIN; ALTER TABLE t ADD COLUMN m int; CREATE INDEX ON heap (n)").await;
-    fails(&mut writer, "COMMIT", "40001").await;
-    run(&mut writer, "SET statement_timeout = 300").await;
-    fails(&mut writer, "INSERT INTO heap VALUES (1)", "57014").await;
-    run(&mut changer, "COMMIT").await;
-    assert_eq!(rows(&mut writer, "SELECT count(*) FROM heap").await, ["0"]);
 }

@@ -102,6 +102,17 @@ fn a_node_that_is_down_holds_the_version_back_until_it_counts_as_dead() {
     until("a quorum", &server, "TABLE t", |n| n == "7");
     std::thread::sleep(Duration::from_secs(3));
     assert_eq!(ask(&server, versions).0, Ok(PREVIOUS.to_string()));
+    let of_new_format = [
+        "CREATE FUNCTION f() RETURNS int RETURN 1",
+        "CREATE TABLE words (v tsvector)",
+        "CREATE TABLE parts (n int) PARTITION BY LIST (n)",
+        "CREATE INDEX ON t USING gin ((ARRAY[n]))",
+        "CREATE INDEX CONCURRENTLY ON t USING gin ((ARRAY[n + 1]))",
+        "ALTER TABLE t ENABLE ROW LEVEL SECURITY",
+    ];
+    for sql in of_new_format {
+        assert!(ask(&server, sql).0.is_err_and(|error| error.contains("55000")), "{sql}");
+    }
     ask(&server, "ALTER SYSTEM SET dead_node_timeout = '10s'").0.unwrap();
     let all = versions.replace("max", "min");
     until("the version rises", &server, &all, |version| version == FORMAT.to_string());
@@ -114,4 +125,7 @@ fn a_node_that_is_down_holds_the_version_back_until_it_counts_as_dead() {
     nodes[2].wait_ready();
     await_versions(&nodes[2].server(), [FORMAT; 3], FORMAT);
     until("it serves", &nodes[2].server(), "TABLE t", |n| n == "7");
+    for sql in of_new_format {
+        ask(&server, sql).0.unwrap();
+    }
 }
