@@ -65,7 +65,7 @@ pub(crate) async fn run_rows(plan: &Plan, tag: Tag, ctx: &Arc<ExecContext>) -> S
     match plan {
         Plan::Oltp(oltp) => oltp::execute(oltp, ctx).await.map(Produced::Stream),
         Plan::Query(query) => Box::pin(rows::execute(query, ctx)).await.map(Produced::Stream),
-        Plan::Write(write) => Box::pin(write::execute(write, ctx)).await.map(Produced::Written),
+        Plan::Write(write) => write::execute(write, ctx).await.map(Produced::Written),
         Plan::WithWrites { writes, body } => {
             Box::pin(run_with_writes(writes, body, tag, ctx)).await
         }
@@ -86,6 +86,7 @@ pub(crate) async fn with_values(
     let mut params = ctx.params.to_vec();
     params.resize(first, Datum::Null);
     for query in queries {
+        let ctx = &Arc::new(ctx.with_params(params.clone()));
         let Produced::Stream(mut rows) = run_rows(query, Tag("SELECT"), ctx).await? else {
             return Err(SqlError::internal("a subquery writes"));
         };
@@ -121,7 +122,6 @@ async fn run_with_writes(
         rows.read_ahead().await?;
     }
     unseen.take_effects().finish(&ctx).await?;
-    unseen.show()?;
     Ok(produced)
 }
 

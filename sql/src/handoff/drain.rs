@@ -18,6 +18,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::Row;
 use crate::exec::table_code::TableCode;
+use crate::exec::write::provisional::refuse_unmergeable;
 use crate::exec::write::{Effects, Rules, Writer};
 use crate::handoff::record::{ConflictId, ConflictRecord, Sides};
 use crate::handoff::{Mark, Progress, forget_old, is_row};
@@ -245,7 +246,8 @@ impl Session {
             if !is_next(&*kv, hint, &mut progress).await? {
                 continue;
             }
-            let met = bring_in(&kv, ctx.as_ref(), hint, &mut ahead, &mut written).await?;
+            let met =
+                self.lending(bring_in(&kv, ctx.as_ref(), hint, &mut ahead, &mut written)).await?;
             for ((record, sides), number) in met.into_iter().zip(0..) {
                 record.save(&*kv, ConflictId { dot: hint.dot, number }, sides)?;
                 records.push(record);
@@ -542,6 +544,7 @@ pub(crate) async fn write_rows(
     }
     for changed in tables.into_values() {
         let code = changed[0].code.clone();
+        refuse_unmergeable(&code.table)?;
         let parts = code.parts(&ctx.catalog)?;
         let rules = Rules { checks: &parts.checks, generated: &parts.generated };
         let change = |row: &&RowChange| (row.key.clone(), row.old.clone(), row.new.clone());

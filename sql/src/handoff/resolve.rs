@@ -175,7 +175,8 @@ impl Session {
         let key = record.key.clone();
         let change = RowChange { code, key, old: now, new: row, mark: None, is_renewed: false };
         // Cascades run with the caller's privileges, as they do after its own UPDATE.
-        write_rows(&ctx.acting_for(actor.role), &[&change], Effects::default()).await?;
+        self.lending(write_rows(&ctx.acting_for(actor.role), &[&change], Effects::default()))
+            .await?;
         record.close(&*kv, id, outcome)?;
         self.commit().await?;
         Ok(text)

@@ -4,8 +4,9 @@ use super::Session;
 use super::transaction::Block;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
-use crate::exec::write::{deferred, deferred_unique};
+use crate::exec::write::{deferred, deferred_unique, exclusion, fire_deferred};
 use crate::settings::Effective;
+use catalog::{Catalog, TableDescriptor};
 use std::sync::Arc;
 
 impl Session {
@@ -15,7 +16,7 @@ impl Session {
         names: Option<&[String]>,
         deferred: bool,
     ) -> SqlResult<()> {
-        let in_block = self.txn.block != Block::None;
+        let in_block = self.txn.block != Block::None || self.is_nested();
         if !in_block {
             self.core.notice(SqlError::warning(
                 "25P01",
@@ -46,13 +47,12 @@ impl Session {
         for name in names {
             let before = found.len();
             let tables = catalog.tables_of(self.database.oid);
-            let constraints = tables.flat_map(|table| &table.constraints);
-            for constraint in constraints.filter(|constraint| constraint.name == *name) {
-                if deferred && !constraint.deferrable {
+            for (oid, is_deferrable) in tables.flat_map(|table| named(table, name, &catalog)) {
+                if deferred && !is_deferrable {
                     let message = format!("constraint \"{name}\" is not deferrable");
                     return Err(SqlError::new("42809", message));
                 }
-                found.push(constraint.oid);
+                found.push(oid);
             }
             if found.len() == before {
                 let message = format!("constraint \"{name}\" does not exist");
@@ -65,12 +65,20 @@ impl Session {
     /// Checks what was put off; of `constraints`, if any are given.
     ///
     /// # Errors
-    /// 23503, 23505.
+    /// 23503, 23505, 23P01, and those of triggers.
     pub(super) async fn check_deferred(&mut self, constraints: Option<&[u32]>) -> SqlResult<()> {
         if self.core.deferred.lock().is_empty() {
             return Ok(());
         }
         let (core, limits) = (self.core.clone(), self.limits());
+        // Triggers come first, because their writes may need checks, too.
+        if !core.deferred.lock().triggers.is_empty() {
+            tokio::select! {
+                biased;
+                fired = Box::pin(self.fire_deferred(constraints)) => fired?,
+                error = limits.reached(&core) => return Err(error),
+            }
+        }
         // It may have become READ ONLY since it wrote.
         let read_only = std::mem::take(&mut self.txn.read_only);
         // The role that has changed the rows may have no other privilege on their tables.
@@ -82,6 +90,11 @@ impl Session {
             for (table, entries) in entries {
                 let Some(ctx) = self.begin_check(table).await? else { continue };
                 deferred_unique::check(&ctx, table, entries).await?;
+            }
+            let exclusions = core.deferred.lock().exclusions.of(constraints);
+            for (of, keys) in exclusions {
+                let Some(ctx) = self.begin_check(of.0).await? else { continue };
+                self.lending(exclusion::check(&ctx, of, &keys)).await?;
             }
             let put_off = core.deferred.lock().of(constraints);
             for (of, references) in put_off {
@@ -99,6 +112,12 @@ impl Session {
         result
     }
 
+    async fn fire_deferred(&mut self, constraints: Option<&[u32]>) -> SqlResult<()> {
+        // The statements of the triggers take their own locks.
+        let ctx = self.begin_like("SELECT").await?;
+        self.lending(fire_deferred(&ctx, constraints)).await
+    }
+
     /// Begins a statement with the locks of an INSERT into `table`; `None` if that has been dropped.
     async fn begin_check(&mut self, table: u32) -> SqlResult<Option<Arc<ExecContext>>> {
         let catalog = self.catalog().await?;
@@ -106,4 +125,25 @@ impl Session {
         let name = self.server.shared.codes.get(table, &catalog)?.quoted_name();
         self.begin_like(&format!("INSERT INTO {name} DEFAULT VALUES")).await.map(Some)
     }
+}
+
+/// The constraints and constraint triggers of `table` with this name, and their clones in its partitions. Returns the
+/// OID of each, and whether it is deferrable.
+fn named(table: &TableDescriptor, name: &str, catalog: &Catalog) -> Vec<(u32, bool)> {
+    let mut found = Vec::new();
+    if let Some(constraint) = table.constraint_named(name) {
+        found.push((constraint.oid, constraint.deferrable));
+        for clone in catalog.partition_tree(table.oid).into_iter().flat_map(|own| &own.constraints)
+        {
+            if found.iter().any(|(oid, _)| clone.parent == Some(*oid)) {
+                found.push((clone.oid, clone.deferrable));
+            }
+        }
+    }
+    // The clones of a trigger have its name.
+    let triggers = table.triggers.iter().filter(|trigger| trigger.name == name);
+    found.extend(
+        triggers.filter_map(|trigger| trigger.constraint).map(|own| (own.oid, own.deferrable)),
+    );
+    found
 }

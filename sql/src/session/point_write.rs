@@ -71,7 +71,7 @@ impl Session {
         Some(tag)
     }
 
-    fn write_at_once(
+    pub(super) fn write_at_once(
         &mut self,
         plan: &Arc<VersionedPlan>,
         prepared: &Prepared,
@@ -79,7 +79,7 @@ impl Session {
     ) -> Option<Answer> {
         let write = plan.point_write.as_ref()?;
         let is_first = self.txn.kv.is_none();
-        if self.txn.block != Block::Explicit
+        if self.txn.block != Block::Explicit && !self.is_nested()
             || !self.reads_newest()
             || self.txn.read_only
             || self.txn.as_of.is_some()

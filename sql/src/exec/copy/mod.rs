@@ -1,7 +1,7 @@
 //! COPY: rows in and out as text, csv or binary.
 //!
 //! ```text
-//! in    bytes ─▶ copy_format::Records ─▶ values ─▶ defaults ─▶ write::Writer, a batch at a time
+//! in    bytes ─▶ copy_format::Records ─▶ values ─▶ defaults ─▶ write::Modifier, a batch at a time
 //! out   query ─▶ RowStream ─▶ copy_format::Encoder ─▶ bytes
 //! ```
 //!
@@ -21,15 +21,16 @@ use crate::exec::outcome::{CopyFormat, CopyIn, CopyOut, CopyOutStage, Outcome, R
 use crate::exec::relational::row_bytes;
 use crate::exec::table_code::TableCode;
 use crate::exec::write::lines::{self, KeyLines};
-use crate::exec::write::{Effects, Rules, Writer};
+use crate::exec::write::{Effects, Modifier, Rules, Writer, volatile};
 use catalog::rows::Lineage;
+use catalog::trigger::TriggerEvent;
 use copy_format::{CopyOptions, Records, excerpt};
 use datum::{ColumnType, Datum};
+use futures::FutureExt;
 use planner::{CopyDirection, CopyFrom, CopyPlan, CopyTarget};
 use std::sync::Arc;
 
-/// Rows written with one round of locks, or bytes of them.
-const BATCH_ROWS: usize = 1000;
+/// Bytes of rows that are written with one round of locks.
 const BATCH_BYTES: usize = 16 << 20;
 
 pub(crate) struct CopyInState {
@@ -43,6 +44,8 @@ pub(crate) struct CopyInState {
     /// The line of each row in `batch`.
     batch_lines: Vec<u64>,
     batch_bytes: usize,
+    /// `None` until the BEFORE statement triggers have fired.
+    batch_rows: Option<usize>,
     unconfirmed: KeyLines,
     effects: Effects,
     rows: u64,
@@ -70,7 +73,11 @@ pub(crate) fn begin_in(
     let types: Vec<ColumnType> = columns.map(|c| c.ty.clone()).collect();
     let format = format_of(plan.options.format);
     let code = ctx.code(&from.table)?;
-    let may_replace = !code.row_keys.is_hidden() && ctx.txn.may_have_written(&code.row_keys.span());
+    let mut may_replace = false;
+    for leaf in ctx.catalog.leaf_partitions(from.table.oid) {
+        let keys = &ctx.code(leaf)?.row_keys;
+        may_replace |= !keys.is_hidden() && ctx.txn.may_have_written(&keys.span());
+    }
     Ok(CopyIn {
         format,
         columns: names.len(),
@@ -82,6 +89,7 @@ pub(crate) fn begin_in(
             batch: Vec::new(),
             batch_lines: Vec::new(),
             batch_bytes: 0,
+            batch_rows: None,
             unconfirmed: KeyLines::default(),
             effects: Effects::default(),
             rows: 0,
@@ -119,11 +127,25 @@ impl CopyInState {
         self.flush().await?;
         let writer = Writer::new(&self.ctx, self.code.clone());
         writer.settle(&mut self.unconfirmed).await?;
+        modifier(&self.ctx, &self.code, &self.plan, &mut self.effects).end().await?;
         std::mem::take(&mut self.effects).finish(&self.ctx).await?;
         Ok(self.rows)
     }
 
+    /// Fires the BEFORE statement triggers, once. Returns the size of a batch.
+    async fn begin(&mut self) -> SqlResult<usize> {
+        if let Some(rows) = self.batch_rows {
+            return Ok(rows);
+        }
+        let mut modifier = modifier(&self.ctx, &self.code, &self.plan, &mut self.effects);
+        modifier.begin().await?;
+        let is_volatile =
+            self.plan.project.iter().chain(&self.plan.filter).any(volatile::may_write);
+        Ok(*self.batch_rows.insert(if is_volatile { 1 } else { modifier.batch_rows() }))
+    }
+
     async fn drain(&mut self) -> SqlResult<()> {
+        let batch_rows = self.begin().await?;
         let plan = self.plan.clone();
         let from = &*plan;
         loop {
@@ -133,12 +155,12 @@ impl CopyInState {
                 Err(error) => {
                     // The first bad line is reported, and rows before this one are not checked yet.
                     let lines = &self.batch_lines;
-                    let writer = Writer { ctx: &self.ctx, code: self.code.clone(), lines };
+                    let writer = Writer { lines, ..Writer::new(&self.ctx, self.code.clone()) };
                     writer.check(&mut self.batch, &rules(from))?;
                     return Err(error);
                 }
             }
-            if self.batch.len() >= BATCH_ROWS || self.batch_bytes >= BATCH_BYTES {
+            if self.batch.len() >= batch_rows || self.batch_bytes >= BATCH_BYTES {
                 self.flush().await?;
             }
         }
@@ -204,26 +226,37 @@ impl CopyInState {
     async fn flush(&mut self) -> SqlResult<()> {
         let lines = std::mem::take(&mut self.batch_lines);
         let (Some(first), Some(last)) = (lines.first(), lines.last()) else { return Ok(()) };
-        let plan = self.plan.clone();
-        let rules = rules(&plan);
+
         let batch = std::mem::take(&mut self.batch);
         self.batch_bytes = 0;
-        let writer = Writer { ctx: &self.ctx, code: self.code.clone(), lines: &lines };
-        let effects = &mut self.effects;
-        let written = match self.may_displace {
-            true => Box::pin(writer.insert(batch, &rules, effects)).await.map(drop),
-            false => writer.load(batch, self.lineage, &rules, effects, &mut self.unconfirmed).await,
+        let mut modifier = modifier(&self.ctx, &self.code, &self.plan, &mut self.effects);
+        modifier.lines = &lines;
+        let written = match self.may_displace || self.batch_rows == Some(1) {
+            true => modifier.insert(batch).boxed().await.map(|rows| rows.len()),
+            false => modifier.load(batch, self.lineage, &mut self.unconfirmed).boxed().await,
         };
-        written.map_err(|error| match error.context {
+        let count = written.map_err(|error| match error.context {
             Some(_) => error,
             None => {
                 let table = &self.code.table.name;
                 error.with_context(format!("COPY {table}, lines {first} to {last}"))
             }
         })?;
-        self.rows += lines.len() as u64;
+        self.rows += count as u64;
         Ok(())
     }
+}
+
+fn modifier<'a>(
+    ctx: &'a Arc<ExecContext>,
+    code: &Arc<TableCode>,
+    from: &'a CopyFrom,
+    effects: &'a mut Effects,
+) -> Modifier<'a> {
+    let mut modifier =
+        Modifier::new(ctx, code.clone(), rules(from), &[TriggerEvent::Insert], effects);
+    modifier.instead = from.instead;
+    modifier
 }
 
 fn rules(from: &CopyFrom) -> Rules<'_> {

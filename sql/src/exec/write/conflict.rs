@@ -1,19 +1,20 @@
 //! INSERT ... ON CONFLICT: rows one after the other, each against what is there by then.
 
-use super::lock_refused;
-use super::referential::Effects;
+use super::modifier::{Group, Modifier, Stored};
+use super::routing::convert;
+use super::triggers::Event;
 use super::unique::{Occupied, exclusive_keys};
-use super::writer::{Change, Placed, Rules, Writer};
+use super::writer::{Change, Placed, ReadMark, Writer};
+use super::{assign, holds, lock_refused};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::oltp::passes;
 use crate::exec::outcome::Row;
 use crate::exec::relational::Kept;
+use crate::exec::row_subqueries::RowEvaluator;
 use catalog::rows::Lineage;
 use catalog::table::{IndexId, ROWS_INDEX};
 use core_domain::{Key, KvError, LockMode, LockedValue, ReadAt, Value, WaitPolicy};
-use datum::Datum;
-use expr::Expr;
-use planner::{Check, ConflictAction, OnConflict};
+use planner::{ConflictAction, OnConflict, WritePlan};
 use std::collections::{HashMap, HashSet};
 
 /// How often others may come first before a place counts as taken.
@@ -33,67 +34,87 @@ impl Touched {
     }
 }
 
-/// Inserts a chunk; answers the rows inserted or updated, and which of them are the latter.
-pub(super) async fn insert(
-    writer: &Writer<'_>,
+/// Inserts a chunk; answers the rows inserted or updated.
+pub(super) async fn insert<'a>(
+    plan: &WritePlan,
+    modifier: &mut Modifier<'a>,
     rows: Vec<Row>,
-    rules: &Rules<'_>,
-    clause: &OnConflict,
+    clause: &'a OnConflict,
     touched: &mut Touched,
-    effects: &mut Effects,
-) -> SqlResult<(Vec<Row>, HashSet<usize>)> {
-    let mut ground = Ground::new(writer, clause);
+) -> SqlResult<Vec<Stored>> {
+    let mut written = Vec::new();
+    for group in modifier.group(rows).await? {
+        written.extend(insert_group(plan, modifier, group, clause, touched).await?);
+    }
+    written.sort_unstable_by_key(|(position, _)| *position);
+    Ok(written.into_iter().map(|(_, stored)| stored).collect())
+}
+
+async fn insert_group<'a>(
+    plan: &WritePlan,
+    modifier: &mut Modifier<'a>,
+    Group { leaf, rows, positions }: Group,
+    clause: &'a OnConflict,
+    touched: &mut Touched,
+) -> SqlResult<Vec<(usize, Stored)>> {
+    // Rows in the way are read at their newest, whatever routines have done to them so far.
+    modifier.read_at_mark = modifier.read_at_mark.map(|_| ReadMark::now(modifier.ctx));
+    let (writer, rules) = (&modifier.writer(&leaf), modifier.rules_of(&leaf)?);
+    let mut ground = Ground::new(plan, writer, clause);
     let mut arbiters = writer.code.indexes.iter().filter(|index| ground.covers(index.index.id));
     if arbiters.any(|index| writer.deferred_constraint(index).is_some()) {
         let message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
         return Err(SqlError::new("55000", message));
     }
-    let mut placed = writer.place(rows, rules).await?;
+    let mut placed = writer.place(rows, &rules.get()).await?;
     writer.defer_all(&mut placed)?;
     ground.prepare(&placed.iter().collect::<Vec<_>>()).await?;
-    let (mut out, mut updated) = (Vec::with_capacity(placed.len()), HashSet::new());
-    for place in placed {
+    let nested_writes = || writer.ctx.calls_routines.then(|| writer.ctx.nested_writes());
+    let when_prepared = nested_writes();
+    let mut out = Vec::with_capacity(placed.len());
+    for (place, position) in placed.into_iter().zip(positions) {
+        // Only a routine that claims not to be volatile can write in the middle of a batch.
+        if nested_writes() != when_prepared {
+            return Err(super::violation::already_modified("updated"));
+        }
         // What was in the way may have been moved by a row before this one.
         if ground.in_the_way(&place, &ground.occupied)?.is_none() && !ground.holds(&place) {
             ground.prepare(&[&place]).await?;
         }
         match (ground.in_the_way(&place, &ground.occupied)?, &clause.action) {
             (None, action) => {
+                if matches!(action, ConflictAction::Nothing)
+                    && writer.is_excluded(&place.row, ground.indexes.as_deref()).await?
+                {
+                    continue;
+                }
                 writer.refuse_duplicate(&place, &ground.occupied)?;
                 if matches!(action, ConflictAction::Update { .. }) {
                     touched.note(place.key.clone())?;
                 }
                 let row = writer.put(place, &mut ground.occupied)?;
-                effects.rows_written(writer, std::iter::once((None, &row))).await?;
-                out.push(row);
+                modifier.effects.rows_written(writer, std::iter::once((None, &row))).await?;
+                if modifier.has_triggers {
+                    modifier.after(&leaf, Event::of_row(None, Some(row.clone())), 0).await?;
+                }
+                out.push((position, modifier.stored(&leaf, row, false)));
             }
             (Some(_), ConflictAction::Nothing) => {}
-            (
-                Some(Obstacle { row: existing, .. }),
-                ConflictAction::Update { set, filter, checks, .. },
-            ) => {
+            (Some(Obstacle { row: existing, .. }), ConflictAction::Update { .. }) => {
                 if touched.keys.contains(&existing) {
                     return Err(twice());
                 }
-                let action = Action { set, filter: filter.as_ref(), checks };
-                let changed = ground.update(&existing, place.row, &action, rules, effects).await?;
+                let changed = ground.update(&existing, place.row, &clause.action, modifier).await?;
                 if let Some((key, row)) = changed {
                     touched.note(existing)?;
                     touched.note(key)?;
-                    updated.insert(out.len());
-                    out.push(row);
+                    out.push((position, row));
                 }
             }
         }
     }
     writer.ctx.txn.relieve().await?;
-    Ok((out, updated))
-}
-
-struct Action<'a> {
-    set: &'a [(usize, Expr)],
-    filter: Option<&'a Expr>,
-    checks: &'a [Check],
+    Ok(out)
 }
 
 /// A row in the way, and by which of the arbiters, from zero.
@@ -106,7 +127,10 @@ struct Obstacle {
 /// it; who does nothing only waits for those who change it.
 struct Ground<'a> {
     writer: &'a Writer<'a>,
+    plan: &'a WritePlan,
     clause: &'a OnConflict,
+    /// The clause's arbiters, as indexes of the writer's table.
+    indexes: Option<Vec<IndexId>>,
     occupied: Occupied,
     /// Rows as they were when they were locked last.
     met: HashMap<Key, (Row, Lineage)>,
@@ -117,14 +141,29 @@ struct Ground<'a> {
 }
 
 impl<'a> Ground<'a> {
-    fn new(writer: &'a Writer<'a>, clause: &'a OnConflict) -> Self {
+    fn new(plan: &'a WritePlan, writer: &'a Writer<'a>, clause: &'a OnConflict) -> Self {
         let (occupied, met, kept, only_held) = Default::default();
-        Self { writer, clause, occupied, met, kept, only_held }
+        let in_leaf = |id: &IndexId| match plan.table.is_partitioned() {
+            true => Some(
+                writer
+                    .ctx
+                    .catalog
+                    .partition_index(plan.table.index_by_id(*id)?.oid, &writer.code.table)?
+                    .id,
+            ),
+            false => Some(*id),
+        };
+        let indexes = clause.arbiters.as_ref().map(|ids| ids.iter().filter_map(in_leaf).collect());
+        Self { writer, plan, clause, indexes, occupied, met, kept, only_held }
     }
 
     /// Finds what is in the way of `places`, and claims those where nothing is.
     async fn prepare(&mut self, places: &[&Placed]) -> SqlResult<()> {
-        let mut left = self.settle(places, ReadAt::Snapshot).await?;
+        let ctx = self.writer.ctx;
+        // A pinned statement's snapshot would hide its earlier rows.
+        let may_be_pinned = ctx.calls_routines || self.plan.has_row_subqueries();
+        let shown_at = if may_be_pinned { ReadAt::At(ctx.snapshot) } else { ReadAt::Snapshot };
+        let mut left = self.settle(places, shown_at).await?;
         for _ in 0..RACES_MAX {
             if left.is_empty() {
                 return Ok(());
@@ -278,8 +317,12 @@ impl<'a> Ground<'a> {
     ) -> SqlResult<()> {
         let ctx = self.writer.ctx;
         let (filter, changes_key) = match &self.clause.action {
-            ConflictAction::Update { filter: Some(filter), changes_key, .. }
-                if !filter.is_volatile() =>
+            ConflictAction::Update {
+                filter: Some(filter), changes_key, subqueries: None, ..
+            } if !filter.is_volatile()
+                && !filter.calls_routine()
+                && !self.plan.policies.is_active
+                && !self.plan.table.is_partitioned() =>
             {
                 (filter, *changes_key)
             }
@@ -359,7 +402,7 @@ impl<'a> Ground<'a> {
     }
 
     fn covers(&self, index: IndexId) -> bool {
-        self.clause.arbiters.as_ref().is_none_or(|list| list.contains(&index))
+        self.indexes.as_ref().is_none_or(|list| list.contains(&index))
     }
 
     /// What `occupied` has in the way of `place`.
@@ -434,25 +477,38 @@ impl<'a> Ground<'a> {
         exclusive_keys(&self.writer.code, [place]).iter().all(|key| self.occupied.knows(key))
     }
 
-    /// DO UPDATE; `None` if its WHERE says no.
-    async fn update(
+    /// DO UPDATE; `None` if its WHERE or a trigger says no.
+    async fn update<'m>(
         &mut self,
         key: &Key,
         excluded: Row,
-        action: &Action<'_>,
-        rules: &Rules<'_>,
-        effects: &mut Effects,
-    ) -> SqlResult<Option<(Key, Row)>> {
+        action: &'m ConflictAction,
+        modifier: &mut Modifier<'m>,
+    ) -> SqlResult<Option<(Key, Stored)>> {
+        let &ConflictAction::Update {
+            ref set,
+            ref filter,
+            ref subqueries,
+            changes_key,
+            ref checks,
+        } = action
+        else {
+            return Ok(None);
+        };
+        let (ctx, leaf) = (self.writer.ctx, &self.writer.code);
         let lost = || SqlError::internal("a row in the way was not met");
         let (old, mut lineage) = self.met.get(key).cloned().ok_or_else(lost)?;
-        let both: Vec<Datum> = old.iter().chain(&excluded).cloned().collect();
-        let eval = self.writer.ctx.eval();
-        if !passes(action.filter, &both, &eval)? {
+
+        let [old, excluded] = [old, excluded].map(|row| convert(row, leaf, &modifier.root));
+        // First, so that no expression of the statement sees a hidden row.
+        modifier.check_existing(|policies| &policies.existing_update, "new", &old).await?;
+        let mut both: Row = old.iter().cloned().chain(excluded).collect();
+        if let Some(subqueries) = subqueries {
+            both = RowEvaluator::new(self.plan, ctx).extended(subqueries, &both).await?;
+        }
+        if !holds(filter.as_ref(), &both, ctx).await? {
             return Ok(None);
         }
-        let ctx = self.writer.ctx;
-        let changes_key =
-            matches!(self.clause.action, ConflictAction::Update { changes_key: true, .. });
         if self.only_held.remove(key) {
             ctx.txn.lock(std::slice::from_ref(key), changing(changes_key), ctx.wait()).await?;
         }
@@ -460,19 +516,15 @@ impl<'a> Ground<'a> {
         if changes_key {
             lineage.rekeyed = ctx.txn.id();
         }
-        let mut new = old.clone();
-        for (ordinal, expr) in action.set {
-            new[*ordinal] = expr.eval(&both, &eval)?;
-        }
-        let rules = Rules { checks: action.checks, generated: rules.generated };
+        let new = assign(set, &old, &both, ctx).await?;
         let change = Change { key: key.clone(), old, lineage, new };
-        let occupied = &mut self.occupied;
-        let mut rows =
-            self.writer.update_among(vec![change], &rules, effects, occupied, None).await?;
-        let row = rows.pop().ok_or_else(|| SqlError::internal("an update lost its row"))?;
-        let row_keys = &self.writer.code.row_keys;
-        let key = if row_keys.is_hidden() { key.clone() } else { row_keys.of_row(&row)? };
-        Ok(Some((key, row)))
+        let updated = modifier.update_conflicting(leaf, change, checks, &mut self.occupied).await?;
+        let Some(stored) = updated else { return Ok(None) };
+        let key = match leaf.row_keys.is_hidden() {
+            true => key.clone(),
+            false => leaf.row_keys.of_row(&convert(stored.row.clone(), &modifier.root, leaf))?,
+        };
+        Ok(Some((key, stored)))
     }
 }
 

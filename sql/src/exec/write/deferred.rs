@@ -3,15 +3,18 @@
 //! Until then a foreign key keeps nobody from anything: who refers to a parent does not lock it, nor children whoever
 //! removes their parent.
 
+use super::children::Children;
 use super::parents::{self, Parent};
-use super::referential::{Children, parent_key, parent_of};
-use super::{CHUNK_ROWS, violation};
+use super::referential::{parent_key, parent_of};
+use super::triggers::deferred::{self as triggers, DeferredTriggers};
+use super::{CHUNK_ROWS, exclusion, violation};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::Row;
 use crate::exec::relational::{Kept, row_bytes};
 use catalog::ConstraintDescriptor;
 use catalog::keys::IndexEntry;
+use catalog::trigger::TriggerConstraint;
 use core_domain::{Key, LockMode};
 use datum::Datum;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -39,6 +42,8 @@ pub(crate) struct Reference {
 #[derive(Default)]
 pub(crate) struct Deferred {
     pub timing: Timing,
+    pub triggers: DeferredTriggers,
+    pub exclusions: exclusion::Unchecked,
     /// With the constraint and the parent's key, each once.
     references: Vec<((u32, Key), Reference)>,
     known: HashSet<(u32, Key)>,
@@ -54,6 +59,7 @@ pub(crate) struct Mark {
     timing: Timing,
     references: usize,
     entries: usize,
+    triggers: triggers::Mark,
 }
 
 impl Timing {
@@ -66,8 +72,15 @@ impl Timing {
     }
 
     pub fn defers(&self, constraint: &ConstraintDescriptor) -> bool {
-        let said = self.some.get(&constraint.oid).copied().or(self.all);
-        constraint.deferrable && said.unwrap_or(constraint.initially_deferred)
+        constraint.deferrable && self.said(constraint.oid).unwrap_or(constraint.initially_deferred)
+    }
+
+    pub fn defers_trigger(&self, constraint: &TriggerConstraint) -> bool {
+        constraint.deferrable && self.said(constraint.oid).unwrap_or(constraint.initially_deferred)
+    }
+
+    fn said(&self, constraint: u32) -> Option<bool> {
+        self.some.get(&constraint).copied().or(self.all)
     }
 }
 
@@ -124,11 +137,13 @@ impl Deferred {
             timing: self.timing.clone(),
             references: self.references.len(),
             entries: self.entries.len(),
+            triggers: self.triggers.mark(),
         }
     }
 
     pub fn rollback_to(&mut self, mark: &Mark) {
         self.timing.clone_from(&mark.timing);
+        self.triggers.rollback_to(&mark.triggers);
         for (undone, _) in self.references.drain(mark.references..) {
             self.known.remove(&undone);
         }
@@ -138,7 +153,15 @@ impl Deferred {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.references.is_empty() && self.entries.is_empty()
+        self.references.is_empty()
+            && self.entries.is_empty()
+            && self.triggers.is_empty()
+            && self.exclusions.is_empty()
+    }
+
+    /// Whether deferred triggers hold rows of `table`, whose definition must then stay as it is.
+    pub fn has_trigger_events(&self, table: u32) -> bool {
+        self.triggers.has_events_of(table)
     }
 
     /// What was put off of `constraints` (`None`: of all), by the children's table and the constraint. It stays: what

@@ -41,7 +41,8 @@ impl Writer<'_> {
     /// 53200; 0A000 among provisional writes.
     pub(super) fn defer(&self, index: &IndexCode, entry: &mut Option<IndexEntry>) -> SqlResult<()> {
         // A statement that is the only write of its transaction checks at its own end.
-        let others_write = || self.ctx.host.in_block() || self.ctx.unseen.is_some();
+        let others_write =
+            || self.ctx.host.in_block() || self.ctx.unseen.is_some() || self.ctx.calls_routines;
         let constraint = self.deferred_constraint(index).filter(|_| others_write());
         let (Some(constraint), Some(entry @ IndexEntry { exclusive: true, .. })) =
             (constraint, entry)
@@ -58,6 +59,24 @@ impl Writer<'_> {
             (self.code.table.oid, constraint),
             entry.key.clone(),
             placed,
+        )
+    }
+
+    /// Stores `entry` as a waiting one, whether or not its constraint is deferred.
+    pub(super) fn put_waiting(&self, entry: &IndexEntry) -> SqlResult<()> {
+        let table = &self.code.table;
+        let constraint = self
+            .code
+            .index_of(&entry.key)
+            .and_then(|index| table.constraint_of_index(index.index.oid));
+        let constraint =
+            constraint.ok_or_else(|| SqlError::internal("a deferrable index has no constraint"))?;
+        let IndexEntry { key, value, .. } = waiting(entry);
+        self.ctx.txn.put(key.clone(), value)?;
+        self.ctx.host.deferred().lock().put_off_entry(
+            (table.oid, constraint.oid),
+            key,
+            entry.clone(),
         )
     }
 

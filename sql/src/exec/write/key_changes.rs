@@ -34,7 +34,8 @@ impl<'p> KeyChanges<'p> {
         let keys = code.table.key_ordinals();
         let assignments: Vec<_> =
             set.iter().filter(|(ordinal, _)| keys.contains(ordinal)).collect();
-        let can_try = !assignments.is_empty() && !assignments.iter().any(|(_, e)| e.is_volatile());
+        let can_try = !assignments.is_empty()
+            && !assignments.iter().any(|(_, e)| e.is_volatile() || e.calls_routine());
         can_try.then(|| Self { assignments, changed: HashSet::new(), mode_changes: 0, tried: 0 })
     }
 

@@ -24,10 +24,10 @@ impl Writer<'_> {
     }
 
     pub(super) fn blame_line(&self, line: Option<u64>, error: SqlError) -> SqlError {
-        match line {
-            Some(line) => error.with_context(context(&self.code.table.name, line)),
-            None => error,
-        }
+        let Some(line) = line else { return error };
+        let own = context(&self.root.as_ref().unwrap_or(&self.code).table.name, line);
+        let all = error.context.as_ref().map(|inner| format!("{inner}\n{own}"));
+        error.with_context(all.unwrap_or(own))
     }
 }
 

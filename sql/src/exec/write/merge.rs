@@ -1,80 +1,92 @@
 //! MERGE: its query is read to the end, then the matched rows are locked and changed, and then the
-//! new rows are inserted.
+//! new rows are inserted. If triggers or routines could tell, it keeps the order of the query instead.
 //!
 //! Under READ COMMITTED a matched row may have changed or gone by the time it is locked. The query
 //! then runs again on that row's newest version and its source row alone, and may choose another
 //! WHEN clause, also one for rows that are not matched (PostgreSQL's manual, 13.2.1).
 
-use super::postponed::Postponed;
+use super::modifier::{Modifier, Stored};
 use super::targets::{self, Target, row_key};
-use super::unique::Occupied;
-use super::{CHUNK_ROWS, Change, Effects, Rules, Writer};
+use super::{CHUNK_ROWS, Change, assign, project};
 use crate::error::{SqlError, SqlResult};
-use crate::exec::oltp::project;
 use crate::exec::outcome::Row;
+use crate::exec::partitions::locate;
 use crate::exec::relational::{Kept, row_bytes};
 use crate::exec::rows::{self, QueryContext};
+use crate::exec::table_code::TableCode;
 use core_domain::{Key, LockMode};
 use datum::Datum;
 use planner::plan::SourceRows;
 use planner::{MergeAction, MergeOp, WritePlan};
 use std::collections::HashMap;
+use std::sync::Arc;
 
 /// Returns the number of rows inserted, updated or deleted.
-pub(super) async fn execute(
+pub(super) async fn execute<'a>(
     plan: &WritePlan,
-    op: &MergeOp,
-    writer: &Writer<'_>,
-    effects: &mut Effects,
+    op: &'a MergeOp,
+    modifier: &mut Modifier<'a>,
 ) -> SqlResult<u64> {
+    let keeps_order = modifier.batch_rows() == 1;
     let mut merge = Merge {
         op,
-        writer,
-        rules: Rules { checks: &plan.checks, generated: &plan.generated },
+        modifier,
         matched: HashMap::new(),
         unmatched: Vec::new(),
+        inserted: 0,
         mode: LockMode::NoKeyExclusive,
-        postponed: Postponed::default(),
         count: 0,
         kept: Kept::new(),
     };
-    let keys = merge.find().await?;
-    let mut targets = targets::of_keys(plan, keys.clone(), merge.mode, &writer.code, writer.ctx);
-    let kept = Kept::new();
-    while let Some(chunk) = targets.next(&kept).await? {
-        targets.note_changed(&merge.change(chunk, effects).await?)?;
-        kept.give_back();
+    let found = merge.find().await?;
+    let together = |a: &(Key, usize), b: &(Key, usize)| !keeps_order || a.1 == b.1;
+    let runs: Vec<_> = found.chunk_by(together).collect();
+    for run in runs {
+        if keeps_order {
+            merge.insert(run[0].1).await?;
+        }
+        let keys = run.iter().map(|(key, _)| key.clone()).collect();
+        let mut targets =
+            targets::of_keys(plan, keys, merge.mode, &merge.modifier.root, merge.modifier.ctx);
+        let kept = Kept::new();
+        while let Some(chunk) = targets.next(merge.modifier, &kept).await? {
+            for batch in merge.modifier.batches(chunk) {
+                let new = merge.change(targets.leaf(), batch).await?;
+                targets.note_changed(&new)?;
+            }
+            kept.give_back();
+        }
     }
     // What is left was deleted by others.
-    for key in keys {
-        if let Some(joined) = merge.matched.remove(&key) {
+    for (key, _) in &found {
+        if let Some(joined) = merge.matched.remove(key) {
             merge.ask_again(&joined, None).await?;
         }
     }
-    std::mem::take(&mut merge.postponed).put_rest(writer).await?;
-    merge.insert(effects).await?;
+    merge.modifier.put_postponed().await?;
+    merge.insert(merge.unmatched.len()).await?;
     Ok(merge.count)
 }
 
-struct Merge<'a> {
+struct Merge<'a, 'm> {
     op: &'a MergeOp,
-    writer: &'a Writer<'a>,
-    rules: Rules<'a>,
+    modifier: &'m mut Modifier<'a>,
     /// The query's rows whose action is UPDATE or DELETE, by the key of the target's row.
     matched: HashMap<Key, Row>,
     /// Those whose action is INSERT.
     unmatched: Vec<Row>,
+    /// How many of them are done.
+    inserted: usize,
     /// The strongest that the action of a row in `matched` needs.
     mode: LockMode,
-    postponed: Postponed,
     count: u64,
     kept: Kept,
 }
 
-impl<'a> Merge<'a> {
-    /// Runs the query. Returns the keys of `matched` in its order.
-    async fn find(&mut self) -> SqlResult<Vec<Key>> {
-        let (op, ctx) = (self.op, self.writer.ctx);
+impl<'a> Merge<'a, '_> {
+    /// Runs the query. Returns the keys of `matched` in its order, each with the number of unmatched rows before it.
+    async fn find(&mut self) -> SqlResult<Vec<(Key, usize)>> {
+        let (op, ctx) = (self.op, self.modifier.ctx);
         let mut stream = rows::stream(&rows::plan(&op.rel, &op.plans, ctx)?, ctx).await?;
         let mut keys = Vec::new();
         while let Some(batch) = stream.next(CHUNK_ROWS).await? {
@@ -87,7 +99,7 @@ impl<'a> Merge<'a> {
                         if !matches!(action, MergeAction::Update { changes_key: false, .. }) {
                             self.mode = LockMode::Exclusive;
                         }
-                        keys.push(self.note_matched(joined)?);
+                        keys.push((self.note_matched(joined)?, self.unmatched.len()));
                     }
                 }
                 self.kept.bytes(bytes)?;
@@ -98,9 +110,15 @@ impl<'a> Merge<'a> {
 
     fn note_matched(&mut self, joined: Row) -> SqlResult<Key> {
         let values: Row = self.op.key.iter().map(|at| joined[*at].clone()).collect();
-        let key = row_key(&self.writer.code, &values)?;
+        let root = &self.modifier.root;
+        let key = match self.op.partition {
+            Some(_) => {
+                locate(&root.table, &joined[self.op.target_row.start..], self.modifier.ctx)?.1
+            }
+            None => row_key(root, &values)?,
+        };
         self.kept.bytes(3 * size_of::<Key>() + key.len())?;
-        let is_written = self.writer.ctx.unseen.as_ref().is_some_and(|with| with.wrote(&key));
+        let is_written = self.modifier.ctx.unseen.as_ref().is_some_and(|with| with.wrote(&key));
         if is_written || self.matched.insert(key.clone(), joined).is_some() {
             return Err(SqlError::new("21000", "MERGE command cannot affect row a second time")
                 .with_hint(
@@ -116,8 +134,12 @@ impl<'a> Merge<'a> {
     }
 
     /// Deletes and updates rows that are locked. Returns the new versions.
-    async fn change(&mut self, chunk: Vec<Target>, effects: &mut Effects) -> SqlResult<Vec<Row>> {
-        let (writer, ctx) = (self.writer, self.writer.ctx);
+    async fn change(
+        &mut self,
+        leaf: &Arc<TableCode>,
+        chunk: Vec<Target>,
+    ) -> SqlResult<Vec<Stored>> {
+        let ctx = self.modifier.ctx;
         let (mut deleted, mut changes, mut passed_over) = (Vec::new(), Vec::new(), Vec::new());
         for Target { key, old, lineage, has_changed, .. } in chunk {
             let Some(mut joined) = self.matched.remove(&key) else { continue };
@@ -129,12 +151,17 @@ impl<'a> Merge<'a> {
                 joined = again;
             }
             match self.action(&joined) {
-                MergeAction::Delete => deleted.push((key, old)),
+                MergeAction::Delete => {
+                    self.modifier
+                        .check_existing(|policies| &policies.existing_delete, "target", &old)
+                        .await?;
+                    deleted.push((key, old));
+                }
                 MergeAction::Update { set, .. } => {
-                    let (mut new, eval) = (old.clone(), ctx.eval());
-                    for (ordinal, value) in set {
-                        new[*ordinal] = value.eval(&joined, &eval)?;
-                    }
+                    self.modifier
+                        .check_existing(|policies| &policies.existing_update, "target", &old)
+                        .await?;
+                    let new = assign(set, &old, &joined, ctx).await?;
                     changes.push(Change { key, old, lineage, new });
                 }
                 MergeAction::Nothing | MergeAction::Insert(_) => passed_over.push(key),
@@ -147,11 +174,9 @@ impl<'a> Merge<'a> {
             let keys: Vec<Key> = deleted.iter().map(|(key, _)| key.clone()).collect();
             ctx.txn.lock(&keys, LockMode::Exclusive, ctx.wait()).await?;
         }
-        self.count += (deleted.len() + changes.len()) as u64;
-        writer.delete(deleted, effects).await?;
-        let (occupied, postponed) = (&mut Occupied::default(), Some(&mut self.postponed));
-        let new = writer.update_among(changes, &self.rules, effects, occupied, postponed).await?;
-        self.postponed.put_free(writer).await?;
+        let deleted = self.modifier.delete(leaf, deleted).await?;
+        let new = self.modifier.update(leaf, changes).await?;
+        self.count += (deleted + new.len()) as u64;
         Ok(new)
     }
 
@@ -170,7 +195,7 @@ impl<'a> Merge<'a> {
             (*source, vec![joined[..target_row.start].to_vec()]),
             (*target, newest.map(whole).into_iter().collect()),
         ]);
-        let context = QueryContext::new(self.writer.ctx.clone());
+        let context = QueryContext::new(self.modifier.ctx.clone());
         match rows::collect(&rel.over_rows(&rows), &context).await?.pop() {
             Some(again) if matches!(self.action(&again), MergeAction::Insert(_)) => {
                 self.unmatched.push(again);
@@ -180,17 +205,19 @@ impl<'a> Merge<'a> {
         }
     }
 
-    async fn insert(&mut self, effects: &mut Effects) -> SqlResult<()> {
-        let ctx = self.writer.ctx;
-        for chunk in self.unmatched.chunks(CHUNK_ROWS) {
+    /// Inserts the unmatched rows before position `end`.
+    async fn insert(&mut self, end: usize) -> SqlResult<()> {
+        let ctx = self.modifier.ctx;
+        let start = std::mem::replace(&mut self.inserted, end);
+        for chunk in self.unmatched[start..end].chunks(self.modifier.batch_rows()) {
             ctx.check_cancel()?;
             let mut new = Vec::with_capacity(chunk.len());
             for joined in chunk {
                 if let MergeAction::Insert(row) = self.action(joined) {
-                    new.push(project(row, joined, &ctx.eval())?);
+                    new.push(project(row, joined, ctx).await?);
                 }
             }
-            self.count += self.writer.insert(new, &self.rules, effects).await?.len() as u64;
+            self.count += self.modifier.insert(new).await?.len() as u64;
         }
         Ok(())
     }

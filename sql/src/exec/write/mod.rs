@@ -3,6 +3,7 @@
 //! ```text
 //! find targets (targets.rs)  snapshot read or pinned keys ─▶ lock ─▶ newest version ─▶ look again
 //! new rows (new_rows.rs)     defaults, SET, generated columns, NOT NULL, CHECK
+//! around a row (modifier/)   partition (routing.rs), triggers (triggers/), policies
 //! change them (writer.rs)    claim what must be unique (unique.rs) ─▶ put row and index entries
 //!   ON CONFLICT (conflict.rs), UNIQUE … DEFERRABLE (postponed.rs, deferred_unique.rs)
 //! MERGE (merge.rs)           chooses between these steps for each row
@@ -19,39 +20,58 @@
 //! A statement does not see its own rows. Where it could come across them, what it inserts is read, and which rows
 //! it changes is known by their keys, before its first write. That counts as memory of the relational engine's (53200).
 
+mod actions;
+mod bindings;
+mod children;
 mod conflict;
 pub(crate) mod deferred;
 pub(crate) mod deferred_unique;
+pub(crate) mod exclusion;
+mod inverted;
 mod key_changes;
 pub(crate) mod lines;
 mod merge;
+mod modifier;
 mod new_rows;
 mod parents;
 mod postponed;
 pub(crate) mod provisional;
 mod referential;
+mod routing;
 pub(crate) mod single_row;
 pub(crate) mod targets;
+mod triggers;
 mod unique;
 mod unseen;
 pub(crate) mod violation;
+pub(crate) mod volatile;
 mod writer;
 
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
-use crate::exec::oltp::project;
 use crate::exec::outcome::Row;
 use crate::exec::relational::{Kept, row_bytes};
+use crate::exec::row_subqueries::RowEvaluator;
+use crate::exec::{calls, oltp, rows};
+use catalog::trigger::TriggerEvent;
 use datum::Datum;
 use expr::Expr;
+use futures::future::{BoxFuture, TryFutureExt};
+use modifier::Stored;
 use new_rows::NewRows;
-use planner::{InsertOp, UpdateOp, WriteOp, WritePlan};
-use postponed::Postponed;
-use std::collections::HashSet;
+use planner::{
+    ConflictAction, InsertOp, MergeAction, OnConflict, TargetSource, UpdateOp, WriteOp, WritePlan,
+};
+use std::borrow::Cow;
 use std::sync::Arc;
-use unique::Occupied;
+use triggers::Event;
 
+pub(crate) use bindings::Bindings;
+pub(crate) use modifier::Modifier;
 pub(crate) use referential::{Effects, check_old_rows};
+pub(crate) use routing::check_partition_rows;
+pub(crate) use triggers::deferred::fire_deferred;
+pub(crate) use triggers::fire_truncate;
 pub(crate) use unseen::Unseen;
 pub(crate) use writer::{Change, Rules, Writer};
 
@@ -68,87 +88,104 @@ pub(crate) struct Written {
 }
 
 impl Written {
-    /// Adds what RETURNING answers for a row, which `extra` columns of other tables came with.
-    fn returning(
+    /// Counts a row, and adds what RETURNING answers for it. `extra` columns of other tables came with it.
+    ///
+    /// # Errors
+    /// 44000 if a view WITH CHECK OPTION would not show it.
+    async fn add(
         &mut self,
         plan: &WritePlan,
         row: &[Datum],
         extra: &[Datum],
-        ctx: &ExecContext,
+        modifier: &Modifier<'_>,
     ) -> SqlResult<()> {
+        let ctx = modifier.ctx;
+        self.count += 1;
+        if !plan.view_checks.is_empty()
+            && let Some(view) =
+                Box::pin(RowEvaluator::new(plan, ctx).first_violated(&plan.view_checks, row))
+                    .await?
+        {
+            return Err(violation::check_option(&modifier.root, &view.name, row, &ctx.types));
+        }
         let Some(returning) = &plan.returning else { return Ok(()) };
-        let eval = ctx.eval();
-        let row = if extra.is_empty() {
-            project(&returning.exprs, row, &eval)?
-        } else {
-            let joined: Row = row.iter().chain(extra).cloned().collect();
-            project(&returning.exprs, &joined, &eval)?
-        };
+        let mut row = joined(row, extra);
+        if let Some(subqueries) = &returning.subqueries {
+            row = Box::pin(RowEvaluator::new(plan, ctx).extended(subqueries, &row)).await?.into();
+        }
+        let row = project(&returning.exprs, &row, ctx).await?;
         self.kept.bytes(row_bytes(&row))?;
         self.rows.push(row);
         Ok(())
     }
 }
 
-pub(crate) async fn execute(plan: &WritePlan, ctx: &Arc<ExecContext>) -> SqlResult<Written> {
-    let code = ctx.code(&plan.table)?;
-    let writer = Writer::new(ctx, code);
-    let mut effects = Effects::default();
-    let mut written = Written { count: 0, rows: Vec::new(), kept: Kept::new() };
-    match &plan.op {
-        WriteOp::Insert(op) => insert(plan, op, &writer, &mut effects, &mut written).await?,
-        WriteOp::Update(op) => update(plan, op, &writer, &mut effects, &mut written).await?,
-        WriteOp::Merge(op) => {
-            written.count = Box::pin(merge::execute(plan, op, &writer, &mut effects)).await?;
+/// The future's type is erased, because it is too deep for the compiler's check of `Send` in callers.
+pub(crate) fn execute<'a>(
+    plan: &'a WritePlan,
+    ctx: &'a Arc<ExecContext>,
+) -> BoxFuture<'a, SqlResult<Written>> {
+    Box::pin(run(plan, ctx).map_err(|mut error| {
+        if plan.policies.is_active && error.shown_columns.is_some() {
+            error.detail = None;
         }
-        WriteOp::Delete(op) => {
-            let mut targets = targets::find(plan, &op.source, &writer.code, ctx).await?;
-            let kept = Kept::new();
-            while let Some(chunk) = targets.next(&kept).await? {
-                let rows = chunk.iter().map(|t| (t.key.clone(), t.old.clone())).collect();
-                writer.delete(rows, &mut effects).await?;
-                written.count += chunk.len() as u64;
-                for target in &chunk {
-                    written.returning(plan, &target.old, &target.extra, ctx)?;
-                }
-                kept.give_back();
-            }
+        error
+    }))
+}
+
+async fn run(plan: &WritePlan, ctx: &Arc<ExecContext>) -> SqlResult<Written> {
+    let mut effects =
+        ctx.unseen.as_ref().map(|statement| statement.take_effects()).unwrap_or_default();
+    let mut written = Written { count: 0, rows: Vec::new(), kept: Kept::new() };
+    let operations = operations(plan);
+    let mut modifier = Modifier::of_plan(plan, ctx, &operations, &mut effects)?;
+    modifier.begin().await?;
+    match &plan.op {
+        WriteOp::Insert(op) => insert(plan, op, &mut modifier, &mut written).await?,
+        WriteOp::Update(op) if plan.instead => {
+            Box::pin(change_view(plan, &op.source, &modifier, &mut written)).await?
+        }
+        WriteOp::Delete(op) if plan.instead => {
+            Box::pin(change_view(plan, &op.source, &modifier, &mut written)).await?
+        }
+        WriteOp::Update(op) => update(plan, op, &mut modifier, &mut written).await?,
+        WriteOp::Delete(op) => delete(plan, &op.source, &mut modifier, &mut written).await?,
+        WriteOp::Merge(op) => {
+            written.count = Box::pin(merge::execute(plan, op, &mut modifier)).await?
         }
     }
+    modifier.end().await?;
     match &ctx.unseen {
-        Some(statement) => statement.defer(effects)?,
+        Some(statement) => statement.defer(effects),
         None => effects.finish(ctx).await?,
     }
     Ok(written)
 }
 
-async fn insert(
+async fn insert<'a>(
     plan: &WritePlan,
-    op: &InsertOp,
-    writer: &Writer<'_>,
-    effects: &mut Effects,
+    op: &'a InsertOp,
+    modifier: &mut Modifier<'a>,
     written: &mut Written,
 ) -> SqlResult<()> {
-    let ctx = writer.ctx;
-    let rules = Rules { checks: &plan.checks, generated: &plan.generated };
-    let mut new = NewRows::open(&op.source, &plan.table, ctx).await?;
+    let ctx = modifier.ctx;
+    let mut new = NewRows::open(&op.source, &plan.table, modifier.batch_rows(), ctx).await?;
     let mut touched = conflict::Touched::default();
-    let returned = plan.returning.iter().flat_map(|returning| &returning.exprs);
-    let shows_xmax = returned.flat_map(Expr::columns).any(|at| at == plan.table.columns.len());
+    let shows_extra = plan.returning.as_ref().is_some_and(|returning| {
+        returning.exprs.iter().flat_map(Expr::columns).any(|at| at >= plan.table.columns.len())
+    });
     while let Some(chunk) = new.next(ctx).await? {
         ctx.check_cancel()?;
-        let (rows, updated) = match &op.on_conflict {
-            None => (writer.insert(chunk, &rules, effects).await?, HashSet::new()),
+        let rows = match op.on_conflict.as_ref().filter(|_| !plan.instead) {
+            None => modifier.insert(chunk).await?,
             Some(clause) => {
-                conflict::insert(writer, chunk, &rules, clause, &mut touched, effects).await?
+                Box::pin(conflict::insert(plan, modifier, chunk, clause, &mut touched)).await?
             }
         };
-        written.count += rows.len() as u64;
-        for (at, row) in rows.iter().enumerate() {
-            check_views(plan, row, writer)?;
-            let xmax = if updated.contains(&at) { (ctx.txn.id().0 as u32).max(1) } else { 0 };
-            let extra = if shows_xmax { &[Datum::Oid(xmax)][..] } else { &[] };
-            written.returning(plan, row, extra, ctx)?;
+        for Stored { row, leaf, was_updated } in rows {
+            let xmax = if was_updated { (ctx.txn.id().0 as u32).max(1) } else { 0 };
+            let extra = [Datum::Oid(xmax), Datum::Oid(leaf)];
+            written.add(plan, &row, if shows_extra { &extra } else { &[] }, modifier).await?;
         }
     }
     Ok(())
@@ -157,75 +194,171 @@ async fn insert(
 async fn update(
     plan: &WritePlan,
     op: &UpdateOp,
-    writer: &Writer<'_>,
-    effects: &mut Effects,
+    modifier: &mut Modifier<'_>,
     written: &mut Written,
 ) -> SqlResult<()> {
-    let ctx = writer.ctx;
-    let rules = Rules { checks: &plan.checks, generated: &plan.generated };
-    let mut targets = targets::find(plan, &op.source, &writer.code, ctx).await?;
+    let ctx = modifier.ctx;
+    let mut targets = targets::find(plan, &op.source, &modifier.root, ctx).await?;
     let kept = Kept::new();
-    let is_deferrable = writer.code.indexes.iter().any(|index| index.is_deferrable);
-    let mut postponed = is_deferrable.then(Postponed::default);
-    while let Some(chunk) = targets.next(&kept).await? {
-        let mut changes = Vec::with_capacity(chunk.len());
-        let mut extras = Vec::with_capacity(chunk.len());
-        for target in chunk {
-            let new = assign(&op.set, &target.old, &target.extra, ctx)?;
-            changes.push(Change { key: target.key, old: target.old, lineage: target.lineage, new });
-            extras.push(target.extra);
-        }
-        written.count += changes.len() as u64;
-        let occupied = &mut Occupied::default();
-        let new =
-            writer.update_among(changes, &rules, effects, occupied, postponed.as_mut()).await?;
-        if let Some(postponed) = &mut postponed {
-            Box::pin(postponed.put_free(writer)).await?;
-        }
-        targets.note_changed(&new)?;
-        for (row, extra) in new.iter().zip(&extras) {
-            check_views(plan, row, writer)?;
-            written.returning(plan, row, extra, ctx)?;
+    while let Some(chunk) = targets.next(modifier, &kept).await? {
+        for batch in modifier.batches(chunk) {
+            let mut changes = Vec::with_capacity(batch.len());
+            let mut extras = Vec::with_capacity(batch.len());
+            for target in batch {
+                let new =
+                    assign(&op.set, &target.old, &joined(&target.old, &target.extra), ctx).await?;
+                changes.push(Change {
+                    key: target.key,
+                    old: target.old,
+                    lineage: target.lineage,
+                    new,
+                });
+                extras.push(target.extra);
+            }
+            let new = modifier.update(targets.leaf(), changes).await?;
+            targets.note_changed(&new)?;
+            for (stored, mut extra) in new.into_iter().zip(extras) {
+                if plan.table.is_partitioned() {
+                    extra[0] = Datum::Oid(stored.leaf);
+                }
+                written.add(plan, &stored.row, &extra, modifier).await?;
+            }
         }
         kept.give_back();
     }
-    match postponed {
-        Some(postponed) => Box::pin(postponed.put_rest(writer)).await,
-        None => Ok(()),
-    }
+    Ok(())
 }
 
-/// # Errors
-/// 44000 if a view WITH CHECK OPTION would not show `row`.
-fn check_views(plan: &WritePlan, row: &[Datum], writer: &Writer<'_>) -> SqlResult<()> {
-    for check in &plan.view_checks {
-        if !check.expr.holds(row, &writer.ctx.eval())? {
-            return Err(violation::check_option(&writer.code, &check.name, row, &writer.ctx.types));
+async fn delete(
+    plan: &WritePlan,
+    source: &TargetSource,
+    modifier: &mut Modifier<'_>,
+    written: &mut Written,
+) -> SqlResult<()> {
+    let mut targets = targets::find(plan, source, &modifier.root, modifier.ctx).await?;
+    let kept = Kept::new();
+    while let Some(chunk) = targets.next(modifier, &kept).await? {
+        for batch in modifier.batches(chunk) {
+            let rows =
+                batch.iter().map(|target| (target.key.clone(), target.old.clone())).collect();
+            let count = modifier.delete(targets.leaf(), rows).await?;
+            for target in &batch[..count] {
+                written.add(plan, &target.old, &target.extra, modifier).await?;
+            }
+        }
+        kept.give_back();
+    }
+    Ok(())
+}
+
+/// UPDATE or DELETE by INSTEAD OF triggers. The view's rows are not locked.
+async fn change_view(
+    plan: &WritePlan,
+    source: &TargetSource,
+    modifier: &Modifier<'_>,
+    written: &mut Written,
+) -> SqlResult<()> {
+    let TargetSource::Rel { rel, plans, .. } = source else {
+        return Err(SqlError::internal("a view's rows are not found by a query"));
+    };
+    let ctx = modifier.ctx;
+    let mut found = rows::stream(&rows::plan(rel, plans, ctx)?, ctx).await?;
+    while let Some(chunk) = found.next(CHUNK_ROWS).await? {
+        for row in chunk {
+            let (old, extra) = row.split_at(plan.table.columns.len());
+            let new = match &plan.op {
+                WriteOp::Update(op) => Some(assign(&op.set, old, &row, ctx).await?),
+                WriteOp::Insert(_) | WriteOp::Delete(_) | WriteOp::Merge(_) => None,
+            };
+            if let Some(done) =
+                modifier.fire_instead(Event::of_row(Some(old.to_vec()), new)).await?
+            {
+                written.add(plan, &done.row, extra, modifier).await?;
+            }
         }
     }
     Ok(())
 }
 
-/// The old row with `set` applied; its expressions see the old row and `extra`.
-fn assign(
+/// What `plan` may do to rows, in the order in which BEFORE statement triggers fire.
+fn operations(plan: &WritePlan) -> Cow<'static, [TriggerEvent]> {
+    use TriggerEvent::{Delete, Insert, Update};
+    Cow::Borrowed(match &plan.op {
+        WriteOp::Insert(InsertOp {
+            on_conflict: Some(OnConflict { action: ConflictAction::Update { .. }, .. }),
+            ..
+        }) => &[Insert, Update],
+        WriteOp::Insert(_) => &[Insert],
+        WriteOp::Update(_) => &[Update],
+        WriteOp::Delete(_) => &[Delete],
+        WriteOp::Merge(merge) => {
+            let has = |operation: &TriggerEvent| {
+                merge.actions.iter().any(|action| match action {
+                    MergeAction::Insert(_) => *operation == Insert,
+                    MergeAction::Update { .. } => *operation == Update,
+                    MergeAction::Delete => *operation == Delete,
+                    MergeAction::Nothing => false,
+                })
+            };
+            return [Insert, Update, Delete].into_iter().filter(has).collect();
+        }
+    })
+}
+
+/// The items of all SET clauses.
+fn assignments(plan: &WritePlan) -> Vec<&(usize, Expr)> {
+    match &plan.op {
+        WriteOp::Update(UpdateOp { set, .. })
+        | WriteOp::Insert(InsertOp {
+            on_conflict: Some(OnConflict { action: ConflictAction::Update { set, .. }, .. }),
+            ..
+        }) => set.iter().collect(),
+        WriteOp::Merge(merge) => {
+            let sets = merge.actions.iter().filter_map(|action| match action {
+                MergeAction::Update { set, .. } => Some(set),
+                MergeAction::Insert(_) | MergeAction::Delete | MergeAction::Nothing => None,
+            });
+            sets.flatten().collect()
+        }
+        WriteOp::Insert(_) | WriteOp::Delete(_) => Vec::new(),
+    }
+}
+
+fn joined<'r>(row: &'r [Datum], extra: &[Datum]) -> Cow<'r, [Datum]> {
+    if extra.is_empty() { row.into() } else { [row, extra].concat().into() }
+}
+
+/// The old row with `set` applied; its expressions read `input`.
+async fn assign(
     set: &[(usize, Expr)],
     old: &[Datum],
-    extra: &[Datum],
+    input: &[Datum],
     ctx: &ExecContext,
 ) -> SqlResult<Row> {
-    let eval = ctx.eval();
-    let mut new = old.to_vec();
-    if extra.is_empty() {
-        for (ordinal, expr) in set {
-            new[*ordinal] = expr.eval(old, &eval)?;
-        }
-    } else {
-        let joined: Row = old.iter().chain(extra).cloned().collect();
-        for (ordinal, expr) in set {
-            new[*ordinal] = expr.eval(&joined, &eval)?;
-        }
+    let (mut new, eval) = (old.to_vec(), ctx.eval());
+    for (ordinal, expr) in set {
+        new[*ordinal] = match ctx.calls_routines {
+            true => Box::pin(ctx.evaluate(expr, input)).await?,
+            false => expr.eval(input, &eval)?,
+        };
     }
     Ok(new)
+}
+
+async fn project(exprs: &[Expr], row: &[Datum], ctx: &ExecContext) -> SqlResult<Row> {
+    match ctx.calls_routines {
+        true => Box::pin(calls::project(exprs, row, &ctx.eval(), ctx)).await,
+        false => oltp::project(exprs, row, &ctx.eval()),
+    }
+}
+
+async fn holds(condition: Option<&Expr>, row: &[Datum], ctx: &ExecContext) -> SqlResult<bool> {
+    match condition {
+        Some(condition) if ctx.calls_routines => {
+            Box::pin(calls::holds(condition, row, &ctx.eval(), ctx)).await
+        }
+        _ => oltp::passes(condition, row, &ctx.eval()),
+    }
 }
 
 pub(crate) fn lock_refused() -> SqlError {

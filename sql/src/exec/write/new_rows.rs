@@ -3,89 +3,107 @@
 //! A query goes on while its first rows are written, so that its result may be larger than memory. One that would meet
 //! those rows, since it reads the same table, is read to its end first (53200).
 
-use super::CHUNK_ROWS;
+use super::{CHUNK_ROWS, project, volatile};
 use crate::error::SqlResult;
 use crate::exec::context::ExecContext;
-use crate::exec::oltp::project;
 use crate::exec::outcome::{Row, RowStream};
 use crate::exec::relational::{Kept, row_bytes};
 use crate::exec::rows;
 use catalog::TableDescriptor;
 use expr::Expr;
 use planner::InsertSource;
+use planner::plan::Rel;
 use std::sync::Arc;
 
 pub(super) struct NewRows<'p> {
-    ready: std::vec::IntoIter<Row>,
-    query: Option<Query<'p>>,
-    /// Counts what was read at once.
+    source: Source<'p>,
+    batch_rows: usize,
+    /// Counts the last batch.
     kept: Kept,
+}
+
+enum Source<'p> {
+    Values(std::slice::Iter<'p, Vec<Expr>>),
+    Query(Box<Query<'p>>),
 }
 
 struct Query<'p> {
     answers: RowStream,
+    ready: std::vec::IntoIter<Row>,
     /// Of an answer, a whole row.
     project: &'p [Expr],
     /// How many are read at once.
     rows_max: usize,
+    /// Counts `ready`, if that holds all answers.
+    kept: Kept,
 }
 
 impl<'p> NewRows<'p> {
-    /// Those of `source`, for `table`.
+    /// Those of `source`, for `table`. A batch's defaults are computed after the batch before it is written.
     pub async fn open(
         source: &'p InsertSource,
         table: &TableDescriptor,
+        batch_rows: usize,
         ctx: &Arc<ExecContext>,
     ) -> SqlResult<Self> {
-        let (kept, mut rows) = (Kept::new(), Vec::new());
-        let query = match source {
-            InsertSource::Values(values) => {
-                let eval = ctx.eval();
-                for exprs in values {
-                    let row = project(exprs, &[], &eval)?;
-                    kept.bytes(row_bytes(&row))?;
-                    rows.push(row);
-                }
-                None
-            }
+        let source = match source {
+            InsertSource::Values(values) => Source::Values(values.iter()),
             InsertSource::Query { rel, plans, project } => {
-                // In WITH, reads and writes take turns (unseen.rs).
-                let is_read_first = ctx.unseen.is_some() || rel.reads(table.oid);
-                let rows_max = if is_read_first { usize::MAX } else { CHUNK_ROWS };
-                Some(Query {
-                    answers: rows::stream(&rows::plan(rel, plans, ctx)?, ctx).await?,
-                    project,
-                    rows_max,
-                })
+                let rows_max = if batch_rows == 1 && volatile::is_in_query(rel) {
+                    ctx.txn.pin_statement();
+                    1
+                } else if ctx.unseen.is_some() || reads(rel, table, ctx) {
+                    usize::MAX
+                } else {
+                    CHUNK_ROWS
+                };
+                let answers = rows::stream(&rows::plan(rel, plans, ctx)?, ctx).await?;
+                let (ready, kept) = Default::default();
+                Source::Query(Box::new(Query { answers, ready, project, rows_max, kept }))
             }
         };
-        Ok(Self { ready: rows.into_iter(), query, kept })
+        Ok(Self { source, batch_rows, kept: Kept::new() })
     }
 
     /// `None`: there are no more.
     pub async fn next(&mut self, ctx: &ExecContext) -> SqlResult<Option<Vec<Row>>> {
-        if let (0, Some(query)) = (self.ready.len(), &mut self.query) {
-            self.kept.give_back();
-            self.ready = query.read(ctx, &self.kept).await?.into_iter();
+        self.kept.give_back();
+        let mut batch = Vec::new();
+        while batch.len() < self.batch_rows {
+            let next = match &mut self.source {
+                Source::Values(values) => values.next().map(|exprs| (Row::new(), &exprs[..])),
+                Source::Query(query) => query.next().await?.zip(Some(query.project)),
+            };
+            let Some((input, exprs)) = next else { break };
+            let row = project(exprs, &input, ctx).await?;
+            self.kept.bytes(row_bytes(&row))?;
+            batch.push(row);
         }
-        let chunk: Vec<Row> = self.ready.by_ref().take(CHUNK_ROWS).collect();
-        Ok((!chunk.is_empty()).then_some(chunk))
+        Ok((!batch.is_empty()).then_some(batch))
     }
 }
 
 impl Query<'_> {
-    async fn read(&mut self, ctx: &ExecContext, kept: &Kept) -> SqlResult<Vec<Row>> {
-        let mut rows = Vec::new();
-        while rows.len() < self.rows_max
-            && let Some(answers) = self.answers.next(self.rows_max - rows.len()).await?
-        {
-            let eval = ctx.eval();
-            for answer in answers {
-                let row = project(self.project, &answer, &eval)?;
-                kept.bytes(row_bytes(&row))?;
-                rows.push(row);
+    async fn next(&mut self) -> SqlResult<Option<Row>> {
+        if self.ready.len() == 0 {
+            self.kept.give_back();
+            let mut rows = Vec::new();
+            while let Some(answers) = self.answers.next(self.rows_max).await? {
+                if self.rows_max == usize::MAX {
+                    self.kept.rows_once(&answers)?;
+                }
+                rows.extend(answers);
+                if self.rows_max < usize::MAX && !rows.is_empty() {
+                    break;
+                }
             }
+            self.ready = rows.into_iter();
         }
-        Ok(rows)
+        Ok(self.ready.next())
     }
+}
+
+/// Whether `rel` reads `table` or one of its partitions.
+fn reads(rel: &Rel, table: &TableDescriptor, ctx: &ExecContext) -> bool {
+    ctx.catalog.partition_tree(table.oid).iter().any(|own| rel.reads(own.oid))
 }

@@ -6,7 +6,7 @@
 //! not in a snapshot that is kept        missing; 40001 if it is there only, or its keys have changed since
 //! ```
 
-use super::lock_refused;
+use super::{lock_refused, routing};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::row_locks::{refuse_changed_keys, refuse_without_a_wait};
@@ -23,8 +23,24 @@ pub(super) enum Parent {
     Replaced,
 }
 
-/// What `table` has under `keys`, which are all of one index.
+/// What `table` has under `keys`, which are all of one index or of its clones in partitions.
 pub(super) async fn hold(
+    ctx: &ExecContext,
+    table: &TableCode,
+    keys: &[Key],
+) -> SqlResult<Vec<Parent>> {
+    if !table.table.is_partitioned() {
+        return hold_in_leaf(ctx, table, keys).await;
+    }
+    let mut parents = Vec::with_capacity(keys.len());
+    for keys in keys.chunk_by(|a, b| a.table() == b.table()) {
+        let leaf = routing::leaf_at(ctx, &keys[0])?;
+        parents.extend(hold_in_leaf(ctx, &leaf, keys).await?);
+    }
+    Ok(parents)
+}
+
+async fn hold_in_leaf(
     ctx: &ExecContext,
     table: &TableCode,
     keys: &[Key],

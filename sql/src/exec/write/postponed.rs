@@ -6,7 +6,8 @@
 //!
 //! A unique index has one entry for a value, so the new ones are put after the old ones of their chunk are gone, and those
 //! whose place is still taken then, after the last chunk. No row is without its entry beyond the UPDATE. While the
-//! constraint is deferred, `deferred_unique.rs` takes the new entries instead.
+//! constraint is deferred, `deferred_unique.rs` takes the new entries instead. If routines run meanwhile, their
+//! statements must find every row, so the entries that are left wait in the index as deferred ones do.
 
 use super::CHUNK_ROWS;
 use super::writer::Writer;
@@ -23,6 +24,8 @@ pub(super) struct Postponed {
     pub new: Vec<IndexEntry>,
     /// Their places were taken, or somebody else was at them.
     left: Vec<IndexEntry>,
+    /// The same, stored as waiting entries.
+    waiting: Vec<IndexEntry>,
     kept: Kept,
 }
 
@@ -57,6 +60,10 @@ impl Postponed {
             }
         }
         txn.give_up(&keys_of(&self.left[before..])).await?;
+        if writer.read_at_mark.is_some() {
+            self.left.iter().try_for_each(|entry| writer.put_waiting(entry))?;
+            self.waiting.append(&mut self.left);
+        }
         Ok(txn.relieve().await?)
     }
 
@@ -66,6 +73,14 @@ impl Postponed {
     /// 23505, and what ends a wait.
     pub async fn put_rest(self, writer: &Writer<'_>) -> SqlResult<()> {
         let txn = &writer.ctx.txn;
+        if !self.waiting.is_empty() {
+            Box::pin(super::deferred_unique::check(
+                writer.ctx,
+                writer.code.table.oid,
+                self.waiting,
+            ))
+            .await?;
+        }
         for chunk in self.left.chunks(CHUNK_ROWS) {
             let mut occupied = writer.claim_in_turn(&keys_of(chunk), &HashSet::new()).await?;
             for IndexEntry { key, value, .. } in chunk {

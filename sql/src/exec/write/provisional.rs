@@ -1,11 +1,14 @@
 //! Which statements may write provisionally.
 
-use crate::error::SqlResult;
-use catalog::{Catalog, Resolution};
+use crate::error::{SqlError, SqlResult};
+use catalog::{Catalog, Resolution, TableDescriptor};
 use planner::{Plan, Planned, WriteOp, WritePlan};
 
 /// Whether every table whose rows `plan` changes has a way to resolve conflicts, it sends no notification, and no
 /// row is locked by FOR UPDATE: provisional transactions lock nothing.
+///
+/// # Errors
+/// 0A000 if such a table has a feature that merging would bypass.
 pub(crate) fn takes_hints(planned: &Planned, catalog: &Catalog) -> SqlResult<bool> {
     if planned.notifies {
         return Ok(false);
@@ -45,6 +48,7 @@ pub(crate) fn takes_hints(planned: &Planned, catalog: &Catalog) -> SqlResult<boo
         {
             return Ok(false);
         }
+        refuse_unmergeable(&write.table)?;
     }
     Ok(true)
 }
@@ -52,4 +56,24 @@ pub(crate) fn takes_hints(planned: &Planned, catalog: &Catalog) -> SqlResult<boo
 pub(crate) fn resolves(catalog: &Catalog, table: u32) -> SqlResult<bool> {
     let resolution = catalog.table(table).map(|table| Resolution::of(table)).transpose()?;
     Ok(resolution.flatten().is_some())
+}
+
+/// Merging writes rows long after their statement, and without its session.
+///
+/// # Errors
+/// 0A000, which names the feature.
+pub(crate) fn refuse_unmergeable(table: &TableDescriptor) -> SqlResult<()> {
+    let kind = if !table.triggers.is_empty() {
+        "a table with triggers"
+    } else if table.row_security.enabled {
+        "a table with row-level security"
+    } else if table.is_partitioned() || table.parent().is_some() {
+        "a partitioned table or a partition"
+    } else if table.indexes.iter().any(|index| !index.exclusion.is_empty()) {
+        "a table with an exclusion constraint"
+    } else {
+        return Ok(());
+    };
+    Err(SqlError::unsupported(format!("a provisional write to {kind}"))
+        .with_hint("Write the row at the strong or causal consistency level."))
 }

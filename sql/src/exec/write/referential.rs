@@ -5,29 +5,36 @@
 //!                  still come in the same statement, so it is looked for again at the end
 //! parent changed   at the end: children are read at their newest (protocol.md, rule 6). The
 //!                  parent's lock keeps new ones away. Then NO ACTION refuses, CASCADE and its kin
-//!                  change the children, which may be parents themselves
+//!                  change the children, which may be parents themselves (`actions.rs`)
 //! ```
 //!
-//! Constraints that wait for COMMIT are left to `deferred.rs`.
+//! Constraints that wait for COMMIT are left to `deferred.rs`. AFTER triggers share the queue of changed parents.
+//!
+//! Each partition holds a clone of its table's foreign keys. A foreign key to a partitioned table is stored once, and
+//! its values are routed to find the parent.
 
+use super::children::Children;
 use super::deferred::Reference;
 use super::parents::{self, Parent};
-use super::writer::{Change, Rules, Writer};
-use super::{lock_refused, violation};
+use super::triggers::queue::{Command, Firing};
+use super::writer::Writer;
+use super::{exclusion, violation};
 use crate::error::{SqlError, SqlResult};
-use crate::exec::access::{Cursor, Found};
+use crate::exec::access::Cursor;
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::Row;
+use crate::exec::partitions::reordered;
 use crate::exec::relational::{Kept, row_bytes};
 use crate::exec::table_code::TableCode;
-use catalog::rows::Lineage;
 use catalog::table::ROWS_INDEX;
 use catalog::{
     ConstraintDescriptor, ForeignKey, ForeignKeyAction, ForeignKeyMatch, TableDescriptor,
 };
-use core_domain::{Key, LockMode, LockedValue, ReadAt};
+use core_domain::Key;
 use datum::{ColumnType, Datum, SqlType, eq_as};
 use expr::{BoundCast, CoercionContext};
+use futures::FutureExt;
+use planner::Route;
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -40,14 +47,24 @@ const PARENTS_MET_MAX: usize = 100_000;
 pub(crate) struct Effects {
     /// Parents' keys that were not there, by the constraint that wants them.
     missing: HashMap<(u32, Key), Missing>,
-    /// Rows of referenced tables that went or changed.
-    changed: VecDeque<Changed>,
+    pub(super) queue: VecDeque<Step>,
+    /// How many steps of `queue` are changed parents.
+    changed: usize,
+    pub(super) commands: Vec<Command>,
+    pub(super) exclusions: exclusion::Unchecked,
     /// Children refuse what would change them, whatever their constraints say.
-    without_actions: bool,
+    pub(super) without_actions: bool,
     /// No check waits for the transaction's end.
     at_once: bool,
-    /// Counts `missing` and `changed`.
-    kept: Kept,
+    /// Counts `missing`, `queue` and the transition tables.
+    pub(super) kept: Kept,
+}
+
+/// Work for the end of the statement.
+pub(super) enum Step {
+    /// A row of a referenced table went or changed.
+    Parent(Changed),
+    Trigger(Firing),
 }
 
 struct Missing {
@@ -60,10 +77,10 @@ struct Missing {
 }
 
 /// Of its rows, only the unique columns: nothing else can be referred to.
-struct Changed {
-    code: Arc<TableCode>,
-    old: Row,
-    new: Option<Row>,
+pub(super) struct Changed {
+    pub code: Arc<TableCode>,
+    pub old: Row,
+    pub new: Option<Row>,
 }
 
 impl Changed {
@@ -99,7 +116,8 @@ impl Effects {
         writer: &Writer<'_>,
         rows: impl Iterator<Item = (Option<&'r Row>, &'r Row)> + Send,
     ) -> SqlResult<()> {
-        if writer.code.table.foreign_keys().next().is_none() {
+        writer.check_exclusions(&self.exclusions).await?;
+        if writer.code.table.foreign_keys().next().is_none() || !enforces(writer) {
             return Ok(());
         }
         let rows: Vec<_> = rows.collect();
@@ -131,7 +149,7 @@ impl Effects {
         let values =
             |row: &Row| -> Row { ordinals.iter().map(|column| row[*column].clone()).collect() };
         // Where nothing comes between a statement and its commit, `finish` is late enough.
-        if ctx.host.in_block() && self.waits(ctx, constraint) {
+        if (ctx.host.in_block() || ctx.calls_routines) && self.waits(ctx, constraint) {
             let mut deferred = ctx.host.deferred().lock();
             for (parent_key, (_, row)) in wanted {
                 let reference = Reference { table: table.oid, values: values(row), gone: None };
@@ -163,7 +181,7 @@ impl Effects {
     }
 
     /// Whether `constraint` is to be looked at when the transaction ends.
-    fn waits(&self, ctx: &ExecContext, constraint: &ConstraintDescriptor) -> bool {
+    pub(super) fn waits(&self, ctx: &ExecContext, constraint: &ConstraintDescriptor) -> bool {
         !self.at_once && ctx.host.deferred().lock().timing.defers(constraint)
     }
 
@@ -177,13 +195,60 @@ impl Effects {
         old: &Row,
         new: Option<&Row>,
     ) -> SqlResult<()> {
-        let code = &writer.code;
+        self.row_changed_in(writer, &writer.code, old, new)?;
+        let (ctx, leaf) = (writer.ctx, &writer.code.table);
+        if leaf.parent().is_some() {
+            for table in referenced_ancestors(ctx, leaf) {
+                let new = new.map(|new| reordered(new, leaf, table));
+                self.row_changed_in(
+                    writer,
+                    &ctx.code(table)?,
+                    &reordered(old, leaf, table),
+                    new.as_ref(),
+                )?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A row went from the partition of `writer` to another one: an update for their common ancestors.
+    ///
+    /// # Errors
+    /// 0A000 if it has left a referenced partitioned table.
+    pub fn row_moved(
+        &mut self,
+        writer: &Writer<'_>,
+        old: &Row,
+        to: &TableCode,
+        new: &Row,
+    ) -> SqlResult<()> {
+        self.row_changed_in(writer, &writer.code, old, None)?;
+        let (ctx, from) = (writer.ctx, &writer.code.table);
+        for table in referenced_ancestors(ctx, from) {
+            if !ctx.catalog.ancestors(to.table.oid).any(|own| own.oid == table.oid) {
+                let message = "cannot move tuple across partitions when a non-root ancestor of the source partition is directly referenced in a foreign key";
+                return Err(SqlError::new("0A000", message));
+            }
+            let (old, new) = (reordered(old, from, table), reordered(new, &to.table, table));
+            self.row_changed_in(writer, &ctx.code(table)?, &old, Some(&new))?;
+        }
+        Ok(())
+    }
+
+    /// `code`: the table of `writer` or an ancestor of it, whose columns the rows have.
+    fn row_changed_in(
+        &mut self,
+        writer: &Writer<'_>,
+        code: &Arc<TableCode>,
+        old: &Row,
+        new: Option<&Row>,
+    ) -> SqlResult<()> {
         let catalog = &writer.ctx.catalog;
         let matters = catalog.referenced_by(code.table.oid).any(|(_, _, key)| {
             let ordinals = code.table.ordinals(key.referenced_columns.iter().copied());
             new.is_none_or(|new| !keeps_key(key, &code.table, &ordinals, old, new))
         });
-        if !matters {
+        if !matters || !enforces(writer) {
             return Ok(());
         }
         let keys = code.table.key_ordinals();
@@ -195,16 +260,6 @@ impl Effects {
         self.note_changed(Changed { code: code.clone(), old: keys_of(old), new: new.map(keys_of) })
     }
 
-    /// Adds what another write of the same statement demands.
-    ///
-    /// # Errors
-    /// 53200.
-    pub fn append(&mut self, other: Self) -> SqlResult<()> {
-        drop(other.kept);
-        other.missing.into_iter().try_for_each(|(key, missing)| self.note_missing(key, missing))?;
-        other.changed.into_iter().try_for_each(|changed| self.note_changed(changed))
-    }
-
     fn note_missing(&mut self, key: (u32, Key), missing: Missing) -> SqlResult<()> {
         if let Entry::Vacant(vacant) = self.missing.entry(key) {
             self.kept.bytes(vacant.insert(missing).bytes())?;
@@ -214,28 +269,47 @@ impl Effects {
 
     fn note_changed(&mut self, changed: Changed) -> SqlResult<()> {
         self.kept.bytes(changed.bytes())?;
-        self.changed.push_back(changed);
+        self.queue.push_back(Step::Parent(changed));
+        self.changed += 1;
         Ok(())
     }
 
     /// At the end of the statement.
     ///
     /// # Errors
-    /// 23503.
+    /// 23503, and those of AFTER triggers.
     pub async fn finish(mut self, ctx: &Arc<ExecContext>) -> SqlResult<()> {
-        let may_have_gone = !self.changed.is_empty();
-        while let Some(changed) = self.changed.pop_front() {
+        let mut may_have_gone = ctx.calls_routines;
+        while let Some(step) = self.queue.pop_front() {
             ctx.check_cancel()?;
-            let referencing: Vec<(Arc<TableDescriptor>, ConstraintDescriptor, ForeignKey)> = ctx
-                .catalog
-                .referenced_by(changed.code.table.oid)
-                .map(|(table, constraint, key)| (table.clone(), constraint.clone(), key.clone()))
-                .collect();
-            for (table, constraint, key) in referencing {
-                // Boxed, since an action may lead back here.
-                Box::pin(self.follow(&changed, &table, &constraint, &key, ctx)).await?;
+            match step {
+                Step::Parent(changed) => {
+                    (self.changed, may_have_gone) = (self.changed - 1, true);
+                    for (table, constraint, key) in
+                        ctx.catalog.referenced_by(changed.code.table.oid)
+                    {
+                        if !table.is_partitioned() {
+                            self.follow(&changed, table, constraint, key, ctx).boxed().await?;
+                        }
+                    }
+                }
+                Step::Trigger(firing) => {
+                    if self.changed == 0
+                        && !self.missing.is_empty()
+                        && firing.follows_foreign_keys()
+                    {
+                        self.require_missing(may_have_gone, ctx).await?;
+                    }
+                    Box::pin(self.fire(firing, ctx)).await?;
+                }
             }
         }
+        self.exclusions.finish(ctx).await?;
+        self.require_missing(may_have_gone, ctx).await
+    }
+
+    /// Looks again for the parents that were missing. `may_have_gone`: their children may have changed since.
+    async fn require_missing(&mut self, may_have_gone: bool, ctx: &ExecContext) -> SqlResult<()> {
         let mut missing: Vec<_> = std::mem::take(&mut self.missing).into_iter().collect();
         missing.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
         for of_one in missing.chunk_by(|((a, _), _), ((b, _), _)| a == b) {
@@ -250,124 +324,26 @@ impl Effects {
         }
         Ok(())
     }
+}
 
-    async fn follow(
-        &mut self,
-        changed: &Changed,
-        table: &Arc<TableDescriptor>,
-        constraint: &ConstraintDescriptor,
-        key: &ForeignKey,
-        ctx: &Arc<ExecContext>,
-    ) -> SqlResult<()> {
-        let parent = &changed.code;
-        let referenced = parent.table.ordinals(key.referenced_columns.iter().copied());
-        if referenced.iter().any(|o| changed.old[*o].is_null()) {
-            return Ok(());
-        }
-        if let Some(new) = &changed.new
-            && keeps_key(key, &parent.table, &referenced, &changed.old, new)
-        {
-            return Ok(());
-        }
-        let child = ctx.code(table)?;
-        let columns = table.ordinals(key.columns.iter().copied());
-        let wanted = referenced.iter().zip(&columns).map(|(from, to)| {
-            let (from_ty, to_ty) = (&parent.table.columns[*from].ty, &table.columns[*to].ty);
-            counterpart(&changed.old[*from], from_ty, to_ty, ctx)
-        });
-        // No child can have what its type cannot hold.
-        let Some(wanted) = wanted.collect::<Option<Vec<Datum>>>() else { return Ok(()) };
-        let children =
-            Children { code: &child, columns: &columns, values: &wanted, kept: Kept::new() };
-        let found = children.find(ctx).await?;
-        if found.is_empty() {
-            return Ok(());
-        }
-        let action = match &changed.new {
-            _ if self.without_actions => ForeignKeyAction::NoAction,
-            Some(_) => key.on_update,
-            None => key.on_delete,
-        };
-        let writer = Writer::new(ctx, child.clone());
-        match action {
-            ForeignKeyAction::NoAction | ForeignKeyAction::Restrict => {
-                let still_there = action == ForeignKeyAction::NoAction
-                    && parent_exists(ctx, key, parent, &referenced, &changed.old).await?;
-                if still_there {
-                    return Ok(());
-                }
-                let waits = action == ForeignKeyAction::NoAction && self.waits(ctx, constraint);
-                // Somebody may be about to delete or move them. One that stays is enough.
-                if !waits && children.lock(found, LockMode::KeyShare, 1, ctx).await?.is_empty() {
-                    return Ok(());
-                }
-                let (row, types) = (&changed.old, &ctx.types);
-                let name = &constraint.name;
-                let error =
-                    violation::still_referenced(parent, &child, name, &referenced, row, types);
-                let parent_key = parent_key(ctx, key, &parent.table, &referenced, parent, row)?;
-                match parent_key {
-                    Some(parent) if waits => {
-                        let reference =
-                            Reference { table: table.oid, values: wanted, gone: Some(error) };
-                        ctx.host.deferred().lock().put_off(constraint.oid, parent, reference)
-                    }
-                    _ => Err(error),
-                }
-            }
-            ForeignKeyAction::Cascade if changed.new.is_none() => {
-                let rows = children.lock(found, LockMode::Exclusive, usize::MAX, ctx).await?;
-                writer.delete(rows.into_iter().map(|(f, _)| (f.key, f.row)).collect(), self).await
-            }
-            ForeignKeyAction::Cascade
-            | ForeignKeyAction::SetNull
-            | ForeignKeyAction::SetDefault => {
-                let parts = child.parts(&ctx.catalog)?;
-                let keys = table.key_ordinals();
-                let mode = match columns.iter().any(|column| keys.contains(column)) {
-                    true => LockMode::Exclusive,
-                    false => LockMode::NoKeyExclusive,
-                };
-                let rows = children.lock(found, mode, usize::MAX, ctx).await?;
-                let mut changes = Vec::with_capacity(rows.len());
-                for (found, lineage) in rows {
-                    let mut new = found.row.clone();
-                    for (column, from) in columns.iter().zip(&referenced) {
-                        new[*column] = match (action, &changed.new) {
-                            (ForeignKeyAction::Cascade, Some(parent_row)) => assigned(
-                                &parent_row[*from],
-                                &parent.table.columns[*from].ty,
-                                &table.columns[*column].ty,
-                                ctx,
-                            )?,
-                            (ForeignKeyAction::SetDefault, _) => {
-                                parts.defaults[*column].eval(&[], &ctx.eval())?
-                            }
-                            _ => Datum::Null,
-                        };
-                    }
-                    changes.push(Change { key: found.key, old: found.row, lineage, new });
-                }
-                // A default that is the very key that goes changes nothing, and so nobody would look.
-                let kept = action == ForeignKeyAction::SetDefault
-                    && changes.iter().any(|c| same(table, &columns, &c.old, &c.new));
-                if kept && !parent_exists(ctx, key, parent, &referenced, &changed.old).await? {
-                    let (row, types) = (&changed.old, &ctx.types);
-                    let name = &constraint.name;
-                    return Err(violation::still_referenced(
-                        parent,
-                        &child,
-                        name,
-                        &referenced,
-                        row,
-                        types,
-                    ));
-                }
-                let rules = Rules { checks: &parts.checks, generated: &parts.generated };
-                writer.update(changes, &rules, self).await.map(|_| ())
-            }
-        }
-    }
+/// PostgreSQL's foreign keys are triggers, so what turns off all triggers of a table turns them off, too.
+fn enforces(writer: &Writer<'_>) -> bool {
+    !writer.code.table.foreign_keys_disabled && !writer.ctx.host.effective().is_replica
+}
+
+/// Whether a foreign key refers to the rows of `table`.
+pub(super) fn is_referenced(ctx: &ExecContext, table: &TableDescriptor) -> bool {
+    ctx.catalog.referenced_by(table.oid).next().is_some()
+        || referenced_ancestors(ctx, table).next().is_some()
+}
+
+fn referenced_ancestors<'c>(
+    ctx: &'c ExecContext,
+    table: &TableDescriptor,
+) -> impl Iterator<Item = &'c Arc<TableDescriptor>> {
+    ctx.catalog
+        .ancestors(table.oid)
+        .filter(|own| ctx.catalog.referenced_by(own.oid).next().is_some())
 }
 
 /// The parents that `rows` of `child` refer to: their keys, each with one of the rows.
@@ -453,7 +429,8 @@ pub(crate) fn parent_of(ctx: &ExecContext, key: &ForeignKey) -> SqlResult<Arc<Ta
     ctx.code(table)
 }
 
-/// The key under which the parent of `row` is found; `None` if its type cannot hold the value.
+/// The key under which the parent of `row` is found; `None` if its type cannot hold the value, or no partition
+/// would.
 pub(crate) fn parent_key(
     ctx: &ExecContext,
     key: &ForeignKey,
@@ -472,6 +449,17 @@ pub(crate) fn parent_key(
             None => return Ok(None),
         };
     }
+    if parent.table.is_partitioned() {
+        // A unique key includes the partition key, so these columns suffice for routing.
+        let columns = parent.table.columns.iter();
+        let sought: Row =
+            columns.map(|column| by_column.remove(&column.id).unwrap_or_default()).collect();
+        let tree = parent.partition_tree(&ctx.catalog)?;
+        let Route::Leaf(leaf) = tree.route(&sought, &ctx.eval())? else { return Ok(None) };
+        let key = ctx.catalog.foreign_key_to(key, leaf);
+        let key = key.ok_or_else(|| SqlError::internal("a partition lacks a referenced index"))?;
+        return parent_key(ctx, &key, child, ordinals, &*ctx.code(leaf)?, row);
+    }
     let index = parent.table.index(key.referenced_index).ok_or_else(|| {
         SqlError::internal(format!("a foreign key points at index {}", key.referenced_index))
     })?;
@@ -483,127 +471,13 @@ pub(crate) fn parent_key(
     }))
 }
 
-/// NO ACTION: another row may have taken over the key.
-async fn parent_exists(
-    ctx: &ExecContext,
-    key: &ForeignKey,
-    parent: &TableCode,
-    referenced: &[usize],
-    old: &[Datum],
-) -> SqlResult<bool> {
-    let table = &parent.table;
-    match parent_key(ctx, key, table, referenced, parent, old)? {
-        Some(key) => Ok(ctx.txn.get(&key, ReadAt::Latest).await?.is_some()),
-        None => Ok(false),
-    }
-}
-
-/// Rows whose `columns` equal `values`, a parent's.
-pub(super) struct Children<'a> {
-    pub code: &'a Arc<TableCode>,
-    pub columns: &'a [usize],
-    pub values: &'a [Datum],
-    pub kept: Kept,
-}
-
-impl Children<'_> {
-    /// As they are at one moment, or one that moves meanwhile might not be met.
-    pub async fn find(&self, ctx: &ExecContext) -> SqlResult<Vec<Found>> {
-        let Self { code, columns, .. } = self;
-        let now = ctx.read_at_now().await?;
-        // An index whose leading columns are the constraint's, in any order, finds them without a scan.
-        let leads = |ordinals: &[usize]| {
-            ordinals.len() >= columns.len()
-                && ordinals[..columns.len()].iter().all(|o| columns.contains(o))
-        };
-        let arranged = |ordinals: &[usize]| -> Vec<Datum> {
-            let place_of = |o: &usize| columns.iter().position(|c| c == o);
-            let value_of = |o: &usize| place_of(o).map(|at| self.values[at].clone());
-            ordinals[..columns.len()].iter().filter_map(value_of).collect()
-        };
-        let row_key = code.table.row_key_ordinals();
-        let index = code
-            .indexes
-            .iter()
-            .position(|i| i.is_public() && i.predicate.is_none() && leads(&i.ordinals));
-        let mut cursor = if leads(&row_key) {
-            Cursor::by_key_prefix(code, &arranged(&row_key), now)?
-        } else if let Some(at) = index {
-            let values = arranged(&code.indexes[at].ordinals);
-            Cursor::by_index_prefix(code, at, &values, now)?
-        } else {
-            Cursor::by_key_prefix(code, &[], now)?
-        };
-        let all: Vec<usize> = (0..code.width()).collect();
-        let mut found = Vec::new();
-        while let Some(page) = cursor.next(ctx, &all, usize::MAX).await? {
-            ctx.check_cancel()?;
-            for row in page.into_iter().filter(|found| self.have(&found.row)) {
-                self.kept.bytes(row.key.len() + row_bytes(&row.row))?;
-                found.push(row);
-            }
-        }
-        Ok(found)
-    }
-
-    /// Whether `row` is one.
-    fn have(&self, row: &[Datum]) -> bool {
-        self.columns.iter().zip(self.values).all(|(column, value)| {
-            let datum = &row[*column];
-            !datum.is_null() && eq_as(&self.code.table.columns[*column].ty.ty, datum, value)
-        })
-    }
-
-    /// Locks those `found`, and others that they turn out to have become; `enough` of them or all. Answers their
-    /// newest versions. No row comes to refer to a parent that is locked.
-    pub async fn lock(
-        &self,
-        mut found: Vec<Found>,
-        mode: LockMode,
-        enough: usize,
-        ctx: &ExecContext,
-    ) -> SqlResult<Vec<(Found, Lineage)>> {
-        let mut locked = Vec::new();
-        loop {
-            let mut has_moved = false;
-            for some in found.chunks(enough.min(found.len()).max(1)) {
-                let keys: Vec<Key> = some.iter().map(|found| found.key.clone()).collect();
-                let answers = ctx.txn.lock(&keys, mode, ctx.wait()).await?;
-                for (key, answer) in keys.into_iter().zip(answers) {
-                    match answer {
-                        LockedValue::Locked { value: Some(value), .. } => {
-                            let row = self.code.decode_all(&value)?;
-                            match self.have(&row) {
-                                true => locked.push((Found::new(key, row), Lineage::of(&value)?)),
-                                false => has_moved = true,
-                            }
-                        }
-                        // Deleted, or it has another key now; so it may have if there is another row.
-                        LockedValue::Locked { value: None, .. } => has_moved = true,
-                        LockedValue::Skipped => return Err(lock_refused()),
-                    }
-                }
-                if locked.len() >= enough {
-                    return Ok(locked);
-                }
-            }
-            if !has_moved {
-                return Ok(locked);
-            }
-            let known: HashSet<Key> = locked.iter().map(|(found, _)| found.key.clone()).collect();
-            found = self.find(ctx).await?;
-            found.retain(|found| !known.contains(&found.key));
-        }
-    }
-}
-
-fn same(table: &TableDescriptor, ordinals: &[usize], a: &[Datum], b: &[Datum]) -> bool {
+pub(super) fn same(table: &TableDescriptor, ordinals: &[usize], a: &[Datum], b: &[Datum]) -> bool {
     ordinals.iter().all(|o| is_same(&table.columns[*o].ty.ty, &a[*o], &b[*o]))
 }
 
 /// Whether an update of a referenced row leaves its children alone. A cascade also passes on a change between
 /// equal values, such as `bob` to `Bob` in a citext.
-fn keeps_key(
+pub(super) fn keeps_key(
     key: &ForeignKey,
     table: &TableDescriptor,
     ordinals: &[usize],
@@ -628,7 +502,7 @@ pub(super) fn is_same(ty: &SqlType, a: &Datum, b: &Datum) -> bool {
 }
 
 /// The one value of the other side's type that equals `value`: int4 may reference int8. `None`: there is none.
-fn counterpart(
+pub(super) fn counterpart(
     value: &Datum,
     from: &ColumnType,
     to: &ColumnType,
@@ -644,7 +518,7 @@ fn counterpart(
 }
 
 /// A value as an assignment stores it in a column of type `to`.
-fn assigned(
+pub(super) fn assigned(
     value: &Datum,
     from: &ColumnType,
     to: &ColumnType,

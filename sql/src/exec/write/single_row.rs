@@ -101,7 +101,11 @@ impl SingleRow {
     }
 
     fn of_write(plan: &WritePlan, catalog: &Catalog) -> Option<Self> {
-        let WritePlan { table, op, checks, view_checks, generated, returning } = plan;
+        let WritePlan { table, op, checks, view_checks, generated, returning, instead, policies } =
+            plan;
+        if *instead || policies.is_active || plan.has_row_subqueries() || needs_modifier(table) {
+            return None;
+        }
         if !generated.is_empty() || !view_checks.is_empty() || has_deferrable_key(table) {
             return None;
         }
@@ -295,4 +299,12 @@ impl Execution<'_> {
 /// The entries of such a constraint's index may be in either of two places (`deferred_unique.rs`).
 fn has_deferrable_key(table: &catalog::TableDescriptor) -> bool {
     table.constraints.iter().any(|constraint| constraint.deferrable && constraint.index().is_some())
+}
+
+/// Whether a write involves more than the row and its entries in ordered indexes.
+fn needs_modifier(table: &TableDescriptor) -> bool {
+    !table.triggers.is_empty()
+        || table.is_partitioned()
+        || table.parent().is_some()
+        || table.indexes.iter().any(|index| !index.is_ordered() || !index.exclusion.is_empty())
 }

@@ -14,12 +14,14 @@
 //! rows than there is memory for their keys.
 
 use super::key_changes::KeyChanges;
-use super::{CHUNK_ROWS, lock_refused};
+use super::modifier::{Modifier, Stored};
+use super::{CHUNK_ROWS, holds, lock_refused, routing, triggers};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::access::{Cursor, pinned_key};
 use crate::exec::context::ExecContext;
 use crate::exec::oltp::passes;
 use crate::exec::outcome::Row;
+use crate::exec::partitions::locate;
 use crate::exec::relational::{Kept, row_bytes};
 use crate::exec::row_locks::{let_go, refused};
 use crate::exec::rows::{self, QueryContext};
@@ -82,7 +84,10 @@ pub(super) struct Targets<'p> {
     may_move: bool,
     /// Where rows of earlier chunks have been moved to: somebody may have deleted the row that was found there.
     moved_to: HashSet<Key>,
+    /// The table that the statement names. Targets have its columns.
     code: Arc<TableCode>,
+    /// The table that stores the last chunk.
+    leaf: Arc<TableCode>,
     ctx: Arc<ExecContext>,
     /// Unless `key_changes` knows better.
     mode: LockMode,
@@ -105,7 +110,7 @@ pub(super) async fn find<'p>(
         }
     };
     let mut targets = of_keys(plan, Vec::new(), mode, code, ctx);
-    if mode == LockMode::Exclusive && !set.is_empty() {
+    if mode == LockMode::Exclusive && !set.is_empty() && !plan.table.is_partitioned() {
         targets.key_changes = KeyChanges::of(set, code);
     }
     match source {
@@ -113,8 +118,9 @@ pub(super) async fn find<'p>(
             let Some((access, filter)) = access_of(&plan.table, source, ctx)? else {
                 return Ok(targets);
             };
-            // In WITH, reads and locks take turns (unseen.rs).
-            let is_plain = ctx.unseen.is_none() && targets.key_changes.is_none();
+            // A lock would also find a row that another part of a WITH, or a routine, has inserted.
+            let has_called = ctx.calls_routines && ctx.txn.statement().pinned.is_some();
+            let is_plain = ctx.unseen.is_none() && !has_called && targets.key_changes.is_none();
             if is_plain
                 && filter.is_none()
                 && let Some(key) = pinned_key(&access, code, &ctx.eval())?
@@ -168,6 +174,7 @@ pub(super) fn of_keys<'p>(
         may_move: moves_rows(plan),
         moved_to: HashSet::new(),
         code: code.clone(),
+        leaf: code.clone(),
         ctx: ctx.clone(),
         mode,
         key_changes: None,
@@ -191,8 +198,12 @@ pub(crate) fn access_of<'p>(
     Ok(Some((Cow::Owned(choice.access), choice.filter.map(Cow::Owned))))
 }
 
-/// Whether a column of the primary key gets a value.
+/// Whether a column of the primary key may get a value.
 fn moves_rows(plan: &WritePlan) -> bool {
+    if plan.table.is_partitioned() {
+        // The modifier keeps track of those rows.
+        return false;
+    }
     let is_of_key = |(at, _): &(usize, Expr)| plan.table.row_key_ordinals().contains(at);
     let assigns_key = match &plan.op {
         WriteOp::Update(update) => update.changes_key && update.set.iter().any(is_of_key),
@@ -201,7 +212,9 @@ fn moves_rows(plan: &WritePlan) -> bool {
         ),
         WriteOp::Insert(_) | WriteOp::Delete(_) => return false,
     };
-    assigns_key || plan.generated.iter().any(is_of_key)
+    assigns_key
+        || plan.generated.iter().any(is_of_key)
+        || triggers::may_replace_updates(&plan.table) && !plan.table.row_key_ordinals().is_empty()
 }
 
 /// The rows of the snapshot that an access finds and a condition lets pass.
@@ -242,7 +255,11 @@ impl<'p> Scan<'p> {
         ctx.check_cancel()?;
         let (eval, mut keys) = (ctx.eval(), Vec::new());
         for row in page {
-            if !passes(self.filter.as_deref(), &row.row, &eval)? {
+            let matches = match ctx.calls_routines {
+                true => holds(self.filter.as_deref(), &row.row, ctx).await?,
+                false => passes(self.filter.as_deref(), &row.row, &eval)?,
+            };
+            if !matches {
                 continue;
             }
             if let Some(key_changes) = key_changes {
@@ -268,6 +285,23 @@ pub(super) fn row_key(code: &TableCode, key: &[Datum]) -> SqlResult<Key> {
 }
 
 impl Targets<'_> {
+    /// The table that stores the rows of the last chunk.
+    pub fn leaf(&self) -> &Arc<TableCode> {
+        &self.leaf
+    }
+
+    /// The key of the row that a query has answered.
+    fn key_of(&self, answer: &[Datum], key_width: usize) -> SqlResult<Key> {
+        match self.code.table.is_partitioned() {
+            true => Ok(locate(&self.code.table, answer, &self.ctx)?.1),
+            false => row_key(&self.code, &answer[..key_width]),
+        }
+    }
+
+    fn decode(&self, value: &[u8]) -> SqlResult<Row> {
+        Ok(routing::convert(self.leaf.decode_all(value)?, &self.leaf, &self.code))
+    }
+
     /// The row that the statement names.
     fn only(mut self, key: Key) -> Self {
         (self.found, self.pinned) = (vec![(key, Row::new())].into_iter(), true);
@@ -313,7 +347,7 @@ impl Targets<'_> {
         let (mut found, mut seen, mut old) = (Vec::new(), HashSet::new(), HashSet::new());
         while let Some(rows) = stream.next(CHUNK_ROWS).await? {
             for mut row in rows {
-                let key = row_key(&self.code, &row[..key_width])?;
+                let key = self.key_of(&row, key_width)?;
                 let whole = row.split_off(rel.width());
                 if wider.is_some() && self.ctx.is_displaced(&key) {
                     match self.ctx.is_displaced_row(&self.code, &key, &whole)? {
@@ -337,6 +371,10 @@ impl Targets<'_> {
             }
         }
         self.displacing.retain(|key| !old.contains(key));
+        if self.code.table.is_partitioned() && found.len() > CHUNK_ROWS {
+            // A chunk ends where the partition changes.
+            found.sort_by_key(|(key, _)| key.table());
+        }
         self.found = found.into_iter();
         Ok(())
     }
@@ -389,7 +427,11 @@ impl Targets<'_> {
     }
 
     /// The next rows, locked; `kept` counts them. `None`: there are no more.
-    pub async fn next(&mut self, kept: &Kept) -> SqlResult<Option<Vec<Target>>> {
+    pub async fn next(
+        &mut self,
+        modifier: &Modifier<'_>,
+        kept: &Kept,
+    ) -> SqlResult<Option<Vec<Target>>> {
         if self.found.len() == 0
             && let Some(mut scan) = self.scan.take()
             && Box::pin(self.scan_on(&mut scan, CHUNK_ROWS)).await?
@@ -401,7 +443,13 @@ impl Targets<'_> {
         let mode_of = |key| self.key_changes.as_ref().map_or(self.mode, |known| known.mode(key));
         let mut modes = self.found.as_slice().iter().take(CHUNK_ROWS).map(|(key, _)| mode_of(key));
         let Some(mode) = modes.next() else { return Ok(None) };
-        let rows = 1 + modes.take_while(|next| *next == mode).count();
+        let mut rows = 1 + modes.take_while(|next| *next == mode).count();
+        if self.code.table.is_partitioned() {
+            let found = &self.found.as_slice()[..rows];
+            self.leaf = routing::leaf_at(ctx, &found[0].0)?;
+            rows =
+                found.iter().take_while(|(key, _)| key.table() == Some(self.leaf.table.id)).count();
+        }
         let chunk: Vec<(Key, Row)> = self.found.by_ref().take(rows).collect();
         let keys: Vec<Key> = chunk.iter().map(|(key, _)| key.clone()).collect();
         let may_be_old = |key: &&Key| !self.displacing.contains(*key);
@@ -427,6 +475,7 @@ impl Targets<'_> {
             // A row that another part of the statement has changed is left alone.
             if ctx.unseen.as_ref().is_some_and(|unseen| unseen.wrote(&key))
                 || self.moved_to.contains(&key)
+                || modifier.has_moved_to(&key)
             {
                 continue;
             }
@@ -434,11 +483,19 @@ impl Targets<'_> {
                 LockedValue::Locked { value: Some(value), committed_at, .. } => {
                     (value, committed_at)
                 }
-                LockedValue::Locked { value: None, .. } => continue,
+                LockedValue::Locked { value: None, .. } => {
+                    modifier.writer(&self.leaf).refuse_stale(&key, "updated")?;
+                    continue;
+                }
                 LockedValue::Skipped => return Err(lock_refused()),
             };
-            let (old, lineage) = (self.code.decode_all(&value)?, Lineage::of(&value)?);
+            let (old, lineage) = (self.decode(&value)?, Lineage::of(&value)?);
             kept.bytes(row_bytes(&old))?;
+            if self.pinned
+                && modifier.violated_policy(|policies| &policies.current_row, &old).await?.is_some()
+            {
+                continue;
+            }
             let has_changed = committed_at > ctx.snapshot;
             let extra = match self.question {
                 Question::Query { .. } if has_changed => {
@@ -476,11 +533,11 @@ impl Targets<'_> {
     ///
     /// # Errors
     /// 53200.
-    pub fn note_changed(&mut self, new: &[Row]) -> SqlResult<()> {
+    pub fn note_changed(&mut self, new: &[Stored]) -> SqlResult<()> {
         if !self.may_move || self.found.len() == 0 {
             return Ok(());
         }
-        for row in new {
+        for Stored { row, .. } in new {
             let key = self.code.row_keys.of_row(row)?;
             self.kept.bytes(2 * size_of::<Key>() + key.len())?;
             self.moved_to.insert(key);
@@ -494,10 +551,10 @@ impl Targets<'_> {
         let Question::Query { rel, key_width, joined, target } = self.question else {
             return Ok(Vec::new());
         };
-        let is_hidden = self.code.row_keys.is_hidden();
+        let is_hidden = self.leaf.row_keys.is_hidden();
         // A row as FROM joins it: with the hidden row id that it has kept, and those beside it.
         let whole = |row: &Row, answered: &Row| -> Row {
-            let key = if is_hidden { 0 } else { key_width };
+            let key = key_width - usize::from(is_hidden || self.code.table.is_partitioned());
             row.iter().chain(&answered[key..]).cloned().collect()
         };
         let keys: Vec<Key> = changed.iter().map(|target| target.key.clone()).collect();
@@ -508,7 +565,7 @@ impl Targets<'_> {
             changed.into_iter().zip(seen)
         {
             if let Some(seen) = seen {
-                versions.insert(key.clone(), (self.code.decode_all(&seen)?, newest, lineage));
+                versions.insert(key.clone(), (self.decode(&seen)?, newest, lineage));
                 let others = self.partners.get(&key).into_iter().flatten().cloned();
                 answers.extend([answer].into_iter().chain(others).map(|row| (key.clone(), row)));
             }
@@ -520,7 +577,10 @@ impl Targets<'_> {
         }
         let key_columns = match is_hidden {
             true => vec![self.code.table.columns.len()],
-            false => self.code.table.row_key_ordinals(),
+            false => {
+                let in_root = self.leaf.table.ordinals_in(&self.code.table);
+                self.leaf.table.row_key_ordinals().into_iter().map(|at| in_root[at]).collect()
+            }
         };
         let mut targets = Vec::with_capacity(versions.len());
         let rounds = match rel.keeps_partners(joined) {
@@ -553,7 +613,7 @@ impl Targets<'_> {
     async fn ask(&self, rel: &Rel) -> SqlResult<Vec<(Key, Row)>> {
         let Question::Query { key_width, .. } = self.question else { return Ok(Vec::new()) };
         let found = rows::collect(rel, &QueryContext::new(self.ctx.clone())).await?;
-        found.into_iter().map(|row| Ok((row_key(&self.code, &row[..key_width])?, row))).collect()
+        found.into_iter().map(|row| Ok((self.key_of(&row, key_width)?, row))).collect()
     }
 }
 

@@ -1,21 +1,15 @@
 //! WITH queries that write: the rest of their statement does not see what they wrote.
 //!
-//! ```text
-//! read at the snapshot            the buffer is taken back to the statement's start
-//! lock, read of the newest, put   the writes taken back are put again first, in their order
-//! ```
-//!
-//! A statement reads its input before it writes, so the buffer goes back and forth once per write.
-//! What its writes demand of other tables is looked at when all of them are done.
+//! The statement is pinned, so its reads at the snapshot see the transaction as it was at the start. Locks and reads of
+//! the newest versions see everything. Foreign keys and AFTER triggers wait until all its writes are done.
 
 use super::Effects;
-use crate::error::SqlResult;
 use async_trait::async_trait;
 use core_domain::kv::insert_by_locks;
 use core_domain::{
     CommitReceipt, Guarantee, Key, KvResult, KvTransaction, LeftHint, LockMode, LockedValue,
     PointRead, Pushdown, ReadAt, ReadWish, ReplicationMode, SavepointId, ScanOptions, ScanPage,
-    Span, SpansPage, Timestamp, TxnId, TxnOptions, Value, WaitPolicy,
+    Span, SpansPage, StatementState, Timestamp, TxnId, TxnOptions, Value, WaitPolicy,
 };
 use parking_lot::Mutex;
 use std::collections::HashSet;
@@ -25,24 +19,20 @@ use std::time::Duration;
 /// A transaction as one statement with writing WITH queries sees it.
 pub(crate) struct Unseen {
     inner: Arc<dyn KvTransaction>,
-    start: SavepointId,
     state: Mutex<State>,
 }
 
 #[derive(Default)]
 struct State {
-    /// In the order they were made; no value: a deletion.
-    writes: Vec<(Key, Option<Value>)>,
+    /// What its own parts have written, but not its routines.
     keys: HashSet<Key>,
-    /// They are not in the buffer at the moment.
-    hidden: bool,
     effects: Effects,
 }
 
 impl Unseen {
     pub fn new(inner: Arc<dyn KvTransaction>) -> Self {
-        let start = inner.savepoint();
-        Self { inner, start, state: Mutex::default() }
+        inner.pin_statement();
+        Self { inner, state: Mutex::default() }
     }
 
     /// Whether the statement has written this key already.
@@ -50,59 +40,13 @@ impl Unseen {
         self.state.lock().keys.contains(key)
     }
 
-    /// Leaves a write's foreign keys to the end of the statement.
-    pub fn defer(&self, effects: Effects) -> SqlResult<()> {
-        self.state.lock().effects.append(effects)
+    /// Keeps the effects of the writes so far, for the next write or the end of the statement.
+    pub fn defer(&self, effects: Effects) {
+        self.state.lock().effects = effects;
     }
 
     pub fn take_effects(&self) -> Effects {
         std::mem::take(&mut self.state.lock().effects)
-    }
-
-    /// Puts the writes back: at the latest when the statement ends.
-    pub fn show(&self) -> KvResult<()> {
-        self.shown(&mut self.state.lock())
-    }
-
-    fn shown(&self, state: &mut State) -> KvResult<()> {
-        if std::mem::take(&mut state.hidden) {
-            for (key, value) in &state.writes {
-                self.forward(key.clone(), value.clone())?;
-            }
-        }
-        Ok(())
-    }
-
-    fn hide(&self) -> KvResult<()> {
-        let mut state = self.state.lock();
-        if !state.hidden && !state.writes.is_empty() {
-            self.inner.rollback_to(self.start)?;
-            state.hidden = true;
-        }
-        Ok(())
-    }
-
-    fn before(&self, at: ReadAt) -> KvResult<()> {
-        match at {
-            ReadAt::Snapshot | ReadAt::Earlier { .. } => self.hide(),
-            ReadAt::Latest | ReadAt::At(_) => self.show(),
-        }
-    }
-
-    fn forward(&self, key: Key, value: Option<Value>) -> KvResult<()> {
-        match value {
-            Some(value) => self.inner.put(key, value),
-            None => self.inner.delete(key),
-        }
-    }
-
-    fn write(&self, key: Key, value: Option<Value>) -> KvResult<()> {
-        let mut state = self.state.lock();
-        self.shown(&mut state)?;
-        self.forward(key.clone(), value.clone())?;
-        state.keys.insert(key.clone());
-        state.writes.push((key, value));
-        Ok(())
     }
 }
 
@@ -132,6 +76,18 @@ impl KvTransaction for Unseen {
         self.inner.begin_reading(wish, spans).await
     }
 
+    fn pin_statement(&self) {
+        self.inner.pin_statement();
+    }
+
+    fn statement(&self) -> StatementState {
+        self.inner.statement()
+    }
+
+    fn resume_statement(&self, state: StatementState) {
+        self.inner.resume_statement(state);
+    }
+
     fn write_provisionally(&self, copies: usize) -> ReplicationMode {
         self.inner.write_provisionally(copies)
     }
@@ -159,17 +115,14 @@ impl KvTransaction for Unseen {
     }
 
     async fn get(&self, key: &Key, at: ReadAt) -> KvResult<Option<Value>> {
-        self.before(at)?;
         self.inner.get(key, at).await
     }
 
     async fn multi_get(&self, keys: &[Key], at: ReadAt) -> KvResult<Vec<Option<Value>>> {
-        self.before(at)?;
         self.inner.multi_get(keys, at).await
     }
 
     async fn peek(&self, keys: &[Key]) -> KvResult<Vec<Option<Value>>> {
-        self.show()?;
         self.inner.peek(keys).await
     }
 
@@ -199,7 +152,6 @@ impl KvTransaction for Unseen {
 
     fn may_have_written(&self, span: &Span) -> bool {
         self.inner.may_have_written(span)
-            || self.state.lock().keys.iter().any(|key| span.contains(key))
     }
 
     async fn changed_by(&self, key: &Key) -> Option<TxnId> {
@@ -212,7 +164,6 @@ impl KvTransaction for Unseen {
         options: ScanOptions,
         pushdown: Option<&dyn Pushdown>,
     ) -> KvResult<SpansPage> {
-        self.before(options.read_at)?;
         self.inner.scan_spans(spans, options, pushdown).await
     }
 
@@ -230,7 +181,6 @@ impl KvTransaction for Unseen {
         mode: LockMode,
         wait: WaitPolicy,
     ) -> KvResult<Vec<LockedValue>> {
-        self.show()?;
         self.inner.lock(keys, mode, wait).await
     }
 
@@ -240,12 +190,10 @@ impl KvTransaction for Unseen {
         mode: LockMode,
         wait: WaitPolicy,
     ) -> KvResult<Vec<LockedValue>> {
-        self.show()?;
         self.inner.claim(keys, mode, wait).await
     }
 
     async fn unlock(&self, keys: &[Key]) -> KvResult<()> {
-        self.show()?;
         self.inner.unlock(keys).await
     }
 
@@ -254,16 +202,17 @@ impl KvTransaction for Unseen {
     }
 
     async fn only_hold(&self, keys: &[Key]) -> KvResult<()> {
-        self.show()?;
         self.inner.only_hold(keys).await
     }
 
     fn put(&self, key: Key, value: Value) -> KvResult<()> {
-        self.write(key, Some(value))
+        self.state.lock().keys.insert(key.clone());
+        self.inner.put(key, value)
     }
 
     fn delete(&self, key: Key) -> KvResult<()> {
-        self.write(key, None)
+        self.state.lock().keys.insert(key.clone());
+        self.inner.delete(key)
     }
 
     /// Not forwarded: the rows must go through `put`, so that they can be hidden.
@@ -306,7 +255,6 @@ impl KvTransaction for Unseen {
     }
 
     async fn reach_leaders(&self) -> KvResult<()> {
-        self.show()?;
         self.inner.reach_leaders().await
     }
 
@@ -351,7 +299,6 @@ impl KvTransaction for Unseen {
     }
 
     async fn commit(&self) -> KvResult<CommitReceipt> {
-        self.show()?;
         self.inner.commit().await
     }
 
@@ -443,7 +390,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn writes_are_put_back_in_their_order_whatever_was_read_between() {
+    async fn the_next_statement_sees_the_last_write_of_each_key() {
         let store = MemoryKv::new();
         let txn = begun(&store).await;
         txn.put(key("a"), value("10")).unwrap();
@@ -455,8 +402,7 @@ mod tests {
         txn.delete(key("b")).unwrap();
         txn.put(key("b"), value("20")).unwrap();
         scanned(&txn, ReadAt::Snapshot).await;
-        txn.show().unwrap();
-        txn.show().unwrap();
+        txn.begin_statement().await.unwrap();
         assert_eq!(scanned(&*txn.inner, ReadAt::Snapshot).await, "b=20 c=3 d=41");
     }
 

@@ -4,10 +4,11 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Row;
 use crate::exec::table_code::{IndexCode, TableCode};
 use catalog::keys::IndexKeys;
+use catalog::partition::KeySource;
 use catalog::{ForeignKey, TableDescriptor};
 use core_domain::Key;
 use datum::{Datum, TypeContext};
-use expr::{EvalContext, NoSession};
+use expr::EvalContext;
 use std::borrow::Cow;
 
 /// Characters of one value that "Failing row contains" shows.
@@ -91,6 +92,67 @@ pub(super) fn check_option(
         .showing(&code.table, 0..code.width())
 }
 
+pub(super) fn with_check(code: &TableCode, name: &str) -> SqlError {
+    policy(code, "new", name, "")
+}
+
+/// ON CONFLICT or MERGE has met a row that it may not change. `row`: what PostgreSQL calls it, "new" or "target".
+pub(super) fn using(code: &TableCode, row: &str, name: &str) -> SqlError {
+    policy(code, row, name, " (USING expression)")
+}
+
+fn policy(code: &TableCode, row: &str, name: &str, clause: &str) -> SqlError {
+    let name = if name.is_empty() { String::new() } else { format!(" \"{name}\"") };
+    let table = &code.table.name;
+    let message =
+        format!("{row} row violates row-level security policy{name}{clause} for table \"{table}\"");
+    SqlError::new("42501", message)
+}
+
+pub(super) fn outside_partition(code: &TableCode, row: &[Datum], types: &TypeContext) -> SqlError {
+    let name = &code.table.name;
+    SqlError::new("23514", format!("new row for relation \"{name}\" violates partition constraint"))
+        .with_detail(failing_row(code, row, types))
+        .showing(&code.table, 0..code.width())
+        .with_table(&code.schema_name, name)
+}
+
+pub(super) fn no_partition(code: &TableCode, key: &[Datum], types: &TypeContext) -> SqlError {
+    let table = &code.table;
+    let (mut names, mut values) = (Vec::new(), Vec::new());
+    for (part, value) in table.partition_key_parts().iter().zip(key) {
+        names.push(match &part.source {
+            KeySource::Column(id) => table.column(*id).map_or("", |column| &column.name),
+            KeySource::Expression(expression) => &expression.sql,
+        });
+        values.push(match value {
+            Datum::Null => "null".to_owned(),
+            value => datum::text::to_string(value, &part.ty(table).ty, types),
+        });
+    }
+    let (names, values) = (names.join(", "), values.join(", "));
+    SqlError::new("23514", format!("no partition of relation \"{}\" found for row", table.name))
+        .with_detail(format!("Partition key of the failing row contains ({names}) = ({values})."))
+        .showing(table, 0..code.width())
+        .with_table(&code.schema_name, &table.name)
+}
+
+pub(super) fn moved_by_trigger(code: &TableCode, trigger: &str) -> SqlError {
+    let message =
+        "moving row to another partition during a BEFORE FOR EACH ROW trigger is not supported";
+    SqlError::new("0A000", message).with_detail(format!(
+        "Before executing trigger \"{trigger}\", the row was to be in partition \"{}.{}\".",
+        code.schema_name, code.table.name
+    ))
+}
+
+pub(super) fn already_modified(verb: &str) -> SqlError {
+    let message = format!(
+        "tuple to be {verb} was already modified by an operation triggered by the current command"
+    );
+    SqlError::new("27000", message).with_hint("Change other rows of the table in an AFTER trigger.")
+}
+
 pub(super) fn duplicate_row_key(code: &TableCode, row: &[Datum], types: &TypeContext) -> SqlError {
     let ordinals = code.table.row_key_ordinals();
     duplicate(code, row_key_name(code), key_text(&code.table, &ordinals, row, types), ordinals)
@@ -100,10 +162,10 @@ pub(super) fn duplicate_entry(
     code: &TableCode,
     index: &IndexCode,
     row: &[Datum],
-    types: &TypeContext,
+    eval: &EvalContext<'_>,
 ) -> SqlError {
-    match index.with_keys(row, &EvalContext::new(types, &NoSession)) {
-        Ok(row) => duplicate_with_keys(code, index, &row, types),
+    match index.with_keys(row, eval) {
+        Ok(row) => duplicate_with_keys(code, index, &row, eval.types),
         Err(error) => error,
     }
 }

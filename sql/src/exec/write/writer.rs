@@ -4,7 +4,7 @@ use super::lines::KeyLines;
 use super::postponed::Postponed;
 use super::referential::Effects;
 use super::unique::Occupied;
-use super::violation;
+use super::{exclusion, routing, violation};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::Row;
@@ -24,6 +24,24 @@ pub(crate) struct Writer<'a> {
     pub code: Arc<TableCode>,
     /// COPY's line for each row of the batch; empty for other statements.
     pub lines: &'a [u64],
+    /// The partitioned table that the statement names, if `code` is one of its partitions.
+    pub root: Option<Arc<TableCode>>,
+    /// If routines may run: the moment before the old rows were read.
+    pub read_at_mark: Option<ReadMark>,
+    pub unchecked: exclusion::Unchecked,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct ReadMark {
+    /// In the transaction's writes.
+    pub place: u64,
+    nested_writes: u64,
+}
+
+impl ReadMark {
+    pub fn now(ctx: &ExecContext) -> Self {
+        Self { place: ctx.txn.mark(), nested_writes: ctx.nested_writes() }
+    }
 }
 
 /// What new rows must satisfy besides NOT NULL and keys.
@@ -34,6 +52,13 @@ pub(crate) struct Rules<'a> {
 }
 
 impl Rules<'_> {
+    pub(super) fn generate(&self, row: &mut [Datum], eval: &EvalContext<'_>) -> SqlResult<()> {
+        for (ordinal, expr) in self.generated {
+            row[*ordinal] = expr.eval(row, eval)?;
+        }
+        Ok(())
+    }
+
     /// Checks NOT NULL in the columns `ordinals`, then CHECK.
     pub(super) fn verify(
         &self,
@@ -76,7 +101,46 @@ pub(super) struct Placed {
 
 impl<'a> Writer<'a> {
     pub fn new(ctx: &'a Arc<ExecContext>, code: Arc<TableCode>) -> Self {
-        Self { ctx, code, lines: &[] }
+        Self {
+            ctx,
+            code,
+            lines: &[],
+            root: None,
+            read_at_mark: None,
+            unchecked: exclusion::Unchecked::default(),
+        }
+    }
+
+    /// # Errors
+    /// 27000 if a routine has written the row since the statement read it. `verb`: what was to be done to it.
+    pub(super) fn refuse_stale(&self, key: &Key, verb: &str) -> SqlResult<()> {
+        match self.read_at_mark {
+            Some(mark) if self.ctx.txn.has_written(key, mark.place) => {
+                Err(violation::already_modified(verb))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The same just before the write. A large transaction forgets which keys it has written, so it compares the rows.
+    async fn refuse_stale_rows(&self, rows: Vec<(&Key, &Row)>, verb: &str) -> SqlResult<()> {
+        rows.iter().try_for_each(|(key, _)| self.refuse_stale(key, verb))?;
+        let ctx = self.ctx;
+        if !ctx.txn.has_sent_ahead()
+            || self.read_at_mark.is_none_or(|mark| mark.nested_writes == ctx.nested_writes())
+        {
+            return Ok(());
+        }
+        let keys: Vec<Key> = rows.iter().map(|(key, _)| Key::clone(key)).collect();
+        let stored = ctx.txn.multi_get(&keys, ReadAt::Latest).await?;
+        for ((_, old), stored) in rows.into_iter().zip(stored) {
+            let now = stored.map(|value| self.code.decode_all(&value)).transpose()?;
+            if now.is_none_or(|now| self.code.encoder.encode(&now) != self.code.encoder.encode(old))
+            {
+                return Err(violation::already_modified(verb));
+            }
+        }
+        Ok(())
     }
 
     /// Inserts whole rows; answers them with generated columns filled in.
@@ -132,6 +196,8 @@ impl<'a> Writer<'a> {
         let hidden = self.code.row_keys.is_hidden();
         let mut new = Vec::with_capacity(placed.len());
         for (at, place) in placed.iter().enumerate() {
+            self.write_inverted(None, Some((&place.key, &place.row)))
+                .map_err(|error| self.blame(at, error))?;
             let row = (!hidden, &place.key, self.code.encoder.encode_with(&place.row, lineage));
             let entries = place.entries.iter().flatten();
             let entries = entries.map(|entry| (entry.exclusive, &entry.key, entry.value.clone()));
@@ -172,6 +238,9 @@ impl<'a> Writer<'a> {
     /// What to say about `key`, which holds something. Its row may be of an earlier batch: then the
     /// key alone tells its columns.
     pub(super) fn duplicate(&self, placed: &[Placed], key: &Key) -> SqlResult<SqlError> {
+        if key.table() != Some(self.code.table.id) {
+            return Writer::new(self.ctx, routing::leaf_at(self.ctx, key)?).duplicate(&[], key);
+        }
         let types = &self.ctx.types;
         let columns_of = |keys| violation::columns_of(&self.code, keys, key);
         if self.code.row_keys.span().contains(key) {
@@ -189,7 +258,7 @@ impl<'a> Writer<'a> {
                     Some(place) => place.row.clone(),
                     None => return violation::duplicate_of_key(&self.code, index, key, types),
                 };
-                return Ok(violation::duplicate_entry(&self.code, index, &row, types));
+                return Ok(violation::duplicate_entry(&self.code, index, &row, &self.ctx.eval()));
             }
         }
         Ok(SqlError::internal(format!("{key} is of no index of {}", self.code.table.name)))
@@ -205,36 +274,31 @@ impl<'a> Writer<'a> {
                 && entry.exclusive
                 && occupied.get(&entry.key).is_some()
             {
-                return Err(violation::duplicate_entry(&self.code, index, &place.row, types));
+                return Err(violation::duplicate_entry(
+                    &self.code,
+                    index,
+                    &place.row,
+                    &self.ctx.eval(),
+                ));
             }
         }
         Ok(())
     }
 
-    /// Replaces rows; answers the new ones with generated columns filled in.
+    /// Replaces rows, and fills in the generated columns of the new ones. The statement may go on by what is in
+    /// `occupied`. New entries of DEFERRABLE constraints are left to `postponed`, if there is that.
     ///
     /// # Errors
-    /// 23502, 23514, 23505.
-    pub async fn update(
+    /// 23502, 23514, 23505, 27000.
+    pub(super) async fn update(
         &self,
-        changes: Vec<Change>,
-        rules: &Rules<'_>,
-        effects: &mut Effects,
-    ) -> SqlResult<Vec<Row>> {
-        self.update_among(changes, rules, effects, &mut Occupied::default(), None).await
-    }
-
-    /// [`Writer::update`] in a statement that goes on by what is in `occupied`. New entries of DEFERRABLE constraints
-    /// are left to `postponed`, if there is that.
-    pub(super) async fn update_among(
-        &self,
-        mut changes: Vec<Change>,
+        changes: &mut [Change],
         rules: &Rules<'_>,
         effects: &mut Effects,
         occupied: &mut Occupied,
         mut postponed: Option<&mut Postponed>,
-    ) -> SqlResult<Vec<Row>> {
-        for change in &mut changes {
+    ) -> SqlResult<()> {
+        for change in &mut *changes {
             self.complete(&mut change.new, rules)?;
         }
         // What each change removes and adds: (position of the index, old entry, new entry).
@@ -242,7 +306,7 @@ impl<'a> Writer<'a> {
         let (mut to_lock, mut left) = (Vec::new(), HashSet::new());
         // Others may move the entry while this row is still laid over theirs.
         let leaves_all = self.ctx.is_provisional;
-        for change in &changes {
+        for change in &*changes {
             let key = self.moved_key(change)?;
             let mut changes_key = key.is_some();
             let mut entries = Vec::new();
@@ -278,6 +342,10 @@ impl<'a> Writer<'a> {
             let lineage = self.handed_on(change, key.as_ref(), changes_key && !leaves_all);
             plans.push((key, lineage, entries));
         }
+        if self.read_at_mark.is_some() {
+            let old = changes.iter().map(|change| (&change.key, &change.old)).collect();
+            Box::pin(self.refuse_stale_rows(old, "updated")).await?;
+        }
         occupied.extend(self.claim_in_turn(&to_lock, &left).await?);
         for (change, (moved, lineage, entries)) in changes.iter().zip(plans) {
             let types = &self.ctx.types;
@@ -290,6 +358,7 @@ impl<'a> Writer<'a> {
             }
             let value = self.code.encoder.encode_with(&change.new, lineage);
             let key = moved.unwrap_or_else(|| change.key.clone());
+            self.write_inverted(Some((&change.key, &change.old)), Some((&key, &change.new)))?;
             occupied.set(key.clone(), Some(value.clone()));
             self.ctx.txn.put(key, value)?;
             for (at, before, after) in entries {
@@ -309,7 +378,7 @@ impl<'a> Writer<'a> {
                             &self.code,
                             index,
                             &change.new,
-                            types,
+                            &self.ctx.eval(),
                         ));
                     }
                     occupied.set(after.key.clone(), Some(after.value.clone()));
@@ -320,10 +389,10 @@ impl<'a> Writer<'a> {
         self.ctx.txn.relieve().await?;
         self.ctx.count_changes(&self.code, Changes::updated(changes.len()));
         effects.rows_written(self, changes.iter().map(|c| (Some(&c.old), &c.new))).await?;
-        for change in &changes {
+        for change in &*changes {
             effects.row_changed(self, &change.old, Some(&change.new))?;
         }
-        Ok(changes.into_iter().map(|change| change.new).collect())
+        Ok(())
     }
 
     /// The lineage of a row's new version.
@@ -337,10 +406,11 @@ impl<'a> Writer<'a> {
     }
 
     /// Removes rows whose keys are locked.
-    pub async fn delete(&self, rows: Vec<(Key, Row)>, effects: &mut Effects) -> SqlResult<()> {
+    pub async fn delete(&self, rows: &[(Key, Row)], effects: &mut Effects) -> SqlResult<()> {
         let mut removed = Vec::with_capacity(rows.len());
         let (mut to_lock, mut unique) = (Vec::new(), Vec::new());
-        for (key, row) in &rows {
+        for (key, row) in rows {
+            self.write_inverted(Some((key, row)), None)?;
             removed.push(key.clone());
             for index in &self.code.indexes {
                 let mut entry = self.old_entry(index, row, key)?;
@@ -356,6 +426,10 @@ impl<'a> Writer<'a> {
                 }
             }
         }
+        if self.read_at_mark.is_some() {
+            let old = rows.iter().map(|(key, row)| (key, row)).collect();
+            Box::pin(self.refuse_stale_rows(old, "deleted")).await?;
+        }
         // Whoever wants to insert the same unique value waits for this transaction.
         let occupied = self.claim(to_lock, self.ctx.wait()).await?;
         unique.retain(|(index, entry)| index.may_remove(entry, occupied.get(&entry.key)));
@@ -365,7 +439,7 @@ impl<'a> Writer<'a> {
         }
         self.ctx.txn.relieve().await?;
         self.ctx.count_changes(&self.code, Changes::deleted(rows.len()));
-        for (_, row) in &rows {
+        for (_, row) in rows {
             effects.row_changed(self, row, None)?;
         }
         Ok(())
@@ -407,9 +481,9 @@ impl<'a> Writer<'a> {
             let old = stored.get(&place.key).and_then(Option::as_deref);
             place.heritage = old.map(Lineage::of).transpose()?;
         }
-        self.delete(gone, effects).await?;
+        self.delete(&gone, effects).await?;
         // What becomes of their relatives is asked when the new rows are there.
-        self.delete(changed, &mut Effects::default()).await?;
+        self.delete(&changed, &mut Effects::default()).await?;
         let new = self.insert_placed(placed, &mut Effects::default()).await?;
         effects.rows_written(self, before.iter().map(Option::as_ref).zip(&new)).await?;
         for (old, new) in before.iter().zip(&new) {
@@ -472,6 +546,7 @@ impl<'a> Writer<'a> {
         if !self.code.row_keys.is_hidden() {
             occupied.set(place.key.clone(), Some(value.clone()));
         }
+        self.write_inverted(None, Some((&place.key, &place.row)))?;
         self.ctx.txn.put(place.key, value)?;
         self.ctx.count_changes(&self.code, Changes::inserted(1));
         for entry in place.entries.into_iter().flatten() {
@@ -486,9 +561,7 @@ impl<'a> Writer<'a> {
     /// Generated columns, NOT NULL, CHECK.
     pub(super) fn complete(&self, row: &mut Row, rules: &Rules<'_>) -> SqlResult<()> {
         let eval = self.ctx.eval();
-        for (ordinal, expr) in rules.generated {
-            row[*ordinal] = expr.eval(row, &eval)?;
-        }
+        rules.generate(row, &eval)?;
         rules.verify(row, 0..self.code.width(), &self.code, &eval)
     }
 

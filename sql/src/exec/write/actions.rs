@@ -1,0 +1,218 @@
+//! What a foreign key does about a parent that has gone or changed: it refuses, or changes the children.
+
+use super::children::Children;
+use super::deferred::Reference;
+use super::referential::{Changed, assigned, counterpart, keeps_key, parent_key, same};
+use super::{Change, Effects, Modifier, Rules, routing, violation};
+use crate::error::SqlResult;
+use crate::exec::access::Found;
+use crate::exec::context::ExecContext;
+use crate::exec::relational::Kept;
+use crate::exec::table_code::TableCode;
+use catalog::trigger::TriggerEvent;
+use catalog::{ConstraintDescriptor, ForeignKey, ForeignKeyAction, TableDescriptor};
+use core_domain::{LockMode, ReadAt};
+use datum::Datum;
+use std::sync::Arc;
+
+impl Effects {
+    /// Applies one foreign key of `table`, which stores children.
+    pub(super) async fn follow(
+        &mut self,
+        changed: &Changed,
+        table: &Arc<TableDescriptor>,
+        constraint: &ConstraintDescriptor,
+        key: &ForeignKey,
+        ctx: &Arc<ExecContext>,
+    ) -> SqlResult<()> {
+        let parent = &changed.code;
+        let referenced = parent.table.ordinals(key.referenced_columns.iter().copied());
+        if referenced.iter().any(|o| changed.old[*o].is_null()) {
+            return Ok(());
+        }
+        if let Some(new) = &changed.new
+            && keeps_key(key, &parent.table, &referenced, &changed.old, new)
+        {
+            return Ok(());
+        }
+        let child = ctx.code(table)?;
+        let columns = table.ordinals(key.columns.iter().copied());
+        let wanted = referenced.iter().zip(&columns).map(|(from, to)| {
+            let (from_ty, to_ty) = (&parent.table.columns[*from].ty, &table.columns[*to].ty);
+            counterpart(&changed.old[*from], from_ty, to_ty, ctx)
+        });
+        // No child can have what its type cannot hold.
+        let Some(wanted) = wanted.collect::<Option<Vec<Datum>>>() else { return Ok(()) };
+        let children =
+            Children { code: &child, columns: &columns, values: &wanted, kept: Kept::new() };
+        let found = children.find(ctx).await?;
+        let root = declaring_table(ctx, table, constraint);
+        // An action fires statement triggers even if it changes no row.
+        if found.is_empty() && root.triggers.iter().all(|trigger| trigger.for_each_row) {
+            return Ok(());
+        }
+        let root = ctx.code(root)?;
+        let refusal = || {
+            violation::still_referenced(
+                parent,
+                &root,
+                &constraint.name,
+                &referenced,
+                &changed.old,
+                &ctx.types,
+            )
+        };
+        let action = match &changed.new {
+            _ if self.without_actions => ForeignKeyAction::NoAction,
+            Some(_) => key.on_update,
+            None => key.on_delete,
+        };
+        match action {
+            ForeignKeyAction::NoAction | ForeignKeyAction::Restrict if found.is_empty() => Ok(()),
+            ForeignKeyAction::NoAction | ForeignKeyAction::Restrict => {
+                let still_there = action == ForeignKeyAction::NoAction
+                    && parent_exists(ctx, key, parent, &referenced, &changed.old).await?;
+                if still_there {
+                    return Ok(());
+                }
+                let waits = action == ForeignKeyAction::NoAction && self.waits(ctx, constraint);
+                // Somebody may be about to delete or move them. One that stays is enough.
+                if !waits && children.lock(found, LockMode::KeyShare, 1, ctx).await?.is_empty() {
+                    return Ok(());
+                }
+                let (row, error) = (&changed.old, refusal());
+                let parent_key = parent_key(ctx, key, &parent.table, &referenced, parent, row)?;
+                match parent_key {
+                    Some(parent) if waits => {
+                        let reference =
+                            Reference { table: table.oid, values: wanted, gone: Some(error) };
+                        ctx.host.deferred().lock().put_off(constraint.oid, parent, reference)
+                    }
+                    _ => Err(error),
+                }
+            }
+            ForeignKeyAction::Cascade if changed.new.is_none() => {
+                self.delete_children(&root, &children, found, ctx).await
+            }
+            ForeignKeyAction::Cascade
+            | ForeignKeyAction::SetNull
+            | ForeignKeyAction::SetDefault => {
+                let parts = root.parts(&ctx.catalog)?;
+                let in_root = table.ordinals_in(&root.table);
+                let value = |at: usize| match (action, &changed.new) {
+                    (ForeignKeyAction::Cascade, Some(new)) => {
+                        let (from, to) = (referenced[at], columns[at]);
+                        assigned(
+                            &new[from],
+                            &parent.table.columns[from].ty,
+                            &table.columns[to].ty,
+                            ctx,
+                        )
+                    }
+                    (ForeignKeyAction::SetDefault, _) => {
+                        Ok(parts.defaults[in_root[columns[at]]].eval(&[], &ctx.eval())?)
+                    }
+                    _ => Ok(Datum::Null),
+                };
+                let some_stay = self.update_children(&root, &children, found, &value, ctx).await?;
+                // A default that is the very key that goes changes nothing, so no other check would notice.
+                if action == ForeignKeyAction::SetDefault
+                    && some_stay
+                    && !parent_exists(ctx, key, parent, &referenced, &changed.old).await?
+                {
+                    return Err(refusal());
+                }
+                Ok(())
+            }
+        }
+    }
+
+    async fn delete_children(
+        &mut self,
+        root: &Arc<TableCode>,
+        children: &Children<'_>,
+        found: Vec<Found>,
+        ctx: &Arc<ExecContext>,
+    ) -> SqlResult<()> {
+        let rules = Rules { checks: &[], generated: &[] };
+        let mut modifier = Modifier::new(ctx, root.clone(), rules, &[TriggerEvent::Delete], self);
+        modifier.begin().await?;
+        let rows = children.lock(found, LockMode::Exclusive, usize::MAX, ctx).await?;
+        let rows = rows
+            .into_iter()
+            .map(|(found, _)| (found.key, routing::convert(found.row, children.code, root)));
+        for batch in modifier.batches(rows.collect()) {
+            modifier.delete(children.code, batch).await?;
+        }
+        modifier.end().await
+    }
+
+    /// Gives each column of the foreign key the `value` of its position. Returns whether a child keeps its key.
+    async fn update_children(
+        &mut self,
+        root: &Arc<TableCode>,
+        children: &Children<'_>,
+        found: Vec<Found>,
+        value: &(dyn Fn(usize) -> SqlResult<Datum> + Sync),
+        ctx: &Arc<ExecContext>,
+    ) -> SqlResult<bool> {
+        let Children { code: leaf, columns, .. } = children;
+        let parts = root.parts(&ctx.catalog)?;
+        let rules = Rules { checks: &parts.checks, generated: &parts.generated };
+        let mut modifier = Modifier::new(ctx, root.clone(), rules, &[TriggerEvent::Update], self);
+        modifier.assigns(&leaf.table, columns.iter().copied());
+        modifier.begin().await?;
+        let keys = leaf.table.key_ordinals();
+        let mode = match columns.iter().any(|column| keys.contains(column)) {
+            true => LockMode::Exclusive,
+            false => LockMode::NoKeyExclusive,
+        };
+        let rows = children.lock(found, mode, usize::MAX, ctx).await?;
+        let mut some_stay = false;
+        for batch in modifier.batches(rows) {
+            let mut changes = Vec::with_capacity(batch.len());
+            for (found, lineage) in batch {
+                let mut new = found.row.clone();
+                for (at, column) in columns.iter().enumerate() {
+                    new[*column] = value(at)?;
+                }
+                some_stay |= same(&leaf.table, columns, &found.row, &new);
+                let [old, new] = [found.row, new].map(|row| routing::convert(row, leaf, root));
+                changes.push(Change { key: found.key, old, lineage, new });
+            }
+            modifier.update(leaf, changes).await?;
+        }
+        modifier.end().await?;
+        Ok(some_stay)
+    }
+}
+
+/// The table that `constraint` was declared on: `table`, or the ancestor that it is cloned from.
+fn declaring_table<'c>(
+    ctx: &'c ExecContext,
+    mut table: &'c Arc<TableDescriptor>,
+    constraint: &ConstraintDescriptor,
+) -> &'c Arc<TableDescriptor> {
+    let mut original = constraint.parent;
+    while let Some(oid) = original
+        && let Some(parent) = table.parent().and_then(|parent| ctx.catalog.table(parent))
+    {
+        (table, original) = (parent, parent.constraint(oid).and_then(|own| own.parent));
+    }
+    table
+}
+
+/// NO ACTION: another row may have taken over the key.
+async fn parent_exists(
+    ctx: &ExecContext,
+    key: &ForeignKey,
+    parent: &TableCode,
+    referenced: &[usize],
+    old: &[Datum],
+) -> SqlResult<bool> {
+    let table = &parent.table;
+    match parent_key(ctx, key, table, referenced, parent, old)? {
+        Some(key) => Ok(ctx.txn.get(&key, ReadAt::Latest).await?.is_some()),
+        None => Ok(false),
+    }
+}

@@ -1,0 +1,68 @@
+//! Stored text that only writers bind: partition keys and the conditions of triggers.
+//!
+//! These depend on other tables and on routines, so each is cached for one catalog snapshot.
+
+use crate::error::SqlResult;
+use crate::exec::table_code::{TableCode, with_bind_context};
+use catalog::Catalog;
+use expr::Expr;
+use parking_lot::Mutex;
+use planner::{BindContext, PartitionConstraint, PartitionTree};
+use std::sync::{Arc, Weak};
+
+#[derive(Default)]
+pub(crate) struct Bindings {
+    tree: Cached<PartitionTree>,
+    constraint: Cached<PartitionConstraint>,
+    conditions: Cached<[Option<Expr>]>,
+}
+
+type Cached<T> = Mutex<Option<(Weak<Catalog>, Arc<T>)>>;
+
+impl TableCode {
+    pub(super) fn partition_tree(&self, catalog: &Arc<Catalog>) -> SqlResult<Arc<PartitionTree>> {
+        self.cached(&self.bindings.tree, catalog, |context| {
+            Ok(planner::partition_tree(&self.table, context)?)
+        })
+    }
+
+    pub(super) fn partition_constraint(
+        &self,
+        catalog: &Arc<Catalog>,
+    ) -> SqlResult<Arc<PartitionConstraint>> {
+        self.cached(&self.bindings.constraint, catalog, |context| {
+            Ok(Arc::new(planner::partition_constraint(&self.table, context)?))
+        })
+    }
+
+    /// WHEN of each trigger, over the old row followed by the new one.
+    pub(super) fn trigger_conditions(
+        &self,
+        catalog: &Arc<Catalog>,
+    ) -> SqlResult<Arc<[Option<Expr>]>> {
+        self.cached(&self.bindings.conditions, catalog, |context| {
+            let bind = |sql| planner::bind_trigger_condition(&self.table, sql, context);
+            self.table
+                .triggers
+                .iter()
+                .map(|trigger| Ok(trigger.when.as_deref().map(bind).transpose()?))
+                .collect()
+        })
+    }
+
+    fn cached<T: ?Sized>(
+        &self,
+        cache: &Cached<T>,
+        catalog: &Arc<Catalog>,
+        bind: impl FnOnce(&BindContext<'_>) -> SqlResult<Arc<T>>,
+    ) -> SqlResult<Arc<T>> {
+        if let Some((of, bound)) = &*cache.lock()
+            && of.as_ptr() == Arc::as_ptr(catalog)
+        {
+            return Ok(bound.clone());
+        }
+        let bound = with_bind_context(catalog, self.table.database, bind)?;
+        *cache.lock() = Some((Arc::downgrade(catalog), bound.clone()));
+        Ok(bound)
+    }
+}

@@ -1,0 +1,112 @@
+//! Finds and locks the rows that refer to one parent by a foreign key.
+
+use super::lock_refused;
+use crate::error::SqlResult;
+use crate::exec::access::{Cursor, Found};
+use crate::exec::context::ExecContext;
+use crate::exec::relational::{Kept, row_bytes};
+use crate::exec::table_code::TableCode;
+use catalog::rows::Lineage;
+use core_domain::{Key, LockMode, LockedValue};
+use datum::{Datum, eq_as};
+use std::collections::HashSet;
+use std::sync::Arc;
+
+/// Rows whose `columns` equal `values`, a parent's.
+pub(super) struct Children<'a> {
+    pub code: &'a Arc<TableCode>,
+    pub columns: &'a [usize],
+    pub values: &'a [Datum],
+    pub kept: Kept,
+}
+
+impl Children<'_> {
+    /// As they are at one moment, or one that moves meanwhile might not be met.
+    pub async fn find(&self, ctx: &ExecContext) -> SqlResult<Vec<Found>> {
+        let Self { code, columns, .. } = self;
+        let now = ctx.read_at_now().await?;
+        // An index whose leading columns are the constraint's, in any order, finds them without a scan.
+        let leads = |ordinals: &[usize]| {
+            ordinals.len() >= columns.len()
+                && ordinals[..columns.len()].iter().all(|o| columns.contains(o))
+        };
+        let arranged = |ordinals: &[usize]| -> Vec<Datum> {
+            let place_of = |o: &usize| columns.iter().position(|c| c == o);
+            let value_of = |o: &usize| place_of(o).map(|at| self.values[at].clone());
+            ordinals[..columns.len()].iter().filter_map(value_of).collect()
+        };
+        let row_key = code.table.row_key_ordinals();
+        let index = code
+            .indexes
+            .iter()
+            .position(|i| i.is_public() && i.predicate.is_none() && leads(&i.ordinals));
+        let mut cursor = if leads(&row_key) {
+            Cursor::by_key_prefix(code, &arranged(&row_key), now)?
+        } else if let Some(at) = index {
+            let values = arranged(&code.indexes[at].ordinals);
+            Cursor::by_index_prefix(code, at, &values, now)?
+        } else {
+            Cursor::by_key_prefix(code, &[], now)?
+        };
+        let all: Vec<usize> = (0..code.width()).collect();
+        let mut found = Vec::new();
+        while let Some(page) = cursor.next(ctx, &all, usize::MAX).await? {
+            ctx.check_cancel()?;
+            for row in page.into_iter().filter(|found| self.have(&found.row)) {
+                self.kept.bytes(row.key.len() + row_bytes(&row.row))?;
+                found.push(row);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Whether `row` is one.
+    fn have(&self, row: &[Datum]) -> bool {
+        self.columns.iter().zip(self.values).all(|(column, value)| {
+            let datum = &row[*column];
+            !datum.is_null() && eq_as(&self.code.table.columns[*column].ty.ty, datum, value)
+        })
+    }
+
+    /// Locks those `found`, and others that they turn out to have become; `enough` of them or all. Answers their
+    /// newest versions. No row comes to refer to a parent that is locked.
+    pub async fn lock(
+        &self,
+        mut found: Vec<Found>,
+        mode: LockMode,
+        enough: usize,
+        ctx: &ExecContext,
+    ) -> SqlResult<Vec<(Found, Lineage)>> {
+        let mut locked = Vec::new();
+        loop {
+            let mut has_moved = false;
+            for some in found.chunks(enough.min(found.len()).max(1)) {
+                let keys: Vec<Key> = some.iter().map(|found| found.key.clone()).collect();
+                let answers = ctx.txn.lock(&keys, mode, ctx.wait()).await?;
+                for (key, answer) in keys.into_iter().zip(answers) {
+                    match answer {
+                        LockedValue::Locked { value: Some(value), .. } => {
+                            let row = self.code.decode_all(&value)?;
+                            match self.have(&row) {
+                                true => locked.push((Found::new(key, row), Lineage::of(&value)?)),
+                                false => has_moved = true,
+                            }
+                        }
+                        // Deleted, or it has another key now; so it may have if there is another row.
+                        LockedValue::Locked { value: None, .. } => has_moved = true,
+                        LockedValue::Skipped => return Err(lock_refused()),
+                    }
+                }
+                if locked.len() >= enough {
+                    return Ok(locked);
+                }
+            }
+            if !has_moved {
+                return Ok(locked);
+            }
+            let known: HashSet<Key> = locked.iter().map(|(found, _)| found.key.clone()).collect();
+            found = self.find(ctx).await?;
+            found.retain(|found| !known.contains(&found.key));
+        }
+    }
+}

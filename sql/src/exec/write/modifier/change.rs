@@ -1,0 +1,235 @@
+//! Updates and deletions of locked rows.
+//!
+//! An update that takes a row out of its partition deletes it there and inserts it through the root. Row triggers see
+//! that deletion and insertion; transition tables and the root's foreign keys see an update.
+
+use super::{LeafRules, Modifier, Stored};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::outcome::Row;
+use crate::exec::table_code::TableCode;
+use crate::exec::write::postponed::Postponed;
+use crate::exec::write::routing::{self, convert};
+use crate::exec::write::triggers::{Event, may_replace_updates};
+use crate::exec::write::unique::Occupied;
+use crate::exec::write::{Change, Effects};
+use catalog::trigger::TriggerEvent;
+use core_domain::{Key, LockMode};
+use datum::Datum;
+use planner::Check;
+use std::sync::Arc;
+
+impl<'a> Modifier<'a> {
+    /// Deletes rows that `leaf` stores. Returns how many no trigger has skipped.
+    pub async fn delete(
+        &mut self,
+        leaf: &Arc<TableCode>,
+        rows: Vec<(Key, Row)>,
+    ) -> SqlResult<usize> {
+        if !self.is_plain() {
+            return Box::pin(self.delete_from_leaf(leaf, rows)).await;
+        }
+        self.writer(leaf).delete(&rows, self.effects).await?;
+        Ok(rows.len())
+    }
+
+    async fn delete_from_leaf(
+        &mut self,
+        leaf: &Arc<TableCode>,
+        rows: Vec<(Key, Row)>,
+    ) -> SqlResult<usize> {
+        let writer = self.writer(leaf);
+        let mut doomed = Vec::with_capacity(rows.len());
+        for (key, row) in rows {
+            writer.refuse_stale(&key, "updated")?;
+            let mut event = Event::of_row(Some(convert(row, &self.root, leaf)), None);
+            if let (true, Some(row)) = (self.before(leaf, &mut event).await?, event.old) {
+                doomed.push((key, row));
+            }
+        }
+        let queued = self.effects.queue.len();
+        writer.delete(&doomed, self.effects).await?;
+        let (count, actions) = (doomed.len(), self.effects.queue.len() - queued);
+        if self.has_triggers {
+            for (_, row) in doomed {
+                self.after(leaf, Event::of_row(Some(row), None), actions).await?;
+            }
+        }
+        Ok(count)
+    }
+
+    /// Updates rows that `leaf` stores. Returns the new versions that no trigger has skipped, in their order.
+    pub async fn update(
+        &mut self,
+        leaf: &Arc<TableCode>,
+        changes: Vec<Change>,
+    ) -> SqlResult<Vec<Stored>> {
+        match self.is_plain() {
+            true => self.replace(leaf, changes, None).await,
+            false => Box::pin(self.update_in_leaf(leaf, changes)).await,
+        }
+    }
+
+    async fn update_in_leaf(
+        &mut self,
+        leaf: &Arc<TableCode>,
+        changes: Vec<Change>,
+    ) -> SqlResult<Vec<Stored>> {
+        let (mut stored, mut staying) = (Vec::with_capacity(changes.len()), Vec::new());
+        for change in changes {
+            let Some(change) = self.before_update(leaf, change).await? else { continue };
+            if routing::admits(self.ctx, leaf, &change.new)? {
+                self.check_policies(|policies| &policies.update, leaf, &change.new).await?;
+                self.note_moved(&change.key, leaf, &change.new)?;
+                staying.push(change);
+            } else {
+                stored.extend(self.replace(leaf, std::mem::take(&mut staying), None).await?);
+                stored.extend(Box::pin(self.move_row(leaf, change)).await?);
+            }
+        }
+        stored.extend(self.replace(leaf, staying, None).await?);
+        Ok(stored)
+    }
+
+    /// The update of ON CONFLICT, which has its own `checks` and goes on by what is in `occupied`.
+    pub(in crate::exec::write) async fn update_conflicting(
+        &mut self,
+        leaf: &Arc<TableCode>,
+        change: Change,
+        checks: &'a [Check],
+        occupied: &mut Occupied,
+    ) -> SqlResult<Option<Stored>> {
+        let Some(change) = self.before_update(leaf, change).await? else { return Ok(None) };
+        if !routing::admits(self.ctx, leaf, &change.new)? {
+            return Err(SqlError::new("0A000", "invalid ON UPDATE specification").with_detail(
+                "The result tuple would appear in a different partition than the original tuple.",
+            ));
+        }
+        self.check_policies(|policies| &policies.update, leaf, &change.new).await?;
+        Ok(self.replace(leaf, vec![change], Some((checks, occupied))).await?.pop())
+    }
+
+    /// Whether this statement has moved a row to `key`, where it had found one that was deleted meanwhile.
+    pub fn has_moved_to(&self, key: &Key) -> bool {
+        self.moved_to.contains(key)
+    }
+
+    fn note_moved(&mut self, from: &Key, leaf: &TableCode, new: &[Datum]) -> SqlResult<()> {
+        // A key that cannot be encoded is the writer's to report.
+        if self.root.table.is_partitioned()
+            && !leaf.row_keys.is_hidden()
+            && let Ok(key) = leaf.row_keys.of_row(new)
+            && key != *from
+        {
+            self.effects.kept.bytes(2 * size_of::<Key>() + key.len())?;
+            self.moved_to.insert(key);
+        }
+        Ok(())
+    }
+
+    /// The change with the columns of `leaf`, as its triggers leave it. `None`: one has skipped it.
+    async fn before_update(
+        &self,
+        leaf: &Arc<TableCode>,
+        change: Change,
+    ) -> SqlResult<Option<Change>> {
+        let Change { key, old, lineage, new } = change;
+        self.writer(leaf).refuse_stale(&key, "updated")?;
+        let [old, mut new] = [old, new].map(|row| convert(row, &self.root, leaf));
+        if may_replace_updates(&leaf.table) {
+            // Generated columns get their values after the triggers.
+            let columns = leaf.table.columns.iter().zip(&mut new);
+            columns
+                .filter(|(column, _)| column.generated.is_some())
+                .for_each(|(_, value)| *value = Datum::Null);
+        }
+        let mut event = Event::of_row(Some(old), Some(new));
+        let goes_on = self.before(leaf, &mut event).await?;
+        Ok(event.old.zip(event.new).filter(|_| goes_on).map(|(old, new)| Change {
+            key,
+            old,
+            lineage,
+            new,
+        }))
+    }
+
+    /// Writes rows of `leaf` that stay in it.
+    async fn replace(
+        &mut self,
+        leaf: &Arc<TableCode>,
+        mut changes: Vec<Change>,
+        conflict: Option<(&'a [Check], &mut Occupied)>,
+    ) -> SqlResult<Vec<Stored>> {
+        if changes.is_empty() {
+            return Ok(Vec::new());
+        }
+        let (writer, mut rules) = (self.writer(leaf), self.rules_of(leaf)?);
+        if let (LeafRules::Planned(rules), Some((checks, _))) = (&mut rules, &conflict) {
+            rules.checks = checks;
+        }
+        let postpones = conflict.is_none() && leaf.indexes.iter().any(|index| index.is_deferrable);
+        let mut postponed = postpones.then(|| {
+            &mut self
+                .postponed
+                .entry(leaf.table.oid)
+                .or_insert_with(|| (leaf.clone(), Postponed::default()))
+                .1
+        });
+        let mut unknown = Occupied::default();
+        let occupied = conflict.map_or(&mut unknown, |(_, occupied)| occupied);
+        let queued = self.effects.queue.len();
+        writer
+            .update(&mut changes, &rules.get(), self.effects, occupied, postponed.as_deref_mut())
+            .await?;
+        if let Some(postponed) = postponed {
+            Box::pin(postponed.put_free(&writer)).await?;
+        }
+        let actions = self.effects.queue.len() - queued;
+        let mut stored = Vec::with_capacity(changes.len());
+        for Change { old, new, .. } in changes {
+            if self.has_triggers {
+                Box::pin(self.after(leaf, Event::of_row(Some(old), Some(new.clone())), actions))
+                    .await?;
+            }
+            stored.push(self.stored(leaf, new, true));
+        }
+        Ok(stored)
+    }
+
+    /// Moves a row that `from` no longer admits. `None`: a trigger has skipped the deletion or the insertion.
+    async fn move_row(
+        &mut self,
+        from: &Arc<TableCode>,
+        change: Change,
+    ) -> SqlResult<Option<Stored>> {
+        let (Change { key, old, new, .. }, ctx) = (change, self.ctx);
+        let new = convert(new, from, &self.root);
+        routing::require_admitted(ctx, &self.root, &new)?;
+        ctx.txn.lock(std::slice::from_ref(&key), LockMode::Exclusive, ctx.wait()).await?;
+        let mut deletion = Event::of_row(Some(old.clone()), None);
+        if !self.before(from, &mut deletion).await? {
+            return Ok(None);
+        }
+        let writer = self.writer(from);
+        // What becomes of the rows that refer to it depends on the insertion.
+        writer.delete(&[(key.clone(), old.clone())], &mut Effects::default()).await?;
+        self.after_move(from, deletion).await?;
+        let Some((to, new)) = self.admit(new, |policies| &policies.update).await? else {
+            return self.effects.row_changed(&writer, &old, None).map(|()| None);
+        };
+        let rules = self.rules_of(&to)?;
+        let new = self.writer(&to).insert(vec![new], &rules.get(), self.effects).await?.remove(0);
+        self.note_moved(&key, &to, &new)?;
+        self.effects.row_moved(&writer, &old, &to, &new)?;
+        self.after_move(&to, Event::of_row(None, Some(new.clone()))).await?;
+        Ok(Some(self.stored(&to, new, true)))
+    }
+
+    async fn after_move(&mut self, leaf: &Arc<TableCode>, half: Event) -> SqlResult<()> {
+        if !self.has_triggers {
+            return Ok(());
+        }
+        let as_update = Event { operation: TriggerEvent::Update, ..half.clone() };
+        self.effects.capture(&self.root.table, &leaf.table, &as_update)?;
+        self.queue(leaf, half, 0).await
+    }
+}

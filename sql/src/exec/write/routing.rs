@@ -1,0 +1,90 @@
+//! Which partition stores a row. A table that is not partitioned is its own only leaf.
+
+use super::violation;
+use crate::error::{SqlError, SqlResult};
+use crate::exec::access::Cursor;
+use crate::exec::context::ExecContext;
+use crate::exec::outcome::Row;
+use crate::exec::partitions::reordered;
+use crate::exec::table_code::TableCode;
+use catalog::TableDescriptor;
+use core_domain::Key;
+use datum::Datum;
+use planner::Route;
+use std::sync::Arc;
+
+/// Whether all rows of `table`, or of its partitions, satisfy their partition constraints.
+pub(crate) async fn check_partition_rows(
+    ctx: &ExecContext,
+    table: &TableDescriptor,
+) -> SqlResult<bool> {
+    let now = ctx.read_at_now().await?;
+    for leaf in ctx.catalog.leaf_partitions(table.oid) {
+        let code = ctx.code(leaf)?;
+        let columns: Vec<usize> = (0..code.width()).collect();
+        let mut cursor = Cursor::by_key_prefix(&code, &[], now)?;
+        while let Some(page) = cursor.next(ctx, &columns, usize::MAX).await? {
+            ctx.check_cancel()?;
+            for found in page {
+                if !admits(ctx, &code, &found.row)? {
+                    return Ok(false);
+                }
+            }
+        }
+    }
+    Ok(true)
+}
+
+/// The leaf that takes a new row of `root`.
+///
+/// # Errors
+/// 23514 if there is none.
+pub(super) fn route(
+    ctx: &ExecContext,
+    root: &Arc<TableCode>,
+    row: &[Datum],
+) -> SqlResult<Arc<TableCode>> {
+    if !root.table.is_partitioned() {
+        return Ok(root.clone());
+    }
+    require_admitted(ctx, root, row)?;
+    match root.partition_tree(&ctx.catalog)?.route(row, &ctx.eval())? {
+        Route::Leaf(leaf) => ctx.code(leaf),
+        Route::Missing { table, key } => {
+            Err(violation::no_partition(&*ctx.code(table)?, &key, &ctx.types))
+        }
+    }
+}
+
+/// Whether `row` satisfies the partition constraint of its table, if that has one.
+pub(super) fn admits(ctx: &ExecContext, code: &TableCode, row: &[Datum]) -> SqlResult<bool> {
+    Ok(code.table.parent().is_none()
+        || code.partition_constraint(&ctx.catalog)?.admits(row, &ctx.eval())?)
+}
+
+/// # Errors
+/// 23514 unless the table [`admits`] the row.
+pub(super) fn require_admitted(
+    ctx: &ExecContext,
+    code: &TableCode,
+    row: &[Datum],
+) -> SqlResult<()> {
+    match admits(ctx, code, row)? {
+        true => Ok(()),
+        false => Err(violation::outside_partition(code, row, &ctx.types)),
+    }
+}
+
+/// The table that stores `key`.
+pub(super) fn leaf_at(ctx: &ExecContext, key: &Key) -> SqlResult<Arc<TableCode>> {
+    let table = key.table().and_then(|id| ctx.catalog.table_by_storage(id));
+    ctx.code(table.ok_or_else(|| SqlError::internal(format!("{key} is of no table")))?)
+}
+
+/// A row of `from` in the column order of `to`.
+pub(super) fn convert(row: Row, from: &TableCode, to: &TableCode) -> Row {
+    match from.table.oid == to.table.oid {
+        true => row,
+        false => reordered(&row, &from.table, &to.table),
+    }
+}

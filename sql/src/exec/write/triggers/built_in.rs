@@ -1,0 +1,105 @@
+//! The trigger functions that PostgreSQL ships (its manual, 9.28).
+
+use super::{Event, Triggers};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::outcome::Row;
+use catalog::TableDescriptor;
+use catalog::trigger::{TriggerDescriptor, TriggerEvent, TriggerTiming};
+use datum::search::Config;
+use datum::{Datum, SqlType};
+
+pub(super) fn call(
+    name: &str,
+    on: &Triggers<'_>,
+    trigger: &TriggerDescriptor,
+    event: Event,
+) -> SqlResult<Option<Row>> {
+    match name {
+        "suppress_redundant_updates_trigger" => suppress_redundant_update(trigger, event),
+        "tsvector_update_trigger" => update_tsvector(on, trigger, event, named_config).map(Some),
+        "tsvector_update_trigger_column" => {
+            update_tsvector(on, trigger, event, config_in_column).map(Some)
+        }
+        _ => Err(SqlError::unsupported(format!("the trigger function {name}"))),
+    }
+}
+
+fn suppress_redundant_update(trigger: &TriggerDescriptor, event: Event) -> SqlResult<Option<Row>> {
+    let misuse = match (event.old, event.new) {
+        _ if event.operation != TriggerEvent::Update => "on update",
+        _ if trigger.timing != TriggerTiming::Before => "before update",
+        (Some(old), Some(new)) => {
+            let is_same = old.iter().zip(&new).all(|(old, new)| expr::is_identical(old, new));
+            return Ok((!is_same).then_some(new));
+        }
+        _ => "for each row",
+    };
+    Err(SqlError::new(
+        "39P01",
+        format!("suppress_redundant_updates_trigger: must be called {misuse}"),
+    ))
+}
+
+fn update_tsvector(
+    on: &Triggers<'_>,
+    trigger: &TriggerDescriptor,
+    event: Event,
+    config_of: fn(&str, &TableDescriptor, &[Datum]) -> SqlResult<Config>,
+) -> SqlResult<Row> {
+    let table = &on.code.table;
+    let misuse = |what: &str| SqlError::new("39P01", format!("tsvector_update_trigger: {what}"));
+    let Some(mut new) = event.new.filter(|_| trigger.timing == TriggerTiming::Before) else {
+        return Err(misuse("must be fired BEFORE INSERT or UPDATE, for each row"));
+    };
+    let Some(([target, config], sources @ [_, ..])) = trigger.arguments.split_first_chunk() else {
+        return Err(misuse("arguments must be tsvector_field, ts_config, text_field1, ..."));
+    };
+    let target = column(table, "tsvector column", target, &[SqlType::Tsvector], "tsvector")?;
+    let config = config_of(config, table, &new)?;
+    let mut texts = Vec::with_capacity(sources.len());
+    let mut is_outdated = false;
+    for source in sources {
+        let at =
+            column(table, "column", source, &[SqlType::Text, SqlType::Varchar], "a character")?;
+        is_outdated |= event.old.is_none() || on.assigned.contains(source);
+        texts.extend(new[at].as_str());
+    }
+    if is_outdated {
+        new[target] = expr::search::to_tsvector(config, texts, &on.ctx.eval())?;
+    }
+    Ok(new)
+}
+
+fn named_config(name: &str, _: &TableDescriptor, _: &[Datum]) -> SqlResult<Config> {
+    if !name.contains('.') {
+        let message = format!("text search configuration name \"{name}\" must be schema-qualified");
+        return Err(SqlError::new("22023", message));
+    }
+    Ok(Config::parse(name)?)
+}
+
+fn config_in_column(name: &str, table: &TableDescriptor, row: &[Datum]) -> SqlResult<Config> {
+    match row[column(table, "configuration column", name, &[SqlType::Regconfig], "regconfig")?] {
+        Datum::Oid(oid) => Ok(Config::from_oid(oid)?),
+        _ => {
+            Err(SqlError::new("22004", format!("configuration column \"{name}\" must not be null")))
+        }
+    }
+}
+
+/// The ordinal of the column that an argument names, which must have one of `types`.
+fn column(
+    table: &TableDescriptor,
+    role: &str,
+    name: &str,
+    types: &[SqlType],
+    type_name: &str,
+) -> SqlResult<usize> {
+    match table.column_named(name) {
+        Some((ordinal, column)) if types.contains(&column.ty.ty) => Ok(ordinal),
+        Some(_) => {
+            Err(SqlError::new("42804", format!("column \"{name}\" is not of {type_name} type")))
+        }
+        None => Err(SqlError::new("42703", format!("{role} \"{name}\" does not exist"))),
+    }
+}
