@@ -48,3 +48,23 @@ async fn a_bad_line_is_named_and_nothing_of_it_stays() {
     assert!(got.starts_with("ERROR 23505"), "{got}");
     c.expect(&[("select count(*) from t", "0\nSELECT 1")]).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn copy_routes_rows_and_fires_triggers() {
+    let mut c = Database::new().connect().await;
+    c.run("create table t (id int primary key, n bigint) partition by list (id)").await;
+    c.run("create table odd partition of t for values in (1, 3, 5)").await;
+    c.run("create table even partition of t for values in (2, 4)").await;
+    let got = c.copy("copy t (id) from stdin", "1\n2\n1\n", 100).await;
+    assert!(got.starts_with("ERROR 23505") && got.ends_with("COPY t, line 3"), "{got}");
+    assert_eq!(c.copy("copy t (id) from stdin", "1\n2\n", 100).await, "COPY 2");
+    c.run(
+        "create function number() returns trigger language plpgsql as $$ begin
+           if new.id = 4 then return null; end if;
+           new.n := (select count(*) from t); return new; end $$",
+    )
+    .await;
+    c.run("create trigger number before insert on t for each row execute function number()").await;
+    assert_eq!(c.copy("copy t (id) from stdin", "3\n4\n5\n", 100).await, "COPY 2");
+    c.expect(&[("select * from odd order by id", "1|NULL\n3|2\n5|3\nSELECT 3")]).await;
+}
