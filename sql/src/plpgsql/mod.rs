@@ -1,0 +1,111 @@
+//! PL/pgSQL: parses the body of a routine and interprets it.
+//!
+//! ```text
+//! body ── parse/ ──▶ Program ── run/ ──▶ exec::nested::Nested ──▶ the session's statements
+//!
+//! signature.rs   parameters and result        ast.rs         the syntax tree
+//! names.rs       scopes and labels            conditions.rs  names of errors
+//! trigger.rs     NEW, OLD and TG_*            checks.rs      the plpgsql.* settings
+//! ```
+//!
+//! The parser resolves the types of variables and checks the syntax of embedded SQL. Each piece of SQL is planned when
+//! it first runs, with the variables as its parameters, and the program keeps that plan. In `IF n > 0 THEN`, the
+//! condition is the statement `SELECT n > 0`, which the session evaluates without an executor.
+//!
+//! Nothing here reads or writes data except through [`Nested`], and nothing here blocks a thread.
+
+mod ast;
+mod checks;
+mod conditions;
+mod names;
+mod parse;
+mod run;
+mod signature;
+mod trigger;
+
+use crate::error::{SqlError, SqlResult};
+use crate::exec::nested::{Nested, TriggerCall};
+use crate::exec::outcome::Row;
+use ast::{Block, Variable, VariableId};
+use catalog::Oid;
+use catalog::routine::RoutineDescriptor;
+use datum::Datum;
+use run::Frame;
+use signature::{Kind, Signature};
+use std::sync::Arc;
+
+/// A routine's body, parsed for one session and one set of argument types. Recursive calls share it.
+pub(crate) struct Program {
+    signature: Signature,
+    /// The parameters come first.
+    variables: Vec<Variable>,
+    found: VariableId,
+    trigger_variables: Vec<(VariableId, trigger::Initializer)>,
+    names: names::Names,
+    options: parse::Options,
+    body: Block,
+    plans: run::PlanCache,
+}
+
+pub(crate) fn compile(
+    routine: &RoutineDescriptor,
+    bound: &expr::BoundRoutine,
+    trigger_relation: Option<Oid>,
+    host: &mut dyn Nested,
+) -> SqlResult<Program> {
+    if routine.returns_trigger() && trigger_relation.is_none() {
+        return Err(SqlError::new("0A000", "trigger functions can only be called as triggers"));
+    }
+    let signature = Signature::called(routine, bound, trigger_relation, host);
+    parse::parse(&routine.body, signature, false, host)
+}
+
+/// Checks what CREATE FUNCTION can know: the syntax, the types of variables, labels and condition names.
+pub(crate) fn validate(routine: &RoutineDescriptor, host: &mut dyn Nested) -> SqlResult<()> {
+    if routine.returns_trigger() && !routine.parameters.is_empty() {
+        return Err(SqlError::new("42P13", "trigger functions cannot have declared arguments")
+            .with_hint("Read the trigger's arguments from TG_NARGS and TG_ARGV."));
+    }
+    parse::parse(&routine.body, Signature::declared(routine, host), true, host).map(drop)
+}
+
+/// Runs a function or procedure on its input arguments. Returns one value for each row of the result.
+pub(crate) async fn call(
+    program: &Program,
+    args: &[Datum],
+    host: &mut dyn Nested,
+) -> SqlResult<Vec<Datum>> {
+    let mut values = vec![Datum::Null; program.variables.len()];
+    for (input, arg) in program.signature.inputs.iter().zip(args) {
+        values[*input] = arg.clone();
+    }
+    Frame::new(program, values, host).run().await
+}
+
+/// Runs a trigger function. `None` if it returns NULL.
+pub(crate) async fn fire(
+    program: &Program,
+    mut call: TriggerCall,
+    host: &mut dyn Nested,
+) -> SqlResult<Option<Row>> {
+    debug_assert!(program.signature.kind == Kind::Trigger);
+    let mut values = vec![Datum::Null; program.variables.len()];
+    for (variable, initializer) in &program.trigger_variables {
+        values[*variable] = initializer(&mut call, &program.signature.returns, host.catalog());
+    }
+    Ok(match Frame::new(program, values, host).run().await?.pop() {
+        Some(Datum::Record(row)) if call.is_for_row => Some(Arc::unwrap_or_clone(row).fields),
+        _ => None,
+    })
+}
+
+/// Runs the body of DO.
+pub(crate) async fn run_block(body: &str, host: &mut dyn Nested) -> SqlResult<()> {
+    let program = parse::parse(body, Signature::inline_block(), false, host)?;
+    call(&program, &[], host).await.map(drop)
+}
+
+/// Runs one level of a recursion, on a new stack segment if this one is nearly full.
+fn with_stack<T>(level: impl FnOnce() -> T) -> T {
+    stacker::maybe_grow(256 << 10, 4 << 20, level)
+}

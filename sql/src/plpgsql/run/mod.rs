@@ -1,0 +1,222 @@
+//! The interpreter: one [`Frame`] for each call, which walks the syntax tree.
+//!
+//! ```text
+//! blocks.rs      declarations and exception handlers      loops.rs    all loops
+//! plans.rs       cached plans; expressions                queries.rs  SQL statements, INTO, EXECUTE, CALL
+//! variables.rs   conversion and assignment                parts.rs    assignment to fields and elements
+//! results.rs     RETURN, RETURN NEXT, RETURN QUERY        cursors.rs  OPEN, FETCH, CLOSE
+//! messages.rs    RAISE, ASSERT, GET DIAGNOSTICS           context.rs  CONTEXT lines
+//! ```
+
+mod blocks;
+mod context;
+mod cursors;
+mod loops;
+mod messages;
+mod parts;
+mod plans;
+mod queries;
+mod results;
+mod variables;
+
+pub(super) use plans::PlanCache;
+
+use super::ast::{Action, Branches, Statement, VariableId};
+use super::checks::ExtraCheck;
+use super::names::Scope;
+use super::{Program, with_stack};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::nested::Nested;
+use crate::exec::relational::Kept;
+use context::{Location, StackEntry};
+use datum::{ColumnType, Datum};
+use futures::future::BoxFuture;
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::sync::Arc;
+
+/// A value and its type.
+type Typed = (Datum, ColumnType);
+
+pub(super) struct Frame<'a> {
+    program: &'a Program,
+    host: &'a mut dyn Nested,
+    /// By variable.
+    values: Vec<Datum>,
+    /// Types that neither the declaration nor the value shows: of a CASE operand, and of a NULL in a `record`.
+    assigned_types: BTreeMap<VariableId, ColumnType>,
+    row_count: u64,
+    /// The rows of a set-returning function so far.
+    results: Vec<Datum>,
+    results_memory: Kept,
+    /// The error whose handler is running.
+    caught: Option<SqlError>,
+    loop_cursors: Vec<cursors::LoopCursor>,
+    /// Read from the settings at the first SELECT INTO.
+    too_many_rows: Option<ExtraCheck>,
+    /// `None` while an error is on its way out that already has this frame's CONTEXT line.
+    location: Option<Location>,
+    stack_entry: Arc<StackEntry>,
+}
+
+/// Where control goes after a statement.
+enum Flow {
+    Next,
+    Exit(Scope),
+    Continue(Scope),
+    Return(Option<Typed>),
+}
+
+impl<'a> Frame<'a> {
+    pub fn new(program: &'a Program, mut values: Vec<Datum>, host: &'a mut dyn Nested) -> Self {
+        values[program.found] = Datum::Bool(false);
+        let stack_entry = Arc::new(StackEntry::new(program.signature.title.clone()));
+        host.call_stack().push(stack_entry.clone());
+        Self {
+            program,
+            host,
+            values,
+            assigned_types: BTreeMap::new(),
+            row_count: 0,
+            results: Vec::new(),
+            results_memory: Kept::new(),
+            caught: None,
+            loop_cursors: Vec::new(),
+            too_many_rows: None,
+            location: None,
+            stack_entry,
+        }
+    }
+
+    /// Returns one value for each row of the result.
+    pub async fn run(mut self) -> SqlResult<Vec<Datum>> {
+        let result = match self.block(&self.program.body).await {
+            Ok(Flow::Return(value)) => self.finish(value).await,
+            Ok(Flow::Next | Flow::Exit(_) | Flow::Continue(_)) => self.finish(None).await,
+            Err(error) => Err(error),
+        };
+        result.map_err(|error| self.locate(error))
+    }
+
+    /// The one place where the interpreter recurses, and where every loop checks for cancellation.
+    fn statements(&mut self, statements: &'a [Statement]) -> impl Future<Output = SqlResult<Flow>> {
+        let mut run = self.boxed_statements(statements);
+        poll_fn(move |task| with_stack(|| run.as_mut().poll(task)))
+    }
+
+    fn boxed_statements(&mut self, statements: &'a [Statement]) -> BoxFuture<'_, SqlResult<Flow>> {
+        Box::pin(async move {
+            self.host.eval().charge(expr::work::STEP * (1 + statements.len()))?;
+            let (outer, mut flow) = (self.location, Flow::Next);
+            for statement in statements {
+                self.enter(statement.line, statement.action.activity());
+                flow = self.statement(&statement.action).await?;
+                if !matches!(flow, Flow::Next) {
+                    break;
+                }
+            }
+            self.location = outer;
+            Ok(flow)
+        })
+    }
+
+    /// The futures of slow or rare statements are boxed, which keeps that of a loop's body small.
+    async fn statement(&mut self, action: &'a Action) -> SqlResult<Flow> {
+        match action {
+            Action::Block(block) => return Box::pin(self.block(block)).await,
+            Action::Loop(repeated) => return Box::pin(self.run_loop(repeated)).await,
+            Action::If(branches) => {
+                if let Some(body) = self.choose(branches).await? {
+                    return self.statements(body).await;
+                }
+            }
+            Action::Case { operand, branches } => {
+                if let Some((variable, operand)) = operand {
+                    let (value, ty) = self.evaluate(operand).await?;
+                    self.values[*variable] = value;
+                    self.assigned_types.insert(*variable, ty);
+                }
+                let body = self.choose(branches).await?.ok_or_else(case_not_found)?;
+                return self.statements(body).await;
+            }
+            Action::Exit { level, is_continue, when } => {
+                if let Some(condition) = when
+                    && !self.is_true(condition).await?
+                {
+                    return Ok(Flow::Next);
+                }
+                return Ok(if *is_continue { Flow::Continue(*level) } else { Flow::Exit(*level) });
+            }
+            Action::Return(value) => return Ok(Flow::Return(self.returned(value.as_ref()).await?)),
+            Action::Assign { variable, path, value } if path.is_empty() => {
+                let (value, ty) = self.evaluate(value).await?;
+                self.assign(*variable, value, &ty).await?;
+            }
+            Action::Assign { variable, path, value } => {
+                let value = self.evaluate(value).await?;
+                Box::pin(self.assign_part(*variable, path, value)).await?;
+            }
+            Action::ReturnNext(value) => self.return_next(value.as_ref()).await?,
+            Action::ReturnQuery(query) => Box::pin(self.return_query(query)).await?,
+            Action::Raise(raise) => Box::pin(self.raise(raise)).await?,
+            Action::Reraise => return Err(self.reraise()),
+            Action::Assert { condition, message } => {
+                self.assert(condition, message.as_ref()).await?
+            }
+            Action::Sql { sql, into } => Box::pin(self.sql_statement(sql, into.as_ref())).await?,
+            Action::Perform(sql) => {
+                let count = self.query(sql, usize::MAX).await?.count;
+                self.set_count(count);
+            }
+            Action::Call(sql) | Action::Do(sql) => Box::pin(self.call(sql)).await?,
+            Action::Execute { command, into } => {
+                Box::pin(self.execute(command, into.as_ref())).await?
+            }
+            Action::Diagnostics { is_stacked, items } => {
+                Box::pin(self.diagnostics(*is_stacked, items)).await?
+            }
+            Action::Open { cursor, query, scroll } => {
+                Box::pin(self.open(*cursor, query, *scroll)).await?
+            }
+            Action::OpenBound(call) => Box::pin(self.open_bound(call)).await?,
+            Action::Fetch { cursor, direction, into } => {
+                Box::pin(self.fetch(*cursor, direction, into.as_ref())).await?
+            }
+            Action::Close(cursor) => self.close(*cursor)?,
+            Action::EndTransaction { is_commit, chain } => {
+                self.hold_loop_cursors(true).await?;
+                self.host.end_transaction(*is_commit, *chain).await?;
+            }
+        }
+        Ok(Flow::Next)
+    }
+
+    async fn choose(&mut self, branches: &'a Branches) -> SqlResult<Option<&'a [Statement]>> {
+        for (condition, body) in &branches.conditional {
+            if self.is_true(condition).await? {
+                return Ok(Some(body));
+            }
+        }
+        Ok(branches.otherwise.as_deref())
+    }
+
+    fn set_found(&mut self, found: bool) {
+        self.values[self.program.found] = Datum::Bool(found);
+    }
+
+    /// Sets ROW_COUNT and FOUND.
+    fn set_count(&mut self, count: u64) {
+        self.row_count = count;
+        self.set_found(count > 0);
+    }
+}
+
+impl Drop for Frame<'_> {
+    fn drop(&mut self) {
+        self.host.call_stack().pop();
+    }
+}
+
+fn case_not_found() -> SqlError {
+    SqlError::new("20000", "case not found").with_hint("CASE statement is missing ELSE part.")
+}

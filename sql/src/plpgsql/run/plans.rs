@@ -1,0 +1,153 @@
+//! Plans embedded SQL when it first runs, keeps the plans, and evaluates expressions.
+//!
+//! A `record` variable has the fields of the row that it was last given. A plan that reads one remembers those fields,
+//! and is replaced when they differ. The session replans for all other reasons, such as a changed table.
+
+use super::context::within;
+use super::{Frame, Typed};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::nested::{Executed, NestedPlan};
+use crate::plpgsql::ast::{Sql, SqlKind, VariableId};
+use datum::{Datum, SqlType};
+use expr::RecordShape;
+use parking_lot::Mutex;
+use planner::{VariableType, Variables};
+use std::sync::Arc;
+
+/// By [`Sql::id`].
+pub(in crate::plpgsql) struct PlanCache(Vec<Mutex<Option<Entry>>>);
+
+struct Entry {
+    plan: NestedPlan,
+    /// The types that it assumes for the variables whose types can change.
+    assumed: Vec<(VariableId, VariableType)>,
+}
+
+impl PlanCache {
+    pub fn new(count: usize) -> Self {
+        Self((0..count).map(|_| Mutex::default()).collect())
+    }
+}
+
+impl Frame<'_> {
+    pub(super) async fn evaluate(&mut self, sql: &Sql) -> SqlResult<Typed> {
+        let plan = self.plan(sql).await?;
+        match self.host.try_evaluate(&plan, &self.values) {
+            // PostgreSQL computes constants while it plans, and then names the expression.
+            Some(Err(error)) if plan.0.planned().variables.is_empty() => {
+                Err(within(error, Some(&sql.context)))
+            }
+            Some(value) => value,
+            None => only_value(self.run_plan(sql, &plan, 2).await?),
+        }
+    }
+
+    pub(super) async fn evaluate_as(&mut self, sql: &Sql, ty: SqlType) -> SqlResult<Datum> {
+        let (value, from) = self.evaluate(sql).await?;
+        self.convert(value, &from, &ty.into()).await
+    }
+
+    pub(super) async fn is_true(&mut self, sql: &Sql) -> SqlResult<bool> {
+        Ok(self.evaluate_as(sql, SqlType::Bool).await?.as_bool() == Some(true))
+    }
+
+    /// The value as its type prints it; `None` for NULL.
+    pub(super) async fn evaluate_text(&mut self, sql: &Sql) -> SqlResult<Option<String>> {
+        let (value, ty) = self.evaluate(sql).await?;
+        Ok((!value.is_null()).then(|| expr::cast::output_text(&value, &ty.ty, &self.host.eval())))
+    }
+
+    pub(super) async fn query(&mut self, sql: &Sql, rows_max: usize) -> SqlResult<Executed> {
+        let plan = self.plan(sql).await?;
+        self.run_plan(sql, &plan, rows_max).await
+    }
+
+    pub(super) async fn run_plan(
+        &mut self,
+        sql: &Sql,
+        plan: &NestedPlan,
+        rows_max: usize,
+    ) -> SqlResult<Executed> {
+        // An expression that reads no table has no CONTEXT line of its own.
+        let is_named = sql.kind == SqlKind::Statement || !plan.0.planned().uses.is_empty();
+        let context = is_named.then_some(&sql.context);
+        self.publish(context);
+        self.host
+            .execute(plan, &self.values, rows_max)
+            .await
+            .map_err(|error| within(error, context))
+    }
+
+    pub(super) async fn plan(&mut self, sql: &Sql) -> SqlResult<NestedPlan> {
+        match self.cached_plan(sql) {
+            Some(plan) => Ok(plan),
+            None => Box::pin(self.new_plan(sql)).await,
+        }
+    }
+
+    fn cached_plan(&self, sql: &Sql) -> Option<NestedPlan> {
+        let entry = self.program.plans.0[sql.id].lock();
+        let Entry { plan, assumed } = entry.as_ref()?;
+        let holds = |(variable, assumed): &(VariableId, VariableType)| {
+            let actual = self.current_type(*variable);
+            actual.ty == assumed.ty && actual.fields == assumed.fields
+        };
+        assumed.iter().all(holds).then(|| plan.clone())
+    }
+
+    async fn new_plan(&mut self, sql: &Sql) -> SqlResult<NestedPlan> {
+        let program = self.program;
+        let variables = Variables {
+            types: (0..self.values.len()).map(|variable| self.current_type(variable)).collect(),
+            numbered: program.signature.parameters.len(),
+            names: program.names.in_scope(sql.scope),
+            conflict: program.options.variable_conflict,
+            ..Variables::default()
+        };
+        let plan = self.host.plan(&sql.statement, variables).await;
+        let plan = plan.map_err(|error| within(error, Some(&sql.context)))?;
+        let read = plan.0.planned().variables.iter().copied();
+        let assumed = read
+            .filter(|id| matches!(program.variables[*id].ty.ty, SqlType::Record | SqlType::Unknown))
+            .map(|id| (id, self.current_type(id)))
+            .collect();
+        *program.plans.0[sql.id].lock() = Some(Entry { plan: plan.clone(), assumed });
+        Ok(plan)
+    }
+
+    pub(super) fn current_type(&self, variable: VariableId) -> VariableType {
+        let declared = &self.program.variables[variable].ty;
+        let ty = match self.assigned_types.get(&variable) {
+            Some(assigned) => assigned.clone(),
+            None if declared.ty == SqlType::Unknown => SqlType::Text.into(),
+            None => declared.clone(),
+        };
+        described(&self.values[variable], ty)
+    }
+}
+
+/// A value's type for the binder, with the fields of an anonymous record.
+pub(super) fn described(value: &Datum, ty: datum::ColumnType) -> VariableType {
+    match value {
+        Datum::Record(row) if ty.ty == SqlType::Record => match &row.of {
+            Some(_) => VariableType { ty: value.natural_type().into(), fields: None },
+            None => {
+                let shape = RecordShape { names: row.names.clone(), types: row.types.clone() };
+                VariableType { ty, fields: Some(Arc::new(shape)) }
+            }
+        },
+        _ => ty.into(),
+    }
+}
+
+fn only_value(mut result: Executed) -> SqlResult<Typed> {
+    let columns = result.columns.as_deref().unwrap_or_default();
+    let [column] = columns else {
+        return Err(SqlError::new("42601", format!("query returned {} columns", columns.len())));
+    };
+    if result.rows.len() > 1 {
+        return Err(SqlError::new("21000", "query returned more than one row"));
+    }
+    let value = result.rows.pop().and_then(|mut row| row.pop());
+    Ok((value.unwrap_or_default(), column.ty.clone()))
+}
