@@ -17,7 +17,7 @@ pub const TARGET: Target = Target { name: "literals", check, seeds, dictionary }
 const DIGITS_MAX: u64 = 2_000;
 
 /// Literals by the name of their type, `|` between them.
-const SAMPLES: [(&str, &str); 26] = [
+const SAMPLES: [(&str, &str); 29] = [
     ("bool", "t|off| YES "),
     ("int2", "-32768| +7"),
     ("int4", "2147483647|0"),
@@ -50,6 +50,9 @@ const SAMPLES: [(&str, &str); 26] = [
     ("int4range", "empty|(1,2147483646]|[,\"3\")"),
     ("daterange", "[2024-02-29,infinity]|(\"0044-03-15 BC\",)"),
     ("citext", "Émile"),
+    ("hstore", r#"|a=>1, "é \""=>NULL"#),
+    ("tsvector", r"|a:1A,16383 'it''s' é\ b"),
+    ("tsquery", "|!a:*B <2> ('b c' & é) <-> d"),
     (
         "jsonpath",
         r#"strict $.a[1 to last].**{2} ? (@ > -$x && !(@."\u00e9" like_regex "a" flag "i"))|($ * 2 + 1).abs()"#,
@@ -135,7 +138,10 @@ fn check_text(ty: &ColumnType, value: &Datum, context: &TypeContext) {
     let printed = text::to_string(value, &ty.ty, context);
     let back = text::parse(ty, &printed, context);
     let back = back.unwrap_or_else(|error| panic!("{ty:?} printed as {printed:?}: {error}"));
-    assert_eq!(&back, value, "{ty:?} printed as {printed:?}");
+    // As in PostgreSQL, `a & (b & c)` prints without its parentheses and reads back as another tree.
+    if ty.ty.element_type().as_ref().unwrap_or(&ty.ty) != &SqlType::Tsquery {
+        assert_eq!(&back, value, "{ty:?} printed as {printed:?}");
+    }
     assert_eq!(text::to_string(&back, &ty.ty, context), printed);
 }
 
