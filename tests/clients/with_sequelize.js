@@ -1,7 +1,4 @@
 // Sequelize, over node-postgres.
-//
-// Left out, because Sequelize sends DO or creates a function for them: creating an enum type in sync(),
-// sync({ alter: true }) of an enum column, and findOrCreate().
 
 const assert = require("node:assert/strict");
 const { DataTypes, Op, Sequelize, UniqueConstraintError } = require("sequelize");
@@ -14,6 +11,7 @@ const Author = sequelize.define("author", {
   name: { type: DataTypes.STRING(80), allowNull: false, unique: true },
   active: { type: DataTypes.BOOLEAN, allowNull: false, defaultValue: true },
   born: DataTypes.DATEONLY,
+  genre: DataTypes.ENUM("prose", "verse"),
 });
 const Book = sequelize.define(
   "book",
@@ -34,7 +32,7 @@ const Book = sequelize.define(
 Author.hasMany(Book, { foreignKey: { allowNull: false }, onDelete: "CASCADE" });
 
 async function migrate() {
-  // sync() adds the missing label.
+  // sync() adds the missing label, and creates the authors' enum in a DO block.
   await sequelize.query("CREATE TYPE enum_books_status AS ENUM ('draft', 'archived')");
   await sequelize.sync();
   await schema.addConstraint("books", { type: "check", fields: ["price"], where: { price: { [Op.gte]: 0 } } });
@@ -90,11 +88,23 @@ async function query() {
   assert.equal(await Book.count(), 0);
 }
 
+// findOrCreate() inserts through a temporary function, which catches a unique violation.
+async function findOrCreate() {
+  const options = { where: { name: "Keats" }, defaults: { genre: "verse" } };
+  const [keats, isNew] = await Author.findOrCreate(options);
+  const [again, isNewAgain] = await Author.findOrCreate(options);
+  assert.deepEqual([keats.genre, isNew, again.id, isNewAgain], ["verse", true, keats.id, false]);
+  const clash = Author.findOrCreate({ where: { genre: "prose" }, defaults: { name: "Keats" } });
+  await assert.rejects(clash, (error) => error instanceof UniqueConstraintError && error.fields.name === "Keats");
+}
+
 async function main() {
   await migrate();
   await reflect();
   await query();
+  await findOrCreate();
   await Author.sync({ alter: true });
+  assert.equal((await Author.findOne()).genre, "verse");
   await sequelize.drop({});
   assert.deepEqual(await schema.showAllTables(), []);
 }
