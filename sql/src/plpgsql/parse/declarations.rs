@@ -4,6 +4,7 @@ use super::Parser;
 use super::tokens::syntax;
 use crate::error::{SqlError, SqlResult};
 use crate::plpgsql::ast::{BoundCursor, Declaration, SqlKind, VariableId};
+use catalog::Relation;
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, SqlType};
 use std::sync::Arc;
@@ -132,14 +133,17 @@ impl Parser<'_> {
         }
     }
 
-    /// `name%ROWTYPE`.
+    /// `name%ROWTYPE`. System tables have no row types, so `record` stands in for them.
     fn row_type(&self, name: &[String]) -> SqlResult<ColumnType> {
-        let quoted: Vec<_> = name.iter().map(|part| quote_identifier(part)).collect();
-        let text = quoted.join(".");
-        let relation = self.host.eval().facts.relation_oid(&text);
+        let relation = self.relation(name);
+        if let Some(Relation::Virtual(_)) = relation {
+            return Ok(SqlType::Record.into());
+        }
         relation
-            .and_then(|oid| self.host.catalog().column_type(oid))
-            .or_else(|| self.host.type_named(&text).ok().filter(|ty| ty.ty.composite().is_some()))
+            .and_then(|relation| self.host.catalog().column_type(relation.oid()))
+            .or_else(|| {
+                self.host.type_named(&quoted(name)).ok().filter(|ty| ty.ty.composite().is_some())
+            })
             .ok_or_else(|| catalog::CatalogError::no_relation(&name.join(".")).into())
     }
 
@@ -149,9 +153,22 @@ impl Parser<'_> {
             return Some(self.variables[variable].ty.clone());
         }
         let (column, relation) = name.split_last()?;
+        if let Some(Relation::Virtual(table)) = self.relation(relation) {
+            return Some(table.columns[table.column_index(column)?].ty.clone().into());
+        }
         let row = self.row_type(relation).ok()?;
         let composite = row.ty.composite()?;
         let at = composite.names.iter().position(|own| **own == **column)?;
         Some(composite.fields[at].clone())
     }
+
+    fn relation(&self, name: &[String]) -> Option<Relation<'_>> {
+        let oid = self.host.eval().facts.relation_oid(&quoted(name))?;
+        self.host.catalog().relation_by_oid(oid)
+    }
+}
+
+fn quoted(name: &[String]) -> String {
+    let parts: Vec<_> = name.iter().map(|part| quote_identifier(part)).collect();
+    parts.join(".")
 }

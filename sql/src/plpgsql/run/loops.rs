@@ -57,6 +57,10 @@ impl<'a> Frame<'a> {
             LoopKind::Integers(range) => self.integers(range).await?,
             LoopKind::Rows { targets, query } => {
                 let mut result = self.rows_of(query).await?;
+                if result.columns.is_none() {
+                    let message = "cannot open a statement that returns no rows as cursor";
+                    return Err(SqlError::new("42P11", message));
+                }
                 result.rows.reverse();
                 Iteration::Rows(targets, result)
             }

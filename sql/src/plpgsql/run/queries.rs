@@ -76,19 +76,12 @@ impl Frame<'_> {
 
     /// All rows of the query of FOR or RETURN QUERY.
     pub(super) async fn rows_of(&mut self, query: &Query) -> SqlResult<Executed> {
-        let result = match query {
-            Query::Static(sql) => self.query(sql, usize::MAX).await?,
+        match query {
+            Query::Static(sql) => self.query(sql, usize::MAX).await,
             Query::Dynamic(dynamic) => {
                 let command = self.command(dynamic).await?;
-                self.run_command(&command).await?
+                self.run_command(&command).await
             }
-        };
-        match result.columns {
-            Some(_) => Ok(result),
-            None => Err(SqlError::new(
-                "42P11",
-                "cannot open a statement that returns no rows as cursor",
-            )),
         }
     }
 

@@ -81,7 +81,9 @@ impl Frame<'_> {
             None => std::slice::from_ref(&signature.returns.ty),
         };
         let result = self.rows_of(query).await?;
-        let columns = result.columns.as_deref().unwrap_or_default();
+        let Some(columns) = result.columns.as_deref() else {
+            return Err(SqlError::new("42601", "query does not return tuples"));
+        };
         let types: Vec<_> = columns.iter().map(|column| column.ty.ty.clone()).collect();
         check_types(&types, expected, "structure of query does not match function result type")?;
         self.set_count(result.rows.len() as u64);
