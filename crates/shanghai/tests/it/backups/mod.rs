@@ -2,6 +2,7 @@
 
 mod bank;
 mod jobs;
+mod routines;
 mod s3;
 mod schedule;
 mod statements;
