@@ -10,6 +10,7 @@ import argparse
 import signal
 import sys
 
+import applications
 import calls
 import shop
 import sysbench
@@ -23,6 +24,7 @@ WORKLOADS = {
     "tpch": tpch.run,
     "shop": shop.run,
     "growth": shop.run_growth,
+    "applications": applications.run,
     "calls": calls.run,
 }
 
