@@ -1,4 +1,4 @@
-//! The plans that the optimizer chooses for the queries in `sql/tests/plans`, on the schema in `shop.sql`.
+//! The plans that the optimizer chooses for the queries in `sql/tests/plans`, on the schemas beside them.
 //!
 //! A case is optional `#` comments, a statement, `----`, and its `EXPLAIN (COSTS OFF)` without the
 //! Guarantee line. A blank line separates cases. `make bless` rewrites the plans: read the diff.
@@ -6,11 +6,13 @@
 use crate::harness::Database;
 use std::path::Path;
 
-async fn check(name: &str) {
+const SHOP: &str = include_str!("../plans/shop.sql");
+
+async fn check(name: &str, schema: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/plans").join(name);
     let expected = std::fs::read_to_string(&path).unwrap();
     let mut c = Database::new().connect().await;
-    for script in [include_str!("../plans/shop.sql"), "analyze"] {
+    for script in [schema, "analyze"] {
         let answer = c.run(script).await;
         assert!(!answer.contains("ERROR"), "{answer}");
     }
@@ -36,15 +38,20 @@ async fn check(name: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rewrites_give_the_pinned_plans() {
-    check("rewrites.txt").await;
+    check("rewrites.txt", SHOP).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn conditions_use_the_pinned_indexes() {
-    check("indexes.txt").await;
+    check("indexes.txt", SHOP).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn joins_have_the_pinned_order_and_method() {
-    check("joins.txt").await;
+    check("joins.txt", SHOP).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn searches_use_the_pinned_inverted_indexes() {
+    check("searches.txt", include_str!("../plans/documents.sql")).await;
 }

@@ -7,7 +7,7 @@ use super::read::Best;
 use super::{Environment, Executor, Options};
 use crate::access::terms::FOREIGN;
 use crate::plan::physical::{Estimate, Node, Op, Read, WithQuery};
-use crate::plan::{CteId, Field};
+use crate::plan::{Access, CteId, Field};
 use crate::{PlanError, Result};
 use expr::Expr;
 use std::collections::HashMap;
@@ -38,6 +38,8 @@ pub(super) struct Builder<'a> {
     pub stateful: usize,
     /// Counts the locks alone.
     pub locks: usize,
+    /// The estimated cost of the scans of inverted indexes so far, which threads cannot share.
+    search_cost: f64,
     /// One for each subquery around, the nearest last.
     frames: Vec<Frame>,
     /// Subplans within loops that run only once.
@@ -63,6 +65,7 @@ pub(super) fn build(query: &Query, env: Environment<'_>) -> Result<Arc<Node>> {
         volatile: 0,
         stateful: 0,
         locks: 0,
+        search_cost: 0.0,
         frames: Vec::new(),
         hoisted: Vec::new(),
         positions: vec![0; query.columns.len()],
@@ -227,13 +230,17 @@ impl Builder<'_> {
         // Volatile functions are called, and rows are locked, in one order.
         executor != Executor::Row
             && (self.volatile, self.locks) == (0, 0)
-            && parallel_cost.is_some_and(|cost| input.total >= cost as f64)
+            && parallel_cost
+                .is_some_and(|cost| (input.total - self.search_cost).max(0.0) >= cost as f64)
     }
 
     /// `left`: the layout of a lookup join's left rows.
     pub fn read(&mut self, scan: &Scan, best: Best, left: &[Col]) -> Built {
         let mut filter = best.filter(scan);
         let mut access = best.path.access;
+        if matches!(access, Access::Inverted(_)) {
+            self.search_cost += best.estimate.total;
+        }
         let mut keys = access.exprs_mut();
         keys.iter_mut().for_each(|key| key.map_columns(&|col| col - FOREIGN));
         self.place(keys, left);

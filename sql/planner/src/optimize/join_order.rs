@@ -16,6 +16,7 @@ use super::logical::{Col, Joins, Logical, Scan, reads};
 use super::read;
 use crate::Result;
 use crate::access::terms::key_column;
+use crate::plan::Access;
 use crate::plan::physical::{Estimate, Join, JoinMethod, JoinType, Node, Op};
 use expr::work::STEP;
 use expr::{Comparison, Expr};
@@ -124,7 +125,7 @@ impl Builder<'_> {
         };
         for (at, method) in &best.steps {
             let due = search.due(state.set, *at);
-            let on = search.exprs(&due.on);
+            let mut on = search.exprs(&due.on);
             let right = match (&search.inputs[*at].source, method) {
                 (Source::Plan(built), _) => built.clone(),
                 (Source::Table(scan), JoinMethod::Lookup) => {
@@ -133,6 +134,13 @@ impl Builder<'_> {
                         ..read::Request::new(scan, Wanted::default())
                     };
                     let best = read::best(&self.estimator, &request);
+                    // Without conditions the join looks up one left row at a time, and a search finds only its partners.
+                    let mut joined = scan.conjuncts.len()..scan.conjuncts.len() + on.len();
+                    if matches!(best.path.access, Access::Inverted(_))
+                        && joined.all(|at| best.path.guaranteed.contains(&at))
+                    {
+                        on.clear();
+                    }
                     self.read(scan, best, &plan.layout)
                 }
                 (Source::Table(_), _) => {
