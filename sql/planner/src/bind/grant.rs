@@ -50,9 +50,18 @@ impl<'a> Binder<'a> {
             GrantOn::Relations(names) => self.table_targets(&self.relations(names)?, items)?,
             GrantOn::Routines(routines) => {
                 let wanted = of_whole_objects(items, SecurableKind::Function)?;
-                let target =
-                    |own| Ok((Securable::Routine(self.existing_routine(own)?.oid), wanted));
-                routines.iter().map(target).collect::<Result<_>>()?
+                let mut targets = Vec::new();
+                for own in routines {
+                    if !stmt.revoke && self.is_built_in(own) {
+                        self.ignore(
+                            format_args!("GRANT on {}", own.name),
+                            "the privileges on built-in functions are fixed",
+                        );
+                    } else {
+                        targets.push((Securable::Routine(self.existing_routine(own)?.oid), wanted));
+                    }
+                }
+                targets
             }
             GrantOn::AllRoutinesInSchema(class, schemas) => {
                 let wanted = of_whole_objects(items, SecurableKind::Function)?;

@@ -88,6 +88,7 @@ impl Binder<'_> {
             ..NewTable::default()
         };
         let mut row: Vec<NamedType> = Vec::new();
+        let mut with_options = std::collections::HashSet::new();
         let mut partition_of = None;
         if let Some((parent, bound)) = &stmt.partition_of {
             let parent = self.target(parent)?;
@@ -108,6 +109,12 @@ impl Binder<'_> {
                     if clause.no_inherit && stmt.partition_by.is_some() =>
                 {
                     return Err(no_inherit_on_partitioned(&table.name));
+                }
+                TableElement::ColumnOptions(name, _)
+                    if !with_options.insert(name.name.as_str()) =>
+                {
+                    let message = format!("column \"{}\" specified more than once", name.name);
+                    return Err(PlanError::new("42701", message));
                 }
                 TableElement::Constraint(_) | TableElement::ColumnOptions(..) => {}
             }

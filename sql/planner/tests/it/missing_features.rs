@@ -32,7 +32,7 @@ fn missing_features_are_named() {
             "create table x (a int references t on delete set null (a))",
             "a column list in ON DELETE SET",
         ),
-        ("grant execute on function abs(int) to public", "changing the built-in function abs"),
+        ("revoke execute on function abs(int) from public", "changing the built-in function abs"),
         (
             "insert into t values (1) on conflict (id int4_ops) do nothing",
             "an operator class in ON CONFLICT",

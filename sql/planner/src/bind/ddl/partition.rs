@@ -88,11 +88,14 @@ impl Binder<'_> {
                 format!("table \"{}\" is not partitioned", parent.name),
             ));
         };
-        let fits = matches!(
-            (bound, key.strategy),
-            (PartitionBound::List(_), PartitionStrategy::List)
-                | (PartitionBound::Range { .. }, PartitionStrategy::Range)
-        );
+        let fits = match (bound, key.strategy) {
+            (PartitionBound::Range { from, to }, PartitionStrategy::Range) => {
+                from.len() == key.parts.len() && to.len() == key.parts.len()
+            }
+            (bound, strategy) => {
+                matches!(bound, PartitionBound::List(_)) && strategy == PartitionStrategy::List
+            }
+        };
         bound.try_map(|at, value| match key.parts.get(at).filter(|_| fits) {
             Some(part) => self.bound_value(value, part, parent),
             // The catalog refuses a bound of the wrong kind or length.

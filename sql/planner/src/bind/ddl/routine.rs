@@ -47,16 +47,19 @@ impl<'a> Binder<'a> {
         &self,
         wanted: &RoutineRef,
     ) -> Result<&'a RoutineDescriptor> {
-        self.find_routine(wanted).map_err(|error| {
-            let is_built_in = error.sqlstate == "42883"
-                && expr::Resolver::exists(wanted.name.name())
-                && self.routines_named(&wanted.name).is_ok_and(|found| found.is_empty());
-            if is_built_in {
-                PlanError::unsupported(format!("changing the built-in function {}", wanted.name))
-            } else {
-                error
-            }
-        })
+        if self.is_built_in(wanted) {
+            return Err(PlanError::unsupported(format!(
+                "changing the built-in function {}",
+                wanted.name
+            )));
+        }
+        self.find_routine(wanted)
+    }
+
+    /// Whether only built-in functions have the name.
+    pub(in crate::bind) fn is_built_in(&self, wanted: &RoutineRef) -> bool {
+        expr::Resolver::exists(wanted.name.name())
+            && self.routines_named(&wanted.name).is_ok_and(|found| found.is_empty())
     }
 
     /// The overloads that the search path shows.

@@ -7,6 +7,7 @@ use crate::bind::deparse::Tree;
 use crate::bind::instead::view_as_table;
 use crate::bind::scope::{Clause, Scope};
 use crate::error::{PlanError, Result};
+use crate::parse::lexer::{Tok, tokenize};
 use crate::plan::{CommentTarget, DdlPlan, Planned, TriggerChange};
 use catalog::routine::FunctionRef;
 use catalog::trigger::{
@@ -155,8 +156,19 @@ impl Binder<'_> {
             let message = format!("{trigger} trigger's WHEN condition cannot reference {values}");
             return Err(self.error("42P17", message, text.pos));
         }
-        self.stored_text(Tree::TriggerCondition(&text.expr), &notes, text)
+        let sql = self.stored_text(Tree::TriggerCondition(&text.expr), &notes, text)?;
+        if clauses.timing == TriggerTiming::Before && reads_new_tableoid(&sql)? {
+            let message = "BEFORE trigger's WHEN condition cannot reference NEW system columns";
+            return Err(self.error("0A000", message, text.pos));
+        }
+        Ok(sql)
     }
+}
+
+/// The bound condition cannot tell, because `tableoid` becomes a constant.
+fn reads_new_tableoid(sql: &str) -> Result<bool> {
+    let wanted = [Tok::Word("new".to_owned()), Tok::Dot, Tok::Word("tableoid".to_owned())];
+    Ok(tokenize(sql)?.windows(3).any(|name| name.iter().map(|own| &own.tok).eq(&wanted)))
 }
 
 impl NameOnTable {
