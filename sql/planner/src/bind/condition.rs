@@ -6,7 +6,7 @@ use super::from::{filter, table_fields};
 use super::scope::{Clause, Level, Scope};
 use super::select::strip;
 use super::subquery::PendingSubquery;
-use crate::error::{PlanError, Result};
+use crate::error::Result;
 use crate::optimize::Plans;
 use crate::optimize::barrier::{is_leakproof, only_if};
 use crate::plan::{Field, Rel, RelNode, RowCheck, Subqueries};
@@ -82,9 +82,6 @@ impl Binder<'_> {
     }
 
     /// Plans the subqueries of `exprs`, which the writer evaluates on a row with these `fields`.
-    ///
-    /// # Errors
-    /// 0A000 if one reads a WITH query of the statement, other than one that writes.
     pub(super) fn row_subqueries(
         &mut self,
         fields: Vec<Field>,
@@ -97,20 +94,7 @@ impl Binder<'_> {
         let start = fields.len();
         let input =
             Rel::new(RelNode::CteRef { id: Subqueries::INPUT, name: "row".to_owned() }, fields);
-        let mut rel = self.with_subqueries(input, pending, exprs)?;
-        let is_streamed = |id| {
-            self.ctes.iter().any(|cte| cte.id == id)
-                && self.writes.iter().all(|(own, _)| *own != id)
-        };
-        let mut reads_with = false;
-        rel.walk_mut(0, &mut |node, _| {
-            reads_with |= matches!(node.node, RelNode::CteRef { id, .. } if is_streamed(id))
-        });
-        if reads_with {
-            return Err(PlanError::unsupported(
-                "reading the statement's WITH query in RETURNING or ON CONFLICT",
-            ));
-        }
+        let rel = self.with_subqueries(input, pending, exprs)?;
         Ok(Some(Arc::new(Subqueries {
             start,
             rel: crate::access::simplify(rel),
@@ -118,7 +102,7 @@ impl Binder<'_> {
         })))
     }
 
-    fn with_subqueries(
+    pub(super) fn with_subqueries(
         &mut self,
         rel: Rel,
         subqueries: Vec<PendingSubquery>,

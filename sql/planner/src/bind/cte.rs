@@ -2,10 +2,15 @@
 //! kept is put in place of its reference afterwards.
 
 use super::Binder;
+use super::update::keep_partners_if_volatile;
 use crate::ast::{CteBody, CteDef, Ident, Query, SetExpr, With};
 use crate::error::{PlanError, Result};
-use crate::plan::{ApplyKind, Cte, CteId, Field, Rel, RelNode, SetOperator};
+use crate::plan::{
+    ApplyKind, ConflictAction, Cte, CteId, Field, OnConflict, Rel, RelNode, Returning, SetOperator,
+    WriteOp,
+};
 use expr::Expr;
+use std::sync::Arc;
 
 #[derive(Clone, Debug)]
 pub(crate) struct CteBinding {
@@ -28,11 +33,13 @@ impl CteBinding {
 pub(crate) struct OpenWith {
     first: usize,
     ctes: Vec<(Cte, Option<bool>)>,
+    /// Volatile queries that run within a part that writes. No other part may read them.
+    moved: Vec<CteId>,
 }
 
 impl Binder<'_> {
     pub(crate) fn open_with(&mut self, with: &With) -> Result<OpenWith> {
-        let mut open = OpenWith { first: self.ctes.len(), ctes: Vec::new() };
+        let mut open = OpenWith { first: self.ctes.len(), ctes: Vec::new(), moved: Vec::new() };
         for (i, cte) in with.ctes.iter().enumerate() {
             if with.ctes[..i].iter().any(|other| other.name.name == cte.name.name) {
                 let message =
@@ -85,15 +92,27 @@ impl Binder<'_> {
         if let Some(rel) = write.op.rel_mut() {
             // Each part that writes runs by itself, and reads the queries before it in their place.
             for (cte, _) in open.ctes.iter_mut().rev() {
-                if count(rel, cte.id) > 0 {
-                    if is_volatile(&mut cte.rel) {
-                        let what = "a volatile query in WITH that is read by a part that writes";
-                        return Err(PlanError::unsupported(what).at(self.at(def.name.pos)));
-                    }
+                if !is_volatile(&mut cte.rel) {
                     self.inline(rel, cte, true)?;
+                } else if count(rel, cte.id) > 0 {
+                    if open.moved.contains(&cte.id) {
+                        return Err(shared_volatile().at(self.at(def.name.pos)));
+                    }
+                    open.moved.push(cte.id);
+                    let body = Box::new(std::mem::replace(rel, super::one_row()));
+                    let fields = body.fields.clone();
+                    *rel = Rel::new(RelNode::With { ctes: vec![cte.clone()], body }, fields);
                 }
             }
         }
+        let mut on_conflict = None;
+        match &mut write.op {
+            WriteOp::Insert(insert) => on_conflict = insert.on_conflict.as_mut(),
+            WriteOp::Update(update) => keep_partners_if_volatile(&mut update.source),
+            WriteOp::Delete(delete) => keep_partners_if_volatile(&mut delete.source),
+            WriteOp::Merge(_) => {}
+        }
+        self.copy_into_clauses(open, write.returning.as_mut(), on_conflict)?;
         let id = self.fresh_cte();
         let mut fields = match &write.returning {
             Some(returning) => returning.fields.clone(),
@@ -103,6 +122,34 @@ impl Binder<'_> {
         self.writes.push((id, write));
         let name = def.name.name.clone();
         self.ctes.push(CteBinding { name, id, fields: Some(fields), references: 0, defined: true });
+        Ok(())
+    }
+
+    /// The subqueries of RETURNING and ON CONFLICT run by themselves, so they get copies of the queries that they read.
+    pub(super) fn copy_into_clauses(
+        &self,
+        open: &mut OpenWith,
+        returning: Option<&mut Returning>,
+        on_conflict: Option<&mut OnConflict>,
+    ) -> Result<()> {
+        let of_conflict = on_conflict.and_then(|clause| match &mut clause.action {
+            ConflictAction::Update { subqueries, .. } => subqueries.as_mut(),
+            ConflictAction::Nothing => None,
+        });
+        for subqueries in
+            returning.and_then(|own| own.subqueries.as_mut()).into_iter().chain(of_conflict)
+        {
+            let rel =
+                &mut Arc::get_mut(subqueries).expect("a plan is not shared while it is bound").rel;
+            for (cte, _) in open.ctes.iter_mut().rev() {
+                if count(rel, cte.id) > 0 && (is_volatile(&mut cte.rel) || cte.rel.locks_rows()) {
+                    return Err(PlanError::unsupported(
+                        "reading a volatile or locking WITH query in RETURNING or ON CONFLICT",
+                    ));
+                }
+                self.inline(rel, cte, true)?;
+            }
+        }
         Ok(())
     }
 
@@ -215,6 +262,9 @@ impl Binder<'_> {
             if references == 0 {
                 continue;
             }
+            if open.moved.contains(&cte.id) {
+                return Err(shared_volatile());
+            }
             let inline = match materialized {
                 Some(true) => false,
                 Some(false) => true,
@@ -255,6 +305,12 @@ impl Binder<'_> {
         crate::limits::check_plan_depth(rel.depth())?;
         Ok(self.resolver.ctx.charge(rel.size())?)
     }
+}
+
+fn shared_volatile() -> PlanError {
+    PlanError::unsupported(
+        "a volatile query in WITH that is read by a part that writes and by another part",
+    )
 }
 
 /// Whether the text of a query may refer to the name: decides what is recursive at all.

@@ -58,7 +58,7 @@ impl Binder<'_> {
             false => Scope::default(),
         };
         let on_conflict = insert.on_conflict.as_ref();
-        let on_conflict =
+        let mut on_conflict =
             on_conflict.map(|c| self.on_conflict(insert, c, &target, scope.clone())).transpose()?;
         let table = &target.table;
         if !target.is_view() && target.instead.is_none() && !insert.returning.is_empty() {
@@ -68,9 +68,10 @@ impl Binder<'_> {
             }
         }
         let extras = ["xmax", "tableoid"].map(|name| Field::new(name, SqlType::Oid.into()));
-        let (returning, returns_columns) =
+        let (mut returning, returns_columns) =
             self.returning(&insert.returning, scope, table, &extras)?;
-        if let Some(open) = open {
+        if let Some(mut open) = open {
+            self.copy_into_clauses(&mut open, returning.as_mut(), on_conflict.as_mut())?;
             source = match source {
                 InsertSource::Query { rel, plans, project } => {
                     let rel = Box::new(self.close_with(open, *rel)?);
@@ -126,7 +127,8 @@ impl Binder<'_> {
             return Ok(InsertSource::Values(vec![self.new_row(new, Vec::new())?]));
         };
         let Some(rows) = plain_values(query) else { return self.insert_query(query, new) };
-        self.push_level(Scope::default(), Clause::InsertValues);
+        let clause = if rows.len() == 1 { Clause::InsertRow } else { Clause::InsertValues };
+        self.push_level(Scope::default(), clause);
         let mut width = None;
         let bound: Result<Vec<_>> = rows
             .iter()
@@ -144,6 +146,9 @@ impl Binder<'_> {
             })
             .collect();
         let level = self.pop_level();
+        if !level.sets.is_empty() {
+            return self.row_with_sets(bound?.concat(), level);
+        }
         match level.subqueries.is_empty() {
             true => Ok(InsertSource::Values(bound?)),
             false => self.rows_with_subqueries(bound?, level),
@@ -183,7 +188,7 @@ impl Binder<'_> {
     }
 
     /// A list of VALUES with `x.*` expanded.
-    fn given_row<'s>(&mut self, list: &'s [Ast]) -> Result<Vec<Given<'s>>> {
+    pub(super) fn given_row<'s>(&mut self, list: &'s [Ast]) -> Result<Vec<Given<'s>>> {
         let mut values = Vec::with_capacity(list.len());
         for ast in list {
             match self.expand_star(ast)? {
@@ -281,6 +286,20 @@ impl Binder<'_> {
             return Err(self.error("42601", message, unused.name.pos));
         }
         Ok(())
+    }
+
+    /// One row of VALUES that calls set-returning functions, and so stands for any number of rows.
+    fn row_with_sets(
+        &mut self,
+        mut row: Vec<Expr>,
+        level: super::scope::Level,
+    ) -> Result<InsertSource> {
+        let mut sets = level.sets;
+        let mut exprs: Vec<&mut Expr> =
+            row.iter_mut().chain(sets.iter_mut().flat_map(|set| &mut set.args)).collect();
+        let input = self.with_subqueries(super::from::one_row(), level.subqueries, &mut exprs)?;
+        let rel = Box::new(super::select::project_set(input, sets, &mut row));
+        Ok(InsertSource::Query { rel, plans: Plans::default(), project: row })
     }
 
     /// VALUES whose expressions hold subqueries: rows come from the relational engine.

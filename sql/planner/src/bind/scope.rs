@@ -181,6 +181,8 @@ pub(crate) enum Clause {
     From,
     Values,
     InsertValues,
+    /// The only row of an INSERT.
+    InsertRow,
     UpdateSet,
     MergeWhen,
     Returning,
@@ -211,7 +213,7 @@ impl Clause {
     }
 
     pub(crate) fn allows_sets(self) -> bool {
-        matches!(self, Clause::Select | Clause::OrderBy)
+        matches!(self, Clause::InsertRow | Clause::Select | Clause::OrderBy)
     }
 
     pub(crate) fn name(self) -> &'static str {
@@ -224,7 +226,7 @@ impl Clause {
             Clause::OrderBy => "ORDER BY",
             Clause::Limit => "LIMIT",
             Clause::From => "functions in FROM",
-            Clause::Values | Clause::InsertValues => "VALUES",
+            Clause::Values | Clause::InsertValues | Clause::InsertRow => "VALUES",
             Clause::UpdateSet => "UPDATE",
             Clause::MergeWhen => "MERGE WHEN conditions",
             Clause::Returning => "RETURNING",

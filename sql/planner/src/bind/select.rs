@@ -559,7 +559,7 @@ fn refuse_placeholders(exprs: &[Expr]) -> Result<()> {
 }
 
 /// Set-returning calls: all input columns stay, then one column per call.
-fn project_set(input: Rel, sets: Vec<SetCall>, exprs: &mut [Expr]) -> Rel {
+pub(super) fn project_set(input: Rel, sets: Vec<SetCall>, exprs: &mut [Expr]) -> Rel {
     let start = input.width();
     let mut fields = input.fields.clone();
     let mut items: Vec<ProjectItem> = fields

@@ -235,6 +235,10 @@ impl Binder<'_> {
         let mut indexes =
             table.secondary_indexes().filter(|i| i.state == IndexState::Public && i.is_ordered());
         leads(table.row_key_ordinals())
+            || table
+                .partition_key_parts()
+                .iter()
+                .any(|part| part.columns().contains(&table.columns[ordinal].id))
             || indexes.any(|i| i.predicate.is_none() && leads(table.index_ordinals(i)))
     }
 

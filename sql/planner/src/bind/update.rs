@@ -70,8 +70,8 @@ impl Binder<'_> {
             set: &update.set,
             returning: &update.returning,
         };
-        let Found { mut source, set, returning, policies } = self.found(&target, &clauses)?;
-        self.close_target_with(open, &mut source)?;
+        let Found { mut source, set, mut returning, policies } = self.found(&target, &clauses)?;
+        self.close_target_with(open, &mut source, returning.as_mut())?;
         let assigned: Vec<usize> = set.iter().map(|(o, _)| *o).collect();
         self.close_target(&target)?;
         let changes_key = self.assigns_key(&table, &assigned);
@@ -106,8 +106,8 @@ impl Binder<'_> {
             set: &[],
             returning: &delete.returning,
         };
-        let Found { mut source, returning, policies, .. } = self.found(&target, &clauses)?;
-        self.close_target_with(open, &mut source)?;
+        let Found { mut source, mut returning, policies, .. } = self.found(&target, &clauses)?;
+        self.close_target_with(open, &mut source, returning.as_mut())?;
         self.close_target(&target)?;
         Ok(WritePlan {
             op: WriteOp::Delete(DeleteOp { source }),
@@ -125,8 +125,10 @@ impl Binder<'_> {
         &mut self,
         open: Option<super::cte::OpenWith>,
         source: &mut TargetSource,
+        returning: Option<&mut Returning>,
     ) -> Result<()> {
-        if let Some(open) = open {
+        if let Some(mut open) = open {
+            self.copy_into_clauses(&mut open, returning, None)?;
             let rel = match source {
                 TargetSource::Rel { rel, .. } => &mut **rel,
                 TargetSource::Keys { .. } | TargetSource::CurrentOf(_) => &mut one_row(),
@@ -134,12 +136,7 @@ impl Binder<'_> {
             let body = std::mem::replace(rel, one_row());
             *rel = self.close_with(open, body)?;
         }
-        // Asked twice, they may answer others: all partners are kept from the first time.
-        if let TargetSource::Rel { rel, target, .. } = source
-            && (is_volatile(rel) || rel.locks_rows())
-        {
-            *target = None;
-        }
+        keep_partners_if_volatile(source);
         Ok(())
     }
 
@@ -382,8 +379,9 @@ impl Binder<'_> {
         let (value, columns) = (&assignment.value, assignment.columns.len());
         match &value.kind {
             ExprKind::Row(fields) if assignment.multiple => {
-                self.check_assigned(fields.len(), columns, value.pos)?;
-                Ok(fields.iter().map(Given::Written).collect())
+                let values = self.given_row(fields)?;
+                self.check_assigned(values.len(), columns, value.pos)?;
+                Ok(values)
             }
             ExprKind::Scalar(query) if assignment.multiple => {
                 let row = self.row_query(query, columns, value.pos)?;
@@ -418,6 +416,15 @@ impl Binder<'_> {
                 Err(self.error("42601", "number of columns does not match number of values", pos))
             }
         }
+    }
+}
+
+/// A volatile or locking query may give other rows when it runs again, so the writer keeps all from the first run.
+pub(super) fn keep_partners_if_volatile(source: &mut TargetSource) {
+    if let TargetSource::Rel { rel, target, .. } = source
+        && (is_volatile(rel) || rel.locks_rows())
+    {
+        *target = None;
     }
 }
 

@@ -8,7 +8,7 @@ use super::logical::{Apply, Col, Columns, Joins, Logical, Member, Query, Scan, T
 use crate::access::terms::{encode_alike, key_column};
 use crate::plan::ApplyKind;
 use crate::plan::physical::JoinType;
-use catalog::IndexState;
+use catalog::{IndexState, RowKey};
 use expr::{Comparison, Expr, Volatility};
 
 pub(super) fn prune(query: &mut Query) {
@@ -53,8 +53,11 @@ impl Pruner<'_> {
         let used = &self.used;
         match node {
             Logical::Scan(scan) => {
-                scan.output =
-                    (0..scan.cols.len()).filter(|at| used[scan.cols.start + at]).collect();
+                // A partition with a primary key has no row id: the node above it fills that column.
+                let table = &self.columns.tables[scan.table];
+                let has_row_id = table.is_partitioned() || table.row_key() == RowKey::Hidden;
+                let width = if has_row_id { scan.cols.len() } else { table.columns.len() };
+                scan.output = (0..width).filter(|at| used[scan.cols.start + at]).collect();
                 let conjuncts: Vec<Expr> =
                     scan.conjuncts.iter().filter(|c| varies(c)).cloned().collect();
                 if !conjuncts.is_empty() {

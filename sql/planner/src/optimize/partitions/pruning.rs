@@ -159,7 +159,9 @@ impl Level<'_> {
         }
         let (low, high) = match fit(value, key, self.eval)? {
             Fit::Exact(value) => return Some(vec![Term { part, op, value }]),
-            Fit::Between(below, above) => (above, below),
+            Fit::Between(below, above) => {
+                (above.clone().or_else(|| below.clone()), below.or(above))
+            }
             Fit::Around(low, high) => (Some(low), Some(high)),
         };
         let low =
