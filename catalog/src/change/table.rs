@@ -63,9 +63,7 @@ impl CatalogChange {
                 return Err(CatalogError::new("42701", what));
             }
         }
-        for column in new.columns {
-            self.append_column(oid, column)?;
-        }
+        self.append_columns(oid, new.columns)?;
         if let Some(key) = &new.partition_key {
             self.set_partition_key(oid, key)?;
         }
@@ -98,6 +96,23 @@ impl CatalogChange {
         self.validate_default_partition(oid)?;
         self.check_options(&self.edit_table(oid)?)?;
         Ok(oid)
+    }
+
+    /// For a new table, in which a generated column may use columns that follow it.
+    fn append_columns(&mut self, table: Oid, columns: Vec<NewColumn>) -> Result<()> {
+        let mut generated = Vec::new();
+        for mut column in columns {
+            generated.push(column.generated.take());
+            self.append_column(table, column)?;
+        }
+        let mut edited = self.edit_table(table)?;
+        for (at, own) in generated.into_iter().enumerate() {
+            let Some((sql, names)) = own else { continue };
+            let uses = column_ids(&edited, &names)?;
+            edited.columns[at].generated = Some(Generated { sql, uses });
+        }
+        self.put_table(edited);
+        Ok(())
     }
 
     /// Adds a column at the end, with the sequence that SERIAL or IDENTITY asks for.
