@@ -8,7 +8,6 @@ use super::nested::TriggerCall;
 use super::oltp;
 use super::outcome::Row;
 use crate::error::SqlResult;
-use async_trait::async_trait;
 use datum::Datum;
 use expr::{BoundFunction, BoundRoutine, EvalContext, Expr};
 use futures::future::BoxFuture;
@@ -19,12 +18,15 @@ use std::sync::Arc;
 const STACK_BYTES_MIN: usize = 1 << 20;
 
 /// Where an expression is evaluated: in a statement, or in the body of a routine.
-#[async_trait]
 pub(crate) trait Caller: Send {
     /// The value of an expression that has no call of a routine among its nodes.
     fn value(&mut self, expr: &Expr) -> SqlResult<Datum>;
 
-    async fn call(&mut self, routine: &Arc<BoundRoutine>, args: &[Datum]) -> SqlResult<Vec<Datum>>;
+    fn call<'a>(
+        &'a mut self,
+        routine: &'a Arc<BoundRoutine>,
+        args: &'a [Datum],
+    ) -> BoxFuture<'a, SqlResult<Vec<Datum>>>;
 }
 
 impl ExecContext {
@@ -185,13 +187,16 @@ struct InStatement<'a> {
     ctx: &'a ExecContext,
 }
 
-#[async_trait]
 impl Caller for InStatement<'_> {
     fn value(&mut self, expr: &Expr) -> SqlResult<Datum> {
         Ok(expr.eval(self.row, self.eval)?)
     }
 
-    async fn call(&mut self, routine: &Arc<BoundRoutine>, args: &[Datum]) -> SqlResult<Vec<Datum>> {
-        self.ctx.host.call_function(routine, args).await
+    fn call<'a>(
+        &'a mut self,
+        routine: &'a Arc<BoundRoutine>,
+        args: &'a [Datum],
+    ) -> BoxFuture<'a, SqlResult<Vec<Datum>>> {
+        Box::pin(async move { self.ctx.host.call_function(routine, args).await })
     }
 }

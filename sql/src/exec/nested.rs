@@ -10,10 +10,10 @@
 use super::outcome::{ColumnDesc, Row};
 use super::relational::Kept;
 use crate::error::{Notice, SqlResult};
-use async_trait::async_trait;
 use catalog::{Catalog, Oid};
 use datum::{ColumnType, Datum};
 use expr::EvalContext;
+use futures::future::BoxFuture;
 use planner::{FetchPlan, Planned, Variables};
 use std::any::Any;
 use std::sync::Arc;
@@ -41,29 +41,31 @@ pub(crate) struct Executed {
 }
 
 /// The session as the body of a routine sees it.
-#[async_trait]
+///
+/// It does without `async_trait`, whose lifetime bounds make the compiler check all of the session's futures again for
+/// each method. That takes minutes.
 pub(crate) trait Nested: Send {
     /// Parses text that may be long.
     fn parse(&self, sql: &str) -> SqlResult<Vec<planner::Statement>>;
 
     /// Plans a statement that may name `variables`, and the transition tables of the running trigger.
-    async fn plan(
-        &mut self,
-        statement: &planner::Statement,
+    fn plan<'a>(
+        &'a mut self,
+        statement: &'a planner::Statement,
         variables: Variables,
-    ) -> SqlResult<NestedPlan>;
+    ) -> BoxFuture<'a, SqlResult<NestedPlan>>;
 
     /// Runs a statement with one value for each variable. A query stops after `rows_max` rows; a write runs to its
     /// end. `SELECT` of expressions alone takes no snapshot.
     ///
     /// # Errors
     /// The statement's. The transaction can go on only after [`rollback_subtransaction`](Self::rollback_subtransaction).
-    async fn execute(
-        &mut self,
-        plan: &NestedPlan,
-        values: &[Datum],
+    fn execute<'a>(
+        &'a mut self,
+        plan: &'a NestedPlan,
+        values: &'a [Datum],
         rows_max: usize,
-    ) -> SqlResult<Executed>;
+    ) -> BoxFuture<'a, SqlResult<Executed>>;
 
     /// The value and type of a `SELECT` of one expression that reads no table and calls no routine. `None`: use
     /// [`execute`](Self::execute).
@@ -74,25 +76,25 @@ pub(crate) trait Nested: Send {
     ) -> Option<SqlResult<(Datum, ColumnType)>>;
 
     /// Converts by an assignment cast, or else through text. Applies the type modifier and the constraints of domains.
-    async fn convert(
-        &mut self,
+    fn convert<'a>(
+        &'a mut self,
         value: Datum,
-        from: &ColumnType,
-        to: &ColumnType,
-    ) -> SqlResult<Datum>;
+        from: &'a ColumnType,
+        to: &'a ColumnType,
+    ) -> BoxFuture<'a, SqlResult<Datum>>;
 
     /// The type that `text` names, as a cast reads it.
     fn type_named(&self, text: &str) -> SqlResult<ColumnType>;
 
     /// Runs a DECLARE CURSOR, under `name` instead of its own. Without one, the session chooses a name and returns it.
-    async fn open_cursor(
-        &mut self,
-        name: Option<&str>,
-        declare: &NestedPlan,
-        values: &[Datum],
-    ) -> SqlResult<String>;
+    fn open_cursor<'a>(
+        &'a mut self,
+        name: Option<&'a str>,
+        declare: &'a NestedPlan,
+        values: &'a [Datum],
+    ) -> BoxFuture<'a, SqlResult<String>>;
 
-    async fn fetch(&mut self, fetch: &FetchPlan) -> SqlResult<Executed>;
+    fn fetch<'a>(&'a mut self, fetch: &'a FetchPlan) -> BoxFuture<'a, SqlResult<Executed>>;
 
     fn close_cursor(&mut self, name: &str) -> SqlResult<()>;
 
@@ -102,16 +104,16 @@ pub(crate) trait Nested: Send {
     fn release_subtransaction(&mut self);
 
     /// Ends the innermost subtransaction, and undoes its effects.
-    async fn rollback_subtransaction(&mut self) -> SqlResult<()>;
+    fn rollback_subtransaction(&mut self) -> BoxFuture<'_, SqlResult<()>>;
 
     /// COMMIT or ROLLBACK in a procedure or in DO. The next transaction begins at once.
     ///
     /// # Errors
     /// 2D000 where the transaction is not the routine's to end.
-    async fn end_transaction(&mut self, commits: bool, chain: bool) -> SqlResult<()>;
+    fn end_transaction(&mut self, commits: bool, chain: bool) -> BoxFuture<'_, SqlResult<()>>;
 
     /// Sends a notice while the statement runs.
-    async fn notice(&mut self, notice: Notice) -> SqlResult<()>;
+    fn notice(&mut self, notice: Notice) -> BoxFuture<'_, SqlResult<()>>;
 
     /// For casts, output functions, settings, and `charge` in loops.
     fn eval(&self) -> EvalContext<'_>;

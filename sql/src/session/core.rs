@@ -43,8 +43,8 @@ pub struct SessionCore {
     notices_sent: AtomicU64,
     /// Counts the waiting notices of routines.
     notices_kept: Kept,
-    /// The session, while its statement may call routines.
-    pub(super) lent: Mutex<Option<Box<super::Session>>>,
+    /// The `Session`, while its statement may call routines.
+    pub(super) lent: Mutex<Option<Box<dyn std::any::Any + Send>>>,
     /// How many triggers are running within each other.
     pub(crate) trigger_depth: AtomicU32,
     /// Counts the statements of routines that may have written.

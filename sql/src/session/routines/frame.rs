@@ -42,6 +42,7 @@ pub(super) enum Origin<'a> {
 pub(super) struct Frame {
     pub is_read_only: bool,
     pub may_end_transaction: bool,
+    pub collation: Option<Oid>,
     /// When `statement_timeout` ends the client's statement.
     deadline: Option<Instant>,
     caller: Option<CallingStatement>,
@@ -161,7 +162,15 @@ impl Frame {
             Origin::Expression(_) | Origin::Command { .. } => None,
         };
         let is_read_only = routine.is_some_and(|own| own.volatility != Volatility::Volatile);
-        Self { is_read_only, may_end_transaction, deadline, caller, own_view: None, trigger: None }
+        Self {
+            is_read_only,
+            collation: None,
+            may_end_transaction,
+            deadline,
+            caller,
+            own_view: None,
+            trigger: None,
+        }
     }
 
     /// For [`Variables::tables`].

@@ -19,6 +19,7 @@ use crate::session::{Session, SessionCore};
 use datum::Datum;
 use expr::{BoundRoutine, ExprError};
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use std::sync::Arc;
 use tokio::task::coop::unconstrained;
 
@@ -46,9 +47,13 @@ impl Session {
     }
 }
 
+fn take_lent(core: &SessionCore) -> Option<Box<Session>> {
+    core.lent.lock().take()?.downcast().ok()
+}
+
 impl Drop for Loan<'_> {
     fn drop(&mut self) {
-        let Some(mut lent) = self.0.core.lent.lock().take() else {
+        let Some(mut lent) = take_lent(&self.0.core) else {
             tracing::error!("a routine has outlived its statement; ending the session");
             self.0.core.terminate();
             return;
@@ -60,7 +65,7 @@ impl Drop for Loan<'_> {
 
 impl<'c> Borrowed<'c> {
     fn from(core: &'c SessionCore) -> Self {
-        Self { core, session: core.lent.lock().take() }
+        Self { core, session: take_lent(core) }
     }
 
     fn session(&mut self) -> SqlResult<&mut Session> {
@@ -79,21 +84,25 @@ impl Drop for Borrowed<'_> {
 }
 
 impl Facts {
-    pub(in crate::session) async fn run_function(
-        &self,
-        routine: &Arc<BoundRoutine>,
-        args: &[Datum],
-    ) -> SqlResult<Vec<Datum>> {
-        let mut borrowed = Borrowed::from(&self.core);
-        borrowed.session()?.call(&self.catalog, routine, args, Origin::Statement(self)).await
+    pub(in crate::session) fn run_function<'a>(
+        &'a self,
+        routine: &'a Arc<BoundRoutine>,
+        args: &'a [Datum],
+    ) -> BoxFuture<'a, SqlResult<Vec<Datum>>> {
+        Box::pin(async move {
+            let mut borrowed = Borrowed::from(&self.core);
+            borrowed.session()?.call(&self.catalog, routine, args, Origin::Statement(self)).await
+        })
     }
 
-    pub(in crate::session) async fn run_trigger(
+    pub(in crate::session) fn run_trigger(
         &self,
         call: TriggerCall,
-    ) -> SqlResult<Option<Row>> {
-        let mut borrowed = Borrowed::from(&self.core);
-        borrowed.session()?.fire(&self.catalog, call, Origin::Statement(self)).await
+    ) -> BoxFuture<'_, SqlResult<Option<Row>>> {
+        Box::pin(async move {
+            let mut borrowed = Borrowed::from(&self.core);
+            borrowed.session()?.fire(&self.catalog, call, Origin::Statement(self)).await
+        })
     }
 
     /// For callers that cannot await. It gives up the runtime's worker only if the routine has to wait.
@@ -102,7 +111,7 @@ impl Facts {
         routine: &Arc<BoundRoutine>,
         args: &[Datum],
     ) -> expr::Result<Vec<Datum>> {
-        let mut call = Box::pin(self.run_function(routine, args));
+        let mut call = self.run_function(routine, args);
         let result = unconstrained(&mut call).now_or_never().unwrap_or_else(|| block_on(call));
         result.map_err(|error| ExprError::from(error.clone()).with_original(error))
     }

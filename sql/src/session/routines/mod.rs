@@ -135,6 +135,7 @@ impl Session {
     ) -> SqlResult<Vec<Datum>> {
         let routine = find(catalog, bound.oid)?;
         let mut body = Body::enter(self, Some(routine), origin)?;
+        body.frame().collation = bound.collation;
         match body.program(routine, Variant::Call(bound.clone()))? {
             Program::Sql(program) => with_stack(Box::pin(program.call(args, &mut body))).await,
             Program::Plpgsql(program) => {

@@ -8,10 +8,10 @@ use crate::exec::outcome::Outcome;
 use crate::session::Answer;
 use crate::session::planning::describe;
 use crate::session::prepared::{Prepared, VersionedPlan};
-use async_trait::async_trait;
 use catalog::Catalog;
 use datum::{ColumnType, Datum, SqlType};
 use expr::{BoundRoutine, EvalContext, Expr, SessionFacts};
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use planner::{Access, FetchPlan, OltpPlan, Plan, Planned, SessionPlan, TxnPlan, Variables};
 use std::any::Any;
@@ -74,6 +74,7 @@ impl Body<'_> {
         mut variables: Variables,
         search_path: Option<Vec<String>>,
     ) -> SqlResult<NestedPlan> {
+        variables.collation = self.frame().collation;
         variables.tables = self.frame().table_names();
         for untyped in variables.types.iter_mut().filter(|own| own.ty.ty == SqlType::Unknown) {
             untyped.ty = SqlType::Text.into();
@@ -279,7 +280,6 @@ impl Body<'_> {
     }
 }
 
-#[async_trait]
 impl Nested for Body<'_> {
     fn parse(&self, sql: &str) -> SqlResult<Vec<planner::Statement>> {
         let limits = self.session.planning_limits();
@@ -287,40 +287,42 @@ impl Nested for Body<'_> {
             .map_err(|error| SqlError::from(error).within(sql))
     }
 
-    async fn plan(
-        &mut self,
-        statement: &planner::Statement,
+    fn plan<'a>(
+        &'a mut self,
+        statement: &'a planner::Statement,
         variables: Variables,
-    ) -> SqlResult<NestedPlan> {
-        self.plan_under(statement, variables, None).await
+    ) -> BoxFuture<'a, SqlResult<NestedPlan>> {
+        Box::pin(async move { self.plan_under(statement, variables, None).await })
     }
 
-    async fn execute(
-        &mut self,
-        plan: &NestedPlan,
-        values: &[Datum],
+    fn execute<'a>(
+        &'a mut self,
+        plan: &'a NestedPlan,
+        values: &'a [Datum],
         rows_max: usize,
-    ) -> SqlResult<Executed> {
-        let current = self.current(plan).await?;
-        if let Some(exprs) = current.expressions() {
-            let (mut row, mut caller) =
-                (Vec::with_capacity(exprs.len()), InBody { body: self, values });
-            for expr in exprs {
-                row.push(evaluate_in(expr, &mut caller).await?);
+    ) -> BoxFuture<'a, SqlResult<Executed>> {
+        Box::pin(async move {
+            let current = self.current(plan).await?;
+            if let Some(exprs) = current.expressions() {
+                let (mut row, mut caller) =
+                    (Vec::with_capacity(exprs.len()), InBody { body: self, values });
+                for expr in exprs {
+                    row.push(evaluate_in(expr, &mut caller).await?);
+                }
+                return Ok(Executed {
+                    columns: current.prepared.columns.clone(),
+                    rows: vec![row],
+                    count: 1,
+                    ..Executed::default()
+                });
             }
-            return Ok(Executed {
-                columns: current.prepared.columns.clone(),
-                rows: vec![row],
-                count: 1,
-                ..Executed::default()
-            });
-        }
-        self.begin(&current.plan.planned)?;
-        let result = match self.try_short_path(&current, values) {
-            Some(executed) => Ok(executed),
-            None => Box::pin(self.run(&current, values, rows_max)).await,
-        };
-        self.end(result)
+            self.begin(&current.plan.planned)?;
+            let result = match self.try_short_path(&current, values) {
+                Some(executed) => Ok(executed),
+                None => Box::pin(self.run(&current, values, rows_max)).await,
+            };
+            self.end(result)
+        })
     }
 
     fn try_evaluate(
@@ -333,29 +335,34 @@ impl Nested for Body<'_> {
         Some(self.value(expr, &[], values, false).map(|value| (value, expr.ty().clone())))
     }
 
-    async fn convert(
-        &mut self,
+    fn convert<'a>(
+        &'a mut self,
         value: Datum,
-        from: &ColumnType,
-        to: &ColumnType,
-    ) -> SqlResult<Datum> {
-        let has_no_limits = to.domain.is_none() && (to.typmod < 0 || to.typmod == from.typmod);
-        if has_no_limits && (from.ty == to.ty || value.is_null()) {
-            return Ok(value);
-        }
-        let from = if from.ty == SqlType::Unknown { SqlType::Text.into() } else { from.clone() };
-        let key = (from, to.clone());
-        let conversion = match self.cache().conversions.get(&key) {
-            Some(known) => known.clone(),
-            None => {
-                let bind =
-                    |context: &planner::BindContext<'_>| planner::conversion(&key.0, to, context);
-                let conversion = Arc::new(self.session.binding(&self.facts.catalog, &[], bind)?);
-                self.cache().conversions.insert(key, conversion.clone());
-                conversion
+        from: &'a ColumnType,
+        to: &'a ColumnType,
+    ) -> BoxFuture<'a, SqlResult<Datum>> {
+        Box::pin(async move {
+            let has_no_limits = to.domain.is_none() && (to.typmod < 0 || to.typmod == from.typmod);
+            if has_no_limits && (from.ty == to.ty || value.is_null()) {
+                return Ok(value);
             }
-        };
-        self.value(&conversion.0, &[value], &[], conversion.1)
+            let from =
+                if from.ty == SqlType::Unknown { SqlType::Text.into() } else { from.clone() };
+            let key = (from, to.clone());
+            let conversion = match self.cache().conversions.get(&key) {
+                Some(known) => known.clone(),
+                None => {
+                    let bind = |context: &planner::BindContext<'_>| {
+                        planner::conversion(&key.0, to, context)
+                    };
+                    let conversion =
+                        Arc::new(self.session.binding(&self.facts.catalog, &[], bind)?);
+                    self.cache().conversions.insert(key, conversion.clone());
+                    conversion
+                }
+            };
+            self.value(&conversion.0, &[value], &[], conversion.1)
+        })
     }
 
     fn type_named(&self, text: &str) -> SqlResult<ColumnType> {
@@ -364,35 +371,39 @@ impl Nested for Body<'_> {
             .binding(&self.facts.catalog, &[], |context| planner::column_type(text, context))?)
     }
 
-    async fn open_cursor(
-        &mut self,
-        name: Option<&str>,
-        declare: &NestedPlan,
-        values: &[Datum],
-    ) -> SqlResult<String> {
-        let current = self.current(declare).await?;
-        let name = name.map(str::to_owned).unwrap_or_else(|| {
-            self.session.routines.unnamed_cursors += 1;
-            format!("<unnamed portal {}>", self.session.routines.unnamed_cursors)
-        });
-        if self.session.cursors.contains_key(&name) {
-            return Err(SqlError::new("42P03", format!("cursor \"{name}\" already in use")));
-        }
-        self.begin(&current.plan.planned)?;
-        let opened = self
-            .session
-            .open_cursor(&name, &current.plan, &current.prepared, values.to_vec())
-            .await;
-        self.end(opened.map(|()| name))
+    fn open_cursor<'a>(
+        &'a mut self,
+        name: Option<&'a str>,
+        declare: &'a NestedPlan,
+        values: &'a [Datum],
+    ) -> BoxFuture<'a, SqlResult<String>> {
+        Box::pin(async move {
+            let current = self.current(declare).await?;
+            let name = name.map(str::to_owned).unwrap_or_else(|| {
+                self.session.routines.unnamed_cursors += 1;
+                format!("<unnamed portal {}>", self.session.routines.unnamed_cursors)
+            });
+            if self.session.cursors.contains_key(&name) {
+                return Err(SqlError::new("42P03", format!("cursor \"{name}\" already in use")));
+            }
+            self.begin(&current.plan.planned)?;
+            let opened = self
+                .session
+                .open_cursor(&name, &current.plan, &current.prepared, values.to_vec())
+                .await;
+            self.end(opened.map(|()| name))
+        })
     }
 
-    async fn fetch(&mut self, fetch: &FetchPlan) -> SqlResult<Executed> {
-        self.session.suspend_caller();
-        let result = match self.session.fetch(fetch).await {
-            Ok(outcome) => self.collect(outcome, usize::MAX).await,
-            Err(error) => Err(error),
-        };
-        self.end(result)
+    fn fetch<'a>(&'a mut self, fetch: &'a FetchPlan) -> BoxFuture<'a, SqlResult<Executed>> {
+        Box::pin(async move {
+            self.session.suspend_caller();
+            let result = match self.session.fetch(fetch).await {
+                Ok(outcome) => self.collect(outcome, usize::MAX).await,
+                Err(error) => Err(error),
+            };
+            self.end(result)
+        })
     }
 
     fn close_cursor(&mut self, name: &str) -> SqlResult<()> {
@@ -409,44 +420,48 @@ impl Nested for Body<'_> {
         }
     }
 
-    async fn rollback_subtransaction(&mut self) -> SqlResult<()> {
-        let last = self.session.txn.savepoints.len().checked_sub(1);
-        let last = last.ok_or_else(|| SqlError::internal("there is no subtransaction"))?;
-        let undone = self.session.rollback_to_savepoint(last).await;
-        self.release_subtransaction();
-        undone?;
-        self.refresh()
+    fn rollback_subtransaction(&mut self) -> BoxFuture<'_, SqlResult<()>> {
+        Box::pin(async move {
+            let last = self.session.txn.savepoints.len().checked_sub(1);
+            let last = last.ok_or_else(|| SqlError::internal("there is no subtransaction"))?;
+            let undone = self.session.rollback_to_savepoint(last).await;
+            self.release_subtransaction();
+            undone?;
+            self.refresh()
+        })
     }
 
-    async fn end_transaction(&mut self, commits: bool, chain: bool) -> SqlResult<()> {
-        if !self.frame().may_end_transaction {
-            return Err(SqlError::new("2D000", "invalid transaction termination"));
-        }
-        let session = &mut *self.session;
-        if !session.txn.savepoints.is_empty() {
-            let verb = if commits { "commit" } else { "roll back" };
-            return Err(SqlError::new(
-                "2D000",
-                format!("cannot {verb} while a subtransaction is active"),
-            ));
-        }
-        let modes = session.modes();
-        match commits {
-            true => session.commit().await?,
-            false => session.abort().await,
-        }
-        session.routines.has_ended_transaction = true;
-        session.refuse_if_shut_down()?;
-        session.begin_implicit();
-        if chain {
-            session.set_modes(&modes)?;
-        }
-        session.txn.open(&session.server).await?;
-        self.refresh()
+    fn end_transaction(&mut self, commits: bool, chain: bool) -> BoxFuture<'_, SqlResult<()>> {
+        Box::pin(async move {
+            if !self.frame().may_end_transaction {
+                return Err(SqlError::new("2D000", "invalid transaction termination"));
+            }
+            let session = &mut *self.session;
+            if !session.txn.savepoints.is_empty() {
+                let verb = if commits { "commit" } else { "roll back" };
+                return Err(SqlError::new(
+                    "2D000",
+                    format!("cannot {verb} while a subtransaction is active"),
+                ));
+            }
+            let modes = session.modes();
+            match commits {
+                true => session.commit().await?,
+                false => session.abort().await,
+            }
+            session.routines.has_ended_transaction = true;
+            session.refuse_if_shut_down()?;
+            session.begin_implicit();
+            if chain {
+                session.set_modes(&modes)?;
+            }
+            session.txn.open(&session.server).await?;
+            self.refresh()
+        })
     }
 
-    async fn notice(&mut self, notice: Notice) -> SqlResult<()> {
-        self.facts.core.send_notice(notice).await
+    fn notice(&mut self, notice: Notice) -> BoxFuture<'_, SqlResult<()>> {
+        Box::pin(async move { self.facts.core.send_notice(notice).await })
     }
 
     fn eval(&self) -> EvalContext<'_> {
@@ -469,18 +484,24 @@ struct InBody<'a, 's> {
     values: &'a [Datum],
 }
 
-#[async_trait]
 impl Caller for InBody<'_, '_> {
     fn value(&mut self, expr: &Expr) -> SqlResult<Datum> {
         let has_cast = expr.any(&mut |part| matches!(part, Expr::Cast { .. }));
         self.body.value(expr, &[], self.values, has_cast)
     }
 
-    async fn call(&mut self, routine: &Arc<BoundRoutine>, args: &[Datum]) -> SqlResult<Vec<Datum>> {
-        let Body { session, facts, .. } = &mut *self.body;
-        let result = session.call(&facts.catalog, routine, args, Origin::Expression(facts)).await;
-        self.body.refresh()?;
-        result
+    fn call<'a>(
+        &'a mut self,
+        routine: &'a Arc<BoundRoutine>,
+        args: &'a [Datum],
+    ) -> BoxFuture<'a, SqlResult<Vec<Datum>>> {
+        Box::pin(async move {
+            let Body { session, facts, .. } = &mut *self.body;
+            let result =
+                session.call(&facts.catalog, routine, args, Origin::Expression(facts)).await;
+            self.body.refresh()?;
+            result
+        })
     }
 }
 
