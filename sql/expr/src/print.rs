@@ -203,11 +203,15 @@ impl<'e> Pieces<'e> {
             [arg] if func.def.is_operator => self.text(format!("({name} ")).expr(arg).text(")"),
             [] if KEYWORD_FUNCTIONS.contains(&name) => self.text(name.to_ascii_uppercase()),
             [fixed @ .., array] if func.variadic_array => {
-                self.text(quote_identifier(func.name()).into_owned()).text("(").list(fixed, ", ");
+                self.text(quote_identifier(name)).text("(").list(fixed, ", ");
                 self.text(if fixed.is_empty() { "VARIADIC " } else { ", VARIADIC " });
                 self.expr(array).text(")")
             }
-            _ => self.text(quote_identifier(name)).text("(").list(args, ", ").text(")"),
+            _ => self
+                .text(quote_identifier(func.name()).into_owned())
+                .text("(")
+                .list(args, ", ")
+                .text(")"),
         }
     }
 

@@ -25,6 +25,8 @@ pub struct BoundRoutine {
     pub result: ColumnType,
     /// The fields of a `record` result: the OUT parameters, or the call's column definition list.
     pub columns: Vec<(Arc<str>, ColumnType)>,
+    /// That of the arguments, unless it is the default. All parameters and variables take it on.
+    pub collation: Option<u32>,
     pub form: RoutineForm,
 }
 

@@ -17,6 +17,8 @@ pub struct Variables {
     /// The names in scope. A later one hides an earlier one.
     pub names: Vec<VariableName>,
     pub conflict: VariableConflict,
+    /// Of the call. The variables of collatable types have it.
+    pub collation: Option<Oid>,
     /// The transition tables of a trigger, with the relation whose columns they have.
     pub tables: Vec<(String, Oid)>,
 }

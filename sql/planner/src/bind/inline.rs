@@ -5,7 +5,7 @@
 //! FROM orders_of(7)        with the body   SELECT * FROM orders WHERE user_id = $1   FROM (SELECT ... = 7)
 //! ```
 //!
-//! A call stays a call if that could change what it returns, or how often an argument with effects is evaluated. It
+//! A call stays a call if that could change what it returns, or evaluate an argument with effects twice. It
 //! also stays if its body does not bind: running it then reports the error with its CONTEXT.
 
 use super::Binder;
@@ -86,7 +86,7 @@ impl Binder<'_> {
         if args
             .iter()
             .zip(uses)
-            .any(|(arg, uses)| arg.is_volatile() || (uses > 1 && !is_cheap(arg)))
+            .any(|(arg, uses)| uses > 1 && (arg.is_volatile() || !is_cheap(arg)))
         {
             return Ok(None);
         }
@@ -166,7 +166,10 @@ impl Binder<'_> {
         let body = self.apart(Some(Vec::new()), |binder| {
             binder.search_path = path.to_vec();
             binder.facts.is_stored_text.store(false, Ordering::Relaxed);
-            let variables = Variables::of_routine(routine, &bound.parameters);
+            let variables = Variables {
+                collation: bound.collation,
+                ..Variables::of_routine(routine, &bound.parameters)
+            };
             let body = binder.with_variables(variables, |binder| bind(binder, query))?;
             Ok(body.filter(|_| {
                 !binder.resolver.is_session_dependent() && binder.writes.len() == before.2

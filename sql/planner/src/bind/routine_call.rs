@@ -3,7 +3,7 @@
 use super::call::Bound;
 use super::scope::{Clause, Scope};
 use super::{Binder, planned};
-use crate::ast::{Call, Pos};
+use crate::ast::{Arg, Call, Expr as Ast, ExprKind, Ident, ObjectName, Pos};
 use crate::error::{PlanError, Result};
 use crate::plan::{CallPlan, OutColumn, Plan, Planned, Tag};
 use catalog::routine::{
@@ -57,6 +57,7 @@ pub fn bound_routine(
             SqlType::Record.into()
         },
         columns,
+        collation: None,
         form: if routine.returns_set { RoutineForm::Set } else { RoutineForm::Scalar },
     })
 }
@@ -119,6 +120,31 @@ impl<'a> Binder<'a> {
         let output = routine.outputs().next().filter(|_| filled.bound.result.ty != SqlType::Record);
         let resolved = self.function_call(routine, filled, options.position)?;
         Ok(Some(Bound::Resolved(resolved, output.and_then(|own| own.name.clone()))))
+    }
+
+    /// `t.f` where table `t` has no such column: the call `f(t)`. Stored definitions must spell that out.
+    pub(super) fn computed_column(&mut self, parts: &[Ident], pos: Pos) -> Option<Expr> {
+        let (name, table) = parts.split_last()?;
+        let row = Ast { kind: ExprKind::Star(table.to_vec()), pos };
+        let call = Call {
+            name: ObjectName { parts: vec![name.clone()] },
+            args: vec![Arg { name: None, value: row }],
+            star: false,
+            distinct: false,
+            variadic: false,
+            order: Vec::new(),
+            within_group: Vec::new(),
+            filter: None,
+            over: None,
+            special: false,
+        };
+        if table.is_empty()
+            || self.notes.borrow().is_some()
+            || self.routines_for(&call).ok()?.is_empty()
+        {
+            return None;
+        }
+        self.call(&call, pos).ok()
     }
 
     fn function_call(
@@ -212,7 +238,9 @@ impl<'a> Binder<'a> {
             }
         }
         let state_type = routine.aggregate().map(|own| concrete(&own.state_type)).transpose()?;
-        Ok(Filled { bound: bound_routine(routine, concrete)?, args, state_type })
+        let bound =
+            BoundRoutine { collation: self.collation.oid(), ..bound_routine(routine, concrete)? };
+        Ok(Filled { bound, args, state_type })
     }
 
     fn argument(&mut self, arg: Expr, to: &ColumnType) -> Result<Expr> {

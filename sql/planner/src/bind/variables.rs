@@ -131,7 +131,12 @@ impl Binder<'_> {
     }
 
     pub(super) fn column_or_variable(&mut self, parts: &[Ident], pos: Pos) -> Result<Expr> {
-        let Some(variable) = self.variable(parts).transpose() else { return self.column(parts) };
+        let Some(variable) = self.variable(parts).transpose() else {
+            return self.column(parts).or_else(|error| match error.sqlstate {
+                "42703" => self.computed_column(parts, pos).ok_or(error),
+                _ => Err(error),
+            });
+        };
         let conflict = self.variables.as_ref().map(|all| all.conflict).unwrap_or_default();
         if conflict == VariableConflict::UseVariable && variable.is_ok() {
             return variable;
@@ -177,7 +182,9 @@ impl Binder<'_> {
             return Err(PlanError::new("42703", message));
         };
         // The call that carries the record's shape has served its purpose.
-        if let Expr::Field { record, .. } = &mut value {
+        if let Expr::Field { record, index, .. } = &mut value {
+            let of_row = Collation::of_column(&all.types[variable].ty, None);
+            self.add_collation(self.field_collation(&of_row, *index));
             **record = Expr::param(variable, all.types[variable].ty.clone(), None);
         }
         Ok(Some(value))
@@ -186,8 +193,8 @@ impl Binder<'_> {
     fn read_variable(&mut self, all: &Variables, variable: usize, pos: Pos) -> Result<Expr> {
         self.variables_read.insert(variable);
         let declared = &all.types[variable];
-        if declared.ty.domain.is_some() {
-            self.add_collation(Collation::of_column(&declared.ty, None));
+        if declared.ty.ty.is_collatable() {
+            self.add_collation(Collation::of_column(&declared.ty, all.collation));
         }
         let value = Expr::param(variable, declared.ty.clone(), self.at(pos));
         Ok(match &declared.fields {
