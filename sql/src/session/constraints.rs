@@ -45,16 +45,15 @@ impl Session {
         let catalog = self.catalog().await?;
         let mut found = Vec::new();
         for name in names {
-            let before = found.len();
             let tables = catalog.tables_of(self.database.oid);
-            for (oid, is_deferrable) in tables.flat_map(|table| named(table, name, &catalog)) {
-                if deferred && !is_deferrable {
-                    let message = format!("constraint \"{name}\" is not deferrable");
-                    return Err(SqlError::new("42809", message));
-                }
-                found.push(oid);
+            let all: Vec<(u32, bool)> =
+                tables.flat_map(|table| named(table, name, &catalog)).collect();
+            if deferred && !all.is_empty() && all.iter().all(|(_, is_deferrable)| !*is_deferrable) {
+                let message = format!("constraint \"{name}\" is not deferrable");
+                return Err(SqlError::new("42809", message));
             }
-            if found.len() == before {
+            found.extend(all.iter().map(|(oid, _)| *oid));
+            if all.is_empty() {
                 let message = format!("constraint \"{name}\" does not exist");
                 return Err(SqlError::new("42704", message));
             }

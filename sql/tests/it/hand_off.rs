@@ -234,17 +234,3 @@ async fn a_dot_that_is_used_twice_loses_a_write() {
     let lost = "transaction 2 was acknowledged and is lost";
     assert!(found.iter().any(|line| line == lost), "{found:?}");
 }
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_table_with_triggers_refuses_provisional_writes() {
-    let (_cluster, _first, third) = start().await;
-    let mut session = connect(&third).await;
-    let trigger = "CREATE TRIGGER quiet BEFORE UPDATE ON total FOR EACH ROW \
-                   EXECUTE FUNCTION suppress_redundant_updates_trigger()";
-    run(&mut session, &[trigger, "SET consistency = 'eventual'"]).await;
-    let statements = session.split("UPDATE total SET n = 1").unwrap();
-    let prepared = session.plan(&statements[0]).await.unwrap();
-    let Err(error) = session.execute(&prepared, Vec::new()).await else { panic!("it was written") };
-    assert_eq!(error.sqlstate, "0A000");
-    assert!(error.message.contains("a provisional write to a table with triggers"), "{error}");
-}

@@ -169,7 +169,7 @@ async fn insert<'a>(
     written: &mut Written,
 ) -> SqlResult<()> {
     let ctx = modifier.ctx;
-    let mut new = NewRows::open(&op.source, &plan.table, modifier.batch_rows(), ctx).await?;
+    let mut new = NewRows::open(&op.source, &plan.table, modifier.batch_rows(), ctx)?;
     let mut touched = conflict::Touched::default();
     let shows_extra = plan.returning.as_ref().is_some_and(|returning| {
         returning.exprs.iter().flat_map(Expr::columns).any(|at| at >= plan.table.columns.len())

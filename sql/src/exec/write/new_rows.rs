@@ -6,9 +6,9 @@
 use super::{CHUNK_ROWS, project, volatile};
 use crate::error::SqlResult;
 use crate::exec::context::ExecContext;
-use crate::exec::outcome::{Row, RowStream};
+use crate::exec::outcome::Row;
 use crate::exec::relational::{Kept, row_bytes};
-use crate::exec::rows;
+use crate::exec::rows::{self, Demand, Input, QueryContext};
 use catalog::TableDescriptor;
 use expr::Expr;
 use planner::InsertSource;
@@ -28,7 +28,8 @@ enum Source<'p> {
 }
 
 struct Query<'p> {
-    answers: RowStream,
+    answers: Input,
+    context: QueryContext,
     ready: std::vec::IntoIter<Row>,
     /// Of an answer, a whole row.
     project: &'p [Expr],
@@ -40,7 +41,7 @@ struct Query<'p> {
 
 impl<'p> NewRows<'p> {
     /// Those of `source`, for `table`. A batch's defaults are computed after the batch before it is written.
-    pub async fn open(
+    pub fn open(
         source: &'p InsertSource,
         table: &TableDescriptor,
         batch_rows: usize,
@@ -57,9 +58,11 @@ impl<'p> NewRows<'p> {
                 } else {
                     CHUNK_ROWS
                 };
-                let answers = rows::stream(&rows::plan(rel, plans, ctx)?, ctx).await?;
+                let demand = if rows_max == 1 { Demand::Part } else { Demand::All };
+                let answers = Input::open(&rows::plan(rel, plans, ctx)?, demand);
+                let context = QueryContext::new(ctx.clone());
                 let (ready, kept) = Default::default();
-                Source::Query(Box::new(Query { answers, ready, project, rows_max, kept }))
+                Source::Query(Box::new(Query { answers, context, ready, project, rows_max, kept }))
             }
         };
         Ok(Self { source, batch_rows, kept: Kept::new() })
@@ -88,7 +91,7 @@ impl Query<'_> {
         if self.ready.len() == 0 {
             self.kept.give_back();
             let mut rows = Vec::new();
-            while let Some(answers) = self.answers.next(self.rows_max).await? {
+            while let Some(answers) = self.answers.next(&self.context, self.rows_max).await? {
                 if self.rows_max == usize::MAX {
                     self.kept.rows_once(&answers)?;
                 }

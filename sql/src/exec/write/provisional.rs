@@ -6,9 +6,6 @@ use planner::{Plan, Planned, WriteOp, WritePlan};
 
 /// Whether every table whose rows `plan` changes has a way to resolve conflicts, it sends no notification, and no
 /// row is locked by FOR UPDATE: provisional transactions lock nothing.
-///
-/// # Errors
-/// 0A000 if such a table has a feature that merging would bypass.
 pub(crate) fn takes_hints(planned: &Planned, catalog: &Catalog) -> SqlResult<bool> {
     if planned.notifies {
         return Ok(false);
@@ -48,7 +45,6 @@ pub(crate) fn takes_hints(planned: &Planned, catalog: &Catalog) -> SqlResult<boo
         {
             return Ok(false);
         }
-        refuse_unmergeable(&write.table)?;
     }
     Ok(true)
 }
@@ -58,7 +54,8 @@ pub(crate) fn resolves(catalog: &Catalog, table: u32) -> SqlResult<bool> {
     Ok(resolution.flatten().is_some())
 }
 
-/// Merging writes rows long after their statement, and without its session.
+/// Merging writes rows long after their statement, and without its session. The catalog keeps these features from tables
+/// with `conflict_resolution`, but a table may have lost that option and gained one of them since the write.
 ///
 /// # Errors
 /// 0A000, which names the feature.
