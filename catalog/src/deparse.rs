@@ -12,7 +12,7 @@ pub mod trigger;
 use crate::Oid;
 use crate::definitions::{Context, Definition, Printer};
 use crate::extension::Extension;
-use crate::index_method::class_of_key;
+use crate::index_method::{class_of_key, operator_classes};
 use crate::snapshot::Catalog;
 use crate::table::{
     ConstraintDescriptor, ConstraintKind, ForeignKey, ForeignKeyAction, ForeignKeyMatch,
@@ -476,6 +476,10 @@ pub fn describe_object(
         class::POLICY => policies::all(catalog, names.database)
             .find(|(_, own)| own.oid == oid)
             .and_then(|(on, own)| within(format!("policy {} on", own.name), on.oid)),
+        class::OPCLASS => operator_classes()
+            .iter()
+            .find(|own| own.oid == oid)
+            .map(|own| format!("operator class {} for access method {}", own.name, own.method)),
         class::EXTENSION => catalog.extension(oid).map(|own| format!("extension {}", own.name)),
         other => {
             let what = format_args!("pg_describe_object() for the catalog with OID {other}");

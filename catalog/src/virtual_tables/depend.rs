@@ -34,6 +34,9 @@ pub(super) fn pg_depend(
         }
         for constraint in &stored.constraints {
             let this = (class::CONSTRAINT, constraint.oid, 0);
+            if let Some(parent) = constraint.parent.filter(|_| constraint.index().is_some()) {
+                edges.push((this, (class::CONSTRAINT, parent, 0), b'P'));
+            }
             if let Some(index) = constraint.index() {
                 edges.push(((class::RELATION, index, 0), this, b'i'));
             }

@@ -206,7 +206,10 @@ impl VirtualTable {
 
     /// Every row, each as wide as `columns`.
     pub fn rows(&self, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
-        match self.schema == SystemSchema::InformationSchema && !context.rights.is_unrestricted() {
+        // A routine may take or return the row type of a table that the role cannot read.
+        let hides_relations = self.schema == SystemSchema::InformationSchema
+            && !matches!(self.name, "routines" | "parameters");
+        match hides_relations && !context.rights.is_unrestricted() {
             true => (self.rows)(self, &privileges::accessible(catalog, context), context),
             false => (self.rows)(self, catalog, context),
         }

@@ -209,6 +209,10 @@ impl<'a> Attribute<'a> {
     }
 
     fn row(self, table: &VirtualTable, catalog: &Catalog) -> Vec<Datum> {
+        self.fields(table, catalog).done()
+    }
+
+    fn fields<'t>(self, table: &'t VirtualTable, catalog: &Catalog) -> Row<'t> {
         let (by_value, align, storage) = super::defined_types::layout(self.ty);
         let is_inherited = catalog.table(self.relation).is_some_and(|t| t.parent().is_some());
         Row::new(table)
@@ -238,8 +242,23 @@ impl<'a> Attribute<'a> {
                 "attacl",
                 acl_column(Securable::Column(self.relation, ColumnId(self.number as u16)), catalog),
             )
-            .done()
     }
+}
+
+/// A placeholder for each dropped column. pg_dump refuses a table whose column numbers have gaps.
+fn dropped_columns(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    of: &TableDescriptor,
+) -> Vec<Vec<Datum>> {
+    let ty = ColumnType::plain(SqlType::Int4);
+    let dropped = (1..of.next_column.0).filter(|id| of.column(ColumnId(*id)).is_none());
+    let rows = dropped.map(|id| {
+        let name = format!("........pg.dropped.{id}........");
+        let row = Attribute::plain(of.oid, &name, usize::from(id), &ty).fields(table, catalog);
+        row.put("atttypid", 0u32).put("attstattarget", 0i32).put("attisdropped", true).done()
+    });
+    rows.collect()
 }
 
 fn pg_attribute(
@@ -312,6 +331,9 @@ fn pg_attribute(
             }
         }
     }
+    rows.extend(
+        catalog.tables_of(context.database).flat_map(|of| dropped_columns(table, catalog, of)),
+    );
     for ty in catalog.types_of(context.database) {
         let attributes = ty.attributes().iter().zip(1..);
         rows.extend(attributes.map(|(own, n)| {

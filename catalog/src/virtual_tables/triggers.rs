@@ -28,14 +28,16 @@ pub(super) fn all<'c>(
         .flat_map(|on| catalog.triggers_on(on.oid()).iter().map(move |own| (on.clone(), own)))
 }
 
-/// `pg_class.relhastriggers`. PostgreSQL enforces foreign keys by triggers, and psql looks for them only if this is set.
+/// `pg_class.relhastriggers`. PostgreSQL enforces foreign keys and deferrable constraints by triggers. psql looks for
+/// foreign keys only if this is set.
 pub(super) fn has_triggers(catalog: &Catalog, relation: Oid) -> bool {
-    let has_foreign_keys = catalog.table(relation).is_some_and(|table| {
+    let has_internal = catalog.table(relation).is_some_and(|table| {
         let mut targets = std::iter::once(table).chain(catalog.ancestors(relation));
-        table.foreign_keys().next().is_some()
+        table.constraints.iter().any(|own| own.deferrable)
+            || table.foreign_keys().next().is_some()
             || targets.any(|own| catalog.referenced_by(own.oid).next().is_some())
     });
-    has_foreign_keys || !catalog.triggers_on(relation).is_empty()
+    has_internal || !catalog.triggers_on(relation).is_empty()
 }
 
 fn pg_trigger(

@@ -92,7 +92,7 @@ fn routines(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
             .put("dtd_identifier", "0")
             .put("is_null_call", yes_no(is_strict))
     };
-    let built_in = context.functions.iter().filter(|f| f.kind == b'f').map(|f| {
+    let built_in = context.functions.iter().filter(|f| matches!(f.kind, b'f' | 0)).map(|f| {
         let identity = Identity {
             database,
             schema: SystemSchema::PgCatalog.name(),
