@@ -4,6 +4,7 @@
 //! of what lies above, too: rows that are looked at again after a wait, the shorter ways of statements by key, what a plan
 //! says that it has read, tokens as text.
 
+mod bank;
 mod causal;
 mod lists;
 mod merge_histories;
@@ -11,6 +12,7 @@ mod registers;
 
 use crate::consistency::has_three_replicas;
 use crate::{binary, soak};
+use bank::Bank;
 use causal::Causal;
 use core_domain::IsolationLevel::{ReadCommitted, RepeatableRead, Serializable};
 use lists::Lists;
@@ -48,6 +50,14 @@ fn keeps_its_isolation(count: usize) {
         let lists = [ReadCommitted, RepeatableRead, Serializable]
             .map(|isolation| Box::new(Lists::new(cluster, isolation, round)) as Box<dyn Workload>);
         lists.into_iter().chain([Box::new(Registers::new(cluster, round)) as _]).collect()
+    });
+}
+
+#[test]
+fn transfers_by_a_function_with_a_trigger_happen_exactly_once() {
+    under_faults(3, Duration::from_secs(if soak() { 300 } else { 0 }), |cluster, round| {
+        let bank = |isolation| Box::new(Bank::new(cluster, isolation, round)) as Box<dyn Workload>;
+        [ReadCommitted, RepeatableRead, Serializable].map(bank).into()
     });
 }
 
