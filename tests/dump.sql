@@ -28,7 +28,8 @@ CREATE UNIQUE INDEX open_ticket ON sales.orders (ticket) INCLUDE (net) WHERE is_
 CREATE TABLE notes (note text);
 CREATE COLLATION sales.numbers (provider = icu, locale = 'en-u-kn');
 COMMENT ON COLLATION sales.numbers IS '9 before 10';
-CREATE TABLE files (name text COLLATE sales.numbers PRIMARY KEY, title text COLLATE "de-x-icu");
+CREATE TABLE files (size int, name text COLLATE sales.numbers PRIMARY KEY, title text COLLATE "de-x-icu");
+ALTER TABLE files DROP size;
 CREATE INDEX ON files (title COLLATE sales.numbers DESC);
 CREATE VIEW sales.spent WITH (security_barrier) AS
     SELECT c."E-Mail", sum(o.net) AS total FROM sales.customers c JOIN sales.orders o ON o.customer = c.id GROUP BY 1;
@@ -94,3 +95,105 @@ CREATE VIEW trend AS
 CREATE MATERIALIZED VIEW sales.by_status AS SELECT status, sum(count) AS total FROM parcels GROUP BY status;
 CREATE UNIQUE INDEX ON sales.by_status (status);
 CREATE MATERIALIZED VIEW unfilled AS SELECT total FROM sales.by_status WITH NO DATA;
+
+CREATE FUNCTION sales.with_tax(net numeric, rate numeric DEFAULT 0.2) RETURNS numeric
+    LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE COST 5 AS 'SELECT net * (1 + rate)';
+CREATE FUNCTION sales.with_tax(VARIADIC nets int[]) RETURNS numeric LANGUAGE sql AS 'SELECT sum(n) * 1.2 FROM unnest(nets) n';
+CREATE FUNCTION twice(n int) RETURNS int LANGUAGE sql IMMUTABLE RETURN n * 2;
+CREATE FUNCTION count_notes() RETURNS bigint LANGUAGE sql STABLE BEGIN ATOMIC SELECT count(*) FROM notes; END;
+CREATE FUNCTION ends(anyarray, OUT first anyelement, OUT last anyelement) LANGUAGE sql AS 'SELECT $1[1], $1[cardinality($1)]';
+CREATE FUNCTION parcels_in(wanted sales.status DEFAULT 'open', "Label" text DEFAULT NULL) RETURNS SETOF parcels
+    LANGUAGE sql STABLE ROWS 10 AS 'SELECT * FROM public.parcels WHERE status = wanted';
+CREATE FUNCTION totals(least_count quantity) RETURNS TABLE (customer int, total numeric)
+    LANGUAGE plpgsql SECURITY DEFINER SET search_path = sales, "$user" SET lock_timeout = 500 AS $$
+BEGIN
+    RETURN QUERY SELECT o.customer, sum(net) FROM orders o GROUP BY 1 HAVING count(*) >= least_count; -- $function$
+END $$;
+CREATE PROCEDURE add_note(note text, INOUT total bigint DEFAULT 0) LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO notes VALUES (note);
+    total := count_notes();
+END $$;
+CREATE PROCEDURE archive(n int) LANGUAGE sql BEGIN ATOMIC
+    INSERT INTO notes SELECT login FROM parcels WHERE count = twice(n)::quantity;
+    DELETE FROM parcels WHERE count = twice(n);
+END;
+CREATE FUNCTION with_comma(text, text) RETURNS text LANGUAGE sql IMMUTABLE AS $$ SELECT concat_ws(', ', $1, $2) $$;
+CREATE AGGREGATE listed(text) (SFUNC = with_comma, STYPE = text);
+CREATE AGGREGATE sales.gross(int) (SFUNC = array_append, STYPE = int[], INITCOND = '{}', FINALFUNC = sales.with_tax);
+COMMENT ON FUNCTION twice IS 'Doubles';
+COMMENT ON AGGREGATE listed(text) IS 'With commas';
+REVOKE EXECUTE ON FUNCTION totals FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION totals TO clerk;
+ALTER PROCEDURE add_note OWNER TO clerk;
+CREATE VIEW a_list AS SELECT listed(login::text) AS logins FROM parcels_in();
+CREATE TABLE audits (
+    n int DEFAULT twice(2) CHECK (twice(n) < 100),
+    notes bigint DEFAULT count_notes(),
+    doubled int GENERATED ALWAYS AS (twice(n)) STORED
+);
+CREATE INDEX ON audits (twice(n));
+
+CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO public.audits DEFAULT VALUES; RETURN NEW; END';
+CREATE TRIGGER changed BEFORE UPDATE OF net, is_open ON sales.orders
+    FOR EACH ROW WHEN (OLD.net IS DISTINCT FROM NEW.net AND NEW.net > 0) EXECUTE FUNCTION audit('it''s', 2);
+CREATE TRIGGER "All rows" AFTER UPDATE ON sales.orders REFERENCING OLD TABLE AS gone NEW TABLE AS come EXECUTE FUNCTION audit();
+CREATE TRIGGER emptied AFTER TRUNCATE OR DELETE ON notes EXECUTE FUNCTION audit();
+CREATE TRIGGER unchanged BEFORE UPDATE ON notes FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger();
+CREATE CONSTRAINT TRIGGER at_commit AFTER INSERT OR UPDATE ON notes DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION audit();
+CREATE TRIGGER diverted INSTEAD OF INSERT ON a_few FOR EACH ROW EXECUTE FUNCTION audit();
+ALTER TABLE notes DISABLE TRIGGER emptied, ENABLE REPLICA TRIGGER unchanged;
+ALTER TABLE sales.orders ENABLE ALWAYS TRIGGER changed;
+COMMENT ON TRIGGER changed ON sales.orders IS 'For the auditors';
+CALL add_note('audited');
+
+CREATE EXTENSION pg_trgm WITH SCHEMA sales;
+CREATE EXTENSION btree_gin;
+CREATE EXTENSION btree_gist;
+CREATE EXTENSION hstore;
+CREATE EXTENSION unaccent;
+CREATE TABLE articles (id int, title text, words tsvector, wanted tsquery, labels hstore, extra jsonb, tags text[]);
+CREATE TRIGGER words BEFORE INSERT OR UPDATE ON articles
+    FOR EACH ROW EXECUTE FUNCTION tsvector_update_trigger(words, 'pg_catalog.english', title);
+CREATE INDEX ON articles USING gin (extra jsonb_path_ops);
+CREATE INDEX ON articles USING gin (id, tags) WHERE id > 0;
+CREATE INDEX ON articles USING gin (title sales.gin_trgm_ops);
+CREATE INDEX ON articles USING gin (to_tsvector('english', title));
+CREATE INDEX ON articles USING gin (labels);
+CREATE INDEX ON articles ((labels -> 'size'));
+CREATE VIEW about_shoes AS SELECT id FROM articles WHERE title OPERATOR(sales.%) 'shoes' OR words @@ to_tsquery('simple', 'shoe');
+CREATE INDEX ON articles USING gist (words);
+CREATE INDEX ON articles USING hash (title);
+CREATE INDEX ON articles USING brin (id);
+INSERT INTO articles VALUES (1, 'Running shoes', NULL, 'run & !walk:*', 'size=>9, "a b"=>NULL', '{"a": [1]}', '{x}');
+CREATE TABLE bookings (
+    room int,
+    first date,
+    last date,
+    is_cancelled bool,
+    EXCLUDE USING gist (room WITH =, daterange(first, last) WITH &&) WHERE (NOT is_cancelled) DEFERRABLE
+);
+
+ALTER TABLE sales.orders ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
+CREATE POLICY own ON sales.orders USING (customer IN (SELECT id FROM sales.customers WHERE "E-Mail" = current_user));
+CREATE POLICY small ON sales.orders AS RESTRICTIVE FOR UPDATE TO clerk USING (is_open) WITH CHECK (sales.with_tax(net) < 100);
+COMMENT ON POLICY small ON sales.orders IS 'Clerks change small orders';
+
+CREATE TABLE visits (
+    id int,
+    day date,
+    customer int REFERENCES sales.customers,
+    seconds int DEFAULT 1 CHECK (seconds > 0),
+    PRIMARY KEY (id, day)
+) PARTITION BY RANGE (day);
+CREATE TABLE early_visits PARTITION OF visits FOR VALUES FROM (MINVALUE) TO ('2020-01-01');
+CREATE TABLE other_visits PARTITION OF visits DEFAULT;
+CREATE TABLE visits_2020 PARTITION OF visits FOR VALUES FROM ('2020-01-01') TO ('2021-01-01') PARTITION BY HASH (id);
+CREATE TABLE visits_2020_a PARTITION OF visits_2020 FOR VALUES WITH (MODULUS 2, REMAINDER 0);
+CREATE TABLE sales.visits_2020_b PARTITION OF visits_2020 FOR VALUES WITH (MODULUS 2, REMAINDER 1);
+CREATE INDEX ON visits (customer);
+CREATE TRIGGER visited AFTER DELETE ON visits FOR EACH ROW EXECUTE FUNCTION audit();
+ALTER TABLE early_visits DISABLE TRIGGER visited;
+INSERT INTO visits SELECT i, date '2019-10-01' + i * 30, 1 FROM generate_series(1, 20) i;
+CREATE TABLE cities (country text) PARTITION BY LIST (lower(country));
+CREATE TABLE nordic_cities PARTITION OF cities FOR VALUES IN ('no', 'se', NULL);

@@ -60,6 +60,23 @@ fn a_trip_through_shanghai_leaves_postgresqls_dump_as_it_was() {
 }
 
 #[test]
+fn psql_and_the_catalogs_describe_objects_as_in_postgresql() {
+    let (postgres, node) = (Postgres::start(), node());
+    run(&node.server(), "ALTER SYSTEM SET privileges = 'enforced'");
+    let [expected, got] = [postgres.server(), node.server()].map(|server| {
+        load(&server, &file("tests/dump.sql"));
+        let (output, errors) =
+            psql_file(&server.with_database("shop"), &file("tests/describe.sql"), &[]);
+        assert_eq!(errors, "");
+        output
+    });
+    for (expected, got) in expected.lines().zip(got.lines()) {
+        assert_eq!(expected, got);
+    }
+    assert_eq!(expected.len(), got.len());
+}
+
+#[test]
 fn pg_dumpall_moves_roles_databases_and_table_options_to_another_cluster() {
     let (from, to) = (node(), node());
     load(&from.server(), &file("tests/dump.sql"));
