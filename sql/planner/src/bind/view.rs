@@ -2,9 +2,10 @@
 
 use super::Binder;
 use super::alter::ddl;
-use super::deparse::Tree;
+use super::deparse::{Notes, Tree};
 use crate::ast::{Ident, ObjectName, Pos, Query, Stmt};
 use crate::error::{PlanError, Result};
+use crate::parse::lexer::{Tok, tokenize};
 use crate::plan::{DdlPlan, Plan, Planned, Rel};
 use catalog::{ColumnId, Dependency, NewView, Relation, ViewColumn};
 
@@ -87,7 +88,25 @@ impl Binder<'_> {
         let sql = self.stored_form(Tree::Query(query, &[]), &notes)?;
         // With all its parentheses it may be nested too deeply to be read back.
         let sql = if crate::parse_one(&sql).is_ok() { sql } else { self.settled(typed, *pos)? };
+        self.use_returned_columns(&notes, &sql)?;
         Ok((rel, sql))
+    }
+
+    /// Makes `sql` depend on the columns that it names of the tables whose rows its functions return.
+    fn use_returned_columns(&mut self, notes: &Notes, sql: &str) -> Result<()> {
+        let catalog = self.context.catalog;
+        for (routine, _) in notes.routines.values() {
+            let table = catalog.routine(*routine).and_then(|own| catalog.table(own.returns.oid()));
+            let Some(table) = table else { continue };
+            for token in tokenize(sql)? {
+                if let Tok::Word(name) | Tok::Quoted(name) = &token.tok
+                    && let Some((ordinal, _)) = table.column_named(name)
+                {
+                    self.note_use(table.oid, Some(ordinal));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// The relations and columns that the statement has used so far.
