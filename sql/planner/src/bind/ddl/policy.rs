@@ -51,6 +51,12 @@ impl Binder<'_> {
                 };
                 (change, "ALTER POLICY")
             }
+            PolicyAction::Rename(to) if to.name == name => {
+                self.existing_policy(on)?;
+                let message =
+                    format!("policy \"{name}\" for table \"{}\" already exists", table.name);
+                return Err(PlanError::new("42710", message));
+            }
             PolicyAction::Rename(to) => {
                 (PolicyChange::Rename { from: name, to: to.name.clone() }, "ALTER POLICY")
             }
