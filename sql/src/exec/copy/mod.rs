@@ -242,6 +242,8 @@ impl CopyInState {
                 error.with_context(format!("COPY {table}, lines {first} to {last}"))
             }
         })?;
+        // PostgreSQL counts a row whatever its INSTEAD OF trigger returns.
+        let count = if self.plan.instead { lines.len() } else { count };
         self.rows += count as u64;
         Ok(())
     }
