@@ -411,6 +411,13 @@ impl Binder<'_> {
     ) -> Result<(Rel, Vec<SetCall>)> {
         let mut windows = std::mem::take(&mut self.level().windows);
         let mut sets = std::mem::take(&mut self.level().sets);
+        let used: Vec<Placeholder> =
+            windows.iter_mut().flat_map(window_exprs).flat_map(|expr| placeholders(expr)).collect();
+        if used.iter().any(|own| matches!(own, Placeholder::Set(_))) {
+            return Err(PlanError::unsupported(
+                "a set-returning function in a window function call",
+            ));
+        }
         let mut above: Option<(Vec<Expr>, usize)> = None;
         if let Some(grouping) = grouping {
             let mut all: Vec<&mut Expr> = exprs.iter_mut().collect();
