@@ -1,0 +1,15 @@
+SELECT * FROM posts WHERE id = 100;
+SELECT sum(id) FROM posts WHERE words @@ to_tsquery('english', 'run & fox');
+SELECT sum(id) FROM posts WHERE title LIKE '%foxes%';
+SELECT sum(id) FROM posts WHERE tags @> '{t7}';
+SELECT sum(id) FROM posts WHERE extra ? 'h7';
+SELECT sum(id) FROM posts WHERE data @> '{"n": 7}';
+SELECT sum(id) FROM posts WHERE data -> 'more' ? 'k7';
+SELECT product(id), times(21) FROM posts WHERE id <= 5;
+CALL retitle(3, 'a fox');
+SELECT sum(id) FROM posts WHERE words @@ 'fox';
+SELECT tableoid::regclass::text, sum(post) FROM changes GROUP BY 1 ORDER BY 1;
+SELECT count(*) FROM inserts WHERE post IN (1, 2, 3, 4);
+SELECT policyname, qual FROM pg_policies;
+SELECT has_function_privilege('public', 'retitle(int, text)', 'EXECUTE');
+INSERT INTO bookings VALUES (1, '[4,6)'), (2, '[4,6)') ON CONFLICT DO NOTHING RETURNING room;
