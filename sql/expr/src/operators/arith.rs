@@ -289,9 +289,6 @@ fn register_numeric(r: &mut Registry) {
     r.operator("- numeric numeric", |args, _| Ok(Datum::Numeric(numeric(args, 0)?.neg())));
     r.operator("@ numeric numeric", |args, _| Ok(Datum::Numeric(numeric(args, 0)?.abs())));
     r.strict("abs(numeric) numeric", |args, _| Ok(Datum::Numeric(numeric(args, 0)?.abs())));
-    r.strict("numeric_add(numeric, numeric) numeric", |args, _| {
-        Ok(Datum::Numeric(Numeric::add(numeric(args, 0)?, numeric(args, 1)?)))
-    });
 }
 
 fn modulo(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
