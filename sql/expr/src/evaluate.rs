@@ -58,6 +58,16 @@ impl Expr {
                 }
                 otherwise.as_ref().map_or(Ok(Datum::Null), |expr| expr.eval(row, ctx))
             }
+            Self::SimpleCase { operand, tests, branches, otherwise, .. } => {
+                let mut pair = [operand.eval(row, ctx)?, Datum::Null];
+                for (test, (when, then)) in tests.iter().zip(branches) {
+                    pair[1] = when.eval(row, ctx)?;
+                    if test.holds(&pair, ctx)? {
+                        return then.eval(row, ctx);
+                    }
+                }
+                otherwise.eval(row, ctx)
+            }
             Self::Coalesce { args, .. } => {
                 for arg in args {
                     let value = arg.eval(row, ctx)?;

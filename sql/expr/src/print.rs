@@ -100,7 +100,12 @@ impl Printer<'_> {
                 out.text("(").expr(left).text(is(*negated));
                 out.text("DISTINCT FROM ").expr(right).text(")")
             }
-            Expr::Case { branches, otherwise, .. } => out.case(branches, otherwise.as_deref()),
+            Expr::Case { branches, otherwise, .. } => {
+                out.text("CASE").case(branches, otherwise.as_deref())
+            }
+            Expr::SimpleCase { operand, branches, otherwise, .. } => {
+                out.text("CASE ").expr(operand).case(branches, Some(&**otherwise))
+            }
             Expr::Coalesce { args, .. } => out.text("COALESCE(").list(args, ", ").text(")"),
             Expr::NullIf { left, right, .. } => {
                 out.text("NULLIF(").expr(left).text(", ").expr(right).text(")")
@@ -216,7 +221,6 @@ impl<'e> Pieces<'e> {
     }
 
     fn case(&mut self, branches: &'e [(Expr, Expr)], otherwise: Option<&'e Expr>) -> &mut Self {
-        self.text("CASE");
         for (when, then) in branches {
             self.text(" WHEN ").expr(when).text(" THEN ").expr(then);
         }

@@ -45,6 +45,7 @@ impl PartialEq for Expr {
             IsBool { test: a b, negated: c d, arg: e f }
             IsDistinct { equal: a b, negated: c d, left: e f, right: g h }
             Case { ty: a b, branches: c d, otherwise: e f }
+            SimpleCase { ty: a b, operand: c d, branches: e f, otherwise: g h }
             Coalesce { ty: a b, args: c d }
             NullIf { equal: a b, ty: c d, left: e f, right: g h }
             Extreme { greatest: a b, ty: c d, args: e f, order: g h }

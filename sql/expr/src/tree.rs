@@ -68,6 +68,15 @@ pub enum Expr {
         otherwise: Option<Box<Expr>>,
         ty: ColumnType,
     },
+    /// The simple form with a volatile operand, which is evaluated once. `tests` has the comparison of each branch, over
+    /// a row of the operand and the branch's value.
+    SimpleCase {
+        operand: Box<Expr>,
+        tests: Arc<[Expr]>,
+        branches: Vec<(Expr, Expr)>,
+        otherwise: Box<Expr>,
+        ty: ColumnType,
+    },
     Coalesce {
         args: Vec<Expr>,
         ty: ColumnType,
@@ -319,6 +328,7 @@ impl Expr {
             | Self::OuterColumn { ty, .. }
             | Self::Param { ty, .. }
             | Self::Case { ty, .. }
+            | Self::SimpleCase { ty, .. }
             | Self::Coalesce { ty, .. }
             | Self::NullIf { ty, .. }
             | Self::Extreme { ty, .. }
@@ -423,6 +433,10 @@ impl Expr {
                 .flat_map(|(when, then)| [when, then])
                 .chain(otherwise.as_deref())
                 .collect(),
+            Self::SimpleCase { operand, branches, otherwise, .. } => {
+                let branches = branches.iter().flat_map(|(when, then)| [when, then]);
+                std::iter::once(&**operand).chain(branches).chain([&**otherwise]).collect()
+            }
             Self::InList { arg, list, .. } => std::iter::once(&**arg).chain(list).collect(),
             Self::RowCompare { pairs, .. } => {
                 pairs.iter().flat_map(|pair| [&pair.left, &pair.right]).collect()
@@ -470,6 +484,10 @@ impl Expr {
                 .flat_map(|(when, then)| [when, then])
                 .chain(otherwise.as_deref_mut())
                 .collect(),
+            Self::SimpleCase { operand, branches, otherwise, .. } => {
+                let branches = branches.iter_mut().flat_map(|(when, then)| [when, then]);
+                std::iter::once(&mut **operand).chain(branches).chain([&mut **otherwise]).collect()
+            }
             Self::InList { arg, list, .. } => {
                 std::iter::once(&mut **arg).chain(list.iter_mut()).collect()
             }

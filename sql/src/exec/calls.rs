@@ -130,6 +130,16 @@ pub(crate) fn evaluate_in<'a>(
                     None => Ok(Datum::Null),
                 }
             }
+            Expr::SimpleCase { operand, tests, branches, otherwise, .. } => {
+                let mut pair = [evaluate_in(operand, caller).await?, Datum::Null];
+                for (test, (when, then)) in tests.iter().zip(branches) {
+                    pair[1] = evaluate_in(when, caller).await?;
+                    if caller.value(&on_row(test, &pair))?.as_bool() == Some(true) {
+                        return evaluate_in(then, caller).await;
+                    }
+                }
+                evaluate_in(otherwise, caller).await
+            }
             Expr::Coalesce { args, .. } => {
                 for arg in args {
                     let value = evaluate_in(arg, caller).await?;
@@ -175,6 +185,17 @@ async fn first_that_is(
         }
     }
     Ok(result)
+}
+
+/// `expr` with the values of `row` in place of its columns.
+fn on_row(expr: &Expr, row: &[Datum]) -> Expr {
+    let mut expr = expr.clone();
+    expr.transform(&mut |part| {
+        if let Expr::Column { index, ty } = part {
+            *part = Expr::Const(row[*index].clone(), ty.clone());
+        }
+    });
+    expr
 }
 
 fn is_called(function: &BoundFunction, args: &[Datum]) -> bool {

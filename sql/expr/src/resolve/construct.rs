@@ -81,10 +81,22 @@ impl Resolver<'_> {
         position: Option<u32>,
     ) -> Result<Expr> {
         let operand = operand.map(|operand| self.default_unknown(operand)).transpose()?;
+        let is_volatile = operand.as_ref().is_some_and(Expr::is_volatile);
+        let mut tests = Vec::new();
         let mut whens = Vec::with_capacity(branches.len());
         let mut thens = Vec::with_capacity(branches.len());
         for (when, then) in branches {
             whens.push(match &operand {
+                Some(operand) if is_volatile => {
+                    let when = match when.is_unknown() {
+                        true => self.coerce_argument(when, operand.sql_type())?,
+                        false => when,
+                    };
+                    let (left, right) =
+                        (Expr::column(0, operand.ty().clone()), Expr::column(1, when.ty().clone()));
+                    tests.push(self.resolve_operator("=", Some(left), right, position)?);
+                    when
+                }
                 Some(operand) => {
                     self.resolve_operator("=", Some(self.repeat(operand)?), when, position)?
                 }
@@ -102,7 +114,13 @@ impl Resolver<'_> {
             .zip(thens)
             .map(|(when, then)| Ok((when, self.coerce_to_common("CASE/WHEN", then, &ty)?)))
             .collect::<Result<_>>()?;
-        Ok(Expr::Case { branches, otherwise: Some(Box::new(otherwise)), ty })
+        let otherwise = Box::new(otherwise);
+        Ok(match operand.filter(|_| is_volatile).map(Box::new) {
+            Some(operand) => {
+                Expr::SimpleCase { operand, tests: tests.into(), branches, otherwise, ty }
+            }
+            None => Expr::Case { branches, otherwise: Some(otherwise), ty },
+        })
     }
 
     pub fn coalesce(&self, args: Vec<Expr>) -> Result<Expr> {
