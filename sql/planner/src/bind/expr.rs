@@ -36,7 +36,11 @@ impl Binder<'_> {
 
     /// A condition; `construct` is "argument of WHERE".
     pub(crate) fn condition(&mut self, ast: &Ast, construct: &str) -> Result<Expr> {
-        let expr = self.expr(ast)?;
+        let mut expr = self.expr(ast)?;
+        if let (true, Expr::And(terms)) = (self.calls_routines, &mut expr) {
+            // As in PostgreSQL, the cheap conditions spare most calls.
+            terms.sort_by_cached_key(Expr::calls_routine);
+        }
         let at = self.at(ast.pos);
         self.resolver.coerce_to_boolean(expr, construct).map_err(|e| PlanError::from(e.at(at)))
     }
