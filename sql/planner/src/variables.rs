@@ -2,7 +2,7 @@
 //!
 //! Variable number `i` becomes parameter `i` of the plan, so a statement runs with the values of all variables.
 
-use crate::ast::Stmt;
+use crate::ast::{Expr, ExprKind, Stmt};
 use crate::plan::CteId;
 use catalog::Oid;
 use catalog::routine::RoutineDescriptor;
@@ -63,6 +63,16 @@ impl crate::Statement {
             scope: Some(RoutineScope { variables: Arc::new(variables), search_path }),
             ..self.clone()
         }
+    }
+
+    /// The same with a LIMIT of `rows`, if it is a query that has none.
+    #[must_use]
+    pub fn limited(&self, rows: usize) -> Self {
+        let mut limited = self.clone();
+        if let Stmt::Query(query) = Arc::make_mut(&mut limited.ast) {
+            query.limit.get_or_insert(Expr { kind: ExprKind::Int(rows.to_string()), pos: 0 });
+        }
+        limited
     }
 
     /// Whether it reads or writes rows, or may return some.

@@ -16,14 +16,16 @@ use parking_lot::Mutex;
 use planner::{Access, FetchPlan, OltpPlan, Plan, Planned, SessionPlan, TxnPlan, Variables};
 use std::any::Any;
 use std::fmt::Display;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use tokio::task::coop::unconstrained;
 
 struct RoutinePlan {
     statement: Arc<planner::Statement>,
     first: Arc<VersionedPlan>,
     current: Mutex<Arc<Current>>,
+    /// The same statement with this LIMIT.
+    limited: OnceLock<(usize, NestedPlan)>,
 }
 
 /// A plan for one catalog, role and search path.
@@ -80,12 +82,33 @@ impl Body<'_> {
             untyped.ty = SqlType::Text.into();
         }
         let types: Vec<SqlType> = variables.types.iter().map(|own| own.ty.ty.clone()).collect();
-        let statement = Arc::new(statement.in_routine(variables, search_path));
-        let current = self.bind(&statement, &types).await?;
+        self.new_plan(statement.in_routine(variables, search_path), &types).await
+    }
+
+    /// A plan that calls no routine for the rows after the first `rows`, which executors would compute ahead.
+    async fn limited(&mut self, plan: &NestedPlan, rows: usize) -> SqlResult<NestedPlan> {
+        let plan = RoutinePlan::of(plan);
+        if let Some((_, known)) = plan.limited.get().filter(|(own, _)| *own == rows) {
+            return Ok(known.clone());
+        }
+        let limited =
+            self.new_plan(plan.statement.limited(rows), &plan.first.planned.params).await?;
+        plan.limited.get_or_init(|| (rows, limited.clone()));
+        Ok(limited)
+    }
+
+    async fn new_plan(
+        &mut self,
+        statement: planner::Statement,
+        types: &[SqlType],
+    ) -> SqlResult<NestedPlan> {
+        let statement = Arc::new(statement);
+        let current = self.bind(&statement, types).await?;
         Ok(NestedPlan(Arc::new(RoutinePlan {
             statement,
             first: current.plan.clone(),
             current: Mutex::new(current),
+            limited: OnceLock::new(),
         })))
     }
 
@@ -302,7 +325,7 @@ impl Nested for Body<'_> {
         rows_max: usize,
     ) -> BoxFuture<'a, SqlResult<Executed>> {
         Box::pin(async move {
-            let current = self.current(plan).await?;
+            let mut current = self.current(plan).await?;
             if let Some(exprs) = current.expressions() {
                 let (mut row, mut caller) =
                     (Vec::with_capacity(exprs.len()), InBody { body: self, values });
@@ -315,6 +338,13 @@ impl Nested for Body<'_> {
                     count: 1,
                     ..Executed::default()
                 });
+            }
+            if rows_max < usize::MAX
+                && current.plan.calls_routines
+                && current.plan.planned.tag.0 == "SELECT"
+            {
+                let limited = Box::pin(self.limited(plan, rows_max)).await?;
+                current = self.current(&limited).await?;
             }
             self.begin(&current.plan.planned)?;
             let result = match self.try_short_path(&current, values) {
