@@ -345,6 +345,10 @@ impl Session {
             error = self.limits().reached(&self.core) => return Err(error),
         };
         self.go_by(kv.id());
+        if plan.planned.calls_routines && !plan.shared_tables.is_empty() {
+            // A stable function must not see the rows that this statement writes before its first call.
+            kv.pin_statement();
+        }
         match self.is_nested() {
             true => self.fix_view(&*kv, &plan.catalog),
             false => self.routines.statement_timestamp = now_micros(),
