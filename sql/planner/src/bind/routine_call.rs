@@ -238,8 +238,9 @@ impl<'a> Binder<'a> {
             }
         }
         let state_type = routine.aggregate().map(|own| concrete(&own.state_type)).transpose()?;
-        let bound =
-            BoundRoutine { collation: self.collation.oid(), ..bound_routine(routine, concrete)? };
+        // A body in the standard's form has the collations that it was created with.
+        let collation = self.collation.oid().filter(|_| routine.standard_body.is_none());
+        let bound = BoundRoutine { collation, ..bound_routine(routine, concrete)? };
         Ok(Filled { bound, args, state_type })
     }
 
