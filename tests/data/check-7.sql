@@ -11,5 +11,5 @@ SELECT sum(id) FROM posts WHERE words @@ 'fox';
 SELECT tableoid::regclass::text, sum(post) FROM changes GROUP BY 1 ORDER BY 1;
 SELECT count(*) FROM inserts WHERE post IN (1, 2, 3, 4);
 SELECT policyname, qual FROM pg_policies;
-SELECT has_function_privilege('public', 'retitle(int, text)', 'EXECUTE');
+SELECT proacl FROM pg_proc WHERE proname = 'retitle';
 INSERT INTO bookings VALUES (1, '[4,6)'), (2, '[4,6)') ON CONFLICT DO NOTHING RETURNING room;
