@@ -99,11 +99,12 @@ fn a_function_reads_at_its_callers_level_and_the_receipt_covers_it() {
         said.contains("asked=strong served=eventual")
     });
 
-    let read = "SET consistency = eventual; SELECT peek(); SHOW last_guarantee";
-    let is_local = |said: &str| said.starts_with('1') && said.contains("served=eventual");
-    until("the replica has the row", &server, read, is_local);
+    let read = "SET consistency = eventual; SELECT peek()";
+    until("the replica has the row", &server, read, |n| n == "1");
     nodes[..2].iter_mut().for_each(NodeProcess::kill9);
-    until("it reads without a majority", &server, read, is_local);
+    until("it reads without a majority", &server, read, |n| n == "1");
+    let receipt = psql(&server, &format!("{read}; SHOW last_guarantee"));
+    assert!(receipt.contains("asked=eventual served=eventual"), "{receipt}");
 }
 
 #[test]
