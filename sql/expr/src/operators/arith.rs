@@ -3,7 +3,7 @@
 use crate::args::{mismatch, numeric};
 use crate::error::{EvalResult, ExprError, Result};
 use crate::registry::{Invocation, Registry};
-use datum::{Datum, Numeric, SqlType};
+use datum::{Datum, SqlType};
 
 /// Both arguments widened; `None` never happens for resolved calls.
 fn wide(args: &[Datum]) -> Result<(i64, i64)> {
