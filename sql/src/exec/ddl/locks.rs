@@ -49,7 +49,7 @@ fn named_tables(plan: &DdlPlan, catalog: &Catalog) -> Vec<(u32, TableLockMode)> 
             if let Some(partition) = moved_partition(actions) {
                 return tables_behind(&[partition]);
             }
-            // Whoever writes meanwhile heeds a constraint that is to be validated already.
+            // Validation need not block writes: concurrent transactions already enforce the constraint.
             let validates = |action| matches!(action, &AlterTable::ValidateConstraint(_));
             let mut mode = match actions.iter().all(validates) {
                 true => TableLockMode::ShareUpdateExclusive,

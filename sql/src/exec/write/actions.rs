@@ -76,7 +76,7 @@ impl Effects {
                     return Ok(());
                 }
                 let waits = action == ForeignKeyAction::NoAction && self.waits(ctx, constraint);
-                // Somebody may be about to delete or move them. One that stays is enough.
+                // Another transaction may be deleting or updating the referencing rows. One that remains is a violation.
                 if !waits && children.lock(found, LockMode::KeyShare, 1, ctx).await?.is_empty() {
                     return Ok(());
                 }

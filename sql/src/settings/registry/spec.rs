@@ -38,10 +38,10 @@ pub enum Unit {
     Blocks,
 }
 
-/// Who may change it.
+/// Where and when a setting can be changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// Anyone, any time.
+    /// In any session, at any time.
     Session,
     /// ALTER SYSTEM or a flag: it holds for a whole node.
     Node,
