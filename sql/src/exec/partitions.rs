@@ -1,13 +1,17 @@
-//! From a row of a partitioned table to the row that its partition stores.
+//! From a row of a partitioned table to the row that its partition stores, and rows that move between partitions.
 
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::Row;
 use crate::exec::table_code::TableCode;
 use catalog::TableDescriptor;
-use core_domain::Key;
+use core_domain::key::TABLE_KEY_HEADER;
+use core_domain::{Key, LockMode, LockedValue};
 use datum::Datum;
 use std::sync::Arc;
+
+/// An index number that no index has.
+const MOVE_MARKS: u32 = u32::MAX;
 
 /// The partition and key of a [located row](planner::PartitionTree) of `parent`. Other columns may follow it.
 pub(crate) fn locate(
@@ -31,4 +35,43 @@ pub(crate) fn locate(
 /// A row of `from` in the column order of `to`, which is in the same partition tree.
 pub(crate) fn reordered(row: &[Datum], from: &TableDescriptor, to: &TableDescriptor) -> Row {
     to.ordinals_in(from).into_iter().map(|ordinal| row[ordinal].clone()).collect()
+}
+
+/// Records that the locked row at `key` leaves `partition` for another one.
+///
+/// The mark is the deletion of a key that never holds a value, so garbage collection removes it once no snapshot is older.
+pub(crate) fn mark_moved(
+    ctx: &ExecContext,
+    partition: &TableDescriptor,
+    key: &Key,
+) -> SqlResult<()> {
+    Ok(ctx.txn.delete(move_mark(partition, key))?)
+}
+
+/// Checks rows of `partition` that the statement has found, and that were gone when it locked them.
+///
+/// # Errors
+/// 40001 if one has moved to another partition, where the statement would miss it.
+pub(crate) async fn refuse_moved(
+    ctx: &ExecContext,
+    partition: &TableDescriptor,
+    gone: &[Key],
+) -> SqlResult<()> {
+    let marks: Vec<Key> = gone.iter().map(|key| move_mark(partition, key)).collect();
+    let marks = ctx.txn.claim(&marks, LockMode::Unchanged, ctx.wait()).await?;
+    let is_new = |mark: &LockedValue| matches!(mark, LockedValue::Locked { committed_at, .. } if *committed_at > ctx.snapshot);
+    if !marks.iter().any(is_new) {
+        return Ok(());
+    }
+    let mut error = SqlError::new(
+        "40001",
+        "tuple to be locked was already moved to another partition due to concurrent update",
+    );
+    error.retryable = true;
+    Err(error)
+}
+
+fn move_mark(partition: &TableDescriptor, row: &Key) -> Key {
+    let prefix = Key::index_prefix(partition.id, MOVE_MARKS);
+    [prefix.as_slice(), &row.as_slice()[TABLE_KEY_HEADER..]].concat().into()
 }

@@ -13,6 +13,7 @@
 
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
+use crate::exec::partitions::refuse_moved;
 use crate::exec::table_code::TableCode;
 use catalog::TableDescriptor;
 use catalog::rows::Lineage;
@@ -34,7 +35,7 @@ pub(crate) async fn lock(
         Ok(locked) => locked,
         Err(error) => return Err(Box::pin(refused(ctx, &code.table, false, error)).await),
     };
-    let_go(ctx, keys, &mut locked).await?;
+    let_go(ctx, &code.table, keys, &mut locked).await?;
     if mode == LockMode::KeyShare {
         refuse_changed_keys(ctx, code, keys, &locked).await?;
     }
@@ -129,6 +130,7 @@ async fn is_gone(ctx: &ExecContext, key: &Key) -> SqlResult<bool> {
 /// need not wait. If somebody has done so already, that is not the row which was found: it is answered as none.
 pub(crate) async fn let_go(
     ctx: &ExecContext,
+    table: &TableDescriptor,
     keys: &[Key],
     locked: &mut [LockedValue],
 ) -> SqlResult<()> {
@@ -149,10 +151,14 @@ pub(crate) async fn let_go(
     let is_none = |locked: &LockedValue| matches!(locked, LockedValue::Locked { value: None, .. });
     let gone = keys.iter().zip(locked).filter(|(_, locked)| is_none(locked));
     let gone: Vec<Key> = gone.map(|(key, _)| key.clone()).collect();
-    match gone.is_empty() {
-        true => Ok(()),
-        false => Ok(ctx.txn.give_up(&gone).await?),
+    if gone.is_empty() {
+        return Ok(());
     }
+    ctx.txn.give_up(&gone).await?;
+    if table.parent().is_some() {
+        Box::pin(refuse_moved(ctx, table, &gone)).await?;
+    }
+    Ok(())
 }
 
 /// `reborn`: places in `keys`, and the origins of the rows that are `locked` there.

@@ -468,7 +468,7 @@ impl Targets<'_> {
                 matches!(locked.first(), Some(LockedValue::Locked { value: Some(_), .. }));
             self.code.key_usage.count_lookup(is_found);
         }
-        let_go(ctx, &keys, &mut locked).await?;
+        let_go(ctx, &self.leaf.table, &keys, &mut locked).await?;
         let (mut changed, mut passed_over) = (Vec::new(), Vec::new());
         let mut targets = Vec::with_capacity(chunk.len());
         for ((key, mut row), locked) in chunk.into_iter().zip(locked) {

@@ -6,6 +6,7 @@
 use super::{LeafRules, Modifier, Stored};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Row;
+use crate::exec::partitions::mark_moved;
 use crate::exec::table_code::TableCode;
 use crate::exec::write::postponed::Postponed;
 use crate::exec::write::routing::{self, convert};
@@ -212,6 +213,7 @@ impl<'a> Modifier<'a> {
         let writer = self.writer(from);
         // What becomes of the rows that refer to it depends on the insertion.
         writer.delete(&[(key.clone(), old.clone())], &mut Effects::default()).await?;
+        mark_moved(ctx, &from.table, &key)?;
         self.after_move(from, deletion).await?;
         let Some((to, new)) = self.admit(new, |policies| &policies.update).await? else {
             return self.effects.row_changed(&writer, &old, None).map(|()| None);
