@@ -148,6 +148,18 @@ pub(crate) fn to_jsonb(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>) -> Re
         }
         Datum::Numeric(v) if v.is_finite() => Jsonb::Number(v.clone()),
         Datum::Json(text) => datum::json::parse(text)?,
+        Datum::Text(text) => Jsonb::String((&**text).into()),
+        Datum::Record(record) => {
+            let mut entries = Vec::with_capacity(record.fields.len());
+            for (index, field) in record.fields.iter().enumerate() {
+                let ty = record.types.get(index).cloned().unwrap_or_else(|| field.natural_type());
+                let name = field_name(record.names.as_deref(), index);
+                entries.push((name.into(), to_jsonb(field, &ty, ctx)?));
+            }
+            let object = Jsonb::object(entries);
+            check_depth(&object)?;
+            object
+        }
         value => match value.as_i64().filter(|_| !matches!(value, Datum::Oid(_))) {
             Some(v) => Jsonb::Number(v.into()),
             None => {
