@@ -196,9 +196,16 @@ impl Resolver<'_> {
         let types = [arg.sql_type().clone(), common.ty.clone()];
         let equal = self.bind_operator("=", &types, position)?;
         let arg = self.coerce_argument(arg, &equal.arg_types[0].ty)?;
+        // As in PostgreSQL, a list of several literals names objects, though the operator compares OIDs.
+        let names_objects = common.ty.is_reg() && list.len() > 1;
         let list: Vec<Expr> = list
             .into_iter()
-            .map(|item| self.coerce_argument(item, &equal.arg_types[1].ty))
+            .map(
+                |item| {
+                    if names_objects { self.coerce_argument(item, &common.ty) } else { Ok(item) }
+                },
+            )
+            .map(|item| self.coerce_argument(item?, &equal.arg_types[1].ty))
             .collect::<Result<_>>()?;
         let set = ValueSet::of(&equal, &list, self.ctx).map(Arc::new);
         Ok(Expr::InList { equal, arg: Box::new(arg), list, set, negated })
