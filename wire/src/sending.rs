@@ -98,8 +98,11 @@ pub(crate) async fn with_progress<T>(
     let Some(core) = core else { return statement.await };
     // A client that is gone ends the sending, and not the statement.
     let sending = Box::pin(async {
-        while channel.flush().await.is_ok() {
+        loop {
             core.next_notices().await.iter().for_each(|notice| channel.out.notice(notice));
+            if channel.flush().await.is_err() {
+                break;
+            }
         }
         std::future::pending().await
     });
