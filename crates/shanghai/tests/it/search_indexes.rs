@@ -122,3 +122,45 @@ fn a_search_skips_most_entries_of_a_common_term() {
         assert!(plan.contains("rows=5 loops=1") && keys.is_some_and(|keys| keys < 150), "{plan}");
     }
 }
+
+#[test]
+fn common_terms_are_probed_in_batches_and_find_what_a_scan_finds() {
+    let node = node();
+    let server = node.server();
+    psql(
+        &server,
+        "CREATE TABLE t (id int PRIMARY KEY, words tsvector);
+         INSERT INTO t SELECT i, concat_ws(' ',
+             CASE WHEN i % 97 = 0 THEN 'rare' END, CASE WHEN i % 2 = 0 THEN 'half' END,
+             CASE WHEN i % 3 > 0 THEN 'most' END, CASE WHEN i < 4000 OR i % 301 = 0 THEN 'early' END,
+             CASE WHEN i > 6000 OR i % 89 = 0 THEN 'late' END)::tsvector
+         FROM generate_series(1, 10000) i;
+         CREATE INDEX ON t USING gin (words)",
+    );
+    let sum = |of: &str, query: &str| {
+        format!("SELECT count(*), sum(id) FROM t WHERE {of} @@ '{query}'::tsquery")
+    };
+    let own_writes = "BEGIN; UPDATE t SET words = 'rare half' WHERE id % 501 = 0; DELETE FROM t WHERE id % 970 = 0;";
+    for query in [
+        "rare & half",
+        "rare & half & most",
+        "rare & !half",
+        "rare & (half | early)",
+        "early & late",
+        "rar:* & most & !late",
+    ] {
+        let plan = psql(&server, &format!("EXPLAIN (ANALYZE) {}", sum("words", query)));
+        let requests = plan
+            .split_once("requests=")
+            .and_then(|(_, rest)| rest.split_whitespace().next()?.parse::<u32>().ok());
+        assert!(
+            plan.contains("Bitmap Index Scan") && requests.is_some_and(|count| count < 40),
+            "{plan}"
+        );
+        for before in ["BEGIN;", own_writes] {
+            let [indexed, scanned] = ["words", "strip(words)"]
+                .map(|of| psql(&server, &format!("{before} {}; ROLLBACK", sum(of, query))));
+            assert_eq!(indexed, scanned, "{query} after {before}");
+        }
+    }
+}

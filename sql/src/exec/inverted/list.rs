@@ -1,7 +1,8 @@
 //! One posting list: the keys of the rows that have a term, ascending. A row is named by its key's columns.
 //!
-//! A list is read from wherever the merge needs it. Its pages grow while the merge uses most of each, and shrink while
-//! the merge jumps past them, so a common term that is intersected with a rare one costs one seek for each rare row.
+//! A list is read from wherever the merge needs it. Its pages grow while the merge uses most of each. If the merge jumps past
+//! most of a page, the next request *probes*: it asks only for the rows that a rarer list has. An ordinary page follows each
+//! probe, since the terms may be spread differently further on.
 
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
@@ -14,9 +15,11 @@ use planner::access::spans;
 const FIRST_PAGE_ENTRIES: usize = 32;
 const PAGE_ENTRIES_MAX: usize = 8192;
 const PAGE_SPANS: usize = 1024;
-/// A request costs as much as reading so many entries: on this node, and on another.
-const LOCAL_REQUEST_ENTRIES: usize = 16;
-const REMOTE_REQUEST_ENTRIES: usize = 1024;
+/// A seek costs as much as reading so many entries.
+const SEEK_ENTRIES: usize = 16;
+/// The smallest pages: from this node, and from another.
+const LOCAL_ENTRIES_MIN: usize = 16;
+const REMOTE_ENTRIES_MIN: usize = 256;
 
 pub(super) struct List {
     unread: Unread,
@@ -28,6 +31,17 @@ pub(super) struct List {
     /// How often the merge has moved within the page.
     moves: usize,
     page_entries: usize,
+    role: Role,
+}
+
+/// What the present page is to a probe.
+#[derive(Clone, Copy, PartialEq)]
+enum Role {
+    None,
+    /// Another list was probed for its rows.
+    Source,
+    /// It holds the rows that a probe has found.
+    Result,
 }
 
 enum Unread {
@@ -57,6 +71,7 @@ impl List {
             next: 0,
             moves: 0,
             page_entries: FIRST_PAGE_ENTRIES,
+            role: Role::None,
         }
     }
 
@@ -78,6 +93,57 @@ impl List {
 
     pub fn has_unread(&self) -> bool {
         !matches!(self.unread, Unread::Nothing)
+    }
+
+    /// Whether the merge has jumped past most of the page.
+    pub fn prefers_probe(&self) -> bool {
+        // The last move has left the page; each other one has saved a seek.
+        self.role == Role::None && self.moves.saturating_sub(1) * SEEK_ENTRIES < self.page.len()
+    }
+
+    /// The last row that a probe for this list's rows would ask for. `None` if it has too few to be worth one.
+    pub fn probe_end(&self) -> Option<&[u8]> {
+        let end = self.page.len().min(self.next + PAGE_SPANS);
+        (end > self.next + 1).then(|| &self.page.get(end - 1).0[self.offset..])
+    }
+
+    /// The next rows of the page, for a probe of another list.
+    pub fn rows_to_probe(&mut self) -> PackedRows {
+        if self.role == Role::None {
+            self.role = Role::Source;
+        }
+        let mut rows = PackedRows::default();
+        for at in (self.next..self.page.len()).take(PAGE_SPANS) {
+            rows.push(&self.page.get(at).0[self.offset..], &[]);
+        }
+        rows
+    }
+
+    /// Replaces the page by those of `rows` that the list has, and passes all others between them. The rows ascend, and are
+    /// beyond the present page.
+    pub async fn probe(
+        &mut self,
+        rows: &PackedRows,
+        read_at: ReadAt,
+        counts: &mut ReadCounts,
+        ctx: &ExecContext,
+    ) -> SqlResult<()> {
+        let Unread::Term { prefix, rest } = &mut self.unread else {
+            return Err(SqlError::internal("only the list of a term can be probed"));
+        };
+        let entry = |row: &[u8]| Span::point([prefix.as_slice(), row].concat().into());
+        let spans: Vec<Span> = rows.iter().map(|(row, _)| entry(row)).collect();
+        let page = ctx
+            .txn
+            .scan_spans(&spans, ScanOptions { read_at, ..ScanOptions::default() }, None)
+            .await?;
+        counts.requests += 1;
+        counts.keys += page.rows.len() as u64;
+        if let Some(last) = spans[..page.finished].last().filter(|last| last.end > rest.start) {
+            rest.start = last.end.clone();
+        }
+        (self.page, self.next, self.moves, self.role) = (page.rows, 0, 0, Role::Result);
+        Ok(())
     }
 
     /// Replaces the page by the next one that may hold `row` or later rows.
@@ -107,20 +173,20 @@ impl List {
                 page.rows
             }
         };
-        (self.next, self.moves) = (0, 0);
+        (self.next, self.moves, self.role) = (0, 0, Role::None);
         Ok(())
     }
 
     fn resize(&mut self, is_remote: bool) {
-        let request = if is_remote { REMOTE_REQUEST_ENTRIES } else { LOCAL_REQUEST_ENTRIES };
-        // The last move has left the page; each other one has saved a request.
-        let has_paid = self.moves.saturating_sub(1) * request >= self.page.len();
-        let entries = match has_paid {
-            _ if self.page.is_empty() => self.page_entries,
-            true => 2 * self.page_entries,
-            false => self.page_entries / 2,
+        let entries = match self.role {
+            Role::Source => 8 * self.page_entries,
+            Role::Result => self.page_entries / 2,
+            Role::None if self.page.is_empty() => self.page_entries,
+            Role::None if self.prefers_probe() && !is_remote => self.page_entries / 2,
+            Role::None => 2 * self.page_entries,
         };
-        self.page_entries = entries.clamp(request / 4, PAGE_ENTRIES_MAX);
+        let entries_min = if is_remote { REMOTE_ENTRIES_MIN } else { LOCAL_ENTRIES_MIN };
+        self.page_entries = entries.clamp(entries_min, PAGE_ENTRIES_MAX);
     }
 }
 

@@ -21,6 +21,8 @@ use planner::access::inverted::Postings;
 pub(crate) struct Merge {
     lists: Vec<List>,
     root: Set,
+    /// The lists that have every row of the result.
+    required: Vec<usize>,
     /// What the table's row keys start with.
     prefix: Key,
     /// All rows before it have been decided; `None` at the end.
@@ -58,6 +60,7 @@ impl Merge {
         let root = Set::new(postings, &mut lists);
         Self {
             lists,
+            required: root.required(),
             root,
             prefix: code.row_keys.span().start,
             candidate: Some(Vec::new()),
@@ -99,12 +102,34 @@ impl Merge {
                 }
                 Answer::End => self.candidate = None,
                 Answer::Unread(list) => {
-                    self.lists[list].read_from(candidate, read_at, &self.kept, counts, ctx).await?
+                    let rows = rows_to_probe(list, candidate, &self.required, &mut self.lists);
+                    let list = &mut self.lists[list];
+                    match rows {
+                        Some(rows) => list.probe(&rows, read_at, counts, ctx).await?,
+                        None => list.read_from(candidate, read_at, &self.kept, counts, ctx).await?,
+                    }
                 }
             }
         }
         Ok(found)
     }
+}
+
+/// The only rows from `candidate` on for which the list `unread` matters, as far as a required list's page reaches. `None` if
+/// it should read an ordinary page.
+fn rows_to_probe(
+    unread: usize,
+    candidate: &[u8],
+    required: &[usize],
+    lists: &mut [List],
+) -> Option<PackedRows> {
+    if !lists[unread].prefers_probe() {
+        return None;
+    }
+    required.iter().for_each(|at| lists[*at].skip_to(candidate));
+    let (_, farthest) =
+        required.iter().filter_map(|at| Some((lists[*at].probe_end()?, *at))).max()?;
+    Some(lists[farthest].rows_to_probe())
 }
 
 impl Set {
@@ -123,6 +148,15 @@ impl Set {
         };
         lists.push(list);
         Self::List(lists.len() - 1)
+    }
+
+    fn required(&self) -> Vec<usize> {
+        match self {
+            Self::List(at) => vec![*at],
+            Self::All(parts) => parts.iter().flat_map(Self::required).collect(),
+            Self::AtLeast(..) => Vec::new(),
+            Self::Except(both) => both[0].required(),
+        }
     }
 
     fn subtracts(&self) -> bool {
