@@ -246,22 +246,46 @@ pub struct BoundFunction {
 }
 
 impl BoundFunction {
+    /// Whether the result follows from the arguments and from how their types print them.
+    pub fn prints_arguments(&self) -> bool {
+        self.prints_json()
+            || matches!(
+                self.def.name,
+                "concat"
+                    | "concat_ws"
+                    | "format"
+                    | "quote_literal"
+                    | "quote_nullable"
+                    | "array_to_string"
+            )
+    }
+
+    fn prints_json(&self) -> bool {
+        matches!(
+            self.def.name,
+            "to_json"
+                | "to_jsonb"
+                | "row_to_json"
+                | "array_to_json"
+                | "json_build_array"
+                | "jsonb_build_array"
+                | "json_build_object"
+                | "jsonb_build_object"
+        )
+    }
+
     /// A function that prints its arguments is as stable as their output, which settings and enum labels can change.
     pub fn volatility(&self) -> Volatility {
-        let is_json = match self.def.name {
-            "concat" | "concat_ws" | "format" | "quote_literal" | "quote_nullable"
-            | "array_to_string" => false,
-            "to_json" | "to_jsonb" | "row_to_json" | "array_to_json" | "json_build_array"
-            | "jsonb_build_array" | "json_build_object" | "jsonb_build_object" => true,
-            _ => return self.def.volatility,
-        };
+        if !self.prints_arguments() {
+            return self.def.volatility;
+        }
         let varies = |ty: &ColumnType| match ty.ty.element_type().as_ref().unwrap_or(&ty.ty) {
             SqlType::Timestamptz
             | SqlType::Interval
             | SqlType::Defined(_)
             | SqlType::Range(_)
             | SqlType::Bytea => true,
-            SqlType::Date | SqlType::Timestamp => !is_json,
+            SqlType::Date | SqlType::Timestamp => !self.prints_json(),
             _ => false,
         };
         if self.arg_types.iter().any(varies) {

@@ -4,7 +4,9 @@
 use crate::exec::table_code::TableCode;
 use core_domain::Key;
 use datum::{ColumnType, Datum, SqlType};
-use expr::{BoundFunction, Expr, Volatility};
+use expr::{BoundFunction, EvalContext, Expr, Volatility};
+use planner::access::spans::KeyValues;
+use std::collections::HashSet;
 
 /// Stable functions that read only the transaction's start time and the time zone.
 const CLOCK_FUNCTIONS: [&str; 5] =
@@ -33,21 +35,76 @@ impl Source {
     }
 }
 
+/// The primary key that a statement names.
+pub(crate) enum PointKey {
+    /// By constants and parameters, which need no evaluator.
+    Given(Box<[Source]>),
+    Computed(Vec<Expr>),
+}
+
+impl PointKey {
+    pub fn of(parts: &[Expr]) -> Option<Self> {
+        match Source::all(parts) {
+            Some(sources) => Some(Self::Given(sources)),
+            None => parts.iter().all(is_self_contained).then(|| Self::Computed(parts.to_vec())),
+        }
+    }
+
+    /// `None` if a part fails, is NULL or does not fit its column.
+    pub fn evaluate(&self, code: &TableCode, eval: &EvalContext<'_>) -> Option<Key> {
+        match self {
+            Self::Given(sources) => code.key_of(sources, eval.params),
+            Self::Computed(parts) => {
+                KeyValues { keys: code.row_keys.keys(), row: &[], eval }.key(parts).ok()?
+            }
+        }
+    }
+}
+
 /// Whether a value depends only on parameters, the row, and the transaction's time and formats.
 pub(crate) fn is_self_contained(value: &Expr) -> bool {
-    let asks_session = |ty: &ColumnType| {
-        let element = ty.ty.element_type();
-        let ty = element.as_ref().unwrap_or(&ty.ty);
-        ty.is_reg() || *ty == SqlType::Record
-    };
-    let is_immutable = |func: &BoundFunction| func.def.volatility == Volatility::Immutable;
+    !value.any(&mut needs_session)
+}
+
+/// The same for a value of a new row, which may also be the next of a sequence or a random UUID.
+pub(crate) fn is_self_contained_or_generated(value: &Expr) -> bool {
     !value.any(&mut |part| match part {
-        Expr::Subquery { .. } | Expr::OuterColumn { .. } => true,
-        Expr::Call { func, .. } => !is_immutable(func) && !CLOCK_FUNCTIONS.contains(&func.def.name),
-        Expr::AnyAll { op, .. } => !is_immutable(op),
-        Expr::Cast { cast, .. } => asks_session(&cast.from) || asks_session(&cast.to),
-        _ => false,
+        Expr::Call { func, .. } if matches!(func.def.name, "nextval" | "gen_random_uuid") => false,
+        _ => needs_session(part),
     })
+}
+
+/// Ignores the operands of `part`.
+fn needs_session(part: &Expr) -> bool {
+    let is_immutable = |func: &BoundFunction| func.def.volatility == Volatility::Immutable;
+    match part {
+        Expr::Subquery { .. } | Expr::OuterColumn { .. } => true,
+        Expr::Call { func, .. } => {
+            !(is_immutable(func)
+                || func.prints_arguments()
+                || CLOCK_FUNCTIONS.contains(&func.def.name))
+                || func.arg_types.iter().any(may_name_objects)
+        }
+        Expr::AnyAll { op, .. } => !is_immutable(op),
+        Expr::Cast { cast, .. } => may_name_objects(&cast.from) || may_name_objects(&cast.to),
+        _ => false,
+    }
+}
+
+/// Whether the text of such a value may need the catalog.
+fn may_name_objects(ty: &ColumnType) -> bool {
+    let mut seen = HashSet::new();
+    let mut open = vec![ty.ty.clone()];
+    while let Some(ty) = open.pop() {
+        let ty = ty.element_type().unwrap_or(ty);
+        if ty.is_reg() || ty == SqlType::Record {
+            return true;
+        }
+        if let Some(row) = ty.composite().filter(|_| seen.insert(ty.oid())) {
+            open.extend(row.fields.iter().map(|field| field.ty.clone()));
+        }
+    }
+    false
 }
 
 impl TableCode {

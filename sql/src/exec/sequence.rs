@@ -17,6 +17,7 @@ use core_domain::{
 use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Values fetched ahead, as PostgreSQL logs ahead (SEQ_LOG_VALS).
 const BLOCK: usize = 32;
@@ -26,11 +27,20 @@ const BLOCK_MAX: usize = 1024;
 pub(crate) struct Sequences {
     kv: Arc<dyn KvStore>,
     blocks: Mutex<HashMap<u32, Block>>,
+    blocks_fetched: AtomicU64,
     /// Held while a block is fetched.
     filling: Mutex<HashMap<u32, Arc<tokio::sync::Mutex<()>>>>,
 }
 
+/// A value from memory, and the number of its block.
+#[derive(Clone, Copy)]
+pub(crate) struct Taken {
+    pub value: i64,
+    block: u64,
+}
+
 struct Block {
+    number: u64,
     /// A changed definition makes the block void.
     descriptor: Arc<SequenceDescriptor>,
     values: VecDeque<i64>,
@@ -52,7 +62,12 @@ pub(crate) fn expect(catalog: &Catalog, oid: u32) -> SqlResult<&Arc<SequenceDesc
 
 impl Sequences {
     pub fn new(kv: Arc<dyn KvStore>) -> Self {
-        Self { kv, blocks: Mutex::default(), filling: Mutex::default() }
+        Self {
+            kv,
+            blocks: Mutex::default(),
+            blocks_fetched: AtomicU64::new(0),
+            filling: Mutex::default(),
+        }
     }
 
     fn filling(&self, sequence: u32) -> Arc<tokio::sync::Mutex<()>> {
@@ -60,15 +75,23 @@ impl Sequences {
     }
 
     /// A value from memory, if there is one.
-    pub fn take(&self, sequence: &Arc<SequenceDescriptor>) -> Option<i64> {
+    pub fn take(&self, sequence: &Arc<SequenceDescriptor>) -> Option<Taken> {
         let mut blocks = self.blocks.lock();
         let block = blocks.get_mut(&sequence.oid)?;
-        if block.descriptor != *sequence {
+        if !Arc::ptr_eq(&block.descriptor, sequence) && block.descriptor != *sequence {
             blocks.remove(&sequence.oid);
             return None;
         }
         block.given = block.values.pop_front()?;
-        Some(block.given)
+        Some(Taken { value: block.given, block: block.number })
+    }
+
+    /// Whether the block of `taken` is still in use, so that the sequence has not been restarted or altered since.
+    pub fn is_current(&self, sequence: &Arc<SequenceDescriptor>, taken: Taken) -> bool {
+        let blocks = self.blocks.lock();
+        blocks
+            .get(&sequence.oid)
+            .is_some_and(|block| block.number == taken.block && block.descriptor == *sequence)
     }
 
     /// The next value, fetching a block if there is none. `txn` is the caller's transaction; `is_own`: it has changed
@@ -85,8 +108,8 @@ impl Sequences {
         let key = sequence.key();
         let filling = self.filling(sequence.oid);
         let _one_at_a_time = filling.lock().await;
-        if let Some(value) = self.take(sequence) {
-            return Ok(value);
+        if let Some(taken) = self.take(sequence) {
+            return Ok(taken.value);
         }
         let (count, size_next) = match self.blocks.lock().get(&sequence.oid) {
             Some(block) => (block.size_next, (block.size_next * 2).min(BLOCK_MAX)),
@@ -110,7 +133,8 @@ impl Sequences {
         let first = values
             .pop_front()
             .ok_or_else(|| SqlError::internal("a block of a sequence without values"))?;
-        let block = Block { descriptor: sequence.clone(), values, given: first, size_next };
+        let number = self.blocks_fetched.fetch_add(1, Ordering::Relaxed);
+        let block = Block { number, descriptor: sequence.clone(), values, given: first, size_next };
         self.blocks.lock().insert(sequence.oid, block);
         Ok(first)
     }

@@ -116,6 +116,8 @@ pub struct Activity {
 pub(crate) struct SessionSequences {
     pub current: HashMap<u32, i64>,
     pub last: Option<u32>,
+    /// Values that a short path has taken before it gave up, in their order.
+    pub unused: Vec<(u32, crate::exec::sequence::Taken)>,
 }
 
 impl SessionCore {

@@ -252,19 +252,15 @@ impl SessionFacts for Facts {
     fn nextval(&self, sequence: u32) -> expr::Result<i64> {
         self.refuse_if_read_only("nextval()")?;
         let descriptor = sequence::expect(&self.catalog, sequence)?;
-        if !self.authority.identity_sequences.contains(&sequence) {
-            self.require(Privileges::USAGE | Privileges::UPDATE, Securable::Relation(sequence))?;
-        }
+        self.authority.authorize_nextval(sequence, &self.catalog)?;
         let sequences = &self.server.sequences;
         let is_own = self.changed_sequences.contains(&sequence);
-        let at_hand = if is_own { None } else { sequences.take(descriptor) };
+        let at_hand = if is_own { None } else { self.core.take_value(sequences, descriptor) };
         let value = match at_hand {
-            Some(value) => value,
+            Some(taken) => taken.value,
             None => self.wait_for(sequences.next(&*self.txn, descriptor, is_own))?,
         };
-        let mut memory = self.core.sequences.lock();
-        memory.current.insert(sequence, value);
-        memory.last = Some(sequence);
+        self.core.note_nextval(sequence, value);
         Ok(value)
     }
 

@@ -39,6 +39,16 @@ impl Authority {
         Self { rights, schemas, ..Self::default() }
     }
 
+    /// # Errors
+    /// 42501.
+    pub fn authorize_nextval(&self, sequence: Oid, catalog: &Catalog) -> SqlResult<()> {
+        if self.identity_sequences.contains(&sequence) {
+            return Ok(());
+        }
+        let wanted = Privileges::USAGE | Privileges::UPDATE;
+        Ok(self.rights.require(wanted, Securable::Relation(sequence), catalog)?)
+    }
+
     /// For a plan that holds `tables` to write them.
     pub fn writing(mut self, tables: &[(Oid, TableLockMode)], catalog: &Catalog) -> Self {
         let written = tables.iter().filter(|(_, mode)| *mode == TableLockMode::RowExclusive);

@@ -68,6 +68,7 @@ mod online_index;
 mod past;
 mod planning;
 mod point;
+mod point_sequences;
 mod point_write;
 pub mod portal;
 pub(crate) mod prepared;

@@ -24,7 +24,7 @@ use crate::error::SqlResult;
 use crate::exec::limits::Limits;
 use crate::exec::oltp::{passes, project};
 use crate::exec::outcome::{Outcome, Row, RowStream};
-use crate::exec::point::{Source, is_self_contained};
+use crate::exec::point::{PointKey, Source, is_self_contained};
 use crate::exec::table_code::TableCode;
 use crate::session::prepared::{Prepared, VersionedPlan};
 use core_domain::{ConsistencyLevel, Guarantee, Key, PointRead, ReadWish};
@@ -36,7 +36,7 @@ use tokio::time::Instant;
 
 /// A plan that is one read by key: what remains to be done when the parameters are known.
 pub(crate) struct PointPlan {
-    key: Box<[Source]>,
+    key: PointKey,
     /// `None` if the row has to pass a filter, or values are computed from it.
     columns: Option<Box<[Source]>>,
     code: OnceLock<Arc<TableCode>>,
@@ -54,6 +54,8 @@ struct Question {
     plan: Arc<VersionedPlan>,
     key: Key,
     wish: ReadWish,
+    /// What a computed key was evaluated with. The row's values must see the same time.
+    types: Option<Arc<TypeContext>>,
 }
 
 impl PointPlan {
@@ -79,7 +81,7 @@ impl PointPlan {
             return None;
         }
         let columns = Source::all(project).filter(|_| filter.is_none());
-        Some(Self { key: Source::all(key)?, columns, code: OnceLock::new() })
+        Some(Self { key: PointKey::of(key)?, columns, code: OnceLock::new() })
     }
 }
 
@@ -148,7 +150,7 @@ impl Session {
         plan.read_tables.iter().all(|table| guards.hold_now(*table, TableLockMode::AccessShare))
     }
 
-    fn point_question(&self, prepared: &Prepared, params: &[Datum]) -> Option<Question> {
+    fn point_question(&mut self, prepared: &Prepared, params: &[Datum]) -> Option<Question> {
         let plan = prepared.plan();
         let point = plan.point.as_ref()?;
         let in_block = self.txn.block == Block::Explicit || self.is_nested();
@@ -178,12 +180,20 @@ impl Session {
                 point.code.get_or_init(|| code)
             }
         };
-        let key = code.key_of(&point.key, params)?;
+        let (key, types) = match &point.key {
+            PointKey::Given(sources) => (code.key_of(sources, params)?, None),
+            computed @ PointKey::Computed(_) => {
+                let (types, facts) = (self.point_types(), ShortWorkOnly::default());
+                let key = computed
+                    .evaluate(code, &EvalContext::new(&types, &facts).with_params(params))?;
+                (key, Some(types))
+            }
+        };
         let wish = self.read_wish(&plan);
         if !self.dots.is_empty() && wish.level != ConsistencyLevel::Eventual {
             return None;
         }
-        Some(Question { plan, key, wish })
+        Some(Question { plan, key, wish, types })
     }
 
     /// Whether a block's next statement reads what is committed by now.
@@ -213,7 +223,8 @@ impl Session {
         let row = match (&read.value, &point.columns, &plan.planned.plan) {
             (Some(value), Some(columns), _) => Some(code.pick(value, columns, params)?),
             (Some(value), None, Plan::Oltp(oltp)) => {
-                self.compute(oltp, &code.decode(value, &oltp.columns).ok()?, params)?
+                let types = question.types.clone().unwrap_or_else(|| self.point_types());
+                compute(oltp, &code.decode(value, &oltp.columns).ok()?, params, &types)?
             }
             (Some(_), None, _) => return None,
             (None, ..) => None,
@@ -238,18 +249,13 @@ impl Session {
         Some(row)
     }
 
-    /// The plan's result for one row. `None` after an error.
-    fn compute(&mut self, plan: &OltpPlan, row: &[Datum], params: &[Datum]) -> Option<Option<Row>> {
-        let types = match self.txn.block {
+    fn point_types(&mut self) -> Arc<TypeContext> {
+        match self.txn.block {
             Block::None => {
                 Arc::new(TypeContext { now: now_micros(), ..self.effective.types.clone() })
             }
             Block::Implicit | Block::Explicit => self.transaction_types(),
-        };
-        let facts = ShortWorkOnly::default();
-        let eval = EvalContext::new(&types, &facts).with_params(params);
-        let is_wanted = passes(plan.filter.as_ref(), row, &eval).ok()?;
-        is_wanted.then(|| project(&plan.project, row, &eval)).transpose().ok()
+        }
     }
 
     /// For pg_stat_activity: began and ended in one moment.
@@ -262,6 +268,19 @@ impl Session {
         activity.query_start = now;
         activity.state_change = now;
     }
+}
+
+/// The plan's result for one row. `None` after an error.
+fn compute(
+    plan: &OltpPlan,
+    row: &[Datum],
+    params: &[Datum],
+    types: &TypeContext,
+) -> Option<Option<Row>> {
+    let facts = ShortWorkOnly::default();
+    let eval = EvalContext::new(types, &facts).with_params(params);
+    let is_wanted = passes(plan.filter.as_ref(), row, &eval).ok()?;
+    is_wanted.then(|| project(&plan.project, row, &eval)).transpose().ok()
 }
 
 impl TableCode {

@@ -9,8 +9,8 @@
 //! What is left of a try is what execution would leave: the same transaction, table and row, held once.
 
 use super::Session;
-use super::interrupt::ShortWorkOnly;
 use super::point::Answer;
+use super::point_sequences::TentativeValues;
 use super::tables::mode_of_reading;
 use super::transaction::Block;
 use crate::exec::table_code::TableCode;
@@ -146,7 +146,7 @@ impl Session {
             }
         };
         let types = self.transaction_types();
-        let facts = ShortWorkOnly::default();
+        let facts = TentativeValues::new(self, plan);
         let eval = EvalContext::new(&types, &facts).with_params(params);
         let row = write.statement.run(&Execution {
             txn: &*kv,
@@ -157,6 +157,7 @@ impl Session {
             },
             bytes_max: usize::try_from(room).ok()?,
         })?;
+        facts.keep();
         let (tag, changes) = write.statement.effect();
         if write.statement.looks_up() {
             code.key_usage.count_lookup(true);

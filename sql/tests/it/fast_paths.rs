@@ -70,6 +70,8 @@ const SCHEMA: &str = "
     create index on t (k);
     create index on t (n) where note is null;
     create table child (id int primary key, parent int references parent, n int);
+    create table log (id serial primary key, u int unique, tag uuid default gen_random_uuid(), about regclass);
+    insert into log (u, about) values (0, 'parent');
     insert into parent values (1), (2);
     insert into child values (1, 1, 0);
     insert into t values (1, 'a', 10, 1, 'x'), (2, 'b', 20, 2, null);
@@ -77,7 +79,7 @@ const SCHEMA: &str = "
     insert into t values (3, 'c', 30, 3, null), (4, null, null, 4, 'y')";
 
 /// Each with whether it can do without ordinary execution.
-const STATEMENTS: [(&str, bool); 27] = [
+const STATEMENTS: [(&str, bool); 43] = [
     ("select n, note from t where id = 3 for update", true),
     ("update t set n = n + 1, note = 'z' where id = 3 returning n, upper(u), late", true),
     ("update t set k = k + 1, note = null where id = 3", true),
@@ -106,6 +108,24 @@ const STATEMENTS: [(&str, bool); 27] = [
     ("insert into t values (6, 'b', 1, 1)", true),
     ("insert into child values (2, 3, 0)", false),
     ("delete from parent where id = 2", false),
+    ("select n from t where id = 4 + (now() < '2000-01-01Z')::int", true),
+    ("update t set n = 8 where id = 4 + (now() < '2000-01-01Z')::int returning id", true),
+    ("select n from t where id = 4 / (now() < '2000-01-01Z')::int", false),
+    ("insert into log (u) values (1) returning id, tag is null", true),
+    ("select currval('log_id_seq'), lastval()", false),
+    // An attempt that gives up uses no additional value of the sequence.
+    ("insert into log (u) values (1)", false),
+    ("insert into log (u) values (2) returning id", true),
+    ("select setval('log_id_seq', 100)", false),
+    ("insert into log (u) values (3) returning id", false),
+    ("insert into log (u) values (4) returning id", true),
+    ("select to_jsonb(t), concat(n, note) from t where id = 4", true),
+    // Only ordinary execution knows the names of objects.
+    ("select to_jsonb(about) from log where id = 1", false),
+    ("select to_jsonb(log) -> 'about' from log where id = 1", false),
+    ("update log set u = u where id = 1 returning concat(about)", false),
+    ("alter sequence log_id_seq restart 50", false),
+    ("insert into log (u) values (5) returning id", false),
 ];
 
 /// REPEATABLE READ takes no fast path, and with one session gives the same answers.
@@ -154,4 +174,17 @@ async fn key_claimed_on_the_fast_path_makes_the_next_insert_wait() {
     let answer = waiter.run("insert into t values (2, 1)").await;
     assert!(answer.starts_with("ERROR 55P03"), "{answer}");
     assert_eq!(db.kv.take_fast_paths().try_claim, 1, "only the holder's");
+}
+
+#[tokio::test]
+async fn statements_of_a_loop_take_the_fast_paths() {
+    let (db, mut client) = with_one_row().await;
+    let block = "do $$ declare v int; begin for i in 1..5 loop
+        select n into v from t where id = i / i;
+        update t set n = v + i where id = i / i;
+        end loop; end $$";
+    assert_eq!(client.run(block).await, "DO");
+    let paths = db.kv.take_fast_paths();
+    assert!(paths.try_get >= 4 && paths.try_lock == 5, "{paths:?}");
+    assert_eq!(client.run(READ).await, "25\nSELECT 1");
 }

@@ -6,7 +6,7 @@
 use super::Rules;
 use crate::exec::oltp::project;
 use crate::exec::outcome::Row;
-use crate::exec::point::{Source, is_self_contained};
+use crate::exec::point::{PointKey, is_self_contained_or_generated};
 use crate::exec::statistics::activity::Changes;
 use crate::exec::table_code::TableCode;
 use catalog::keys::IndexEntry;
@@ -31,9 +31,9 @@ pub(crate) struct SingleRow {
 }
 
 enum Action {
-    Lock { key: Box<[Source]>, mode: LockMode },
-    Update { key: Box<[Source]>, set: Vec<(usize, Expr)>, checks: Vec<planner::Check> },
-    Delete { key: Box<[Source]> },
+    Lock { key: PointKey, mode: LockMode },
+    Update { key: PointKey, set: Vec<(usize, Expr)>, checks: Vec<planner::Check> },
+    Delete { key: PointKey },
     Insert { values: Vec<Expr>, checks: Vec<planner::Check> },
 }
 
@@ -70,7 +70,7 @@ impl SingleRow {
             }
             Action::Lock { .. } | Action::Delete { .. } => {}
         }
-        if !exprs.iter().copied().all(is_self_contained) {
+        if !exprs.iter().copied().all(is_self_contained_or_generated) {
             return None;
         }
         own.columns = exprs.into_iter().flat_map(Expr::columns).collect();
@@ -91,7 +91,7 @@ impl SingleRow {
         // NOWAIT and SKIP LOCKED could meet the lock of an attempt that has given up, before it is released.
         let lock = plan.lock.filter(|lock| lock.wait == RowLockWait::Wait);
         let mode = lock.map(|lock| lock.mode).filter(|mode| *mode != LockMode::KeyShare)?;
-        let action = Action::Lock { key: Source::all(key)?, mode };
+        let action = Action::Lock { key: PointKey::of(key)?, mode };
         Some(Self {
             table: plan.table.clone()?,
             action,
@@ -115,7 +115,7 @@ impl SingleRow {
         }
         let key_of = |source: &TargetSource| match source {
             TargetSource::Keys { access: Access::PkGet { key }, filter: None, .. } => {
-                Source::all(key)
+                PointKey::of(key)
             }
             _ => None,
         };
@@ -195,8 +195,8 @@ impl SingleRow {
 }
 
 impl Execution<'_> {
-    fn lock(&self, key: &[Source], mode: LockMode) -> Option<(Key, Value)> {
-        let key = self.code.key_of(key, self.eval.params)?;
+    fn lock(&self, key: &PointKey, mode: LockMode) -> Option<(Key, Value)> {
+        let key = key.evaluate(self.code, self.eval)?;
         let stored = self.txn.try_lock(&key, mode)?;
         Some((key, stored))
     }
@@ -204,7 +204,7 @@ impl Execution<'_> {
     /// The new row has values only in the assigned columns and in `columns`.
     fn update(
         &self,
-        key: &[Source],
+        key: &PointKey,
         set: &[(usize, Expr)],
         checks: &[planner::Check],
         columns: &[usize],
@@ -249,7 +249,7 @@ impl Execution<'_> {
         Some(new)
     }
 
-    fn delete(&self, key: &[Source], writes: &mut Writes) -> Option<Row> {
+    fn delete(&self, key: &PointKey, writes: &mut Writes) -> Option<Row> {
         let (key, stored) = self.lock(key, LockMode::Exclusive)?;
         let old = self.code.decode_all(&stored).ok()?;
         let mut entries = self.entries(&old, &key)?;

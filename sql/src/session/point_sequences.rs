@@ -1,0 +1,102 @@
+//! `nextval` on the short path of a write.
+//!
+//! That path may give up after it has computed its row, and the statement then runs from the beginning. So it takes only
+//! values that are in memory, and leaves them to the session's next `nextval` unless the write succeeds. No other session
+//! may get them: the attempt may have locked their keys.
+
+use super::interrupt::ShortWorkOnly;
+use super::prepared::VersionedPlan;
+use super::{Session, SessionCore};
+use crate::exec::sequence::{self, Sequences, Taken};
+use catalog::{Oid, SequenceDescriptor};
+use expr::{ExprError, SessionFacts};
+use parking_lot::Mutex;
+use std::sync::Arc;
+
+pub(super) struct TentativeValues<'a> {
+    core: &'a SessionCore,
+    sequences: &'a Sequences,
+    plan: &'a VersionedPlan,
+    /// The sequences that the transaction has restarted or altered. Their values in memory are not for it.
+    changed: &'a [Oid],
+    work: ShortWorkOnly,
+    taken: Mutex<Vec<(Oid, Taken)>>,
+}
+
+impl<'a> TentativeValues<'a> {
+    pub fn new(session: &'a Session, plan: &'a VersionedPlan) -> Self {
+        Self {
+            core: &session.core,
+            sequences: &session.server.sequences,
+            plan,
+            changed: &session.txn.at_commit.changed_sequences,
+            work: ShortWorkOnly::default(),
+            taken: Mutex::default(),
+        }
+    }
+
+    /// The write has succeeded.
+    pub fn keep(mut self) {
+        for (sequence, taken) in self.taken.get_mut().drain(..) {
+            self.core.note_nextval(sequence, taken.value);
+        }
+    }
+}
+
+impl Drop for TentativeValues<'_> {
+    fn drop(&mut self) {
+        let taken = self.taken.get_mut();
+        if !taken.is_empty() {
+            self.core.sequences.lock().unused.splice(..0, taken.drain(..));
+        }
+    }
+}
+
+impl SessionFacts for TentativeValues<'_> {
+    fn expect_long_computation(&self) {
+        self.work.expect_long_computation();
+    }
+
+    fn check_cancel(&self) -> expr::Result<()> {
+        self.work.check_cancel()
+    }
+
+    fn nextval(&self, sequence: Oid) -> expr::Result<i64> {
+        let descriptor = sequence::expect(&self.plan.catalog, sequence)?;
+        self.plan.authority.authorize_nextval(sequence, &self.plan.catalog)?;
+        let taken = if self.changed.contains(&sequence) {
+            None
+        } else {
+            self.core.take_value(self.sequences, descriptor)
+        };
+        let taken =
+            taken.ok_or_else(|| ExprError::internal("no value of the sequence is in memory"))?;
+        self.taken.lock().push((sequence, taken));
+        Ok(taken.value)
+    }
+}
+
+impl SessionCore {
+    /// The session's next value of a sequence, if that is in memory.
+    pub(super) fn take_value(
+        &self,
+        sequences: &Sequences,
+        sequence: &Arc<SequenceDescriptor>,
+    ) -> Option<Taken> {
+        let mut memory = self.sequences.lock();
+        while let Some(at) = memory.unused.iter().position(|(oid, _)| *oid == sequence.oid) {
+            let (_, taken) = memory.unused.remove(at);
+            if sequences.is_current(sequence, taken) {
+                return Some(taken);
+            }
+        }
+        sequences.take(sequence)
+    }
+
+    /// For `currval` and `lastval`.
+    pub(super) fn note_nextval(&self, sequence: Oid, value: i64) {
+        let mut memory = self.sequences.lock();
+        memory.current.insert(sequence, value);
+        memory.last = Some(sequence);
+    }
+}
