@@ -23,6 +23,8 @@ pub struct Scan<'a> {
     fates: Option<&'a dyn Fates>,
     /// The far bound of the span that was entered last, as an engine key.
     bound: Option<Vec<u8>>,
+    /// How many parts in a row were entered by a seek.
+    seeks: usize,
     /// The key that was read last, as a user key and as the prefix of its versions' engine keys.
     key: Vec<u8>,
     prefix: Vec<u8>,
@@ -74,6 +76,7 @@ impl<'a> Scan<'a> {
             reverse,
             fates: None,
             bound: None,
+            seeks: 0,
             key: Vec::new(),
             prefix: Vec::new(),
             visible: None,
@@ -107,13 +110,17 @@ impl<'a> Scan<'a> {
         let Some(near) = near else { return };
         let reverse = self.reverse;
         let is_before = |key: &[u8]| (key < near.as_slice()) != reverse;
-        for _ in 0..STEPS_MAX / 2 {
+        // Where the parts lie far apart, steps are wasted, so only an occasional part tries them.
+        let tries_steps = self.seeks < 2 || self.seeks.is_multiple_of(STEPS_MAX);
+        for _ in 0..if tries_steps { STEPS_MAX / 2 } else { 0 } {
             if !self.cursor.position().is_some_and(is_before) {
-                return;
+                break;
             }
             if reverse { self.cursor.prev() } else { self.cursor.next() }
         }
-        if self.cursor.position().is_some_and(is_before) {
+        let is_far = self.cursor.position().is_some_and(is_before);
+        self.seeks = if is_far { self.seeks + 1 } else { 0 };
+        if is_far {
             // No version's key equals a bound, which has no timestamp.
             if reverse { self.cursor.seek_for_prev(&near) } else { self.cursor.seek(&near) }
         }
