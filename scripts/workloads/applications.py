@@ -11,6 +11,10 @@ import settings
 from servers import Pair, Server, database, load_files
 
 RATIO_MAX = 2.0
+# Long enough for the searches to fill the caches.
+ROUND_SECONDS = 20 * settings.QUERY_SECONDS
+# It has no bar: it shows how much of an audited INSERT is the commit.
+CONTROL = "plain_insert"
 ACCOUNTS = 10_000
 CUSTOMERS = 10_000
 TAGS = 1000
@@ -34,8 +38,8 @@ def run(servers: Pair[Server]) -> bool:
         for query in queries.read("applications_queries.sql"):
             name = f"applications: {query.name}"
             try:
-                seconds = queries.Measurement(loaded, query, PARAMETERS, prepared=True).best_round()
-                report.duration(name, seconds, RATIO_MAX)
+                seconds = queries.Measurement(loaded, query, PARAMETERS, prepared=True).best_round(ROUND_SECONDS)
+                report.duration(name, seconds, None if query.name == CONTROL else RATIO_MAX)
             except queries.DifferentAnswers as difference:
                 report.line(name, f"DIFFERENT ANSWERS: {difference}")
                 right = False

@@ -15,6 +15,7 @@ BEGIN
 END $$;
 
 CREATE TABLE payments (id bigserial PRIMARY KEY, account int NOT NULL, amount int NOT NULL);
+CREATE TABLE plain_payments (id bigserial PRIMARY KEY, account int NOT NULL, amount int NOT NULL);
 CREATE TABLE audit (id bigserial PRIMARY KEY, at timestamptz DEFAULT now(), relation text, operation text, new_row jsonb);
 
 CREATE FUNCTION audit_row() RETURNS trigger LANGUAGE plpgsql AS $$

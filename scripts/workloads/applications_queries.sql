@@ -1,6 +1,9 @@
 -- name: plpgsql_loop
 SELECT pay_interest(:account, 1000);
 
+-- name: plain_insert
+INSERT INTO plain_payments (account, amount) VALUES (:account, 5) RETURNING account;
+
 -- name: audited_insert
 INSERT INTO payments (account, amount) VALUES (:account, 5) RETURNING account;
 

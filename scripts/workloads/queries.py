@@ -120,7 +120,7 @@ class Measurement:
         self.prepared = prepared
         self.random = random.Random(f"{query.name} {prepared}")
 
-    def best_round(self) -> Pair[float]:
+    def best_round(self, seconds: float = settings.QUERY_SECONDS) -> Pair[float]:
         if self.prepared:
             statement = self.draw().statement
             for session in self.sessions:
@@ -128,7 +128,7 @@ class Measurement:
         warm_up = [self.run(1)]
         while len(warm_up) < WARM_UP_EXECUTIONS_MAX and sum(map(max, warm_up)) < WARM_UP_SECONDS:
             warm_up.append(self.run(1))
-        executions = min(int(settings.QUERY_SECONDS / statistics.median(map(max, warm_up))), ROUND_EXECUTIONS_MAX)
+        executions = min(int(seconds / statistics.median(map(max, warm_up))), ROUND_EXECUTIONS_MAX)
         # If a query is slow on both servers, cold caches matter little and its one warm-up is a round.
         rounds = warm_up if min(warm_up[0]) >= WARM_UP_SECONDS else []
         while len(rounds) < settings.ROUNDS:
