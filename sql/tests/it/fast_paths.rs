@@ -119,7 +119,7 @@ const STATEMENTS: [(&str, bool); 43] = [
     ("select setval('log_id_seq', 100)", false),
     ("insert into log (u) values (3) returning id", false),
     ("insert into log (u) values (4) returning id", true),
-    ("select to_jsonb(t), concat(n, note) from t where id = 4", true),
+    ("select to_jsonb(k), concat(n, note) from t where id = 4", true),
     // Only ordinary execution knows the names of objects.
     ("select to_jsonb(about) from log where id = 1", false),
     ("select to_jsonb(log) -> 'about' from log where id = 1", false),
@@ -129,7 +129,7 @@ const STATEMENTS: [(&str, bool); 43] = [
 ];
 
 /// REPEATABLE READ takes no fast path, and with one session gives the same answers.
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn fast_paths_answer_and_write_as_ordinary_execution_does() {
     let (mut fast, mut ordinary) =
         (Database::new().connect().await, Database::new().connect().await);

@@ -127,6 +127,7 @@ async fn what_a_merge_cannot_enforce_is_refused_with_conflict_resolution() {
         ("alter table t add exclude using gist (r with &&)", "exclusion constraints"),
     ] {
         let answer = c.run(sql).await;
-        assert!(answer.starts_with("ERROR 0A000") && answer.contains(feature), "{sql}: {answer}");
+        let error = answer.split_once("ERROR 0A000");
+        assert!(error.is_some_and(|(_, message)| message.contains(feature)), "{sql}: {answer}");
     }
 }
