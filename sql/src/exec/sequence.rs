@@ -259,7 +259,7 @@ enum Fetched {
 
 async fn locked_state(txn: &dyn KvTransaction, key: &Key) -> SqlResult<Option<SequenceState>> {
     let wait = WaitPolicy::Wait(None);
-    let locked = txn.lock(std::slice::from_ref(key), LockMode::Exclusive, wait).await?;
+    let locked = txn.claim(std::slice::from_ref(key), LockMode::Exclusive, wait).await?;
     match locked.into_iter().next() {
         Some(LockedValue::Locked { value: Some(value), .. }) => {
             Ok(Some(SequenceState::decode(&value)?))

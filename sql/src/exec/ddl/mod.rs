@@ -290,7 +290,8 @@ async fn write_sequence(
 ) -> SqlResult<()> {
     let key =
         ctx.catalog.sequence(oid).map_or_else(|| sequence_key(oid), |sequence| sequence.key());
-    ctx.txn.lock(std::slice::from_ref(&key), LockMode::Exclusive, ctx.wait()).await?;
+    // A sequence advances outside transactions, so a value newer than the snapshot is no conflict.
+    ctx.txn.claim(std::slice::from_ref(&key), LockMode::Exclusive, ctx.wait()).await?;
     match state {
         Some(state) => ctx.txn.put(key, state.encode())?,
         None => ctx.txn.delete(key)?,
