@@ -13,11 +13,13 @@ use super::point::Answer;
 use super::point_sequences::TentativeValues;
 use super::tables::mode_of_reading;
 use super::transaction::Block;
+use crate::exec::context::ExecContext;
+use crate::exec::outcome::{ColumnDesc, Outcome, RowStream};
 use crate::exec::table_code::TableCode;
 use crate::exec::write::single_row::{Execution, SingleRow};
 use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::Catalog;
-use core_domain::{Guarantee, ReplicationMode};
+use core_domain::{Guarantee, KvTransaction, ReplicationMode};
 use datum::Datum;
 use expr::EvalContext;
 use futures::FutureExt;
@@ -110,12 +112,8 @@ impl Session {
         write: &PointWrite,
         params: &[Datum],
     ) -> Option<Answer> {
-        let table = &write.statement.table;
         let kv = self.txn.open(&self.server).now_or_never()?.ok()?;
         kv.limit_memory(self.effective.transaction_memory);
-        // The ordinary way relieves it.
-        let buffered_max = BUFFERED_BYTES_MAX.min(self.effective.transaction_memory / 8);
-        let room = buffered_max.checked_sub(kv.buffered_bytes())?;
         let guards = self.txn.guards(&self.server, kv.id().0);
         let read =
             plan.read_tables.iter().map(|table| (*table, mode_of_reading(&plan.planned.plan)));
@@ -138,6 +136,55 @@ impl Session {
         {
             return None;
         }
+        let answer = self.run_single_row(plan, write, &*kv, params)?;
+        self.txn.replication = Some(ReplicationMode::Quorum);
+        self.txn.snapshot_catalog.get_or_insert_with(|| plan.catalog.clone());
+        let asked = self.effective.consistency;
+        let guarantee = Guarantee { asked, ..kv.guarantee() };
+        self.server.guarantees.served(true, asked, guarantee.served, guarantee.waited);
+        *self.new_receipt() = guarantee;
+        self.saw(snapshot);
+        Some(answer)
+    }
+
+    /// An INSERT of one row outside a block, which has begun in the ordinary way. `None`: nothing was written.
+    pub(super) fn insert_at_once(
+        &mut self,
+        plan: &VersionedPlan,
+        columns: Option<&Arc<[ColumnDesc]>>,
+        ctx: &ExecContext,
+    ) -> Option<Outcome> {
+        let write = plan.point_write.as_ref().filter(|write| !write.statement.looks_up())?;
+        if self.txn.block == Block::Explicit
+            || self.is_nested()
+            || !self.reads_newest()
+            || self.has_private_catalog()
+            || ctx.is_provisional
+        {
+            return None;
+        }
+        let Answer { row, tag } = self.run_single_row(plan, write, &*ctx.txn, &ctx.params)?;
+        Some(match columns.cloned() {
+            Some(columns) => Outcome::Rows {
+                columns,
+                rows: RowStream::ready_tagged(Vec::from_iter(row), tag.to_owned()),
+            },
+            None => Outcome::Complete { tag: tag.to_owned() },
+        })
+    }
+
+    /// The statement must hold its table, and have its snapshot and a current plan.
+    fn run_single_row(
+        &mut self,
+        plan: &VersionedPlan,
+        write: &PointWrite,
+        kv: &dyn KvTransaction,
+        params: &[Datum],
+    ) -> Option<Answer> {
+        let table = &write.statement.table;
+        // The ordinary way relieves it.
+        let buffered_max = BUFFERED_BYTES_MAX.min(self.effective.transaction_memory / 8);
+        let room = buffered_max.checked_sub(kv.buffered_bytes())?;
         let code = match write.code.get() {
             Some(code) => code,
             None => {
@@ -149,7 +196,7 @@ impl Session {
         let facts = TentativeValues::new(self, plan);
         let eval = EvalContext::new(&types, &facts).with_params(params);
         let row = write.statement.run(&Execution {
-            txn: &*kv,
+            txn: kv,
             code,
             eval: &eval,
             row_id: &|| {
@@ -166,13 +213,6 @@ impl Session {
             code.usage.count_changes(changes.by_kind());
             self.core.uncommitted.lock().count(table.id, changes);
         }
-        self.txn.replication = Some(ReplicationMode::Quorum);
-        self.txn.snapshot_catalog.get_or_insert_with(|| plan.catalog.clone());
-        let asked = self.effective.consistency;
-        let guarantee = Guarantee { asked, ..kv.guarantee() };
-        self.server.guarantees.served(true, asked, guarantee.served, guarantee.waited);
-        *self.new_receipt() = guarantee;
-        self.saw(snapshot);
         Some(Answer { row, tag })
     }
 }

@@ -293,6 +293,8 @@ impl Session {
                 result = whole => result,
                 error = limits => Err(error),
             }
+        } else if let Some(outcome) = self.insert_at_once(&plan, columns.as_ref(), &ctx) {
+            Ok(outcome)
         } else {
             let first =
                 self.first_part.map(|rows| FirstPart { rows, is_last: alone || self.is_nested() });

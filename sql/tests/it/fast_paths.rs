@@ -188,3 +188,12 @@ async fn statements_of_a_loop_take_the_fast_paths() {
     assert!(paths.try_get >= 4 && paths.try_lock == 5, "{paths:?}");
     assert_eq!(client.run(READ).await, "25\nSELECT 1");
 }
+
+#[tokio::test]
+async fn insert_outside_a_block_claims_its_key_on_the_fast_path() {
+    let (db, mut client) = with_one_row().await;
+    assert_eq!(client.run("insert into t values (2, 20) returning n").await, "20\nINSERT 0 1");
+    assert_eq!(db.kv.take_fast_paths().try_claim, 1);
+    let answer = db.connect().await.run("insert into t values (2, 21)").await;
+    assert!(answer.starts_with("ERROR 23505"), "{answer}");
+}
