@@ -33,6 +33,10 @@ pub enum Feature {
     RangeDirectory,
     /// Routines, triggers, policies, partitions, inverted indexes, and the types of text search and hstore.
     Applications,
+    /// Stored definitions that record what their names and literals were bound to.
+    BoundDefinitions,
+    /// Hash partitions that route arrays, jsonb and other composite values as PostgreSQL does.
+    CompositeHashes,
 }
 
 impl Feature {
@@ -45,6 +49,7 @@ impl Feature {
             | Self::OnlineIndexes
             | Self::RangeDirectory => 6,
             Self::Applications => 7,
+            Self::BoundDefinitions | Self::CompositeHashes => 8,
         }
     }
 }
@@ -60,6 +65,8 @@ impl fmt::Display for Feature {
             Self::Applications => {
                 "functions, triggers, policies, partitions, and the types and indexes for search"
             }
+            Self::BoundDefinitions => "definitions with bound names",
+            Self::CompositeHashes => "hash partitions on composite values",
         })
     }
 }
