@@ -1,5 +1,7 @@
 //! Roles: CREATE, ALTER, DROP, GRANT role TO role. Passwords are kept as SCRAM-SHA-256 verifiers only.
 
+mod saslprep;
+
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use base64::Engine as _;
@@ -8,8 +10,8 @@ use catalog::{CatalogChange, RoleDescriptor};
 use datum::{Datum, SqlType};
 use hmac::{Hmac, KeyInit, Mac};
 use planner::{DdlPlan, RoleOptions};
+use saslprep::{prepared, prepared_formerly};
 use sha2::{Digest, Sha256};
-use std::borrow::Cow;
 
 /// PostgreSQL's default number of rounds.
 const SCRAM_ITERATIONS: u32 = 4096;
@@ -166,20 +168,16 @@ fn verifier_parameters(text: &str) -> Option<(u32, Vec<u8>)> {
     Some((iterations.parse().ok()?, STANDARD.decode(salt).ok()?))
 }
 
-/// Whether `verifier` was made from `password`. It takes as long as making one.
+/// Whether `verifier` was made from `password`. It takes as long as making one, or two for a few rare characters.
 pub(crate) fn is_password_of(password: &str, verifier: &str) -> bool {
     let Some((iterations, salt)) = verifier_parameters(verifier) else { return false };
-    let made = verifier_with(&prepared(password), &salt, iterations.min(ITERATIONS_MAX));
-    // Comparing hashes tells nothing of where the two differ.
-    Sha256::digest(made) == Sha256::digest(verifier)
-}
-
-/// Clients hash what SASLprep (RFC 4013) makes of a password, or the password itself if that fails.
-fn prepared(password: &str) -> Cow<'_, str> {
-    stringprep::saslprep(password)
-        .ok()
-        .filter(|prepared| !prepared.is_empty())
-        .unwrap_or(password.into())
+    let fits = |prepared: &str| {
+        let made = verifier_with(prepared, &salt, iterations.min(ITERATIONS_MAX));
+        // Comparing hashes tells nothing of where the two differ.
+        Sha256::digest(made) == Sha256::digest(verifier)
+    };
+    let (current, former) = (prepared(password), prepared_formerly(password));
+    fits(&current) || (former != current && fits(&former))
 }
 
 fn verifier_with(password: &str, salt: &[u8], iterations: u32) -> String {
