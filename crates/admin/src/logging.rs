@@ -1,7 +1,11 @@
-//! Structured logs on standard error.
+//! Structured logs on standard error. Each event is one line, whatever text of users it quotes.
 
+use std::fmt::{self, Write};
 use std::io::IsTerminal;
 use std::str::FromStr;
+use tracing_subscriber::field::RecordFields;
+use tracing_subscriber::fmt::FormatFields;
+use tracing_subscriber::fmt::format::{DefaultFields, Writer};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry, reload};
@@ -52,9 +56,31 @@ pub fn start(filter: &str, format: LogFormat) -> Result<LogFilter, String> {
         .with_ansi(std::io::stderr().is_terminal())
         .with_writer(std::io::stderr);
     let lines = match format {
-        LogFormat::Text => lines.boxed(),
+        LogFormat::Text => lines.fmt_fields(EscapedFields).boxed(),
         LogFormat::Json => lines.json().boxed(),
     };
     Registry::default().with(filter).with(lines).try_init().map_err(|error| error.to_string())?;
     Ok(LogFilter(handle))
+}
+
+/// The default format, with control characters escaped.
+struct EscapedFields;
+
+impl<'w> FormatFields<'w> for EscapedFields {
+    fn format_fields<R: RecordFields>(&self, writer: Writer<'w>, fields: R) -> fmt::Result {
+        DefaultFields::new().format_fields(Writer::new(&mut Escaping(writer)), fields)
+    }
+}
+
+struct Escaping<W>(W);
+
+impl<W: Write> Write for Escaping<W> {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        text.chars().try_for_each(|c| {
+            match c.is_control() || matches!(c, '\u{2028}' | '\u{2029}') {
+                true => write!(self.0, "{}", c.escape_default()),
+                false => self.0.write_char(c),
+            }
+        })
+    }
 }
