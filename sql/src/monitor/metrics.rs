@@ -1,4 +1,4 @@
-//! Prometheus metrics of statements and sessions. Every label value is a constant, or two characters of a SQLSTATE.
+//! Prometheus metrics of statements and sessions. Every label value is a constant.
 
 use crate::error::SqlError;
 use core_domain::ConsistencyLevel;
@@ -25,6 +25,13 @@ pub(crate) enum StatementKind {
 /// By `StatementKind`.
 const KINDS: [&str; 8] =
     ["select", "insert", "update", "delete", "copy", "transaction", "ddl", "other"];
+
+/// The classes of SQLSTATEs in appendix A of PostgreSQL's manual. RAISE can make up others, which count as P0.
+const CLASSES: [&str; 43] = [
+    "00", "01", "02", "03", "08", "09", "0A", "0B", "0F", "0L", "0P", "0Z", "20", "21", "22", "23",
+    "24", "25", "26", "27", "28", "2B", "2D", "2F", "34", "38", "39", "3B", "3D", "3F", "40", "42",
+    "44", "53", "54", "55", "57", "58", "72", "F0", "HV", "P0", "XX",
+];
 
 impl StatementKind {
     pub fn of(planned: &Planned) -> Self {
@@ -133,7 +140,8 @@ impl Metrics {
 
     /// `error` is being sent to a client.
     pub fn count_error(&self, error: &SqlError) {
-        self.errors.with_label_values(&[error.sqlstate.get(..2).unwrap_or("XX")]).inc();
+        let class = CLASSES.into_iter().find(|class| error.sqlstate.starts_with(class));
+        self.errors.with_label_values(&[class.unwrap_or("P0")]).inc();
         self.all_errors.inc();
     }
 
