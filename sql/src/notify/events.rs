@@ -128,7 +128,11 @@ fn info(seen: &SeenEvent, rights: &Rights, catalog: &Catalog) -> EventInfo {
             (info.node, info.range) = (Some(node.0), range.map(|range| range.0));
             ("repair", description.clone())
         }
-        DomainEvent::Job { description } => ("job", description.clone()),
+        // As `shanghai.jobs`, it may show values of rows and locations of backups.
+        DomainEvent::Job { description } if rights.inherits(READ_ALL_STATS) => {
+            ("job", description.clone())
+        }
+        DomainEvent::Job { .. } => ("job", "<insufficient privilege>".to_owned()),
         DomainEvent::Notified => ("notification", String::new()),
         DomainEvent::Analyzed => ("statistics", String::new()),
     };
