@@ -273,7 +273,10 @@ impl Catalog {
     /// named, then those of the path that exist. `"$user"` must be replaced by the caller.
     pub fn search_schemas(&self, database: Oid, search_path: &[String]) -> Vec<Oid> {
         let mut schemas = Vec::with_capacity(search_path.len() + 1);
-        if self.layer.is_some() && !search_path.iter().any(|name| names_temporary_schema(name)) {
+        let decides = |name: &String| {
+            names_temporary_schema(name) || name == crate::temporary::WITHOUT_TEMPORARY
+        };
+        if self.layer.is_some() && !search_path.iter().any(decides) {
             schemas.push(TEMPORARY_SCHEMA);
         }
         let pg_catalog = SystemSchema::PgCatalog;

@@ -161,6 +161,11 @@ impl SqlError {
         self.sqlstate == "55P03" && self.message != Self::lock_timeout().message
     }
 
+    /// Whether a RAISE statement has chosen its SQLSTATE, which then says nothing about the server.
+    pub(crate) fn is_raised(&self) -> bool {
+        self.routine == Some("exec_stmt_raise")
+    }
+
     /// XX000: a broken promise in our own code.
     pub fn internal(message: impl Into<String>) -> Self {
         Self::new("XX000", message)

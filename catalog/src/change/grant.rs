@@ -109,6 +109,10 @@ impl CatalogChange {
     }
 
     pub(super) fn set_acl(&mut self, object: Securable, acl: Option<Acl>) {
+        if let Securable::Routine(_) = object {
+            // Stored text inlines only the routines that PUBLIC may call, so it must be bound again.
+            self.catalog.routines = Arc::new((*self.catalog.routines).clone());
+        }
         let acls = Arc::make_mut(&mut self.catalog.acls);
         let is_column = matches!(object, Securable::Column(..));
         match acl.filter(|acl| !is_column || !acl.items().is_empty()) {

@@ -12,32 +12,50 @@ pub struct Rights {
     role: Oid,
     /// The roles whose privileges it has, itself first. `None`: it may do everything.
     inherited: Option<Vec<Oid>>,
-    is_enforced: bool,
+    checks: Checks,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Checks {
+    Enforced,
+    Off,
+    /// See [`Rights::for_stored_text`].
+    WhenCalled,
 }
 
 /// A role of which nothing is known has no privileges of its own.
 impl Default for Rights {
     fn default() -> Self {
-        Self { role: 0, inherited: Some(Vec::new()), is_enforced: true }
+        Self { role: 0, inherited: Some(Vec::new()), checks: Checks::Enforced }
     }
 }
 
 impl Rights {
     /// Those of every role while privileges are not enforced.
     pub const fn unrestricted(role: Oid) -> Self {
-        Self { role, inherited: None, is_enforced: false }
+        Self { role, inherited: None, checks: Checks::Off }
+    }
+
+    /// For binding the expressions of an object of `owner` once for all roles. Nothing is refused, but a call that
+    /// some role may not make stays a call, and is checked when it runs.
+    pub const fn for_stored_text(owner: Oid) -> Self {
+        Self { role: owner, inherited: None, checks: Checks::WhenCalled }
+    }
+
+    pub fn is_for_stored_text(&self) -> bool {
+        self.checks == Checks::WhenCalled
     }
 
     /// A role that does not exist has what PUBLIC has.
     pub fn of(role: Oid, database: Oid, catalog: &Catalog) -> Self {
         if catalog.role(role).is_some_and(|role| role.superuser) {
-            return Self { role, inherited: None, is_enforced: true };
+            return Self { role, inherited: None, checks: Checks::Enforced };
         }
         let mut inherited = catalog.inherited_roles(role);
         if catalog.database(database).is_some_and(|database| inherited.contains(&database.owner)) {
             inherited.push(DATABASE_OWNER);
         }
-        Self { role, inherited: Some(inherited), is_enforced: true }
+        Self { role, inherited: Some(inherited), checks: Checks::Enforced }
     }
 
     pub fn role(&self) -> Oid {
@@ -46,7 +64,7 @@ impl Rights {
 
     /// If so, even a superuser reads a view only as far as its owner may.
     pub fn is_enforced(&self) -> bool {
-        self.is_enforced
+        self.checks == Checks::Enforced
     }
 
     pub fn is_unrestricted(&self) -> bool {
@@ -212,6 +230,12 @@ impl Rights {
 }
 
 impl Catalog {
+    /// Whether PUBLIC has EXECUTE on the routine.
+    pub fn is_public_routine(&self, routine: Oid) -> bool {
+        let stored = self.acls.get(&Securable::Routine(routine));
+        stored.is_none_or(|acl| acl.privileges_of(&[]).contains(Privileges::EXECUTE))
+    }
+
     /// `role` and the roles whose privileges it has. NOINHERIT ends a chain.
     pub fn inherited_roles(&self, role: Oid) -> Vec<Oid> {
         self.reachable_roles(role, |member| member.inherit)

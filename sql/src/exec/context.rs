@@ -9,6 +9,7 @@ use crate::exec::rows::profile::Profile;
 use crate::exec::statistics::activity::Changes;
 use crate::exec::table_code::TableCode;
 use crate::exec::write::Unseen;
+use crate::settings::Delegate;
 use catalog::virtual_tables::{CursorInfo, PreparedInfo};
 use catalog::{Catalog, TableDescriptor};
 use core_domain::{Key, KvResult, KvTransaction, ReadAt, Span, Timestamp, WaitPolicy};
@@ -125,9 +126,9 @@ impl ExecContext {
         Self { txn: unseen.clone(), unseen: Some(unseen), host, ..self.shallow_clone() }
     }
 
-    /// A copy that evaluates expressions with the privileges of `role`.
-    pub(crate) fn acting_for(&self, role: u32) -> Arc<Self> {
-        Arc::new(Self { host: self.host.acting_for(role), ..self.shallow_clone() })
+    /// A copy that evaluates expressions as `delegate`.
+    pub(crate) fn acting_for(&self, delegate: Delegate) -> Arc<Self> {
+        Arc::new(Self { host: self.host.acting_for(delegate), named: None, ..self.shallow_clone() })
     }
 
     /// A copy for another statement that goes on with what this one has found.
@@ -142,10 +143,11 @@ impl ExecContext {
         Self { lock_timeout: self.host.effective().lock_timeout, ..self.shallow_clone() }
     }
 
-    /// A copy whose queries go on seeing what they see now, whatever statements follow.
+    /// A copy whose queries go on seeing what they see now, and keep their role, whatever statements follow.
     pub(crate) fn for_later(&self) -> Self {
         let mark = self.txn.savepoint_of_locks().0;
-        Self { read_at: ReadAt::Earlier { snapshot: self.snapshot, mark }, ..self.shallow_clone() }
+        let read_at = ReadAt::Earlier { snapshot: self.snapshot, mark };
+        Self { read_at, host: self.host.keeping_role(), ..self.shallow_clone() }
     }
 
     /// Whether other statements may have come since its own.

@@ -10,10 +10,10 @@ use super::statistics::uncommitted::Uncommitted;
 use super::table_code::TableCodes;
 use super::write::deferred::Deferred;
 use crate::error::{Notice, SqlResult};
-use crate::settings::{Effective, Settings};
+use crate::settings::{Delegate, Effective, Restriction, Settings};
 use async_trait::async_trait;
 use catalog::virtual_tables::{RangeInfo, VirtualTable};
-use catalog::{Catalog, Oid, Rights, VirtualContext};
+use catalog::{Catalog, Rights, VirtualContext};
 use core_domain::{KvStore, KvTransaction, NodeId};
 use datum::Datum;
 use expr::{BoundRoutine, SessionFacts};
@@ -47,6 +47,9 @@ pub(crate) trait Host: SessionFacts {
     /// Those of the role that the statement runs as.
     fn rights(&self) -> &Rights;
 
+    /// That of the statement, or of the routines that it runs in.
+    fn restriction(&self) -> Restriction;
+
     /// # Errors
     /// 42501 if the statement's role may not give a session this setting.
     fn authorize_stored_setting(&self, name: &str) -> SqlResult<()>;
@@ -74,7 +77,9 @@ pub(crate) trait Host: SessionFacts {
     /// The number of this node's sessions that are connected to `database`.
     fn sessions_in(&self, database: &str) -> usize;
 
-    fn terminate_sessions_in(&self, database: &str);
+    /// # Errors
+    /// 42501, and none is ended, if the statement's role may not end one of them.
+    fn terminate_sessions_in(&self, database: &str) -> SqlResult<()>;
 
     fn node(&self) -> NodeId;
 
@@ -105,8 +110,11 @@ pub(crate) trait Host: SessionFacts {
     /// A copy whose functions read and write through `txn`.
     fn with_txn(&self, txn: Arc<dyn KvTransaction>) -> Arc<dyn Host>;
 
-    /// A copy whose functions have the privileges of `role`, and cannot change the session's settings.
-    fn acting_for(&self, role: Oid) -> Arc<dyn Host>;
+    /// A copy whose functions run as `delegate`.
+    fn acting_for(&self, delegate: Delegate) -> Arc<dyn Host>;
+
+    /// A copy whose functions keep their role when the session takes another.
+    fn keeping_role(&self) -> Arc<dyn Host>;
 
     /// A copy whose functions are interrupted by these limits.
     fn with_limits(&self, limits: Limits, deadline: Arc<Deadline>) -> Arc<dyn Host>;

@@ -7,6 +7,7 @@
 //! dispatch.rs       hands a plan to the executor for its kind
 //! calls.rs          expressions that call routines
 //! nested.rs         the entry through which routines run statements
+//! roles.rs          the role for code that a statement runs implicitly
 //! rows/             the row executor, for the optimizer's plans
 //! relational/       their large parts, on DataFusion
 //! oltp/             reads of one table that need no optimizer
@@ -56,6 +57,7 @@ pub(crate) mod parts;
 pub(crate) mod point;
 pub(crate) mod prefetch;
 pub(crate) mod relational;
+mod roles;
 pub(crate) mod row_locks;
 pub(crate) mod row_subqueries;
 pub(crate) mod rows;

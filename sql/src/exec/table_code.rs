@@ -195,7 +195,7 @@ impl TableCode {
             return Ok(Arc::default());
         }
         let sql = format!("INSERT INTO {} DEFAULT VALUES", self.quoted_name());
-        let planned = plan_text(&sql, catalog, self.table.database)?;
+        let planned = plan_text(&sql, catalog, &self.table)?;
         let Plan::Write(write) = planned.plan else {
             return Err(SqlError::internal("an INSERT was not planned as a write"));
         };
@@ -341,7 +341,7 @@ pub(crate) fn bind_over_row(
     text: &str,
 ) -> SqlResult<Expr> {
     let sql = format!("SELECT ({text}) FROM {}", quoted_name(schema, &table.name));
-    match plan_text(&sql, catalog, table.database)?.plan {
+    match plan_text(&sql, catalog, table)?.plan {
         Plan::Oltp(plan) => {
             let OltpPlan { mut project, .. } = *plan;
             project.pop().ok_or_else(|| SqlError::internal("a SELECT without columns"))
@@ -350,31 +350,31 @@ pub(crate) fn bind_over_row(
     }
 }
 
-fn plan_text(sql: &str, catalog: &Catalog, database: u32) -> SqlResult<planner::Planned> {
+fn plan_text(sql: &str, catalog: &Catalog, table: &TableDescriptor) -> SqlResult<planner::Planned> {
     let statements = planner::parse(sql)?;
     let [statement] = statements.as_slice() else {
         return Err(SqlError::internal("one statement became several"));
     };
-    with_bind_context(catalog, database, |context| Ok(planner::bind(statement, context)?))
+    with_bind_context(catalog, table, |context| Ok(planner::bind(statement, context)?))
 }
 
-/// Binds stored text, which depends on no session.
+/// Binds stored text of `table`, which depends on no session.
 pub(crate) fn with_bind_context<T>(
     catalog: &Catalog,
-    database: u32,
+    table: &TableDescriptor,
     bind: impl FnOnce(&planner::BindContext<'_>) -> SqlResult<T>,
 ) -> SqlResult<T> {
     let search_path = ["public".to_owned(), catalog::temporary::TEMPORARY_ALIAS.to_owned()];
     let types = TypeContext::default();
     let context = planner::BindContext {
         catalog,
-        database,
+        database: table.database,
         search_path: &search_path,
         param_types: &[],
         types: &types,
         user: "shanghai",
         session_user: "shanghai",
-        rights: &catalog::Rights::unrestricted(catalog::bootstrap::BOOTSTRAP_ROLE),
+        rights: &catalog::Rights::for_stored_text(table.owner),
         row_security: false,
         interrupt: &|| Ok(()),
     };

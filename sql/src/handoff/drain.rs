@@ -16,16 +16,19 @@
 
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
+use crate::exec::limits::Limits;
 use crate::exec::outcome::Row;
 use crate::exec::table_code::TableCode;
 use crate::exec::write::provisional::refuse_unmergeable;
 use crate::exec::write::{Effects, Rules, Writer};
+use crate::handoff::failures::{Attempt, Failures};
 use crate::handoff::record::{ConflictId, ConflictRecord, Sides};
 use crate::handoff::{Mark, Progress, forget_old, is_row};
 use crate::server::{ConnectParams, Server};
 use crate::session::Session;
+use crate::settings::UNPRIVILEGED;
 use catalog::Resolution;
-use catalog::bootstrap::{BOOTSTRAP_ROLE, SHANGHAI_DATABASE};
+use catalog::bootstrap::SHANGHAI_DATABASE;
 use catalog::conflict::{Conflict, Verdict};
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::token::Dot;
@@ -33,6 +36,7 @@ use core_domain::{
     DomainEvent, HandOff, Hint, HintChange, Key, KvTransaction, LockMode, LockedValue, NodeId,
     ReadAt, Timestamp, Value, WaitPolicy,
 };
+use expr::{Expr, Volatility};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::{Arc, Weak};
@@ -42,6 +46,9 @@ use tokio::task::JoinHandle;
 const INTERVAL: Duration = Duration::from_millis(200);
 /// Whoever holds a row for longer is waited for in the next round: others' hints come first.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the user code of one hint may run, and how much longer for each of its rows.
+const CODE_TIMEOUT: Duration = Duration::from_secs(5);
+const CODE_TIMEOUT_PER_ROW: Duration = Duration::from_millis(10);
 const TIDY_INTERVAL: Duration = Duration::from_secs(3600);
 /// How often the schema is looked at where nobody asks, if this node does not hear of changes.
 const SCHEMA_INTERVAL: Duration = Duration::from_secs(2);
@@ -56,21 +63,21 @@ impl Server {
         tokio::spawn(run(Arc::downgrade(self)));
     }
 
-    /// A session of the server's own, in the database whose tables are in `group`.
+    /// A session of the server's own, in the database whose tables are in `group`. It has no role, and so no privilege
+    /// that user code could borrow.
     pub(crate) async fn inner_session(self: &Arc<Self>, group: Option<u32>) -> SqlResult<Session> {
         // After a cut it may be long out of date.
         let catalog = self.catalog.refresh().await?;
         let database = catalog.databases().find(|database| Some(database.group) == group);
         // Without its database, a hint has only its record to come to.
         let database = database.or_else(|| catalog.database(SHANGHAI_DATABASE));
-        let role = catalog.role(BOOTSTRAP_ROLE).map(|role| role.name.clone());
         let timeout = LOCK_TIMEOUT.as_millis();
         let params = ConnectParams {
-            user: role.unwrap_or_default(),
+            user: UNPRIVILEGED.to_owned(),
             database: database.map(|database| database.name.clone()).unwrap_or_default(),
-            // Whatever its role was given.
+            // Whatever the database was given.
             options: format!(
-                "-c role=none -c consistency=strong -c default_transaction_read_only=off -c lock_timeout={timeout} \
+                "-c consistency=strong -c default_transaction_read_only=off -c lock_timeout={timeout} \
                  -c statement_timeout=0 -c transaction_timeout=0 -c transaction_memory=256MB"
             ),
             settings: vec![
@@ -83,9 +90,13 @@ impl Server {
     }
 
     /// Those of `hints` that are in their tables, and since when; another node may have drained them.
-    async fn drain(self: &Arc<Self>, hints: &[&Arc<Hint>]) -> SqlResult<Vec<(Dot, Timestamp)>> {
+    async fn drain(
+        self: &Arc<Self>,
+        hints: &[&Arc<Hint>],
+        failures: &mut Failures,
+    ) -> SqlResult<Vec<(Dot, Timestamp)>> {
         let mut session = self.inner_session(hints.first().and_then(|hint| group(hint))).await?;
-        let drained = session.drain(hints).await;
+        let drained = session.drain(hints, failures).await;
         if drained.is_err() {
             session.abort().await;
         }
@@ -93,7 +104,13 @@ impl Server {
     }
 
     /// What comes after a hint that has to wait, waits for it.
-    async fn drain_all(self: &Arc<Self>, log: &dyn HandOff, mut due: &[Arc<Hint>]) {
+    async fn drain_all(
+        self: &Arc<Self>,
+        log: &dyn HandOff,
+        mut due: &[Arc<Hint>],
+        failures: &mut Failures,
+    ) {
+        failures.retain(|dot| due.iter().any(|hint| hint.dot == dot));
         let mut stuck = HashSet::new();
         let mut hints_max = BATCH_HINTS_MAX;
         while !due.is_empty() && !self.is_shutting_down() {
@@ -101,7 +118,7 @@ impl Server {
             let batch: Vec<_> = now.iter().filter(|hint| !stuck.contains(&origin(hint))).collect();
             let drained = match batch.is_empty() {
                 true => Ok(Vec::new()),
-                false => self.drain(&batch).await,
+                false => self.drain(&batch, failures).await,
             };
             match drained {
                 Ok(drained) => {
@@ -132,6 +149,7 @@ impl Server {
 async fn run(server: Weak<Server>) {
     let (mut tidied, mut looked) = (Instant::now(), Instant::now());
     let mut tidying: Option<JoinHandle<()>> = None;
+    let mut failures = Failures::default();
     loop {
         tokio::time::sleep(INTERVAL).await;
         let Some(server) = server.upgrade() else { return };
@@ -140,7 +158,7 @@ async fn run(server: Weak<Server>) {
             looked = Instant::now();
             server.catalog.known();
         }
-        server.drain_all(&*log, &log.due()).await;
+        server.drain_all(&*log, &log.due(), &mut failures).await;
         if tidied.elapsed() >= TIDY_INTERVAL && tidying.as_ref().is_none_or(JoinHandle::is_finished)
         {
             tidied = Instant::now();
@@ -207,7 +225,11 @@ struct Decision {
 type Met = Vec<(ConflictRecord, Sides)>;
 
 impl Session {
-    async fn drain(&mut self, hints: &[&Arc<Hint>]) -> SqlResult<Vec<(Dot, Timestamp)>> {
+    async fn drain(
+        &mut self,
+        hints: &[&Arc<Hint>],
+        failures: &mut Failures,
+    ) -> SqlResult<Vec<(Dot, Timestamp)>> {
         let kv = self.begin_internal().await?;
         // In one order, since other nodes may drain the same.
         let origins: BTreeMap<Origin, Dot> =
@@ -246,8 +268,13 @@ impl Session {
             if !is_next(&*kv, hint, &mut progress).await? {
                 continue;
             }
-            let met =
-                self.lending(bring_in(&kv, ctx.as_ref(), hint, &mut ahead, &mut written)).await?;
+            let (mut met, decisions) =
+                decide_all(&*kv, ctx.as_ref(), hint, &mut ahead, &written).await?;
+            if let Some(ctx) = &ctx {
+                let runs_user_code = runs_user_code(&decisions, ctx);
+                let attempt = Attempt { dot: hint.dot, runs_user_code, is_alone: hints.len() == 1 };
+                met.extend(self.bring_in(ctx, decisions, attempt, &mut written, failures).await?);
+            }
             for ((record, sides), number) in met.into_iter().zip(0..) {
                 record.save(&*kv, ConflictId { dot: hint.dot, number }, sides)?;
                 records.push(record);
@@ -267,6 +294,38 @@ impl Session {
         self.tell_conflicts(&records);
         drained.extend(new.into_iter().map(|dot| (dot, self.seen)));
         Ok(drained)
+    }
+
+    /// Writes the rows of one hint, or none of them, and returns its conflicts. `written` has what earlier hints wrote
+    /// in this transaction.
+    async fn bring_in(
+        &mut self,
+        ctx: &ExecContext,
+        decisions: Vec<Decision>,
+        attempt: Attempt,
+        written: &mut HashMap<Key, Mark>,
+        failures: &mut Failures,
+    ) -> SqlResult<Met> {
+        let rows: Vec<&RowChange> = decisions.iter().map(|decision| &decision.row).collect();
+        let timeout = CODE_TIMEOUT + CODE_TIMEOUT_PER_ROW.mul_f64(rows.len() as f64);
+        let timeout = attempt.runs_user_code.then_some(timeout);
+        let deadline = timeout.map(|timeout| tokio::time::Instant::now() + timeout);
+        let ctx = Arc::new(ctx.with_limits(Limits { statement: deadline, ..ctx.limits }));
+        match self.step(write_rows(&ctx, &rows, Effects::without_actions()), timeout).await {
+            Ok(()) => {
+                for row in rows.into_iter().filter(|row| row.is_written()) {
+                    row.mark.clone().map(|mark| written.insert(row.key.clone(), mark));
+                }
+                let conflicts = decisions.into_iter().filter(|decision| decision.is_conflict);
+                Ok(conflicts.map(|decision| (decision.record, decision.sides)).collect())
+            }
+            Err(error) if failures.may_retry(attempt, &error) => Err(error),
+            Err(error) => {
+                self.undo_step().await?;
+                let refused = |d: Decision| (d.record.refused(&error.message), d.sides);
+                Ok(decisions.into_iter().map(refused).collect())
+            }
+        }
     }
 
     fn tell_conflicts(&self, records: &[ConflictRecord]) {
@@ -351,14 +410,14 @@ async fn is_next(
     Ok(true)
 }
 
-/// Writes the hint's rows; what they met. `written` has what earlier hints wrote in this transaction.
-async fn bring_in(
-    kv: &Arc<dyn KvTransaction>,
+/// Locks the hint's rows and decides about each. The rows of tables that are gone only go on record.
+async fn decide_all(
+    kv: &dyn KvTransaction,
     ctx: Option<&Arc<ExecContext>>,
     hint: &Hint,
     ahead: &mut Ahead,
-    written: &mut HashMap<Key, Mark>,
-) -> SqlResult<Met> {
+    written: &HashMap<Key, Mark>,
+) -> SqlResult<(Met, Vec<Decision>)> {
     let mut met = Met::new();
     let mut decisions = Vec::new();
     for change in hint.changes.iter().filter(|change| is_row(&change.key)) {
@@ -367,37 +426,29 @@ async fn bring_in(
         match ctx.zip(table) {
             Some((ctx, table)) => {
                 let code = ctx.code(table)?;
-                let meeting = meet(&**kv, &code, hint, change, ahead, written).await?;
+                let meeting = meet(kv, &code, hint, change, ahead, written).await?;
                 decisions.push(decide(code, hint, &change.key, meeting)?);
             }
             None => met.push((ConflictRecord::of_no_table(hint, change), Sides::default())),
         }
     }
-    let Some(ctx) = ctx else { return Ok(met) };
-    let savepoint = kv.savepoint();
-    let rows: Vec<&RowChange> = decisions.iter().map(|decision| &decision.row).collect();
-    match write_rows(ctx, &rows, Effects::without_actions()).await {
-        Ok(()) => {
-            for row in rows.into_iter().filter(|row| row.is_written()) {
-                row.mark.clone().map(|mark| written.insert(row.key.clone(), mark));
-            }
-            let conflicts = decisions.into_iter().filter(|decision| decision.is_conflict);
-            met.extend(conflicts.map(|decision| (decision.record, decision.sides)));
-        }
-        Err(error) if may_pass(&error) => return Err(error),
-        Err(error) => {
-            kv.rollback_to(savepoint)?;
-            let refused = |d: Decision| (d.record.refused(&error.message), d.sides);
-            met.extend(decisions.into_iter().map(refused));
-        }
-    }
-    Ok(met)
+    Ok((met, decisions))
 }
 
-/// Whether the same may succeed later: anything else would hold up what comes after it for ever.
-fn may_pass(error: &SqlError) -> bool {
-    let classes = ["08", "40", "53", "55", "57", "58"];
-    error.retryable || classes.iter().any(|class| error.sqlstate.starts_with(class))
+/// Whether writing the rows evaluates anything but immutable built-in functions.
+fn runs_user_code(decisions: &[Decision], ctx: &ExecContext) -> bool {
+    let is_opaque =
+        |expr: &Expr| expr.calls_routine() || expr.volatility() != Volatility::Immutable;
+    let is_in_table = |code: &TableCode| {
+        code.indexes.iter().chain(&code.inverted).any(|index| index.calls_routine())
+            || code.parts(&ctx.catalog).is_ok_and(|parts| {
+                // The checks of domains have no name, and hide their expressions in a cast.
+                parts.checks.iter().any(|check| check.name.is_empty() || is_opaque(&check.expr))
+                    || parts.generated.iter().any(|(_, expr)| is_opaque(expr))
+            })
+    };
+    let tables = decisions.chunk_by(|a, b| Arc::ptr_eq(&a.row.code, &b.row.code));
+    tables.into_iter().any(|rows| is_in_table(&rows[0].row.code))
 }
 
 /// A row of a hint beside what its table has.
@@ -531,8 +582,7 @@ pub(crate) fn same(code: &TableCode, a: Option<&Row>, b: Option<&Row>) -> bool {
     }
 }
 
-/// Table by table, as if all had changed in one moment. The session is a superuser's, so the expressions of each table get
-/// only the privileges of its owner.
+/// Table by table, as if all had changed in one moment. The expressions of each table run as its owner.
 pub(crate) async fn write_rows(
     ctx: &Arc<ExecContext>,
     rows: &[&RowChange],
@@ -549,7 +599,7 @@ pub(crate) async fn write_rows(
         let rules = Rules { checks: &parts.checks, generated: &parts.generated };
         let change = |row: &&RowChange| (row.key.clone(), row.old.clone(), row.new.clone());
         let changes = changed.iter().map(change).collect();
-        let as_owner = ctx.acting_for(code.table.owner);
+        let as_owner = ctx.acting_for(ctx.owner_of(&code.table));
         Writer::new(&as_owner, code).replace(changes, &rules, &mut effects).await?;
         for row in changed {
             if let Some(mark) = &row.mark {

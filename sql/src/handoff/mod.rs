@@ -14,6 +14,7 @@
 //! session: they may import `session`, `server` and `exec`.
 
 mod drain;
+mod failures;
 pub(crate) mod record;
 mod resolve;
 

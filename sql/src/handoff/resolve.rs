@@ -72,7 +72,7 @@ impl Server {
             return Err(SqlError::new("0A000", message).with_hint(hint));
         }
         let mut session = self.inner_session(group).await?;
-        let resolved = session.resolve(actor, id, choice_made, choice).await;
+        let resolved = session.resolve(id, choice_made, choice).await;
         if resolved.is_err() {
             session.abort().await;
         }
@@ -104,7 +104,6 @@ fn decode(id: ConflictId, stored: Option<Value>) -> SqlResult<ConflictRecord> {
 impl Session {
     async fn resolve(
         &mut self,
-        actor: Actor,
         id: ConflictId,
         choice: Choice,
         outcome: &str,
@@ -174,9 +173,7 @@ impl Session {
         let text = row.as_ref().map(|row| row_text(&code, row));
         let key = record.key.clone();
         let change = RowChange { code, key, old: now, new: row, mark: None, is_renewed: false };
-        // Cascades run with the caller's privileges, as they do after its own UPDATE.
-        self.lending(write_rows(&ctx.acting_for(actor.role), &[&change], Effects::default()))
-            .await?;
+        self.lending(write_rows(&ctx, &[&change], Effects::default())).await?;
         record.close(&*kv, id, outcome)?;
         self.commit().await?;
         Ok(text)

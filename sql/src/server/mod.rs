@@ -329,7 +329,7 @@ impl Server {
         self.connect_as(params, false).await
     }
 
-    /// `is_system`: the session has every privilege, whatever its role.
+    /// `is_system`: the session needs neither a role nor CONNECT. It has only the privileges of its role.
     pub(crate) async fn connect_as(
         self: &Arc<Self>,
         params: ConnectParams,
@@ -362,11 +362,10 @@ impl Server {
                     .for_each(|(at, value)| settings.publish(at, value));
             }
         }
-        if is_system {
-            settings.exempt_from_privileges();
-        }
         let actor = settings.effective().identity.actor;
-        login::authorize(&params.user, actor, &database, &catalog)?;
+        if !is_system {
+            login::authorize(&params.user, actor, &database, &catalog)?;
+        }
         let core = Arc::new(SessionCore::new(
             self.new_pid(),
             rand_secret(),
@@ -379,6 +378,9 @@ impl Server {
             |name: &str, value: &str| core.settings.lock().set_reset_value(name, value);
         for (name, value) in catalog.settings_for(database.oid, actor.role) {
             let allowed = if position(name) == Some(at::ROLE) {
+                if is_system {
+                    continue;
+                }
                 core.authorize_setting(name, Some(value), &catalog)
             } else {
                 Ok(())

@@ -178,6 +178,35 @@ impl SessionReport {
     }
 }
 
+/// Whether `rights` suffice to cancel or `terminate` a session of `role`.
+///
+/// # Errors
+/// 42501.
+pub(crate) fn authorize_signal_to(
+    role: Oid,
+    terminate: bool,
+    rights: &Rights,
+    catalog: &Catalog,
+) -> SqlResult<()> {
+    if rights.is_unrestricted() {
+        return Ok(());
+    }
+    let (action, object, passive) = match terminate {
+        true => ("terminate", "process", "terminated"),
+        false => ("cancel", "query", "canceled"),
+    };
+    let message = if catalog.role(role).is_some_and(|own| own.superuser) {
+        format!("must be a superuser to {action} superuser {object}")
+    } else if rights.inherits(role) || rights.inherits(SIGNAL_BACKEND) {
+        return Ok(());
+    } else {
+        format!(
+            "must be a member of the role whose {object} is being {passive} or member of pg_signal_backend"
+        )
+    };
+    Err(SqlError::new("42501", message))
+}
+
 impl Server {
     /// Answers the server of another node.
     ///
@@ -369,20 +398,7 @@ impl Server {
                 None => Ok(()),
             };
         };
-        let (action, object, passive) = match terminate {
-            true => ("terminate", "process", "terminated"),
-            false => ("cancel", "query", "canceled"),
-        };
-        let message = if catalog.role(session.role).is_some_and(|role| role.superuser) {
-            format!("must be a superuser to {action} superuser {object}")
-        } else if rights.inherits(session.role) || rights.inherits(SIGNAL_BACKEND) {
-            return Ok(());
-        } else {
-            format!(
-                "must be a member of the role whose {object} is being {passive} or member of pg_signal_backend"
-            )
-        };
-        Err(SqlError::new("42501", message))
+        authorize_signal_to(session.role, terminate, rights, catalog)
     }
 
     /// Reaches a session on any node; false if there is none that it is for.

@@ -17,7 +17,6 @@ use super::{Session, now_micros};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::limits::{Deadline, Limits};
-use crate::exec::table_code::TableCode;
 use crate::exec::write::provisional::resolves;
 use crate::locks::table_locks::TableGuards;
 use crate::session::prepared::{Prepared, VersionedPlan};
@@ -88,28 +87,6 @@ impl Session {
                 plan = self.hold_tables(&plan, prepared).await?;
             }
         }
-    }
-
-    /// Begins a writing transaction that the server runs for itself.
-    pub(crate) async fn begin_internal(&mut self) -> SqlResult<Arc<dyn KvTransaction>> {
-        self.start_transaction(now_micros());
-        let kv = self.txn.open(&self.server).await?;
-        kv.begin_writing().await?;
-        Ok(kv)
-    }
-
-    pub(crate) async fn hold_for_writes(
-        &mut self,
-        code: &TableCode,
-    ) -> SqlResult<Arc<ExecContext>> {
-        self.begin_like(&format!("DELETE FROM {}", code.quoted_name())).await
-    }
-
-    /// Begins a statement as `sql` would, which is not run, and holds the tables that it would hold.
-    pub(super) async fn begin_like(&mut self, sql: &str) -> SqlResult<Arc<ExecContext>> {
-        let prepared = self.prepare(sql, &[]).await?;
-        let begun = self.hold_and_begin(&prepared.plan(), &prepared, &Arc::from([])).await?;
-        Ok(begun.1)
     }
 
     /// Knows the schema as of the last timestamp that somebody here has drawn.

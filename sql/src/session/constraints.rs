@@ -5,7 +5,6 @@ use super::transaction::Block;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::write::{deferred, deferred_unique, exclusion, fire_deferred};
-use crate::settings::Effective;
 use catalog::{Catalog, TableDescriptor};
 use std::sync::Arc;
 
@@ -80,10 +79,8 @@ impl Session {
         }
         // It may have become READ ONLY since it wrote.
         let read_only = std::mem::take(&mut self.txn.read_only);
-        // The role that has changed the rows may have no other privilege on their tables.
-        let mut unrestricted = Effective::clone(&self.effective);
-        unrestricted.identity.actor.is_enforced = false;
-        let effective = std::mem::replace(&mut self.effective, Arc::new(unrestricted));
+        // An interrupted `begin_as_owner` does not restore it.
+        let effective = self.effective.clone();
         let checked = Box::pin(async {
             let entries = core.deferred.lock().entries_of(constraints);
             for (table, entries) in entries {
@@ -121,8 +118,9 @@ impl Session {
     async fn begin_check(&mut self, table: u32) -> SqlResult<Option<Arc<ExecContext>>> {
         let catalog = self.catalog().await?;
         let Some(table) = catalog.table(table) else { return Ok(None) };
-        let name = self.server.shared.codes.get(table, &catalog)?.quoted_name();
-        self.begin_like(&format!("INSERT INTO {name} DEFAULT VALUES")).await.map(Some)
+        let code = self.server.shared.codes.get(table, &catalog)?;
+        let insert = format!("INSERT INTO {} DEFAULT VALUES", code.quoted_name());
+        self.begin_as_owner(&code, &insert).await.map(Some)
     }
 }
 

@@ -14,7 +14,6 @@ use crate::monitor::statements::StatementKey;
 use crate::server::Server;
 use crate::server::peers::{Question, Signal};
 use crate::server::sizes::Sizes;
-use crate::settings::Actor;
 use crate::settings::registry::{at, position};
 use catalog::keys::SequenceState;
 use catalog::privileges::predefined::READ_ALL_STATS;
@@ -65,10 +64,6 @@ pub(super) fn block_on<T>(future: impl Future<Output = T>) -> T {
 }
 
 impl Facts {
-    pub(super) fn actor(&self) -> Actor {
-        self.authority.on_behalf_of.unwrap_or_else(|| self.core.effective().identity.actor)
-    }
-
     fn names(&self, text: &str) -> Option<(Option<String>, String)> {
         let mut parts = crate::settings::identifiers(text, '.');
         let name = parts.pop()?;

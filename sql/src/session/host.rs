@@ -10,11 +10,12 @@ use crate::exec::nested::TriggerCall;
 use crate::exec::outcome::Row;
 use crate::exec::statistics::uncommitted::Uncommitted;
 use crate::exec::write::deferred::Deferred;
+use crate::server::peers::authorize_signal_to;
 use crate::settings::registry::position;
-use crate::settings::{Actor, Settings};
+use crate::settings::{Delegate, Restriction, Settings};
 use async_trait::async_trait;
 use catalog::virtual_tables::{RangeInfo, VirtualTable};
-use catalog::{Catalog, Oid, Rights, VirtualContext};
+use catalog::{Catalog, Rights, VirtualContext};
 use core_domain::{KvTransaction, NodeId};
 use datum::Datum;
 use expr::BoundRoutine;
@@ -30,6 +31,11 @@ impl Host for Facts {
 
     fn rights(&self) -> &Rights {
         &self.authority.rights
+    }
+
+    fn restriction(&self) -> Restriction {
+        let of_routines = self.core.effective().identity.restriction;
+        self.delegate().map_or(of_routines, |own| own.restriction.max(of_routines))
     }
 
     fn authorize_stored_setting(&self, name: &str) -> SqlResult<()> {
@@ -64,11 +70,15 @@ impl Host for Facts {
         self.server.sessions().iter().filter(|session| session.database == database).count()
     }
 
-    fn terminate_sessions_in(&self, database: &str) {
-        for session in self.server.sessions().iter().filter(|session| session.database == database)
-        {
-            session.terminate();
+    fn terminate_sessions_in(&self, database: &str) -> SqlResult<()> {
+        let mut sessions = self.server.sessions();
+        sessions.retain(|session| session.database == database);
+        // The server's own sessions have no role, and only work on the database's tables.
+        for session in sessions.iter().filter(|session| session.login_role != 0) {
+            authorize_signal_to(session.login_role, true, self.rights(), &self.catalog)?;
         }
+        sessions.iter().for_each(|session| session.terminate());
+        Ok(())
     }
 
     fn node(&self) -> NodeId {
@@ -111,16 +121,12 @@ impl Host for Facts {
         Arc::new(Self { txn, ..self.clone() })
     }
 
-    fn acting_for(&self, role: Oid) -> Arc<dyn Host> {
-        // The server's own sessions are exempt, so their setting does not tell.
-        let is_enforced = self.server.system_settings().borrow().text("privileges") == "enforced";
-        let actor = Actor { role, is_enforced };
-        let authority = Authority {
-            rights: actor.rights(self.database, &self.catalog),
-            identity_sequences: Vec::new(),
-            on_behalf_of: Some(actor),
-            ..Authority::clone(&self.authority)
-        };
+    fn acting_for(&self, delegate: Delegate) -> Arc<dyn Host> {
+        Arc::new(Self { authority: Arc::new(self.authority_of(delegate)), ..self.clone() })
+    }
+
+    fn keeping_role(&self) -> Arc<dyn Host> {
+        let authority = Authority { keeps_role: true, ..Authority::clone(&self.authority) };
         Arc::new(Self { authority: Arc::new(authority), ..self.clone() })
     }
 

@@ -1,9 +1,11 @@
 //! The role that a session acts as: SET ROLE, SET SESSION AUTHORIZATION, and what follows from the role for a statement.
 
+use super::facts::Facts;
 use super::{Session, SessionCore};
 use crate::error::{SqlError, SqlResult};
 use crate::settings::registry::{SPECS, at, is_for_superusers, position};
-use crate::settings::{Actor, Effective};
+use crate::settings::{Actor, Delegate, Effective, Restriction};
+use catalog::routine::{PseudoType, RoutineDescriptor, RoutineType};
 use catalog::{Catalog, Oid, Privileges, Rights, Securable};
 use planner::TableLockMode;
 use std::sync::Arc;
@@ -17,8 +19,10 @@ pub(crate) struct Authority {
     pub schemas: Arc<[String]>,
     /// Of the identity columns that the plan may fill. That needs no privilege on the sequence.
     pub identity_sequences: Vec<Oid>,
-    /// The role that one of the server's own sessions evaluates a user's expressions for.
-    pub on_behalf_of: Option<Actor>,
+    /// `None`: the routines that it calls run as the session's current role.
+    pub delegate: Option<Delegate>,
+    /// It belongs to a cursor, which another role may fetch from.
+    pub keeps_role: bool,
     /// The tables of the plan. The routines that it calls may not alter them.
     pub tables: Vec<Oid>,
     /// It calls routines in the middle of a schema change, so they may not make another.
@@ -28,13 +32,17 @@ pub(crate) struct Authority {
 impl Authority {
     pub fn new(effective: &Effective, database: Oid, catalog: &Catalog) -> Self {
         let rights = effective.identity.actor.rights(database, catalog);
+        Self::with(rights, &effective.schemas, database, catalog)
+    }
+
+    fn with(rights: Rights, path: &Arc<[String]>, database: Oid, catalog: &Catalog) -> Self {
         let is_usable = |name: &&String| {
             let schema = catalog.schema_oid(database, name);
             schema.is_none_or(|oid| rights.has(Privileges::USAGE, Securable::Schema(oid), catalog))
         };
         let schemas = match rights.is_unrestricted() {
-            true => effective.schemas.clone(),
-            false => effective.schemas.iter().filter(is_usable).cloned().collect(),
+            true => path.clone(),
+            false => path.iter().filter(is_usable).cloned().collect(),
         };
         Self { rights, schemas, ..Self::default() }
     }
@@ -47,6 +55,30 @@ impl Authority {
         }
         let wanted = Privileges::USAGE | Privileges::UPDATE;
         Ok(self.rights.require(wanted, Securable::Relation(sequence), catalog)?)
+    }
+
+    /// The binder has checked the calls in a statement, but not those in indexes, partition keys and other stored text.
+    ///
+    /// # Errors
+    /// 42501.
+    pub fn authorize_call(&self, routine: &RoutineDescriptor, catalog: &Catalog) -> SqlResult<()> {
+        let may_execute =
+            |oid: Oid| self.rights.has(Privileges::EXECUTE, Securable::Routine(oid), catalog);
+        // CREATE TRIGGER and CREATE AGGREGATE check the functions that they name.
+        if self.rights.is_unrestricted()
+            || matches!(routine.returns, RoutineType::Pseudo(PseudoType::Trigger))
+            || catalog.is_public_routine(routine.oid)
+            || may_execute(routine.oid)
+            || catalog.routines_of(routine.database).any(|own| {
+                own.aggregate().is_some()
+                    && own.routines_used().into_iter().any(|step| step == routine.oid)
+                    && may_execute(own.oid)
+            })
+        {
+            return Ok(());
+        }
+        Err(catalog::CatalogError::permission_denied(Securable::Routine(routine.oid), catalog)
+            .into())
     }
 
     /// For a plan that holds `tables` to write them.
@@ -62,10 +94,50 @@ impl Authority {
 
 /// The role's present name, or else the one that the session knows it by.
 pub(super) fn role_name<'a>(actor: Actor, known: &'a str, catalog: &'a Catalog) -> &'a str {
-    catalog.role(actor.role).map_or(known, |role| &role.name)
+    actor.name(known, catalog)
+}
+
+impl Facts {
+    /// The role that its expressions run as, unless that is the session's current one.
+    pub(super) fn delegate(&self) -> Option<Delegate> {
+        let Authority { rights, delegate, keeps_role, .. } = &*self.authority;
+        let role = rights.role();
+        if delegate.is_none() && *keeps_role && role != self.core.effective().identity.actor.role {
+            return Some(Delegate { role, restriction: Restriction::AllowsDeferral, schema: None });
+        }
+        *delegate
+    }
+
+    pub(super) fn actor(&self) -> Actor {
+        let current = self.core.effective().identity.actor;
+        self.delegate().map_or(current, |own| Actor { role: own.role, ..current })
+    }
+
+    pub(super) fn authority_of(&self, delegate: Delegate) -> Authority {
+        let (effective, catalog) = (self.core.effective(), &self.catalog);
+        let actor = Actor { role: delegate.role, ..effective.identity.actor };
+        let path = self.core.path_for(delegate, catalog);
+        let path = path.map_or_else(|| effective.schemas.clone(), Arc::from);
+        let inherited = self.delegate().map_or(Restriction::None, |own| own.restriction);
+        let restriction = delegate.restriction.max(inherited);
+        Authority {
+            delegate: Some(Delegate { restriction, ..delegate }),
+            tables: self.authority.tables.clone(),
+            changes_schema: self.authority.changes_schema,
+            ..Authority::with(actor.rights(self.database, catalog), &path, self.database, catalog)
+        }
+    }
 }
 
 impl SessionCore {
+    /// The search path for the code of `delegate`. `None`: the session's own, whose role has those privileges anyway.
+    pub(super) fn path_for(&self, delegate: Delegate, catalog: &Catalog) -> Option<Vec<String>> {
+        let settings = self.settings.lock();
+        let current = settings.effective().identity.actor.rights(self.database_oid, catalog);
+        (!current.is_member(delegate.role, catalog))
+            .then(|| settings.guarded_path(delegate, self.database_oid, catalog))
+    }
+
     /// Checks that the session may give a setting this value. Call it before the value is set.
     ///
     /// # Errors

@@ -7,6 +7,7 @@
 //! prepared.rs     a planned statement
 //! literals.rs     texts that differ only in integers share a plan
 //! begin.rs        where a statement begins: transaction, tables, snapshot
+//! internal.rs     the same for work that no statement names
 //! point.rs        one row by its key, the shortest way
 //! statement.rs    running a plan: time-outs, cancel
 //! retry.rs        running it again after a retryable error
@@ -55,6 +56,7 @@ pub(crate) mod facts;
 mod found;
 mod host;
 pub(crate) mod identity;
+mod internal;
 mod interrupt;
 pub(crate) mod jobs;
 mod limits;

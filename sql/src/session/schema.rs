@@ -9,12 +9,17 @@ use crate::exec::write::fire_truncate;
 use crate::server::audit::audit_kind;
 use crate::server::{Server, catalog_cache};
 use crate::session::prepared::Prepared;
-use crate::settings::Effective;
+use crate::settings::{Effective, Restriction};
 use catalog::trigger::TriggerTiming;
 use catalog::{Catalog, TableDescriptor, persistence};
 use core_domain::{Feature, Key, KvTransaction, ReadAt, Span};
 use planner::{DdlPlan, Plan, Planned, TableLockMode};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// How long DROP DATABASE waits for other sessions to end, as in PostgreSQL.
+const DEPARTURE_TIMEOUT: Duration = Duration::from_secs(5);
+const DEPARTURE_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Executes a plan that was made on the newest catalog, which is locked; answers the tag.
 pub(super) async fn execute(
@@ -36,8 +41,14 @@ pub(super) async fn execute(
         true => Some(session.server.temporary_ids().await?),
         false => None,
     };
+    if let DdlPlan::DropDatabase { name, force: false, .. } = plan {
+        session.await_departures(name).await;
+    }
     let change = SchemaChange::new(plan, ids, ctx)?;
     let (changed, created_table) = (change.catalog().clone(), change.created_table());
+    if changed.temporary_version() != ctx.catalog.temporary_version() {
+        ctx.refuse_if_restricted(Restriction::AllowsDeferral, "create temporary table")?;
+    }
     if let Err(too_early) = session.server.require_placement()
         && changed.has_placement_rules()
     {
@@ -58,7 +69,7 @@ pub(super) async fn execute(
         hold_table(session, table, TableLockMode::Share, ctx).await?;
     }
     refuse_pending_events(planned.tag.0, &changed, ctx)?;
-    let truncated = truncated_tables(plan, &named, &ctx.catalog, &changed);
+    let truncated = truncated_tables(plan, &named, &changed, ctx);
     let created_routine = change.created_routine();
     let work = session.carry_out(change, &truncated, ctx).await?;
     ctx.warn_of_ignored(planned);
@@ -73,14 +84,16 @@ pub(super) async fn execute(
     }
     match plan {
         DdlPlan::CreateTableAs { table, query, with_data, .. } => {
+            let is_view = table.materialized.is_some();
             let Some(table) = created_table else {
-                let is_view = table.materialized.is_some();
                 return Ok(
                     if is_view { "CREATE MATERIALIZED VIEW" } else { "CREATE TABLE AS" }.to_owned()
                 );
             };
+            // A query that REFRESH would refuse fails now.
+            let ctx = if is_view { ctx.maintaining_for([], None) } else { ctx.clone() };
             let rows = match with_data {
-                true => session.lending(ddl::fill_table(table, query, &changed, ctx)).await?,
+                true => session.lending(ddl::fill_table(table, query, &changed, &ctx)).await?,
                 false => 0,
             };
             Ok(if planned.tag.0 == "CREATE MATERIALIZED VIEW" {
@@ -112,35 +125,47 @@ pub(super) async fn execute(
     }
 }
 
-/// The tables with triggers that a TRUNCATE empties: the named ones, then those of CASCADE.
+/// A table with triggers that a TRUNCATE empties.
+struct Truncated {
+    oid: u32,
+    /// Its triggers run as the statement's role. Otherwise its owner has needed only REFERENCES to be included.
+    is_trusted: bool,
+}
+
+/// The named ones, then those of CASCADE.
 fn truncated_tables(
     plan: &DdlPlan,
     named: &[(u32, TableLockMode)],
-    before: &Catalog,
     after: &Catalog,
-) -> Vec<u32> {
-    let mut tables = Vec::new();
-    if !matches!(plan, DdlPlan::Truncate { .. }) {
-        return tables;
-    }
+    ctx: &ExecContext,
+) -> Vec<Truncated> {
+    let (mut tables, before) = (Vec::<Truncated>::new(), &ctx.catalog);
+    let DdlPlan::Truncate { tables: asked, .. } = plan else { return tables };
+    let owner = |oid: &u32| before.table(*oid).map(|table| table.owner);
+    let is_trusted = |role: u32| {
+        role == ctx.role()
+            || ctx.is_all_powerful(role)
+            || asked.iter().filter_map(owner).any(|own| own == role)
+    };
     let emptied =
         before.tables().filter(|old| after.table(old.oid).is_some_and(|new| new.id != old.id));
     for oid in named.iter().map(|(oid, _)| *oid).chain(emptied.map(|old| old.oid)) {
-        if !before.triggers_on(oid).is_empty() && !tables.contains(&oid) {
-            tables.push(oid);
+        if !before.triggers_on(oid).is_empty() && tables.iter().all(|own| own.oid != oid) {
+            tables.push(Truncated { oid, is_trusted: owner(&oid).is_some_and(is_trusted) });
         }
     }
     tables
 }
 
 async fn fire_all(
-    truncated: &[u32],
+    truncated: &[Truncated],
     timing: TriggerTiming,
     ctx: &Arc<ExecContext>,
 ) -> SqlResult<()> {
-    for oid in truncated {
+    for Truncated { oid, is_trusted } in truncated {
         if let Some(table) = ctx.catalog.table(*oid) {
-            fire_truncate(ctx, table, timing).await?;
+            let ctx = if *is_trusted { ctx.clone() } else { ctx.acting_for(ctx.owner_of(table)) };
+            fire_truncate(&ctx, table, timing).await?;
         }
     }
     Ok(())
@@ -171,7 +196,7 @@ impl Session {
     async fn carry_out(
         &mut self,
         change: SchemaChange,
-        truncated: &[u32],
+        truncated: &[Truncated],
         ctx: &Arc<ExecContext>,
     ) -> SqlResult<ddl::AtCommit> {
         fn is_same<T>(old: Option<Arc<T>>, new: Option<&Arc<T>>) -> bool {
@@ -189,6 +214,17 @@ impl Session {
             return Ok(work);
         }
         Err(SqlError::unsupported("a schema change in a function that another schema change calls"))
+    }
+
+    /// A client's close returns before its session has ended here.
+    async fn await_departures(&self, database: &str) {
+        let began = Instant::now();
+        while database != self.core.database
+            && began.elapsed() < DEPARTURE_TIMEOUT
+            && self.server.sessions().iter().any(|session| session.database == database)
+        {
+            tokio::time::sleep(DEPARTURE_INTERVAL).await;
+        }
     }
 
     /// The owner wrote the query, so it must not run with the privileges of the role that refreshes it.
@@ -215,7 +251,7 @@ impl Session {
         let DdlPlan::Refresh { query: Some(query), .. } = *plan else {
             return Err(SqlError::internal("REFRESH has no query"));
         };
-        let ctx = ctx.acting_for(view.owner);
+        let ctx = ctx.maintaining(table);
         self.lending(ddl::fill_table(table, &query, changed, &ctx)).await.map(drop)
     }
 

@@ -9,6 +9,7 @@ use super::facts::Facts;
 use crate::error::{SqlError, SqlResult};
 use crate::server::Server;
 use crate::settings::registry::{at, position};
+use crate::settings::{Restriction, restricted};
 use core_domain::{CausalToken, ConsistencyLevel, ReadWish, Timestamp, TokenError, TxnOptions};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -27,10 +28,11 @@ impl Facts {
         value: Option<&str>,
         local: bool,
     ) -> SqlResult<String> {
-        if self.authority.on_behalf_of.is_some_and(|actor| actor.is_enforced) {
-            let message =
-                format!("cannot set parameter \"{name}\" within security-restricted operation");
-            return Err(SqlError::new("42501", message));
+        // No routine is around the call, whose return would undo the change.
+        if self.delegate().is_some_and(|own| own.restriction != Restriction::None)
+            && self.actor().is_enforced
+        {
+            return restricted(&format!("set parameter \"{name}\""));
         }
         self.core.authorize_setting(name, value, &self.catalog)?;
         match (position(name), value) {

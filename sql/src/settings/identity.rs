@@ -4,14 +4,14 @@
 //! the session took it. So a session follows a renamed role, and gains nothing from a new role with its name.
 
 use super::registry::{at, position};
-use super::{Name, Settings};
+use super::{Name, Restriction, Settings, UNPRIVILEGED};
 use catalog::{Catalog, Oid, Rights, RoleDescriptor};
 use std::sync::Arc;
 
 /// Whose privileges a statement has. Plans are made for one actor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Actor {
-    /// Zero for a user that trust authentication has admitted without a role.
+    /// Zero for the server's own sessions, and for a user that trust authentication has admitted without a role.
     pub role: Oid,
     /// The setting `privileges`.
     pub is_enforced: bool,
@@ -22,6 +22,15 @@ impl Actor {
         match self.is_enforced {
             true => Rights::of(self.role, database, catalog),
             false => Rights::unrestricted(self.role),
+        }
+    }
+
+    /// The role's present name, or else the one that the session knows it by.
+    pub fn name<'a>(self, known: &'a str, catalog: &'a Catalog) -> &'a str {
+        match catalog.role(self.role) {
+            Some(role) => &role.name,
+            None if self.role == 0 && self.is_enforced => UNPRIVILEGED,
+            None => known,
         }
     }
 
@@ -41,6 +50,7 @@ pub struct Identity {
     pub actor: Actor,
     pub session_user: Arc<str>,
     pub session_actor: Actor,
+    pub restriction: Restriction,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -71,12 +81,6 @@ impl Settings {
         }
     }
 
-    /// For the server's own sessions.
-    pub(crate) fn exempt_from_privileges(&mut self) {
-        self.publish(position("privileges").expect("the registry has it"), "open");
-        self.recompute();
-    }
-
     /// Works out the identity from the settings, and updates `is_superuser`.
     pub(super) fn identify(&mut self) -> Identity {
         let is_enforced = position("privileges").is_some_and(|at| &**self.get(at) == "enforced");
@@ -95,6 +99,7 @@ impl Settings {
         );
         let actor = |role: KnownRole| Actor { role: role.oid, is_enforced };
         let (acting, user) = self.acting.clone().unwrap_or((actor(current), user));
-        Identity { user, actor: acting, session_user, session_actor: actor(session) }
+        let (session_actor, restriction) = (actor(session), self.restriction);
+        Identity { user, actor: acting, session_user, session_actor, restriction }
     }
 }

@@ -16,6 +16,7 @@
 //! What it does not do: decide who may set what for whom (roles), or persist anything. Of the rest of this
 //! crate it imports only `error`.
 
+mod delegate;
 mod domain;
 mod identity;
 pub mod registry;
@@ -23,6 +24,8 @@ mod routine;
 pub mod system;
 mod view;
 
+pub use delegate::Restriction;
+pub(crate) use delegate::{Delegate, UNPRIVILEGED, restricted};
 pub use identity::{Actor, Identity};
 pub(crate) use routine::RoutineSettings;
 
@@ -83,6 +86,8 @@ pub struct Settings {
     roles: HashMap<(usize, Arc<str>), identity::KnownRole>,
     /// The role that a running routine has instead of its caller's, and its name.
     acting: Option<(Actor, Arc<str>)>,
+    /// The strictest among the running routines.
+    restriction: Restriction,
     system: Arc<SystemSettings>,
     slots: Vec<Slot>,
     /// `SET myapp.tenant = ...`: names with a dot that nobody knows.
@@ -130,6 +135,7 @@ impl Settings {
         let mut settings = Self {
             roles: HashMap::new(),
             acting: None,
+            restriction: Restriction::None,
             system,
             slots: vec![Slot::default(); SPECS.len()],
             custom: BTreeMap::new(),

@@ -1,6 +1,6 @@
 //! The role and the settings of a routine, which last until it returns.
 
-use super::{Actor, Name, Settings};
+use super::{Actor, Name, Restriction, Settings};
 use crate::error::{SqlError, SqlResult};
 use catalog::Catalog;
 use std::sync::Arc;
@@ -8,6 +8,7 @@ use std::sync::Arc;
 /// What the session returns to.
 pub(crate) struct RoutineSettings {
     acting: Option<(Actor, Arc<str>)>,
+    restriction: Restriction,
     /// The local value of each setting that the routine has a SET clause for.
     locals: Vec<(Name, Option<Arc<str>>)>,
     mark: usize,
@@ -16,22 +17,23 @@ pub(crate) struct RoutineSettings {
 }
 
 impl Settings {
-    /// With an `actor`, that is `current_user` until [`leave_routine`](Self::leave_routine).
+    /// With an `actor`, that is `current_user` until [`leave_routine`](Self::leave_routine). A `restriction` needs one.
     pub(crate) fn enter_routine(
         &mut self,
         actor: Option<Actor>,
-        is_restricted: bool,
+        restriction: Restriction,
         catalog: &Catalog,
     ) -> RoutineSettings {
         let saved = RoutineSettings {
             acting: self.acting.clone(),
             locals: Vec::new(),
             mark: self.mark(),
-            is_restricted,
+            restriction: self.restriction,
+            is_restricted: restriction != Restriction::None,
         };
+        self.restriction = self.restriction.max(restriction);
         if let Some(actor) = actor {
-            let name =
-                catalog.role(actor.role).map_or(&*self.effective.identity.user, |role| &role.name);
+            let name = actor.name(&self.effective.identity.user, catalog);
             self.acting = Some((actor, name.into()));
             self.recompute();
         }
@@ -54,7 +56,7 @@ impl Settings {
     }
 
     pub(crate) fn leave_routine(&mut self, saved: RoutineSettings) {
-        self.acting = saved.acting;
+        (self.acting, self.restriction) = (saved.acting, saved.restriction);
         if saved.is_restricted || self.mark() == saved.mark + saved.locals.len() {
             self.rollback_to(saved.mark);
         } else {

@@ -8,14 +8,15 @@
 //! A call stays a call if that could change what it returns, or evaluate an argument with effects twice. It
 //! also stays if its body does not bind: running it then reports the error with its CONTEXT.
 
-use super::Binder;
 use super::routine_call::volatility;
 use super::scope::{Clause, Scope, placeholders};
+use super::{BindContext, Binder};
 use crate::Variables;
 use crate::ast::{CteBody, Expr as Ast, Query, SelectItem, SetExpr, Stmt};
 use crate::error::{PlanError, Result};
 use crate::plan::{Field, Rel, RelNode, SetCall};
 use catalog::routine::{Language, RoutineDescriptor};
+use catalog::{Privileges, Rights, Securable};
 use datum::{ColumnType, SqlType};
 use expr::{BoundRoutine, CoercionContext, Expr, Volatility};
 use std::mem::take;
@@ -134,6 +135,18 @@ impl Binder<'_> {
         self.as_domain(value, ty)
     }
 
+    /// Binding stored text refuses nothing, so a body is inlined there only if the text's owner has USAGE on the
+    /// schema of each routine that the body calls.
+    fn may_look_up_routines(&self) -> bool {
+        let BindContext { catalog, database, rights, .. } = self.context;
+        if !rights.is_for_stored_text() {
+            return true;
+        }
+        let owner = Rights::of(rights.role(), *database, catalog);
+        let mut called = self.routines.iter().filter_map(|oid| catalog.routine(*oid));
+        called.all(|own| owner.has(Privileges::USAGE, Securable::Schema(own.schema), catalog))
+    }
+
     /// Binds the one query of a function's body as its caller would, with the arguments as parameters.
     fn in_body<T>(
         &mut self,
@@ -149,6 +162,9 @@ impl Binder<'_> {
             || self.policies.is_off
             || self.inlined.len() == DEPTH_MAX
             || self.inlined.contains(&routine.oid)
+            // The privilege is checked when the call runs.
+            || self.context.rights.is_for_stored_text()
+                && !self.context.catalog.is_public_routine(routine.oid)
         {
             return Ok(None);
         }
@@ -172,7 +188,9 @@ impl Binder<'_> {
             };
             let body = binder.with_variables(variables, |binder| bind(binder, query))?;
             Ok(body.filter(|_| {
-                !binder.resolver.is_session_dependent() && binder.writes.len() == before.2
+                !binder.resolver.is_session_dependent()
+                    && binder.writes.len() == before.2
+                    && binder.may_look_up_routines()
             }))
         });
         self.inlined.pop();

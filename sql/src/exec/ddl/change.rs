@@ -302,7 +302,7 @@ fn drop_database(
         )
         .with_detail(detail));
     }
-    ctx.host.terminate_sessions_in(name);
+    ctx.host.terminate_sessions_in(name)?;
     Ok(change.drop_database(database.oid)?)
 }
 

@@ -76,6 +76,8 @@ pub(super) async fn rewrite(
             converted.insert(ordinal, expr);
         }
     }
+    // The statement has chosen the conversions and the new defaults, and the table's owner all other expressions.
+    let as_owner = ctx.maintaining(rewrite.table);
     let all: Vec<usize> = (0..from.width()).collect();
     let mut cursor = Cursor::by_key_prefix(&from, &[], ReadAt::Latest)?;
     while let Some(page) = cursor.next(ctx, &all, usize::MAX).await? {
@@ -87,7 +89,7 @@ pub(super) async fn rewrite(
         let mut hidden = hidden.into_iter();
         let mut rows = Vec::with_capacity(page.len());
         {
-            let eval = ctx.eval();
+            let (eval, by_owner) = (ctx.eval(), as_owner.eval());
             for found in page {
                 let mut row = Vec::with_capacity(sources.len());
                 for (ordinal, source) in sources.iter().enumerate() {
@@ -98,7 +100,7 @@ pub(super) async fn rewrite(
                     });
                 }
                 for (ordinal, expr) in &parts.generated {
-                    row[*ordinal] = expr.eval(&row, &eval)?;
+                    row[*ordinal] = expr.eval(&row, &by_owner)?;
                 }
                 let mut columns = code.table.columns.iter().zip(&row);
                 if let Some(ordinal) = columns.position(|(c, value)| c.not_null && value.is_null())
@@ -106,7 +108,7 @@ pub(super) async fn rewrite(
                     return Err(contains_nulls(&code, ordinal));
                 }
                 for check in &checks {
-                    if matches!(check.expr.eval(&row, &eval)?, Datum::Bool(false)) {
+                    if matches!(check.expr.eval(&row, &by_owner)?, Datum::Bool(false)) {
                         return Err(violated(&code, &check.name));
                     }
                 }
@@ -118,12 +120,12 @@ pub(super) async fn rewrite(
             }
         }
         ctx.count_changes(&code, Changes::inserted(rows.len()));
-        let mut new = entries(&code, &rows, ctx)?;
+        let mut new = entries(&code, &rows, &as_owner)?;
         new.extend(rows.into_iter().map(|(key, row)| (key, code.encoder.encode(&row))));
         insert(&code, new, ctx).await?;
     }
     insert(&code, Vec::new(), ctx).await?;
-    super::index_build::fill_inverted(rewrite.table, ctx).await
+    super::index_build::fill_inverted(rewrite.table, &as_owner).await
 }
 
 fn contains_nulls(code: &TableCode, ordinal: usize) -> SqlError {

@@ -272,12 +272,19 @@ async fn carry_out(
         data::rewrite(rewrite, &old, &more.conversions, &ctx).await?;
     }
     for (table, index) in &update.new_indexes {
-        // The owner chose the functions that the index calls, so they run with its privileges.
-        let ctx = new.table(*table).map_or_else(|| ctx.clone(), |own| ctx.acting_for(own.owner));
-        index_build::fill_index(*table, *index, &ctx).await?;
+        index_build::fill_index(*table, *index, &ctx.maintaining(*table)).await?;
     }
     for validation in &update.validations {
-        data::validate(validation, &ctx).await?;
+        let as_owner = match *validation {
+            Validation::Domain { domain, .. } => {
+                let domain = new.defined_type(domain);
+                ctx.maintaining_for(domain.map(|own| own.owner), domain.map(|own| own.schema))
+            }
+            Validation::Constraint { table, .. }
+            | Validation::Partition { table, .. }
+            | Validation::NotNull { table, .. } => ctx.maintaining(table),
+        };
+        data::validate(validation, &as_owner).await?;
     }
     Ok(AtCommit { new_groups: update.new_groups, changed_sequences, audit: Vec::new() })
 }

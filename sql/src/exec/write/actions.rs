@@ -1,4 +1,6 @@
 //! What a foreign key does about a parent that has gone or changed: it refuses, or changes the children.
+//!
+//! A change of children runs their table's triggers, checks, defaults and index expressions, as the table's owner.
 
 use super::children::Children;
 use super::deferred::Reference;
@@ -9,6 +11,7 @@ use crate::exec::access::Found;
 use crate::exec::context::ExecContext;
 use crate::exec::relational::Kept;
 use crate::exec::table_code::TableCode;
+use crate::settings::{Delegate, Restriction};
 use catalog::trigger::TriggerEvent;
 use catalog::{ConstraintDescriptor, ForeignKey, ForeignKeyAction, TableDescriptor};
 use core_domain::{LockMode, ReadAt};
@@ -92,11 +95,13 @@ impl Effects {
                 }
             }
             ForeignKeyAction::Cascade if changed.new.is_none() => {
+                let ctx = &self.as_owner_of_children(&root.table, changed, ctx);
                 self.delete_children(&root, &children, found, ctx).await
             }
             ForeignKeyAction::Cascade
             | ForeignKeyAction::SetNull
             | ForeignKeyAction::SetDefault => {
+                let ctx = &self.as_owner_of_children(&root.table, changed, ctx);
                 let parts = root.parts(&ctx.catalog)?;
                 let in_root = table.ordinals_in(&root.table);
                 let value = |at: usize| match (action, &changed.new) {
@@ -125,6 +130,28 @@ impl Effects {
                 Ok(())
             }
         }
+    }
+
+    /// The context for changing the rows of `table` that refer to `changed`.
+    ///
+    /// A role that writes a table trusts its owner, whose triggers run as that role. Any other owner needed only
+    /// REFERENCES to get here, so its code is restricted, and its AFTER triggers run as that owner too.
+    fn as_owner_of_children(
+        &mut self,
+        table: &TableDescriptor,
+        changed: &Changed,
+        ctx: &Arc<ExecContext>,
+    ) -> Arc<ExecContext> {
+        let owner = ctx.owner_of(table);
+        if owner.role == ctx.role() {
+            return ctx.clone();
+        }
+        let owns_parent = !changed.is_by_stranger && owner.role == changed.code.table.owner;
+        if owns_parent || ctx.is_all_powerful(owner.role) {
+            return ctx.acting_for(Delegate { restriction: Restriction::None, ..owner });
+        }
+        self.stranger = Some(owner);
+        ctx.acting_for(owner)
     }
 
     async fn delete_children(

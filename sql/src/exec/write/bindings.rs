@@ -61,7 +61,7 @@ impl TableCode {
         {
             return Ok(bound.clone());
         }
-        let bound = with_bind_context(catalog, self.table.database, bind)?;
+        let bound = with_bind_context(catalog, &self.table, bind)?;
         *cache.lock() = Some((Arc::downgrade(catalog), bound.clone()));
         Ok(bound)
     }

@@ -26,6 +26,7 @@ use crate::exec::outcome::Row;
 use crate::exec::partitions::reordered;
 use crate::exec::relational::{Kept, row_bytes};
 use crate::exec::table_code::TableCode;
+use crate::settings::Delegate;
 use catalog::table::ROWS_INDEX;
 use catalog::{
     ConstraintDescriptor, ForeignKey, ForeignKeyAction, ForeignKeyMatch, TableDescriptor,
@@ -54,6 +55,8 @@ pub(crate) struct Effects {
     pub(super) exclusions: exclusion::Unchecked,
     /// Children refuse what would change them, whatever their constraints say.
     pub(super) without_actions: bool,
+    /// While a cascade changes the table of an owner that the statement's role does not trust: that owner.
+    pub(super) stranger: Option<Delegate>,
     /// No check waits for the transaction's end.
     at_once: bool,
     /// Counts `missing`, `queue` and the transition tables.
@@ -81,6 +84,8 @@ pub(super) struct Changed {
     pub code: Arc<TableCode>,
     pub old: Row,
     pub new: Option<Row>,
+    /// A cascade has changed it for [`Effects::stranger`].
+    pub is_by_stranger: bool,
 }
 
 impl Changed {
@@ -257,7 +262,12 @@ impl Effects {
             keys.iter().for_each(|at| kept[*at] = row[*at].clone());
             kept
         };
-        self.note_changed(Changed { code: code.clone(), old: keys_of(old), new: new.map(keys_of) })
+        self.note_changed(Changed {
+            code: code.clone(),
+            old: keys_of(old),
+            new: new.map(keys_of),
+            is_by_stranger: self.stranger.is_some(),
+        })
     }
 
     fn note_missing(&mut self, key: (u32, Key), missing: Missing) -> SqlResult<()> {
@@ -290,6 +300,7 @@ impl Effects {
                     {
                         if !table.is_partitioned() {
                             self.follow(&changed, table, constraint, key, ctx).boxed().await?;
+                            self.stranger = None;
                         }
                     }
                 }

@@ -7,6 +7,7 @@
 //!
 //! The calling statement goes on at its own snapshot afterwards, and does not see what the routine has written.
 
+use super::restricted::Hidden;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::limits::Deadline;
 use crate::exec::nested::TriggerCall;
@@ -15,7 +16,7 @@ use crate::session::Session;
 use crate::session::facts::Facts;
 use crate::session::identity::Authority;
 use crate::session::transaction::Block;
-use crate::settings::{Actor, Effective, RoutineSettings};
+use crate::settings::{Actor, Delegate, Effective, Restriction, RoutineSettings, join_values};
 use catalog::routine::{Language, RoutineDescriptor, Volatility};
 use catalog::{Catalog, Oid};
 use core_domain::{KvTransaction, StatementState};
@@ -84,6 +85,7 @@ pub(super) struct Entered<'s> {
     call_stack: usize,
     effective: Arc<Effective>,
     settings: Option<RoutineSettings>,
+    hidden: Option<Box<Hidden>>,
     tells_columns: bool,
     first_part: Option<usize>,
 }
@@ -92,7 +94,7 @@ impl<'s> Body<'s> {
     /// `routine` is `None` for DO.
     ///
     /// # Errors
-    /// 54001 beyond [`DEPTH_MAX`]; those of the routine's SET clauses.
+    /// 54001 beyond [`DEPTH_MAX`]; 42501 without EXECUTE; those of the routine's SET clauses.
     pub fn enter(
         session: &'s mut Session,
         routine: Option<&RoutineDescriptor>,
@@ -103,12 +105,13 @@ impl<'s> Body<'s> {
                 .with_detail(format!("Calls of functions and triggers may be {DEPTH_MAX} deep.")));
         }
         let mut session = Entered::new(session, Frame::new(routine, origin));
-        let caller = match origin {
-            Origin::Statement(facts) | Origin::Expression(facts) => Some(facts),
-            Origin::Command { .. } => None,
-        };
-        if let Some(routine) = routine {
-            session.apply(routine, caller.and_then(|facts| facts.authority.on_behalf_of))?;
+        match (routine, origin) {
+            (Some(routine), Origin::Statement(facts)) => {
+                facts.authority.authorize_call(routine, &facts.catalog)?;
+                session.apply(routine, facts.delegate())?;
+            }
+            (Some(routine), _) => session.apply(routine, None)?,
+            (None, _) => {}
         }
         session.renew_effective();
         let facts = session.body_facts()?;
@@ -195,28 +198,33 @@ impl<'s> Entered<'s> {
             call_stack: session.routines.call_stack.len(),
             effective: session.effective.clone(),
             settings: None,
+            hidden: None,
             tells_columns: session.tells_columns,
             first_part: session.first_part,
             session,
         }
     }
 
-    /// Applies SECURITY DEFINER and SET. `on_behalf_of` is the role that the calling statement is restricted to.
-    fn apply(&mut self, routine: &RoutineDescriptor, on_behalf_of: Option<Actor>) -> SqlResult<()> {
-        let invoker = on_behalf_of.unwrap_or_else(|| self.core.effective().identity.actor);
-        let actor = routine
-            .security_definer
-            .then_some(Actor { role: routine.owner, ..invoker })
-            .or(on_behalf_of);
-        if actor.is_none() && routine.settings.is_empty() {
+    /// Applies SECURITY DEFINER and SET, and the `delegate` that the calling statement runs as.
+    fn apply(&mut self, routine: &RoutineDescriptor, delegate: Option<Delegate>) -> SqlResult<()> {
+        let role = routine.security_definer.then_some(routine.owner);
+        let role = role.or(delegate.map(|own| own.role));
+        if role.is_none() && routine.settings.is_empty() {
             return Ok(());
         }
         let (core, catalog) = (self.core.clone(), self.loaded_catalog()?);
-        let saved = self.settings.insert(core.settings.lock().enter_routine(
-            actor,
-            on_behalf_of.is_some(),
-            &catalog,
-        ));
+        let actor = role.map(|role| Actor { role, ..core.effective().identity.actor });
+        let path = delegate.and_then(|own| core.path_for(own, &catalog));
+        let restriction = delegate.map_or(Restriction::None, |own| own.restriction);
+        if restriction != Restriction::None {
+            self.hidden = Some(Box::new(self.session.hide_state()));
+        }
+        let saved =
+            self.settings.insert(core.settings.lock().enter_routine(actor, restriction, &catalog));
+        if let Some(path) = path {
+            let path = join_values("search_path", &path);
+            core.settings.lock().set_for_routine("search_path", &path, saved)?;
+        }
         for (name, value) in &routine.settings {
             core.authorize_setting(name, Some(value), &catalog)?;
             core.settings.lock().set_for_routine(name, value, saved)?;
@@ -239,6 +247,9 @@ impl Drop for Entered<'_> {
         }
         if let Some(saved) = self.settings.take() {
             session.core.settings.lock().leave_routine(saved);
+            if let Some(hidden) = self.hidden.take() {
+                session.restore_state(*hidden);
+            }
             session.renew_effective();
         }
         session.effective = self.effective.clone();

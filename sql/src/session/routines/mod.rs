@@ -3,12 +3,14 @@
 //! ```text
 //! loan.rs        a running statement lends its session to the routines that it calls
 //! frame.rs       one call: its role, its settings and its snapshot
+//! restricted.rs  a call within a security-restricted operation
 //! statements.rs  the statements of a body
 //! sql_body.rs    bodies in language SQL; those in PL/pgSQL are in `crate::plpgsql`
 //! ```
 
 mod frame;
 mod loan;
+mod restricted;
 mod sql_body;
 mod statements;
 

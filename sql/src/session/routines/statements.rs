@@ -149,6 +149,7 @@ impl Body<'_> {
     /// Checks that the routine may run a statement, and gets the session ready for it.
     fn begin(&mut self, planned: &Planned) -> SqlResult<()> {
         self.facts.check_cancel()?;
+        self.session.refuse_restricted(planned)?;
         let tag = planned.tag.0;
         let only_reads = match &planned.plan {
             Plan::Txn(TxnPlan::SetTransaction(_)) => {

@@ -205,6 +205,18 @@ fn with_binder<T>(
     sql: &str,
     bind: impl FnOnce(&mut Binder<'_>) -> Result<T>,
 ) -> Result<T> {
+    with_binder_of(catalog::bootstrap::BOOTSTRAP_ROLE, catalog, database, view, sql, bind)
+}
+
+/// The same for text of `owner` that will be evaluated.
+fn with_binder_of<T>(
+    owner: Oid,
+    catalog: &Catalog,
+    database: Oid,
+    view: Option<Arc<ViewDescriptor>>,
+    sql: &str,
+    bind: impl FnOnce(&mut Binder<'_>) -> Result<T>,
+) -> Result<T> {
     let (public, types) = (["public".to_owned()], TypeContext::default());
     let context = BindContext {
         catalog,
@@ -214,7 +226,7 @@ fn with_binder<T>(
         types: &types,
         user: "",
         session_user: "",
-        rights: &Rights::unrestricted(catalog::bootstrap::BOOTSTRAP_ROLE),
+        rights: &Rights::for_stored_text(owner),
         row_security: false,
         interrupt: &|| Ok(()),
     };
@@ -372,11 +384,11 @@ pub fn bind_trigger_condition(
 /// Those of binding its text.
 pub fn domain_check(catalog: &Catalog, domain: Oid, check: Oid) -> Result<::expr::Expr> {
     let found = catalog.domain_check(check).filter(|(ty, _)| ty.oid == domain);
-    let found = found.and_then(|(ty, check)| Some((ty.database, &ty.domain()?.base, &check.sql)));
-    let (database, base, sql) =
+    let found = found.and_then(|(ty, check)| Some((ty, &ty.domain()?.base, &check.sql)));
+    let (ty, base, sql) =
         found.ok_or_else(|| PlanError::new("XX000", "a domain's check is missing"))?;
     let bind = |binder: &mut Binder<'_>| binder.over_value(sql, base);
-    with_binder(catalog, database, None, sql, bind)
+    with_binder_of(ty.owner, catalog, ty.database, None, sql, bind)
 }
 
 /// # Errors

@@ -77,7 +77,11 @@ impl Unchecked {
                 .is_some_and(|own| ctx.host.deferred().lock().timing.defers(own));
             match is_deferred {
                 true => ctx.host.deferred().lock().exclusions.add(of, &keys)?,
-                false => Box::pin(check(ctx, of, &keys)).await?,
+                false => {
+                    // The rows may be those of a cascade.
+                    let Some(table) = ctx.catalog.table(of.0) else { continue };
+                    Box::pin(check(&ctx.acting_for(ctx.owner_of(table)), of, &keys)).await?;
+                }
             }
         }
         Ok(())

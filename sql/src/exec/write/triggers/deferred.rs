@@ -1,11 +1,14 @@
 //! Constraint triggers that wait for COMMIT or SET CONSTRAINTS ... IMMEDIATE.
 //!
 //! An event stays in the list after it has fired, because a rollback to an earlier savepoint makes it pending again.
+//!
+//! A trigger fires as the role that queued it, as in PostgreSQL 18: the role at COMMIT may be a stronger one.
 
 use super::{Event, Triggers};
 use crate::error::SqlResult;
 use crate::exec::context::ExecContext;
 use crate::exec::relational::Kept;
+use crate::settings::{Delegate, Restriction};
 use catalog::Oid;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,6 +28,7 @@ struct DeferredEvent {
     table: Oid,
     constraint: Oid,
     event: Arc<Event>,
+    queued_by: Delegate,
 }
 
 /// The state at a savepoint.
@@ -34,10 +38,16 @@ pub(crate) struct Mark {
 }
 
 impl DeferredTriggers {
-    pub(super) fn push(&mut self, table: Oid, constraint: Oid, event: Arc<Event>) -> SqlResult<()> {
+    pub(super) fn push(
+        &mut self,
+        table: Oid,
+        constraint: Oid,
+        event: Arc<Event>,
+        queued_by: Delegate,
+    ) -> SqlResult<()> {
         self.kept.bytes(size_of::<DeferredEvent>() + event.bytes())?;
         self.pending.insert(self.events.len());
-        self.events.push(DeferredEvent { table, constraint, event });
+        self.events.push(DeferredEvent { table, constraint, event, queued_by });
         Ok(())
     }
 
@@ -74,7 +84,7 @@ impl DeferredTriggers {
 pub(crate) async fn fire_deferred(ctx: &ExecContext, constraints: Option<&[Oid]>) -> SqlResult<()> {
     let take = |from| ctx.host.deferred().lock().triggers.take(from, constraints);
     let mut from = 0;
-    while let Some((at, DeferredEvent { table, constraint, event })) = take(from) {
+    while let Some((at, DeferredEvent { table, constraint, event, queued_by })) = take(from) {
         from = at + 1;
         // The transaction may have dropped the trigger since.
         let Some(table) = ctx.catalog.table(table) else { continue };
@@ -83,9 +93,19 @@ pub(crate) async fn fire_deferred(ctx: &ExecContext, constraints: Option<&[Oid]>
             all.find(|own| own.constraint.is_some_and(|own| own.oid == constraint))
         {
             let code = ctx.code(table)?;
+            let as_queued = context_for(queued_by, ctx);
+            let ctx = as_queued.as_deref().unwrap_or(ctx);
             let triggers = Triggers { ctx, code: &code, assigned: &[] };
             triggers.call(trigger, Event::clone(&event), Vec::new()).await?;
         }
     }
     Ok(())
+}
+
+/// `None` if the trigger gains nothing by running in `ctx`.
+fn context_for(queued_by: Delegate, ctx: &ExecContext) -> Option<Arc<ExecContext>> {
+    let is_trusted = queued_by.restriction == Restriction::None
+        && (queued_by.role == ctx.role() || ctx.is_all_powerful(queued_by.role));
+    let restriction = queued_by.restriction.max(Restriction::AllowsDeferral);
+    (!is_trusted).then(|| ctx.acting_for(Delegate { restriction, ..queued_by }))
 }

@@ -12,6 +12,7 @@ use crate::exec::partitions::reordered;
 use crate::exec::relational::row_bytes;
 use crate::exec::table_code::TableCode;
 use crate::exec::write::referential::{Effects, Step};
+use crate::settings::{Delegate, Restriction};
 use catalog::trigger::{TriggerDescriptor, TriggerEvent, TriggerTiming};
 use catalog::{Oid, TableDescriptor};
 use std::sync::Arc;
@@ -38,6 +39,8 @@ pub(crate) struct Firing {
     event: Arc<Event>,
     /// A position in `Effects::commands`, and that command's round.
     command: Option<(usize, u64)>,
+    /// `None`: it runs as the statement does.
+    delegate: Option<Delegate>,
 }
 
 impl Firing {
@@ -89,8 +92,13 @@ impl Triggers<'_> {
         let event = Arc::new(event);
         for position in 0..self.code.table.triggers.len() {
             if self.applies(position, TriggerTiming::After, &event).await? {
-                let firing =
-                    Firing { code: self.code.clone(), position, event: event.clone(), command };
+                let firing = Firing {
+                    code: self.code.clone(),
+                    position,
+                    event: event.clone(),
+                    command,
+                    delegate: effects.stranger,
+                };
                 if firing.follows_foreign_keys() {
                     actions = 0;
                 }
@@ -134,12 +142,17 @@ impl Effects {
 
     /// Calls the trigger, or leaves it to the transaction's end.
     pub async fn fire(&mut self, firing: Firing, ctx: &ExecContext) -> SqlResult<()> {
-        let Firing { code, position, event, command } = firing;
+        let Firing { code, position, event, command, delegate } = firing;
+        let as_delegate = delegate.map(|delegate| ctx.acting_for(delegate));
+        let ctx = as_delegate.as_deref().unwrap_or(ctx);
         let trigger = &code.table.triggers[position];
         if let Some(constraint) = &trigger.constraint {
-            let mut deferred = ctx.host.deferred().lock();
-            if deferred.timing.defers_trigger(constraint) {
-                return deferred.triggers.push(code.table.oid, constraint.oid, event);
+            let deferred = ctx.host.deferred();
+            if deferred.lock().timing.defers_trigger(constraint) {
+                ctx.refuse_if_restricted(Restriction::Full, "fire deferred trigger")?;
+                let (role, restriction) = (ctx.role(), ctx.host.restriction());
+                let by = Delegate { role, restriction, schema: Some(code.table.schema) };
+                return deferred.lock().triggers.push(code.table.oid, constraint.oid, event, by);
             }
         }
         let mut tables = Vec::new();

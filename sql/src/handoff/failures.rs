@@ -1,0 +1,50 @@
+//! Decides whether a provisional write that has failed is tried again or recorded as a conflict.
+//!
+//! The later writes of its node wait for it. So it may wait without limit for locks and for other nodes, but not for
+//! anything that the owner of its table controls.
+
+use crate::error::SqlError;
+use core_domain::token::Dot;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// How long after its first failure a write is tried again, if user code may be the cause.
+const RETRY_PERIOD: Duration = Duration::from_secs(5);
+
+/// When each write first failed in a way that user code can bring about.
+#[derive(Default)]
+pub(super) struct Failures(BTreeMap<Dot, Instant>);
+
+/// One try at merging a write.
+#[derive(Clone, Copy)]
+pub(super) struct Attempt {
+    pub dot: Dot,
+    /// The write's tables have expressions whose results do not follow from the rows.
+    pub runs_user_code: bool,
+    /// No other write in the transaction can be the cause.
+    pub is_alone: bool,
+}
+
+impl Failures {
+    pub fn may_retry(&mut self, attempt: Attempt, error: &SqlError) -> bool {
+        if error.is_raised() {
+            return false;
+        }
+        let may_be_provoked = match error.sqlstate.as_bytes() {
+            _ if error.retryable => false,
+            [b'0', b'8', ..] | [b'4', b'0', ..] | [b'5', b'8', ..] | b"53100" => false,
+            // A lock that a routine waits for is not one of the write's own.
+            b"55P03" => error.context.is_some(),
+            [b'5', b'5', ..] if attempt.runs_user_code => return false,
+            [b'5', b'3' | b'5' | b'7', ..] => true,
+            _ => return false,
+        };
+        !(may_be_provoked && attempt.runs_user_code && attempt.is_alone)
+            || self.0.entry(attempt.dot).or_insert_with(Instant::now).elapsed() < RETRY_PERIOD
+    }
+
+    /// Forgets the writes that have been merged.
+    pub fn retain(&mut self, is_due: impl Fn(Dot) -> bool) {
+        self.0.retain(|dot, _| is_due(*dot));
+    }
+}

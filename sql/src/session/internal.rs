@@ -1,0 +1,85 @@
+//! Work on tables that no statement of a client names: merges of provisional writes, and deferred constraint checks.
+//!
+//! Such work needs no privilege of the session. Its expressions run as the table's owner.
+
+use super::prepared::Statement;
+use super::{Session, now_micros};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::context::ExecContext;
+use crate::exec::table_code::TableCode;
+use crate::settings::Effective;
+use core_domain::KvTransaction;
+use std::sync::Arc;
+use std::time::Duration;
+
+impl Session {
+    /// Begins a writing transaction that the server runs for itself.
+    pub(crate) async fn begin_internal(&mut self) -> SqlResult<Arc<dyn KvTransaction>> {
+        self.start_transaction(now_micros());
+        let kv = self.txn.open(&self.server).await?;
+        kv.begin_writing().await?;
+        Ok(kv)
+    }
+
+    pub(crate) async fn hold_for_writes(
+        &mut self,
+        code: &TableCode,
+    ) -> SqlResult<Arc<ExecContext>> {
+        self.begin_as_owner(code, &format!("DELETE FROM {}", code.quoted_name())).await
+    }
+
+    /// As [`begin_like`](Self::begin_like), for a statement on the table of `code`.
+    pub(super) async fn begin_as_owner(
+        &mut self,
+        code: &TableCode,
+        sql: &str,
+    ) -> SqlResult<Arc<ExecContext>> {
+        // Only the planner reads this copy. Routines take their role from the session's settings.
+        let mut unchecked = Effective::clone(&self.effective);
+        unchecked.identity.actor.is_enforced = false;
+        let own = std::mem::replace(&mut self.effective, Arc::new(unchecked));
+        let begun = self.begin_like(sql).await;
+        self.effective = own;
+        let ctx = begun?;
+        let table = ctx.catalog.table(code.table.oid).unwrap_or(&code.table);
+        Ok(ctx.acting_for(ctx.owner_of(table)))
+    }
+
+    /// Begins a statement as `sql` would, which is not run, and holds the tables that it would hold.
+    pub(super) async fn begin_like(&mut self, sql: &str) -> SqlResult<Arc<ExecContext>> {
+        let parsed = Arc::new(planner::parse_one(sql)?);
+        let statement = Statement { text: parsed.text.clone(), offset: 0, parsed };
+        let prepared = self.plan_cached(&statement, &[]).await?;
+        let begun = self.hold_and_begin(&prepared.plan(), &prepared, &Arc::from([])).await?;
+        Ok(begun.1)
+    }
+
+    /// Runs `work`, which may call routines, and then all that it has deferred, for at most `timeout`: it cannot fail the
+    /// commit later. After an error, [`undo_step`](Self::undo_step) lets the transaction go on without it.
+    pub(crate) async fn step(
+        &mut self,
+        work: impl Future<Output = SqlResult<()>>,
+        timeout: Option<Duration>,
+    ) -> SqlResult<()> {
+        self.txn.savepoints.clear();
+        self.push_savepoint("");
+        self.lending(work).await?;
+        let limited = Effective { statement_timeout: timeout, ..Effective::clone(&self.effective) };
+        let own = std::mem::replace(&mut self.effective, Arc::new(limited));
+        let checked = self.check_deferred(None).await;
+        self.effective = own;
+        checked?;
+        if self.txn.catalog.is_some() {
+            // The next steps have been planned already.
+            return Err(SqlError::unsupported("a schema change in a function that a merge calls"));
+        }
+        self.txn.savepoints.clear();
+        Ok(())
+    }
+
+    pub(crate) async fn undo_step(&mut self) -> SqlResult<()> {
+        self.rollback_to_savepoint(0).await?;
+        self.txn.savepoints.clear();
+        Ok(())
+    }
+}

@@ -1,0 +1,77 @@
+//! User code that runs as another role than the session's, although no SECURITY DEFINER says so: the functions of an
+//! index during its build, or the triggers that a cascade fires.
+//!
+//! The two roles need not trust each other. A [`Restriction`] protects the session from the code, and
+//! [`Settings::guarded_path`] protects the code from the session.
+
+use super::registry::{at, position};
+use super::{Settings, domain};
+use crate::error::{SqlError, SqlResult};
+use catalog::temporary::{WITHOUT_TEMPORARY, is_temporary};
+use catalog::{Catalog, Oid, Privileges, Rights, Securable};
+
+/// `current_user` of code that has only the privileges of PUBLIC. No role can have this name.
+pub(crate) const UNPRIVILEGED: &str = "pg_unprivileged";
+
+/// The role that some code runs as.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Delegate {
+    /// Zero has only the privileges of PUBLIC.
+    pub role: Oid,
+    pub restriction: Restriction,
+    /// That of the table or domain that the code belongs to.
+    pub schema: Option<Oid>,
+}
+
+/// PostgreSQL's security-restricted operation: the code can neither see nor leave state in the session. Everything
+/// that the code calls inherits it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Restriction {
+    #[default]
+    None,
+    /// The code may defer triggers, which later fire with its role and its restriction.
+    AllowsDeferral,
+    Full,
+}
+
+impl Settings {
+    /// The search path without the schemas in which another role could have placed objects to capture the names in the
+    /// delegate's code. It keeps those that the delegate's own sessions start with, and the schema of the code.
+    pub(crate) fn guarded_path(
+        &self,
+        delegate: Delegate,
+        database: Oid,
+        catalog: &Catalog,
+    ) -> Vec<String> {
+        let user = catalog.role(delegate.role).map_or(UNPRIVILEGED, |role| &role.name);
+        let stored = catalog.settings_for(database, delegate.role);
+        let stored = stored.into_iter().rfind(|(name, _)| position(name) == Some(at::SEARCH_PATH));
+        let at_login = stored.map_or(&**self.system.value(at::SEARCH_PATH), |(_, path)| path);
+        let at_login = domain::search_path(at_login, user);
+        let is_trusted =
+            |role: Oid| Rights::of(role, database, catalog).is_member(delegate.role, catalog);
+        let is_closed = |schema: Securable| {
+            let acl = catalog.acl(schema);
+            let creators =
+                acl.items().iter().filter(|item| item.privileges.contains(Privileges::CREATE));
+            creators.map(|item| item.grantee).chain([catalog.owner(schema)]).all(is_trusted)
+        };
+        let mut path = domain::search_path(self.get(at::SEARCH_PATH), user);
+        path.retain(|name| {
+            catalog.schema_oid(database, name).is_some_and(|oid| {
+                delegate.schema == Some(oid)
+                    || !is_temporary(oid)
+                        && (at_login.contains(name) || is_closed(Securable::Schema(oid)))
+            })
+        });
+        if !delegate.schema.is_some_and(is_temporary) {
+            path.push(WITHOUT_TEMPORARY.to_owned());
+        }
+        path
+    }
+}
+
+/// `action` completes "cannot".
+pub(crate) fn restricted<T>(action: &str) -> SqlResult<T> {
+    Err(SqlError::new("42501", format!("cannot {action} within security-restricted operation")))
+}
