@@ -26,6 +26,7 @@ pub mod optimize;
 mod parse;
 pub mod plan;
 mod position;
+pub mod stack;
 mod variables;
 
 pub use bind::deparse::{

@@ -16,7 +16,7 @@ pub(super) fn replace_indexed(expr: &mut Expr, indexed: &[Expr], first: usize) {
         return;
     }
     for child in expr.children_mut() {
-        stacker::maybe_grow(64 << 10, 1 << 20, || replace_indexed(child, indexed, first));
+        crate::stack::with_stack(|| replace_indexed(child, indexed, first));
     }
 }
 

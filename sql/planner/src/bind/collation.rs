@@ -265,9 +265,7 @@ impl<'a> Binder<'a> {
             }
         };
         let of_field = |(at, ty)| {
-            stacker::maybe_grow(64 << 10, 1 << 20, || {
-                self.text_order(&self.field_collation(collation, at), ty)
-            })
+            crate::stack::with_stack(|| self.text_order(&self.field_collation(collation, at), ty))
         };
         let orders: Arc<[_]> =
             fields.into_iter().enumerate().map(of_field).collect::<Result<_>>()?;

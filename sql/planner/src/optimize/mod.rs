@@ -265,5 +265,5 @@ impl Tables for Unknown {
 
 /// Runs a step of a recursion over a plan, which may be thousands of levels deep.
 fn deeper<T>(step: impl FnOnce() -> T) -> T {
-    stacker::maybe_grow(256 << 10, 4 << 20, step)
+    crate::stack::with_stack(step)
 }

@@ -40,7 +40,7 @@ pub struct Rel {
 /// A plan may be deeper than the thread's stack allows a derived clone to go.
 impl Clone for Rel {
     fn clone(&self) -> Self {
-        let node = stacker::maybe_grow(256 << 10, 4 << 20, || self.node.clone());
+        let node = crate::stack::with_stack(|| self.node.clone());
         Self { node, fields: self.fields.clone(), source: self.source }
     }
 }

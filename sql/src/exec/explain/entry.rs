@@ -168,5 +168,5 @@ pub(super) fn conjunction(terms: &[String]) -> Option<String> {
 
 /// Runs one level of a recursion over a plan, on a new stack segment if this one is nearly full.
 pub(super) fn with_stack<T>(level: impl FnOnce() -> T) -> T {
-    stacker::maybe_grow(256 << 10, 4 << 20, level)
+    planner::stack::with_stack(level)
 }

@@ -76,8 +76,7 @@ fn keys_of<'a>(index: &'a IndexDescriptor, request: &Request<'_>) -> Option<Vec<
 
 impl Finder<'_> {
     fn search(&self, condition: &Expr, is_whole: &mut bool) -> Option<Search> {
-        let mut of =
-            |part: &Expr| stacker::maybe_grow(64 << 10, 1 << 20, || self.search(part, is_whole));
+        let mut of = |part: &Expr| crate::stack::with_stack(|| self.search(part, is_whole));
         match condition {
             Expr::Or(branches) => branches.iter().map(of).collect::<Option<_>>().map(Search::Any),
             Expr::And(terms) => {

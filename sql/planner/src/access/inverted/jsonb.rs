@@ -88,5 +88,5 @@ fn scalar_term(json: &Jsonb, path: &[u8]) -> Result<Option<Term>> {
 }
 
 fn deeper<T>(step: impl FnOnce() -> T) -> T {
-    stacker::maybe_grow(64 << 10, 1 << 20, step)
+    crate::stack::with_stack(step)
 }

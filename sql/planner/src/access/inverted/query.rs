@@ -162,9 +162,7 @@ impl Match {
 
 /// Entries have neither positions nor weights. Within a phrase, `!a` does not say that a row lacks `a`.
 fn lexemes(node: &Node, in_phrase: bool, keys: &TermKeys) -> TermQuery {
-    let of = |part: &Node, in_phrase| {
-        stacker::maybe_grow(64 << 10, 1 << 20, || lexemes(part, in_phrase, keys))
-    };
+    let of = |part: &Node, in_phrase| crate::stack::with_stack(|| lexemes(part, in_phrase, keys));
     match node {
         Node::Term(term) => {
             let word = term.word.as_bytes();
