@@ -27,6 +27,10 @@ use std::sync::Arc;
 
 /// Rows of a page that is decoded at once, and keys that are fetched at once.
 const PAGE_ROWS: usize = 1000;
+/// Fewer keys are fetched at once if their rows are expected to take more than this.
+const FETCHED_BYTES_MAX: usize = 8 << 20;
+/// So few keys are fetched without a look at the table's statistics.
+const FEW_KEYS: usize = 8;
 /// A page ends after this many bytes, or spans.
 const PAGE_BYTES: usize = 1 << 20;
 const PAGE_SPANS: usize = 1024;
@@ -79,6 +83,8 @@ pub(crate) struct Cursor {
     is_sequential: bool,
     /// Scans that it stands for and has not counted in the table's usage: one for each left row of a lookup join.
     uncounted_scans: u64,
+    /// The average size of the values that it has fetched last.
+    fetched_bytes: Option<usize>,
 }
 
 /// In the order of reading.
@@ -199,6 +205,7 @@ impl Cursor {
             owner: None,
             is_sequential: false,
             uncounted_scans: 1,
+            fetched_bytes: None,
         }
     }
 
@@ -403,7 +410,13 @@ impl Cursor {
             let Source::Points(keys) = &mut self.source else { return Ok(None) };
             self.source = Source::Spans(keys.drain(..).map(Span::point).collect());
         }
-        let page = |keys: &mut VecDeque<Key>| keys.drain(..keys.len().min(PAGE_ROWS)).collect();
+        let count = match &self.source {
+            Source::Points(keys) | Source::Merged { keys, .. } => {
+                self.keys_to_fetch(ctx, keys.len())
+            }
+            Source::Spans(_) | Source::Branches(_) | Source::Postings(..) => 0,
+        };
+        let page = |keys: &mut VecDeque<Key>| keys.drain(..count).collect();
         let mut hits = match &mut self.source {
             Source::Points(keys) => {
                 let keys = page(keys);
@@ -475,7 +488,7 @@ impl Cursor {
 
     async fn scan(&mut self, ctx: &ExecContext, rows_max: usize) -> SqlResult<Hits> {
         let fetches = self.index.is_some() && !self.covering;
-        let rows_max = if fetches { rows_max.clamp(1, PAGE_ROWS) } else { rows_max.max(1) };
+        let rows_max = if fetches { self.keys_to_fetch(ctx, rows_max) } else { rows_max }.max(1);
         let (read_at, reverse) = (self.read_at, self.reverse);
         let options = ScanOptions { read_at, reverse, rows_max, bytes_max: PAGE_BYTES };
         let Source::Spans(spans) = &mut self.source else { return Ok(Hits::default()) };
@@ -518,6 +531,16 @@ impl Cursor {
         self.resolve(ctx, page.rows).await
     }
 
+    /// How many of `wanted` rows to fetch at once. The store cannot end such a request by size.
+    fn keys_to_fetch(&self, ctx: &ExecContext, wanted: usize) -> usize {
+        if wanted <= FEW_KEYS {
+            return wanted;
+        }
+        let estimated = || ctx.average_bytes(&self.code.table, 0..self.code.width());
+        let row_bytes = self.fetched_bytes.unwrap_or_else(estimated).max(1);
+        wanted.min((FETCHED_BYTES_MAX / row_bytes).clamp(1, PAGE_ROWS))
+    }
+
     /// Those of `keys` that exist, with their values.
     async fn get(&mut self, ctx: &ExecContext, keys: Vec<Key>) -> SqlResult<PackedRows> {
         let mut found = PackedRows::default();
@@ -533,6 +556,8 @@ impl Cursor {
         for (key, value) in keys.iter().zip(&values) {
             value.iter().for_each(|value| found.push(key.as_ref(), value));
         }
+        let bytes: usize = values.iter().flatten().map(|value| value.len()).sum();
+        self.fetched_bytes = bytes.checked_div(found.len()).or(self.fetched_bytes);
         if !is_known {
             self.counts.requests += 1;
             self.counts.keys += found.len() as u64;

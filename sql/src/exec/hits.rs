@@ -119,6 +119,11 @@ impl<'h> Hit<'h> {
         }
     }
 
+    /// What the row or the index entry takes as it is stored.
+    pub fn stored_bytes(&self) -> usize {
+        self.key.len() + self.value.len()
+    }
+
     /// A copy of the bytes of [`row`](Self::row).
     pub fn stored(&self) -> Option<Value> {
         self.row().map(|_| Value::copy_from_slice(self.value))

@@ -18,7 +18,7 @@ use crate::exec::access::{Cursor, Found};
 use crate::exec::calls;
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::{Row, RowSource, RowStream};
-use crate::exec::relational::{Computed, Kept, row_bytes};
+use crate::exec::relational::{Computed, Kept, batch_bytes_max, row_bytes};
 use crate::exec::row_locks;
 use crate::exec::rows::compare_keys;
 use crate::exec::stored_row::{Picked, StoredRow};
@@ -88,19 +88,20 @@ pub(crate) async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResul
                 return Ok(RowStream::stored(rows));
             }
             let rows = rows.iter().map(StoredRow::decode).collect::<SqlResult<_>>()?;
-            Page { rows, more: true }
+            Page { rows, rest: Vec::new(), more: true }
         }
     };
     match first {
-        Page { rows, more: false } => Ok(RowStream::ready(rows)),
-        Page { rows, more: true } => Ok(RowStream::pull(Box::new(Scan {
+        Page { rows, rest, more: false } if rest.is_empty() => Ok(RowStream::ready(rows)),
+        Page { rows, rest, more } => Ok(RowStream::pull(Box::new(Scan {
             plan: plan.clone(),
             code,
             cursor,
             window,
             ctx: ctx.clone(),
             ready: rows.into_iter(),
-            more: true,
+            rest,
+            more,
         }))),
     }
 }
@@ -170,6 +171,8 @@ impl Window {
 
 struct Page {
     rows: Vec<Row>,
+    /// The rows after those, for which the select list is still to be computed.
+    rest: Vec<Found>,
     more: bool,
 }
 
@@ -185,7 +188,7 @@ async fn page(
     loop {
         let hint = if plan.filter.is_some() { usize::MAX } else { window.wanted() };
         let Some(found) = cursor.next(ctx, &plan.columns, hint).await? else {
-            return Ok(Page { rows: Vec::new(), more: false });
+            return Ok(Page { rows: Vec::new(), rest: Vec::new(), more: false });
         };
         ctx.check_cancel()?;
         let found = match plan.lock {
@@ -207,11 +210,11 @@ async fn page(
                 lock(found, plan, code, cursor, ctx).await?
             }
         };
-        let found = window.cut(found);
-        let rows = project_all(&plan.project, &found, |found| &found.row, ctx).await?;
+        let mut rest = window.cut(found);
+        let rows = project_batch(&plan.project, &mut rest, ctx).await?;
         let more = !cursor.is_at_end() && !window.is_over();
         if !rows.is_empty() || !more {
-            return Ok(Page { rows, more });
+            return Ok(Page { rows, rest, more });
         }
     }
 }
@@ -223,17 +226,22 @@ struct Scan {
     window: Window,
     ctx: Arc<ExecContext>,
     ready: std::vec::IntoIter<Row>,
+    /// As [`Page::rest`].
+    rest: Vec<Found>,
     more: bool,
 }
 
 #[async_trait]
 impl RowSource for Scan {
     async fn next(&mut self, rows_max: usize) -> SqlResult<Option<Vec<Row>>> {
-        if self.ready.len() == 0 && self.more {
-            let Self { plan, code, cursor, window, ctx, .. } = self;
-            let Page { rows, more } = page(plan, code, cursor, window, ctx).await?;
+        if self.ready.len() == 0 && !self.rest.is_empty() {
+            let rows = project_batch(&self.plan.project, &mut self.rest, &self.ctx).await?;
             self.ready = rows.into_iter();
-            self.more = more;
+        } else if self.ready.len() == 0 && self.more {
+            let Self { plan, code, cursor, window, ctx, .. } = self;
+            let Page { rows, rest, more } = page(plan, code, cursor, window, ctx).await?;
+            self.ready = rows.into_iter();
+            (self.rest, self.more) = (rest, more);
         }
         let rows: Vec<Row> = match self.ready.len() <= rows_max {
             true => std::mem::take(&mut self.ready).collect(),
@@ -261,6 +269,30 @@ async fn computed_rows(
     }
     let rows = window.cut(rows);
     project_all(&plan.project, &rows, Row::as_slice, ctx).await
+}
+
+/// Takes the first of `found`, until the values that are computed for them fill a batch.
+async fn project_batch(
+    exprs: &[Expr],
+    found: &mut Vec<Found>,
+    ctx: &ExecContext,
+) -> SqlResult<Vec<Row>> {
+    let computes = exprs.iter().any(|expr| !matches!(expr, Expr::Column { .. }));
+    let (mut out, mut bytes, eval) = (Vec::with_capacity(found.len()), 0, ctx.eval());
+    let mut computed = Computed::default();
+    while bytes < batch_bytes_max()
+        && let Some(next) = found.get(out.len())
+    {
+        let row = calls::project(exprs, &next.row, &eval, ctx).await?;
+        if computes {
+            let own = row_bytes(&row);
+            computed.bytes(own)?;
+            bytes += own;
+        }
+        out.push(row);
+    }
+    found.drain(..out.len());
+    Ok(out)
 }
 
 /// # Errors

@@ -29,7 +29,7 @@ use expr::OwnedContext;
 use std::collections::HashMap;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 /// The share of the memory budget that one batch of spilled states may take: merging holds a batch of several runs.
 const SPILLED_BATCHES_PER_BUDGET: usize = 4;
@@ -42,6 +42,8 @@ pub struct AggregateFunction {
     signature: Signature,
     /// Runs that its accumulators have spilled.
     runs: Arc<AtomicU64>,
+    /// Groups in one batch of a run.
+    batch_rows: AtomicUsize,
 }
 
 impl AggregateFunction {
@@ -52,7 +54,12 @@ impl AggregateFunction {
             columns => Signature::any(columns, Volatility::Stable),
         };
         let id = NEXT.fetch_add(1, Ordering::Relaxed);
-        Self { id, shape, context, signature, runs: Arc::default() }
+        Self { id, shape, context, signature, runs: Arc::default(), batch_rows: BATCH_ROWS.into() }
+    }
+
+    /// To be called before its GROUP BY starts.
+    pub fn set_batch_rows(&self, rows: usize) {
+        self.batch_rows.store(rows, Ordering::Relaxed);
     }
 
     fn groups(&self) -> Groups {
@@ -60,6 +67,7 @@ impl AggregateFunction {
             shape: self.shape.clone(),
             context: self.context.clone(),
             runs: self.runs.clone(),
+            batch_rows: self.batch_rows.load(Ordering::Relaxed),
             states: Vec::new(),
             parts: HashMap::new(),
             bytes: 0,
@@ -130,6 +138,7 @@ struct Groups {
     shape: Arc<CallShape>,
     context: OwnedContext,
     runs: Arc<AtomicU64>,
+    batch_rows: usize,
     states: Vec<GroupState>,
     /// Spilled values that have been read back and wait for the rest of their group.
     parts: HashMap<usize, Vec<u8>>,
@@ -196,7 +205,8 @@ impl Groups {
     }
 
     fn spill(&mut self, emit_to: EmitTo) -> SqlResult<ArrayRef> {
-        let batch_bytes = self.bytes / self.states.len().max(1) * self.states.len().min(BATCH_ROWS);
+        let batch_bytes =
+            self.bytes / self.states.len().max(1) * self.states.len().min(self.batch_rows);
         if batch_bytes > memory::budget() / SPILLED_BATCHES_PER_BUDGET {
             let name = self.shape.function.def.name;
             let detail = format!("The groups of {name} are too large to be merged from disk.");

@@ -1,7 +1,6 @@
 //! Parallel plans. A source may have several partitions, which DataFusion keeps apart through filters, projections, the
 //! probe side of joins and partial aggregates. Below every other operator, [`Gather`] runs them as tasks and merges them.
 
-use super::STACK_BYTES_MIN;
 use datafusion::common::Result;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
@@ -21,6 +20,7 @@ use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties, PlanProperties,
 };
 use futures::StreamExt;
+use planner::stack::with_stack;
 use std::collections::HashSet;
 use std::fmt;
 use std::future::poll_fn;
@@ -141,12 +141,8 @@ impl ExecutionPlan for Gather {
             for mut batches in partitions {
                 let sender = tasks.tx();
                 tasks.spawn(telemetry::trace::inherit(crate::cpu::supervised(async move {
-                    while let Some(batch) = poll_fn(|task| {
-                        stacker::maybe_grow(STACK_BYTES_MIN, 4 * STACK_BYTES_MIN, || {
-                            batches.poll_next_unpin(task)
-                        })
-                    })
-                    .await
+                    while let Some(batch) =
+                        poll_fn(|task| with_stack(|| batches.poll_next_unpin(task))).await
                     {
                         let has_failed = batch.is_err();
                         if sender.send(batch).await.is_err() || has_failed {

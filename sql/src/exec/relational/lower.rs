@@ -9,7 +9,7 @@ use super::gather::GatherPartitions;
 use super::kernel::{self, Slot, column, comparable};
 use super::pausing::Pausing;
 use super::source::{Feed, Source, shared_scan};
-use super::{STACK_BYTES_MIN, checkpoint, memory, rules};
+use super::{checkpoint, memory, rules, widths};
 use crate::error::SqlResult;
 use crate::exec::rows::{Input, QueryContext, SharedScan, counts};
 use datafusion::arrow::datatypes::{Field as ArrowField, Schema};
@@ -29,10 +29,11 @@ use datum::SqlType;
 use expr::Expr;
 use planner::physical::{self, Aggregate, Join, JoinMethod, JoinType, Node, Op};
 use planner::plan::{Field, SortKey};
+use planner::stack::with_stack;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-/// Rows of one batch.
+/// Rows of one batch, unless they are wide.
 pub const BATCH_ROWS: usize = 8192;
 
 /// Planning a query with more columns than this, in all its nodes, takes DataFusion milliseconds in one piece.
@@ -63,6 +64,8 @@ pub struct Lowering {
     resumed: Option<Input>,
     depth: usize,
     next_name: usize,
+    /// The average bytes of one row of each table that it reads, together.
+    row_bytes: usize,
     /// The nearest sort or aggregate above takes its rows from several threads.
     is_parallel: bool,
     /// As in [`GatherPartitions`].
@@ -72,13 +75,22 @@ pub struct Lowering {
 impl Lowering {
     pub fn new(context: QueryContext, resumed: Option<Input>) -> Self {
         let partial_aggregates = HashSet::new();
-        Self { context, resumed, depth: 0, next_name: 0, is_parallel: false, partial_aggregates }
+        Self {
+            context,
+            resumed,
+            depth: 0,
+            next_name: 0,
+            row_bytes: 1,
+            is_parallel: false,
+            partial_aggregates,
+        }
     }
 
     /// Optimises and starts a plan that it has lowered.
     pub async fn run(self, plan: LogicalPlan) -> SqlResult<SendableRecordBatchStream> {
         let facts = &self.context.eval.facts;
-        let mut config = SessionConfig::new().with_target_partitions(1).with_batch_size(BATCH_ROWS);
+        let batch_rows = (memory::batch_bytes_max() / self.row_bytes).clamp(1, BATCH_ROWS);
+        let mut config = SessionConfig::new().with_target_partitions(1).with_batch_size(batch_rows);
         config.options_mut().optimizer.enable_dynamic_filter_pushdown = false;
         config.options_mut().optimizer.repartition_joins = false;
         config.options_mut().optimizer.repartition_aggregations = false;
@@ -95,6 +107,7 @@ impl Lowering {
         let physical = session.state().create_physical_plan(&plan).await.map_err(into_sql)?;
         let physical = physical.rewrite(&mut Pausing::new(facts.clone())).map_err(into_sql)?.data;
         let physical = checkpoint::plan(physical, facts).map_err(into_sql)?;
+        let physical = widths::bound_batches(physical, facts).map_err(into_sql)?;
         datafusion::physical_plan::execute_stream(physical, session.task_ctx()).map_err(into_sql)
     }
 
@@ -104,8 +117,7 @@ impl Lowering {
             return self.source(vec![Feed::Rows(input)], self.context.clone(), &node.fields);
         }
         self.depth += 1;
-        let lowered =
-            stacker::maybe_grow(STACK_BYTES_MIN, 4 * STACK_BYTES_MIN, || self.operator(node));
+        let lowered = with_stack(|| self.operator(node));
         self.depth -= 1;
         lowered
     }
@@ -122,7 +134,7 @@ impl Lowering {
             }
             // DataFusion would leave out a volatile column that nothing reads.
             Op::Project { input, exprs }
-                if !exprs.is_empty() && !exprs.iter().any(Expr::is_volatile) =>
+                if !exprs.is_empty() && !exprs.iter().any(|e| e.is_volatile() || may_widen(e)) =>
             {
                 let input = self.lower(input)?;
                 self.project(input, exprs, &node.fields)
@@ -169,6 +181,10 @@ impl Lowering {
 
     /// A subplan that the row executor runs, in several copies if it is worth it.
     fn rows_of(&mut self, node: &Arc<Node>) -> SqlResult<Lowered> {
+        if let Op::Read(read) = &node.op {
+            self.row_bytes +=
+                self.context.exec.average_bytes(&read.table, read.columns.iter().copied());
+        }
         let shared = self.is_parallel.then(|| shared_scan(node, &self.context)).flatten();
         let (copies, context) = match shared {
             Some((scan, copies)) => {
@@ -277,6 +293,13 @@ impl Lowering {
             })
             .collect()
     }
+}
+
+/// Whether it computes values of any size. Only the row executor ends a batch when those have filled it.
+fn may_widen(expr: &Expr) -> bool {
+    !matches!(expr, Expr::Column { .. })
+        && *expr.sql_type() != SqlType::Numeric
+        && widths::is_unbounded(&arrow_type(expr.sql_type()))
 }
 
 /// Each key must read its side, or DataFusion cannot tell whose it is.

@@ -21,7 +21,7 @@ use std::sync::{Arc, LazyLock, OnceLock};
 pub const QUERY_BYTES_MAX: usize = 1 << 30;
 
 /// Spill files that one sort or aggregate has open while it merges; more runs are merged in several passes.
-const SPILL_FILES_OPEN_MAX: usize = 16;
+pub(super) const SPILL_FILES_OPEN_MAX: usize = 16;
 
 /// A sort or aggregate fills the budget before it spills, and the operators that feed it cannot spill. So these always
 /// have one part in so many of the budget, beyond it if need be.
@@ -54,6 +54,11 @@ pub fn set_budget(bytes_max: usize) {
 /// Bytes that the statements of this process may keep together.
 pub fn budget() -> usize {
     BYTES_MAX.load(Ordering::Relaxed)
+}
+
+/// An operator ends its batch when the rows take this many bytes. Several batches are in flight in each statement.
+pub fn batch_bytes_max() -> usize {
+    (budget() / 64).clamp(64 << 10, 4 << 20)
 }
 
 /// As DataFusion's `GreedyMemoryPool`, whose size cannot change.
@@ -158,15 +163,42 @@ impl Kept {
         if before + bytes <= UNCOUNTED_BYTES {
             return Ok(());
         }
-        let register = || MemoryConsumer::new("rows").register(&runtime().memory_pool);
         let uncounted = if before <= UNCOUNTED_BYTES { before } else { 0 };
-        let (reserved, more) = (self.reserved.get_or_init(register), uncounted + bytes);
+        self.reserve(uncounted + bytes)
+    }
+
+    /// Counts `bytes` instead of what it has counted so far.
+    ///
+    /// # Errors
+    /// As [`Kept::rows_once`]. The count is then unchanged.
+    pub fn resize(&mut self, bytes: usize) -> SqlResult<()> {
+        let wanted = if bytes <= UNCOUNTED_BYTES { 0 } else { bytes };
+        match self.reserved.get() {
+            None if wanted == 0 => {}
+            Some(reserved) if wanted <= reserved.size() => {
+                let less = reserved.size() - wanted;
+                reserved.shrink(less);
+                KEPT_BYTES.fetch_sub(less, Ordering::Relaxed);
+            }
+            reserved => self.reserve(wanted - reserved.map_or(0, MemoryReservation::size))?,
+        }
+        *self.bytes.get_mut() = bytes;
+        Ok(())
+    }
+
+    fn reserve(&self, more: usize) -> SqlResult<()> {
+        let register = || MemoryConsumer::new("rows").register(&runtime().memory_pool);
+        let reserved = self.reserved.get_or_init(register);
         match KEPT_BYTES.load(Ordering::Relaxed) + more <= budget() / GUARANTEED_SHARE {
             true => reserved.grow(more),
             false => reserved.try_grow(more).map_err(into_sql)?,
         }
         KEPT_BYTES.fetch_add(more, Ordering::Relaxed);
         Ok(())
+    }
+
+    pub fn counted(&self) -> usize {
+        self.bytes.load(Ordering::Relaxed)
     }
 
     /// What was counted so far is kept no more.

@@ -13,7 +13,9 @@
 //! group_state.rs one aggregate over one group       memory.rs       how much queries may keep
 //! rules.rs       DataFusion's rules that run        fault.rs        errors across the border
 //! checkpoint.rs  checks for cancellation            pausing.rs      joins that hear time-outs
-//! gather.rs      parallel plans
+//! gather.rs      parallel plans                     widths.rs       small batches for wide rows
+//! sorting.rs     sorts of rows of any width         wide_runs.rs    their merge sort
+//! sharing.rs     which holder counts a value
 //! ```
 //!
 //! Invariants, as absences: no semantics of DataFusion's that differ from PostgreSQL's is reachable;
@@ -31,13 +33,17 @@ mod lower;
 pub(crate) mod memory;
 mod pausing;
 mod rules;
+pub(crate) mod sharing;
+mod sorting;
 mod source;
+mod wide_runs;
+mod widths;
 
 pub(crate) use batch::sort_key;
 pub(crate) use group_state::{CallShape, GroupState};
 pub(crate) use grouping::shape_of;
 pub use memory::SpillSpace;
-pub(crate) use memory::{Computed, Kept, row_bytes};
+pub(crate) use memory::{Computed, Kept, batch_bytes_max, row_bytes};
 
 use crate::exec::rows::{Batch, Input, Operator, QueryContext};
 use async_trait::async_trait;
@@ -46,11 +52,8 @@ use futures::StreamExt;
 use lower::Lowering;
 use parking_lot::Mutex;
 use planner::physical::Node;
-use std::future::poll_fn;
+use planner::stack::Deep;
 use std::sync::Arc;
-
-/// Stack that DataFusion starts with: it plans and runs a whole subtree.
-const STACK_BYTES_MIN: usize = 1 << 20;
 
 /// A subplan on DataFusion, as an operator of the row executor.
 pub(crate) struct Vectorized {
@@ -88,10 +91,6 @@ impl Vectorized {
 #[async_trait]
 impl Operator for Vectorized {
     async fn next(&mut self, context: &QueryContext, _: usize) -> Batch {
-        let mut next = Box::pin(self.next_batch(context));
-        poll_fn(|task| {
-            stacker::maybe_grow(STACK_BYTES_MIN, 4 * STACK_BYTES_MIN, || next.as_mut().poll(task))
-        })
-        .await
+        Deep::new(Box::pin(self.next_batch(context))).await
     }
 }

@@ -4,8 +4,10 @@
 use super::batch::ColumnBuilder;
 use super::fault::into_datafusion;
 use super::lower::BATCH_ROWS;
+use super::memory::{batch_bytes_max, row_bytes};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::hits::Hit;
+use crate::exec::outcome::Row;
 use crate::exec::rows::{Demand, Input, QueryContext, Reader, readers_max};
 use catalog::rows::Slot;
 use datafusion::arrow::datatypes::SchemaRef;
@@ -156,9 +158,17 @@ impl Batches {
                 reader.count(&self.context, 0, count);
             }
             Feed::Rows(input) => {
-                let Some(rows) = input.next(&self.context, BATCH_ROWS).await? else {
+                let Some(mut rows) = input.next(&self.context, BATCH_ROWS).await? else {
                     return Ok(None);
                 };
+                let (mut bytes, bytes_max) = (0, batch_bytes_max());
+                let fills_batch = |row: &Row| {
+                    bytes += row_bytes(row);
+                    bytes >= bytes_max
+                };
+                if let Some(last) = rows.iter().position(fills_batch) {
+                    input.unread(&self.context, rows.split_off(last + 1));
+                }
                 count = rows.len();
                 for row in rows {
                     builders

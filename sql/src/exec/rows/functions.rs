@@ -6,7 +6,7 @@ use super::operator::{BATCH_ROWS, Batch, Input, Operator};
 use crate::error::SqlResult;
 use crate::exec::calls;
 use crate::exec::outcome::Row;
-use crate::exec::relational::{Kept, row_bytes};
+use crate::exec::relational::{Kept, batch_bytes_max, row_bytes};
 use async_trait::async_trait;
 use datum::{Datum, SqlType};
 use expr::{Expr, Integers};
@@ -14,9 +14,6 @@ use planner::plan::{
     ProjectItem, SetCall, TableFunctionCall, TableFunctionSource, VirtualTableRef,
 };
 use std::sync::Arc;
-
-/// A batch of computed rows ends after this many bytes.
-const BATCH_BYTES_MAX: usize = 4 << 20;
 
 pub(super) struct Values {
     rows: Arc<[Vec<Expr>]>,
@@ -34,7 +31,7 @@ impl Operator for Values {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
         let (mut rows, mut bytes) = (Vec::new(), 0);
         while rows.len() < wanted.min(BATCH_ROWS)
-            && bytes < BATCH_BYTES_MAX
+            && bytes < batch_bytes_max()
             && let Some(exprs) = self.rows.get(self.given)
         {
             let row = calls::project(exprs, &[], &context.eval.borrow(), &context.exec).await?;
@@ -136,6 +133,7 @@ impl Operator for ProjectSet {
         self.kept.give_back();
         let mut out = Vec::new();
         while out.len() < wanted.min(BATCH_ROWS)
+            && self.kept.counted() < batch_bytes_max()
             && let Some(row) = self.pending.next()
         {
             out.append(&mut project_set(vec![row], &self.items, context, &self.kept).await?);

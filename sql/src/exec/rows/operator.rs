@@ -12,8 +12,8 @@ use async_trait::async_trait;
 use expr::work::STEP;
 use planner::optimize::Executor;
 use planner::physical::{JoinMethod, Node, Op};
+use planner::stack::{Deep, with_stack};
 use std::collections::VecDeque;
-use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -28,9 +28,6 @@ const IN_MEMORY_ROWS_MAX: usize = 100_000;
 const IN_MEMORY_BYTES_MAX: usize = 32 << 20;
 /// Or beyond this share of the node's memory for queries.
 const IN_MEMORY_SHARE: usize = 16;
-
-/// Plans may be thousands of operators deep: each call gets at least this much stack.
-const STACK_BYTES_MIN: usize = 256 << 10;
 
 /// Some rows, or `None` at the end.
 pub(crate) type Batch = SqlResult<Option<Vec<Row>>>;
@@ -62,7 +59,7 @@ pub(crate) enum Demand {
 pub(crate) struct Input {
     pub node: Arc<Node>,
     /// `None` after the end, which frees what it has kept.
-    operator: Option<Box<dyn Operator>>,
+    operator: Option<Deep<Box<dyn Operator>>>,
     /// Rows beyond those that were wanted.
     ahead: VecDeque<Row>,
     has_begun: bool,
@@ -71,8 +68,7 @@ pub(crate) struct Input {
 impl Input {
     /// Does no work yet.
     pub fn open(node: &Arc<Node>, demand: Demand) -> Self {
-        let operator =
-            stacker::maybe_grow(STACK_BYTES_MIN, 16 * STACK_BYTES_MIN, || operator(node, demand));
+        let operator = Deep::new(with_stack(|| operator(node, demand)));
         Self {
             node: node.clone(),
             operator: Some(operator),
@@ -93,14 +89,7 @@ impl Input {
         while self.ahead.is_empty() {
             let Some(operator) = &mut self.operator else { return Ok(None) };
             let started = context.exec.profile.as_ref().map(|_| Instant::now());
-            let mut call = operator.next(context, wanted);
-            let batch = poll_fn(|task| {
-                stacker::maybe_grow(STACK_BYTES_MIN, 16 * STACK_BYTES_MIN, || {
-                    call.as_mut().poll(task)
-                })
-            });
-            let batch = batch.await?;
-            drop(call);
+            let batch = Deep::new(operator.level().next(context, wanted)).await?;
             let count = batch.as_ref().map_or(0, Vec::len);
             context.eval.borrow().charge(STEP * (1 + count))?;
             self.record(context, started, count.min(wanted));
@@ -139,18 +128,14 @@ impl Input {
         if let Some(profile) = &context.exec.profile {
             profile.record(&self.node, |actual| actual.rows -= rows.len() as u64);
         }
-        let later = std::mem::replace(&mut self.ahead, rows.into());
-        self.ahead.extend(later);
+        self.ahead.reserve(rows.len());
+        rows.into_iter().rev().for_each(|row| self.ahead.push_front(row));
     }
 
     /// As [`Operator::find`].
     pub async fn find(&mut self, context: &QueryContext) -> SqlResult<()> {
         let Some(operator) = &mut self.operator else { return Ok(()) };
-        let mut call = operator.find(context);
-        poll_fn(|task| {
-            stacker::maybe_grow(STACK_BYTES_MIN, 16 * STACK_BYTES_MIN, || call.as_mut().poll(task))
-        })
-        .await
+        Deep::new(operator.level().find(context)).await
     }
 
     /// All rows that are left, counted in `kept`.
@@ -190,6 +175,10 @@ impl Held {
     pub fn push(&mut self, row: Row) {
         self.bytes += row_bytes(&row);
         self.rows.push(row);
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// After rows have been removed.

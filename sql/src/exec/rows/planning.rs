@@ -28,6 +28,19 @@ impl Tables for ExecContext {
     }
 }
 
+impl ExecContext {
+    /// The average bytes of some columns of a table together; zero without statistics.
+    pub(crate) fn average_bytes(
+        &self,
+        table: &TableDescriptor,
+        ordinals: impl Iterator<Item = usize>,
+    ) -> usize {
+        let Some(statistics) = self.statistics(table) else { return 0 };
+        let columns = ordinals.filter_map(|at| statistics.column(table.columns.get(at)?.id));
+        columns.map(|column| column.bytes).sum::<f64>() as usize
+    }
+}
+
 fn in_environment<T>(ctx: &ExecContext, work: impl FnOnce(Environment<'_>) -> T) -> T {
     let _span = telemetry::trace::span("optimize");
     let mut options = ctx.host.effective().planner;

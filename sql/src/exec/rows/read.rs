@@ -7,6 +7,7 @@ use crate::exec::access::Cursor;
 use crate::exec::calls;
 use crate::exec::hits::{Hit, Hits};
 use crate::exec::outcome::Row;
+use crate::exec::relational::batch_bytes_max;
 use crate::exec::stored_filter::StoredFilter;
 use crate::exec::table_code::TableCode;
 use async_trait::async_trait;
@@ -138,8 +139,9 @@ impl Reader {
         };
         let eval = context.eval.borrow();
         eval.charge(STEP * self.hits.left().min(wanted))?;
-        let mut given = 0;
+        let (mut given, mut bytes, bytes_max) = (0, 0, batch_bytes_max());
         while given < wanted
+            && bytes < bytes_max
             && let Some(hit) = self.hits.take(&filter.code)?
         {
             let rest = if hit.row().is_some() { &filter.of_row } else { &filter.of_entry };
@@ -158,6 +160,7 @@ impl Reader {
                 true => {
                     sink(&hit, &mut self.scratch)?;
                     given += 1;
+                    bytes += hit.stored_bytes();
                 }
                 false => cursor.counts.removed += 1,
             }

@@ -9,7 +9,7 @@ use super::operator::{ALL, BATCH_ROWS, Batch, Demand, Held, Input, Operator};
 use super::streaming::counts;
 use crate::error::SqlResult;
 use crate::exec::outcome::Row;
-use crate::exec::relational::Vectorized;
+use crate::exec::relational::{Vectorized, batch_bytes_max};
 use async_trait::async_trait;
 use expr::Expr;
 use planner::SortKey;
@@ -138,10 +138,15 @@ impl Operator for Sort {
             self.is_done = true;
             return self.finish(context).map(Some);
         };
-        let mut out = Vec::new();
-        for row in rows {
+        // Computed keys may be much wider than the rows.
+        let (mut out, mut rows) = (Vec::new(), rows.into_iter());
+        let bytes_max = self.held.bytes() + batch_bytes_max();
+        while self.held.bytes() < bytes_max
+            && let Some(row) = rows.next()
+        {
             out.append(&mut self.add(row, bound, context)?);
         }
+        self.input.unread(context, rows.collect());
         if self.held.is_too_large(context)? && !self.node.fields.is_empty() {
             let rows = self.release();
             self.held = Held::default();

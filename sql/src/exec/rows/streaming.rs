@@ -7,14 +7,11 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::calls;
 use crate::exec::oltp::project;
 use crate::exec::outcome::Row;
-use crate::exec::relational::{Computed, row_bytes};
+use crate::exec::relational::{Computed, batch_bytes_max, row_bytes};
 use async_trait::async_trait;
 use expr::Expr;
 use planner::physical::{self, Node};
 use std::sync::Arc;
-
-/// A projection ends its batch after computing this many bytes.
-const BATCH_BYTES_MAX: usize = 4 << 20;
 
 pub(super) struct Filter {
     input: Input,
@@ -111,9 +108,9 @@ impl Operator for Project {
         }
         self.computed = Computed::default();
         let computes = self.exprs.iter().any(|expr| !matches!(expr, Expr::Column { .. }));
-        let (eval, mut bytes) = (context.eval.borrow(), 0);
+        let (eval, mut bytes, bytes_max) = (context.eval.borrow(), 0, batch_bytes_max());
         let mut rows = Vec::with_capacity(self.pending.len().min(wanted));
-        while bytes < BATCH_BYTES_MAX
+        while bytes < bytes_max
             && rows.len() < wanted
             && let Some(row) = self.pending.next()
         {

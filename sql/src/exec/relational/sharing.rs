@@ -1,0 +1,34 @@
+//! Which holder of a value counts it against the memory budget.
+//!
+//! Copies of a large value share one allocation. A function that passes its argument down through a thousand calls uses
+//! that memory once, so only the holder that has the value first counts it.
+
+use datum::Datum;
+use std::sync::Arc;
+
+/// The bytes that are freed when `value` is dropped, roughly. Takes constant time for a shared value.
+pub(crate) fn own_bytes(value: &Datum) -> usize {
+    match shared_address(value) {
+        Some(_) => 0,
+        None => value.size_bytes(),
+    }
+}
+
+/// The address of the value's allocation, if another `Datum` refers to it too.
+pub(crate) fn shared_address(value: &Datum) -> Option<usize> {
+    fn of<T: ?Sized>(allocation: &Arc<T>) -> Option<usize> {
+        (Arc::strong_count(allocation) > 1).then(|| Arc::as_ptr(allocation).addr())
+    }
+    match value {
+        Datum::Text(text) | Datum::Json(text) | Datum::Citext(text) => of(text),
+        Datum::Bytea(bytes) => of(bytes),
+        Datum::Jsonb(json) => of(json),
+        Datum::Jsonpath(path) => of(path),
+        Datum::Bits(bits) => of(bits),
+        Datum::Hstore(map) => of(map),
+        Datum::Tsquery(query) => of(query),
+        Datum::Array(array) => of(array),
+        Datum::Record(record) => of(record),
+        _ => None,
+    }
+}

@@ -1,0 +1,153 @@
+//! A sort whose rows may have any width.
+//!
+//! DataFusion's sort spills and merges batches of a fixed number of rows, so it gets only the rows of which that many fit.
+//!
+//! ```text
+//!                         ┌─ narrow rows ─▶ DataFusion's sort ─┐
+//! input ─▶ computed keys ─┤                                    ├─▶ merge
+//!                         └─ wide rows ───▶ `wide_runs.rs` ────┘
+//! ```
+//!
+//! Most sorts have no wide row, and skip the merge.
+
+use super::lower::BATCH_ROWS;
+use super::memory;
+use super::wide_runs::WideRuns;
+use super::widths::{Batches, batch_bytes, replayed, row_widths};
+use datafusion::arrow::array::BooleanArray;
+use datafusion::arrow::compute::{SortOptions, filter_record_batch, not};
+use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
+use datafusion::arrow::record_batch::RecordBatch;
+use datafusion::common::{Result, internal_datafusion_err};
+use datafusion::execution::TaskContext;
+use datafusion::physical_expr::expressions::Column;
+use datafusion::physical_expr::{
+    EquivalenceProperties, LexOrdering, PhysicalExpr, PhysicalSortExpr,
+};
+use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType};
+use datafusion::physical_plan::sorts::sort::SortExec;
+use datafusion::physical_plan::{ExecutionPlan, Partitioning, PlanProperties};
+use expr::SessionFacts;
+use futures::{StreamExt, TryStreamExt, stream};
+use std::sync::Arc;
+use tokio::sync::oneshot;
+
+/// A full batch of narrow rows takes at most this share of the memory budget.
+const NARROW_BATCH_SHARE: usize = 16;
+
+/// Keys are first computed for so many rows. Each further slice may have this many times more.
+const FIRST_SLICE_ROWS: usize = 8;
+const SLICE_GROWTH: usize = 8;
+
+/// The rows of `input`, in the order that `sort` gives. Returns when the input has ended.
+pub(super) async fn sorted(
+    sort: SortExec,
+    input: Batches,
+    context: Arc<TaskContext>,
+    facts: Arc<dyn SessionFacts>,
+) -> Result<Batches> {
+    let keyed = Keyed::new(&sort, input)?;
+    let (schema, keys) = (keyed.schema.clone(), keyed.keys.clone());
+    let wide = WideRuns::new(&schema, &keys, sort.fetch(), facts)?;
+    let (sender, wide_at_end) = oneshot::channel();
+    let narrow = stream::try_unfold((keyed, wide, sender), |(mut keyed, mut wide, sender)| async {
+        let Some(batch) = keyed.next().await? else {
+            drop(sender.send(wide));
+            return Ok(None);
+        };
+        let narrow = divert_wide_rows(batch, &mut wide).await?;
+        Ok(Some((narrow, (keyed, wide, sender))))
+    });
+    let narrow = narrow_sort(&schema, &keys, narrow.boxed())?.with_fetch(sort.fetch());
+    let mut narrow = narrow.execute(0, context)?.fuse();
+    let first = narrow.try_next().await?;
+    let narrow = stream::iter(first.map(Ok)).chain(narrow).boxed();
+    let wide = wide_at_end.await.map_err(|_| internal_datafusion_err!("a sort has ended early"))?;
+    let columns: Vec<usize> = (0..sort.schema().fields().len()).collect();
+    Ok(wide.merge_with(narrow).await?.map(move |batch| Ok(batch?.project(&columns)?)).boxed())
+}
+
+/// Returns the narrow rows.
+async fn divert_wide_rows(batch: RecordBatch, wide: &mut WideRuns) -> Result<RecordBatch> {
+    let width_max = memory::budget() / NARROW_BATCH_SHARE / BATCH_ROWS;
+    let widths = row_widths(&batch);
+    if widths.iter().all(|width| *width <= width_max) {
+        return Ok(batch);
+    }
+    let is_wide: BooleanArray = widths.iter().map(|width| Some(*width > width_max)).collect();
+    wide.add(filter_record_batch(&batch, &is_wide)?).await?;
+    Ok(filter_record_batch(&batch, &not(&is_wide)?)?)
+}
+
+fn narrow_sort(
+    schema: &SchemaRef,
+    keys: &[(usize, SortOptions)],
+    input: Batches,
+) -> Result<SortExec> {
+    let key = |(at, options): &(usize, SortOptions)| {
+        PhysicalSortExpr::new(Arc::new(Column::new(schema.field(*at).name(), *at)), *options)
+    };
+    let order = LexOrdering::new(keys.iter().map(key))
+        .ok_or_else(|| internal_datafusion_err!("a sort has no key"))?;
+    let properties = PlanProperties::new(
+        EquivalenceProperties::new(schema.clone()),
+        Partitioning::UnknownPartitioning(1),
+        EmissionType::Incremental,
+        Boundedness::Bounded,
+    );
+    Ok(SortExec::new(order, replayed(Arc::new(properties), input)))
+}
+
+/// The input of a sort, with its computed keys as further columns. A key may be much wider than the row that it comes from.
+struct Keyed {
+    input: Batches,
+    schema: SchemaRef,
+    /// By column.
+    keys: Vec<(usize, SortOptions)>,
+    computed: Vec<Arc<dyn PhysicalExpr>>,
+    /// What is left of the input's last batch.
+    rest: Option<RecordBatch>,
+    slice_rows: usize,
+}
+
+impl Keyed {
+    fn new(sort: &SortExec, input: Batches) -> Result<Self> {
+        let own = sort.schema();
+        let (mut fields, mut keys, mut computed) = (own.fields().to_vec(), Vec::new(), Vec::new());
+        for key in sort.expr().iter() {
+            if let Some(column) = key.expr.downcast_ref::<Column>() {
+                keys.push((column.index(), key.options));
+                continue;
+            }
+            let name = format!("key{}", keys.len());
+            keys.push((fields.len(), key.options));
+            fields.push(Arc::new(Field::new(name, key.expr.data_type(&own)?, true)));
+            computed.push(key.expr.clone());
+        }
+        let schema = Arc::new(Schema::new(fields));
+        Ok(Self { input, schema, keys, computed, rest: None, slice_rows: FIRST_SLICE_ROWS })
+    }
+
+    async fn next(&mut self) -> Result<Option<RecordBatch>> {
+        if self.rest.is_none() {
+            self.rest = self.input.try_next().await?;
+        }
+        let Some(batch) = self.rest.take() else { return Ok(None) };
+        if self.computed.is_empty() {
+            return Ok(Some(batch));
+        }
+        let rows = batch.num_rows().min(self.slice_rows);
+        self.rest = (rows < batch.num_rows()).then(|| batch.slice(rows, batch.num_rows() - rows));
+        let slice = batch.slice(0, rows);
+        let mut columns = slice.columns().to_vec();
+        for key in &self.computed {
+            columns.push(key.evaluate(&slice)?.into_array(rows)?);
+        }
+        let keyed = RecordBatch::try_new(self.schema.clone(), columns)?;
+        if let Some(key_bytes) = (batch_bytes(&keyed) - batch_bytes(&slice)).checked_div(rows) {
+            let fitting = (memory::batch_bytes_max() / key_bytes).clamp(1, BATCH_ROWS);
+            self.slice_rows = fitting.min(SLICE_GROWTH * self.slice_rows);
+        }
+        Ok(Some(keyed))
+    }
+}
