@@ -41,6 +41,7 @@ mod json_build;
 mod json_text;
 mod jsonpath;
 mod like;
+mod operands;
 mod operators;
 pub mod print;
 mod regex;

@@ -1,21 +1,21 @@
 //! Evaluates expressions that call routines, without holding a thread while a routine waits.
 //!
 //! `Expr::eval` gives the same results, but blocks. This evaluator walks only the nodes above a call, and leaves all
-//! others to `Expr::eval`.
+//! others to `Expr::eval`. It keeps those nodes in a list instead of recursing: each level of a recursive function holds
+//! on to its own, and the list is small and counted against the memory budget.
 
 use super::context::ExecContext;
 use super::nested::TriggerCall;
 use super::oltp;
 use super::outcome::Row;
+use super::relational::Kept;
+use super::relational::sharing::own_bytes;
 use crate::error::SqlResult;
 use datum::Datum;
 use expr::{BoundFunction, BoundRoutine, EvalContext, Expr};
 use futures::future::BoxFuture;
-use std::future::poll_fn;
+use planner::stack::{Deep, check_stack};
 use std::sync::Arc;
-
-/// Calls may nest deeply: each gets at least this much stack.
-const STACK_BYTES_MIN: usize = 1 << 20;
 
 /// Where an expression is evaluated: in a statement, or in the body of a routine.
 pub(crate) trait Caller: Send {
@@ -76,13 +76,7 @@ pub(crate) async fn project(
     if !ctx.calls_routines || !exprs.iter().any(Expr::calls_routine) {
         return oltp::project(exprs, row, eval);
     }
-    let (mut values, kept) = (Vec::with_capacity(exprs.len()), super::relational::Kept::new());
-    for expr in exprs {
-        let value = evaluate(expr, row, eval, ctx).await?;
-        kept.bytes(value.size_bytes())?;
-        values.push(value);
-    }
-    Ok(values)
+    evaluate_all_in(exprs, &mut InStatement { row, eval, ctx }).await
 }
 
 /// The rows of a set-returning function.
@@ -100,91 +94,161 @@ pub(crate) async fn set(
     }
 }
 
+/// The earlier values are counted against the memory budget while the later ones are computed.
+pub(crate) async fn evaluate_all_in(exprs: &[Expr], caller: &mut dyn Caller) -> SqlResult<Row> {
+    let (mut values, kept) = (Vec::with_capacity(exprs.len()), Kept::new());
+    for expr in exprs {
+        kept.bytes(values.last().map_or(0, own_bytes))?;
+        values.push(evaluate_in(expr, caller).await?);
+    }
+    Ok(values)
+}
+
 pub(crate) fn evaluate_in<'a>(
     expr: &'a Expr,
     caller: &'a mut dyn Caller,
 ) -> BoxFuture<'a, SqlResult<Datum>> {
-    Box::pin(with_stack(async move {
-        match expr {
-            _ if !expr.calls_routine() => caller.value(expr),
-            Expr::Call { func, args, .. } if let Some(routine) = &func.routine => {
-                let mut values = Vec::with_capacity(args.len());
-                for arg in args {
-                    values.push(evaluate_in(arg, caller).await?);
+    Box::pin(async move {
+        let mut calling = Vec::new();
+        find_calls(expr, &mut calling);
+        calling.sort_unstable();
+        let (mut waiting, mut kept) = (Vec::<Waiting<'_>>::new(), Kept::new());
+        let mut step = Step::Evaluate(expr);
+        loop {
+            step = match step {
+                Step::Evaluate(expr) if calling.binary_search(&address(expr)).is_err() => {
+                    Step::Value(caller.value(expr)?)
                 }
-                match is_called(func, &values) {
-                    true => Ok(caller.call(routine, &values).await?.pop().unwrap_or_default()),
-                    false => Ok(Datum::Null),
+                Step::Evaluate(expr) => {
+                    let bytes = waiting.last().map_or(0, |outer| outer.bytes);
+                    Waiting::new(expr, bytes).go_on(&mut waiting, caller)?
                 }
-            }
-            Expr::And(terms) => first_that_is(false, terms, caller).await,
-            Expr::Or(terms) => first_that_is(true, terms, caller).await,
-            Expr::Case { branches, otherwise, .. } => {
-                for (when, then) in branches {
-                    if evaluate_in(when, caller).await?.as_bool() == Some(true) {
-                        return evaluate_in(then, caller).await;
+                Step::Call(routine, args) => {
+                    kept.resize(waiting.last().map_or(0, |outer| outer.bytes))?;
+                    Step::Value(caller.call(routine, &args).await?.pop().unwrap_or_default())
+                }
+                Step::Value(value) => {
+                    let Some(mut node) = waiting.pop() else { return Ok(value) };
+                    match node.accept(value, caller)? {
+                        Some(last) => last,
+                        None => node.go_on(&mut waiting, caller)?,
                     }
                 }
-                match otherwise {
-                    Some(otherwise) => evaluate_in(otherwise, caller).await,
-                    None => Ok(Datum::Null),
+            };
+        }
+    })
+}
+
+/// Runs the body of a routine.
+///
+/// # Errors
+/// Those of the body; 54001 if its callers have filled the stack.
+pub(crate) async fn with_stack<T>(
+    body: impl Future<Output = SqlResult<T>> + Unpin,
+) -> SqlResult<T> {
+    check_stack()?;
+    Deep::new(body).await
+}
+
+/// Adds the addresses of the calls of routines in `expr`, and of the nodes above them. False if there are none.
+fn find_calls(expr: &Expr, found: &mut Vec<usize>) -> bool {
+    let mut calls = matches!(expr, Expr::Call { func, .. } if func.routine.is_some());
+    for operand in expr.children() {
+        calls |= find_calls(operand, found);
+    }
+    if calls {
+        found.push(address(expr));
+    }
+    calls
+}
+
+fn address(expr: &Expr) -> usize {
+    std::ptr::from_ref(expr).addr()
+}
+
+/// How the value is found that the innermost waiting node needs.
+enum Step<'e> {
+    Evaluate(&'e Expr),
+    Call(&'e Arc<BoundRoutine>, Vec<Datum>),
+    Value(Datum),
+}
+
+/// A node that waits for the value of an operand.
+struct Waiting<'e> {
+    expr: &'e Expr,
+    /// Those that have been neither evaluated nor skipped.
+    operands: std::vec::IntoIter<&'e Expr>,
+    /// The values so far that it still needs.
+    values: Vec<Datum>,
+    /// What it takes, together with the nodes that wait for it.
+    bytes: usize,
+}
+
+impl<'e> Waiting<'e> {
+    fn new(expr: &'e Expr, outer_bytes: usize) -> Self {
+        let operands = expr.children().into_iter();
+        let bytes = outer_bytes + size_of::<Self>() + operands.len() * size_of::<&Expr>();
+        Self { expr, operands, values: Vec::new(), bytes }
+    }
+
+    /// Waits for its next operand, or ends if it has none left.
+    fn go_on(mut self, waiting: &mut Vec<Self>, caller: &mut dyn Caller) -> SqlResult<Step<'e>> {
+        let Some(operand) = self.operands.next() else { return self.finish(caller) };
+        let is_else = self.operands.len() == 0
+            && matches!(self.expr, Expr::Case { .. } | Expr::SimpleCase { .. });
+        if !is_else {
+            waiting.push(self);
+        }
+        Ok(Step::Evaluate(operand))
+    }
+
+    /// Takes the value of an operand. Returns the node's last step if that value decides it.
+    fn accept(&mut self, value: Datum, caller: &mut dyn Caller) -> SqlResult<Option<Step<'e>>> {
+        let is_chosen = match self.expr {
+            Expr::And(_) | Expr::Or(_) => {
+                let decisive = matches!(self.expr, Expr::Or(_));
+                if value.is_null() {
+                    self.values = vec![Datum::Null];
                 }
+                return Ok((value.as_bool() == Some(decisive)).then_some(Step::Value(value)));
             }
-            Expr::SimpleCase { operand, tests, branches, otherwise, .. } => {
-                let mut pair = [evaluate_in(operand, caller).await?, Datum::Null];
-                for (test, (when, then)) in tests.iter().zip(branches) {
-                    pair[1] = evaluate_in(when, caller).await?;
-                    if caller.value(&on_row(test, &pair))?.as_bool() == Some(true) {
-                        return evaluate_in(then, caller).await;
-                    }
-                }
-                evaluate_in(otherwise, caller).await
-            }
-            Expr::Coalesce { args, .. } => {
-                for arg in args {
-                    let value = evaluate_in(arg, caller).await?;
-                    if !value.is_null() {
-                        return Ok(value);
-                    }
-                }
-                Ok(Datum::Null)
+            Expr::Coalesce { .. } => return Ok((!value.is_null()).then_some(Step::Value(value))),
+            Expr::Case { .. } => value,
+            Expr::SimpleCase { tests, .. } if let [operand] = self.values.as_slice() => {
+                // Left are this branch's result, two operands for each later branch, and ELSE.
+                let test = &tests[tests.len() - self.operands.len() / 2];
+                caller.value(&on_row(test, &[operand.clone(), value]))?
             }
             _ => {
-                let mut node = expr.clone();
-                for operand in node.children_mut() {
-                    *operand =
-                        Expr::Const(evaluate_in(operand, caller).await?, operand.ty().clone());
-                }
-                caller.value(&node)
+                self.bytes += own_bytes(&value);
+                self.values.push(value);
+                return Ok(None);
             }
-        }
-    }))
-}
-
-/// Polls `future` on a stack that grows as needed.
-pub(crate) async fn with_stack<F: Future>(future: F) -> F::Output {
-    let mut future = std::pin::pin!(future);
-    poll_fn(|task| {
-        stacker::maybe_grow(STACK_BYTES_MIN, 16 * STACK_BYTES_MIN, || future.as_mut().poll(task))
-    })
-    .await
-}
-
-/// AND, which one false term decides, or OR, which one true term decides.
-async fn first_that_is(
-    decisive: bool,
-    terms: &[Expr],
-    caller: &mut dyn Caller,
-) -> SqlResult<Datum> {
-    let mut result = Datum::Bool(!decisive);
-    for term in terms {
-        match evaluate_in(term, caller).await?.as_bool() {
-            Some(value) if value == decisive => return Ok(Datum::Bool(decisive)),
-            Some(_) => {}
-            None => result = Datum::Null,
-        }
+        };
+        let result = self.operands.next();
+        Ok(result.filter(|_| is_chosen.as_bool() == Some(true)).map(Step::Evaluate))
     }
-    Ok(result)
+
+    /// After the last operand, if none has decided it.
+    fn finish(mut self, caller: &mut dyn Caller) -> SqlResult<Step<'e>> {
+        Ok(Step::Value(match self.expr {
+            Expr::And(_) => self.values.pop().unwrap_or(Datum::Bool(true)),
+            Expr::Or(_) => self.values.pop().unwrap_or(Datum::Bool(false)),
+            Expr::Case { .. } | Expr::Coalesce { .. } => Datum::Null,
+            Expr::Call { func, .. } if let Some(routine) = &func.routine => {
+                match is_called(func, &self.values) {
+                    true => return Ok(Step::Call(routine, self.values)),
+                    false => Datum::Null,
+                }
+            }
+            expr => {
+                let mut values = self.values.into_iter();
+                caller.value(&expr.with_operands(&mut |operand| {
+                    Expr::Const(values.next().unwrap_or_default(), operand.ty().clone())
+                }))?
+            }
+        }))
+    }
 }
 
 /// `expr` with the values of `row` in place of its columns.

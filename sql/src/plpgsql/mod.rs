@@ -30,6 +30,7 @@ use ast::{Block, Variable, VariableId};
 use catalog::Oid;
 use catalog::routine::RoutineDescriptor;
 use datum::Datum;
+use planner::stack::with_stack;
 use run::Frame;
 use signature::{Kind, Signature};
 use std::sync::Arc;
@@ -79,7 +80,7 @@ pub(crate) async fn call(
     for (input, arg) in program.signature.inputs.iter().zip(args) {
         values[*input] = arg.clone();
     }
-    Frame::new(program, values, host).run().await
+    Frame::new(program, values, host)?.run().await
 }
 
 /// Runs a trigger function. `None` if it returns NULL.
@@ -93,7 +94,7 @@ pub(crate) async fn fire(
     for (variable, initializer) in &program.trigger_variables {
         values[*variable] = initializer(&mut call, &program.signature.returns, host.catalog());
     }
-    Ok(match Frame::new(program, values, host).run().await?.pop() {
+    Ok(match Frame::new(program, values, host)?.run().await?.pop() {
         Some(Datum::Record(row)) if call.is_for_row => Some(Arc::unwrap_or_clone(row).fields),
         _ => None,
     })
@@ -103,9 +104,4 @@ pub(crate) async fn fire(
 pub(crate) async fn run_block(body: &str, host: &mut dyn Nested) -> SqlResult<()> {
     let program = parse::parse(body, Signature::inline_block(), false, host)?;
     call(&program, &[], host).await.map(drop)
-}
-
-/// Runs one level of a recursion, on a new stack segment if this one is nearly full.
-fn with_stack<T>(level: impl FnOnce() -> T) -> T {
-    stacker::maybe_grow(256 << 10, 4 << 20, level)
 }

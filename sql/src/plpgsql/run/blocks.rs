@@ -5,6 +5,7 @@
 
 use super::{Flow, Frame};
 use crate::error::{Severity, SqlError, SqlResult};
+use crate::exec::relational::Kept;
 use crate::plpgsql::ast::{Block, Declaration, Exceptions};
 use crate::plpgsql::checks::setting;
 use datum::{Datum, SqlType};
@@ -54,8 +55,11 @@ impl<'a> Frame<'a> {
             return Err(error);
         };
         undone?;
-        self.values[exceptions.sqlstate] = Datum::text(&error.sqlstate);
-        self.values[exceptions.sqlerrm] = Datum::text(&error.message);
+        self.values.set(exceptions.sqlstate, Datum::text(&error.sqlstate))?;
+        self.values.set(exceptions.sqlerrm, Datum::text(&error.message))?;
+        let texts = [&error.detail, &error.hint].into_iter().flatten().map(String::len);
+        let kept = Kept::new();
+        kept.bytes(error.message.len() + texts.sum::<usize>())?;
         let outer = self.caught.replace(error);
         let flow = self.statements(handler).await;
         self.caught = outer;

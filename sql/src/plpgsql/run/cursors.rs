@@ -51,7 +51,7 @@ impl Frame<'_> {
     }
 
     async fn open_static(&mut self, cursor: VariableId, sql: &Sql) -> SqlResult<()> {
-        let (plan, values) = (self.plan(sql).await?, self.values.clone());
+        let (plan, values) = (self.plan(sql).await?, self.values.to_vec());
         self.open_plan(cursor, &plan, &values, &sql.context).await
     }
 
@@ -68,8 +68,7 @@ impl Frame<'_> {
         }
         self.publish(Some(context));
         let name = self.host.open_cursor(name, plan, values).await?;
-        self.values[cursor] = Datum::text(name);
-        Ok(())
+        self.values.set(cursor, Datum::text(name))
     }
 
     pub(super) async fn fetch(
@@ -153,8 +152,10 @@ impl Frame<'_> {
 
     pub(super) fn close_loop_cursor(&mut self, variable: VariableId) -> SqlResult<()> {
         let cursor = self.loop_cursors.pop().expect("the loop has opened its cursor");
-        self.values[variable] = cursor.variable_before;
-        if cursor.is_held { Ok(()) } else { self.host.close_cursor(&cursor.name) }
+        if !cursor.is_held {
+            self.host.close_cursor(&cursor.name)?;
+        }
+        self.values.set(variable, cursor.variable_before)
     }
 }
 

@@ -3,6 +3,8 @@
 use super::{Flow, Frame};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::nested::Executed;
+use crate::exec::relational::Kept;
+use crate::exec::relational::sharing::own_bytes;
 use crate::plpgsql::ast::{IntegerRange, Loop, LoopKind, Sql, Targets, VariableId};
 use datum::{ArrayValue, ColumnType, Datum, SqlType};
 use std::sync::Arc;
@@ -29,6 +31,7 @@ struct Slices {
     dimensions: usize,
     ty: ColumnType,
     next_item: usize,
+    _kept: Kept,
 }
 
 impl Slices {
@@ -104,7 +107,7 @@ impl<'a> Frame<'a> {
             Iteration::While(condition) => return self.is_true(condition).await,
             Iteration::Integers { variable, next, last, step } => {
                 let is_within = if *step > 0 { next <= last } else { next >= last };
-                self.values[*variable] = Datum::Int4(*next as i32);
+                self.values.set_scalar(*variable, *next as i32);
                 *next += *step;
                 return Ok(is_within);
             }
@@ -157,6 +160,8 @@ impl<'a> Frame<'a> {
         if value.is_null() {
             return Err(SqlError::new("22004", "FOREACH expression must not be null"));
         }
+        let kept = Kept::new();
+        kept.bytes(own_bytes(&value))?;
         let (Datum::Array(array), Some(element)) = (value, ty.element()) else {
             let message = format!("FOREACH expression must yield an array, not type {ty}");
             return Err(SqlError::new("42804", message));
@@ -178,6 +183,6 @@ impl<'a> Frame<'a> {
             }
             (_, true) => ty,
         };
-        Ok(Slices { array, dimensions, ty, next_item: 0 })
+        Ok(Slices { array, dimensions, ty, next_item: 0, _kept: kept })
     }
 }

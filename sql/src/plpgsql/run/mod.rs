@@ -6,6 +6,7 @@
 //! variables.rs   conversion and assignment                parts.rs    assignment to fields and elements
 //! results.rs     RETURN, RETURN NEXT, RETURN QUERY        cursors.rs  OPEN, FETCH, CLOSE
 //! messages.rs    RAISE, ASSERT, GET DIAGNOSTICS           context.rs  CONTEXT lines
+//! values.rs      the memory of variables
 //! ```
 
 mod blocks;
@@ -17,23 +18,25 @@ mod parts;
 mod plans;
 mod queries;
 mod results;
+mod values;
 mod variables;
 
 pub(super) use plans::PlanCache;
 
+use super::Program;
 use super::ast::{Action, Branches, Statement, VariableId};
 use super::checks::ExtraCheck;
 use super::names::Scope;
-use super::{Program, with_stack};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::nested::Nested;
 use crate::exec::relational::Kept;
 use context::{Location, StackEntry};
 use datum::{ColumnType, Datum};
 use futures::future::BoxFuture;
+use planner::stack::Deep;
 use std::collections::BTreeMap;
-use std::future::poll_fn;
 use std::sync::Arc;
+use values::Values;
 
 /// A value and its type.
 type Typed = (Datum, ColumnType);
@@ -41,8 +44,7 @@ type Typed = (Datum, ColumnType);
 pub(super) struct Frame<'a> {
     program: &'a Program,
     host: &'a mut dyn Nested,
-    /// By variable.
-    values: Vec<Datum>,
+    values: Values,
     /// Types that neither the declaration nor the value shows: of a CASE operand, and of a NULL in a `record`.
     assigned_types: BTreeMap<VariableId, ColumnType>,
     row_count: u64,
@@ -68,11 +70,16 @@ enum Flow {
 }
 
 impl<'a> Frame<'a> {
-    pub fn new(program: &'a Program, mut values: Vec<Datum>, host: &'a mut dyn Nested) -> Self {
+    pub fn new(
+        program: &'a Program,
+        mut values: Vec<Datum>,
+        host: &'a mut dyn Nested,
+    ) -> SqlResult<Self> {
         values[program.found] = Datum::Bool(false);
+        let values = Values::new(values)?;
         let stack_entry = Arc::new(StackEntry::new(program.signature.title.clone()));
         host.call_stack().push(stack_entry.clone());
-        Self {
+        Ok(Self {
             program,
             host,
             values,
@@ -85,7 +92,7 @@ impl<'a> Frame<'a> {
             too_many_rows: None,
             location: None,
             stack_entry,
-        }
+        })
     }
 
     /// Returns one value for each row of the result.
@@ -100,8 +107,7 @@ impl<'a> Frame<'a> {
 
     /// The one place where the interpreter recurses, and where every loop checks for cancellation.
     fn statements(&mut self, statements: &'a [Statement]) -> impl Future<Output = SqlResult<Flow>> {
-        let mut run = self.boxed_statements(statements);
-        poll_fn(move |task| with_stack(|| run.as_mut().poll(task)))
+        Deep::new(self.boxed_statements(statements))
     }
 
     fn boxed_statements(&mut self, statements: &'a [Statement]) -> BoxFuture<'_, SqlResult<Flow>> {
@@ -133,7 +139,7 @@ impl<'a> Frame<'a> {
             Action::Case { operand, branches } => {
                 if let Some((variable, operand)) = operand {
                     let (value, ty) = self.evaluate(operand).await?;
-                    self.values[*variable] = value;
+                    self.values.set(*variable, value)?;
                     self.assigned_types.insert(*variable, ty);
                 }
                 let body = self.choose(branches).await?.ok_or_else(case_not_found)?;
@@ -201,7 +207,7 @@ impl<'a> Frame<'a> {
     }
 
     fn set_found(&mut self, found: bool) {
-        self.values[self.program.found] = Datum::Bool(found);
+        self.values.set_scalar(self.program.found, found);
     }
 
     /// Sets ROW_COUNT and FOUND.

@@ -47,8 +47,7 @@ impl Frame<'_> {
         {
             // Leaves the variable as the array's only owner.
             drop(enclosing);
-            set_element(&mut self.values[id], offset, value);
-            return Ok(());
+            return self.values.set_item(id, offset, value);
         }
         let mut ty = whole.1;
         for ((old, old_type), part) in enclosing.into_iter().rev() {
@@ -193,15 +192,4 @@ fn offset_in_place(array: &ArrayValue, subscripts: &[i32]) -> Option<usize> {
         (at < length + usize::from(may_grow) && *subscript < i32::MAX).then(|| offset * length + at)
     });
     offset.filter(|_| subscripts.len() == array.dims.len())
-}
-
-fn set_element(variable: &mut Datum, offset: usize, value: Datum) {
-    let Datum::Array(array) = variable else { return };
-    let array = Arc::make_mut(array);
-    if offset < array.len() {
-        array.items[offset] = value;
-    } else {
-        array.items.push(value);
-        array.dims[0].length += 1;
-    }
 }

@@ -5,6 +5,8 @@ use super::context::within;
 use super::plans::described;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::nested::Executed;
+use crate::exec::relational::Kept;
+use crate::exec::relational::sharing::own_bytes;
 use crate::plpgsql::ast::{Dynamic, IntoClause, Query, Sql};
 use crate::plpgsql::checks::ExtraCheck;
 use datum::Datum;
@@ -17,6 +19,8 @@ pub(super) struct Command {
     pub variables: Variables,
     pub values: Vec<Datum>,
     pub context: Arc<str>,
+    /// Counts the values, and the copies of the text.
+    _kept: Kept,
 }
 
 impl Frame<'_> {
@@ -90,15 +94,17 @@ impl Frame<'_> {
             return Err(SqlError::new("22004", "query string argument of EXECUTE is null"));
         };
         let mut variables = Variables { numbered: dynamic.using.len(), ..Variables::default() };
-        let mut values = Vec::with_capacity(dynamic.using.len());
+        let (mut values, kept) = (Vec::with_capacity(dynamic.using.len()), Kept::new());
+        kept.bytes(2 * text.len())?;
         for argument in &dynamic.using {
             let (value, ty) = self.evaluate(argument).await?;
+            kept.bytes(own_bytes(&value))?;
             variables.types.push(described(&value, ty));
             values.push(value);
         }
         let context = format!("SQL statement \"{text}\"").into();
         let statements = self.host.parse(&text)?;
-        Ok(Command { statements, variables, values, context })
+        Ok(Command { statements, variables, values, context, _kept: kept })
     }
 
     /// Returns the result of the last statement.

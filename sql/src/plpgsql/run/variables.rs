@@ -51,8 +51,7 @@ impl Frame<'_> {
                 format!("null value cannot be assigned to variable \"{name}\" declared NOT NULL");
             return Err(SqlError::new("22004", message));
         }
-        self.values[id] = value;
-        Ok(())
+        self.values.set(id, value)
     }
 
     /// Checks a value for a `record` variable. A NULL of a composite type leaves the variable that type's fields.
