@@ -78,6 +78,8 @@ pub struct Channel {
     pub out: Outgoing,
     /// Bytes of `out` that have left.
     sent: usize,
+    /// Bytes that left before those in `out`.
+    sent_before: usize,
     message_bytes_max: usize,
     /// `None` before the node serves SQL.
     metrics: Option<Arc<Metrics>>,
@@ -91,6 +93,7 @@ impl Channel {
             input: BytesMut::with_capacity(READ_BYTES),
             out: Outgoing::default(),
             sent: 0,
+            sent_before: 0,
             message_bytes_max: SMALL_BYTES_MAX,
             metrics: None,
         }
@@ -112,10 +115,10 @@ impl Channel {
         self.message_bytes_max = message_bytes_max;
     }
 
-    /// The server's certificate chain as PEM, if the connection has TLS.
-    pub fn certificate(&self) -> Option<&str> {
+    /// What binds an authentication to this connection, if it has TLS with a certificate that allows it.
+    pub fn end_point_hash(&self) -> Option<&[u8]> {
         match &self.stream {
-            Stream::Tls(_, presented) => Some(&presented.pem),
+            Stream::Tls(_, presented) => presented.end_point_hash.as_deref(),
             Stream::Plain(_) | Stream::Unix(_) => None,
         }
     }
@@ -162,7 +165,8 @@ impl Channel {
         }
     }
 
-    /// Whether a whole Sync has arrived already and comes next.
+    /// Whether a whole Sync has arrived already and comes next. It depends on how the client's bytes were cut into packets,
+    /// so it may choose a faster way, but never another answer.
     pub fn sync_is_next(&self) -> bool {
         self.input.starts_with(b"S\0\0\0\x04")
     }
@@ -181,7 +185,7 @@ impl Channel {
         self.stream.flush().await?;
         self.metrics.iter().for_each(|metrics| metrics.bytes_sent.inc_by(self.sent as u64));
         self.out.clear(KEEP_BYTES);
-        self.sent = 0;
+        self.sent_before += std::mem::take(&mut self.sent);
         Ok(())
     }
 
@@ -193,6 +197,20 @@ impl Channel {
 
     pub fn unsent_bytes(&self) -> usize {
         self.out.bytes().len() - self.sent
+    }
+
+    /// Where in the connection's output the next message will begin.
+    pub fn position(&self) -> usize {
+        self.sent_before + self.out.bytes().len()
+    }
+
+    /// Takes back the rows from `position` on. False, and it takes back none, if anything from there on has left.
+    pub fn withdraw_rows(&mut self, position: usize) -> bool {
+        let is_unsent = position >= self.sent_before + self.sent;
+        if is_unsent {
+            self.out.remove_rows(position - self.sent_before);
+        }
+        is_unsent
     }
 
     /// Says goodbye to the stream; errors no longer matter to anyone.

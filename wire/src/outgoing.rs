@@ -32,6 +32,19 @@ impl Outgoing {
         self.bytes.shrink_to(keep_bytes);
     }
 
+    /// Removes the DataRow messages from byte `start` on, where a message begins.
+    pub(crate) fn remove_rows(&mut self, start: usize) {
+        let messages = self.bytes.split_off(start);
+        let mut rest = &messages[..];
+        while let [tag, a, b, c, d, ..] = *rest {
+            let (message, after) = rest.split_at(1 + u32::from_be_bytes([a, b, c, d]) as usize);
+            if tag != b'D' {
+                self.bytes.extend_from_slice(message);
+            }
+            rest = after;
+        }
+    }
+
     #[inline]
     pub(crate) fn begin(&mut self, tag: u8) -> usize {
         self.bytes.extend_from_slice(&[tag, 0, 0, 0, 0]);

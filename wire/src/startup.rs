@@ -266,7 +266,7 @@ impl Door {
         user: &str,
         peer: Peer,
     ) -> Result<(), Failure> {
-        let offer = Offer::new(channel.certificate());
+        let offer = Offer::new(channel.end_point_hash());
         let response = ask(channel, &Answer::SASL(offer.mechanisms())).await?;
         let mut body = Body { rest: &response };
         let mechanism = body.string().map_err(malformed)?;

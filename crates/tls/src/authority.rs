@@ -101,7 +101,6 @@ impl Authority {
         let certificate = params.signed_by(&key, &self.issuer).map_err(error)?;
         Ok(Certified {
             chain: vec![certificate.der().clone()],
-            pem: certificate.pem(),
             key: PrivatePkcs8KeyDer::from(key.serialize_der()).into(),
         })
     }

@@ -12,17 +12,15 @@ use std::path::Path;
 pub(crate) struct Certified {
     /// The certificate first, then those of intermediate authorities.
     pub chain: Vec<CertificateDer<'static>>,
-    /// The chain again.
-    pub pem: String,
     pub key: PrivateKeyDer<'static>,
 }
 
 impl Certified {
     pub fn read(certificate: &Path, key: &Path) -> Result<Self> {
-        let (chain, pem) = read_certificates(certificate)?;
+        let chain = read_certificates(certificate)?;
         let key = PrivateKeyDer::from_pem_slice(read_text(key)?.as_bytes())
             .map_err(|cause| file_error(key, cause))?;
-        Ok(Self { chain, pem, key })
+        Ok(Self { chain, key })
     }
 
     /// A self-signed certificate for loopback. It is made once and kept in `directory` as `sql.crt` and `sql.key`.
@@ -40,14 +38,14 @@ impl Certified {
     }
 }
 
-/// At least one, and the file's text.
-pub(crate) fn read_certificates(path: &Path) -> Result<(Vec<CertificateDer<'static>>, String)> {
+/// At least one.
+pub(crate) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
     let text = read_text(path)?;
     match CertificateDer::pem_slice_iter(text.as_bytes())
         .collect::<std::result::Result<Vec<_>, _>>()
     {
         Ok(all) if all.is_empty() => Err(file_error(path, "it holds no certificate")),
-        Ok(all) => Ok((all, text)),
+        Ok(all) => Ok(all),
         Err(cause) => Err(file_error(path, cause)),
     }
 }

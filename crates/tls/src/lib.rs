@@ -4,12 +4,14 @@
 //! cluster secret ──HKDF──▶ authority ──┬─▶ node certificate    RPC port, mutual TLS      nodes.rs
 //!   secret.rs              authority.rs └─▶ server certificate  SQL port and HTTP port   server.rs
 //! an operator's PEM files (files.rs) can take the place of either certificate
+//! end_point.rs hashes the server certificate for channel binding
 //! ```
 //!
-//! Invariants, as absences: no cryptography is implemented here, only put together from ring, rustls, rcgen and p256; no
+//! Invariants, as absences: no cryptography is implemented here, only put together from ring, rustls, rcgen, p256 and sha2; no
 //! secret or derived key is written to disk or to the log; nothing here knows a protocol above TLS.
 
 mod authority;
+mod end_point;
 mod files;
 mod nodes;
 mod renewed;

@@ -116,8 +116,7 @@ fn credentials(source: &NodeSource, now: SystemTime) -> Result<Vec<Credential>> 
             authorities.iter().map(credential).collect()
         }
         NodeSource::Files { authority, certificate, key } => {
-            let (roots, own) =
-                (read_certificates(authority)?.0, Certified::read(certificate, key)?);
+            let (roots, own) = (read_certificates(authority)?, Certified::read(certificate, key)?);
             Ok(vec![Credential::new(OWN_PKI_NAME.to_owned(), roots, own)?])
         }
     }

@@ -3,7 +3,7 @@
 use crate::authority::Usage;
 use crate::files::Certified;
 use crate::renewed::Renewed;
-use crate::{Authority, Result, error, provider};
+use crate::{Authority, Result, end_point, error, provider};
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -46,8 +46,8 @@ pub struct ServerTls(Renewed<Presented>);
 pub struct Presented {
     pub sql: TlsAcceptor,
     pub http: TlsAcceptor,
-    /// The chain.
-    pub pem: String,
+    /// The data of `tls-server-end-point`. `None`: the certificate's signature allows no channel binding.
+    pub end_point_hash: Option<Vec<u8>>,
 }
 
 impl ServerTls {
@@ -75,11 +75,12 @@ impl ServerTls {
 }
 
 fn present(source: &ServerSource, now: SystemTime) -> Result<Presented> {
-    let Certified { chain, pem, key } = match source {
+    let Certified { chain, key } = match source {
         ServerSource::Files { certificate, key } => Certified::read(certificate, key)?,
         ServerSource::Issued { authority, names } => authority.issue(names, Usage::Server, now)?,
         ServerSource::SelfSigned { directory } => Certified::self_signed(directory)?,
     };
+    let end_point_hash = chain.first().and_then(|certificate| end_point::hash(certificate));
     let builder = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .map_err(error)?;
@@ -89,5 +90,9 @@ fn present(source: &ServerSource, now: SystemTime) -> Result<Presented> {
         config.alpn_protocols = vec![protocol.to_vec()];
         TlsAcceptor::from(Arc::new(config))
     };
-    Ok(Presented { sql: acceptor(ServerTls::SQL_ALPN), http: acceptor(b"http/1.1"), pem })
+    Ok(Presented {
+        sql: acceptor(ServerTls::SQL_ALPN),
+        http: acceptor(b"http/1.1"),
+        end_point_hash,
+    })
 }
