@@ -14,13 +14,12 @@
 use anyhow::{Context, Result, bail};
 use core_domain::ClusterVersion;
 use core_domain::version::PREVIOUS;
-use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::fs::File;
+use std::io::{self, Read};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 const FILE: &str = "FORMAT";
-const PARTIAL_FILE: &str = "FORMAT.partial";
 /// More than any format number takes.
 const FILE_BYTES_MAX: u64 = 64;
 
@@ -51,7 +50,7 @@ pub fn check(engine_dir: &Path, binary: u32) -> Result<Option<u32>> {
 /// the directory's lock.
 ///
 /// # Errors
-/// Those of [`check`], and of the disk.
+/// Those of [`check`]. A failed write ends the process.
 pub fn open(engine_dir: &Path, binary: u32) -> Result<ClusterVersion> {
     let active = record(engine_dir, binary, PREVIOUS)?;
     let engine_dir = Mutex::new(engine_dir.to_owned());
@@ -68,19 +67,11 @@ fn record(engine_dir: &Path, binary: u32, format: u32) -> Result<u32> {
     // Another release may have had the directory between the first check and the lock.
     let found = check(engine_dir, binary)?.unwrap_or(0);
     if found < format {
-        replace(engine_dir, format).with_context(|| format!("recording format {format}"))?;
+        storage::replace_file(engine_dir, FILE, format!("{format}\n").as_bytes());
         tracing::info!("the data directory now has format {format}");
+    } else {
+        // The last process may have died between the rename and this sync.
+        storage::sync_directory(engine_dir);
     }
-    // Also if the file was there: the last process may have died between the rename and this sync.
-    File::open(engine_dir).and_then(|dir| dir.sync_all()).context("syncing the format file")?;
     Ok(found.max(format))
-}
-
-/// A crash leaves either the old state or the whole new file.
-fn replace(engine_dir: &Path, format: u32) -> io::Result<()> {
-    let partial = engine_dir.join(PARTIAL_FILE);
-    let mut file = File::create(&partial)?;
-    writeln!(file, "{format}")?;
-    file.sync_all()?;
-    fs::rename(partial, engine_dir.join(FILE))
 }

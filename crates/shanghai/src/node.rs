@@ -62,9 +62,7 @@ pub async fn run(config: Config, log_filter: LogFilter) -> Result<()> {
         data_dir::open(&config, &budget.engine_options()).map_err(data_dir::advise)?;
     let engine = Arc::new(engine);
     serve(&config, &budget, engine.clone(), version, log_filter).await.map_err(data_dir::advise)?;
-    if let Err(error) = engine.close() {
-        tracing::warn!(%error, "failed to flush: the next start needs the write-ahead log");
-    }
+    engine.close();
     tracing::info!("stopped");
     Ok(())
 }

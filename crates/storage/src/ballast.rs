@@ -9,12 +9,15 @@
 //! disk has filled up to the last byte could not be opened again, not even to delete from it.
 
 use crate::error::{StorageError, StorageResult};
+use crate::space::Space;
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 
 const FILE: &str = "BALLAST";
+/// With less room, even the small writes of a start may fail, which ends the process.
+const FULL_BYTES: u64 = 1 << 20;
 
 pub(crate) struct Ballast {
     path: PathBuf,
@@ -25,6 +28,14 @@ impl Ballast {
     /// `bytes`: what recovery may need.
     pub fn new(dir: &Path, bytes: u64) -> Self {
         Self { path: dir.join(FILE), bytes }
+    }
+
+    /// Call it before anything is written.
+    pub fn give_back_if_full(&self, space: Option<Space>) {
+        let is_full = space.is_some_and(|space| space.available < FULL_BYTES);
+        if is_full && fs::remove_file(&self.path).is_ok() {
+            tracing::warn!("the disk is full: the ballast was removed to start");
+        }
     }
 
     /// Opens a store; if its disk is full, once more after giving back the room.

@@ -224,6 +224,8 @@ pub struct DamagedFile {
 }
 
 /// The store of one node. Used as `Arc<dyn Engine>`. All methods may block on the disk, briefly.
+///
+/// An engine on a real disk ends the process when a write, sync or flush fails. Only simulated ones return that error.
 pub trait Engine: EngineReader + 'static {
     /// Applies all of `batch` atomically; with `sync`, returns after it is durable.
     fn write(&self, batch: WriteBatch, sync: bool) -> StorageResult<()>;

@@ -13,8 +13,7 @@ pub enum StorageError {
     /// Bytes that fail their checksum or cannot be decoded: retire the replica.
     #[error("data corrupted: {0}")]
     Corruption(String),
-    /// Anything else the disk says. After a failed write or sync the state of the disk is
-    /// unknown: the process ends.
+    /// Anything else the disk says to a read, or while the store opens. A failed write ends the process instead.
     #[error("disk error: {0}")]
     Io(String),
 }

@@ -4,6 +4,7 @@
 //! ballast.rs       room that is given back to a store whose disk is full when it starts
 //! change_index.rs  which keys were written lately
 //! export.rs        committed versions, for backups and checksums
+//! fail_stop.rs     ends the process when a write, sync or rename fails
 //! engine.rs        Engine, WriteBatch, iterators: the trait
 //! rocks_engine.rs  the real one, on RocksDB
 //! crash_engine.rs  in memory; a crash discards a suffix of what was not synced
@@ -22,7 +23,8 @@
 //!
 //! Invariants, as absences: storage knows nothing about ranges, Raft, locks or SQL. It never decides a
 //! transaction's outcome: it stores uncommitted versions (`hidden.rs`) and asks its caller whether each is
-//! visible. Nothing here reads the wall clock or allocates a timestamp. `rocksdb` is named nowhere else.
+//! visible. Nothing here reads the wall clock or allocates a timestamp. `rocksdb` is named nowhere else. No failed write to the disk
+//! is returned to a caller.
 
 mod ballast;
 mod change_index;
@@ -30,6 +32,7 @@ pub mod crash_engine;
 pub mod engine;
 pub mod error;
 mod export;
+mod fail_stop;
 pub mod gc;
 pub mod hidden;
 mod key_cache;
@@ -51,6 +54,7 @@ pub use engine::{
 };
 pub use error::{StorageError, StorageResult};
 pub use export::export;
+pub use fail_stop::{fail_stop, replace_file, sync_directory};
 pub use gc::{Garbage, Marks};
 pub use key_cache::KeyCache;
 pub use lookup::Lookup;

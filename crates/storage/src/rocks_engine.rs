@@ -7,11 +7,14 @@
 //! Each sync is numbered in RocksDB's default family, so that a log that has lost synced writes is
 //! noticed at the next start (`sync_mark.rs`).
 //!
+//! A write, sync or flush that fails ends the process (`writes.rs`).
+//!
 //! Memory is bounded by `RocksOptions`: one cache for all blocks, indexes and filters, one budget
 //! for all memory tables.
 
 mod damage;
 mod metrics;
+mod writes;
 
 use crate::ballast::Ballast;
 use crate::change_index::ChangeIndex;
@@ -19,6 +22,7 @@ use crate::engine::{
     BatchOp, Cf, DamagedFile, Engine, EngineIterator, EngineReader, IterOptions, WriteBatch,
 };
 use crate::error::{StorageError, StorageResult};
+use crate::fail_stop::OrStop;
 use crate::gc::{Filter, Garbage};
 use crate::key_cache::KeyCache;
 use crate::keyspace;
@@ -33,8 +37,8 @@ use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilt
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor,
     CompactOptions, CompactionDecision, DBCompressionType, DBRawIteratorWithThreadMode,
-    DBRecoveryMode, DBWithThreadMode, FlushOptions, IteratorMode, LogLevel, Options, ReadOptions,
-    SingleThreaded, SliceTransform, SnapshotWithThreadMode, WriteOptions,
+    DBRecoveryMode, DBWithThreadMode, IteratorMode, LogLevel, Options, ReadOptions, SingleThreaded,
+    SliceTransform, SnapshotWithThreadMode,
 };
 use std::ffi::CStr;
 use std::mem::ManuallyDrop;
@@ -42,6 +46,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
+use writes::{TABLE_FILES, Writes, flush};
 
 /// Families are made when it is opened, and never later.
 type Db = DBWithThreadMode<SingleThreaded>;
@@ -89,6 +94,7 @@ pub struct RocksEngine {
     /// Empty only while it is being replaced, under the write lock.
     db: RwLock<Option<Arc<Db>>>,
     opener: Opener,
+    writes: Writes,
     rows: RowCache,
     keys: KeyCache,
     changes: ChangeIndex,
@@ -188,6 +194,8 @@ impl RocksEngine {
         let findings = Arc::<Findings>::default();
         let opener = Opener::new(options.clone().fit(space), &findings);
         let (mark, found) = MarkFile::open(dir)?;
+        let ballast = Ballast::new(dir, opener.limits.wal_bytes_max);
+        ballast.give_back_if_full(space);
         let marked = found.map_or(0, |found| found.synced.number);
         damage::finish_reset(dir, marked, || opener.open(dir, false))?;
         let mut decision = WriteBatch::new();
@@ -208,12 +216,11 @@ impl RocksEngine {
                 decision = on_loss(&loss, &RocksSnapshot::new(db, findings.clone()))?;
                 if replayed.has_gap() {
                     tracing::warn!("the write-ahead log has a gap: going back to the last flush");
-                    set_logs_aside(dir)?;
+                    set_logs_aside(dir);
                     decision = on_loss(&loss, &RocksSnapshot::new(replay()?, findings.clone()))?;
                 }
             }
         }
-        let ballast = Ballast::new(dir, opener.limits.wal_bytes_max);
         drop(ballast.open(|| opener.open(dir, true))?);
         let db = ballast.open(|| opener.open(dir, false))?;
         ballast.keep(space_of(dir).map_or(0, |space| space.available));
@@ -222,6 +229,7 @@ impl RocksEngine {
             db: RwLock::new(Some(Arc::new(db))),
             rows: RowCache::new(opener.limits.row_cache_bytes),
             opener,
+            writes: Writes::default(),
             keys: KeyCache::default(),
             changes: ChangeIndex::default(),
             findings,
@@ -239,14 +247,10 @@ impl RocksEngine {
 
     /// For a clean stop: nothing that is synced before or after this call depends on the
     /// write-ahead log.
-    ///
-    /// # Errors
-    /// Of the disk. The log still has everything then.
-    pub fn close(&self) -> StorageResult<()> {
+    pub fn close(&self) {
         self.is_closing.store(true, Ordering::SeqCst);
-        self.sync_wal()?;
+        self.write_synced(&self.db(), rocksdb::WriteBatch::default());
         self.mark.sync();
-        Ok(())
     }
 
     /// Leaves one sync number, above `marked` and above all that the log had.
@@ -260,13 +264,13 @@ impl RocksEngine {
             batch.single_delete_cf(syncs(&db), stale.to_be_bytes());
         }
         *self.last_sync.lock() = last;
-        self.write_synced(&db, batch)?;
+        self.write_synced(&db, batch);
         self.mark.sync();
         Ok(())
     }
 
     /// Writes `batch` with the next sync number, and returns when all before it is durable.
-    fn write_synced(&self, db: &Db, mut batch: rocksdb::WriteBatch) -> StorageResult<()> {
+    fn write_synced(&self, db: &Db, mut batch: rocksdb::WriteBatch) {
         let has_writes = !batch.is_empty();
         let synced = {
             let mut last = self.last_sync.lock();
@@ -276,22 +280,19 @@ impl RocksEngine {
             batch.single_delete_cf(syncs(db), last.to_be_bytes());
             let bytes = self.unsynced_bytes.swap(0, Ordering::Relaxed);
             let before = db.latest_sequence_number();
-            let mut options = WriteOptions::default();
             // Writes must not be seen before they are durable. Without any, others write meanwhile.
-            options.set_sync(has_writes);
-            db.write_opt(batch, &options).map_err(classify)?;
+            self.writes.write(db, batch, has_writes);
             *last = number;
             let sequence = if has_writes { db.latest_sequence_number() } else { before };
             Synced { number, sequence, bytes }
         };
         if !has_writes {
-            db.flush_wal(true).map_err(classify)?;
+            self.writes.sync(db);
         }
         if self.is_closing.load(Ordering::SeqCst) {
-            flush(db)?;
+            flush(db);
         }
         self.mark.advance(synced);
-        Ok(())
     }
 
     fn db(&self) -> Arc<Db> {
@@ -321,12 +322,6 @@ fn translate(db: &Db, batch: &WriteBatch) -> rocksdb::WriteBatch {
         }
     }
     rocks
-}
-
-fn flush(db: &Db) -> StorageResult<()> {
-    let mut families = Cf::ALL.map(|cf| handle(db, cf)).to_vec();
-    families.push(syncs(db));
-    db.flush_cfs_opt(&families, &FlushOptions::default()).map_err(classify)
 }
 
 impl RocksOptions {
@@ -426,13 +421,17 @@ fn without_suffix(key: &[u8]) -> &[u8] {
 
 fn classify(error: rocksdb::Error) -> StorageError {
     let text = error.to_string();
-    if text.contains("No space left on device") || text.contains("Disk quota exceeded") {
+    if is_disk_full(&text) {
         return StorageError::DiskFull(text);
     }
     if error.kind() == rocksdb::ErrorKind::Corruption {
         return StorageError::Corruption(text);
     }
     StorageError::Io(text)
+}
+
+fn is_disk_full(message: &str) -> bool {
+    message.contains("No space left on device") || message.contains("Disk quota exceeded")
 }
 
 fn handle(db: &Db, cf: Cf) -> &ColumnFamily {
@@ -580,20 +579,22 @@ impl Engine for RocksEngine {
         self.unsynced_bytes.fetch_add(batch.bytes() as u64, Ordering::Relaxed);
         let _adding = self.keys.begin(batch.ops().iter().filter_map(BatchOp::row_key));
         let writing = self.rows.begin(batch.ops());
-        let written = match sync {
+        match sync {
             true => self.write_synced(&db, rocks),
-            false => db.write(rocks).map_err(classify),
-        };
-        self.rows.end(writing, batch.ops(), written.is_ok());
-        written
+            false => self.writes.write(&db, rocks, false),
+        }
+        self.rows.end(writing, batch.ops());
+        Ok(())
     }
 
     fn sync_wal(&self) -> StorageResult<()> {
-        self.write_synced(&self.db(), rocksdb::WriteBatch::default())
+        self.write_synced(&self.db(), rocksdb::WriteBatch::default());
+        Ok(())
     }
 
     fn flush(&self) -> StorageResult<()> {
-        flush(&self.db())
+        flush(&self.db());
+        Ok(())
     }
 
     fn snapshot(&self) -> Arc<dyn EngineReader> {
@@ -640,7 +641,8 @@ impl Engine for RocksEngine {
     /// were synced before.
     fn drop_files(&self, cf: Cf, start: &[u8], end: &[u8]) -> StorageResult<()> {
         let db = self.db();
-        db.delete_file_in_range_cf(handle(&db, cf), start, end).map_err(classify)
+        db.delete_file_in_range_cf(handle(&db, cf), start, end).or_stop(TABLE_FILES);
+        Ok(())
     }
 
     fn resize_block_cache(&self, bytes: usize) {

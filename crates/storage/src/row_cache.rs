@@ -180,8 +180,8 @@ impl RowCache {
         Writing { replaced, everywhere }
     }
 
-    /// `written`: whether the engine took the batch.
-    pub(crate) fn end(&self, writing: Writing, ops: &[BatchOp], written: bool) {
+    /// The engine has taken the batch.
+    pub(crate) fn end(&self, writing: Writing, ops: &[BatchOp]) {
         let Writing { replaced, everywhere } = writing;
         // A bulk load has no entry to renew.
         let ops = if everywhere && replaced.iter().all(Option::is_none) { &[] } else { ops };
@@ -198,7 +198,7 @@ impl RowCache {
             // The same key twice in a batch: which is newer is not worth finding out.
             shard.remove(hash, key);
             match (op, before) {
-                (BatchOp::Put { key: stored, value, .. }, Some(before)) if written => {
+                (BatchOp::Put { key: stored, value, .. }, Some(before)) => {
                     let commit = version_timestamp(stored);
                     if commit > before.commit
                         && let Ok(newest) = decode_version(commit, value)
@@ -421,7 +421,7 @@ mod tests {
         let writing = cache.begin(batch.ops());
         let during = cache.ticket();
         cache.fill(&during, &key, &ABSENT);
-        cache.end(writing, batch.ops(), true);
+        cache.end(writing, batch.ops());
         cache.fill(&during, &key, &ABSENT);
         assert_eq!(cache.get(&key), None);
         cache.fill(&cache.ticket(), &key, &version(10, "x"));
@@ -482,16 +482,13 @@ mod tests {
             cache.fill(ticket, &key, &version(10, "old"));
             assert_eq!(cache.get(&key), None);
         }
-        cache.end(writing, batch.ops(), true);
+        cache.end(writing, batch.ops());
         for ticket in [&before, &during] {
             cache.fill(ticket, &key, &version(10, "old"));
             assert_eq!(cache.get(&key), None);
         }
         cache.fill(&cache.ticket(), &key, &version(20, "new"));
         assert_eq!(cache.get(&key), Some((version(20, "new"), Timestamp(20))));
-        let writing = cache.begin(batch.ops());
-        cache.end(writing, batch.ops(), false);
-        assert_eq!(cache.get(&key), None, "a write that failed says nothing");
     }
 
     #[test]
@@ -509,7 +506,7 @@ mod tests {
             let mut batch = WriteBatch::new();
             put(&mut batch, "a", commit, value);
             let writing = cache.begin(batch.ops());
-            cache.end(writing, batch.ops(), true);
+            cache.end(writing, batch.ops());
             assert_eq!(cache.get(&key).unwrap().1, Timestamp(there_since), "at {commit}");
         }
     }

@@ -23,6 +23,7 @@
 //! A directory without the file opens unchecked, and has one from then on.
 
 use crate::error::{StorageError, StorageResult};
+use crate::fail_stop::{OrStop, sync_directory};
 use parking_lot::Mutex;
 use std::fmt;
 use std::fs::{self, File, TryLockError};
@@ -162,16 +163,12 @@ impl Replayed {
 }
 
 /// Renames the log files to `*.log.damaged`, newest first, so that the store opens as of its last flush.
-///
-/// # Errors
-/// Of the disk.
-pub(crate) fn set_logs_aside(dir: &Path) -> StorageResult<()> {
-    let failed = |error: io::Error| StorageError::Io(format!("{}: {error}", dir.display()));
+pub(crate) fn set_logs_aside(dir: &Path) {
     for log in logs_in(dir).into_iter().rev() {
         let path = dir.join(format!("{log:06}.log"));
-        fs::rename(&path, path.with_extension("log.damaged")).map_err(failed)?;
+        fs::rename(&path, path.with_extension("log.damaged")).or_stop(path.display());
     }
-    File::open(dir).and_then(|dir| dir.sync_all()).map_err(failed)
+    sync_directory(dir);
 }
 
 /// The numbers of the log files in `dir`, ascending.
@@ -235,8 +232,7 @@ impl MarkFile {
         let mut mark = self.shared.mark.lock();
         if synced.number > mark.synced.number {
             mark.synced = synced;
-            // An old mark only detects less. The next `sync` writes it again and reports a failure.
-            let _ = self.shared.file.write_all_at(&mark.encode(), 0);
+            self.shared.file.write_all_at(&mark.encode(), 0).or_stop(FILE);
         }
     }
 
@@ -264,9 +260,7 @@ impl Shared {
             mark.logs = std::array::from_fn(|_| newest.next().unwrap_or(0));
             self.file.write_all_at(&mark.encode(), 0)
         };
-        if let Err(error) = written.and_then(|()| self.file.sync_data()) {
-            tracing::warn!(%error, "failed to write {FILE}: a damaged log may go unnoticed");
-        }
+        written.and_then(|()| self.file.sync_data()).or_stop(FILE);
     }
 }
 

@@ -4,6 +4,7 @@
 mod activity;
 mod backups;
 mod chinook;
+mod client_authentication;
 mod clients;
 mod cluster;
 mod cluster_settings;
@@ -17,6 +18,7 @@ mod demo;
 mod deployment;
 mod differential;
 mod dumps;
+mod failed_writes;
 mod formats;
 mod gaps;
 mod handoff;

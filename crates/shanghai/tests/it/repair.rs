@@ -159,7 +159,7 @@ fn plant_divergence(node: &NodeProcess, text: &str) {
     }
     drop(rows);
     engine.write(batch, true).unwrap();
-    engine.close().unwrap();
+    engine.close();
 }
 
 #[test]

@@ -11,15 +11,17 @@
 //!         then a crc32 of all that, u32 LE
 //! ```
 
+use super::writes::{Writes, flush, stop_if_failed};
 use super::{Db, RocksEngine, classify, handle};
 use crate::engine::{BatchOp, Cf, DamagedFile, WriteBatch};
 use crate::error::{StorageError, StorageResult};
+use crate::fail_stop::{OrStop, replace_file, sync_directory};
 use bytes::{Buf, BufMut, Bytes};
 use parking_lot::Mutex;
 use rocksdb::{InfoLogger, IteratorMode, LogLevel, Options};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::fs;
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -55,10 +57,11 @@ impl Findings {
         }
     }
 
-    /// Passes RocksDB's errors on to the node's log, and notes those of compactions.
+    /// Passes RocksDB's errors on to the node's log, and notes the damage that compactions find. A failed write ends the process.
     pub fn logger(self: &Arc<Self>) -> InfoLogger {
         let findings = self.clone();
         InfoLogger::new_callback_logger(LogLevel::Warn, move |level, message| {
+            stop_if_failed(message);
             if message.contains("background compaction error") && is_damage(message) {
                 findings.note(message);
             }
@@ -100,9 +103,12 @@ impl Findings {
     }
 }
 
-/// A failed checksum, an unreadable sector or a missing file. Running out of descriptors is none.
-fn is_damage(message: &str) -> bool {
-    let is_unreadable = message.contains("Input/output error") || message.contains("No such file");
+/// A failed checksum, an unreadable sector or a missing file. Running out of descriptors is none, nor is a failed write.
+pub(super) fn is_damage(message: &str) -> bool {
+    const READS: [&str; 4] = ["pread", "random read", "prefetching", "stat a file"];
+    let is_read = READS.iter().any(|call| message.contains(call));
+    let is_unreadable =
+        (is_read && message.contains("Input/output error")) || message.contains("No such file");
     message.contains("Corruption") || (is_unreadable && message.contains(".sst"))
 }
 
@@ -166,7 +172,7 @@ impl RocksEngine {
             )];
             db.cf_handle(name)
                 .map_or(Ok(()), |family| db.set_options_cf(family, &option))
-                .map_err(classify)?;
+                .or_stop("the options file");
         }
         *paused = families;
         let describe = |(name, reason): (String, String)| {
@@ -206,19 +212,12 @@ impl RocksEngine {
             .iter()
             .for_each(|(key, value)| records.put(Cf::Local, key.clone(), value.clone()));
         records.append(keep.clone());
-        write_reset_file(&self.dir, &records)
-            .map_err(|error| reset_file_error(&self.dir, &error))?;
+        write_reset_file(&self.dir, &records);
         *slot = None;
         let number = *self.last_sync.lock();
         let fresh = finish_reset(&self.dir, number, || self.opener.open(&self.dir, false))
             .and_then(|()| self.opener.open(&self.dir, false));
-        match fresh {
-            Ok(db) => *slot = Some(Arc::new(db)),
-            Err(error) => {
-                tracing::error!(%error, "failed to replace the damaged database: exiting; the next start tries again");
-                std::process::exit(74); // EX_IOERR
-            }
-        }
+        *slot = Some(Arc::new(fresh.or_stop("the replacement of the damaged database")));
         self.findings.by_file.lock().clear();
         self.findings.is_any.store(false, Ordering::Release);
         drop(slot);
@@ -236,7 +235,7 @@ pub(super) fn finish_reset(
     let path = dir.join(RESET_FILE);
     let stored = match fs::read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        read => read.map_err(|error| reset_file_error(dir, &error))?,
+        read => read.map_err(|error| StorageError::Io(format!("{}: {error}", path.display())))?,
     };
     let records = decode(stored.into())
         .ok_or_else(|| StorageError::Corruption(format!("{} is unreadable", path.display())))?;
@@ -244,18 +243,14 @@ pub(super) fn finish_reset(
     let db = open()?;
     let mut batch = super::translate(&db, &records);
     batch.put_cf(super::syncs(&db), number.to_be_bytes(), []);
-    db.write(batch).map_err(classify)?;
-    super::flush(&db)?;
-    fs::remove_file(&path)
-        .and_then(|()| File::open(dir)?.sync_all())
-        .map_err(|error| reset_file_error(dir, &error))
+    Writes::default().write(&db, batch, false);
+    flush(&db);
+    fs::remove_file(&path).or_stop(path.display());
+    sync_directory(dir);
+    Ok(())
 }
 
-fn reset_file_error(dir: &Path, error: &io::Error) -> StorageError {
-    StorageError::Io(format!("{}: {error}", dir.join(RESET_FILE).display()))
-}
-
-fn write_reset_file(dir: &Path, records: &WriteBatch) -> io::Result<()> {
+fn write_reset_file(dir: &Path, records: &WriteBatch) {
     let mut bytes = Vec::new();
     for op in records.ops() {
         if let BatchOp::Put { cf, key, value } = op {
@@ -267,12 +262,7 @@ fn write_reset_file(dir: &Path, records: &WriteBatch) -> io::Result<()> {
         }
     }
     bytes.put_u32_le(crc32fast::hash(&bytes));
-    let partial = dir.join(RESET_FILE).with_extension("partial");
-    let mut file = File::create(&partial)?;
-    file.write_all(&bytes)?;
-    file.sync_all()?;
-    fs::rename(partial, dir.join(RESET_FILE))?;
-    File::open(dir)?.sync_all()
+    replace_file(dir, RESET_FILE, &bytes);
 }
 
 fn decode(mut bytes: Bytes) -> Option<WriteBatch> {
@@ -318,7 +308,7 @@ mod tests {
             .min_by_key(|file| &file.start_key)
             .unwrap();
         let name = file.name.trim_start_matches('/');
-        let file = File::options().write(true).open(engine.dir.join(name)).unwrap();
+        let file = fs::File::options().write(true).open(engine.dir.join(name)).unwrap();
         std::os::unix::fs::FileExt::write_all_at(&file, b"damage", 3).unwrap();
         name.to_owned()
     }
@@ -388,7 +378,7 @@ mod tests {
         fill(&RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap(), 0..10);
         let mut keep = WriteBatch::new();
         keep.put(Cf::Local, "identity", "node 1");
-        write_reset_file(dir.path(), &keep).unwrap();
+        write_reset_file(dir.path(), &keep);
         fs::remove_file(dir.path().join("CURRENT")).unwrap();
         let engine = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
         assert_eq!(engine.get(Cf::Local, b"identity").unwrap().unwrap(), "node 1");

@@ -135,7 +135,7 @@ fn recycled_logs_raise_no_alarm_and_a_closed_store_needs_no_log() {
             (0..=n).for_each(|key| put(&engine, key, 50_000));
         }
         if round == 1 {
-            engine.close().unwrap();
+            engine.close();
             put(&engine, 99, 10);
         }
     }

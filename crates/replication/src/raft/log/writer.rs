@@ -34,8 +34,7 @@ pub trait LogTrace: Send + Sync + 'static {
     /// The disk failed a log write or fsync: what is on it is unknown. The production hook ends
     /// the process; when it returns, nothing is ever acknowledged again.
     fn disk_failed(&self, error: &StorageError) {
-        tracing::error!(%error, "failed to write the Raft log: exiting; check the disk");
-        std::process::exit(74); // EX_IOERR
+        storage::fail_stop("the Raft log", error);
     }
 }
 
