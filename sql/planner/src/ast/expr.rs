@@ -26,7 +26,8 @@ pub enum ExprKind {
     Field(Box<Expr>, Ident),
     /// `(e).*`
     FieldStar(Box<Expr>),
-    Subscript(Box<Expr>, Subscript),
+    /// `a[1][2]` has two subscripts. `(a[1:3])[2]` is one node within another.
+    Subscript(Box<Expr>, Vec<Subscript>),
     Unary(Operator, Box<Expr>),
     Binary(Operator, Box<Expr>, Box<Expr>),
     And(Vec<Expr>),

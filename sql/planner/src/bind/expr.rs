@@ -76,7 +76,7 @@ impl Binder<'_> {
             ExprKind::FieldStar(_) => {
                 Err(PlanError::unsupported("row expansion via \"*\" here").at(at))
             }
-            ExprKind::Subscript(..) => self.subscript(ast),
+            ExprKind::Subscript(array, subscripts) => self.subscript(array, subscripts, ast.pos),
             ExprKind::Unary(op, arg) => {
                 let arg = self.expr(arg)?;
                 self.operator(op, None, arg)
@@ -347,16 +347,10 @@ impl Binder<'_> {
     }
 
     /// `a[1][2]`, `a[1:2]`: all subscripts of a chain together.
-    fn subscript(&mut self, ast: &Ast) -> Result<Expr> {
-        let mut chain = Vec::new();
-        let mut inner = ast;
-        while let ExprKind::Subscript(next, subscript) = &inner.kind {
-            chain.push(subscript);
-            inner = next;
-        }
-        let array = self.expr(inner)?;
+    fn subscript(&mut self, array: &Ast, chain: &[AstSubscript], pos: Pos) -> Result<Expr> {
+        let array = self.expr(array)?;
         let mut subscripts = Vec::with_capacity(chain.len());
-        for subscript in chain.into_iter().rev() {
+        for subscript in chain {
             subscripts.push(match subscript {
                 AstSubscript::Index(index) => Subscript::Index(self.expr(index)?),
                 AstSubscript::Slice(lower, upper) => Subscript::Slice {
@@ -365,7 +359,7 @@ impl Binder<'_> {
                 },
             });
         }
-        let at = self.at(ast.pos);
+        let at = self.at(pos);
         Ok(self.resolver.subscript(array, subscripts, at)?)
     }
 

@@ -346,9 +346,12 @@ impl Parser<'_> {
                     expr = node(ExprKind::Cast(Box::new(expr), ty), pos);
                 }
                 Tok::LBracket if subscriptable(&expr) => {
-                    self.advance();
-                    let subscript = self.subscript()?;
-                    expr = node(ExprKind::Subscript(Box::new(expr), subscript), pos);
+                    let mut subscripts = Vec::new();
+                    while self.accept(&Tok::LBracket) {
+                        subscripts.push(self.subscript()?);
+                        self.link()?;
+                    }
+                    expr = node(ExprKind::Subscript(Box::new(expr), subscripts), pos);
                 }
                 Tok::Dot if selectable(&expr) => {
                     self.advance();

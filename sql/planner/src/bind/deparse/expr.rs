@@ -104,7 +104,7 @@ impl Printer<'_> {
                 atom(format!("({}).{}", self.expr(record)?.sql, quote_identifier(&name)))
             }
             ExprKind::FieldStar(record) => atom(format!("({}).*", self.expr(record)?.sql)),
-            ExprKind::Subscript(array, subscript) => self.subscript(array, subscript),
+            ExprKind::Subscript(array, subscripts) => self.subscript(array, subscripts),
             ExprKind::Unary(op, arg) => {
                 let types = self.operand_types(&op.name, &[self.type_of(arg)]);
                 let arg = self.operand(arg, types.first())?;
@@ -264,22 +264,23 @@ impl Printer<'_> {
         renamed.unwrap_or_else(|| name.to_owned())
     }
 
-    fn subscript(&mut self, array: &Ast, subscript: &Subscript) -> Result<Text> {
+    fn subscript(&mut self, array: &Ast, subscripts: &[Subscript]) -> Result<Text> {
         let mut bound = |ast: Option<&Ast>| {
             ast.map_or(Ok(String::new()), |ast| self.expr(ast).map(|text| text.sql))
         };
-        let subscript = match subscript {
-            Subscript::Index(index) => bound(Some(index))?,
-            Subscript::Slice(lower, upper) => {
-                format!("{}:{}", bound(lower.as_deref())?, bound(upper.as_deref())?)
-            }
-        };
+        let mut brackets = String::new();
+        for subscript in subscripts {
+            brackets += &match subscript {
+                Subscript::Index(index) => format!("[{}]", bound(Some(index))?),
+                Subscript::Slice(lower, upper) => {
+                    format!("[{}:{}]", bound(lower.as_deref())?, bound(upper.as_deref())?)
+                }
+            };
+        }
         let base = self.expr(array)?.sql;
         Ok(Text::atom(match array.kind {
-            ExprKind::Column(_) | ExprKind::Field(..) | ExprKind::Subscript(..) => {
-                format!("{base}[{subscript}]")
-            }
-            _ => format!("({base})[{subscript}]"),
+            ExprKind::Column(_) | ExprKind::Field(..) => format!("{base}{brackets}"),
+            _ => format!("({base}){brackets}"),
         }))
     }
 
