@@ -3,6 +3,7 @@
 use crate::deparse::qualified;
 use crate::snapshot::Catalog;
 use crate::{ConstraintKind, Oid, TableDescriptor};
+use datum::blanks::is_blank;
 use datum::keywords::quote_identifier;
 
 /// Bytes of an identifier, at most (NAMEDATALEN - 1).
@@ -285,12 +286,12 @@ impl<'a> Iterator for Tokens<'a> {
         let run = |accept: &dyn Fn(char) -> bool| {
             self.rest.find(|c| !accept(c)).unwrap_or(self.rest.len())
         };
-        let is_word = |c: char| c.is_alphanumeric() || c == '_' || c == '$';
+        let is_word = |c: char| !c.is_ascii() || c.is_alphanumeric() || c == '_' || c == '$';
         let (len, kind): (usize, fn(&'a str) -> Token<'a>) = match first {
             '\'' => (quoted_len(self.rest, '\''), Token::String),
             '"' => (quoted_len(self.rest, '"'), Token::Quoted),
-            c if c.is_whitespace() => (run(&char::is_whitespace), Token::Space),
-            c if c.is_alphabetic() || c == '_' => (run(&is_word), Token::Word),
+            c if is_blank(c) => (run(&is_blank), Token::Space),
+            c if !c.is_ascii() || c.is_alphabetic() || c == '_' => (run(&is_word), Token::Word),
             // Digits with what sticks to them, so that the e of 1e5 is no identifier.
             c if c.is_ascii_digit() => (run(&is_word), Token::Other),
             c => (c.len_utf8(), Token::Other),

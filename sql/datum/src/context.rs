@@ -1,5 +1,6 @@
 //! The settings that change how values read and print. A session owns one and passes it down.
 
+use crate::blanks::TrimBlanks;
 use crate::zone::TimeZone;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,7 +67,7 @@ impl DateStyle {
     /// Reads the value of `SET datestyle`; parts not mentioned stay as they are. `None` if it is not one.
     pub fn parse(self, setting: &str) -> Option<Self> {
         let mut style = self;
-        for word in setting.split(',').map(|w| w.trim().to_ascii_lowercase()) {
+        for word in setting.split(',').map(|w| w.trim_blanks().to_ascii_lowercase()) {
             match word.as_str() {
                 "iso" => style.format = DateStyleFormat::Iso,
                 "sql" => style.format = DateStyleFormat::Sql,

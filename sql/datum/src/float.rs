@@ -7,6 +7,7 @@ use std::fmt::{LowerExp, Write as _};
 
 use num_bigint::BigInt;
 
+use crate::text::trim;
 use crate::{DatumError, Result, sqlstate};
 
 const F64_DIGITS: i32 = 15;
@@ -189,10 +190,6 @@ pub fn parse_f32(input: &str) -> Result<f32> {
         return Err(out_of_range(text, "real"));
     }
     Ok(v)
-}
-
-fn trim(input: &str) -> &str {
-    input.trim_matches(|c: char| c.is_ascii_whitespace() || c == '\x0b')
 }
 
 /// Digits that became infinite, or that were not all zero and became zero.

@@ -1,5 +1,6 @@
 //! The text form of `money`, a number of cents, as the C locale has it: `-$1,234.50`.
 
+use crate::blanks::is_blank;
 use crate::text::trim;
 use crate::{DatumError, Result};
 
@@ -11,7 +12,7 @@ pub(crate) fn parse(input: &str) -> Result<i64> {
     let end = unsigned.find(|c| !matches!(c, '0'..='9' | ',' | '.')).unwrap_or(unsigned.len());
     let (number, suffix) = unsigned.split_at(end);
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let may_follow = |c: char| c.is_ascii_whitespace() || matches!(c, ')' | '-' | '+' | '$');
+    let may_follow = |c: char| is_blank(c) || matches!(c, ')' | '-' | '+' | '$');
     if fraction.contains('.') || !suffix.chars().all(may_follow) {
         return Err(DatumError::invalid_syntax("money", input));
     }

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
+use crate::blanks::TrimBlanks;
 use crate::datetime;
 use crate::defined::composite;
 use crate::search::{Config, Dictionary};
@@ -88,7 +89,7 @@ fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
         | SqlType::Regproc
         | SqlType::Regprocedure
         | SqlType::Regnamespace
-        | SqlType::Regrole => Datum::Oid(match input.trim() {
+        | SqlType::Regrole => Datum::Oid(match input.trim_blanks() {
             "-" => 0,
             _ => parse_oid(input, ty.sql_name())?,
         }),
@@ -189,7 +190,7 @@ fn format_interval(v: Interval, ctx: &TypeContext, out: &mut String) {
 
 /// The blanks that C's `isspace` skips.
 pub(crate) fn trim(input: &str) -> &str {
-    input.trim_matches(|c: char| c.is_ascii_whitespace() || c == '\x0b')
+    input.trim_blanks()
 }
 
 fn push_int(v: i64, out: &mut String) {

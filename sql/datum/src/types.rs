@@ -1,6 +1,7 @@
 //! SQL types, their oids and names. `ColumnType` adds the type modifier: `varchar(10)`, `numeric(12,2)`.
 
 use crate::RangeType;
+use crate::blanks::TrimBlanks;
 use crate::defined::{ARRAY_OID_OFFSET, DefinedType, Domain};
 use crate::keywords::quote_identifier;
 use std::sync::Arc;
@@ -436,7 +437,7 @@ impl SqlType {
     /// Finds a type by either of its names (`int4`, `integer`, `_int4`, `int4[]`, `decimal`, …), lower case.
     pub fn from_name(name: &str) -> Option<SqlType> {
         if let Some(element) = name.strip_suffix("[]") {
-            return Self::from_name(element.trim_end()).map(SqlType::array_of);
+            return Self::from_name(element.trim_end_blanks()).map(SqlType::array_of);
         }
         let alias = match name {
             "int" => Some(SqlType::Int4),

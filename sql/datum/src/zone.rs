@@ -11,6 +11,7 @@ use chrono_tz::{OffsetComponents, OffsetName, Tz};
 use posix::PosixZone;
 use std::sync::Arc;
 
+use crate::blanks::TrimBlanks;
 use crate::datetime::{civil_from_days, days_from_civil};
 use crate::interval::{MICROS_PER_DAY, MICROS_PER_SECOND};
 use crate::{DatumError, Result, sqlstate};
@@ -55,7 +56,7 @@ impl TimeZone {
     }
 
     pub fn lookup(name: &str) -> Option<Self> {
-        let name = name.trim();
+        let name = name.trim_blanks();
         Self::by_name(name)
             .or_else(|| abbreviation::lookup(name))
             .or_else(|| PosixZone::parse(name).map(|zone| TimeZone::Posix(Arc::new(zone))))
@@ -63,12 +64,12 @@ impl TimeZone {
 
     /// What `AT TIME ZONE`, functions and literals read: an abbreviation goes before a name, so that `CET` is always +01.
     pub fn lookup_abbreviation_first(name: &str) -> Option<Self> {
-        abbreviation::lookup(name.trim()).or_else(|| Self::lookup(name))
+        abbreviation::lookup(name.trim_blanks()).or_else(|| Self::lookup(name))
     }
 
     /// [`TimeZone::lookup_abbreviation_first`], with the error that it is not a zone.
     pub fn parse_abbreviation_first(name: &str) -> Result<Self> {
-        abbreviation::lookup(name.trim()).map_or_else(|| Self::parse(name), Ok)
+        abbreviation::lookup(name.trim_blanks()).map_or_else(|| Self::parse(name), Ok)
     }
 
     /// Every zone of the IANA database.

@@ -7,6 +7,7 @@ use crate::functions::hstore;
 use crate::registry::Volatility;
 use crate::resolve::CoercionContext;
 use crate::routines;
+use datum::blanks::TrimBlanks;
 use datum::datetime::{self, MICROS_PER_DAY as DAY};
 use datum::{ArrayValue, BitString, Category, ColumnType, Datum, Numeric, SqlType};
 use std::sync::Arc;
@@ -282,7 +283,7 @@ pub fn write_output(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>, out: &mu
 }
 
 fn parse_reg(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> EvalResult {
-    let name = text.trim();
+    let name = text.trim_blanks();
     if name == "-" {
         return Ok(Datum::Oid(0));
     }
@@ -318,7 +319,7 @@ pub(crate) fn display_name(name: &str) -> String {
         match c {
             '"' => quoted = !quoted,
             c if quoted => out.push(c),
-            c => out.extend(c.to_lowercase()),
+            c => out.push(c.to_ascii_lowercase()),
         }
     }
     out
@@ -328,12 +329,12 @@ pub(crate) fn type_oid(name: &str, ctx: &EvalContext<'_>) -> Option<u32> {
     if let Some(oid) = ctx.facts.type_oid(name) {
         return Some(oid);
     }
-    let lower = name.trim().to_ascii_lowercase();
+    let lower = name.trim_blanks().to_ascii_lowercase();
     let plain = lower.strip_prefix("pg_catalog.").unwrap_or(&lower);
     // A modifier is allowed and ignored: 'numeric(10,2)'::regtype.
     let stripped = match (plain.find('('), plain.find(')')) {
         (Some(open), Some(close)) if open < close => {
-            format!("{}{}", plain[..open].trim_end(), &plain[close + 1..])
+            format!("{}{}", plain[..open].trim_end_blanks(), &plain[close + 1..])
         }
         _ => plain.to_owned(),
     };

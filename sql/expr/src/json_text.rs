@@ -1,6 +1,7 @@
 //! Valid JSON in the user's spelling, cut without parsing it into a tree: `json` keeps blanks, order and duplicates.
 
 use crate::error::{ExprError, Result, too_large};
+use datum::blanks::TrimBlanks;
 use std::sync::Arc;
 
 /// Most elements or members of one value, as for jsonb in PostgreSQL.
@@ -67,7 +68,7 @@ pub(crate) fn walk<'a>(json: &'a str, path: &[Option<Arc<str>>]) -> Result<Optio
         let Some(part) = part.as_deref() else { return Ok(None) };
         let next = match at.as_bytes().first() {
             Some(b'{') => member(at, part)?,
-            Some(b'[') => match part.trim().parse() {
+            Some(b'[') => match part.trim_start_blanks().parse() {
                 Ok(index) => element(at, index)?,
                 Err(_) => None,
             },

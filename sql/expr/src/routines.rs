@@ -8,6 +8,7 @@ use crate::cast;
 use crate::context::EvalContext;
 use crate::error::{ExprError, Result};
 use crate::registry::{self, ArgPattern, Registry, Volatility};
+use datum::blanks::TrimBlanks;
 use datum::keywords::quote_identifier;
 use datum::{Datum, SqlType};
 use std::collections::BTreeMap;
@@ -125,9 +126,9 @@ pub(crate) fn parse(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> Result<u
         (_, Some((name, rest))) => (name, Some(argument_types(rest, ctx)?)),
         (_, None) => return Err(ExprError::new("22P02", "expected a left parenthesis")),
     };
-    ctx.facts.authorize_lookup(name.trim())?;
-    let defined = ctx.facts.routines_named(name.trim());
-    let name = cast::display_name(name.trim());
+    ctx.facts.authorize_lookup(name.trim_blanks())?;
+    let defined = ctx.facts.routines_named(name.trim_blanks());
+    let name = cast::display_name(name.trim_blanks());
     let name = name.strip_prefix("pg_catalog.").unwrap_or(&name);
     let built_in =
         BY_OID.values().filter(|own| own.name == name).map(|own| (own.oid, own.arguments.clone()));
@@ -147,7 +148,7 @@ pub(crate) fn parse(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> Result<u
 fn argument_types(text: &str, ctx: &EvalContext<'_>) -> Result<Vec<u32>> {
     let list = text.strip_suffix(')');
     let list = list.ok_or_else(|| ExprError::new("22P02", "expected a right parenthesis"))?;
-    if list.trim().is_empty() {
+    if list.trim_blanks().is_empty() {
         return Ok(Vec::new());
     }
     let mut is_in_modifier = false;

@@ -3,6 +3,7 @@
 use crate::error::{SqlError, SqlResult};
 use crate::exec::nested::Nested;
 use datum::SqlType;
+use datum::blanks::TrimBlanks;
 
 /// How `plpgsql.extra_errors` and `plpgsql.extra_warnings` treat a doubtful construct.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -16,7 +17,7 @@ impl ExtraCheck {
     pub fn named(check: &str, host: &dyn Nested) -> Self {
         let is_listed = |name| {
             let list = setting(name, host).unwrap_or_default();
-            list.split(',').any(|item| ["all", check].contains(&item.trim()))
+            list.split(',').any(|item| ["all", check].contains(&item.trim_blanks()))
         };
         if is_listed("plpgsql.extra_errors") {
             Self::Error

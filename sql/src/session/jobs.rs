@@ -11,6 +11,7 @@ use catalog::bootstrap::BOOTSTRAP_ROLE;
 use catalog::change::restore::Selection;
 use core_domain::AuditKind;
 use datum::Datum;
+use datum::blanks::TrimBlanks;
 use planner::{JobPlan, Tag};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -108,7 +109,7 @@ impl Session {
         as_of: Option<&str>,
     ) -> SqlResult<RestoreTask> {
         let (destination, now) = (Destination::open(url)?, self.server.kv.now().await?);
-        let at = as_of.map(|text| self.parse_moment(text.trim(), now)).transpose()?;
+        let at = as_of.map(|text| self.parse_moment(text.trim_blanks(), now)).transpose()?;
         let (chain, at) = Chain::covering(&destination, at).await?;
         Ok(RestoreTask {
             url: destination.url().to_owned(),

@@ -21,6 +21,7 @@ use crate::server::catalog_cache;
 use crate::session::prepared::VersionedPlan;
 use catalog::persistence;
 use core_domain::{KvTransaction, ReadAt, Timestamp};
+use datum::blanks::TrimBlanks;
 use datum::datetime::{parse_interval, parse_timestamptz};
 use planner::TxnModes;
 
@@ -103,13 +104,13 @@ impl Session {
     async fn moment(&self, text: &str) -> SqlResult<Timestamp> {
         // What replicas here can answer must not need the oracle: its milliseconds go on as this node's do.
         if let Some((drawn, ago)) = self.server.kv.last_drawn()
-            && let Ok(at) = self.parse_moment(text.trim(), drawn.plus(ago))
+            && let Ok(at) = self.parse_moment(text.trim_blanks(), drawn.plus(ago))
             && at <= drawn
         {
             return Ok(at);
         }
         let now = self.server.kv.now().await?;
-        let at = self.parse_moment(text.trim(), now)?;
+        let at = self.parse_moment(text.trim_blanks(), now)?;
         match at <= now {
             true => Ok(at),
             false => Err(invalid(text, "it lies in the future")),

@@ -7,6 +7,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::settings::Actor;
 use catalog::virtual_tables::{LANGUAGES, types};
 use catalog::{Oid, Privileges, Relation, Rights, Securable};
+use datum::blanks::TrimBlanks;
 use expr::SessionFacts;
 use expr::session_facts::{ObjectKind, ObjectName};
 
@@ -214,14 +215,14 @@ fn has_column(relation: &Relation<'_>, is_it: impl Fn(usize, &str) -> bool) -> b
 /// Each privilege of a list, and whether it asks for the right to pass it on.
 fn parse_privileges(list: &str, known: &str) -> SqlResult<Vec<(String, bool)>> {
     let parse = |written: &str| {
-        let lower = written.trim().to_ascii_lowercase();
+        let lower = written.trim_blanks().to_ascii_lowercase();
         let plain = lower.strip_suffix(" with grant option");
         let plain = plain.or_else(|| lower.strip_suffix(" with admin option"));
         let name = plain.unwrap_or(&lower);
         match known.split(' ').any(|word| word == name) {
             true => Ok((name.to_owned(), plain.is_some())),
             false => {
-                let message = format!("unrecognized privilege type: \"{}\"", written.trim());
+                let message = format!("unrecognized privilege type: \"{}\"", written.trim_blanks());
                 Err(SqlError::new("22023", message))
             }
         }

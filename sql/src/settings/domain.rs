@@ -3,6 +3,7 @@
 use super::registry::{Domain, Spec, Unit};
 use crate::error::{SqlError, SqlResult};
 use core_domain::IsolationLevel;
+use datum::blanks::TrimBlanks;
 use datum::{DateOrder, DateStyle, DateStyleFormat, TimeZone};
 use tracing_subscriber::filter::{EnvFilter, LevelFilter};
 
@@ -20,9 +21,9 @@ pub(super) fn normalise(spec: &Spec, value: &str, style: DateStyle) -> SqlResult
         }
         Domain::Int { min, max, unit } => integer(spec, value, min, max, unit),
         Domain::Real { min, max } => {
-            let number: f64 = value.trim().parse().map_err(|_| invalid(spec, value))?;
+            let number: f64 = value.trim_blanks().parse().map_err(|_| invalid(spec, value))?;
             if !(min..=max).contains(&number) {
-                return Err(out_of_range(spec, value.trim(), "", &min, &max));
+                return Err(out_of_range(spec, value.trim_blanks(), "", &min, &max));
             }
             Ok(number.to_string())
         }
@@ -46,7 +47,7 @@ pub(super) fn normalise(spec: &Spec, value: &str, style: DateStyle) -> SqlResult
             Ok(encoding.supported()?.name().to_owned())
         }
         // The session opens the token before it comes here.
-        Domain::CausalToken => Ok(value.trim().to_owned()),
+        Domain::CausalToken => Ok(value.trim_blanks().to_owned()),
         Domain::BackupUrl if value.is_empty() => Ok(String::new()),
         Domain::BackupUrl => backup::Destination::normalise(value)
             .map_err(|error| SqlError::new("22023", error.to_string())),
@@ -103,11 +104,11 @@ fn with_unit(number: i64, unit: Unit) -> String {
 }
 
 fn integer(spec: &Spec, value: &str, min: i64, max: i64, unit: Unit) -> SqlResult<String> {
-    let text = value.trim();
+    let text = value.trim_blanks();
     let digits = text
         .find(|c: char| !(c.is_ascii_digit() || matches!(c, '-' | '+' | '.')))
         .unwrap_or(text.len());
-    let (number, suffix) = (&text[..digits], text[digits..].trim());
+    let (number, suffix) = (&text[..digits], text[digits..].trim_blanks());
     let number: f64 = number.parse().map_err(|_| invalid(spec, value))?;
     let factor = factor(unit, suffix).ok_or_else(|| {
         let error = invalid(spec, value);
@@ -178,7 +179,7 @@ fn factor(unit: Unit, suffix: &str) -> Option<f64> {
 
 /// PostgreSQL's spellings of a Boolean: unique prefixes of true, false, yes, no; on, off, 1, 0.
 pub(super) fn boolean(value: &str) -> Option<bool> {
-    let v = value.trim().to_ascii_lowercase();
+    let v = value.trim_blanks().to_ascii_lowercase();
     let is = |word: &str, least: usize| v.len() >= least && word.starts_with(&v);
     match v.as_str() {
         "1" | "on" => Some(true),
@@ -217,8 +218,9 @@ fn out_of_range(
 
 fn parse_zone(value: &str) -> Option<(String, TimeZone)> {
     // A bare number is hours east, although in a POSIX name it would count west.
-    let digits = value.trim().trim_start_matches(['+', '-']);
-    let hours = digits.starts_with(|c: char| c.is_ascii_digit()).then(|| value.trim().parse().ok());
+    let digits = value.trim_blanks().trim_start_matches(['+', '-']);
+    let hours =
+        digits.starts_with(|c: char| c.is_ascii_digit()).then(|| value.trim_blanks().parse().ok());
     let zone = match hours.flatten() {
         Some(hours) => TimeZone::from_hours(hours)?,
         None => TimeZone::parse(value).ok()?,
@@ -259,7 +261,7 @@ pub(super) fn search_path(value: &str, user: &str) -> Vec<String> {
 
 pub(super) fn identifiers(text: &str, separator: char) -> Vec<String> {
     let mut names = Vec::new();
-    let mut rest = text.trim();
+    let mut rest = text.trim_blanks();
     while !rest.is_empty() {
         let name;
         if let Some(quoted) = rest.strip_prefix('"') {
@@ -281,10 +283,10 @@ pub(super) fn identifiers(text: &str, separator: char) -> Vec<String> {
             rest = &quoted[end..];
         } else {
             let end = rest.find(separator).unwrap_or(rest.len());
-            name = rest[..end].trim().to_lowercase();
+            name = rest[..end].trim_blanks().to_ascii_lowercase();
             rest = &rest[end..];
         }
-        rest = rest.trim_start().trim_start_matches(separator).trim_start();
+        rest = rest.trim_start_blanks().trim_start_matches(separator).trim_start_blanks();
         if !name.is_empty() {
             names.push(name);
         }

@@ -2,6 +2,7 @@
 //! unit the type's modifier names (`interval '1' day`).
 
 use super::literal::fraction_micros;
+use crate::blanks::{TrimBlanks, is_blank};
 use crate::interval::{MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND};
 use crate::typmod::{self, IntervalField};
 use crate::{DatumError, Interval, IntervalStyle, Result, sqlstate};
@@ -14,7 +15,7 @@ pub fn parse_interval(input: &str, typmod: i32) -> Result<Interval> {
 /// In the SQL standard's style a leading minus applies to all fields, unless another has a sign.
 pub fn parse_interval_in(style: IntervalStyle, input: &str, typmod: i32) -> Result<Interval> {
     let bad = || super::literal::bad_format("interval", input);
-    let text = input.trim();
+    let text = input.trim_blanks();
     let sum = if let Some(iso) = text.strip_prefix(['P', 'p']) {
         iso_8601(iso)
     } else {
@@ -157,8 +158,8 @@ struct Amount {
 
 fn amount(text: &str) -> Result<Amount, Problem> {
     let (negative, digits) = match text.as_bytes().first() {
-        Some(b'-') => (true, text[1..].trim_start()),
-        Some(b'+') => (false, text[1..].trim_start()),
+        Some(b'-') => (true, text[1..].trim_start_blanks()),
+        Some(b'+') => (false, text[1..].trim_start_blanks()),
         _ => (false, text),
     };
     let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
@@ -214,7 +215,7 @@ fn tokens(text: &str) -> Result<Vec<Token<'_>>, Problem> {
     while at < b.len() {
         let start = at;
         match b[at] {
-            c if c.is_ascii_whitespace() || c == b',' => at += 1,
+            c if is_blank(c.into()) || c == b',' => at += 1,
             b'@' => at += 1,
             c if c.is_ascii_alphabetic() => {
                 while at < b.len() && b[at].is_ascii_alphabetic() {
@@ -265,7 +266,7 @@ fn take_leading_minus(tokens: &mut [Token<'_>]) -> bool {
     if texts.any(|text| text.starts_with(['+', '-'])) {
         return false;
     }
-    *first = first[1..].trim_start();
+    *first = first[1..].trim_start_blanks();
     true
 }
 
@@ -285,7 +286,7 @@ fn verbose(text: &str, typmod: i32, style: IntervalStyle) -> Result<Sum, Problem
             Token::YearMonth(text) => {
                 sum.mark(field::MONTH)?;
                 let negative = text.starts_with('-');
-                let body = text.trim_start_matches(['-', '+']).trim_start();
+                let body = text.trim_start_matches(['-', '+']).trim_start_blanks();
                 let (years, months) = body.split_once('-').ok_or(Problem::Syntax)?;
                 let parse = |s: &str| s.parse::<i64>().map_err(|_| Problem::Overflow);
                 let (years, months) = (parse(years)?, parse(months)?);
@@ -341,7 +342,7 @@ fn bare_unit(typmod: i32) -> Unit {
 /// `[-]h:mm[:ss[.fff]]`, or `m:ss.fff`.
 fn clock(text: &str, typmod: i32) -> Result<i128, Problem> {
     let negative = text.starts_with('-');
-    let body = text.trim_start_matches(['-', '+']).trim_start();
+    let body = text.trim_start_matches(['-', '+']).trim_start_blanks();
     let parts: Vec<&str> = body.split(':').collect();
     let minutes_first = typmod::interval_is_minute_to_second(typmod);
     let (hours, minutes, seconds) = match parts.as_slice() {

@@ -7,6 +7,7 @@ use super::{
     DATE_INFINITY, DATE_NEG_INFINITY, TIMESTAMP_INFINITY, TIMESTAMP_NEG_INFINITY, checked_date,
     checked_timestamp,
 };
+use crate::blanks::TrimBlanks;
 use crate::interval::{MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND};
 use crate::{DateOrder, DatumError, Result, TimeZone, TypeContext, sqlstate};
 
@@ -252,7 +253,7 @@ impl Reader<'_> {
                 Ok(())
             }
             Token::SignedWord(text) => {
-                let word = text[1..].trim_start().to_ascii_lowercase();
+                let word = text[1..].trim_start_blanks().to_ascii_lowercase();
                 let special = match (word.as_str(), text.starts_with('-')) {
                     ("infinity" | "inf", true) => Special::NegInfinity,
                     ("infinity" | "inf", false) => Special::Infinity,
@@ -553,7 +554,7 @@ impl Reader<'_> {
 
     /// `+hh`, `-hhmm`, `+hh:mm[:ss]`; seconds east.
     fn offset_seconds(&self, text: &str) -> Result<i32> {
-        let digits = text[1..].trim_start();
+        let digits = text[1..].trim_start_blanks();
         let mut parts = [0i32; 3];
         if digits.contains(':') {
             for (at, part) in digits.split(':').enumerate() {

@@ -2,6 +2,7 @@
 
 use super::literal::bad_format;
 use crate::Result;
+use crate::blanks::is_blank;
 
 #[derive(Debug)]
 pub(super) enum Token<'a> {
@@ -95,7 +96,7 @@ pub(super) fn tokens<'a>(input: &'a str, type_name: &str) -> Result<Vec<Token<'a
                 }
             }
             b'+' | b'-' => {
-                at = run(at + 1, &|c| c.is_ascii_whitespace());
+                at = run(at + 1, &|c| is_blank(c.into()));
                 match b.get(at) {
                     Some(c) if c.is_ascii_digit() => {
                         at = run(at, &|c| c.is_ascii_digit() || c == b':' || c == b'.');
@@ -108,7 +109,7 @@ pub(super) fn tokens<'a>(input: &'a str, type_name: &str) -> Result<Vec<Token<'a
                     _ => return Err(error()),
                 }
             }
-            c if c.is_ascii_whitespace() || c.is_ascii_punctuation() => at += 1,
+            c if is_blank(c.into()) || c.is_ascii_punctuation() => at += 1,
             _ => return Err(error()),
         }
     }

@@ -1,6 +1,7 @@
 //! Values of composite types, and their text input.
 
 use super::{Composite, DefinedType};
+use crate::blanks::is_blank;
 use crate::{Datum, DatumError, RecordValue, Result, TypeContext, text};
 use std::sync::Arc;
 
@@ -28,7 +29,6 @@ pub(crate) fn parse_fields(
         DatumError::new("22P02", format!("malformed record literal: \"{input}\""))
             .with_detail(detail)
     };
-    let is_blank = |c: char| c.is_ascii_whitespace() || c == '\x0b';
     let body = input.trim_start_matches(is_blank).strip_prefix('(');
     let mut rest = body.ok_or_else(|| malformed("Missing left parenthesis."))?;
     let mut fields = Vec::with_capacity(composite.fields.len());

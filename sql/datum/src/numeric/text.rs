@@ -8,6 +8,7 @@ use num_traits::Signed;
 
 use super::arithmetic::{checked, overflow};
 use super::{Numeric, Repr, SCALE_MAX, WEIGHT_DIGITS_MAX, pow10};
+use crate::blanks::TrimBlanks;
 use crate::{DatumError, Result};
 
 impl FromStr for Numeric {
@@ -15,7 +16,7 @@ impl FromStr for Numeric {
 
     fn from_str(input: &str) -> Result<Numeric> {
         let invalid = || DatumError::invalid_syntax("numeric", input);
-        let trimmed = input.trim_matches(|c: char| c.is_ascii_whitespace() || c == '\x0b');
+        let trimmed = input.trim_blanks();
         let (negative, body) = match trimmed.as_bytes().first() {
             Some(b'-') => (true, &trimmed[1..]),
             Some(b'+') => (false, &trimmed[1..]),

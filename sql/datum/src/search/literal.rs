@@ -1,6 +1,7 @@
 //! Text input of `tsvector` and `tsquery`, which quote their words alike.
 
 use super::{Operator, Position, QueryBuilder, Term, TsQuery, TsVector, weight_of};
+use crate::blanks::is_wide_blank;
 use crate::{DatumError, Result, sqlstate};
 use std::rc::Rc;
 
@@ -52,7 +53,7 @@ impl TsVector {
             while s.eat(",") {
                 all.push((word.clone(), Some(s.position()?)));
             }
-            if s.rest.starts_with(|c| !is_space(c)) {
+            if s.rest.starts_with(|c| !is_wide_blank(c)) {
                 return Err(s.syntax_error());
             }
         }
@@ -69,11 +70,6 @@ pub(super) fn quote(word: &str, out: &mut String) {
     out.push('\'');
 }
 
-/// No-break spaces are not spaces to the C library.
-fn is_space(c: char) -> bool {
-    c.is_whitespace() && !matches!(c, '\u{85}' | '\u{a0}' | '\u{2007}' | '\u{202f}')
-}
-
 struct Scanner<'a> {
     input: &'a str,
     rest: &'a str,
@@ -83,7 +79,7 @@ struct Scanner<'a> {
 impl Scanner<'_> {
     /// Skips spaces.
     fn has_more(&mut self) -> bool {
-        self.rest = self.rest.trim_start_matches(is_space);
+        self.rest = self.rest.trim_start_matches(is_wide_blank);
         !self.rest.is_empty()
     }
 
@@ -109,8 +105,9 @@ impl Scanner<'_> {
     fn word(&mut self, delimiters: &str) -> Result<String> {
         let (is_quoted, mut word) = (self.eat("'"), String::new());
         loop {
-            let ends =
-                |c: char| is_space(c) || delimiters.contains(c) || (c == ':' && !word.is_empty());
+            let ends = |c: char| {
+                is_wide_blank(c) || delimiters.contains(c) || (c == ':' && !word.is_empty())
+            };
             match self.take(|c| (is_quoted || !ends(c)).then_some(c)) {
                 Some('\\') => word.push(self.take(Some).ok_or_else(|| {
                     let message = format!("there is no escaped character: \"{}\"", self.input);

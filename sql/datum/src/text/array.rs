@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
+use crate::blanks::{TrimBlanks, is_blank};
 use crate::{
     ArrayDim, ArrayValue, ColumnType, Datum, DatumError, RecordValue, Result, SqlType, TypeContext,
     sqlstate,
@@ -14,7 +15,7 @@ const DIMS_MAX: usize = 6;
 pub(super) fn parse(element: &ColumnType, input: &str, ctx: &TypeContext) -> Result<Datum> {
     let mut reader = Reader {
         input,
-        rest: input.trim_start(),
+        rest: input.trim_start_blanks(),
         element,
         ctx,
         items: Vec::new(),
@@ -29,7 +30,7 @@ pub(super) fn parse(element: &ColumnType, input: &str, ctx: &TypeContext) -> Res
         }));
     }
     reader.braces(0)?;
-    if !reader.rest.trim().is_empty() {
+    if !reader.rest.trim_blanks().is_empty() {
         return Err(reader.malformed("Junk after closing right brace."));
     }
     let Reader { items, lengths, .. } = &reader;
@@ -70,14 +71,16 @@ impl Reader<'_> {
     }
 
     fn skip_blanks(&mut self) {
-        self.rest = self.rest.trim_start();
+        self.rest = self.rest.trim_start_blanks();
     }
 
     /// `[1:2][0:3]=`
     fn bounds(&mut self) -> Result<Vec<ArrayDim>> {
         let mut dims = Vec::new();
         while let Some(rest) = self.rest.strip_prefix('[') {
-            if !rest.trim_start().starts_with(|c: char| c.is_ascii_digit() || c == '-' || c == '+')
+            if !rest
+                .trim_start_blanks()
+                .starts_with(|c: char| c.is_ascii_digit() || c == '-' || c == '+')
             {
                 return Err(
                     self.malformed("\"[\" must introduce explicitly-specified array dimensions.")
@@ -88,7 +91,7 @@ impl Reader<'_> {
                 .ok_or_else(|| self.malformed("Missing \"]\" in array dimensions."))?;
             let (lower, upper) = inside.split_once(':').unwrap_or(("1", inside));
             let parse = |s: &str| {
-                s.trim()
+                s.trim_blanks()
                     .parse::<i32>()
                     .map_err(|_| self.malformed("Missing array dimension value."))
             };
@@ -107,13 +110,13 @@ impl Reader<'_> {
                 )
             })?;
             dims.push(ArrayDim { length, lower });
-            self.rest = after.trim_start();
+            self.rest = after.trim_start_blanks();
         }
         if dims.is_empty() {
             return Ok(dims);
         }
         match self.rest.strip_prefix('=') {
-            Some(rest) => self.rest = rest.trim_start(),
+            Some(rest) => self.rest = rest.trim_start_blanks(),
             None => return Err(self.malformed("Missing \"=\" after array dimensions.")),
         }
         Ok(dims)
@@ -223,7 +226,7 @@ impl Reader<'_> {
                     quoted = true;
                 }
                 '"' => {
-                    if quoted || !text.trim().is_empty() {
+                    if quoted || !text.trim_blanks().is_empty() {
                         return Err(self.malformed("Unexpected array element."));
                     }
                     text.clear();
@@ -243,11 +246,11 @@ impl Reader<'_> {
                     closed = true;
                 }
                 c => {
-                    if closed && !c.is_ascii_whitespace() {
+                    if closed && !is_blank(c) {
                         return Err(self.malformed("Unexpected array element."));
                     }
                     text.push(c);
-                    if !c.is_ascii_whitespace() {
+                    if !is_blank(c) {
                         kept = text.len();
                     }
                 }
@@ -317,15 +320,15 @@ fn format_level(
 }
 
 fn is_array_special(c: char) -> bool {
-    matches!(c, '"' | '\\' | '{' | '}' | ',' | '\x0b') || c.is_ascii_whitespace()
+    matches!(c, '"' | '\\' | '{' | '}' | ',') || is_blank(c)
 }
 
 /// `int2vector` and `oidvector`: blanks between, subscripts from 0.
 pub(super) fn parse_vector(element: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
     let ty = ColumnType::plain(element.clone());
-    let items: Result<Vec<Datum>> =
-        input.split_ascii_whitespace().map(|word| super::parse(&ty, word, ctx)).collect();
-    let items = items?;
+    let words = input.split(is_blank).filter(|word| !word.is_empty());
+    let items: Vec<Datum> =
+        words.map(|word| super::parse(&ty, word, ctx)).collect::<Result<_>>()?;
     let dims = vec![ArrayDim { length: items.len() as i32, lower: 0 }];
     Ok(Datum::Array(Arc::new(ArrayValue { element: element.clone(), dims, items })))
 }
@@ -353,8 +356,7 @@ pub(super) fn format_record(record: &RecordValue, ctx: &TypeContext, out: &mut S
         let ty = record.types.get(at).unwrap_or(&SqlType::Unknown);
         super::format(field, ty, ctx, out);
         let text = &out[start..];
-        let special =
-            |c: char| matches!(c, '"' | '\\' | '(' | ')' | ',' | '\x0b') || c.is_ascii_whitespace();
+        let special = |c: char| matches!(c, '"' | '\\' | '(' | ')' | ',') || is_blank(c);
         if text.is_empty() || text.contains(special) {
             let quoted = text.replace('\\', "\\\\").replace('"', "\"\"");
             out.truncate(start);

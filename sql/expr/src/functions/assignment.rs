@@ -7,6 +7,7 @@ use crate::error::{EvalResult, ExprError, Result, check_bytes, check_items};
 use crate::evaluate::DIMENSIONS_MAX;
 use crate::operators::{own, path_of};
 use crate::registry::{Invocation, Registry};
+use datum::blanks::TrimBlanks;
 use datum::{ArrayDim, ArrayValue, Datum, Jsonb};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -196,7 +197,7 @@ impl JsonbPath<'_> {
     /// array if an integer follows, else an object.
     fn set(&mut self, old: Option<Jsonb>, depth: usize, value: Jsonb) -> Result<Jsonb> {
         let Some(key) = self.path.get(depth).cloned() else { return Ok(value) };
-        let (index, position) = (key.trim_start().parse::<i32>().ok(), depth + 1);
+        let (index, position) = (key.trim_start_blanks().parse::<i32>().ok(), depth + 1);
         let (mut items, index) = match (old, index) {
             (Some(Jsonb::Array(items)), Some(index)) => (items, index),
             (None, Some(index)) => (Vec::new(), index.max(0)),

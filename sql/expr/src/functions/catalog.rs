@@ -5,6 +5,7 @@ use crate::cast;
 use crate::error::{EvalResult, ExprError};
 use crate::registry::{Invocation, Registry, Volatility};
 use crate::session_facts::{DefinitionOf, ObjectKind, ObjectName, RelationSize};
+use datum::blanks::TrimBlanks;
 use datum::{ColumnType, Datum, Numeric, SqlType};
 use std::collections::VecDeque;
 
@@ -340,12 +341,12 @@ fn size_pretty(bytes: i64) -> String {
 
 fn size_bytes(input: &str) -> EvalResult {
     let invalid = || ExprError::invalid_parameter(format!("invalid size: \"{input}\""));
-    let trimmed = input.trim();
+    let trimmed = input.trim_blanks();
     let end = trimmed
         .find(|c: char| !(c.is_ascii_digit() || matches!(c, '.' | '-' | '+')))
         .unwrap_or(trimmed.len());
     let number: Numeric = trimmed[..end].parse().map_err(|_| invalid())?;
-    let unit = trimmed[end..].trim();
+    let unit = trimmed[end..].trim_blanks();
     let power = match unit.to_ascii_lowercase().as_str() {
         "" | "b" | "bytes" => 0,
         "kb" => 1,

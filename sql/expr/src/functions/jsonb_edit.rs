@@ -4,6 +4,7 @@ use crate::args::{boolean, jsonb};
 use crate::error::{ExprError, Result, check_items};
 use crate::operators::{own, path_of, position};
 use crate::registry::Registry;
+use datum::blanks::TrimBlanks;
 use datum::{Datum, Jsonb};
 use std::sync::Arc;
 
@@ -101,7 +102,7 @@ fn apply(
             Ok(Jsonb::object(entries))
         }
         Jsonb::Array(items) => {
-            let index: i32 = part.trim().parse().map_err(|_| {
+            let index: i32 = part.trim_start_blanks().parse().map_err(|_| {
                 ExprError::new(
                     "22P02",
                     format!("path element at position {} is not an integer: \"{part}\"", depth + 1),

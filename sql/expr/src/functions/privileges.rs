@@ -4,6 +4,7 @@ use crate::args::{array, mismatch, oid, text, texts};
 use crate::error::{EvalResult, ExprError};
 use crate::registry::{Invocation, Registry, Volatility};
 use crate::session_facts::{ObjectKind, ObjectName};
+use datum::blanks::TrimBlanks;
 use datum::keywords::quote_identifier;
 use datum::{Datum, SqlType};
 
@@ -192,12 +193,13 @@ fn user_name(user: &Datum, call: &Invocation<'_>) -> String {
 fn has_privilege(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     let (user, object, privilege) = split(args, call)?;
     let kind = kind(call.bound.def.name);
-    let object = match (kind, object) {
-        (ObjectKind::Function, ObjectName::Name(name)) => {
-            ObjectName::Oid(crate::routines::parse(&SqlType::Regprocedure, name.trim(), call.ctx)?)
-        }
-        _ => object,
-    };
+    let object =
+        match (kind, object) {
+            (ObjectKind::Function, ObjectName::Name(name)) => ObjectName::Oid(
+                crate::routines::parse(&SqlType::Regprocedure, name.trim_blanks(), call.ctx)?,
+            ),
+            _ => object,
+        };
     Ok(call.ctx.facts.has_privilege(kind, user.as_deref(), &object, privilege)?.into())
 }
 

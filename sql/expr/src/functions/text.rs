@@ -4,6 +4,7 @@ use crate::args::{int4, int4_or, text, text_or};
 use crate::error::{EvalResult, ExprError, Result, VALUE_BYTES_MAX, check_bytes, too_large};
 use crate::like;
 use crate::registry::{Invocation, Registry};
+use datum::blanks::TrimBlanks;
 use datum::keywords::quote_identifier;
 use datum::{Datum, SqlType};
 use std::collections::HashMap;
@@ -357,7 +358,7 @@ fn parse_ident(name: &str) -> EvalResult {
     let invalid =
         || ExprError::invalid_parameter(format!("string is not a valid identifier: \"{name}\""));
     let mut parts: Vec<String> = Vec::new();
-    let mut rest = name.trim();
+    let mut rest = name.trim_blanks();
     loop {
         if let Some(quoted) = rest.strip_prefix('"') {
             let mut part = String::new();
@@ -377,17 +378,17 @@ fn parse_ident(name: &str) -> EvalResult {
             rest = &quoted[end.ok_or_else(invalid)?..];
         } else {
             let end = rest
-                .find(|c: char| !(c.is_alphanumeric() || c == '_' || c == '$'))
+                .find(|c: char| c.is_ascii() && !(c.is_alphanumeric() || c == '_' || c == '$'))
                 .unwrap_or(rest.len());
             if end == 0 || rest.starts_with(|c: char| c.is_ascii_digit()) {
                 return Err(invalid());
             }
-            parts.push(rest[..end].to_lowercase());
+            parts.push(rest[..end].to_ascii_lowercase());
             rest = &rest[end..];
         }
-        rest = rest.trim_start();
+        rest = rest.trim_start_blanks();
         match rest.strip_prefix('.') {
-            Some(next) => rest = next.trim_start(),
+            Some(next) => rest = next.trim_start_blanks(),
             None if rest.is_empty() => return Ok(crate::args::texts(parts)),
             None => return Err(invalid()),
         }

@@ -10,6 +10,7 @@ use crate::cast::local_to_utc;
 use crate::error::{ExprError, Result};
 use crate::registry::{Registry, Volatility};
 use datum::Datum;
+use datum::blanks::{TrimBlanks, is_blank};
 use datum::datetime::{self, MICROS_PER_SECOND};
 
 pub(super) fn register(r: &mut Registry) {
@@ -58,7 +59,7 @@ struct Found {
 
 fn read(input: &str, template: &str) -> Result<Found> {
     let mut found = Found::default();
-    let mut rest = input.trim_start();
+    let mut rest = input.trim_start_blanks();
     let pieces = pieces(template);
     for (index, piece) in pieces.iter().enumerate() {
         match piece {
@@ -67,7 +68,7 @@ fn read(input: &str, template: &str) -> Result<Found> {
                 if rest.is_empty() {
                     break;
                 }
-                rest = rest.trim_start();
+                rest = rest.trim_start_blanks();
                 // Without a separator after it, a number takes exactly its width.
                 let bounded = matches!(pieces.get(index + 1), Some(Piece::Field { key, .. }) if !is_name(key));
                 rest = field(&mut found, key, rest, bounded)?;
@@ -84,8 +85,8 @@ fn read(input: &str, template: &str) -> Result<Found> {
 fn skip_literal<'a>(rest: &'a str, literal: &str) -> &'a str {
     let mut rest = rest;
     for c in literal.chars() {
-        if c.is_whitespace() {
-            let trimmed = rest.trim_start();
+        if is_blank(c) {
+            let trimmed = rest.trim_start_blanks();
             if trimmed.len() == rest.len() && rest.starts_with(|c: char| c.is_ascii_punctuation()) {
                 rest = &rest[1..];
             } else {
@@ -95,7 +96,7 @@ fn skip_literal<'a>(rest: &'a str, literal: &str) -> &'a str {
             if rest.starts_with(|c: char| c.is_ascii_punctuation()) {
                 rest = &rest[1..];
             } else {
-                rest = rest.trim_start();
+                rest = rest.trim_start_blanks();
             }
         } else if let Some(first) = rest.chars().next() {
             rest = &rest[first.len_utf8()..];
@@ -295,7 +296,7 @@ fn field<'a>(found: &mut Found, key: &str, rest: &'a str, bounded: bool) -> Resu
             }
         }
         "TZ" | "tz" => {
-            let end = rest.find(char::is_whitespace).unwrap_or(rest.len());
+            let end = rest.find(is_blank).unwrap_or(rest.len());
             let zone = datum::TimeZone::parse_abbreviation_first(&rest[..end])?;
             let minutes = i64::from(zone.offset_at_utc(0)) / 60;
             found.zone_hours = Some(minutes / 60);

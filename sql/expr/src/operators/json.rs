@@ -7,6 +7,7 @@ use crate::context::EvalContext;
 use crate::error::{EvalResult, ExprError, Result, check_items};
 use crate::json_text;
 use crate::registry::{Invocation, Registry};
+use datum::blanks::TrimBlanks;
 use datum::{Datum, Jsonb, JsonbObject};
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -179,7 +180,9 @@ fn walk<'a>(value: &'a Jsonb, path: &[Option<Arc<str>>]) -> Option<&'a Jsonb> {
         let part = part.as_deref()?;
         at = match at {
             Jsonb::Object(object) => object.get(part)?,
-            Jsonb::Array(items) => items.get(position(part.trim().parse().ok()?, items.len())?)?,
+            Jsonb::Array(items) => {
+                items.get(position(part.trim_start_blanks().parse().ok()?, items.len())?)?
+            }
             _ => return None,
         };
     }

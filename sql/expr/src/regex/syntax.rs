@@ -400,7 +400,7 @@ impl<'a> Parser<'a> {
     fn skip_comments(&mut self) {
         loop {
             if self.flags.expanded {
-                self.rest = self.rest.trim_start();
+                self.rest = self.rest.trim_start_matches(datum::blanks::is_wide_blank);
             }
             let end = if self.flags.expanded && self.accept("#") {
                 '\n'

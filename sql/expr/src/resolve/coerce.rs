@@ -4,6 +4,7 @@ use super::{CoercionContext, Resolver};
 use crate::cast::{self, BoundCast};
 use crate::error::{ExprError, Result};
 use crate::tree::{Expr, Position};
+use datum::blanks::TrimBlanks;
 use datum::defined::Composite;
 use datum::{ColumnType, Datum, SqlType};
 use std::sync::Arc;
@@ -212,7 +213,7 @@ fn depends_on_session(ty: &SqlType, text: &str) -> bool {
         SqlType::Timestamptz | SqlType::Timetz => true,
         // Reading also depends on the date style, unless the year comes first.
         SqlType::Date | SqlType::Timestamp | SqlType::Time => {
-            named_time() || !text.trim_start().chars().take(4).all(|c| c.is_ascii_digit())
+            named_time() || !text.trim_start_blanks().chars().take(4).all(|c| c.is_ascii_digit())
         }
         SqlType::Range(range) => text
             .split(['[', '(', ','])

@@ -6,6 +6,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::plpgsql::ast::{
     Action, Dynamic, IntoClause, Query, Sql, SqlKind, Step, Subscript, Target, Targets,
 };
+use datum::blanks::TrimBlanks;
 use planner::Tok;
 
 impl<'a> Parser<'a> {
@@ -134,7 +135,7 @@ impl<'a> Parser<'a> {
         }
         let mut text = self.text_since(first).to_owned();
         text.replace_range(blanked.clone(), &" ".repeat(blanked.len()));
-        Ok(Action::Sql { sql: self.sql(SqlKind::Statement, text.trim_end())?, into })
+        Ok(Action::Sql { sql: self.sql(SqlKind::Statement, text.trim_end_blanks())?, into })
     }
 
     pub(super) fn assignment(&mut self) -> SqlResult<Action> {

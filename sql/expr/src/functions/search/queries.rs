@@ -6,6 +6,7 @@ use crate::context::EvalContext;
 use crate::ctype::is_alphanumeric;
 use crate::error::{EvalResult, Result};
 use crate::registry::{Invocation, Registry};
+use datum::blanks::is_wide_blank;
 use datum::search::{Config, Node, Operator, Position, QueryBuilder, Term, parse_query_with};
 use datum::{Datum, TsQuery};
 use std::collections::HashSet;
@@ -81,7 +82,7 @@ impl Parser<'_> {
 
     /// Words, `"phrases"`, `or` and `-`. No input is a syntax error.
     fn web(self, mut rest: &str) -> Result<TsQuery> {
-        let is_ignored = |c: char| c.is_whitespace() || "!&|()<".contains(c);
+        let is_ignored = |c: char| is_wide_blank(c) || "!&|()<".contains(c);
         let mut builder = QueryBuilder::default();
         loop {
             rest = rest.trim_start_matches(is_ignored);
@@ -116,7 +117,7 @@ impl Parser<'_> {
 fn after_or(text: &str) -> Option<&str> {
     let (_, rest) = text.split_at_checked(2).filter(|(word, _)| word.eq_ignore_ascii_case("or"))?;
     let operand = rest.strip_prefix(|c| !is_alphanumeric(c) && c != '-' && c != '_')?;
-    (!operand.trim_start().is_empty()).then_some(rest)
+    (!operand.chars().all(is_wide_blank)).then_some(rest)
 }
 
 fn parse<'a>(

@@ -5,6 +5,7 @@ use super::{Found, field};
 use crate::error::{ExprError, Result};
 use crate::functions::template::{Piece, is_name, pieces};
 use datum::Datum;
+use datum::blanks::TrimBlanks;
 use datum::datetime::{self, MICROS_PER_SECOND};
 
 const SEPARATORS: &str = "-./,':; ";
@@ -74,12 +75,12 @@ impl StandardTemplate {
                 Piece::Field { key, ordinal, .. } => {
                     let next = self.pieces.get(index + 1);
                     let bounded = matches!(next, Some(Piece::Field { key, .. }) if !is_name(key));
-                    let after = field(&mut found, key, rest.trim_start(), bounded)?;
+                    let after = field(&mut found, key, rest.trim_start_blanks(), bounded)?;
                     if ordinal.is_some() { after.get(2..).unwrap_or("") } else { after }
                 }
             };
         }
-        if !rest.trim_start().is_empty() {
+        if !rest.trim_start_blanks().is_empty() {
             return Err(invalid(
                 "trailing characters remain in input string after datetime format",
             ));
