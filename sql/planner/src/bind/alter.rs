@@ -4,8 +4,8 @@ use super::scope::Clause;
 use super::table::{NamedType, refuse_generated, row_of};
 use super::{Binder, planned};
 use crate::ast::{
-    AlterDatabaseAction, AlterObjectAction, AlterTableAction, AlterTableStmt, Ident, ObjectName,
-    OptionValue, SequenceOption,
+    AlterDatabaseAction, AlterObjectAction, AlterTableAction, AlterTableStmt, ConstraintClauseKind,
+    Ident, ObjectName, OptionValue, SequenceOption,
 };
 use crate::error::{PlanError, Result};
 use crate::plan::{
@@ -16,6 +16,54 @@ use catalog::change::AutoIncrement;
 use catalog::{Relation, TableDescriptor};
 use expr::CoercionContext;
 use std::sync::Arc;
+
+/// As in PostgreSQL, the actions of one ALTER TABLE run in this order, and only within a pass as they are written.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Pass {
+    Drop,
+    SetType,
+    AddColumn,
+    SetNotNull,
+    AddKeyUsingIndex,
+    AddKey,
+    SetDefault,
+    AddConstraint,
+    Other,
+}
+
+impl Pass {
+    fn of(action: &AlterTableAction, table: &TableDescriptor) -> Self {
+        use {AlterTableAction as A, ConstraintClauseKind as C};
+        match action {
+            A::DropColumn { column, if_exists: false, .. }
+            | A::DropIdentity { column, .. }
+            | A::DropExpression { column, .. }
+            | A::SetDefault { column, default: None }
+            | A::SetNotNull { column, not_null: false }
+                if table.column_named(&column.name).is_none() =>
+            {
+                // The statement may add the column. PostgreSQL would not find it.
+                Self::AddColumn
+            }
+            A::DropColumn { .. }
+            | A::SetDefault { default: None, .. }
+            | A::SetNotNull { not_null: false, .. }
+            | A::DropConstraint { .. }
+            | A::DropIdentity { .. }
+            | A::DropExpression { .. } => Self::Drop,
+            A::SetType { .. } => Self::SetType,
+            A::AddColumn { .. } => Self::AddColumn,
+            A::SetNotNull { .. } => Self::SetNotNull,
+            A::SetDefault { .. } | A::AddIdentity { .. } => Self::SetDefault,
+            A::AddConstraint(clause) => match clause.kind {
+                C::UsingIndex { .. } => Self::AddKeyUsingIndex,
+                C::PrimaryKey { .. } | C::Unique { .. } | C::Exclusion(_) => Self::AddKey,
+                C::Check(_) | C::ForeignKey { .. } => Self::AddConstraint,
+            },
+            _ => Self::Other,
+        }
+    }
+}
 
 impl Binder<'_> {
     pub(crate) fn alter_table(&mut self, stmt: &AlterTableStmt) -> Result<Planned> {
@@ -71,7 +119,9 @@ impl Binder<'_> {
         let part = |name: &str| Ident { name: name.to_owned(), pos: stmt.name.pos() };
         let name = ObjectName { parts: vec![part(schema), part(&table.name)] };
         let mut actions = Vec::new();
-        for action in &stmt.actions {
+        let mut in_order: Vec<&AlterTableAction> = stmt.actions.iter().collect();
+        in_order.sort_by_key(|action| Pass::of(action, &table));
+        for action in in_order {
             if let Some(action) = self.alter_table_action(action, &table, &name, &mut row)? {
                 actions.push(action);
             }

@@ -5,7 +5,7 @@ use super::lexer::Tok;
 use crate::ast::{
     ColumnConstraint, ConstraintClause, ConstraintClauseKind, ExclusionClause, Ident,
 };
-use crate::error::Result;
+use crate::error::{PlanError, Result};
 use catalog::{ForeignKeyAction, ForeignKeyMatch};
 
 impl Parser<'_> {
@@ -58,7 +58,12 @@ impl Parser<'_> {
         } else {
             return Ok(None);
         };
-        Ok(Some(ColumnConstraint::Table(self.constraint_attributes(name, kind)?)))
+        let clause = self.constraint_attributes(name, kind)?;
+        if clause.deferrable && matches!(clause.kind, ConstraintClauseKind::Check(_)) {
+            return Err(PlanError::syntax("misplaced DEFERRABLE clause"));
+        }
+        refuse_unfit_attributes(&clause)?;
+        Ok(Some(ColumnConstraint::Table(clause)))
     }
 
     /// CONSTRAINT, PRIMARY KEY, UNIQUE, CHECK, FOREIGN KEY over the whole table.
@@ -88,7 +93,9 @@ impl Parser<'_> {
         } else {
             return Ok(None);
         };
-        self.constraint_attributes(name, kind).map(Some)
+        let clause = self.constraint_attributes(name, kind)?;
+        refuse_unfit_attributes(&clause)?;
+        Ok(Some(clause))
     }
 
     fn exclusion(&mut self) -> Result<ExclusionClause> {
@@ -150,14 +157,14 @@ impl Parser<'_> {
             match_type = match self.accept_one_of(&["simple", "full"]) {
                 Some(0) => ForeignKeyMatch::Simple,
                 Some(_) => ForeignKeyMatch::Full,
-                None => return Err(crate::PlanError::unsupported("MATCH PARTIAL")),
+                None => return Err(PlanError::unsupported("MATCH PARTIAL")),
             };
         }
         while self.at_word("on") {
             self.advance();
             match self.accept_one_of(&["delete", "update"]) {
                 Some(0) if self.at_word("set") && self.peek_at(2) == &Tok::LParen => {
-                    return Err(crate::PlanError::unsupported("a column list in ON DELETE SET"));
+                    return Err(PlanError::unsupported("a column list in ON DELETE SET"));
                 }
                 Some(0) => on_delete = self.foreign_key_action()?,
                 Some(_) => on_update = self.foreign_key_action()?,
@@ -204,24 +211,57 @@ impl Parser<'_> {
             deferrable: false,
             initially_deferred: false,
         };
+        let (mut deferrable, mut deferred) = (None, None);
         loop {
-            if self.accept_words(&["not", "deferrable"]) {
-                clause.deferrable = false;
+            let (said, value) = if self.accept_words(&["not", "deferrable"]) {
+                (&mut deferrable, false)
             } else if self.accept_word("deferrable") {
-                clause.deferrable = true;
+                (&mut deferrable, true)
             } else if self.accept_words(&["initially", "deferred"]) {
-                clause.deferrable = true;
-                clause.initially_deferred = true;
+                (&mut deferred, true)
             } else if self.accept_words(&["initially", "immediate"]) {
-                clause.initially_deferred = false;
+                (&mut deferred, false)
             } else if self.accept_words(&["not", "valid"]) {
                 clause.not_valid = true;
+                continue;
             } else if self.accept_words(&["no", "inherit"]) {
                 clause.no_inherit = true;
                 self.ignore("NO INHERIT", "there is no table inheritance");
+                continue;
             } else {
-                return Ok(clause);
+                break;
+            };
+            if said.replace(value) == Some(!value) {
+                return Err(PlanError::syntax("conflicting constraint properties"));
             }
         }
+        clause.initially_deferred = deferred == Some(true);
+        clause.deferrable = deferrable.unwrap_or(clause.initially_deferred);
+        if clause.initially_deferred && !clause.deferrable {
+            let message = "constraint declared INITIALLY DEFERRED must be DEFERRABLE";
+            return Err(PlanError::syntax(message));
+        }
+        Ok(clause)
     }
+}
+
+/// # Errors
+/// 0A000 for an attribute that this kind of constraint cannot have.
+fn refuse_unfit_attributes(clause: &ConstraintClause) -> Result<()> {
+    use ConstraintClauseKind as C;
+    let kind = match clause.kind {
+        C::PrimaryKey { .. } | C::UsingIndex { primary: true, .. } => "PRIMARY KEY",
+        C::Unique { .. } | C::UsingIndex { primary: false, .. } => "UNIQUE",
+        C::Exclusion(_) => "EXCLUDE",
+        C::Check(_) => "CHECK",
+        C::ForeignKey { .. } => "FOREIGN KEY",
+    };
+    let attribute = match clause.kind {
+        C::Check(_) if clause.deferrable => "DEFERRABLE",
+        C::Check(_) => return Ok(()),
+        _ if clause.not_valid && !matches!(clause.kind, C::ForeignKey { .. }) => "NOT VALID",
+        _ if clause.no_inherit => "NO INHERIT",
+        _ => return Ok(()),
+    };
+    Err(PlanError::new("0A000", format!("{kind} constraints cannot be marked {attribute}")))
 }
