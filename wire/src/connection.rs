@@ -139,6 +139,9 @@ impl Connection {
                 },
             };
             idle_since = None;
+            if frame.tag != b'S' {
+                self.release_held();
+            }
             if frame.body.len() >= LONG_FRAME_BYTES {
                 sql::release_worker();
             }
@@ -202,7 +205,6 @@ impl Connection {
             }
             Message::Sync => {
                 self.extended.skipping = false;
-                self.sync().await?;
                 self.ready().await?;
             }
             Message::Flush => self.flush_idle(None).await?,
@@ -443,7 +445,9 @@ impl Connection {
         self.session.status() == TransactionStatus::Idle
     }
 
+    /// Any message that is answered with ReadyForQuery ends a pipeline, not only Sync.
     async fn ready(&mut self) -> Result<(), Failure> {
+        self.end_pipeline().await?;
         self.follow_encoding();
         self.send_notices();
         if self.is_idle() {

@@ -5,12 +5,12 @@
 //! its rows: `Execute` with a row limit takes that many and leaves the rest for the next `Execute`.
 //! Portals end with their transaction, or when it returns to a savepoint from before they were bound.
 //!
-//! Everything up to Sync is one transaction. Where one Execute is all there is, the usual case, the
-//! session is not told of a transaction at all, and the statement commits by itself.
+//! Everything up to Sync is one transaction: see `pipeline.rs`.
 
 use crate::channel::Frame;
 use crate::connection::{Connection, Ended};
 use crate::failure::Failure;
+use crate::pipeline::Held;
 use crate::rows;
 use datum::SqlType;
 use frontend::{Bind, Formats, Message, Target};
@@ -30,6 +30,8 @@ pub(crate) struct Extended {
     pub(crate) skipping: bool,
     /// Of the Execute that could not be answered at once.
     measurement: Option<Measurement>,
+    /// Only while the session is in an implicit transaction.
+    pub(crate) held: Option<Box<Held>>,
 }
 
 impl Extended {
@@ -143,20 +145,6 @@ impl Connection {
         }
     }
 
-    pub(crate) async fn sync(&mut self) -> Result<(), Failure> {
-        if !self.session.is_implicit() {
-            return Ok(());
-        }
-        if let Err(error) = Box::pin(self.session.end_implicit()).await {
-            self.send_notices();
-            if crate::connection::is_fatal(&error) {
-                return Err(error.into());
-            }
-            self.send_error(error);
-        }
-        Ok(())
-    }
-
     async fn parse(&mut self, name: &str, sql: &str, types: &[u32]) -> Result<(), Failure> {
         if name.is_empty() {
             self.extended.unnamed_statement = None;
@@ -260,15 +248,41 @@ impl Connection {
             "" => self.extended.unnamed_portal.take(),
             name => self.session.take_portal(name),
         };
-        let Some(mut portal) = portal else {
+        let Some(portal) = portal else {
             self.session.fail();
             return Err(no_portal(name).into());
         };
-        if !self.channel.sync_is_next() {
-            self.session.begin_implicit();
-        }
-        self.limits.statement_begins(&self.session);
         let rows_max = usize::try_from(rows_max).ok().filter(|max| *max > 0);
+        let first = self.join_pipeline(name, &portal, rows_max);
+        let ended = self.execute_portal(name, portal, rows_max).await?;
+        if let Some(first) = first.filter(|_| self.session.is_implicit()) {
+            self.extended.held = Some(Box::new(Held { first, ended }));
+            return Ok(());
+        }
+        self.end_execute(ended.as_ref());
+        if ended_transaction(ended.as_ref()) {
+            // The next statement is the first of a transaction again.
+            self.end_pipeline().await?;
+        }
+        Ok(())
+    }
+
+    /// The last message of an Execute's answer. `None`: the row limit was reached.
+    pub(crate) fn end_execute(&mut self, ended: Option<&Ended>) {
+        match ended {
+            Some(ended) => self.end_statement(ended),
+            None => self.channel.out.portal_suspended(),
+        }
+    }
+
+    /// Sends all of the answer but its last message, and keeps the portal if it lives on.
+    pub(crate) async fn execute_portal(
+        &mut self,
+        name: &str,
+        mut portal: Portal,
+        rows_max: Option<usize>,
+    ) -> Result<Option<Ended>, Failure> {
+        self.limits.statement_begins(&self.session);
         let start = match &portal.run {
             Run::Ready(values) => Start::With(values),
             Run::Rows { .. } | Run::Done => Start::After(portal.spent),
@@ -291,17 +305,13 @@ impl Connection {
                 return Err(failure);
             }
         };
-        match &ended {
-            Some(ended) => self.end_statement(ended),
-            None => self.channel.out.portal_suspended(),
-        }
         if self.session.status() == TransactionStatus::Idle && ended_transaction(ended.as_ref()) {
             self.forget_portals();
         } else if !self.session.has_undone(&portal) {
             self.put_portal(name, portal);
         }
         self.extended.unnamed_portal.take_if(|portal| self.session.has_undone(portal));
-        Ok(())
+        Ok(ended)
     }
 
     /// Runs a portal, or goes on with it. `None`: its row limit was reached.

@@ -6,6 +6,7 @@
 //! startup.rs      a fresh socket → TLS, version, authentication, session
 //! connection.rs   the conversation: simple queries, errors, ReadyForQuery
 //! extended.rs     Parse, Bind, Describe, Execute, Close; portals
+//! pipeline.rs     the transaction between two Syncs
 //! copy.rs         COPY's messages
 //! channel.rs      the socket: frames in, one buffer out
 //! sending.rs      waiting for a client that does not read
@@ -14,7 +15,7 @@
 //! scram.rs config.rs limits.rs failure.rs
 //! ```
 //!
-//! pgwire gives us SCRAM and start-up's messages. Its connection loop flushes after every message,
+//! pgwire gives us start-up's messages. Its connection loop flushes after every message,
 //! and its decoders trust lengths, so the loop, the frames and the hot messages are ours; the
 //! crate `frontend` decodes them.
 //!
@@ -32,6 +33,7 @@ mod failure;
 mod limits;
 mod listeners;
 mod outgoing;
+mod pipeline;
 mod rows;
 mod scram;
 mod sending;

@@ -3,6 +3,10 @@
 //! Those that have a name are the session's, as its declared cursors are: FETCH, MOVE and CLOSE find both, and so do
 //! the protocol's Describe and Close.
 
+mod pipeline;
+
+pub use pipeline::PipelineStart;
+
 use super::Session;
 use super::cursor::no_cursor;
 use crate::error::{SqlError, SqlResult};

@@ -104,7 +104,7 @@ impl Session {
     }
 
     /// Whether another attempt may do without `error`. If so, the session's advisory locks are those of before again.
-    async fn may_pass(
+    pub(super) async fn may_pass(
         &self,
         error: &SqlError,
         locked_before: &SessionLocks,

@@ -1,6 +1,6 @@
 //! Clients whose `client_encoding` is not UTF8.
 
-use crate::harness::{execute, message, parse, query, start, sync, tags};
+use super::harness::{execute, message, parse, query, start, sync, tags};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn queries_names_rows_and_errors_are_converted() {

@@ -1,6 +1,6 @@
 //! NotificationResponse: when it comes.
 
-use crate::harness::{Answer, PATIENCE, bind, execute, message, parse, query, start, sync, tags};
+use super::harness::{Answer, PATIENCE, bind, execute, message, parse, query, start, sync, tags};
 use std::time::Instant;
 
 fn payload(answer: &Answer) -> String {

@@ -1,6 +1,6 @@
 //! What is bound FOR UPDATE and fetched in parts locks what was fetched.
 
-use crate::harness::{Answer, Raw, Running, bind, execute, parse, query, start, sync};
+use super::harness::{Answer, Raw, Running, bind, execute, parse, query, start, sync};
 use std::time::Duration;
 use tokio::net::TcpStream;
 

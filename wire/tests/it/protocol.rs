@@ -1,6 +1,6 @@
 //! Conversations, message by message: what a driver relies on beyond SQL.
 
-use crate::harness::{Answer, bind, execute, message, parse, query, start, sync, tags};
+use super::harness::{Answer, bind, execute, message, parse, query, start, sync, tags};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn simple_query_answers_each_statement_and_one_ready() {

@@ -66,7 +66,7 @@ async fn encryption_is_negotiated() {
     let name = ServerName::try_from("localhost").expect("a name");
     let connector = tokio_rustls::TlsConnector::from(Arc::new(client));
     let stream = connector.connect(name, raw.stream).await.expect("a handshake");
-    let mut raw = Raw { stream };
+    let mut raw = Raw { stream, is_fragmented: false };
     raw.startup(3 << 16).await;
     raw.until(b'Z').await;
     assert_eq!(tags(&raw.ask(&query("select 1")).await), "TDCZ");

@@ -16,7 +16,14 @@ use wire::{CancellationToken, WireConfig};
 /// Nothing here may take longer.
 pub const PATIENCE: Duration = Duration::from_secs(20);
 
+/// Long enough for the server to have handled a message, as a rule. If it has not, a test merely proves less.
+const PAUSE: Duration = Duration::from_millis(10);
+/// Beyond so many messages of one call, the rest is sent at once.
+const PAUSES_MAX: usize = 30;
+
 pub struct Running {
+    /// Its byte clients send each message in a packet of its own.
+    pub is_fragmented: bool,
     pub address: SocketAddr,
     pub sql: Arc<sql::Server>,
     pub shutdown: CancellationToken,
@@ -33,7 +40,7 @@ pub async fn start_with(config: WireConfig) -> Running {
     let address = listener.local_addr().expect("bound");
     let shutdown = CancellationToken::new();
     let task = tokio::spawn(wire::serve(listener, sql.clone(), config, shutdown.clone()));
-    Running { address, sql, shutdown, task }
+    Running { is_fragmented: false, address, sql, shutdown, task }
 }
 
 impl Running {
@@ -56,7 +63,9 @@ impl Running {
     }
 
     pub async fn socket(&self) -> Raw<TcpStream> {
-        Raw { stream: TcpStream::connect(self.address).await.expect("connects") }
+        let stream = TcpStream::connect(self.address).await.expect("connects");
+        stream.set_nodelay(true).expect("an open socket");
+        Raw { stream, is_fragmented: self.is_fragmented }
     }
 }
 
@@ -70,6 +79,7 @@ pub async fn connect(
 
 pub struct Raw<S> {
     pub stream: S,
+    pub is_fragmented: bool,
 }
 
 /// A message of the server's.
@@ -140,7 +150,15 @@ pub fn startup_packet(version: u32, parameters: &str) -> Vec<u8> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Raw<S> {
-    pub async fn send(&mut self, bytes: &[u8]) {
+    pub async fn send(&mut self, mut bytes: &[u8]) {
+        for _ in 0..if self.is_fragmented { PAUSES_MAX } else { 0 } {
+            let [1..=255, a, b, c, d, ..] = *bytes else { break };
+            let length = 1 + u32::from_be_bytes([a, b, c, d]) as usize;
+            let Some((first, rest @ [_, ..])) = bytes.split_at_checked(length) else { break };
+            self.stream.write_all(first).await.expect("the server reads");
+            tokio::time::sleep(PAUSE).await;
+            bytes = rest;
+        }
         self.stream.write_all(bytes).await.expect("the server reads");
     }
 
