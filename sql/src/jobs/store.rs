@@ -23,6 +23,7 @@ use std::sync::Arc;
 const ACTIVE: &str = "jobs/active/";
 const DONE: &str = "jobs/done/";
 const SCHEDULED: &str = "jobs/scheduled/";
+/// For each kind of job on its own, so that index builds, which any table owner can start, leave room for backups.
 const ACTIVE_MAX: usize = 100;
 const DONE_MAX: usize = 500;
 const SCHEDULED_MAX: usize = 100;
@@ -116,7 +117,7 @@ async fn list(txn: &dyn KvTransaction, list: &str) -> SqlResult<Vec<Job>> {
 /// Returns its id.
 ///
 /// # Errors
-/// 53400 if too many jobs have not ended.
+/// 53400 if too many jobs of its kind have not ended.
 pub(crate) async fn create(
     txn: &dyn KvTransaction,
     task: Task,
@@ -126,9 +127,12 @@ pub(crate) async fn create(
 ) -> SqlResult<u64> {
     let counter = Key::system("jobs/next");
     let id: u64 = lock_record(txn, &counter).await?.unwrap_or(1);
-    if active(txn).await?.len() >= ACTIVE_MAX {
-        let error = SqlError::new("53400", format!("{ACTIVE_MAX} jobs have not ended yet"));
-        return Err(error.with_hint("Wait, or end some with CANCEL JOB."));
+    let kind = limited_as(&task, role.is_none());
+    let is_rival = |job: &&Job| limited_as(&job.task, job.role.is_none()) == kind;
+    if active(txn).await?.iter().filter(is_rival).count() >= ACTIVE_MAX {
+        return Err(SqlError::new("53400", format!("{ACTIVE_MAX} jobs have not ended yet"))
+            .with_detail(format!("That is the limit for {kind}."))
+            .with_hint("Wait, or end some with CANCEL JOB."));
     }
     put_record(txn, counter, &(id + 1))?;
     let job = Job {
@@ -147,6 +151,16 @@ pub(crate) async fn create(
         warnings: Vec::new(),
     };
     save(txn, &job).map(|()| id)
+}
+
+/// The kind of job whose limit applies.
+fn limited_as(task: &Task, is_scheduled: bool) -> &'static str {
+    match task {
+        Task::Backup(_) if is_scheduled => "continuous backups",
+        Task::Backup(_) => "backups",
+        Task::Restore(_) => "restores",
+        Task::Index(_) => "concurrent index changes",
+    }
 }
 
 /// `None` if it has ended.

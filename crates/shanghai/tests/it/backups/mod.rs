@@ -2,6 +2,7 @@
 
 mod bank;
 mod jobs;
+mod room;
 mod routines;
 mod s3;
 mod schedule;
@@ -94,6 +95,7 @@ fn await_job(server: &Server, job: &str, status: &str) {
 fn verify(url: &str, environment: &[(&str, String)]) -> Result<String, String> {
     let output = Command::new(binary())
         .args(["backup", "verify", url])
+        .env_clear()
         .envs(environment.iter().cloned())
         .output()
         .unwrap();
