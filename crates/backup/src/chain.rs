@@ -179,10 +179,8 @@ impl Chain {
     /// Of the destination.
     pub async fn list(destination: &Destination, start: Timestamp) -> Result<Option<Self>> {
         let files = destination.files(&format!("{}/manifests", number(start))).await?;
-        let found: Vec<Link> = files
-            .iter()
-            .filter_map(|(path, _)| Link::of_manifest(start, path.filename()?))
-            .collect();
+        let found: Vec<Link> =
+            files.iter().filter_map(|name| Link::of_manifest(start, name)).collect();
         Ok((!found.is_empty()).then(|| Self::of(start, found)))
     }
 
@@ -225,7 +223,7 @@ impl Chain {
     /// # Errors
     /// Of the destination.
     pub async fn bytes(&self, destination: &Destination) -> Result<u64> {
-        Ok(destination.files(&number(self.start)).await?.iter().map(|(_, bytes)| bytes).sum())
+        destination.bytes(&number(self.start)).await
     }
 
     /// The files that restore `at`, in the order in which they are applied.

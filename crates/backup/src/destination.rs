@@ -3,13 +3,14 @@
 //! Names here are relative to that place. S3's credentials, region and endpoint come from the `AWS_*` variables.
 
 use crate::error::{BackupError, Result};
+use crate::{bucket, folder};
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt, stream};
-use object_store::aws::AmazonS3Builder;
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::{ObjectStore, RetryConfig};
+use object_store::{ObjectMeta, ObjectStore};
 use std::os::unix::fs::DirBuilderExt;
+use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,14 +19,8 @@ use url::Url;
 const URL_BYTES_MAX: usize = 1000;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const DELETED_AT_ONCE: usize = 16;
-/// Without one of them, `object_store` would ask an instance metadata service that the operator has not named.
-const CREDENTIAL_SOURCES: [&str; 5] = [
-    "AWS_ACCESS_KEY_ID",
-    "AWS_WEB_IDENTITY_TOKEN_FILE",
-    "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
-    "AWS_CONTAINER_CREDENTIALS_FULL_URI",
-    "AWS_METADATA_ENDPOINT",
-];
+/// A chain's files lie at most this far below its folder.
+const LEVELS_MAX: usize = 2;
 /// A server may quote them in its error.
 const SECRETS: [&str; 3] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"];
 
@@ -57,7 +52,10 @@ impl Destination {
         let folder = url.to_file_path().ok().filter(|_| url.scheme() == "file");
         let store: Arc<dyn ObjectStore> = match folder {
             Some(_) => Arc::new(LocalFileSystem::new().with_automatic_cleanup(false)),
-            None => open_bucket(&url)?,
+            None => {
+                let name = url.host_str().unwrap_or_default();
+                Arc::new(bucket::open(name, |error| access(url.as_str(), error))?)
+            }
         };
         Ok(Self { url: url.into(), store, root, folder, patience: Duration::ZERO })
     }
@@ -112,16 +110,46 @@ impl Destination {
 
     /// The names of the folders at the top.
     pub(crate) async fn folders(&self) -> Result<Vec<String>> {
-        let listed = self.persistently(|| self.store.list_with_delimiter(Some(&self.root))).await;
-        let listed = listed.map_err(|error| self.failure(&error))?;
-        Ok(listed.common_prefixes.iter().filter_map(Path::filename).map(str::to_owned).collect())
+        Ok(self.list("").await?.0)
     }
 
-    /// The paths and sizes of all files in and below `folder`.
-    pub(crate) async fn files(&self, folder: &str) -> Result<Vec<(Path, u64)>> {
+    /// The names of the files directly in `folder`.
+    pub(crate) async fn files(&self, folder: &str) -> Result<Vec<String>> {
+        Ok(self.list(folder).await?.1)
+    }
+
+    /// The size of all files in and below `folder`.
+    pub(crate) async fn bytes(&self, folder: &str) -> Result<u64> {
+        if self.folder.is_none() {
+            return Ok(self.objects(folder).await?.iter().map(|object| object.size).sum());
+        }
+        let name = folder.to_owned();
+        self.in_folder(move |root| folder::bytes(&root.join(name), LEVELS_MAX)).await
+    }
+
+    /// The names of the folders, and of the files, directly in `folder`.
+    async fn list(&self, folder: &str) -> Result<(Vec<String>, Vec<String>)> {
+        if self.folder.is_some() {
+            let name = folder.to_owned();
+            let entries = self.in_folder(move |root| folder::entries(&root.join(name))).await?;
+            let names = |is_folder: bool| {
+                let wanted = entries.iter().filter(|(_, entry)| entry.is_dir() == is_folder);
+                wanted.map(|(name, _)| name.clone()).collect()
+            };
+            return Ok((names(true), names(false)));
+        }
+        let path = if folder.is_empty() { self.root.clone() } else { self.path(folder) };
+        let listed = self.persistently(|| self.store.list_with_delimiter(Some(&path))).await;
+        let listed = listed.map_err(|error| self.failure(&error))?;
+        let name = |path: &Path| path.filename().map(str::to_owned);
+        let files = listed.objects.iter().filter_map(|object| name(&object.location)).collect();
+        Ok((listed.common_prefixes.iter().filter_map(name).collect(), files))
+    }
+
+    /// Everything in and below `folder` of a bucket.
+    async fn objects(&self, folder: &str) -> Result<Vec<ObjectMeta>> {
         let path = self.path(folder);
-        let list =
-            || self.store.list(Some(&path)).map_ok(|file| (file.location, file.size)).try_collect();
+        let list = || self.store.list(Some(&path)).try_collect();
         self.persistently(list).await.map_err(|error| self.failure(&error))
     }
 
@@ -136,8 +164,8 @@ impl Destination {
                 });
             return removing.await;
         }
-        let deletions = stream::iter(self.files(folder).await?).map(|(path, _)| async move {
-            self.persistently(|| self.store.delete(&path))
+        let deletions = stream::iter(self.objects(folder).await?).map(|object| async move {
+            self.persistently(|| self.store.delete(&object.location))
                 .await
                 .map_err(|error| self.failure(&error))
         });
@@ -149,11 +177,11 @@ impl Destination {
     }
 
     /// Does nothing for a bucket.
-    async fn in_folder(
+    async fn in_folder<T: Default + Send + 'static>(
         &self,
-        work: impl FnOnce(PathBuf) -> std::io::Result<()> + Send + 'static,
-    ) -> Result<()> {
-        let Some(folder) = self.folder.clone() else { return Ok(()) };
+        work: impl FnOnce(PathBuf) -> std::io::Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let Some(folder) = self.folder.clone() else { return Ok(T::default()) };
         let done = tokio::task::spawn_blocking(|| work(folder)).await;
         done.map_err(|error| self.failure(&error))?.map_err(|error| self.failure(&error))
     }
@@ -164,7 +192,12 @@ impl Destination {
     {
         let (began, mut has_warned) = (Instant::now(), false);
         loop {
-            match request().await {
+            // `object_store` panics on what does not fit into a request, and that includes tokens that a server has issued.
+            let Ok(outcome) = AssertUnwindSafe(request()).catch_unwind().await else {
+                let source = "the AWS_* variables or the credentials make no valid request".into();
+                return Err(object_store::Error::Generic { store: "S3", source });
+            };
+            match outcome {
                 Err(error @ object_store::Error::Generic { .. })
                     if self.folder.is_none() && began.elapsed() < self.patience =>
                 {
@@ -198,29 +231,7 @@ fn access(url: &str, error: &dyn std::error::Error) -> BackupError {
 }
 
 fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.is_empty())
-}
-
-fn open_bucket(url: &Url) -> Result<Arc<dyn ObjectStore>> {
-    if CREDENTIAL_SOURCES.iter().all(|name| variable(name).is_none()) {
-        return Err(BackupError::NoCredentials);
-    }
-    let retry = RetryConfig { max_retries: 2, ..RetryConfig::default() };
-    let mut builder = AmazonS3Builder::from_env()
-        .with_bucket_name(url.host_str().unwrap_or_default())
-        .with_retry(retry);
-    if let Some(endpoint) = ["AWS_ENDPOINT_URL", "AWS_ENDPOINT"].into_iter().find_map(variable) {
-        // `object_store` panics on an endpoint that is no URL.
-        if !Url::parse(&endpoint)
-            .is_ok_and(|endpoint| matches!(endpoint.scheme(), "http" | "https"))
-        {
-            return Err(BackupError::Location(
-                "AWS_ENDPOINT_URL must begin with http:// or https://",
-            ));
-        }
-        builder = builder.with_allow_http(endpoint.starts_with("http:")).with_endpoint(endpoint);
-    }
-    Ok(Arc::new(builder.build().map_err(|error| access(url.as_str(), &error))?))
+    std::env::var(name).ok().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
 }
 
 fn parse(text: &str) -> Result<(Url, Path)> {

@@ -11,10 +11,10 @@ pub type Result<T> = std::result::Result<T, BackupError>;
 pub enum BackupError {
     #[error("invalid backup location: {0}")]
     Location(&'static str),
-    #[error(
-        "this node has no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in its environment"
-    )]
-    NoCredentials,
+    #[error("this node has no credentials for S3: set {missing} in its environment")]
+    NoCredentials { missing: &'static str },
+    #[error("{name} in this node's environment {reason}")]
+    Variable { name: String, reason: &'static str },
     #[error("could not access backup location {url}: {reason}")]
     Access { url: String, reason: String },
     #[error("there is no backup in {0}")]

@@ -5,6 +5,8 @@
 //! <url>/<chain>/data/<end>/<number>.zst             its versions, in key order
 //!
 //! destination.rs  S3 or a local folder
+//! bucket/         the settings of an S3 client
+//! folder.rs       lists a local folder
 //! data.rs         writes and reads data files
 //! manifest.rs     what one backup consists of
 //! chain.rs        a full backup and its increments; retention
@@ -13,10 +15,12 @@
 //!
 //! Nothing here knows a cluster, a table or a transaction.
 
+mod bucket;
 mod chain;
 mod data;
 mod destination;
 mod error;
+mod folder;
 mod manifest;
 mod verify;
 

@@ -25,8 +25,8 @@ impl From<BackupError> for SqlError {
         let with = |sqlstate| Self::new(sqlstate, error.to_string());
         let verify = "\"shanghai backup verify\" tells up to which time the backups are sound.";
         match &error {
-            BackupError::Location(_) => with("22023"),
-            BackupError::NoCredentials => with("55000"),
+            BackupError::Location(_) | BackupError::Variable { .. } => with("22023"),
+            BackupError::NoCredentials { .. } => with("55000"),
             BackupError::Access { .. } => with("58030"),
             BackupError::Empty(_) => with("58P01"),
             BackupError::Missing(_) => with("58P01").with_hint(verify),

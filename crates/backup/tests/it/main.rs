@@ -172,3 +172,21 @@ async fn retention_keeps_the_chain_that_covers_the_oldest_moment() {
     assert_eq!(std::fs::read_dir(folder.directory.path()).unwrap().count(), 1);
     assert_eq!(folder.restore(None).await.unwrap(), "a4");
 }
+
+#[tokio::test]
+async fn files_that_are_not_a_backups_are_ignored() {
+    use std::os::unix::ffi::OsStrExt;
+    let folder = Folder::with_chain().await;
+    let before = Chain::all(&folder.destination).await.unwrap();
+    let (root, chain) = (folder.directory.path(), format!("{:020}", 10));
+    for place in [root.to_owned(), root.join(&chain), root.join(&chain).join("manifests")] {
+        for name in [&b"a\tb"[..], b"\xff"] {
+            std::fs::write(place.join(std::ffi::OsStr::from_bytes(name)), "").unwrap();
+        }
+        std::os::unix::fs::symlink("loop", place.join("loop")).unwrap();
+        std::fs::create_dir(place.join("copy")).unwrap();
+        std::fs::write(place.join(format!("copy/{:020}-{:020}.manifest", 30, 40)), "").unwrap();
+    }
+    assert_eq!(Chain::all(&folder.destination).await.unwrap(), before);
+    assert!(before[0].bytes(&folder.destination).await.unwrap() > 0);
+}

@@ -154,6 +154,76 @@ fn the_round_trip_survives_a_server_that_is_away() {
 }
 
 #[test]
+fn keys_that_are_not_a_backups_are_ignored() {
+    let s3 = S3::start();
+    let node = s3.node();
+    let server = node.server();
+    let put_strays = |folder: &str| {
+        for key in [
+            "/x",
+            "../x",
+            "./x",
+            "a%09b",
+            "a%01b/x",
+            "a%26b",
+            "x/00000000000000000001-00000000000000000002.manifest",
+        ] {
+            let request = format!("PUT /backups/{folder}/{key}");
+            let answer = http::send(s3.relay_port, &request, &[], "stray", overtime::LIMIT);
+            assert_eq!(answer.unwrap().status(), 200, "{request}");
+        }
+    };
+    put_strays("prod");
+    fill(&server, "t", 10);
+    assert_has(&run(&server, &format!("BACKUP INTO '{URL}'")), &["full"]);
+    let request = "GET /backups?list-type=2&prefix=prod/0";
+    let listing = http::send(s3.relay_port, request, &[], "", overtime::LIMIT).unwrap();
+    let chain = listing.text().split("<Key>").nth(1).unwrap()[.."prod/".len() + 20].to_owned();
+    put_strays(&chain);
+    put_strays(&format!("{chain}/manifests"));
+    assert_has(&run(&server, &format!("BACKUP INTO '{URL}'")), &["incremental"]);
+    assert_eq!(run(&server, &format!("SHOW BACKUPS IN '{URL}'")).lines().count(), 1);
+    assert_has(&verify(URL, &s3.environment()).unwrap(), &["backups: 2", "all files are sound"]);
+    run(&server, &format!("RESTORE TABLE t FROM '{URL}' AS u"));
+    assert_eq!(run(&server, &digest("u")), run(&server, &digest("t")));
+}
+
+#[test]
+fn blanks_around_the_values_of_variables_are_ignored() {
+    let s3 = S3::start();
+    let node = s3.node();
+    run(&node.server(), &format!("BACKUP INTO '{URL}'"));
+    for (before, after) in [("", " "), (" ", ""), ("\t", "\r\n")] {
+        let padded =
+            s3.environment().map(|(name, value)| (name, format!("{before}{value}{after}")));
+        assert_has(&verify(URL, &padded).unwrap(), &["all files are sound"]);
+    }
+}
+
+/// Each case has keys, and an endpoint on loopback, so that no other server can be asked.
+#[test]
+fn a_bad_variable_is_named_in_an_error() {
+    for (name, value) in [
+        ("AWS_ENDPOINT_URL", "http://127.0.0.1:1/a b"),
+        ("AWS_ACCESS_KEY_ID", "te\nst"),
+        ("AWS_SESSION_TOKEN", "to\nken"),
+        ("AWS_REGION", "eu\rcentral"),
+        ("AWS_TIMEOUT", "soon"),
+        ("AWS_VIRTUAL_HOSTED_STYLE_REQUEST", "perhaps"),
+    ] {
+        let environment = [
+            ("AWS_ENDPOINT_URL", "http://127.0.0.1:1"),
+            ("AWS_ACCESS_KEY_ID", "test"),
+            ("AWS_SECRET_ACCESS_KEY", SECRET),
+            (name, value),
+        ];
+        let refusal = verify(URL, &environment.map(|(name, value)| (name, value.to_owned())));
+        let refusal = refusal.unwrap_err();
+        assert!(refusal.contains(name) && !refusal.contains("panicked"), "{refusal}");
+    }
+}
+
+#[test]
 fn a_node_without_credentials_says_so() {
     let mut node = NodeProcess::new(binary(), Vec::new(), &[]);
     node.start_with(&["env", "-i", "AWS_ENDPOINT_URL=http://127.0.0.1:1"], &[]);
