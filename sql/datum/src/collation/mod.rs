@@ -12,6 +12,7 @@
 //! ```
 
 mod locale;
+mod marks;
 #[cfg(test)]
 mod tests;
 
@@ -28,6 +29,9 @@ pub const COLLATION_VERSION: &str = "49.0";
 
 /// Ends ICU's part of a sort key, which has no zero byte.
 const SEPARATOR: char = '\u{1}';
+
+/// ICU's comparison walks back through a common prefix of digits or possible contractions, in quadratic time.
+const COMMON_PREFIX_BYTES_MAX: usize = 1024;
 
 /// Orders texts by the rules of one locale. Equal if their language tags are.
 #[derive(Clone)]
@@ -76,7 +80,12 @@ impl Collator {
     }
 
     pub fn compare(&self, a: &str, b: &str) -> Ordering {
-        self.0.icu.compare(a, b).then_with(|| a.cmp(b))
+        let order = match is_slow_to_compare(a, b) {
+            true if a == b => Ordering::Equal,
+            true => self.weights(a).cmp(&self.weights(b)),
+            false => self.0.icu.compare(a, b),
+        };
+        order.then_with(|| a.cmp(b))
     }
 
     /// `value` with each text in it replaced by its sort key.
@@ -104,9 +113,7 @@ impl Collator {
     }
 
     fn weights(&self, text: &str) -> Vec<u8> {
-        let mut weights = Vec::with_capacity(2 * text.len() + 8);
-        let Ok(()) = self.0.icu.write_sort_key_to(text, &mut weights);
-        weights
+        marks::sort_key(&self.0.icu, text)
     }
 
     /// In digits, which stay as they are when the key is folded to lower case.
@@ -162,6 +169,12 @@ pub fn compare_in(order: Option<&TextOrder>, ty: &SqlType, a: &Datum, b: &Datum)
         }
         (Some(order), ..) => order.key(ty, a).compare(&order.key(ty, b)),
     }
+}
+
+/// Whether ICU's comparison may take quadratic time. Sort keys never do.
+fn is_slow_to_compare(a: &str, b: &str) -> bool {
+    let [start_a, start_b] = [a, b].map(|text| text.as_bytes().get(..COMMON_PREFIX_BYTES_MAX));
+    (start_a.is_some() && start_a == start_b) || marks::has_long_run(a) || marks::has_long_run(b)
 }
 
 fn significant<'t>(ty: &SqlType, text: &'t str) -> &'t str {
