@@ -14,41 +14,49 @@
 //! This happens before the optimizer sees the query, because READ COMMITTED re-evaluates a join differently from a
 //! subquery (`plan/again.rs`).
 
+use crate::error::Result;
 use crate::plan::{ApplyKind, JoinKind, Rel, RelNode};
+use crate::stack::with_stack;
 use datum::{ColumnType, Datum, SqlType};
-use expr::{BoundCast, CoercionContext, Comparison, Expr, Position};
+use expr::work::STEP;
+use expr::{BoundCast, CoercionContext, Comparison, EvalContext, Expr, Position};
 use std::sync::Arc;
 
 /// Rewrites the whole tree.
-pub fn simplify(mut rel: Rel) -> Rel {
-    simplify_node(&mut rel);
-    rel
+///
+/// # Errors
+/// 57014 if the statement is cancelled.
+pub fn simplify(mut rel: Rel, eval: &EvalContext<'_>) -> Result<Rel> {
+    simplify_node(&mut rel, eval)?;
+    Ok(rel)
 }
 
-fn simplify_node(rel: &mut Rel) {
-    stacker::maybe_grow(128 << 10, 2 << 20, || {
+fn simplify_node(rel: &mut Rel, eval: &EvalContext<'_>) -> Result<()> {
+    with_stack(|| {
         for (input, _) in rel.inputs_mut() {
-            simplify_node(input);
+            simplify_node(input, eval)?;
         }
         match &rel.node {
-            RelNode::Filter { .. } => simplify_filter(rel),
+            RelNode::Filter { .. } => simplify_filter(rel, eval)?,
             RelNode::Sort { .. } => sort_first(rel),
             _ => {}
         }
-    });
+        Ok(())
+    })
 }
 
-fn simplify_filter(rel: &mut Rel) {
-    let RelNode::Filter { input, predicate } = &mut rel.node else { return };
+fn simplify_filter(rel: &mut Rel, eval: &EvalContext<'_>) -> Result<()> {
+    let RelNode::Filter { input, predicate } = &mut rel.node else { return Ok(()) };
     let mut conjuncts = std::mem::replace(predicate, Expr::bool(true)).into_conjuncts();
-    answer_topmost_apply(input, &mut conjuncts);
-    conjuncts = push_down(input, conjuncts);
+    eval.charge(STEP * (input.width() + conjuncts.len()))?;
+    with_stack(|| answer_topmost_apply(input, &mut conjuncts, eval))?;
+    conjuncts = with_stack(|| push_down(input, conjuncts, eval))?;
     if conjuncts.is_empty() {
-        let inner = std::mem::replace(&mut **input, crate::bind::one_row());
-        *rel = inner;
-        return;
+        *rel = std::mem::replace(&mut **input, crate::bind::one_row());
+    } else {
+        *predicate = Expr::conjunction(conjuncts);
     }
-    *predicate = Expr::conjunction(conjuncts);
+    Ok(())
 }
 
 /// What is volatile is computed in the order of the result, unless that depends on it: `nextval` numbers the rows as they
@@ -93,13 +101,18 @@ fn is_movable(condition: &Expr) -> bool {
 
 /// Makes the topmost Apply under a filter a semi-join or an anti-join, if its column has no other
 /// use than one condition, which goes. (Applies lie on top of each other.)
-fn answer_topmost_apply(input: &mut Rel, conjuncts: &mut Vec<Expr>) {
-    let RelNode::Apply { kind, left, right, .. } = &mut input.node else { return };
+fn answer_topmost_apply(
+    input: &mut Rel,
+    conjuncts: &mut Vec<Expr>,
+    eval: &EvalContext<'_>,
+) -> Result<()> {
+    let RelNode::Apply { kind, left, right, .. } = &mut input.node else { return Ok(()) };
     let column = left.fields.len();
     let mut uses =
         conjuncts.iter().enumerate().filter(|(_, c)| c.columns().contains(&column)).map(|(i, _)| i);
-    let (Some(at), None) = (uses.next(), uses.next()) else { return };
-    let Some(joined) = semi_join(kind, left, right, &conjuncts[at], column) else { return };
+    let (Some(at), None) = (uses.next(), uses.next()) else { return Ok(()) };
+    eval.charge(STEP * right.size())?;
+    let Some(joined) = semi_join(kind, left, right, &conjuncts[at], column) else { return Ok(()) };
     conjuncts.remove(at);
     let fields = joined.fields.clone();
     // Rows keep their width: what lies above counts on the Apply's column, which is the same for
@@ -111,33 +124,33 @@ fn answer_topmost_apply(input: &mut Rel, conjuncts: &mut Vec<Expr>) {
     let all = input.fields.clone();
     *input = Rel::new(RelNode::Project { input: Box::new(joined), exprs }, all);
     // Further Applies are below the projection now: push the rest of the filter under it.
-    let RelNode::Project { input: below, .. } = &mut input.node else { return };
-    let RelNode::Join { left: inner, .. } = &mut below.node else { return };
+    let RelNode::Project { input: below, .. } = &mut input.node else { return Ok(()) };
+    let RelNode::Join { left: inner, .. } = &mut below.node else { return Ok(()) };
     if conjuncts.is_empty() {
-        return;
+        return Ok(());
     }
     let fields = inner.fields.clone();
     let rest = Expr::conjunction(std::mem::take(conjuncts));
     let old = std::mem::replace(&mut **inner, crate::bind::one_row());
     **inner = Rel::new(RelNode::Filter { input: Box::new(old), predicate: rest }, fields);
-    simplify_filter(inner);
+    simplify_filter(inner, eval)
 }
 
 /// Moves conditions below an Apply that they do not read, where they may meet the Apply that they test. Answers those
 /// that stay.
-fn push_down(input: &mut Rel, conjuncts: Vec<Expr>) -> Vec<Expr> {
-    let RelNode::Apply { left, .. } = &mut input.node else { return conjuncts };
+fn push_down(input: &mut Rel, conjuncts: Vec<Expr>, eval: &EvalContext<'_>) -> Result<Vec<Expr>> {
+    let RelNode::Apply { left, .. } = &mut input.node else { return Ok(conjuncts) };
     // Where rows may stand in for it, all must be asked above it, too.
     let all = input.source.map(|_| conjuncts.clone());
     let reads_left = |c: &Expr| c.columns().last().is_some_and(|last| *last < left.width());
     let (moved, kept) = conjuncts.into_iter().partition(|c| reads_left(c) && is_movable(c));
-    filter_by(left, moved);
-    all.unwrap_or(kept)
+    filter_by(left, moved, eval)?;
+    Ok(all.unwrap_or(kept))
 }
 
-fn filter_by(rel: &mut Rel, conjuncts: Vec<Expr>) {
+fn filter_by(rel: &mut Rel, conjuncts: Vec<Expr>, eval: &EvalContext<'_>) -> Result<()> {
     if conjuncts.is_empty() {
-        return;
+        return Ok(());
     }
     if let RelNode::Filter { predicate, .. } = &mut rel.node {
         let mut all = std::mem::replace(predicate, Expr::bool(true)).into_conjuncts();
@@ -149,10 +162,17 @@ fn filter_by(rel: &mut Rel, conjuncts: Vec<Expr>) {
         let predicate = Expr::conjunction(conjuncts);
         *rel = Rel::new(RelNode::Filter { input, predicate }, fields);
     }
-    simplify_filter(rel);
+    simplify_filter(rel, eval)
 }
 
-fn semi_join(kind: &ApplyKind, left: &Rel, right: &Rel, use_: &Expr, column: usize) -> Option<Rel> {
+/// Takes `left` if it returns a join.
+fn semi_join(
+    kind: &ApplyKind,
+    left: &mut Rel,
+    right: &mut Rel,
+    use_: &Expr,
+    column: usize,
+) -> Option<Rel> {
     let is_value = |e: &Expr| matches!(e, Expr::Column { index, .. } if *index == column);
     let negated = match use_ {
         e if is_value(e) => false,
@@ -160,7 +180,7 @@ fn semi_join(kind: &ApplyKind, left: &Rel, right: &Rel, use_: &Expr, column: usi
         _ => return None,
     };
     // PostgreSQL 15 makes no join of IN with a subquery that depends on the row.
-    let keeps_partner = matches!(kind, ApplyKind::Exists) || !right.clone().reads_outer(0);
+    let keeps_partner = matches!(kind, ApplyKind::Exists) || !right.reads_outer(0);
     let join_kind = if negated { JoinKind::Anti } else { JoinKind::Semi { keeps_partner } };
     let width = left.fields.len();
     let (mut source, mut conditions) = match kind {
@@ -207,7 +227,8 @@ fn semi_join(kind: &ApplyKind, left: &Rel, right: &Rel, use_: &Expr, column: usi
     }
     let filter = (!rest.is_empty()).then(|| Expr::conjunction(rest));
     let fields = left.fields.clone();
-    let (left, right) = (Box::new(left.clone()), Box::new(source));
+    let (left, right) =
+        (Box::new(std::mem::replace(left, crate::bind::one_row())), Box::new(source));
     Some(Rel::new(RelNode::Join { kind: join_kind, left, right, on, filter }, fields))
 }
 

@@ -97,7 +97,7 @@ impl Binder<'_> {
         let rel = self.with_subqueries(input, pending, exprs)?;
         Ok(Some(Arc::new(Subqueries {
             start,
-            rel: crate::access::simplify(rel),
+            rel: crate::access::simplify(rel, self.resolver.ctx)?,
             plans: Plans::default(),
         })))
     }

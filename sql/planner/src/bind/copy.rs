@@ -158,7 +158,7 @@ impl Binder<'_> {
                 self.from_item(&item)?.rel
             }
         };
-        Ok(self.query_planned(source))
+        self.plan_query(source)
     }
 
     fn copy_options(

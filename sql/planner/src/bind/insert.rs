@@ -177,7 +177,7 @@ impl Binder<'_> {
                 "a subquery in the column list of INSERT ... SELECT",
             ));
         }
-        let rel = Box::new(crate::access::simplify(rel));
+        let rel = Box::new(crate::access::simplify(rel, self.resolver.ctx)?);
         Ok(InsertSource::Query { rel, plans: Plans::default(), project: project? })
     }
 

@@ -69,7 +69,7 @@ impl Binder<'_> {
         let checked: Vec<Action> = actions.iter().filter_map(checked_action).collect();
         let partition = target.table.is_partitioned().then(|| joined.key[0]);
         let op = MergeOp {
-            rel: Box::new(crate::access::simplify(rel)),
+            rel: Box::new(crate::access::simplify(rel, self.resolver.ctx)?),
             plans: Plans::default(),
             source,
             target: target_id,

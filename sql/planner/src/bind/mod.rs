@@ -354,7 +354,7 @@ impl<'a> Binder<'a> {
     /// Runs `inner` on a stack that suffices for the deepest text the parser lets through.
     pub(crate) fn deeper<T>(&mut self, inner: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         self.resolver.ctx.charge(STEP_UNITS)?;
-        stacker::maybe_grow(256 << 10, 4 << 20, || inner(self))
+        crate::stack::with_stack(|| inner(self))
     }
 
     // ---- names ----
@@ -468,7 +468,7 @@ impl<'a> Binder<'a> {
             Stmt::Empty => Ok(planned(Plan::Empty, Tag(""))),
             Stmt::Query(query) => {
                 let rel = self.top_query(query)?;
-                Ok(self.query_planned(rel))
+                self.plan_query(rel)
             }
             Stmt::Insert(insert) => self.insert_statement(insert),
             Stmt::Update(update) => self.update_statement(update),
@@ -485,15 +485,24 @@ impl<'a> Binder<'a> {
     }
 
     /// A bound query as a plan: by key where one table and its keys suffice, else relational.
-    pub(crate) fn query_planned(&mut self, rel: Rel) -> Planned {
+    pub(crate) fn plan_query(&mut self, rel: Rel) -> Result<Planned> {
         let columns = out_columns(&rel);
-        self.select_planned(columns, query_plan(rel))
+        let plan = query_plan(rel, self.resolver.ctx)?;
+        Ok(self.select_planned(columns, plan))
+    }
+
+    /// The same, where a cancellation cannot be reported.
+    pub(crate) fn query_planned(&mut self, rel: Rel) -> Planned {
+        let eval = EvalContext::new(self.context.types, &::expr::NoSession);
+        let columns = out_columns(&rel);
+        self.select_planned(columns, query_plan(rel, &eval).expect("no session, no cancellation"))
     }
 
     /// The same, always for the relational engine.
-    pub(crate) fn relational_planned(&mut self, rel: Rel) -> Planned {
+    pub(crate) fn relational_planned(&mut self, rel: Rel) -> Result<Planned> {
         let columns = out_columns(&rel);
-        self.select_planned(columns, relational_plan(rel))
+        let plan = relational_plan(rel, self.resolver.ctx)?;
+        Ok(self.select_planned(columns, plan))
     }
 
     fn select_planned(&mut self, columns: Vec<OutColumn>, plan: Plan) -> Planned {
@@ -569,17 +578,17 @@ impl<'a> Binder<'a> {
 }
 
 /// By key where one table and its keys suffice, else relational.
-fn query_plan(rel: Rel) -> Plan {
+fn query_plan(rel: Rel, eval: &EvalContext<'_>) -> Result<Plan> {
     match crate::access::oltp_plan(&rel) {
-        Some(oltp) => Plan::Oltp(Box::new(oltp)),
-        None => relational_plan(rel),
+        Some(oltp) => Ok(Plan::Oltp(Box::new(oltp))),
+        None => relational_plan(rel, eval),
     }
 }
 
-fn relational_plan(rel: Rel) -> Plan {
-    let rel = crate::access::simplify(rel);
+fn relational_plan(rel: Rel, eval: &EvalContext<'_>) -> Result<Plan> {
+    let rel = crate::access::simplify(rel, eval)?;
     let locks_rows = rel.locks_rows();
-    Plan::Query(Box::new(QueryPlan { rel, plans: Plans::default(), locks_rows }))
+    Ok(Plan::Query(Box::new(QueryPlan { rel, plans: Plans::default(), locks_rows })))
 }
 
 /// A plan that returns no rows and takes no parameters, not to be cached.

@@ -341,8 +341,8 @@ impl Binder<'_> {
         let is_volatile = is_volatile(&mut rel);
         // Rows are locked one by one, unless that would mean to find more than are wanted.
         let query = match locks.is_some() && limit.is_none() {
-            true => self.relational_planned(rel),
-            false => self.query_planned(rel),
+            true => self.relational_planned(rel)?,
+            false => self.plan_query(rel)?,
         };
         let name = name.to_string();
         let plan = Plan::DeclareCursor(Box::new(CursorPlan {

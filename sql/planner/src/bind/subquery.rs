@@ -255,7 +255,6 @@ impl Binder<'_> {
         if depends {
             return None;
         }
-        pending.placed = true;
         let (mut right, ty) = (pending.right.clone(), pending.fields[0].ty.clone());
         if matches!(pending.kind, ApplyKind::Array) {
             let (left, fields) = (Box::new(super::one_row()), pending.fields.clone());
@@ -267,7 +266,9 @@ impl Binder<'_> {
             };
             right = Rel::new(array, fields);
         }
-        self.values.push(super::query_plan(right));
+        // Only a cancellation fails here, and the statement meets that again.
+        self.values.push(super::query_plan(right, self.resolver.ctx).ok()?);
+        self.level().subqueries[number].placed = true;
         self.free_param = Some(free + 1);
         Some(Expr::Param { index: free, ty, position: Position(None) })
     }
@@ -388,6 +389,7 @@ impl Binder<'_> {
         if missing {
             return Err(ungrouped(self, pos));
         }
+        let size: usize = guard.iter().map(Expr::size).sum();
         // As far as it can be asked here, and twice.
         let conditions = guard.iter().cloned().map(|mut condition| {
             replace_subqueries(&mut condition, starts);
@@ -397,6 +399,7 @@ impl Binder<'_> {
             conditions.filter(|c| !c.is_volatile() && placeholders(c).is_empty()).collect();
         let guard = (!guard.is_empty()).then(|| Expr::conjunction(guard));
         starts.push((number, rel.width()));
+        self.resolver.ctx.charge(expr::work::STEP * (rel.width() + size))?;
         let mut all = rel.fields.clone();
         all.extend(fields);
         let node = RelNode::Apply { kind, left: Box::new(rel), right: Box::new(right), guard };

@@ -600,7 +600,7 @@ impl Binder<'_> {
             })?;
             table.columns.push(column);
         }
-        let query = Box::new(self.query_planned(rel));
+        let query = Box::new(self.plan_query(rel)?);
         let plan = DdlPlan::CreateTableAs {
             table,
             if_not_exists: stmt.if_not_exists,

@@ -190,8 +190,10 @@ impl Binder<'_> {
                     value.map_columns(&place);
                 }
                 let (rel, key_width) = self.keyed(rel?, target);
-                let (rel, target) =
-                    (Box::new(crate::access::simplify(rel)), (joined != id).then_some(id));
+                let (rel, target) = (
+                    Box::new(crate::access::simplify(rel, self.resolver.ctx)?),
+                    (joined != id).then_some(id),
+                );
                 TargetSource::Rel { rel, plans: Plans::default(), key_width, joined, target }
             }
         };
