@@ -104,10 +104,7 @@ pub(crate) async fn evaluate_all_in(exprs: &[Expr], caller: &mut dyn Caller) -> 
     Ok(values)
 }
 
-pub(crate) fn evaluate_in<'a>(
-    expr: &'a Expr,
-    caller: &'a mut dyn Caller,
-) -> BoxFuture<'a, SqlResult<Datum>> {
+fn evaluate_in<'a>(expr: &'a Expr, caller: &'a mut dyn Caller) -> BoxFuture<'a, SqlResult<Datum>> {
     Box::pin(async move {
         let mut calling = Vec::new();
         find_calls(expr, &mut calling);
@@ -143,9 +140,7 @@ pub(crate) fn evaluate_in<'a>(
 ///
 /// # Errors
 /// Those of the body; 54001 if its callers have filled the stack.
-pub(crate) async fn with_stack<T>(
-    body: impl Future<Output = SqlResult<T>> + Unpin,
-) -> SqlResult<T> {
+pub(crate) async fn run_body<T>(body: impl Future<Output = SqlResult<T>> + Unpin) -> SqlResult<T> {
     check_stack()?;
     Deep::new(body).await
 }

@@ -17,10 +17,12 @@ mod statements;
 use super::Session;
 use super::transaction::Block;
 use crate::error::{SqlError, SqlResult};
-use crate::exec::calls::{self, with_stack};
+use crate::exec::calls::{self, run_body};
 use crate::exec::context::ExecContext;
 use crate::exec::nested::TriggerCall;
 use crate::exec::outcome::{ColumnDesc, Outcome, Row, RowStream};
+use crate::exec::relational::Kept;
+use crate::exec::relational::sharing::own_bytes;
 use crate::plpgsql;
 use catalog::routine::{Language, RoutineDescriptor, RoutineType};
 use catalog::{Catalog, ForeignKeyAction, Oid, TableDescriptor};
@@ -108,7 +110,7 @@ impl Session {
                 self.call(&ctx.catalog, &call.routine, &args, origin).await?.pop()
             }
             Plan::Do(block) => {
-                with_stack(Box::pin(plpgsql::run_block(
+                run_body(Box::pin(plpgsql::run_block(
                     block,
                     &mut Body::enter(self, None, origin)?,
                 )))
@@ -136,12 +138,14 @@ impl Session {
         origin: Origin<'_>,
     ) -> SqlResult<Vec<Datum>> {
         let routine = find(catalog, bound.oid)?;
+        let arguments = Kept::new();
+        arguments.bytes(args.iter().map(own_bytes).sum())?;
         let mut body = Body::enter(self, Some(routine), origin)?;
         body.frame().collation = bound.collation;
         match body.program(routine, Variant::Call(bound.clone()))? {
-            Program::Sql(program) => with_stack(Box::pin(program.call(args, &mut body))).await,
+            Program::Sql(program) => run_body(Box::pin(program.call(args, &mut body))).await,
             Program::Plpgsql(program) => {
-                with_stack(Box::pin(plpgsql::call(&program, args, &mut body))).await
+                run_body(Box::pin(plpgsql::call(&program, args, &mut body))).await
             }
         }
     }
@@ -157,7 +161,7 @@ impl Session {
         body.become_trigger(&call);
         match body.program(routine, Variant::Trigger(call.relation, call.name.clone()))? {
             Program::Plpgsql(program) => {
-                with_stack(Box::pin(plpgsql::fire(&program, call, &mut body))).await
+                run_body(Box::pin(plpgsql::fire(&program, call, &mut body))).await
             }
             Program::Sql(_) => {
                 Err(SqlError::new("42P13", "SQL functions cannot return type trigger"))

@@ -2,7 +2,7 @@
 
 use super::frame::{Body, Origin};
 use crate::error::{Notice, SqlError, SqlResult};
-use crate::exec::calls::{Caller, evaluate_in};
+use crate::exec::calls::{Caller, evaluate_all_in};
 use crate::exec::nested::{CachedPlan, Executed, Nested, NestedPlan};
 use crate::exec::outcome::Outcome;
 use crate::session::Answer;
@@ -328,11 +328,7 @@ impl Nested for Body<'_> {
         Box::pin(async move {
             let mut current = self.current(plan).await?;
             if let Some(exprs) = current.expressions() {
-                let (mut row, mut caller) =
-                    (Vec::with_capacity(exprs.len()), InBody { body: self, values });
-                for expr in exprs {
-                    row.push(evaluate_in(expr, &mut caller).await?);
-                }
+                let row = evaluate_all_in(exprs, &mut InBody { body: self, values }).await?;
                 return Ok(Executed {
                     columns: current.prepared.columns.clone(),
                     rows: vec![row],
