@@ -10,7 +10,7 @@ use frontend::Formats;
 use sql::{ColumnDesc, CopyFormat, Notification, SqlError, TransactionStatus};
 
 /// PostgreSQL's limit for one message; libpq refuses longer ones.
-const MESSAGE_BYTES_MAX: usize = 0x3fff_ffff;
+pub(crate) const MESSAGE_BYTES_MAX: usize = 0x3fff_ffff;
 
 #[derive(Default)]
 pub struct Outgoing {

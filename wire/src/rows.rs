@@ -4,7 +4,7 @@
 //! Integers, booleans and texts, most of what most queries answer, are written without a detour;
 //! other text forms go through one reused scratch string, binary forms are datum's.
 
-use crate::outgoing::Outgoing;
+use crate::outgoing::{MESSAGE_BYTES_MAX, Outgoing};
 use datum::{ColumnType, Datum, DatumError, SqlType, TypeContext};
 use frontend::{Bind, Body, Formats};
 use sql::{ColumnDesc, Field, Session, SqlError, StoredRow};
@@ -29,7 +29,14 @@ impl Outgoing {
         self.u16(row.len() as u16);
         for (index, (value, column)) in row.iter().zip(columns).enumerate() {
             let binary = formats.is_binary(index);
-            self.value(value, &column.ty.ty, binary, session);
+            // The text of each value may be far larger than the value.
+            if let Err(error) = self.value(value, &column.ty.ty, binary, session) {
+                self.bytes.truncate(mark - 1);
+                return Err(sql_error(error));
+            }
+            if self.bytes.len() - mark > MESSAGE_BYTES_MAX {
+                break;
+            }
         }
         self.end_row(mark, columns, formats)
     }
@@ -44,7 +51,7 @@ impl Outgoing {
     ) -> Result<(), SqlError> {
         let mark = self.begin(b'D');
         self.u16(columns.len() as u16);
-        let mut index = 0;
+        let (mut index, mut failure) = (0, None);
         let written = row.fields(|field| {
             match field {
                 // In both formats.
@@ -54,12 +61,14 @@ impl Outgoing {
                 }
                 Field::Value(value) => {
                     let (ty, is_binary) = (&columns[index].ty.ty, formats.is_binary(index));
-                    self.value(&value, ty, is_binary, session);
+                    if failure.is_none() {
+                        failure = self.value(&value, ty, is_binary, session).err();
+                    }
                 }
             }
             index += 1;
         });
-        if let Err(error) = written {
+        if let Some(error) = written.err().or(failure.map(sql_error)) {
             self.bytes.truncate(mark - 1);
             return Err(error);
         }
@@ -108,23 +117,35 @@ impl Outgoing {
         Ok(())
     }
 
-    fn value(&mut self, value: &Datum, ty: &SqlType, binary: bool, session: &Session) {
+    fn value(
+        &mut self,
+        value: &Datum,
+        ty: &SqlType,
+        binary: bool,
+        session: &Session,
+    ) -> Result<(), DatumError> {
         if value.is_null() {
             self.u32(u32::MAX);
-            return;
+            return Ok(());
         }
         self.u32(0);
         let mark = self.bytes.len();
         if binary {
             datum::binary::encode(value, ty, &mut self.bytes);
         } else {
-            self.text_value(value, ty, session);
+            self.text_value(value, ty, session)?;
         }
         let length = (self.bytes.len() - mark) as u32;
         self.bytes[mark - 4..mark].copy_from_slice(&length.to_be_bytes());
+        Ok(())
     }
 
-    fn text_value(&mut self, value: &Datum, ty: &SqlType, session: &Session) {
+    fn text_value(
+        &mut self,
+        value: &Datum,
+        ty: &SqlType,
+        session: &Session,
+    ) -> Result<(), DatumError> {
         match value {
             Datum::Text(text) => self.bytes.extend_from_slice(text.as_bytes()),
             Datum::Int4(value) => self.integer(i64::from(*value)),
@@ -151,14 +172,22 @@ impl Outgoing {
                     &Datum::Array(names.into()),
                     &SqlType::array_of(SqlType::Text),
                     session,
-                );
+                )?;
             }
             other => {
                 self.scratch.clear();
-                datum::text::format(other, ty, session.type_context(), &mut self.scratch);
+                let types = session.type_context();
+                datum::text::try_format::<DatumError>(
+                    other,
+                    ty,
+                    types,
+                    &mut self.scratch,
+                    &mut |_| Ok(()),
+                )?;
                 self.bytes.extend_from_slice(self.scratch.as_bytes());
             }
         }
+        Ok(())
     }
 
     fn integer(&mut self, value: i64) {

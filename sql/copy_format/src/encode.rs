@@ -3,6 +3,9 @@
 use crate::{CopyFormat, CopyHeader, CopyOptions};
 use datum::{ColumnType, Datum, DatumError, Result, SqlType, TypeContext};
 
+/// What one message of the protocol can carry.
+const ROW_BYTES_MAX: usize = 0x3fff_ffff;
+
 pub struct Encoder {
     options: CopyOptions,
     names: Vec<String>,
@@ -59,7 +62,20 @@ impl Encoder {
                 continue;
             }
             text.clear();
-            datum::text::format(value, &self.types[i].ty, &self.context, &mut text);
+            let ty = &self.types[i].ty;
+            datum::text::try_format::<DatumError>(
+                value,
+                ty,
+                &self.context,
+                &mut text,
+                &mut |_| Ok(()),
+            )?;
+            if out.len() - start + text.len() > ROW_BYTES_MAX {
+                return Err(DatumError::new(
+                    "54000",
+                    "a row of COPY output can have at most 1 GiB",
+                ));
+            }
             self.field(i, &text, false, out);
         }
         out.push(b'\n');

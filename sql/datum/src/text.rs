@@ -14,6 +14,9 @@ use crate::{
 };
 
 mod array;
+mod containers;
+
+pub use containers::Progress;
 
 /// Longest `name` in bytes (`NAMEDATALEN - 1`).
 pub const NAME_BYTES_MAX: usize = 63;
@@ -121,6 +124,8 @@ fn parse_search_name(ty: &SqlType, input: &str) -> Result<u32> {
 }
 
 /// The type's output function. NULL appends nothing; the caller writes what NULL is in its format.
+///
+/// The text of an array or a record is cut short beyond 1 GiB. A result must come from [`try_format`] instead.
 pub fn format(datum: &Datum, ty: &SqlType, ctx: &TypeContext, out: &mut String) {
     match datum {
         Datum::Null => {}
@@ -169,13 +174,35 @@ pub fn format(datum: &Datum, ty: &SqlType, ctx: &TypeContext, out: &mut String) 
         // A zero byte is the empty text.
         Datum::Char(0) => {}
         Datum::Char(v) => out.push(char::from(*v)),
-        Datum::Array(v) => match ty {
-            SqlType::Int2Vector | SqlType::OidVector => array::format_vector(v, ctx, out),
-            _ => array::format(v, ctx, out),
-        },
-        Datum::Record(v) => array::format_record(v, ctx, out),
+        Datum::Array(v) if !containers::is_container(datum, ty) => {
+            array::format_vector(v, ctx, out)
+        }
+        Datum::Array(_) | Datum::Record(_) => {
+            if containers::format::<DatumError>(datum, ty, ctx, out, &mut |_| Ok(())).is_err() {
+                out.push_str("...");
+            }
+        }
         Datum::Enum(v) => out.push_str(&v.label().name),
     }
+}
+
+/// As [`format`]. `progress` is called during the output of an array or a record.
+///
+/// # Errors
+/// 54000 if the text is too long; those of `progress`.
+#[inline]
+pub fn try_format<E: From<DatumError>>(
+    datum: &Datum,
+    ty: &SqlType,
+    ctx: &TypeContext,
+    out: &mut String,
+    progress: Progress<'_, E>,
+) -> std::result::Result<(), E> {
+    if containers::is_container(datum, ty) {
+        return containers::format(datum, ty, ctx, out, progress);
+    }
+    format(datum, ty, ctx, out);
+    Ok(())
 }
 
 pub fn to_string(datum: &Datum, ty: &SqlType, ctx: &TypeContext) -> String {

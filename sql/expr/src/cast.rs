@@ -247,13 +247,23 @@ pub fn parse_input(ty: &ColumnType, text: &str, ctx: &EvalContext<'_>) -> EvalRe
 }
 
 /// A type's output function: what a client sees, and what `||`, `format` and casts to text use.
-pub fn output_text(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>) -> String {
+///
+/// # Errors
+/// 54000 if the text of an array or a record is too long; 57014 if the statement is cancelled.
+pub fn output_text(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>) -> Result<String> {
     let mut out = String::new();
-    write_output(value, ty, ctx, &mut out);
-    out
+    write_output(value, ty, ctx, &mut out)?;
+    Ok(out)
 }
 
-pub fn write_output(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>, out: &mut String) {
+/// # Errors
+/// As [`output_text`].
+pub fn write_output(
+    value: &Datum,
+    ty: &SqlType,
+    ctx: &EvalContext<'_>,
+    out: &mut String,
+) -> Result<()> {
     use SqlType::*;
     match (ty, value) {
         (_, Datum::Oid(oid)) if ty.is_reg() => match reg_name(ty, *oid, ctx) {
@@ -266,10 +276,10 @@ pub fn write_output(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>, out: &mu
                 .items
                 .iter()
                 .map(|item| match item {
-                    Datum::Null => Datum::Null,
-                    item => Datum::from(output_text(item, element, ctx)),
+                    Datum::Null => Ok(Datum::Null),
+                    item => output_text(item, element, ctx).map(Datum::from),
                 })
-                .collect();
+                .collect::<Result<_>>()?;
             let named = ArrayValue { element: Text, dims: array.dims.clone(), items: names };
             datum::text::format(
                 &Datum::Array(Arc::new(named)),
@@ -278,8 +288,9 @@ pub fn write_output(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>, out: &mu
                 out,
             );
         }
-        _ => datum::text::format(value, ty, ctx.types, out),
+        _ => datum::text::try_format(value, ty, ctx.types, out, &mut |bytes| ctx.charge(bytes))?,
     }
+    Ok(())
 }
 
 fn parse_reg(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> EvalResult {
@@ -600,7 +611,7 @@ fn to_string_type(value: Datum, from: &SqlType, to: &SqlType, ctx: &EvalContext<
                 Err(_) => Err(ExprError::new("22003", "\"char\" out of range")),
             };
         }
-        (value, from) => output_text(&value, from, ctx).into(),
+        (value, from) => output_text(&value, from, ctx)?.into(),
     };
     Ok(match to {
         SqlType::Char => Datum::Char(text.as_bytes().first().copied().unwrap_or(0)),
@@ -671,7 +682,7 @@ fn read_text(value: &Datum, from: &SqlType, to: &SqlType, ctx: &EvalContext<'_>)
     let to = ColumnType::plain(to.clone());
     match value {
         Datum::Text(text) => parse_input(&to, text, ctx),
-        value => parse_input(&to, &output_text(value, from, ctx), ctx),
+        value => parse_input(&to, &output_text(value, from, ctx)?, ctx),
     }
 }
 

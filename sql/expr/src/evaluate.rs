@@ -101,7 +101,7 @@ impl Expr {
             Self::Row { fields, shape } => {
                 let fields = eval_all(fields, row, ctx)?;
                 let record = Datum::named_record(shape.names.clone(), shape.types.clone(), fields);
-                if record_depth(&record) > RECORD_DEPTH_MAX {
+                if ctx.record_depth(&record)? > RECORD_DEPTH_MAX {
                     return Err(too_large());
                 }
                 Ok(record)
@@ -480,14 +480,5 @@ fn slice(array: &ArrayValue, bounds: &[(i32, i32)]) -> ArrayValue {
     ArrayValue { element: array.element.clone(), dims, items }
 }
 
-/// Records within records: each level doubles the quotes of its text, which has to stay below
-/// [`crate::error::VALUE_BYTES_MAX`].
+/// Records within records, for ROW. Each level doubles the quotes in the text of the value.
 const RECORD_DEPTH_MAX: usize = 24;
-
-fn record_depth(value: &Datum) -> usize {
-    match value {
-        Datum::Record(record) => 1 + record.fields.iter().map(record_depth).max().unwrap_or(0),
-        Datum::Array(array) => array.items.iter().map(record_depth).max().unwrap_or(0),
-        _ => 0,
-    }
-}

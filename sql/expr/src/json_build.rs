@@ -26,6 +26,7 @@ pub(crate) fn write_separated(
     out: &mut String,
 ) -> Result<()> {
     check_bytes(out.len())?;
+    ctx.charge(crate::work::STEP)?;
     match value {
         Datum::Null => out.push_str("null"),
         Datum::Bool(v) => out.push_str(if *v { "true" } else { "false" }),
@@ -34,7 +35,7 @@ pub(crate) fn write_separated(
         }
         // NaN and the infinities are no JSON numbers.
         Datum::Float4(_) | Datum::Float8(_) | Datum::Numeric(_) => {
-            let text = cast::output_text(value, ty, ctx);
+            let text = cast::output_text(value, ty, ctx)?;
             if text.contains(['N', 'y']) {
                 push_string(&text, out)?;
             } else {
@@ -67,7 +68,7 @@ pub(crate) fn write_separated(
             out.push('}');
         }
         Datum::Text(text) => push_string(text, out)?,
-        other => push_string(&json_text_of(other, ty, ctx), out)?,
+        other => push_string(&json_text_of(other, ty, ctx)?, out)?,
     }
     Ok(())
 }
@@ -87,16 +88,16 @@ pub(crate) fn push_string(text: &str, out: &mut String) -> Result<()> {
 }
 
 /// Dates and times in ISO 8601 with a `T`, whatever the session's style.
-fn json_text_of(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>) -> String {
+fn json_text_of(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>) -> Result<String> {
     let text = match value {
         Datum::Date(_) | Datum::Timestamp(_) | Datum::Timestamptz(_) => {
             let mut iso = ctx.types.clone();
             iso.date_style.format = datum::DateStyleFormat::Iso;
             datum::text::to_string(value, ty, &iso)
         }
-        value => cast::output_text(value, ty, ctx),
+        value => cast::output_text(value, ty, ctx)?,
     };
-    match value {
+    Ok(match value {
         Datum::Timestamp(t) | Datum::Timestamptz(t) if !cast::is_infinite(*t) => {
             let mut text = text.replacen(' ', "T", 1);
             // PostgreSQL writes zones here as +00:00.
@@ -109,7 +110,7 @@ fn json_text_of(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>) -> String {
             text
         }
         _ => text,
-    }
+    })
 }
 
 fn write_array<'a>(
@@ -199,6 +200,6 @@ pub(crate) fn key_text(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>) -> Re
             ExprError::invalid_parameter("key value must be scalar, not array, composite, or json"),
         ),
         Datum::Bool(v) => Ok(if *v { "true" } else { "false" }.to_owned()),
-        value => Ok(json_text_of(value, ty, ctx)),
+        value => json_text_of(value, ty, ctx),
     }
 }

@@ -151,7 +151,8 @@ impl Printer<'_> {
             Datum::Null => format!("NULL::{}", type_name(ty)),
             Datum::Bool(value) => value.to_string(),
             _ => {
-                let text = output_text(value, &ty.ty, &self.ctx);
+                let text =
+                    output_text(value, &ty.ty, &self.ctx).unwrap_or_else(|_| "...".to_owned());
                 let is_unsigned = text.starts_with(|c: char| c.is_ascii_digit());
                 match ty.ty {
                     SqlType::Int4 if is_unsigned => text,

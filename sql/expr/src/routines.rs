@@ -75,7 +75,7 @@ pub(crate) fn register(r: &mut Registry) {
             .items
             .iter()
             .map(name)
-            .collect::<Vec<_>>()
+            .collect::<crate::Result<Vec<_>>>()?
             .join(", ")
             .into())
     });

@@ -6,7 +6,7 @@
 //! session is asked whether the statement may go on.
 
 use crate::context::EvalContext;
-use crate::error::{ExprError, Result};
+use crate::error::{ExprError, Result, check_bytes};
 use datum::{Datum, Jsonb};
 use std::cell::Cell;
 use std::cmp::Ordering;
@@ -57,6 +57,36 @@ impl EvalContext<'_> {
             self.facts.expect_long_computation();
         }
         self.facts.check_cancel()
+    }
+
+    /// How many levels of records `value` has. To be asked of a new record: its fields may share their parts, so that
+    /// every later pass over it takes far longer than it took to make.
+    ///
+    /// # Errors
+    /// 54000 if it would be too large without sharing; those of [`charge`](Self::charge).
+    pub fn record_depth(&self, value: &Datum) -> Result<usize> {
+        self.measure(value, 0, &mut 0)
+    }
+
+    fn measure(&self, value: &Datum, depth: usize, bytes: &mut usize) -> Result<usize> {
+        let (parts, depth) = match value {
+            Datum::Record(record) => (&record.fields, depth + 1),
+            Datum::Array(array) => (&array.items, depth),
+            // The outermost record has too few fields to matter.
+            _ if depth <= 1 => return Ok(depth),
+            scalar => {
+                let size = scalar.size_bytes();
+                *bytes += size - size_of::<Datum>();
+                return self.charge(size).map(|()| depth);
+            }
+        };
+        *bytes += size_of_val(parts.as_slice());
+        self.charge(STEP * parts.len())?;
+        let mut deepest = depth;
+        for part in parts {
+            deepest = deepest.max(self.measure(part, depth, bytes)?);
+        }
+        check_bytes(*bytes).map(|()| deepest)
     }
 
     /// A stable sort that can be cancelled. After an error `items` are in any order.

@@ -1,12 +1,10 @@
-//! Arrays `{1,"a b",NULL}`, vectors `1 2 3` and records `(1,"a b",)` as text.
+//! Reads arrays `{1,"a b",NULL}`; reads and writes vectors `1 2 3`.
 
-use std::fmt::Write as _;
 use std::sync::Arc;
 
 use crate::blanks::{TrimBlanks, is_blank};
 use crate::{
-    ArrayDim, ArrayValue, ColumnType, Datum, DatumError, RecordValue, Result, SqlType, TypeContext,
-    sqlstate,
+    ArrayDim, ArrayValue, ColumnType, Datum, DatumError, Result, SqlType, TypeContext, sqlstate,
 };
 
 /// Most dimensions of an array (`MAXDIM`).
@@ -265,64 +263,6 @@ impl Reader<'_> {
     }
 }
 
-pub(super) fn format(array: &ArrayValue, ctx: &TypeContext, out: &mut String) {
-    if array.items.is_empty() || array.dims.is_empty() {
-        return out.push_str("{}");
-    }
-    if array.dims.iter().any(|dim| dim.lower != 1) {
-        for dim in &array.dims {
-            let upper = i64::from(dim.lower) + i64::from(dim.length) - 1;
-            let _ = write!(out, "[{}:{upper}]", dim.lower);
-        }
-        out.push('=');
-    }
-    let mut items = array.items.iter();
-    format_level(&array.dims, &mut items, &array.element, ctx, out);
-}
-
-fn format_level(
-    dims: &[ArrayDim],
-    items: &mut std::slice::Iter<'_, Datum>,
-    element: &SqlType,
-    ctx: &TypeContext,
-    out: &mut String,
-) {
-    let Some((dim, inner)) = dims.split_first() else {
-        return;
-    };
-    out.push('{');
-    for at in 0..dim.length {
-        if at > 0 {
-            out.push(',');
-        }
-        if !inner.is_empty() {
-            format_level(inner, items, element, ctx, out);
-            continue;
-        }
-        match items.next() {
-            None | Some(Datum::Null) => out.push_str("NULL"),
-            Some(item) => {
-                let start = out.len();
-                super::format(item, element, ctx, out);
-                let text = &out[start..];
-                let plain = !text.is_empty()
-                    && !text.eq_ignore_ascii_case("null")
-                    && !text.contains(|c: char| is_array_special(c));
-                if !plain {
-                    let quoted = text.replace('\\', "\\\\").replace('"', "\\\"");
-                    out.truncate(start);
-                    let _ = write!(out, "\"{quoted}\"");
-                }
-            }
-        }
-    }
-    out.push('}');
-}
-
-fn is_array_special(c: char) -> bool {
-    matches!(c, '"' | '\\' | '{' | '}' | ',') || is_blank(c)
-}
-
 /// `int2vector` and `oidvector`: blanks between, subscripts from 0.
 pub(super) fn parse_vector(element: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
     let ty = ColumnType::plain(element.clone());
@@ -340,28 +280,4 @@ pub(super) fn format_vector(array: &ArrayValue, ctx: &TypeContext, out: &mut Str
         }
         super::format(item, &array.element, ctx, out);
     }
-}
-
-/// `(1,"a b",)`: NULL is nothing, the empty text is `""`.
-pub(super) fn format_record(record: &RecordValue, ctx: &TypeContext, out: &mut String) {
-    out.push('(');
-    for (at, field) in record.fields.iter().enumerate() {
-        if at > 0 {
-            out.push(',');
-        }
-        if field.is_null() {
-            continue;
-        }
-        let start = out.len();
-        let ty = record.types.get(at).unwrap_or(&SqlType::Unknown);
-        super::format(field, ty, ctx, out);
-        let text = &out[start..];
-        let special = |c: char| matches!(c, '"' | '\\' | '(' | ')' | ',') || is_blank(c);
-        if text.is_empty() || text.contains(special) {
-            let quoted = text.replace('\\', "\\\\").replace('"', "\"\"");
-            out.truncate(start);
-            let _ = write!(out, "\"{quoted}\"");
-        }
-    }
-    out.push(')');
 }

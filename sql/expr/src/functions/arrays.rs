@@ -208,7 +208,7 @@ fn register_strings(r: &mut Registry) {
                 }
                 match (item, null) {
                     (Datum::Null, null) => out.push_str(null.unwrap_or_default()),
-                    _ => crate::cast::write_output(item, &element, call.ctx, &mut out),
+                    _ => crate::cast::write_output(item, &element, call.ctx, &mut out)?,
                 }
                 check_bytes(out.len())?;
             }

@@ -110,7 +110,7 @@ fn width_argument(value: &Datum, index: usize, call: &Invocation<'_>) -> Result<
     if value.is_null() {
         return Ok(0);
     }
-    let text = crate::cast::output_text(value, variadic_type(call, index), call.ctx);
+    let text = crate::cast::output_text(value, variadic_type(call, index), call.ctx)?;
     let width = datum::text::parse(&datum::SqlType::Int4.into(), &text, call.ctx.types)?;
     Ok(width.as_i64().unwrap_or(0))
 }
@@ -129,7 +129,7 @@ fn piece(kind: char, value: &Datum, index: usize, call: &Invocation<'_>) -> Resu
             }
         };
     }
-    let text = crate::cast::output_text(value, variadic_type(call, index), call.ctx);
+    let text = crate::cast::output_text(value, variadic_type(call, index), call.ctx)?;
     Ok(match kind {
         'I' => quote_identifier(&text).into_owned(),
         'L' => quote_literal(&text)?,

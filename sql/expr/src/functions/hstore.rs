@@ -218,13 +218,14 @@ fn record_argument(args: &[Datum], call: &Invocation<'_>) -> Datum {
 
 fn from_record(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     let Datum::Record(record) = record_argument(args, call) else { return Ok(Datum::Null) };
+    let mut bytes = 0;
     let pairs = record.fields.iter().zip(&*record.types).enumerate().map(|(at, (field, ty))| {
-        (
-            field_name(record.names.as_deref(), at),
-            (!field.is_null()).then(|| output_text(field, ty, call.ctx)),
-        )
+        let text = (!field.is_null()).then(|| output_text(field, ty, call.ctx)).transpose()?;
+        bytes += text.as_ref().map_or(0, String::len);
+        check_bytes(bytes)?;
+        Ok((field_name(record.names.as_deref(), at), text))
     });
-    Ok(pairs.collect::<Hstore>().into())
+    Ok(pairs.collect::<Result<Hstore>>()?.into())
 }
 
 fn populate_record(args: &[Datum], call: &Invocation<'_>) -> EvalResult {

@@ -225,7 +225,7 @@ fn register_changes(r: &mut Registry) {
     r.lenient("concat(any...) text", |args, call| {
         let mut out = String::new();
         for (index, arg) in args.iter().enumerate() {
-            crate::cast::write_output(arg, variadic_type(call, index), call.ctx, &mut out);
+            crate::cast::write_output(arg, variadic_type(call, index), call.ctx, &mut out)?;
             check_bytes(out.len())?;
         }
         Ok(out.into())
@@ -238,7 +238,7 @@ fn register_changes(r: &mut Registry) {
             if part > 0 {
                 out.push_str(separator);
             }
-            crate::cast::write_output(arg, variadic_type(call, index), call.ctx, &mut out);
+            crate::cast::write_output(arg, variadic_type(call, index), call.ctx, &mut out)?;
             check_bytes(out.len())?;
         }
         Ok(out.into())
@@ -297,7 +297,7 @@ fn register_codes(r: &mut Registry) {
     r.strict("quote_ident(text) text", |args, _| Ok(Datum::text(quote_identifier(text(args, 0)?))));
     r.strict("quote_literal(text) text", |args, _| Ok(quote_literal(text(args, 0)?)?.into()));
     r.strict("quote_literal(anyelement) text", |args, call| {
-        let text = crate::cast::output_text(&args[0], call.arg_type(0), call.ctx);
+        let text = crate::cast::output_text(&args[0], call.arg_type(0), call.ctx)?;
         Ok(quote_literal(&text)?.into())
     });
     for signature in ["quote_nullable(text) text", "quote_nullable(anyelement) text"] {
@@ -305,7 +305,7 @@ fn register_codes(r: &mut Registry) {
             if args[0].is_null() {
                 return Ok(Datum::text("NULL"));
             }
-            let text = crate::cast::output_text(&args[0], call.arg_type(0), call.ctx);
+            let text = crate::cast::output_text(&args[0], call.arg_type(0), call.ctx)?;
             Ok(quote_literal(&text)?.into())
         });
     }

@@ -68,7 +68,7 @@ pub(super) fn register(r: &mut Registry) {
     });
     reads_setting(r.strict("show_limit() float4", show_limit));
     let set_limit = r.strict("set_limit(float4) float4", |args, call| {
-        let value = output_text(&args[0], &SqlType::Float4, call.ctx);
+        let value = output_text(&args[0], &SqlType::Float4, call.ctx)?;
         call.ctx.facts.set_setting(SIMILARITY_THRESHOLD, Some(&value), false)?;
         show_limit(args, call)
     });

@@ -34,7 +34,7 @@ fn aggregate(name: &str, types: &[SqlType], rows: &[Vec<Datum>], within_group: u
     left.merge(right.into_state()).expect("the same aggregate");
     let show = |value: Datum| match value {
         Datum::Null => "NULL".to_owned(),
-        value => output_text(&value, &call.bound.ty.ty, &ctx),
+        value => output_text(&value, &call.bound.ty.ty, &ctx).unwrap(),
     };
     match (whole.finish(&ctx), left.finish(&ctx)) {
         (Ok(whole), Ok(merged)) => {
@@ -138,7 +138,11 @@ fn windows_rank_peers_and_look_around() {
         let shown: Vec<String> = values
             .iter()
             .map(|value| {
-                if value.is_null() { "-".into() } else { output_text(value, &SqlType::Text, &ctx) }
+                if value.is_null() {
+                    "-".into()
+                } else {
+                    output_text(value, &SqlType::Text, &ctx).unwrap()
+                }
             })
             .collect();
         shown.join(" ")
@@ -171,7 +175,7 @@ fn set_functions_name_and_type_their_columns() {
             .map(|row| {
                 row.iter()
                     .zip(&call.bound.columns)
-                    .map(|(value, (_, ty))| output_text(value, &ty.ty, &ctx))
+                    .map(|(value, (_, ty))| output_text(value, &ty.ty, &ctx).unwrap())
                     .collect::<Vec<_>>()
                     .join("|")
             })

@@ -24,7 +24,7 @@ fn answer(text: &str) -> String {
         Ok(if value.is_null() {
             "NULL".to_owned()
         } else {
-            output_text(&value, expr.sql_type(), &ctx)
+            output_text(&value, expr.sql_type(), &ctx).unwrap()
         })
     });
     match result {

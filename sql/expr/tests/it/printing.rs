@@ -18,7 +18,7 @@ fn printed_expressions_read_back_with_the_same_value_and_type() {
     };
     let answer = |expr: &Expr| {
         let value = expr.eval(&[], &ctx).expect("evaluates");
-        (output_text(&value, expr.sql_type(), &ctx), expr.sql_type().clone())
+        (output_text(&value, expr.sql_type(), &ctx).unwrap(), expr.sql_type().clone())
     };
     for (text, expected) in [
         ("1 + 2 * 3", "(1 + (2 * 3))"),

@@ -54,7 +54,8 @@ impl Frame<'_> {
     /// The value as its type prints it; `None` for NULL.
     pub(super) async fn evaluate_text(&mut self, sql: &Sql) -> SqlResult<Option<String>> {
         let (value, ty) = self.evaluate(sql).await?;
-        Ok((!value.is_null()).then(|| expr::cast::output_text(&value, &ty.ty, &self.host.eval())))
+        let text = || expr::cast::output_text(&value, &ty.ty, &self.host.eval());
+        Ok((!value.is_null()).then(text).transpose()?)
     }
 
     pub(super) async fn query(&mut self, sql: &Sql, rows_max: usize) -> SqlResult<Executed> {

@@ -164,7 +164,7 @@ impl Frame<'_> {
                 return format!("{name} = NULL");
             }
             let text = expr::cast::output_text(value, &value.natural_type(), &self.host.eval());
-            format!("{name} = '{}'", text.replace('\'', "''"))
+            format!("{name} = '{}'", text.as_deref().unwrap_or("...").replace('\'', "''"))
         }));
         (!shown.is_empty()).then(|| format!("parameters: {}", shown.join(", ")))
     }

@@ -67,26 +67,15 @@ impl Frame<'_> {
                 "cannot assign non-composite value to a record variable",
             ));
         }
-        self.check_depth(&value, 0)?;
+        if self.host.eval().record_depth(&value)? > VALUE_DEPTH_MAX {
+            return Err(SqlError::new("54001", "stack depth limit exceeded"));
+        }
         if value.is_null() && from.ty.composite().is_some() {
             self.assigned_types.insert(id, from.clone());
         } else {
             self.assigned_types.remove(&id);
         }
         Ok(value)
-    }
-
-    fn check_depth(&self, value: &Datum, depth: usize) -> SqlResult<()> {
-        let parts = match value {
-            Datum::Record(row) => &row.fields,
-            Datum::Array(array) if array.element == SqlType::Record => &array.items,
-            _ => return Ok(()),
-        };
-        if depth == VALUE_DEPTH_MAX {
-            return Err(SqlError::new("54001", "stack depth limit exceeded"));
-        }
-        self.host.eval().charge(parts.len())?;
-        parts.iter().try_for_each(|part| self.check_depth(part, depth + 1))
     }
 
     /// `to` is a composite type, or a domain over one.

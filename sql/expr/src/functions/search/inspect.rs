@@ -80,6 +80,6 @@ fn check_parser(parser: &Datum, call: &Invocation<'_>) -> Result<()> {
     {
         return Ok(());
     }
-    let name = output_text(parser, call.arg_type(0), call.ctx);
+    let name = output_text(parser, call.arg_type(0), call.ctx)?;
     Err(ExprError::new("42704", format!("text search parser \"{name}\" does not exist")))
 }

@@ -26,7 +26,7 @@ pub(super) fn map_strings(
     replace: impl Fn(&str) -> Result<String>,
 ) -> EvalResult {
     let (ty, mut out) = (document.natural_type(), String::new());
-    for (piece, text) in pieces(&output_text(document, &ty, ctx)) {
+    for (piece, text) in pieces(&output_text(document, &ty, ctx)?) {
         match piece {
             Piece::String => push_string(&replace(&unquote(text)?.unwrap_or_default())?, &mut out)?,
             _ => out.push_str(text),
@@ -39,7 +39,7 @@ fn to_tsvector(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     let (config, args) = split_config(args, call.ctx)?;
     let wanted = if args.len() > 1 { filter(jsonb(args, 1)?)? } else { [Piece::String].into() };
     let mut builder = VectorBuilder::default();
-    for (piece, text) in pieces(&output_text(&args[0], &args[0].natural_type(), call.ctx)) {
+    for (piece, text) in pieces(&output_text(&args[0], &args[0].natural_type(), call.ctx)?) {
         if wanted.contains(&piece)
             && builder.add(config, &unquote(text)?.unwrap_or_default(), call.ctx)?
         {
