@@ -37,6 +37,8 @@ pub enum Feature {
     BoundDefinitions,
     /// Hash partitions that route arrays, jsonb and other composite values as PostgreSQL does.
     CompositeHashes,
+    /// Every node with listeners records how far it has read the notification queue, so the rest can be deleted early.
+    NotifyReaders,
 }
 
 impl Feature {
@@ -49,7 +51,7 @@ impl Feature {
             | Self::OnlineIndexes
             | Self::RangeDirectory => 6,
             Self::Applications => 7,
-            Self::BoundDefinitions | Self::CompositeHashes => 8,
+            Self::BoundDefinitions | Self::CompositeHashes | Self::NotifyReaders => 8,
         }
     }
 }
@@ -67,6 +69,7 @@ impl fmt::Display for Feature {
             }
             Self::BoundDefinitions => "definitions with bound names",
             Self::CompositeHashes => "hash partitions on composite values",
+            Self::NotifyReaders => "records of the nodes that read notifications",
         })
     }
 }

@@ -417,6 +417,7 @@ impl Started {
         server.drain_hand_off();
         server.start_jobs();
         server.start_reclaiming();
+        server.forget_earlier_listeners();
         store.start_repairs();
         transport.register(CHECK_SERVICE, checker.clone());
         tokio::spawn(checker.check_in_turn(server.system_settings()));

@@ -4,25 +4,32 @@
 //! LISTEN                 read on to the end ─▶ in the index: hears what commits from now on
 //! "something is new"     read on ─▶ a copy for each mailbox, its session is woken
 //! five seconds' silence  the same: a message between nodes may have been lost
-//! the last one leaves    nothing is read any more
+//! now and then           the position is stored, so that what was read can be deleted
+//! the last one leaves    a moment later, nothing is read or kept for this node any more
 //! ```
 
 use super::events::is_of_cluster;
-use super::queue::{Entry, Queue, Sender};
+use super::queue::{self, Entry, Queue, Sender};
+use super::readers::{RENEWAL_INTERVAL, Readers};
 use super::{Message, Notification};
 use crate::error::{SqlError, SqlResult};
 use crate::session::SessionCore;
 use core_domain::{KvStore, KvTransaction, Timestamp};
 use parking_lot::Mutex;
 use std::collections::{BTreeSet, HashMap};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 /// How often a node with listeners looks though it has heard of nothing.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
-const TIDY_INTERVAL: Duration = Duration::from_secs(60);
+const TIDY_INTERVAL: Duration = Duration::from_secs(10);
+/// After sending so much a node deletes entries, and after reading so much it stores its position, without waiting for the time.
+const STEP_BYTES: u64 = 4 << 20;
+/// A node goes on reading for so long after its last LISTEN, so that short-lived listeners do not each cost two commits.
+const LINGER: Duration = Duration::from_secs(5);
 /// How long LISTEN waits for those on this node who read before it.
 const JOIN_WAIT_MAX: Duration = Duration::from_secs(5);
 /// How long the answer to COMMIT may wait for the session's own notifications.
@@ -33,11 +40,28 @@ const EVERY_DATABASE: u32 = 0;
 pub(crate) struct Listeners {
     queue: Queue,
     index: Mutex<Index>,
-    /// The number of the last entry that was handed out; `None`: nobody listens, and nothing is read.
-    position: tokio::sync::Mutex<Option<u64>>,
+    position: tokio::sync::Mutex<Position>,
     news: Arc<Notify>,
     /// Old entries are going to be deleted.
     is_tidying: AtomicBool,
+    /// Sent from this node since `tidy_now` was last notified.
+    sent_bytes: AtomicU64,
+    tidy_now: Arc<Notify>,
+    is_stopping: AtomicBool,
+}
+
+/// How far this node has read the queue.
+#[derive(Default)]
+struct Position {
+    /// The number of the last entry that was handed out. `None`: nothing is read. Otherwise this node has a reader's record.
+    last: Option<u64>,
+    /// There is a task in [`follow`]. It ends only after it has deleted the record.
+    is_followed: bool,
+    /// When a session last began to listen.
+    wanted: Option<Instant>,
+    /// When the record was last written, and what has been read since.
+    published: Option<Instant>,
+    unpublished_bytes: u64,
 }
 
 /// Sessions by database and channel.
@@ -98,14 +122,31 @@ fn place(database: u32, channel: &str) -> u32 {
 }
 
 impl Listeners {
-    pub fn new(kv: Arc<dyn KvStore>) -> Arc<Self> {
+    pub fn new(kv: Arc<dyn KvStore>, readers: Readers) -> Arc<Self> {
         Arc::new(Self {
-            queue: Queue::new(kv),
+            queue: Queue::new(kv, readers),
             index: Mutex::default(),
             position: tokio::sync::Mutex::default(),
             news: Arc::default(),
             is_tidying: AtomicBool::new(false),
+            sent_bytes: AtomicU64::new(0),
+            tidy_now: Arc::default(),
+            is_stopping: AtomicBool::new(false),
         })
+    }
+
+    /// After a start: the listeners of this node's earlier processes are gone, and nothing need be kept for them.
+    pub async fn forget_earlier_processes(self: Arc<Self>) {
+        while let Err(error) = self.queue.readers.forget_earlier_processes().await {
+            tracing::debug!(%error, "failed to delete earlier readers of the notification queue");
+            tokio::time::sleep(LOOK_INTERVAL).await;
+        }
+    }
+
+    /// The node is shutting down: it stops reading as soon as its last listener has left.
+    pub fn stop(&self) {
+        self.is_stopping.store(true, Ordering::Release);
+        self.look();
     }
 
     // ---- listening ----
@@ -125,16 +166,47 @@ impl Listeners {
             self.add(core, database, channels);
             return Ok(());
         }
-        let position = tokio::time::timeout(JOIN_WAIT_MAX, self.position.lock());
-        let mut position = position.await.map_err(|_| unread())?;
-        if position.is_some() {
-            self.read_on(&mut position).await?;
-        } else {
-            *position = Some(self.queue.last().await?);
-            tokio::spawn(follow(Arc::downgrade(self)));
-        }
+        let mut position = self.lock_position().await?;
+        self.read_on(&mut position).await?;
+        self.begin_reading(&mut position).await?;
         // Under the lock: nothing is handed out between the end that was read and this.
         self.add(core, database, channels);
+        Ok(())
+    }
+
+    /// Does the slow part of a [`join`](Self::join) for `channel` ahead of it.
+    ///
+    /// # Errors
+    /// As `join`.
+    pub async fn prepare(self: &Arc<Self>, channel: &str) -> SqlResult<()> {
+        match is_of_cluster(channel) {
+            true => Ok(()),
+            false => self.begin_reading(&mut *self.lock_position().await?).await,
+        }
+    }
+
+    async fn lock_position(&self) -> SqlResult<tokio::sync::MutexGuard<'_, Position>> {
+        tokio::time::timeout(JOIN_WAIT_MAX, self.position.lock()).await.map_err(|_| unread())
+    }
+
+    /// Makes this node a reader from the queue's end on, unless it is one.
+    async fn begin_reading(self: &Arc<Self>, position: &mut Position) -> SqlResult<()> {
+        position.wanted = Some(Instant::now());
+        // First, so that the record is deleted even if this future is dropped.
+        if !std::mem::replace(&mut position.is_followed, true) {
+            tokio::spawn(follow(Arc::downgrade(self)));
+        }
+        if position.last.is_none() {
+            self.publish(position, self.queue.last().await?).await?;
+            // Again: entries that were committed before the record may be gone.
+            position.last = Some(self.queue.last().await?);
+        }
+        Ok(())
+    }
+
+    async fn publish(&self, position: &mut Position, last: u64) -> SqlResult<()> {
+        self.queue.readers.publish(Some(last)).await?;
+        (position.published, position.unpublished_bytes) = (Some(Instant::now()), 0);
         Ok(())
     }
 
@@ -151,6 +223,9 @@ impl Listeners {
     ) {
         let mut index = self.index.lock();
         channels.into_iter().for_each(|channel| index.remove(pid, database, channel));
+        if self.is_stopping.load(Ordering::Acquire) {
+            self.look();
+        }
     }
 
     // ---- telling ----
@@ -166,9 +241,14 @@ impl Listeners {
         messages: Vec<Message>,
         lock_timeout: Option<Duration>,
     ) -> SqlResult<u64> {
+        let bytes = queue::bytes(&messages);
         let last = self.queue.append(txn, from, messages, lock_timeout).await?;
+        if self.sent_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes >= STEP_BYTES {
+            self.sent_bytes.store(0, Ordering::Relaxed);
+            self.tidy_now.notify_one();
+        }
         if !self.is_tidying.swap(true, Ordering::AcqRel) {
-            tokio::spawn(tidy(Arc::downgrade(self)));
+            tokio::spawn(tidy(Arc::downgrade(self), self.tidy_now.clone()));
         }
         Ok(last)
     }
@@ -182,7 +262,7 @@ impl Listeners {
     pub async fn catch_up(&self, last: u64) {
         let caught_up = async {
             let mut position = self.position.lock().await;
-            match *position {
+            match position.last {
                 Some(at) if at < last => self.read_on(&mut position).await,
                 Some(_) | None => Ok(()),
             }
@@ -208,11 +288,30 @@ impl Listeners {
         self.queue.usage().await
     }
 
-    async fn read_on(&self, position: &mut Option<u64>) -> SqlResult<()> {
-        let Some(last) = *position else { return Ok(()) };
-        let take = |sequence, entry, read_at| {
-            let expected = position.map_or(sequence, |last| last + 1);
-            *position = Some(sequence);
+    /// One round of [`follow`].
+    async fn keep_up(&self, position: &mut Position) -> SqlResult<()> {
+        let lingers = !self.is_stopping.load(Ordering::Acquire)
+            && position.wanted.is_some_and(|at| at.elapsed() < LINGER);
+        if !lingers && self.index.lock().readers().next().is_none() {
+            position.last = None;
+            self.queue.readers.publish(None).await?;
+            position.is_followed = false;
+            return Ok(());
+        }
+        self.read_on(position).await?;
+        let is_due = position.unpublished_bytes >= STEP_BYTES
+            || position.published.is_none_or(|at| at.elapsed() >= RENEWAL_INTERVAL);
+        match position.last {
+            Some(last) if is_due => self.publish(position, last).await,
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    async fn read_on(&self, position: &mut Position) -> SqlResult<()> {
+        let Some(last) = position.last else { return Ok(()) };
+        let take = |sequence, entry: SqlResult<Entry>, read_at| {
+            let expected = position.last.replace(sequence).map_or(sequence, |last| last + 1);
+            position.unpublished_bytes += entry.as_ref().map_or(0, Entry::bytes);
             self.take(expected, sequence, entry, read_at);
         };
         self.queue.read_after(last, take).await
@@ -241,7 +340,7 @@ fn unread() -> SqlError {
         .with_detail(format!("Other sessions on this node have been trying for {waited} seconds."))
 }
 
-/// Reads on for as long as anybody listens. There is one such task while `position` is known.
+/// Reads on for as long as a session listens.
 async fn follow(listeners: Weak<Listeners>) {
     loop {
         let Some(news) = listeners.upgrade().map(|listeners| listeners.news.clone()) else {
@@ -250,23 +349,24 @@ async fn follow(listeners: Weak<Listeners>) {
         let _ = tokio::time::timeout(LOOK_INTERVAL, news.notified()).await;
         let Some(listeners) = listeners.upgrade() else { return };
         let mut position = listeners.position.lock().await;
-        if listeners.index.lock().readers().next().is_none() {
-            *position = None;
-            return;
-        }
-        if let Err(error) = listeners.read_on(&mut position).await {
+        if let Err(error) = listeners.keep_up(&mut position).await {
             tracing::debug!(%error, "notifications wait");
+        }
+        if !position.is_followed {
+            return;
         }
     }
 }
 
-/// Deletes old entries until there are none that will grow old.
-async fn tidy(listeners: Weak<Listeners>) {
+/// Deletes entries that are read or old, until only the last one is left.
+async fn tidy(listeners: Weak<Listeners>, now: Arc<Notify>) {
     loop {
-        tokio::time::sleep(TIDY_INTERVAL).await;
+        let is_early = tokio::time::timeout(TIDY_INTERVAL, now.notified()).await.is_ok();
         let Some(listeners) = listeners.upgrade() else { return };
         match listeners.queue.tidy().await {
             Ok(true) => {}
+            // The transaction that has woken this task may not have committed yet.
+            Ok(false) if is_early => {}
             Ok(false) => {
                 listeners.is_tidying.store(false, Ordering::Release);
                 return;

@@ -5,6 +5,7 @@
 //! COMMIT                 written by that transaction, as the queue's next entry     queue.rs
 //!                        "there is something new" to every node                     core_domain::EventBus
 //! a node with listeners  reads on from where it was, hands out to its sessions      listeners.rs
+//!                        records how far it has read; the rest is deleted           readers.rs
 //! a session              tells its client between transactions, at once if idle     mailbox.rs
 //! ```
 //!
@@ -21,6 +22,7 @@ pub(crate) mod listeners;
 pub(crate) mod mailbox;
 pub(crate) mod pending;
 mod queue;
+pub(crate) mod readers;
 
 use core_domain::Timestamp;
 pub(crate) use queue::Sender;

@@ -10,9 +10,11 @@
 //!
 //! Turns end with their transactions, so entry n + 1 commits after n. Should a leader lose the lock in
 //! memory, two may write the same entry, and one of them is refused at its commit (protocol.md, rule 3).
-//! Entries are deleted once they are [`KEPT`] old, but for the last one, from which the next one counts on.
+//! Entries are deleted once every listening node has read them (`readers.rs`) or they are [`KEPT`] old, but for the last
+//! one, from which the next one counts on.
 
 use super::Message;
+use super::readers::Readers;
 use crate::error::{SqlError, SqlResult};
 use core_domain::{
     Key, KvError, KvStore, KvTransaction, LockMode, LockedValue, ScanOptions, ScanPage, Span,
@@ -29,7 +31,7 @@ const FORMAT: u8 = 1;
 /// How long a transaction may wait for its turn, whatever its `lock_timeout`.
 const TURN_WAIT_MAX: Duration = Duration::from_secs(30);
 /// For how long a node with listeners may be cut off without missing anything.
-const KEPT: Duration = Duration::from_secs(600);
+pub(super) const KEPT: Duration = Duration::from_secs(600);
 /// What the queue may hold. It is in the system range, which is never split.
 const QUEUE_BYTES_MAX: u64 = 256 << 20;
 /// Messages of one entry, unless one is larger.
@@ -65,12 +67,12 @@ impl Entry {
         decoded.ok_or_else(|| SqlError::new("XX001", "an unknown entry of the queue"))
     }
 
-    fn bytes(&self) -> u64 {
+    pub fn bytes(&self) -> u64 {
         bytes(&self.messages)
     }
 }
 
-fn bytes(messages: &[Message]) -> u64 {
+pub(super) fn bytes(messages: &[Message]) -> u64 {
     messages.iter().map(Message::bytes).sum::<usize>() as u64
 }
 
@@ -104,13 +106,14 @@ fn sequence_of(key: &Key) -> SqlResult<u64> {
 
 pub(super) struct Queue {
     kv: Arc<dyn KvStore>,
+    pub readers: Readers,
     /// `bytes_total` of an entry that is deleted, with all before it.
     gone_bytes: AtomicU64,
 }
 
 impl Queue {
-    pub fn new(kv: Arc<dyn KvStore>) -> Self {
-        Self { kv, gone_bytes: AtomicU64::new(0) }
+    pub fn new(kv: Arc<dyn KvStore>, readers: Readers) -> Self {
+        Self { kv, readers, gone_bytes: AtomicU64::new(0) }
     }
 
     /// Appends `messages` when `txn` commits, which has to be the next that it does: others wait for it.
@@ -168,11 +171,15 @@ impl Queue {
         if is_full() {
             self.look_at_start(reader).await?;
         }
+        if is_full() {
+            // Deletion in the background has not kept up, or a node is behind.
+            self.tidy().await?;
+        }
         match is_full() {
             false => Ok(()),
             true => Err(SqlError::new("54000", "too many notifications in the NOTIFY queue")
                 .with_detail(format!(
-                    "It holds what was sent in the last {} minutes, {QUEUE_BYTES_MAX} bytes at most.",
+                    "It holds {QUEUE_BYTES_MAX} bytes at most. A node with listeners has not read them, and is waited for up to {} minutes.",
                     KEPT.as_secs() / 60
                 ))),
         }
@@ -224,14 +231,17 @@ impl Queue {
     /// Of the store.
     pub async fn usage(&self) -> SqlResult<f64> {
         let reader = self.reader().await?;
-        reader.begin_statement().await?;
+        let now = reader.begin_statement().await?;
+        if self.readers.slowest(&*reader, now).await?.is_none() {
+            return Ok(0.0);
+        }
         self.look_at_start(&*reader).await?;
         let total = end_of(&*reader, true).await?.map_or(0, |(_, last)| last.bytes_total);
         let held = total.saturating_sub(self.gone_bytes.load(Ordering::Relaxed));
         Ok(held as f64 / QUEUE_BYTES_MAX as f64)
     }
 
-    /// Deletes what is old; false: only the last entry is left, which stays.
+    /// Deletes what is read or old; false: only the last entry is left, which stays.
     ///
     /// # Errors
     /// Of the store; the rest is left to the next time.
@@ -242,7 +252,8 @@ impl Queue {
             let Some((last, _)) = end_of(&*txn, true).await? else { return Ok(false) };
             let options = ScanOptions { rows_max: DELETED_AT_ONCE, ..ScanOptions::default() };
             let page = txn.scan(&whole(), options).await?;
-            let (old, bytes_total) = old_ones(&page, last, now)?;
+            let read = self.readers.slowest(&*txn, now).await?.unwrap_or(last);
+            let (old, bytes_total) = old_ones(&page, read, last, now)?;
             let (seen, deleted) = (page.rows.len(), old.len());
             // Another node may be at it as well.
             let locked = txn.lock(&old, LockMode::Exclusive, WaitPolicy::SkipLocked).await?;
@@ -284,12 +295,13 @@ async fn end_of(reader: &dyn KvTransaction, last: bool) -> SqlResult<Option<(u64
     Ok(Some((sequence_of(key)?, Entry::decode(value)?)))
 }
 
-/// The keys at the start of the queue that may go, and the `bytes_total` of the last of them.
-fn old_ones(page: &ScanPage, last: u64, now: Timestamp) -> SqlResult<(Vec<Key>, u64)> {
+/// The keys at the start of the queue that may go, and the `bytes_total` of the last of them. All nodes have `read` so far.
+fn old_ones(page: &ScanPage, read: u64, last: u64, now: Timestamp) -> SqlResult<(Vec<Key>, u64)> {
     let mut old = (Vec::new(), 0);
     for (key, value) in &page.rows {
         let entry = Entry::decode(value)?;
-        if sequence_of(key)? >= last || entry.written > now.minus(KEPT) {
+        let sequence = sequence_of(key)?;
+        if sequence >= last || (sequence > read && entry.written > now.minus(KEPT)) {
             break;
         }
         old.0.push(key.clone());
@@ -304,6 +316,11 @@ mod tests {
     use testkit::memory_kv::MemoryKv;
 
     const FROM: Sender = Sender { database: 5, pid: 7 };
+
+    fn queue(kv: &MemoryKv) -> Queue {
+        let kv = Arc::new(kv.clone());
+        Queue::new(kv.clone(), Readers::new(kv, Default::default(), core_domain::NodeId(1)))
+    }
 
     fn message(payload: String) -> Message {
         Message { channel: "a".into(), payload }
@@ -330,7 +347,7 @@ mod tests {
     #[tokio::test]
     async fn entries_are_numbered_without_gaps_in_the_order_of_commits() {
         let kv = MemoryKv::new();
-        let queue = Arc::new(Queue::new(Arc::new(kv.clone())));
+        let queue = Arc::new(queue(&kv));
         assert_eq!(queue.last().await.unwrap(), 0);
         assert_eq!(send(&queue, &kv, &["1"]).await, 1);
         // The second waits for the first, which is rolled back: its number is taken again.
@@ -351,7 +368,7 @@ mod tests {
     #[tokio::test]
     async fn a_repeatable_read_transaction_notifies_after_others_have() {
         let kv = MemoryKv::new();
-        let queue = Queue::new(Arc::new(kv.clone()));
+        let queue = queue(&kv);
         let isolation = core_domain::IsolationLevel::RepeatableRead;
         let txn = kv.begin(TxnOptions { isolation, ..TxnOptions::default() }).await.unwrap();
         txn.begin_statement().await.unwrap();
@@ -363,14 +380,16 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_full_queue_refuses_more_until_what_is_old_is_gone() {
+    async fn a_full_queue_refuses_more_until_its_readers_have_caught_up() {
         let kv = MemoryKv::new();
-        let queue = Queue::new(Arc::new(kv.clone()));
+        let queue = queue(&kv);
+        queue.readers.publish(Some(0)).await.unwrap();
+        let written = kv.now().await.unwrap();
         let bytes = message("x".into()).bytes() as u64;
         let stored = kv.begin(TxnOptions::default()).await.unwrap();
         for (sequence, bytes_total) in [(1, bytes), (2, QUEUE_BYTES_MAX)] {
             let messages = vec![message("x".into())];
-            let entry = Entry { written: Timestamp::ZERO, bytes_total, from: FROM, messages };
+            let entry = Entry { written, bytes_total, from: FROM, messages };
             stored.put(entry_key(sequence), entry.encode()).unwrap();
         }
         stored.commit().await.unwrap();
@@ -379,6 +398,7 @@ mod tests {
         assert_eq!(refused.unwrap_err().sqlstate, "54000");
         txn.rollback().await;
 
+        queue.readers.publish(Some(2)).await.unwrap();
         assert!(!queue.tidy().await.unwrap(), "nothing is left that grows old");
         assert_eq!(heard(&queue, 0).await, [(2, "x".to_owned())]);
         assert_eq!(send(&queue, &kv, &["y"]).await, 3);
@@ -409,7 +429,7 @@ mod tests {
         let old = KEPT + Duration::from_secs(1);
         let gone = |rows: Vec<(Key, Value)>| {
             let last = rows.len() as u64;
-            let (keys, bytes) = old_ones(&ScanPage { rows, rest: None }, last, now).unwrap();
+            let (keys, bytes) = old_ones(&ScanPage { rows, rest: None }, 0, last, now).unwrap();
             (keys.iter().map(|key| sequence_of(key).unwrap()).collect::<Vec<u64>>(), bytes)
         };
         assert_eq!(gone(vec![row(1, old), row(2, old), row(3, old)]), (vec![1, 2], 20));

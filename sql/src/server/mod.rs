@@ -46,6 +46,7 @@ use crate::locks::table_locks::TableLocks;
 use crate::monitor::{Metrics, Monitor, TraceSink};
 use crate::notify::events::EventLog;
 use crate::notify::listeners::Listeners;
+use crate::notify::readers::Readers;
 use crate::server::catalog_cache::CatalogCache;
 use crate::server::cluster_settings::SettingsService;
 use crate::server::guarantees::{Guarantees, StatementCount, WaitCount};
@@ -265,6 +266,7 @@ impl Server {
         if tokio::runtime::Handle::try_current().is_ok() {
             tasks.spawn(settings.clone().follow());
         }
+        let readers = Readers::new(kv.clone(), config.cluster_view.cluster_version(), config.node);
         let server = Arc::new(Self {
             catalog,
             plans: PlanCache::new(config.plan_cache_entries_max),
@@ -279,7 +281,7 @@ impl Server {
             table_locks: TableLocks::default(),
             guarantees: Guarantees::default(),
             monitor: Monitor::new(crate::session::now_micros()),
-            listeners: Listeners::new(kv.clone()),
+            listeners: Listeners::new(kv.clone(), readers),
             events: EventLog::default(),
             conflicts: Mutex::default(),
             started_at: crate::session::now_micros(),
@@ -527,6 +529,7 @@ impl Server {
     pub fn shut_down(&self) {
         self.shutting_down.store(true, Ordering::Release);
         self.background_tasks.lock().abort_all();
+        self.listeners.stop();
         for core in self.sessions.lock().values() {
             core.wake();
         }

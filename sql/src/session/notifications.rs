@@ -38,12 +38,26 @@ impl Session {
         loop {
             let tag = self.note_command(plan)?;
             if self.txn.block != Block::None {
+                if let Plan::Listen(channel) = plan {
+                    self.prepare_listening(channel).await?;
+                }
                 return Ok(Outcome::Complete { tag: tag.to_owned() });
             }
             match self.commit().await {
                 Err(error) if error.retryable && attempt < ATTEMPTS_MAX => attempt += 1,
                 done => return done.map(|()| Outcome::Complete { tag: tag.to_owned() }),
             }
+        }
+    }
+
+    /// A node's first listener waits for a commit of the node's own. That is better done now than in the block's COMMIT.
+    async fn prepare_listening(&mut self, channel: &str) -> SqlResult<()> {
+        let (core, limits, listeners) =
+            (self.core.clone(), self.limits(), self.server.listeners.clone());
+        tokio::select! {
+            biased;
+            prepared = listeners.prepare(channel) => prepared,
+            error = limits.reached(&core) => Err(error),
         }
     }
 
@@ -201,6 +215,11 @@ impl Session {
 }
 
 impl Server {
+    /// Call it once after the start: the queue then keeps nothing for the listeners that this node had before.
+    pub fn forget_earlier_listeners(&self) {
+        self.background_tasks.lock().spawn(self.listeners.clone().forget_earlier_processes());
+    }
+
     /// Hears of events from now on.
     pub(crate) fn follow_events(self: &Arc<Self>) {
         let server = Arc::downgrade(self);

@@ -14,6 +14,7 @@ mod in_process_cluster;
 mod large_statements;
 mod lenient_syntax;
 mod locks;
+mod notification_queue;
 mod notifications;
 mod online_indexes;
 mod parallel;

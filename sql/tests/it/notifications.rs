@@ -22,7 +22,7 @@ fn node(kv: &MemoryKv, events: Arc<dyn EventBus>) -> Database {
 }
 
 /// What an idle client is told next, as `channel: payload`, or why its session ends.
-async fn next(client: &Client) -> String {
+pub async fn next(client: &Client) -> String {
     let told = async {
         loop {
             match client.session.next_notification() {

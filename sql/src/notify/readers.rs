@@ -1,0 +1,133 @@
+//! The nodes that read the queue, and how far each has got. Entries that all of them have read are deleted.
+//!
+//! ```text
+//! /system/notify/readers/<process>   Reader, as a record; the name is a random number in hexadecimal
+//!
+//! a node's first LISTEN   commit its record ─▶ read where the queue ends ─▶ listen from there
+//! deletion                read the records and the queue in one snapshot ─▶ delete up to the slowest reader
+//! ```
+//!
+//! The order of those steps makes locks unnecessary. A deletion whose snapshot lacks a node's record sees only entries that
+//! were committed before that record, and the node begins after those.
+//!
+//! A record may lag behind its node, which only keeps more. It lapses when it has not been renewed for as long as entries are
+//! kept at most. Whatever goes wrong here, a node notices a gap in the numbers of the entries, so no loss is silent.
+
+use super::queue::KEPT;
+use crate::error::{SqlError, SqlResult};
+use core_domain::version::Feature;
+use core_domain::{
+    ClusterVersion, Key, KvResult, KvStore, KvTransaction, LockMode, NodeId, ScanOptions, Span,
+    Timestamp, TxnOptions, WaitPolicy, record,
+};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use std::time::Duration;
+
+const READERS: &str = "notify/readers/";
+/// How often a node writes its record at least.
+pub(super) const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
+/// A write may meet a change of the leader, and can safely be repeated.
+const ATTEMPTS_MAX: u32 = 3;
+
+#[derive(Serialize, Deserialize)]
+struct Reader {
+    node: NodeId,
+    /// The number of the last entry that it no longer needs.
+    position: u64,
+    written: Timestamp,
+}
+
+/// One process's view of the records.
+pub(crate) struct Readers {
+    kv: Arc<dyn KvStore>,
+    version: ClusterVersion,
+    node: NodeId,
+    own: Key,
+}
+
+impl Readers {
+    pub fn new(kv: Arc<dyn KvStore>, version: ClusterVersion, node: NodeId) -> Self {
+        let own = Key::system(&format!("{READERS}{:016x}", rand::random::<u64>()));
+        Self { kv, version, node, own }
+    }
+
+    /// Stores this process's position; `None`: it reads no more. Earlier releases ignore the records, so this does not wait
+    /// for the cluster version: they must be complete when that rises.
+    ///
+    /// # Errors
+    /// 58030.
+    pub(super) async fn publish(&self, position: Option<u64>) -> SqlResult<()> {
+        let mut attempt = 1;
+        loop {
+            match self.write(&self.own, position).await.map_err(SqlError::from) {
+                Ok(()) => return Ok(()),
+                Err(error) if error.sqlstate == "58030" => return Err(error),
+                // The client's own transaction is not concerned, so it must not get this one's error.
+                Err(error) if attempt == ATTEMPTS_MAX => {
+                    let message = "could not register this node for notifications";
+                    return Err(SqlError::new("58030", message).with_detail(error.message.clone()));
+                }
+                Err(_) => attempt += 1,
+            }
+        }
+    }
+
+    /// Deletes the records that earlier processes of this node have left.
+    ///
+    /// # Errors
+    /// Of the store.
+    pub(super) async fn forget_earlier_processes(&self) -> SqlResult<()> {
+        let txn = self.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
+        txn.begin_statement().await?;
+        for (key, reader) in all(&*txn).await? {
+            if reader.node == self.node && key != self.own {
+                self.write(&key, None).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The number of the last entry that no node needs, in the snapshot of `txn`, which is of `now`. `None`: no node listens.
+    ///
+    /// # Errors
+    /// Of the store.
+    pub(super) async fn slowest(
+        &self,
+        txn: &dyn KvTransaction,
+        now: Timestamp,
+    ) -> SqlResult<Option<u64>> {
+        if !self.version.allows(Feature::NotifyReaders) {
+            // A node of the previous release may be listening, without a record.
+            return Ok(Some(0));
+        }
+        let oldest = now.minus(KEPT + RENEWAL_INTERVAL);
+        let readers = all(txn).await?.into_iter().map(|(_, reader)| reader);
+        Ok(readers.filter(|reader| reader.written >= oldest).map(|reader| reader.position).min())
+    }
+
+    async fn write(&self, key: &Key, position: Option<u64>) -> KvResult<()> {
+        let txn = self.kv.begin(TxnOptions::default()).await?;
+        let written = txn.begin_statement().await?;
+        txn.lock(std::slice::from_ref(key), LockMode::Exclusive, WaitPolicy::Wait(None)).await?;
+        match position.map(|position| Reader { node: self.node, position, written }) {
+            Some(reader) => txn.put(key.clone(), record::encode(&reader).into())?,
+            None => txn.delete(key.clone())?,
+        }
+        txn.commit().await.map(drop)
+    }
+}
+
+async fn all(txn: &dyn KvTransaction) -> SqlResult<Vec<(Key, Reader)>> {
+    let (mut readers, mut rest) = (Vec::new(), Some(Span::prefix(Key::system(READERS))));
+    while let Some(span) = rest {
+        let page = txn.scan(&span, ScanOptions::default()).await?;
+        for (key, value) in page.rows {
+            let reader = record::decode(format_args!("value of {key}"), &value)
+                .map_err(|error| SqlError::new("XX001", error.to_string()))?;
+            readers.push((key, reader));
+        }
+        rest = page.rest;
+    }
+    Ok(readers)
+}
