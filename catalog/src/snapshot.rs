@@ -190,6 +190,25 @@ impl Catalog {
         Self { tables: Arc::new(tables), ..self.clone() }
     }
 
+    /// A copy for binding the defaults that the old rows of a rewritten table get. `None` if it would be the same.
+    pub fn with_added_defaults(&self, rewrite: &crate::Rewrite) -> Option<Self> {
+        let current = self.table(rewrite.table)?;
+        let mut table = TableDescriptor::clone(current);
+        for added in &rewrite.added {
+            if let Some(column) = table.columns.iter_mut().find(|own| own.id == added.id) {
+                column.default.clone_from(&added.default);
+                column.default_sequences.clone_from(&added.default_sequences);
+                column.identity = added.identity;
+            }
+        }
+        if table.columns == current.columns {
+            return None;
+        }
+        let mut copy = self.clone();
+        copy.put_table(table);
+        Some(copy)
+    }
+
     pub fn tables(&self) -> impl Iterator<Item = &Arc<TableDescriptor>> {
         self.tables.values()
     }

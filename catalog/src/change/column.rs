@@ -22,11 +22,14 @@ impl CatalogChange {
             || (new.default.is_some() && new.missing.is_none())
             || self.has_domain_rules(&new.ty);
         self.refuse_if_indexed_whole(table)?;
+        self.refuse_if_hashed_whole(table)?;
         let not_null = new.not_null;
         if self.table(table)?.parent().is_some() && !self.is_recursing {
             return Err(CatalogError::new("42809", "cannot add column to a partition"));
         }
         let column = self.append_column(table, new.clone())?;
+        let added = find(&*self.table(table)?, &new.name)?.clone();
+        self.added_columns.push((table, added));
         self.add_column_to_partitions(table, new)?;
         if computed {
             let mut edited = self.edit_table(table)?;

@@ -108,7 +108,7 @@ impl CatalogChange {
     pub fn add_unique_using_index(
         &mut self,
         index: Oid,
-        name: Option<String>,
+        new: &NewKeyConstraint,
         primary: bool,
     ) -> Result<Oid> {
         let found = self.catalog.index(index);
@@ -119,32 +119,10 @@ impl CatalogChange {
                 "ALTER TABLE / ADD CONSTRAINT USING INDEX is not supported on partitioned tables",
             ));
         }
+        expect_fit_for_key(table, found)?;
         let (table, was) = (table.oid, found.name.clone());
-        if !found.is_valid() {
-            return Err(CatalogError::new("55000", format!("index \"{was}\" is not valid")));
-        }
-        if !found.unique {
-            let what = format!("\"{was}\" is not a unique index");
-            return Err(CatalogError::new("42809", what));
-        }
-        if !found.expressions.is_empty() {
-            let detail = "Cannot create a primary key or unique constraint using such an index.";
-            return Err(CatalogError::new(
-                "42809",
-                format!("index \"{was}\" contains expressions"),
-            )
-            .detail(detail));
-        }
-        if let Some(key) = found.collations.iter().find(|key| key.is_declared) {
-            let what = format!(
-                "index \"{was}\" column number {} does not have default sorting behavior",
-                key.at + 1
-            );
-            let detail = "Cannot create a primary key or unique constraint using such an index.";
-            return Err(CatalogError::new("42809", what).detail(detail));
-        }
         let columns: Vec<ColumnId> = found.columns.iter().map(|c| c.column).collect();
-        let name = name.unwrap_or_else(|| was.clone());
+        let name = new.name.clone().unwrap_or_else(|| was.clone());
         if name != was {
             self.notice(format!(
                 "ALTER TABLE / ADD CONSTRAINT USING INDEX will rename index \"{was}\" to \"{name}\""
@@ -170,7 +148,7 @@ impl CatalogChange {
             }
             self.put_table(edited);
         }
-        self.attach_constraint(table, name, kind, true, false, false)
+        self.attach_constraint(table, name, kind, true, new.deferrable, new.initially_deferred)
     }
 
     pub fn add_check(&mut self, table: Oid, new: NewCheck) -> Result<Oid> {
@@ -337,6 +315,37 @@ pub(super) fn expect_no_primary_key(table: &TableDescriptor) -> Result<()> {
     }
     let what = format!("multiple primary keys for table \"{}\" are not allowed", table.name);
     Err(CatalogError::new("42P16", what))
+}
+
+/// A constraint can take over only an index that its own definition would create again, as in a dump.
+fn expect_fit_for_key(table: &TableDescriptor, index: &IndexDescriptor) -> Result<()> {
+    let name = &index.name;
+    if table.constraint_of_index(index.oid).is_some() {
+        let what = format!("index \"{name}\" is already associated with a constraint");
+        return Err(CatalogError::new("55000", what));
+    }
+    if !index.is_valid() {
+        return Err(CatalogError::new("55000", format!("index \"{name}\" is not valid")));
+    }
+    let sorts_otherwise = |(at, key): &(usize, &IndexColumn)| {
+        key.descending
+            || key.nulls_first
+            || index.operator_classes.iter().any(|(own, _)| own == at)
+            || index.collations.iter().any(|own| own.at == *at && own.is_declared)
+    };
+    let what = if !index.unique {
+        format!("\"{name}\" is not a unique index")
+    } else if !index.expressions.is_empty() {
+        format!("index \"{name}\" contains expressions")
+    } else if index.predicate.is_some() {
+        format!("\"{name}\" is a partial index")
+    } else if let Some((at, _)) = index.columns.iter().enumerate().find(sorts_otherwise) {
+        format!("index \"{name}\" column number {} does not have default sorting behavior", at + 1)
+    } else {
+        return Ok(());
+    };
+    let detail = "Cannot create a primary key or unique constraint using such an index.";
+    Err(CatalogError::new("42809", what).detail(detail))
 }
 
 fn expect_free_constraint(table: &TableDescriptor, name: &str) -> Result<()> {

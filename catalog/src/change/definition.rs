@@ -1,7 +1,7 @@
 //! What the binder hands over to create things. Names are already folded and truncated.
 
 use crate::Oid;
-use crate::partition::{PartitionBound, PartitionStrategy};
+use crate::partition::{HashVersion, PartitionBound, PartitionStrategy};
 use crate::relation::{Dependency, ViewColumn};
 use crate::table::{
     ExclusionOperator, ForeignKeyAction, ForeignKeyMatch, IndexColumn, TableDescriptor,
@@ -33,6 +33,8 @@ pub struct NewTable {
 pub struct NewPartitionKey {
     pub strategy: PartitionStrategy,
     pub parts: Vec<NewIndexColumn>,
+    /// The newest hash that every node knows.
+    pub hash_version_max: HashVersion,
 }
 
 #[derive(Clone, Debug, Default)]

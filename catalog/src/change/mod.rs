@@ -59,7 +59,7 @@ use crate::database::CommentKey;
 use crate::persistence::{self, ObjectKey};
 use crate::relation::{SequenceDescriptor, ViewDescriptor};
 use crate::snapshot::Catalog;
-use crate::table::{ColumnId, IndexId, RowKey, TableDescriptor};
+use crate::table::{ColumnDescriptor, ColumnId, IndexId, RowKey, TableDescriptor};
 use crate::{CatalogError, Oid, Result};
 use core_domain::{Key, Span, TableId, Value};
 use std::collections::BTreeSet;
@@ -81,6 +81,8 @@ pub struct CatalogChange {
     /// A change of a partitioned table is being repeated on its partitions.
     is_recursing: bool,
     call_finder: Option<crate::definitions::CallFinder>,
+    /// For [`Rewrite::added`], with their tables.
+    added_columns: Vec<(Oid, ColumnDescriptor)>,
     update: CatalogUpdate,
 }
 
@@ -126,11 +128,13 @@ pub struct CatalogNotice {
 
 /// Rows of `table` must move from one key layout to another: the old catalog's descriptor reads
 /// them, the new one's writes them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Rewrite {
     pub table: Oid,
     pub from: TableId,
     pub to: TableId,
+    /// The new columns as ADD COLUMN declared them. Old rows get these defaults, whatever later actions set.
+    pub added: Vec<ColumnDescriptor>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -172,6 +176,7 @@ impl Catalog {
             is_only: false,
             is_recursing: false,
             call_finder: None,
+            added_columns: Vec::new(),
             update: CatalogUpdate::default(),
         }
     }
@@ -199,6 +204,11 @@ impl CatalogChange {
             writes.extend(self.touched.iter().map(|o| (o.key(), o.value(&self.catalog))));
         }
         let mut update = self.update;
+        for (table, column) in self.added_columns {
+            if let Some(rewrite) = update.rewrites.iter_mut().find(|own| own.table == table) {
+                rewrite.added.push(column);
+            }
+        }
         // A rewritten table's indexes are rebuilt with it.
         let rewritten: BTreeSet<Oid> = update.rewrites.iter().map(|r| r.table).collect();
         let has_rows =
@@ -296,7 +306,8 @@ impl CatalogChange {
         match self.update.rewrites.iter_mut().find(|r| r.table == table.oid) {
             Some(earlier) => earlier.to = table.id,
             None => {
-                self.update.rewrites.push(Rewrite { table: table.oid, from, to: table.id });
+                let added = Vec::new();
+                self.update.rewrites.push(Rewrite { table: table.oid, from, to: table.id, added });
                 self.update.dropped_spans.push(Span::prefix(Key::table_prefix(from)));
             }
         }

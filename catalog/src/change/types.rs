@@ -234,6 +234,7 @@ impl CatalogChange {
                     return Err(CatalogError::new("54011", message));
                 }
                 self.refuse_if_indexed_whole(oid)?;
+                self.refuse_if_hashed_whole(oid)?;
                 attributes.push(new.clone());
             }
             TypeChange::DropAttribute { name, if_exists } => match position(attributes, name) {

@@ -3,7 +3,7 @@
 //! Keys must have the types of the key's parts. The caller evaluates key expressions, and descends into partitions that
 //! are partitioned themselves.
 
-use super::{PartitionBound, PartitionStrategy, RangeValue, hash_key};
+use super::{HashVersion, PartitionBound, PartitionStrategy, RangeValue, hash_key};
 use crate::{Catalog, CatalogError, Oid, Result};
 use datum::{Datum, SqlType, TextOrder};
 use std::cmp::Ordering;
@@ -23,6 +23,7 @@ pub struct PartitionMap {
     pub null: Option<Oid>,
     /// By modulus, then by remainder.
     pub hashes: BTreeMap<u32, BTreeMap<u32, Oid>>,
+    hash_version: HashVersion,
     pub default: Option<Oid>,
 }
 
@@ -52,6 +53,7 @@ impl PartitionMap {
             values: Vec::new(),
             null: None,
             hashes: BTreeMap::new(),
+            hash_version: key.hash_version,
             default: None,
         };
         let (mut ranges, mut values) = (Vec::new(), Vec::new());
@@ -87,7 +89,7 @@ impl PartitionMap {
                 range.filter(|own| self.compare_to_key(&own.from, key).is_le()).map(|own| own.table)
             }
             PartitionStrategy::Hash => {
-                let hash = hash_key(&self.types, key);
+                let hash = hash_key(self.hash_version, &self.types, key);
                 self.hashes.iter().find_map(|(modulus, tables)| {
                     tables.get(&((hash % u64::from(*modulus)) as u32)).copied()
                 })

@@ -12,7 +12,7 @@
 mod hash;
 mod map;
 
-pub use hash::hash_key;
+pub use hash::{HashVersion, hash_key};
 pub use map::{PartitionMap, RangePartition};
 
 use crate::{
@@ -28,6 +28,9 @@ use std::sync::{Arc, OnceLock};
 pub struct PartitionKey {
     pub strategy: PartitionStrategy,
     pub parts: Vec<KeyPart>,
+    /// Fixed when the table is created.
+    #[serde(default, skip_serializing_if = "HashVersion::is_default")]
+    pub hash_version: HashVersion,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -167,6 +170,11 @@ impl<V> PartitionBound<V> {
 impl TableDescriptor {
     pub fn is_partitioned(&self) -> bool {
         self.partition_key.is_some()
+    }
+
+    /// The default unless it is partitioned by hash.
+    pub fn hash_version(&self) -> HashVersion {
+        self.partition_key.as_ref().map(|key| key.hash_version).unwrap_or_default()
     }
 
     /// Whether its partition key is, or is computed from, this column.

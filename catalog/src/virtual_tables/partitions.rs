@@ -75,6 +75,10 @@ fn pg_partitioned_table(
         let numbers =
             key.parts.iter().map(|part| Datum::Int2(column(part).map_or(0, |own| own.id.0 as i16)));
         let classes = key.parts.iter().map(|part| match key.strategy {
+            // For this class pg_dump loads rows through the partitioned table, which routes them anew.
+            PartitionStrategy::Hash if !key.hash_version.survives_dump(part.ty(of)) => {
+                programs::hash_class_named("enum_ops")
+            }
             PartitionStrategy::Hash => programs::hash_class(&part.ty(of).ty),
             PartitionStrategy::Range | PartitionStrategy::List => {
                 programs::btree_class(&part.ty(of).ty)

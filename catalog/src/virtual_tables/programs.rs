@@ -104,10 +104,12 @@ pub(super) fn btree_class(ty: &SqlType) -> Oid {
 /// The class of a hash partition key. It has the name of the type's btree class.
 pub(super) fn hash_class(ty: &SqlType) -> Oid {
     let name = BTREE_CLASSES.iter().find(|(oid, ..)| *oid == btree_class(ty)).map(|class| class.1);
+    name.map_or(0, hash_class_named)
+}
+
+pub(super) fn hash_class_named(name: &str) -> Oid {
     let mut classes = index_method::operator_classes().iter();
-    classes
-        .find(|own| own.method == "hash" && Some(own.name.as_str()) == name)
-        .map_or(0, |own| own.oid)
+    classes.find(|own| own.method == "hash" && own.name == name).map_or(0, |own| own.oid)
 }
 
 /// `None` if the class belongs to an extension that the database lacks.

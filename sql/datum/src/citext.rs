@@ -7,7 +7,8 @@ fn folded(text: &str) -> impl Iterator<Item = char> {
     text.chars().map(|c| c.to_lowercase().next().unwrap_or(c))
 }
 
-pub(crate) fn fold(text: &str) -> String {
+/// The form that is hashed and indexed.
+pub fn fold(text: &str) -> String {
     folded(text).collect()
 }
 

@@ -22,7 +22,7 @@
 pub mod binary;
 mod bit_string;
 pub mod blanks;
-mod citext;
+pub mod citext;
 pub mod codec;
 mod collation;
 mod compare;

@@ -19,6 +19,7 @@ use backup::{BackupError, Chain, Destination, Part, Rows};
 use bytes::{BufMut, BytesMut};
 use catalog::change::restore::{Reservation, Selection, Source};
 use catalog::keys::sequence_key;
+use catalog::partition::HashVersion;
 use catalog::{CatalogChange, CatalogUpdate, Oid};
 use core_domain::key::TABLE_PREFIX;
 use core_domain::{Key, KvTransaction, ReadAt, Span, TableId, Timestamp, Value, WaitPolicy};
@@ -104,6 +105,9 @@ impl RestoreTask {
         let trial = trial.finish();
         if trial.needs_format_7() {
             run.server.require_feature(core_domain::Feature::Applications)?;
+        }
+        if trial.catalog.tables().any(|table| table.hash_version() == HashVersion::Composites) {
+            run.server.require_feature(core_domain::Feature::CompositeHashes)?;
         }
         check(&trial, &source.storage(&reservation))?;
         write(&*txn, change.finish().writes)?;

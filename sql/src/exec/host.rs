@@ -14,7 +14,7 @@ use crate::settings::{Delegate, Effective, Restriction, Settings};
 use async_trait::async_trait;
 use catalog::virtual_tables::{RangeInfo, VirtualTable};
 use catalog::{Catalog, Rights, VirtualContext};
-use core_domain::{KvStore, KvTransaction, NodeId};
+use core_domain::{Feature, KvStore, KvTransaction, NodeId};
 use datum::Datum;
 use expr::{BoundRoutine, SessionFacts};
 use parking_lot::Mutex;
@@ -82,6 +82,9 @@ pub(crate) trait Host: SessionFacts {
     fn terminate_sessions_in(&self, database: &str) -> SqlResult<()>;
 
     fn node(&self) -> NodeId;
+
+    /// Whether every node of the cluster understands `feature`.
+    fn has_feature(&self, feature: Feature) -> bool;
 
     /// The ranges that have a replica on this node.
     fn local_ranges(&self) -> Vec<RangeInfo>;

@@ -16,7 +16,7 @@ use crate::settings::{Delegate, Restriction, Settings};
 use async_trait::async_trait;
 use catalog::virtual_tables::{RangeInfo, VirtualTable};
 use catalog::{Catalog, Rights, VirtualContext};
-use core_domain::{KvTransaction, NodeId};
+use core_domain::{Feature, KvTransaction, NodeId};
 use datum::Datum;
 use expr::BoundRoutine;
 use parking_lot::Mutex;
@@ -83,6 +83,10 @@ impl Host for Facts {
 
     fn node(&self) -> NodeId {
         self.server.config.node
+    }
+
+    fn has_feature(&self, feature: Feature) -> bool {
+        self.server.config.cluster_view.cluster_version().allows(feature)
     }
 
     fn local_ranges(&self) -> Vec<RangeInfo> {

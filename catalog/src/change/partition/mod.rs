@@ -12,8 +12,9 @@ use super::table::{check_indexable, column_ids};
 use super::{CatalogChange, NewIndexColumn, NewPartitionKey, PrimaryKeyPlacement, Validation};
 use crate::collation::column_collation;
 use crate::partition::{
-    KeyPart, KeySource, PartitionBound, PartitionKey, PartitionOf, PartitionStrategy,
+    HashVersion, KeyPart, KeySource, PartitionBound, PartitionKey, PartitionOf, PartitionStrategy,
 };
+use crate::types::contains_type;
 use crate::{CatalogError, ColumnId, IndexExpression, Oid, Result, TableDescriptor};
 
 const KEY_PARTS_MAX: usize = 32;
@@ -76,11 +77,29 @@ impl CatalogChange {
             return Err(CatalogError::new("42P17", message));
         }
         let mut table = self.edit_table(table)?;
-        let parts =
+        let parts: Vec<KeyPart> =
             new.parts.iter().map(|part| self.key_part(&table, part)).collect::<Result<_>>()?;
-        table.partition_key = Some(PartitionKey { strategy: new.strategy, parts });
+        let needed = parts.iter().map(|part| HashVersion::needed_by(&part.ty(&table).ty)).max();
+        let needed = needed.filter(|_| new.strategy == PartitionStrategy::Hash);
+        let hash_version = needed.unwrap_or_default().min(new.hash_version_max);
+        table.partition_key = Some(PartitionKey { strategy: new.strategy, parts, hash_version });
         self.put_table(table);
         Ok(())
+    }
+
+    /// A new field of the composite type `ty` would change the hash of values that are stored.
+    pub(super) fn refuse_if_hashed_whole(&self, ty: Oid) -> Result<()> {
+        let hashes = |table: &TableDescriptor| {
+            table.hash_version() == HashVersion::Composites
+                && table.partition_key_parts().iter().any(|part| contains_type(part.ty(table), ty))
+        };
+        match self.catalog.tables_of(self.database).find(|table| hashes(table)) {
+            Some(table) => Err(CatalogError::unsupported(format_args!(
+                "adding a field to a type that table \"{}\" is hash-partitioned by",
+                table.name
+            ))),
+            None => Ok(()),
+        }
     }
 
     fn key_part(&self, table: &TableDescriptor, new: &NewIndexColumn) -> Result<KeyPart> {

@@ -196,7 +196,7 @@ impl Range {
     }
 
     /// The first byte of binary forms.
-    pub(crate) fn flags(&self) -> u8 {
+    pub fn flags(&self) -> u8 {
         let Some((lower, upper)) = self.cuts() else { return EMPTY };
         let flag = |flag: u8, is_set: bool| if is_set { flag } else { 0 };
         flag(LOWER_INCLUSIVE, matches!(lower, Cut::Before(_)))

@@ -443,24 +443,8 @@ impl Binder<'_> {
                 NewConstraint::Unique(key(columns, include, *nulls_not_distinct))
             }
             ConstraintClauseKind::UsingIndex { index, primary } => {
-                let object = ObjectName { parts: vec![index.clone()] };
-                let Relation::Index(owner, found) = self.relation(&object)? else {
-                    let message = format!("\"{}\" is not an index", index.name);
-                    return Err(self.error("42809", message, index.pos));
-                };
-                let own = self.find_relation(table_name)?;
-                if !matches!(own, Some(Relation::Table(own)) if own.oid == owner.oid) {
-                    let message =
-                        format!("index \"{}\" does not belong to table \"{table}\"", index.name);
-                    return Err(self.error("55000", message, index.pos));
-                }
-                if found.predicate.is_some() {
-                    let message = format!("\"{}\" is a partial index", index.name);
-                    let detail =
-                        "Cannot create a primary key or unique constraint using such an index.";
-                    return Err(self.error("42809", message, index.pos).detail(detail));
-                }
-                NewConstraint::UsingIndex { name, index: found.oid, primary: *primary }
+                let index = self.index_for_key(index, table_name)?;
+                NewConstraint::UsingIndex { key: key(&[], &[], false), index, primary: *primary }
             }
             ConstraintClauseKind::Exclusion(exclusion) => {
                 NewConstraint::Exclusion(self.new_exclusion(clause, exclusion, table, row)?)
@@ -489,6 +473,27 @@ impl Binder<'_> {
                 not_valid: clause.not_valid,
             }),
         })
+    }
+
+    /// The index that USING INDEX names. It is in the schema of its table, whatever the search path is.
+    fn index_for_key(&self, index: &Ident, table_name: &ObjectName) -> Result<Oid> {
+        let Some(Relation::Table(table)) = self.find_relation(table_name)? else {
+            return Err(self.error(
+                "0A000",
+                "cannot use an existing index in CREATE TABLE",
+                index.pos,
+            ));
+        };
+        let (sqlstate, message) = match self.context.catalog.relation(table.schema, &index.name) {
+            Some(Relation::Index(owner, found)) if owner.oid == table.oid => return Ok(found.oid),
+            Some(Relation::Index(..)) => (
+                "55000",
+                format!("index \"{}\" does not belong to table \"{}\"", index.name, table.name),
+            ),
+            Some(_) => ("42809", format!("\"{}\" is not an index", index.name)),
+            None => ("42704", format!("index \"{}\" does not exist", index.name)),
+        };
+        Err(self.error(sqlstate, message, index.pos))
     }
 
     fn check_key_columns(&self, columns: &[Ident], row: &[NamedType]) -> Result<()> {

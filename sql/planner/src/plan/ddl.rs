@@ -405,7 +405,8 @@ pub enum NewConstraint {
     Unique(NewKeyConstraint),
     /// PRIMARY KEY / UNIQUE USING INDEX.
     UsingIndex {
-        name: Option<String>,
+        /// Its columns are those of the index.
+        key: NewKeyConstraint,
         index: Oid,
         primary: bool,
     },

@@ -4,10 +4,11 @@ use super::{programs, role};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use catalog::keys::SequenceState;
-use catalog::partition::PartitionBound;
+use catalog::partition::{HashVersion, PartitionBound};
 use catalog::placement;
 use catalog::temporary::TEMPORARY_SCHEMA;
 use catalog::{Catalog, CatalogChange, CommentKey, DropBehavior, PrimaryKeyPlacement};
+use core_domain::Feature;
 use expr::Expr;
 use planner::{
     AlterDatabase, AlterRelation, AlterSchema, AlterSequence, AlterTable, CommentTarget, DdlPlan,
@@ -90,6 +91,11 @@ pub(super) fn apply(
                 let mut table = table.clone();
                 if let Some((parent, bound)) = partition_of {
                     table.partition_of = Some((*parent, evaluated(bound, ctx)?));
+                }
+                if let Some(key) = &mut table.partition_key
+                    && !ctx.host.has_feature(Feature::CompositeHashes)
+                {
+                    key.hash_version_max = HashVersion::Scalars;
                 }
                 more.created_table = Some(change.create_table(table)?);
             }
@@ -430,7 +436,10 @@ fn add_constraint(
     constraint: &NewConstraint,
     change: &mut CatalogChange,
 ) -> SqlResult<()> {
-    if matches!(constraint, NewConstraint::PrimaryKey(key) if key.initially_deferred) {
+    if let NewConstraint::PrimaryKey(key) | NewConstraint::UsingIndex { key, primary: true, .. } =
+        constraint
+        && key.initially_deferred
+    {
         return Err(SqlError::unsupported("PRIMARY KEY ... INITIALLY DEFERRED"));
     }
     match constraint {
@@ -440,8 +449,8 @@ fn add_constraint(
         NewConstraint::Unique(key) => {
             change.add_unique(table, key.clone())?;
         }
-        NewConstraint::UsingIndex { name, index, primary } => {
-            change.add_unique_using_index(*index, name.clone(), *primary)?;
+        NewConstraint::UsingIndex { key, index, primary } => {
+            change.add_unique_using_index(*index, key, *primary)?;
         }
         NewConstraint::Exclusion(exclusion) => {
             change.add_exclusion(table, exclusion.clone())?;

@@ -8,7 +8,7 @@ use crate::exec::access::Cursor;
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::Row;
 use crate::exec::statistics::activity::Changes;
-use crate::exec::table_code::TableCode;
+use crate::exec::table_code::{TableCode, TableParts};
 use crate::exec::write::{check_old_rows, check_partition_rows, violation};
 use catalog::change::Validation;
 use catalog::{Catalog, ConstraintKind, Rewrite};
@@ -61,6 +61,8 @@ pub(super) async fn rewrite(
     // Not through the cache: it holds one version per table, the new one.
     let from = Arc::new(TableCode::new(old_table, old)?);
     let parts = code.parts(&ctx.catalog)?;
+    let as_added = parts_as_added(rewrite, &ctx.catalog)?;
+    let defaults = &as_added.as_ref().unwrap_or(&parts).defaults;
     // Those that held before.
     let holds = |check: &&Check| {
         // Those of domains have no name.
@@ -96,7 +98,7 @@ pub(super) async fn rewrite(
                     row.push(match (converted.get(&ordinal), source) {
                         (Some(expr), _) => expr.eval(&found.row, &eval)?,
                         (None, Some(source)) => found.row[*source].clone(),
-                        (None, None) => parts.defaults[ordinal].eval(&[], &eval)?,
+                        (None, None) => defaults[ordinal].eval(&[], &eval)?,
                     });
                 }
                 for (ordinal, expr) in &parts.generated {
@@ -126,6 +128,13 @@ pub(super) async fn rewrite(
     }
     insert(&code, Vec::new(), ctx).await?;
     super::index_build::fill_inverted(rewrite.table, &as_owner).await
+}
+
+/// The table's expressions with the defaults that its new columns were added with. `None` if they still have those.
+fn parts_as_added(rewrite: &Rewrite, catalog: &Catalog) -> SqlResult<Option<Arc<TableParts>>> {
+    let Some(catalog) = catalog.with_added_defaults(rewrite) else { return Ok(None) };
+    let table = catalog.table(rewrite.table);
+    table.map(|table| TableCode::new(table, &catalog)?.parts(&catalog)).transpose()
 }
 
 fn contains_nulls(code: &TableCode, ordinal: usize) -> SqlError {

@@ -8,6 +8,7 @@ use crate::bind::table::NamedType;
 use crate::error::{PlanError, Result};
 use crate::plan::{DdlPlan, NewConstraint, ObjectKind, Planned};
 use catalog::change::NewPartitionKey;
+use catalog::partition::HashVersion;
 use catalog::partition::{KeyPart, KeySource, PartitionBound, PartitionStrategy};
 use catalog::{NewTable, TableDescriptor};
 use expr::{CoercionContext, Expr};
@@ -33,7 +34,11 @@ impl Binder<'_> {
             }
             parts.push(part);
         }
-        Ok(NewPartitionKey { strategy: *strategy, parts })
+        Ok(NewPartitionKey {
+            strategy: *strategy,
+            parts,
+            hash_version_max: HashVersion::Composites,
+        })
     }
 
     /// Applies what PARTITION OF says about an inherited column, and returns the constraints among it.
