@@ -1,12 +1,12 @@
 //! Every write to RocksDB, and every failure of one that RocksDB reports, passes through here to [`fail_stop`].
 //!
 //! The database runs without `paranoid_checks`, so that it survives a damaged table file (`damage.rs`). In that mode RocksDB
-//! forgets a failed write to its log and lets other threads append and sync behind the hole. Ending the process is therefore
-//! not enough: no sync may return between the failure and the end.
+//! forgets a failed write to its log and lets other threads append behind the hole, with the same sequence numbers again.
+//! Ending the process is therefore not enough: between the failure and the end, nothing may be appended and no sync may return.
 //!
 //! ```text
-//! what fails                       what keeps other threads from completing a sync
-//! a write to the log               the writer still holds `Writes::unchecked`, and each sync waits for that lock
+//! what fails                       what stops the other threads
+//! a write to the log               the writer still holds `Writes::turn`, which each write and sync waits for
 //! a flush or sync of the log       RocksDB logs the error before it forgets it, and the logger does not return
 //! a memtable flush, a compaction   the log is intact; the logger ends the process
 //! ```
@@ -15,7 +15,7 @@ use super::damage::is_damage;
 use super::{Db, handle, is_disk_full, syncs};
 use crate::engine::Cf;
 use crate::fail_stop::{OrStop, fail_stop};
-use parking_lot::RwLock;
+use parking_lot::Mutex;
 use rocksdb::{FlushOptions, WriteBatch, WriteOptions};
 
 const LOG: &str = "the write-ahead log";
@@ -26,8 +26,8 @@ const OF_COMPACTION: &str = "reason 1";
 /// The writes to one database's log.
 #[derive(Default)]
 pub(super) struct Writes {
-    /// Shared by the writes whose result is not known yet.
-    unchecked: RwLock<()>,
+    /// Held from the start of a write until it is known to have succeeded. RocksDB appends for one thread at a time anyway.
+    turn: Mutex<()>,
 }
 
 impl Writes {
@@ -35,23 +35,15 @@ impl Writes {
     pub fn write(&self, db: &Db, batch: WriteBatch, sync: bool) {
         let mut options = WriteOptions::default();
         options.set_sync(sync);
-        {
-            let _unchecked = self.unchecked.read();
-            db.write_opt(batch, &options).or_stop(LOG);
-        }
-        if sync {
-            self.await_earlier_writes();
-        }
+        let _turn = self.turn.lock();
+        db.write_opt(batch, &options).or_stop(LOG);
     }
 
+    /// Other threads write meanwhile.
     pub fn sync(&self, db: &Db) {
         db.flush_wal(true).or_stop(LOG);
-        self.await_earlier_writes();
-    }
-
-    /// Never returns if one of them has failed.
-    fn await_earlier_writes(&self) {
-        drop(self.unchecked.write());
+        // A write that has just failed may have dropped the buffer that was to be synced.
+        drop(self.turn.lock());
     }
 }
 

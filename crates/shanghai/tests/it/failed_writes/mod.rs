@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
-use storage::{Cf, Engine, EngineReader, RocksEngine, RocksOptions, WriteBatch};
+use storage::{Cf, Engine, EngineReader, RocksEngine, RocksOptions, StorageResult, WriteBatch};
 use testkit::simple_client::BlockingClient;
 use testkit::{NodeProcess, output_of, overtime, psql};
 
@@ -40,9 +40,9 @@ impl Shim {
 }
 
 /// With so little memory, the writer causes many flushes, compactions and new log files.
-fn open(dir: &Path) -> RocksEngine {
+fn open(dir: &Path) -> StorageResult<RocksEngine> {
     let options = RocksOptions { memtable_bytes_max: 8 << 20, ..RocksOptions::default() };
-    RocksEngine::open(dir, &options).unwrap()
+    RocksEngine::open(dir, &options)
 }
 
 fn put(cf: Cf, key: String, bytes: usize) -> WriteBatch {
@@ -53,7 +53,7 @@ fn put(cf: Cf, key: String, bytes: usize) -> WriteBatch {
 
 /// Prints the number of each batch once it is durable. Like a careless caller, it goes on after errors.
 fn write_batches(dir: &Path) {
-    let engine = open(dir);
+    let engine = open(dir).unwrap();
     std::thread::scope(|scope| {
         let committer = scope.spawn(|| {
             for number in 0..WRITER_BATCHES {
@@ -98,7 +98,7 @@ fn assert_engine_stops(call: &str, path: &str, calls: impl Iterator<Item = u32>,
             let failed_to_open = durable.is_empty() && log.contains("Input/output error");
             assert!(output.status.code() == Some(EX_IOERR) || failed_to_open, "{case}");
         }
-        let engine = open(&engine_dir);
+        let engine = open(&engine_dir).unwrap_or_else(|error| panic!("{error}: {case}"));
         for number in durable {
             assert!(
                 engine.get(Cf::Local, number.as_bytes()).unwrap().is_some(),
