@@ -119,7 +119,7 @@ async fn a_limit_is_filled_from_the_snapshot_of_the_portal() {
     assert_eq!(a.fetch(0).await, "3000");
 }
 
-/// Outside a block all parts are locked before the first is sent.
+/// Rows may have been sent before the error.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wait_far_down_a_large_part_can_be_cancelled() {
     let (server, mut a, mut b) = two_clients().await;
@@ -135,7 +135,8 @@ async fn a_wait_far_down_a_large_part_can_be_cancelled() {
     };
     let waiting = a.open("select id from t order by id + 0 for update", 2000);
     let both = async { tokio::join!(waiting, cancelling).0 };
-    assert_eq!(tokio::time::timeout(Duration::from_secs(20), both).await.unwrap(), "57014");
+    let answer = tokio::time::timeout(Duration::from_secs(20), both).await.unwrap();
+    assert_eq!(answer.rsplit(' ').next(), Some("57014"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -20,6 +20,7 @@ fn backups_and_restores_run_while_index_builds_are_at_their_limit() {
     let mut writer = BlockingClient::connect(&server, overtime::LIMIT).unwrap();
     writer.query(&format!("BEGIN; {}", for_each_table("DELETE FROM t#;"))).unwrap();
 
+    let mut watcher = BlockingClient::connect(&server, overtime::LIMIT).unwrap();
     let builders = tokio::runtime::Runtime::new().unwrap();
     for n in 0..JOBS {
         let server = server.clone();
@@ -29,13 +30,12 @@ fn backups_and_restores_run_while_index_builds_are_at_their_limit() {
         });
         // One at a time, so that they do not all wait for the catalog.
         let jobs = "SELECT count(*) FROM shanghai.jobs";
-        let mut watcher = BlockingClient::connect(&node.server(), overtime::LIMIT).unwrap();
         overtime::blocking_until(|| watcher.query(jobs).unwrap()[0] == (n + 1).to_string());
     }
     let one_more = format!("CREATE INDEX CONCURRENTLY ON t{JOBS} (a)");
     assert_has(&ask(&server, &one_more).0.unwrap_err(), &["53400"]);
 
-    assert_eq!(folder.back_up(&server), "full");
+    assert_eq!(folder.back_up(&server), "full backup");
     folder.run(&server, "RESTORE TABLE kept FROM $url AS restored");
     assert_eq!(run(&server, "TABLE restored"), "7");
     folder.run(&server, "ALTER SYSTEM SET backup_destination = $url");

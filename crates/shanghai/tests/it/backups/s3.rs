@@ -164,7 +164,7 @@ fn keys_that_are_not_a_backups_are_ignored() {
             "../x",
             "./x",
             "a%09b",
-            "a%01b/x",
+            "a%7Fb/x",
             "a%26b",
             "x/00000000000000000001-00000000000000000002.manifest",
         ] {
