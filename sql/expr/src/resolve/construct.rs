@@ -36,10 +36,22 @@ impl Resolver<'_> {
         terms.into_iter().map(|term| self.coerce_to_boolean(term, construct)).collect()
     }
 
-    /// `IS [NOT] NULL`.
+    /// `IS [NOT] NULL`, which tests the fields of a row.
     pub fn is_null(&self, arg: Expr, negated: bool) -> Result<Expr> {
         let arg = self.default_unknown(arg)?;
         Ok(Expr::IsNull { arg: Box::new(arg), negated })
+    }
+
+    /// Whether the value itself is NULL, or is not if `negated`. A row whose fields are all NULL is not.
+    ///
+    /// # Errors
+    /// None for a type that SQL can name.
+    pub fn is_null_value(&self, arg: Expr, negated: bool) -> Result<Expr> {
+        if !arg.sql_type().is_record() {
+            return self.is_null(arg, negated);
+        }
+        let null = Expr::null(arg.sql_type().clone());
+        self.is_distinct(arg, null, !negated, None)
     }
 
     /// `IS [NOT] TRUE` and so on.
@@ -63,10 +75,10 @@ impl Resolver<'_> {
         position: Option<u32>,
     ) -> Result<Expr> {
         if is_bare_null(&right) {
-            return self.is_null(left, !negated);
+            return self.is_null_value(left, !negated);
         }
         if is_bare_null(&left) {
-            return self.is_null(right, !negated);
+            return self.is_null_value(right, !negated);
         }
         let (equal, left, right) = self.operands("=", left, right, position)?;
         Ok(Expr::IsDistinct { equal, left: Box::new(left), right: Box::new(right), negated })

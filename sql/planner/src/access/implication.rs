@@ -21,7 +21,8 @@ fn follows(known: &Expr, wanted: &Expr) -> bool {
         (Expr::Or(branches), _) => branches.iter().all(|branch| follows(branch, wanted)),
         (_, Expr::Or(branches)) => branches.iter().any(|branch| follows(known, branch)),
         (Expr::And(all), _) => all.iter().any(|term| follows(term, wanted)),
-        (_, Expr::IsNull { arg, negated: true }) => {
+        // A row that is not NULL may still have NULL fields.
+        (_, Expr::IsNull { arg, negated: true }) if !arg.sql_type().is_record() => {
             key_column(arg).is_some_and(|column| rejects_nulls(known, &|other| other == column))
         }
         _ => match (Restriction::of(known), Restriction::of(wanted)) {

@@ -67,10 +67,15 @@ impl Finder<'_> {
             Expr::Not(arg) if self.is_column(arg) => {
                 self.part(KeyPart::Equal(Expr::bool(false)), at, is_exact);
             }
-            Expr::IsNull { arg, negated } if self.is_column(arg) => match negated {
-                false => self.part(KeyPart::IsNull, at, is_exact),
-                true => self.bound(KeyBound::NotNull, at, is_exact),
-            },
+            Expr::IsNull { arg, negated } if self.is_column(arg) => {
+                // For a composite value it tests the fields, but a key is NULL only if the value is.
+                let is_scalar = !self.ty().is_record();
+                if *negated {
+                    self.bound(KeyBound::NotNull, at, is_exact && is_scalar);
+                } else if is_scalar {
+                    self.part(KeyPart::IsNull, at, is_exact);
+                }
+            }
             Expr::InList { equal, arg, list, negated: false, .. }
                 if equal.def.name == "="
                     && self.is_column(arg)

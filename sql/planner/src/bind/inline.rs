@@ -68,10 +68,11 @@ impl Binder<'_> {
         let parameters =
             args.iter().enumerate().map(|(at, arg)| Expr::param(at, arg.ty().clone(), None));
         if routine.strict && !parameters.clone().all(|own| is_null_with(&body, &own)) {
-            let tests = parameters.map(|own| Expr::IsNull { arg: Box::new(own), negated: true });
+            let tests = parameters.map(|own| self.resolver.is_null_value(own, true));
+            let tests = tests.collect::<expr::Result<_>>()?;
             let ty = body.ty().clone();
             body = Expr::Case {
-                branches: vec![(Expr::conjunction(tests.collect()), body)],
+                branches: vec![(Expr::conjunction(tests), body)],
                 otherwise: None,
                 ty,
             };

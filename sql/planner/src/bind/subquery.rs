@@ -457,7 +457,7 @@ fn find_guards(
         Expr::Coalesce { args, .. } => {
             for arg in args {
                 find_guards(arg, path, found, resolver)?;
-                path.push(Expr::IsNull { arg: Box::new(arg.clone()), negated: false });
+                path.push(resolver.is_null_value(arg.clone(), false)?);
             }
         }
         Expr::And(terms) | Expr::Or(terms) => {

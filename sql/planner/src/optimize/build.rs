@@ -402,7 +402,7 @@ impl Builder<'_> {
             else {
                 return None;
             };
-            if call.function.routine.is_some() {
+            if call.function.routine.is_some() || column.sql_type().is_record() {
                 return None;
             }
             let mut own = scan.clone();
