@@ -131,11 +131,6 @@ impl Resolver<'_> {
                 Vec::new()
             }
         };
-        // Length limits survive min, max and array_agg-like results only where the type is the argument's own.
-        let typmod = match (&def.kind, arg_types.first()) {
-            (FunctionKind::Window(_), Some(first)) if first.ty == ty => first.typmod,
-            _ => -1,
-        };
         let bound = Arc::new(BoundFunction {
             routine: None,
             def: FuncRef(def),
@@ -143,7 +138,7 @@ impl Resolver<'_> {
             result_shape: shape.filter(|_| ty == SqlType::Record),
             ctype: crate::Ctype::default(),
             order: None,
-            ty: ColumnType::new(ty, typmod),
+            ty: ColumnType::plain(ty),
             variadic_array: options.variadic && def.variadic,
             columns,
         });
