@@ -15,6 +15,7 @@
 //! subquery (`plan/again.rs`).
 
 use crate::error::Result;
+use crate::optimize::conditions::may_fail_for_a_row;
 use crate::plan::{ApplyKind, JoinKind, Rel, RelNode};
 use crate::stack::with_stack;
 use datum::{ColumnType, Datum, SqlType};
@@ -112,6 +113,13 @@ fn answer_topmost_apply(
         conjuncts.iter().enumerate().filter(|(_, c)| c.columns().contains(&column)).map(|(i, _)| i);
     let (Some(at), None) = (uses.next(), uses.next()) else { return Ok(()) };
     eval.charge(STEP * right.size())?;
+    // An uncorrelated EXISTS guards the later conditions, which a join would test first.
+    if matches!(kind, ApplyKind::Exists)
+        && !right.reads_outer(0)
+        && conjuncts[at..].iter().any(may_fail_for_a_row)
+    {
+        return Ok(());
+    }
     let Some(joined) = semi_join(kind, left, right, &conjuncts[at], column) else { return Ok(()) };
     conjuncts.remove(at);
     let fields = joined.fields.clone();
@@ -143,7 +151,13 @@ fn push_down(input: &mut Rel, conjuncts: Vec<Expr>, eval: &EvalContext<'_>) -> R
     // Where rows may stand in for it, all must be asked above it, too.
     let all = input.source.map(|_| conjuncts.clone());
     let reads_left = |c: &Expr| c.columns().last().is_some_and(|last| *last < left.width());
-    let (moved, kept) = conjuncts.into_iter().partition(|c| reads_left(c) && is_movable(c));
+    // The optimizer decides whether a condition that may fail can pass an earlier one.
+    let mut is_behind = false;
+    let (moved, kept) = conjuncts.into_iter().partition(|c| {
+        let moves = reads_left(c) && is_movable(c) && !(is_behind && may_fail_for_a_row(c));
+        is_behind |= !moves;
+        moves
+    });
     filter_by(left, moved, eval)?;
     Ok(all.unwrap_or(kept))
 }

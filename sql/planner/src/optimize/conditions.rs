@@ -1,7 +1,8 @@
 //! Facts about conditions, and conditions made from others.
 
+use super::logical::reads;
 use crate::Result;
-use crate::access::terms::encode_alike;
+use crate::access::terms::{encode_alike, key_column};
 use crate::access::widened;
 use datum::{SqlType, TypeContext, memcmp};
 use expr::{BoolTest, Comparison, EvalContext, Expr, NoSession, ParamTypes, Position, Resolver};
@@ -32,6 +33,24 @@ pub(crate) fn rejects_nulls(condition: &Expr, is_null: &dyn Fn(usize) -> bool) -
         | Expr::AnyAll { left: arg, all: false, .. } => is_null_with(arg, is_null),
         _ => is_null_with(condition, is_null),
     }
+}
+
+/// Whether `condition` raises an error for some values of its columns, as a cast from text or a division does.
+/// Operators other than arithmetic count as safe, since indexes serve many of them.
+pub(crate) fn may_fail_for_a_row(condition: &Expr) -> bool {
+    condition.any(&mut |part| {
+        let may_fail = match part {
+            Expr::Cast { cast, .. } => !cast.is_relabel() && key_column(part).is_none(),
+            Expr::Call { func, args, .. } => match func.def.name {
+                _ if func.routine.is_some() => true,
+                "lower" | "upper" | "starts_with" => false,
+                "+" | "-" | "*" | "/" | "%" | "^" => !args[0].sql_type().is_text_like(),
+                name => name.starts_with(|first: char| first.is_ascii_alphabetic()),
+            },
+            _ => false,
+        };
+        may_fail && reads(part, |_| true)
+    })
 }
 
 /// `left <op> right`.
@@ -89,7 +108,6 @@ pub(super) fn split_sides(
     is_left: impl Fn(usize) -> bool,
     is_right: impl Fn(usize) -> bool,
 ) -> Option<(&Expr, &Expr)> {
-    use super::logical::reads;
     let (own, a, b) = condition.as_comparison()?;
     let fits = |left: &Expr, right: &Expr| {
         reads(right, &is_right) && !reads(right, &is_left) && !reads(left, &is_right)

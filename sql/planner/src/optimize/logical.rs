@@ -180,6 +180,8 @@ pub(super) struct Scan {
     pub conjuncts: Vec<Expr>,
     /// The ordinals that nodes above read.
     pub output: Vec<usize>,
+    /// The columns that expressions in its indexes or its partition key read.
+    pub in_key_expressions: Vec<Col>,
 }
 
 /// Joins that may run in any order in which each member comes after those that its `on` reads.
@@ -265,7 +267,19 @@ impl Columns {
             self.origins.push(Some((slot, ordinal)));
         }
         self.add(Field::new("rowid", ColumnType::plain(SqlType::Int8)));
-        Scan { table: slot, cols: start..self.len(), conjuncts: Vec::new(), output: Vec::new() }
+        let indexed = table.secondary_indexes().flat_map(|index| &index.expressions);
+        let mut ids: Vec<_> = indexed.flat_map(|key| key.columns.iter().copied()).collect();
+        for part in table.partition_key_parts() {
+            ids.extend(part.columns().iter().copied());
+        }
+        let columns = (start..).zip(&table.columns).filter(|(_, column)| ids.contains(&column.id));
+        Scan {
+            table: slot,
+            cols: start..self.len(),
+            conjuncts: Vec::new(),
+            output: Vec::new(),
+            in_key_expressions: columns.map(|(col, _)| col).collect(),
+        }
     }
 
     pub fn expr(&self, col: Col) -> Expr {

@@ -13,6 +13,7 @@
 //! build.rs       all other operators          builder.rs     column positions and correlation
 //! switches.rs    conditions that parameters turn off
 //! barrier.rs     conditions at security barriers
+//! guards.rs      conditions behind one with a subquery
 //! partitions.rs  partition pruning            inverted.rs    scans of inverted indexes
 //! ```
 //!
@@ -26,6 +27,7 @@ mod builder;
 pub(crate) mod conditions;
 mod cost;
 mod estimate;
+mod guards;
 mod import;
 mod inverted;
 mod join_graph;

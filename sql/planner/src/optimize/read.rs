@@ -263,6 +263,7 @@ fn union(
             cols: scan.cols.clone(),
             conjuncts: terms_of(branch).to_vec(),
             output: Vec::new(),
+            in_key_expressions: Vec::new(),
         };
         let request = Request { needs_rows: true, ..Request::new(&own, Wanted::default()) };
         let narrow = paths(estimator, &request).into_iter().filter(|(path, _)| {

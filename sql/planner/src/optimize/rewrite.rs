@@ -5,7 +5,7 @@
 
 use super::conditions::{count_with_offset, factored, rejects_nulls};
 use super::logical::{Col, Joins, Logical, Member, Output, Query, Tree, reads, substituted};
-use super::{barrier, deeper, join_graph, partitions, prune};
+use super::{barrier, deeper, guards, join_graph, partitions, prune};
 use crate::Result;
 use crate::plan::physical::JoinType;
 use crate::plan::{SortKey, WindowCall};
@@ -106,7 +106,8 @@ fn push_into(
         }
         Logical::Apply(apply) => {
             push(&mut apply.right.tree, Vec::new(), eval)?;
-            through(&mut apply.left, conjuncts, &|col| apply.added.contains(&col))
+            let (kept, moved) = guards::split(apply, conjuncts);
+            push(&mut apply.left, moved, eval).map(|()| kept)
         }
         Logical::With { queries, body } => {
             queries

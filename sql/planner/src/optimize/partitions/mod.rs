@@ -73,7 +73,13 @@ impl Expander<'_> {
     ) -> Logical {
         self.columns.tables[scan.table] = leaf.clone();
         let cols = scan.cols.start..scan.cols.end - 1;
-        let own = Scan { table: scan.table, cols, conjuncts: Vec::new(), output: Vec::new() };
+        let own = Scan {
+            table: scan.table,
+            cols,
+            conjuncts: Vec::new(),
+            output: Vec::new(),
+            in_key_expressions: Vec::new(),
+        };
         let Output { mut tree, exprs } = self.located_rows(scan, parent, own);
         tree.own = scan.cols.clone();
         let computed =
