@@ -1,17 +1,26 @@
 //! Outer joins whose ON has subqueries. Unlike an inner join's, that condition cannot be tested after the join.
 //!
 //! If each subquery reads only one side and cannot fail, it becomes a column of that side, and the join can still hash. Otherwise the
-//! nullable side becomes a LATERAL subquery with the condition as its WHERE.
+//! nullable side becomes a LATERAL subquery with the condition as its WHERE. A FULL JOIN has two nullable sides, so it
+//! numbers their rows, and finds the pairs of numbers by an inner join:
+//!
+//! ```text
+//! left LEFT JOIN pairs ON left.number = pairs.left FULL JOIN right ON pairs.right = right.number
+//! ```
 
 use super::Binder;
-use super::from::{filter, lateral_apply, one_row};
+use super::from::{filter, join, lateral_apply, one_row};
 use super::scope::{Placeholder, placeholders};
 use super::subquery::{PendingSubquery, RIGHT_BASE};
 use crate::access::{key_column, literal};
 use crate::ast::JoinType;
-use crate::error::{PlanError, Result};
-use crate::plan::{ApplyKind, Field, Rel, RelNode};
-use expr::Expr;
+use crate::error::Result;
+use crate::plan::{
+    ApplyKind, Cte, Field, Frame, FrameBound, FrameExclude, FrameMode, JoinKind, Rel, RelNode,
+    WindowCall, WindowFunction,
+};
+use datum::SqlType;
+use expr::{CallOptions, Expr, ResolvedCall};
 use std::ops::Range;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -36,9 +45,7 @@ impl Binder<'_> {
         let sides: Option<Vec<Side>> = self.level().subqueries.iter_mut().map(side).collect();
         match sides.filter(|_| is_full || !lateral) {
             Some(sides) => self.join_extended_sides(kind, [left, right], &sides, condition),
-            None if is_full => {
-                Err(PlanError::unsupported("a subquery that reads both sides of a FULL JOIN"))
-            }
+            None if is_full => self.join_by_pairs([left, right], condition),
             None => self.join_laterally(kind, [left, right], lateral, condition),
         }
     }
@@ -82,6 +89,59 @@ impl Binder<'_> {
         let joined = self.plain_join(kind, left, right, condition.into_conjuncts())?;
         let positions: Vec<usize> = (0..fields.len()).map(position).collect();
         Ok(picked(joined, positions))
+    }
+
+    fn join_by_pairs(&mut self, sides: [Rel; 2], mut condition: Expr) -> Result<Rel> {
+        let [left_width, right_width] = sides.each_ref().map(Rel::width);
+        let [left, right] = sides;
+        let ctes = [self.numbered(left)?, self.numbered(right)?];
+        let read = |cte: &Cte| {
+            Rel::new(RelNode::CteRef { id: cte.id, name: cte.name.clone() }, cte.rel.fields.clone())
+        };
+        // Each side's number follows its columns; the condition expects the columns of both sides first.
+        let columns = |right_start| (0..left_width).chain(right_start..right_start + right_width);
+        let width = left_width + right_width;
+        let all = join(JoinKind::Inner, read(&ctes[0]), read(&ctes[1]));
+        let all = picked(all, columns(left_width + 1).chain([left_width, width + 1]));
+        let tested = self.place_subqueries(all, &mut [&mut condition], &|e| Some(e.clone()))?;
+        let pairs = picked(filter(tested, condition), [width, width + 1]);
+        let join_on = |kind, left: Rel, right: Rel, [a, b]: [usize; 2]| {
+            let mut joined = join(kind, left, right);
+            if let RelNode::Join { on, .. } = &mut joined.node {
+                on.push((Expr::column(a, SqlType::Int8), Expr::column(b, SqlType::Int8)));
+            }
+            joined
+        };
+        let paired = join_on(JoinKind::Left, read(&ctes[0]), pairs, [left_width, 0]);
+        let joined = join_on(JoinKind::Full, paired, read(&ctes[1]), [left_width + 2, right_width]);
+        let body = Box::new(picked(joined, columns(left_width + 3)));
+        let fields = body.fields.clone();
+        Ok(Rel::new(RelNode::With { ctes: ctes.into(), body }, fields))
+    }
+
+    /// A WITH query of the rows of `side`, each with its number added.
+    fn numbered(&mut self, side: Rel) -> Result<Cte> {
+        let resolved =
+            self.resolver.resolve_function("row_number", Vec::new(), &CallOptions::default())?;
+        let ResolvedCall::Window(call) = resolved else {
+            unreachable!("the built-in row_number is a window function")
+        };
+        let call = WindowCall {
+            function: WindowFunction::Window { function: call.bound, args: Vec::new() },
+            partition: Vec::new(),
+            order: Vec::new(),
+            frame: Frame {
+                mode: FrameMode::Rows,
+                start: FrameBound::UnboundedPreceding,
+                end: FrameBound::CurrentRow,
+                exclude: FrameExclude::NoOthers,
+            },
+            ty: SqlType::Int8.into(),
+        };
+        let fields = [&side.fields[..], &[Field::new("row_number", call.ty.clone())]].concat();
+        let rel = Rel::new(RelNode::Window { input: Box::new(side), calls: vec![call] }, fields);
+        let (id, name) = (self.fresh_cte(), "numbered".to_owned());
+        Ok(Cte { id, name, rel, materialized: true, is_read_in_part: false })
     }
 
     fn join_laterally(
