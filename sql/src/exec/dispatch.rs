@@ -10,7 +10,7 @@ use crate::exec::outcome::{Outcome, RowStream};
 use crate::exec::statistics::command::{analyze, may_maintain};
 use crate::exec::{copy, explain, oltp, rows, write};
 use datum::Datum;
-use planner::{CteId, Plan, Planned, Tag, UtilityPlan, WritePlan};
+use planner::{CteId, Plan, Planned, Tag, UtilityPlan, WithPart};
 use std::sync::Arc;
 
 /// `first`: of a portal that locks its rows as they are fetched.
@@ -104,7 +104,7 @@ pub(crate) async fn with_values(
 }
 
 async fn run_with_writes(
-    writes: &[(CteId, WritePlan)],
+    writes: &[(CteId, WithPart)],
     body: &Plan,
     tag: Tag,
     ctx: &Arc<ExecContext>,
@@ -112,10 +112,16 @@ async fn run_with_writes(
     let unseen = Arc::new(write::Unseen::new(ctx.txn.clone()));
     let mut ctx = Arc::new(ctx.with_unseen(unseen.clone()));
     let mut kept = Vec::with_capacity(writes.len());
-    for (id, write) in writes {
-        let written = write::execute(write, &ctx).await?;
-        kept.push(written.kept);
-        ctx = Arc::new(ctx.with_cte_rows(*id, written.rows));
+    for (id, part) in writes {
+        let (rows, reservation) = match part {
+            WithPart::Write(write) => {
+                let written = write::execute(write, &ctx).await?;
+                (written.rows, written.kept)
+            }
+            WithPart::Query(query) => rows::execute(query, &ctx).await?.collect_kept().await?,
+        };
+        kept.push(reservation);
+        ctx = Arc::new(ctx.with_cte_rows(*id, rows));
     }
     let mut produced = run_rows(body, tag, &ctx).await?;
     if let Produced::Stream(rows) = &mut produced {

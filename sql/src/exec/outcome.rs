@@ -209,7 +209,7 @@ impl RowStream {
         Ok(self.collect_kept().await?.0)
     }
 
-    async fn collect_kept(&mut self) -> SqlResult<(Vec<Row>, Kept)> {
+    pub(crate) async fn collect_kept(&mut self) -> SqlResult<(Vec<Row>, Kept)> {
         let kept = Kept::new();
         let mut all = Vec::new();
         while let Some(mut rows) = self.next(usize::MAX).await? {

@@ -10,6 +10,9 @@
 //! number is syntax (LIMIT, ORDER BY, a type's length) it stays. Text that this scanner does not
 //! understand for certain (comments, dollar quotes, escapes, several statements) is left alone: the
 //! parser is the only judge of SQL.
+//!
+//! Equal literals become different parameters. The binder says where that would change the result
+//! (`Planned::depends_on_literals`), and such statements share no plan.
 
 use datum::{Datum, SqlType};
 
@@ -62,6 +65,8 @@ pub(crate) fn lift(sql: &str) -> Option<Lifted> {
                 let is_value = values == Some(depth - 1) && matches!(before, b'(' | b',');
                 if (operand || is_value)
                     && let Ok(number) = sql[start..at].parse::<i64>()
+                    // With its sign this is an integer, and without it a bigint.
+                    && !(before == b'-' && -number == i64::from(i32::MIN))
                 {
                     lifted.text.push_str(&sql[copied..start]);
                     lifted.push(number)?;

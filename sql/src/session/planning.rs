@@ -80,6 +80,10 @@ impl Session {
         if !current && !matches!(self.is_current(&prepared).await, Ok(true)) {
             return Ok(None);
         }
+        // A template is planned again if the schema changes while it runs.
+        if prepared.plan().planned.depends_on_literals {
+            return Ok(None);
+        }
         self.shown_text = Some(sql.into());
         Ok(Some((prepared, lifted.values)))
     }
@@ -91,6 +95,7 @@ impl Session {
         let plan = planned.plan();
         if !matches!(plan.planned.plan, Plan::Oltp(_) | Plan::Query(_) | Plan::Write(_))
             || !plan.planned.cacheable
+            || plan.planned.depends_on_literals
         {
             return;
         }
@@ -109,7 +114,9 @@ impl Session {
         }
         let text: Arc<str> = lifted.text.into();
         let key = self.cache_key(text.clone(), &lifted.types);
-        if self.server.templates.get(&key).is_some() {
+        let is_outdated =
+            |known: Arc<Prepared>| known.plan().made_for.catalog < plan.made_for.catalog;
+        if self.server.templates.get(&key).is_some_and(|known| !known.is_some_and(is_outdated)) {
             return;
         }
         let template = self.bind_template(&plan.catalog, &text, &lifted.types, planned);

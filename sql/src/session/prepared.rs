@@ -135,6 +135,7 @@ impl Prepared {
             plan: Plan::Empty,
             params: Vec::new(),
             columns: None,
+            depends_on_literals: false,
             cacheable: false,
             tag: Tag(""),
             uses: Vec::new(),

@@ -41,7 +41,9 @@ pub(super) fn shared_tables(plan: &Plan, catalog: &Catalog) -> Box<[Shared]> {
     match plan {
         Plan::Write(write) => add_written(write, catalog, &mut shared),
         Plan::WithWrites { writes, body } => {
-            writes.iter().for_each(|(_, write)| add_written(write, catalog, &mut shared));
+            for write in writes.iter().filter_map(|(_, part)| part.as_write()) {
+                add_written(write, catalog, &mut shared);
+            }
             shared.extend(shared_tables(body, catalog));
         }
         Plan::WithValues { body, .. } => return shared_tables(body, catalog),

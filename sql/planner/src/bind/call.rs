@@ -16,6 +16,9 @@ const OWN_FUNCTIONS: [&str; 1] = ["resolve_conflict"];
 
 impl Binder<'_> {
     pub(crate) fn call(&mut self, call: &Call, pos: Pos) -> Result<Expr> {
+        if let Some(rank) = self.hypothetical_rank(call, pos)? {
+            return Ok(rank);
+        }
         let bound = self.resolve_call(call, call.name.name(), pos)?;
         // ORDER BY, FILTER and OVER have no say in the collation of the result.
         let collation = self.collation.clone();
@@ -97,13 +100,10 @@ impl Binder<'_> {
             },
             Bound::Resolved(ResolvedCall::Set(set), _) => {
                 let clause = self.level().clause;
-                if !clause.allows_sets() || self.level().in_aggregate {
+                let is_allowed = clause.allows_sets() || clause == Clause::GroupBy;
+                if !is_allowed || self.level().in_aggregate {
                     let clause = if self.level().in_aggregate { Clause::Aggregate } else { clause };
                     return Err(self.refuse("set-returning functions", "0A000", clause, pos));
-                }
-                let nested = set.args.iter().flat_map(placeholders);
-                if nested.into_iter().any(|p| matches!(p, Placeholder::Set(_))) {
-                    return Err(PlanError::unsupported("nested set-returning functions").at(at));
                 }
                 let (ty, function) = (set_type(&set), set.bound.clone());
                 let level = self.level();
@@ -357,7 +357,10 @@ impl Binder<'_> {
         Err(self.error("42809", message, pos))
     }
 
-    fn aggregate_clauses(&mut self, call: &Call) -> Result<(Vec<SortKey>, Option<Expr>)> {
+    pub(super) fn aggregate_clauses(
+        &mut self,
+        call: &Call,
+    ) -> Result<(Vec<SortKey>, Option<Expr>)> {
         let was = std::mem::replace(&mut self.level().in_aggregate, call.over.is_none());
         let order = self.sort_keys(&call.order);
         let filter = call.filter.as_ref().map(|f| self.condition(f, "argument of FILTER"));
@@ -418,7 +421,7 @@ impl Binder<'_> {
         Ok(())
     }
 
-    fn aggregate(&mut self, mut call: AggregateCall, pos: Pos) -> Result<Expr> {
+    pub(super) fn aggregate(&mut self, mut call: AggregateCall, pos: Pos) -> Result<Expr> {
         let (level, depth) = self.owning_level(call.exprs_mut(), pos)?;
         let clause = self.levels[level].clause;
         let is_aggregate =

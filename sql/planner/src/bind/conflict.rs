@@ -12,6 +12,7 @@ use crate::error::{PlanError, Result};
 use crate::optimize::barrier::only_if;
 use crate::plan::{ConflictAction, OnConflict};
 use catalog::{IndexDescriptor, IndexId, Privileges, TableDescriptor};
+use datum::Category;
 use expr::Expr;
 
 impl Binder<'_> {
@@ -139,6 +140,13 @@ impl Binder<'_> {
             }
             let predicate =
                 index.predicate.as_ref().map(|sql| self.index_expr(sql, table)).transpose()?;
+            // No parameter implies a comparison with a number.
+            let is_number = |part: &Expr| {
+                part.as_const().is_some() && part.sql_type().category() == Category::Numeric
+            };
+            if predicate.as_ref().is_some_and(|own| own.any(&mut |part| is_number(part))) {
+                self.depend_on_literals();
+            }
             if predicate.is_none_or(|predicate| implies(&known, &predicate)) {
                 found.push(index.id);
             }

@@ -1,15 +1,21 @@
 //! WITH. A CTE is bound once; references are `CteRef`s, counted. One that is read once and need not be
 //! kept is put in place of its reference afterwards.
+//!
+//! Each CTE that writes is a part of the statement that runs by itself, before the body, and gets copies of the queries
+//! that it reads. A volatile or locking query must not run twice: if several parts read it, it becomes a part too.
 
 use super::Binder;
+use super::cte_order::binding_order;
 use super::update::keep_partners_if_volatile;
 use crate::ast::{CteBody, CteDef, Ident, Query, SetExpr, With};
 use crate::error::{PlanError, Result};
+use crate::optimize::Plans;
 use crate::plan::{
-    ApplyKind, ConflictAction, Cte, CteId, Field, OnConflict, Rel, RelNode, Returning, SetOperator,
+    ApplyKind, ConflictAction, Cte, CteId, DeleteOp, Field, OnConflict, ProjectItem, QueryPlan,
+    Rel, RelNode, Returning, Sample, SetCall, SetOperator, TableFunctionSource, UpdateOp, WithPart,
     WriteOp,
 };
-use expr::Expr;
+use expr::Volatility;
 use std::sync::Arc;
 
 #[derive(Clone, Debug)]
@@ -32,14 +38,25 @@ impl CteBinding {
 /// A WITH clause whose body is still to be bound.
 pub(crate) struct OpenWith {
     first: usize,
-    ctes: Vec<(Cte, Option<bool>)>,
-    /// Volatile queries that run within a part that writes. No other part may read them.
-    moved: Vec<CteId>,
+    /// Where its parts begin in `Binder::writes`.
+    first_part: usize,
+    ctes: Vec<OpenCte>,
+}
+
+struct OpenCte {
+    cte: Cte,
+    /// As the text has it.
+    materialized: Option<bool>,
+    /// The length of `Binder::writes` when it was defined.
+    position: usize,
+    /// It is known to become a part of its own.
+    runs_first: bool,
 }
 
 impl Binder<'_> {
     pub(crate) fn open_with(&mut self, with: &With) -> Result<OpenWith> {
-        let mut open = OpenWith { first: self.ctes.len(), ctes: Vec::new(), moved: Vec::new() };
+        let mut open =
+            OpenWith { first: self.ctes.len(), first_part: self.writes.len(), ctes: Vec::new() };
         for (i, cte) in with.ctes.iter().enumerate() {
             if with.ctes[..i].iter().any(|other| other.name.name == cte.name.name) {
                 let message =
@@ -47,21 +64,27 @@ impl Binder<'_> {
                 return Err(self.error("42712", message, cte.name.pos));
             }
         }
-        for cte in &with.ctes {
-            self.define(cte, with.recursive, &mut open)?;
+        for (at, is_recursive) in binding_order(with)? {
+            self.define(&with.ctes[at], is_recursive, &mut open)?;
         }
         Ok(open)
     }
 
-    fn define(&mut self, def: &CteDef, recursive: bool, open: &mut OpenWith) -> Result<()> {
+    fn define(&mut self, def: &CteDef, is_recursive: bool, open: &mut OpenWith) -> Result<()> {
         let query = match &def.body {
             CteBody::Query(query) => query,
+            _ if is_recursive => {
+                let name = &def.name.name;
+                let message = format!(
+                    "recursive query \"{name}\" must not contain data-modifying statements"
+                );
+                return Err(self.error("42P19", message, def.name.pos));
+            }
             CteBody::Insert(_) | CteBody::Update(_) | CteBody::Delete(_) => {
                 return self.define_write(def, open);
             }
         };
         let id = self.fresh_cte();
-        let is_recursive = recursive && mentions(query, &def.name.name);
         let mut rel = if is_recursive { self.recursive(def, query)? } else { self.query(query)? };
         keep_conditions_out(&mut rel);
         self.rename(&mut rel.fields, &def.columns, &def.name)?;
@@ -73,7 +96,12 @@ impl Binder<'_> {
         self.ctes.push(CteBinding { name: name.clone(), id, fields, references: 0, defined: true });
         let materialized = if is_recursive { Some(true) } else { def.materialized };
         let cte = Cte { id, name, rel, materialized: true, is_read_in_part: false };
-        open.ctes.push((cte, materialized));
+        open.ctes.push(OpenCte {
+            cte,
+            materialized,
+            position: self.writes.len(),
+            runs_first: false,
+        });
         Ok(())
     }
 
@@ -89,29 +117,10 @@ impl Binder<'_> {
             CteBody::Delete(delete) => self.bind_delete(delete)?,
             CteBody::Query(_) => return Ok(()),
         };
-        if let Some(rel) = write.op.rel_mut() {
-            // Each part that writes runs by itself, and reads the queries before it in their place.
-            for (cte, _) in open.ctes.iter_mut().rev() {
-                if !is_volatile(&mut cte.rel) {
-                    self.inline(rel, cte, true)?;
-                } else if count(rel, cte.id) > 0 {
-                    if open.moved.contains(&cte.id) {
-                        return Err(shared_volatile().at(self.at(def.name.pos)));
-                    }
-                    open.moved.push(cte.id);
-                    let body = Box::new(std::mem::replace(rel, super::one_row()));
-                    let fields = body.fields.clone();
-                    *rel = Rel::new(RelNode::With { ctes: vec![cte.clone()], body }, fields);
-                }
-            }
-        }
-        let mut on_conflict = None;
-        match &mut write.op {
-            WriteOp::Insert(insert) => on_conflict = insert.on_conflict.as_mut(),
-            WriteOp::Update(update) => keep_partners_if_volatile(&mut update.source),
-            WriteOp::Delete(delete) => keep_partners_if_volatile(&mut delete.source),
-            WriteOp::Merge(_) => {}
-        }
+        let on_conflict = match &mut write.op {
+            WriteOp::Insert(insert) => insert.on_conflict.as_mut(),
+            WriteOp::Update(_) | WriteOp::Delete(_) | WriteOp::Merge(_) => None,
+        };
         self.copy_into_clauses(open, write.returning.as_mut(), on_conflict)?;
         let id = self.fresh_cte();
         let mut fields = match &write.returning {
@@ -119,13 +128,14 @@ impl Binder<'_> {
             None => Vec::new(),
         };
         self.rename(&mut fields, &def.columns, &def.name)?;
-        self.writes.push((id, write));
+        self.writes.push((id, WithPart::Write(Box::new(write))));
         let name = def.name.name.clone();
         self.ctes.push(CteBinding { name, id, fields: Some(fields), references: 0, defined: true });
         Ok(())
     }
 
     /// The subqueries of RETURNING and ON CONFLICT run by themselves, so they get copies of the queries that they read.
+    /// They run for each row, so a query that must run once becomes a part of its own.
     pub(super) fn copy_into_clauses(
         &self,
         open: &mut OpenWith,
@@ -141,13 +151,12 @@ impl Binder<'_> {
         {
             let rel =
                 &mut Arc::get_mut(subqueries).expect("a plan is not shared while it is bound").rel;
-            for (cte, _) in open.ctes.iter_mut().rev() {
-                if count(rel, cte.id) > 0 && (is_volatile(&mut cte.rel) || cte.rel.locks_rows()) {
-                    return Err(PlanError::unsupported(
-                        "reading a volatile or locking WITH query in RETURNING or ON CONFLICT",
-                    ));
+            for OpenCte { cte, runs_first, .. } in open.ctes.iter_mut().rev() {
+                if count(rel, cte.id) > 0 && must_run_once(&mut cte.rel) {
+                    *runs_first = true;
+                } else {
+                    self.inline(rel, cte, true)?;
                 }
-                self.inline(rel, cte, true)?;
             }
         }
         Ok(())
@@ -250,20 +259,25 @@ impl Binder<'_> {
 
     /// Puts the CTEs around the body, or into it.
     pub(crate) fn close_with(&mut self, open: OpenWith, mut body: Rel) -> Result<Rel> {
-        let bindings: Vec<CteBinding> = self.ctes.drain(open.first..).collect();
+        self.ctes.truncate(open.first);
+        let mut parts = self.writes.split_off(open.first_part);
         let mut kept: Vec<Cte> = Vec::new();
-        let mut ctes: Vec<(Cte, Option<bool>)> = open.ctes;
         // Last first: a CTE that is dropped or moved takes its references along.
-        while let Some((mut cte, materialized)) = ctes.pop() {
+        for OpenCte { mut cte, materialized, position, runs_first } in open.ctes.into_iter().rev() {
             let mut references = count(&mut body, cte.id);
             for later in &mut kept {
                 references += count(&mut later.rel, cte.id);
             }
-            if references == 0 {
+            let position = position - open.first_part;
+            let later = &mut parts[position..];
+            if runs_first || !self.give_to_parts(&mut cte, later, references > 0)? {
+                let rel = crate::access::simplify(cte.rel, self.resolver.ctx)?;
+                let query = QueryPlan { rel, plans: Plans::default(), locks_rows: false };
+                parts.insert(position, (cte.id, WithPart::Query(Box::new(query))));
                 continue;
             }
-            if open.moved.contains(&cte.id) {
-                return Err(shared_volatile());
+            if references == 0 {
+                continue;
             }
             let inline = match materialized {
                 Some(true) => false,
@@ -284,13 +298,53 @@ impl Binder<'_> {
                 kept.push(cte);
             }
         }
-        drop(bindings);
+        for (_, part) in &mut parts {
+            match part {
+                WithPart::Query(query) => query.locks_rows = query.rel.locks_rows(),
+                WithPart::Write(write) => {
+                    if let WriteOp::Update(UpdateOp { source, .. })
+                    | WriteOp::Delete(DeleteOp { source }) = &mut write.op
+                    {
+                        keep_partners_if_volatile(source);
+                    }
+                }
+            }
+        }
+        self.writes.append(&mut parts);
         kept.reverse();
         if kept.is_empty() {
             return Ok(body);
         }
         let fields = body.fields.clone();
         Ok(Rel::new(RelNode::With { ctes: kept, body: Box::new(body) }, fields))
+    }
+
+    /// Gives `cte` to the `parts` that read it. False if that would run it more often than it may.
+    fn give_to_parts(
+        &self,
+        cte: &mut Cte,
+        parts: &mut [(CteId, WithPart)],
+        is_read_by_body: bool,
+    ) -> Result<bool> {
+        let rels = parts.iter_mut().filter_map(|(_, part)| match part {
+            WithPart::Write(write) => write.op.rel_mut(),
+            WithPart::Query(query) => Some(&mut query.rel),
+        });
+        let readers: Vec<&mut Rel> =
+            rels.filter_map(|rel| (count(rel, cte.id) > 0).then_some(rel)).collect();
+        if readers.len() + usize::from(is_read_by_body) > 1 && must_run_once(&mut cte.rel) {
+            return Ok(false);
+        }
+        for rel in readers {
+            if is_volatile(&mut cte.rel) {
+                let body = Box::new(std::mem::replace(rel, super::one_row()));
+                let fields = body.fields.clone();
+                *rel = Rel::new(RelNode::With { ctes: vec![cte.clone()], body }, fields);
+            } else {
+                self.inline(rel, cte, true)?;
+            }
+        }
+        Ok(true)
     }
 
     /// Puts `cte` in place of its references in `rel`. `is_copy`: it stays elsewhere too.
@@ -305,19 +359,6 @@ impl Binder<'_> {
         crate::limits::check_plan_depth(rel.depth())?;
         Ok(self.resolver.ctx.charge(rel.size())?)
     }
-}
-
-fn shared_volatile() -> PlanError {
-    PlanError::unsupported(
-        "a volatile query in WITH that is read by a part that writes and by another part",
-    )
-}
-
-/// Whether the text of a query may refer to the name: decides what is recursive at all.
-fn mentions(query: &Query, name: &str) -> bool {
-    // The tree prints its names; a false alarm only asks for the UNION form.
-    matches!(query.body, SetExpr::SetOp { .. })
-        && format!("{query:?}").contains(&format!("name: \"{name}\""))
 }
 
 /// What a WITH query locks does not depend on the conditions of who reads it, also if it is put in their place: none passes
@@ -361,9 +402,29 @@ fn count_in_part(rel: &mut Rel, id: CteId, may_stop: bool) -> usize {
     rel.inputs_mut().into_iter().map(|(input, _)| count_in_part(input, id, may_stop)).sum()
 }
 
+fn must_run_once(rel: &mut Rel) -> bool {
+    let mut samples = false;
+    rel.walk_mut(0, &mut |rel, _| {
+        samples |=
+            matches!(rel.node, RelNode::Scan { sample: Some(Sample { seed: None, .. }), .. });
+    });
+    samples || is_volatile(rel) || rel.locks_rows()
+}
+
 pub(super) fn is_volatile(rel: &mut Rel) -> bool {
+    let varies = |call: &SetCall| call.function.volatility() == Volatility::Volatile;
     let mut found = false;
-    rel.walk_exprs_mut(0, &mut |expr: &mut Expr, _| found |= expr.is_volatile());
+    rel.walk_mut(0, &mut |rel, _| {
+        found |= match &rel.node {
+            RelNode::ProjectSet { items, .. } => {
+                items.iter().any(|item| matches!(item, ProjectItem::Set(call) if varies(call)))
+            }
+            RelNode::TableFunction { functions, .. } => functions
+                .iter()
+                .any(|own| matches!(&own.source, TableFunctionSource::Set(call) if varies(call))),
+            _ => false,
+        } || rel.exprs_mut().iter().any(|expr| expr.is_volatile());
+    });
     found
 }
 

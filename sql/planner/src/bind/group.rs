@@ -3,10 +3,11 @@
 use super::Binder;
 use super::scope::{Placeholder, placeholders};
 use super::select::Output;
+use super::set_calls::{SetCalls, project_sets};
 use super::subquery::RIGHT_BASE;
 use crate::ast::{Expr as Ast, ExprKind, GroupItem, Select};
 use crate::error::{PlanError, Result};
-use crate::plan::{Field, Rel, RelNode};
+use crate::plan::{Field, Rel, RelNode, WindowCall};
 use datum::{ColumnType, SqlType};
 use expr::Expr;
 
@@ -55,6 +56,10 @@ fn check_sets(count: usize) -> Result<()> {
     }
 }
 
+fn is_input_column(expr: &Expr) -> bool {
+    matches!(expr, Expr::Column { index, .. } if Placeholder::of(*index).is_none())
+}
+
 impl Binder<'_> {
     pub(crate) fn grouping_clause(
         &mut self,
@@ -80,7 +85,14 @@ impl Binder<'_> {
                 })
                 .collect();
         }
-        if !simple {
+        if simple {
+            // Grouping by `ROW(a, b)` fixes `a` and `b`, so the select list may use them.
+            let rows = grouping.groups.iter().filter(|key| matches!(key, Expr::Row { .. }));
+            let fields = rows.flat_map(Expr::children).filter(|field| is_input_column(field));
+            for field in fields.cloned().collect::<Vec<Expr>>() {
+                grouping.key(field, None, outputs);
+            }
+        } else {
             if select.group_distinct {
                 let mut seen = std::collections::BTreeSet::new();
                 sets.retain(|set| {
@@ -90,7 +102,13 @@ impl Binder<'_> {
                 });
             }
             grouping.sets = Some(sets);
+            // An expression that repeats a key is NULL in the sets without that key. One that differs from the key
+            // in a literal is computed from the other keys.
+            if grouping.groups.iter().any(|key| !is_input_column(key)) {
+                self.depend_on_literals();
+            }
         }
+        grouping.groups.iter().for_each(|key| self.note_key(key));
         Ok(grouping)
     }
 
@@ -148,7 +166,7 @@ impl Binder<'_> {
     ) -> Result<Vec<usize>> {
         list.iter()
             .map(|ast| {
-                let (expr, output) = self.group_expr(ast, outputs)?;
+                let (expr, output) = self.group_expr(ast, outputs, &groups.groups)?;
                 Ok(groups.key(expr, output, outputs))
             })
             .collect()
@@ -156,7 +174,12 @@ impl Binder<'_> {
 
     /// An input column, an output's name or ordinal, or an expression; in this order. Also answers
     /// which output was named.
-    fn group_expr(&mut self, ast: &Ast, outputs: &[Output]) -> Result<(Expr, Option<usize>)> {
+    fn group_expr(
+        &mut self,
+        ast: &Ast,
+        outputs: &[Output],
+        earlier: &[Expr],
+    ) -> Result<(Expr, Option<usize>)> {
         let mut found = self.ordinal(ast, outputs.len(), "GROUP BY")?;
         if let ExprKind::Column(parts) = &ast.kind
             && let [name] = parts.as_slice()
@@ -166,8 +189,8 @@ impl Binder<'_> {
             if !is_input {
                 let mut hits = outputs.iter().enumerate().filter(|(_, o)| o.name == name.name);
                 found = hits.next().map(|(i, _)| i);
-                if found.is_some()
-                    && hits.any(|(_, o)| Some(&o.expr) != found.map(|f| &outputs[f].expr))
+                if let Some(first) = found
+                    && hits.any(|(_, o)| !self.level().is_same(&o.expr, &outputs[first].expr))
                 {
                     let message = format!("GROUP BY \"{}\" is ambiguous", name.name);
                     return Err(self.error("42702", message, name.pos));
@@ -176,18 +199,21 @@ impl Binder<'_> {
         }
         let expr = match found {
             Some(at) => outputs[at].expr.clone(),
-            None => self.typed_expr(ast)?,
+            None => {
+                let known = outputs.iter().map(|output| &output.expr).chain(earlier);
+                self.key_among(known, |b| b.typed_expr(ast))?
+            }
         };
         let expr = self.resolver.default_unknown(expr)?;
-        for placeholder in placeholders(&expr) {
+        let mut open = placeholders(&expr);
+        while let Some(placeholder) = open.pop() {
             let what = match placeholder {
                 Placeholder::Aggregate(_) | Placeholder::Grouping(_) => "aggregate functions",
                 Placeholder::Window(_) => "window functions",
-                Placeholder::Set(_) => {
-                    return Err(PlanError::unsupported("a set-returning function in GROUP BY")
-                        .at(self.at(ast.pos)));
+                Placeholder::Set(_) | Placeholder::Subquery(..) => {
+                    open.extend(self.level().operands(placeholder).iter().flat_map(placeholders));
+                    continue;
                 }
-                Placeholder::Subquery(..) => continue,
             };
             let sqlstate = if what == "window functions" { "42P20" } else { "42803" };
             let message = format!("{what} are not allowed in GROUP BY");
@@ -201,14 +227,45 @@ impl Binder<'_> {
         Ok((expr, found))
     }
 
-    /// Puts the Aggregate on `rel` and rewrites `exprs` (all that is computed above it).
+    /// Where `exprs` or the level's calls repeat a grouping key that has placeholders, makes them use the key's own.
+    /// Answers the set-returning calls of the keys, and the others.
+    pub(super) fn use_group_keys<'e>(
+        &mut self,
+        keys: &[Expr],
+        exprs: impl Iterator<Item = &'e mut Expr>,
+    ) -> (SetCalls, SetCalls) {
+        let keys: Vec<Expr> =
+            keys.iter().filter(|key| !placeholders(key).is_empty()).cloned().collect();
+        let (level, mut replaced) = (self.level(), Vec::new());
+        let below = level.set_calls_in(&keys);
+        if !keys.is_empty() {
+            exprs.for_each(|expr| level.use_keys(expr, &keys, &mut replaced));
+            let (mut windows, mut groupings) = (level.windows.clone(), level.groupings.clone());
+            let mut sets = level.sets.clone();
+            let above = sets.iter_mut().enumerate().filter(|(number, _)| !below.contains(number));
+            let operands = (above.flat_map(|(_, set)| &mut set.args))
+                .chain(windows.iter_mut().flat_map(WindowCall::exprs_mut))
+                .chain(groupings.iter_mut().flatten());
+            operands.for_each(|expr| level.use_keys(expr, &keys, &mut replaced));
+            (level.windows, level.groupings, level.sets) = (windows, groupings, sets);
+        }
+        let unused = level.set_calls_in(&replaced);
+        let sets = std::mem::take(&mut level.sets).into_iter().enumerate();
+        sets.filter(|(number, _)| below.contains(number) || !unused.contains(number))
+            .partition(|(number, _)| below.contains(number))
+    }
+
+    /// Puts the Aggregate on `rel` and rewrites `exprs` (all that is computed above it). `sets` are the set-returning
+    /// calls in the keys.
     pub(crate) fn aggregated(
         &mut self,
         mut rel: Rel,
         mut grouping: Grouping,
+        mut sets: SetCalls,
         exprs: &mut [&mut Expr],
     ) -> Result<Rel> {
         let mut calls = std::mem::take(&mut self.level().aggregates);
+        let mut groupings = std::mem::take(&mut self.level().groupings);
         // Subqueries within groups and arguments run below.
         {
             let mut below: Vec<&mut Expr> = Vec::new();
@@ -220,9 +277,13 @@ impl Binder<'_> {
             let originals: Vec<Expr> = grouping.groups.clone();
             let mut groups = originals.clone();
             below.extend(&mut groups);
+            below.extend(sets.values_mut().flat_map(|set| &mut set.args));
             rel = self.place_subqueries(rel, &mut below, &|e| Some(e.clone()))?;
+            rel = project_sets(rel, sets, &mut groups);
             // An expression above that is grouped by has the same subquery in it: it is placed now.
-            for expr in exprs.iter_mut() {
+            for expr in
+                exprs.iter_mut().map(|expr| &mut **expr).chain(groupings.iter_mut().flatten())
+            {
                 expr.transform(&mut |part| {
                     if let Some(at) = originals.iter().position(|original| original == part) {
                         *part = groups[at].clone();
@@ -231,10 +292,6 @@ impl Binder<'_> {
             }
             grouping.groups = groups;
         }
-        if grouping.sets.is_none() {
-            self.add_dependent_columns(&mut grouping.groups, exprs);
-        }
-        let groupings = std::mem::take(&mut self.level().groupings);
         let groupings: Result<Vec<Vec<usize>>> = groupings
             .iter()
             .map(|args| {
@@ -251,6 +308,7 @@ impl Binder<'_> {
             })
             .collect();
         let groupings = groupings?;
+        self.add_dependent_columns(&mut grouping, exprs);
         let above = Above {
             groups: &grouping.groups,
             calls_start: grouping.groups.len(),
@@ -282,17 +340,19 @@ impl Binder<'_> {
         Ok(Rel::new(node, fields))
     }
 
-    /// A table's other columns come along when its whole primary key is grouped by.
-    fn add_dependent_columns(&mut self, groups: &mut Vec<Expr>, exprs: &mut [&mut Expr]) {
+    /// A table's other columns come along when its whole primary key is in every grouping set.
+    fn add_dependent_columns(&mut self, grouping: &mut Grouping, exprs: &mut [&mut Expr]) {
+        let Grouping { groups, sets, .. } = grouping;
         let mut dependent: Vec<(usize, ColumnType)> = Vec::new();
         let level = &mut self.levels.last_mut().expect("aggregation happens at some level");
         for table in &level.scope.tables {
             let Some((table, start)) = &table.stored else { continue };
             let key = table.primary_key_ordinals();
             let grouped = |ordinal: &usize| {
-                groups
-                    .iter()
-                    .any(|g| matches!(g, Expr::Column { index, .. } if *index == start + ordinal))
+                let is_it =
+                    |g: &Expr| matches!(g, Expr::Column { index, .. } if *index == start + ordinal);
+                let key = groups.iter().position(is_it);
+                key.is_some_and(|key| sets.iter().flatten().all(|set| set.contains(&key)))
             };
             if !key.is_empty() && key.iter().all(grouped) {
                 let columns = table.columns.iter().enumerate();
@@ -323,6 +383,7 @@ impl Binder<'_> {
         for (index, ty) in dependent {
             let column = Expr::column(index, ty);
             if used.contains(&index) && !groups.contains(&column) {
+                sets.iter_mut().flatten().for_each(|set| set.push(groups.len()));
                 groups.push(column);
             }
         }

@@ -298,7 +298,8 @@ impl Binder<'_> {
         let mut exprs: Vec<&mut Expr> =
             row.iter_mut().chain(sets.iter_mut().flat_map(|set| &mut set.args)).collect();
         let input = self.with_subqueries(super::from::one_row(), level.subqueries, &mut exprs)?;
-        let rel = Box::new(super::select::project_set(input, sets, &mut row));
+        let rel =
+            Box::new(super::set_calls::project_sets(input, (0..).zip(sets).collect(), &mut row));
         Ok(InsertSource::Query { rel, plans: Plans::default(), project: row })
     }
 

@@ -8,7 +8,9 @@
 //! query.rs    set operations, ORDER BY, LIMIT
 //! select.rs   SELECT               group.rs    GROUP BY and aggregates
 //! locking.rs  FOR UPDATE           collation.rs  COLLATE
-//! cte.rs      WITH                 window.rs   windows
+//! keys.rs     expressions that repeat a key     set_calls.rs  set-returning calls in a select list
+//! cte.rs      WITH                 cte_order.rs  the order of its items
+//! window.rs   windows              hypothetical.rs  rank(...) WITHIN GROUP
 //! insert.rs, update.rs, target.rs  statements that change rows
 //! merge.rs, conflict.rs  MERGE, ON CONFLICT     updatable.rs  writes through views
 //! copy.rs, session.rs, split.rs    the other statements
@@ -31,6 +33,7 @@ mod condition;
 mod conflict;
 mod copy;
 mod cte;
+mod cte_order;
 mod database;
 mod ddl;
 mod defined_collations;
@@ -43,6 +46,7 @@ mod from;
 mod from_function;
 mod grant;
 mod group;
+mod hypothetical;
 mod index;
 mod indirection;
 mod inline;
@@ -50,6 +54,7 @@ mod insert;
 mod instead;
 mod jobs;
 mod join;
+mod keys;
 mod locking;
 mod merge;
 mod outer_join;
@@ -62,6 +67,7 @@ mod routine_call;
 mod scope;
 mod select;
 mod session;
+mod set_calls;
 mod spelling;
 mod split;
 mod subquery;
@@ -170,7 +176,10 @@ fn bind_once(
     if context.rights.is_enforced() {
         authorize(&planned.plan, &binder.needed, context)?;
     }
-    binder.refuse_unpopulated(&planned.plan)?;
+    // The expressions of an index are bound as a query of its table that never runs.
+    if !context.rights.is_for_stored_text() {
+        binder.refuse_unpopulated(&planned.plan)?;
+    }
     planned.ignored = std::mem::take(&mut binder.ignored);
     let values = match (binder.values.is_empty(), binder.free_param == free) {
         (false, _) => ValuesFirst::Forgotten,
@@ -184,6 +193,7 @@ fn bind_once(
     planned.cursor_variable = statement.cursor_variable();
     planned.variables =
         binder.variables_read.iter().copied().chain(planned.cursor_variable).collect();
+    planned.depends_on_literals = binder.depends_on_literals;
     planned.notifies = binder.notifies;
     planned.acts_until_end = binder.acts_until_end;
     if let Some(as_of) = &statement.as_of {
@@ -257,8 +267,9 @@ pub(crate) struct Binder<'a> {
     /// A call was bound that makes the plan's flags of these names true.
     notifies: bool,
     acts_until_end: bool,
-    /// Writing CTEs met so far, for `Plan::WithWrites`.
-    pub(crate) writes: Vec<(crate::plan::CteId, crate::plan::WritePlan)>,
+    depends_on_literals: bool,
+    /// The CTEs met so far that run before the body, for `Plan::WithWrites`.
+    pub(crate) writes: Vec<(crate::plan::CteId, crate::plan::WithPart)>,
     /// Subqueries that run first, for `Plan::WithValues`, and the number of the next one's value; `None`: none may.
     values: Vec<Plan>,
     free_param: Option<usize>,
@@ -310,6 +321,7 @@ impl<'a> Binder<'a> {
             next_source: 0,
             notifies: false,
             acts_until_end: false,
+            depends_on_literals: false,
             writes: Vec::new(),
             values: Vec::new(),
             free_param: None,
@@ -601,6 +613,7 @@ pub(crate) fn planned(plan: Plan, tag: Tag) -> Planned {
         params,
         columns,
         cacheable,
+        depends_on_literals: false,
         tag,
         uses,
         as_of,

@@ -23,14 +23,12 @@ use super::group::{Above, Grouping};
 use super::locking::{Handed, locked, not_allowed};
 use super::query::sorted;
 use super::scope::{Clause, Placeholder, placeholders};
+use super::set_calls::{SetCalls, project_sets};
 use crate::ast::{
     Distinct, Expr as Ast, ExprKind, Ident, Locking, OrderItem, Pos, Query, Select, SelectItem,
 };
 use crate::error::{PlanError, Result};
-use crate::plan::{
-    Collation, Field, FrameBound, ProjectItem, Rel, RelNode, RowSource, SetCall, SortKey,
-    WindowFunction,
-};
+use crate::plan::{Collation, Field, FrameBound, Rel, RelNode, RowSource, SortKey, WindowFunction};
 use datum::ColumnType;
 use expr::Expr;
 use std::ops::Range;
@@ -194,7 +192,7 @@ impl Binder<'_> {
             rel = self.distinct_on(rel, on, sort, select.pos)?;
         }
         if !sets.is_empty() {
-            rel = project_set(rel, sets, &mut exprs);
+            rel = project_sets(rel, sets, &mut exprs);
         }
         refuse_placeholders(&exprs)?;
         let computed = exprs.len();
@@ -357,6 +355,7 @@ impl Binder<'_> {
             Key::Output(i) => &outputs[*i].expr,
             Key::Extra(i) => &extras[*i],
         };
+        self.note_key(expr);
         if item.is_some() {
             self.check_sortable(expr, ast.pos)?;
         }
@@ -376,7 +375,7 @@ impl Binder<'_> {
         {
             let mut hits = outputs.iter().enumerate().filter(|(_, o)| o.name == name.name);
             if let Some((at, first)) = hits.next() {
-                if hits.any(|(_, o)| o.expr != first.expr) {
+                if hits.any(|(_, o)| !self.level().is_same(&o.expr, &first.expr)) {
                     let message = format!("{clause} \"{}\" is ambiguous", name.name);
                     return Err(self.error("42702", message, name.pos));
                 }
@@ -386,7 +385,8 @@ impl Binder<'_> {
         if let Some(at) = self.ordinal(ast, outputs.len(), clause)? {
             return Ok((Key::Output(at), outputs[at].collation.clone()));
         }
-        let (expr, collation) = self.collated(|b| b.typed_expr(ast))?;
+        let known = outputs.iter().map(|output| &output.expr).chain(&*extras);
+        let (expr, collation) = self.collated(|b| b.key_among(known, |b| b.typed_expr(ast)))?;
         if let Some(at) = outputs.iter().position(|o| o.expr == expr) {
             return Ok((Key::Output(at), collation));
         }
@@ -408,9 +408,17 @@ impl Binder<'_> {
         grouping: Option<Grouping>,
         having: &mut Option<Expr>,
         exprs: &mut [Expr],
-    ) -> Result<(Rel, Vec<SetCall>)> {
+    ) -> Result<(Rel, SetCalls)> {
+        let keys = grouping.as_ref().map_or(&[][..], |grouping| &grouping.groups);
+        let (below, mut sets) = self.use_group_keys(keys, exprs.iter_mut().chain(having.as_mut()));
         let mut windows = std::mem::take(&mut self.level().windows);
-        let mut sets = std::mem::take(&mut self.level().sets);
+        // Windows with equal volatile keys see the same values.
+        let mut keys = windows.iter().flat_map(|window| {
+            window.partition.iter().chain(window.order.iter().map(|key| &key.expr))
+        });
+        if keys.any(Expr::is_volatile) {
+            self.depend_on_literals();
+        }
         let used: Vec<Placeholder> =
             windows.iter_mut().flat_map(window_exprs).flat_map(|expr| placeholders(expr)).collect();
         if used.iter().any(|own| matches!(own, Placeholder::Set(_))) {
@@ -425,10 +433,8 @@ impl Binder<'_> {
             for window in &mut windows {
                 all.extend(window_exprs(window));
             }
-            for set in &mut sets {
-                all.extend(&mut set.args);
-            }
-            rel = self.aggregated(rel, grouping, &mut all)?;
+            all.extend(sets.values_mut().flat_map(|set| &mut set.args));
+            rel = self.aggregated(rel, grouping, below, &mut all)?;
             if let RelNode::Aggregate { groups, calls, .. } = &rel.node {
                 above = Some((groups.clone(), calls.len()));
             }
@@ -450,9 +456,7 @@ impl Binder<'_> {
             for window in &mut windows {
                 all.extend(window_exprs(window));
             }
-            for set in &mut sets {
-                all.extend(&mut set.args);
-            }
+            all.extend(sets.values_mut().flat_map(|set| &mut set.args));
             rel = self.place_subqueries(rel, &mut all, &map)?;
         }
         if !windows.is_empty() {
@@ -460,7 +464,7 @@ impl Binder<'_> {
             let mut fields = rel.fields.clone();
             fields.extend(windows.iter().map(|w| Field::new("window", w.ty.clone())));
             rel = Rel::new(RelNode::Window { input: Box::new(rel), calls: windows }, fields);
-            let set_args = sets.iter_mut().flat_map(|s| s.args.iter_mut());
+            let set_args = sets.values_mut().flat_map(|s| s.args.iter_mut());
             for expr in exprs.iter_mut().chain(set_args) {
                 replace(expr, |p| match p {
                     Placeholder::Window(n) => Some(start + n),
@@ -563,28 +567,6 @@ fn refuse_placeholders(exprs: &[Expr]) -> Result<()> {
         )));
     }
     Ok(())
-}
-
-/// Set-returning calls: all input columns stay, then one column per call.
-pub(super) fn project_set(input: Rel, sets: Vec<SetCall>, exprs: &mut [Expr]) -> Rel {
-    let start = input.width();
-    let mut fields = input.fields.clone();
-    let mut items: Vec<ProjectItem> = fields
-        .iter()
-        .enumerate()
-        .map(|(i, f)| ProjectItem::Scalar(Expr::column(i, f.ty.clone())))
-        .collect();
-    for set in sets {
-        fields.push(Field::new(set.function.def.name, set.ty.clone()));
-        items.push(ProjectItem::Set(set));
-    }
-    for expr in exprs {
-        replace(expr, |p| match p {
-            Placeholder::Set(n) => Some(start + n),
-            _ => None,
-        });
-    }
-    Rel::new(RelNode::ProjectSet { input: Box::new(input), items }, fields)
 }
 
 fn replace(expr: &mut Expr, place: impl Fn(Placeholder) -> Option<usize>) {

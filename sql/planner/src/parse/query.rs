@@ -298,15 +298,7 @@ impl Parser<'_> {
 
     fn group_item(&mut self) -> Result<GroupItem> {
         let list = |p: &mut Self| {
-            p.parenthesised(|p| {
-                p.column_list("ROLLUP and CUBE", |p| match p.peek() {
-                    Tok::LParen if !p.at_query() => {
-                        let exprs = p.parenthesised(|p| p.exprs())?;
-                        Ok(exprs)
-                    }
-                    _ => Ok(vec![p.expr()?]),
-                })
-            })
+            p.parenthesised(|p| p.column_list("ROLLUP and CUBE", |p| p.group_keys()))
         };
         if self.at_word("rollup") && self.peek_at(1) == &Tok::LParen {
             self.advance();
@@ -325,11 +317,24 @@ impl Parser<'_> {
             self.advance();
             return Ok(GroupItem::Empty);
         }
-        let expr = self.expr()?;
-        match expr.kind {
-            ExprKind::Row(items) => Ok(GroupItem::List(items)),
-            kind => Ok(GroupItem::Expr(Expr { kind, pos: expr.pos })),
+        Ok(match <[Expr; 1]>::try_from(self.group_keys()?) {
+            Ok([key]) => GroupItem::Expr(key),
+            Err(keys) => GroupItem::List(keys),
+        })
+    }
+
+    /// One grouping key, or the keys of `(a, b)`. `ROW(a, b)` is one key.
+    fn group_keys(&mut self) -> Result<Vec<Expr>> {
+        let (mut keys, mut open) = (Vec::new(), vec![self.expr()?]);
+        while let Some(Expr { kind, pos }) = open.pop() {
+            match kind {
+                ExprKind::Row(items) if self.sql[self.base + pos as usize..].starts_with('(') => {
+                    open.extend(items.into_iter().rev());
+                }
+                kind => keys.push(Expr { kind, pos }),
+            }
         }
+        Ok(keys)
     }
 
     // ---- FROM ----

@@ -38,6 +38,7 @@ mod oltp;
 mod partitions;
 pub mod physical;
 mod rel;
+mod same;
 mod session;
 mod walk;
 mod write;
@@ -69,6 +70,9 @@ pub struct Planned {
     /// Whether the plan stays right until the catalog, the search path or the parameter types
     /// change. False for statements whose plan depends on anything else, and for DDL.
     pub cacheable: bool,
+    /// Its result depends on whether two expressions are the same, as in `SELECT a / 10 ... GROUP BY ROLLUP (a / 10, a)`.
+    /// With parameters in place of its literals the statement would mean something else.
+    pub depends_on_literals: bool,
     pub tag: Tag,
     /// Relations the plan reads or writes, for privileges, `EXPLAIN` and dependency records.
     pub uses: Vec<RelationUse>,
@@ -136,11 +140,11 @@ pub enum Plan {
     Oltp(Box<OltpPlan>),
     Query(Box<QueryPlan>),
     Write(Box<WritePlan>),
-    /// `WITH w AS (INSERT ... RETURNING ...) SELECT ...`: every write runs to its end and its
-    /// RETURNING rows are kept under its CTE id, for `RelNode::CteRef`; then `body` runs. All see
+    /// `WITH w AS (INSERT ... RETURNING ...) SELECT ...`: every part runs to its end and its
+    /// rows are kept under its CTE id, for `RelNode::CteRef`; then `body` runs. All see
     /// the same snapshot.
     WithWrites {
-        writes: Vec<(CteId, WritePlan)>,
+        writes: Vec<(CteId, WithPart)>,
         body: Box<Plan>,
     },
     /// `WHERE id = (SELECT max(id) FROM ...)`: each of `queries` has one column and at most one row; `body` knows
@@ -175,6 +179,24 @@ pub enum Plan {
         channel: String,
         payload: String,
     },
+}
+
+/// An item of WITH that runs before the statement's body.
+#[derive(Clone, Debug)]
+pub enum WithPart {
+    Write(Box<WritePlan>),
+    /// A query that several parts read, and that must run only once.
+    Query(Box<QueryPlan>),
+}
+
+impl WithPart {
+    #[must_use]
+    pub fn as_write(&self) -> Option<&WritePlan> {
+        match self {
+            WithPart::Write(write) => Some(write),
+            WithPart::Query(_) => None,
+        }
+    }
 }
 
 impl Plan {

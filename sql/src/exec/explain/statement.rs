@@ -12,8 +12,8 @@ use datum::keywords::quote_identifier;
 use expr::Expr;
 use planner::physical::{Estimate, Node, Op};
 use planner::{
-    Access, ConflictAction, CteId, InsertSource, OltpPlan, OnConflict, Plan, TargetSource, WriteOp,
-    WritePlan,
+    Access, ConflictAction, CteId, InsertSource, OltpPlan, OnConflict, Plan, TargetSource,
+    WithPart, WriteOp, WritePlan,
 };
 use std::sync::Arc;
 
@@ -46,8 +46,14 @@ impl<'p> Part<'p> {
             Plan::Write(write) => Self::of_write(write, ctx)?,
             Plan::WithWrites { writes, body } => {
                 let mut parts = Vec::new();
-                for (id, write) in writes {
-                    parts.push((*id, Self::of_write(write, ctx)?));
+                for (id, part) in writes {
+                    let part = match part {
+                        WithPart::Write(write) => Self::of_write(write, ctx)?,
+                        WithPart::Query(query) => {
+                            Part::Query(rows::plan(&query.rel, &query.plans, ctx)?)
+                        }
+                    };
+                    parts.push((*id, part));
                 }
                 Part::WithWrites { writes: parts, body: Box::new(Self::of(body, ctx)?) }
             }

@@ -301,6 +301,17 @@ pub fn sort_key(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) -> SqlResult<()>
                 .zip(&*record.types)
                 .try_for_each(|(field, ty)| sort_key(field, ty, out))
         }
+        (_, Datum::Array(array)) if array.element == SqlType::Record => {
+            out.push(1);
+            array.items.iter().try_for_each(|item| sort_key(item, &array.element, out))?;
+            // Below the first byte of any element. Arrays with equal elements differ by their bounds.
+            out.push(0);
+            let lengths = array.dims.iter().map(|dim| dim.length);
+            let bounds = lengths.chain(array.dims.iter().map(|dim| dim.lower));
+            out.extend(array.dims.len().to_be_bytes());
+            out.extend(bounds.flat_map(|bound| (bound ^ i32::MIN).to_be_bytes()));
+            Ok(())
+        }
         _ => memcmp::encode(datum, ty, false, false, out).map_err(|_| no_order(ty)),
     }
 }

@@ -19,7 +19,12 @@ pub(crate) fn takes_hints(planned: &Planned, catalog: &Catalog) -> SqlResult<boo
     };
     let (mut written, last): (Vec<&WritePlan>, &Plan) = match plan {
         Plan::WithWrites { writes, body } => {
-            (writes.iter().map(|(_, write)| write).collect(), &**body)
+            let locks =
+                |part: &_| matches!(part, planner::WithPart::Query(query) if query.locks_rows);
+            if writes.iter().any(|(_, part)| locks(part)) {
+                return Ok(false);
+            }
+            (writes.iter().filter_map(|(_, part)| part.as_write()).collect(), &**body)
         }
         alone => (Vec::new(), alone),
     };
