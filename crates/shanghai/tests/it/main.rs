@@ -21,6 +21,7 @@ mod dumps;
 mod failed_writes;
 mod formats;
 mod gaps;
+mod guards;
 mod handoff;
 mod health;
 mod heavy_sql;
@@ -64,6 +65,7 @@ mod statistics;
 mod table_locks;
 mod traces;
 mod upgrades;
+mod user_code;
 
 use std::path::{Path, PathBuf};
 use testkit::NodeProcess;
