@@ -29,11 +29,13 @@ pub struct Names<'a> {
     pub database: Oid,
     pub search_path: &'a [String],
     pub printer: Option<Printer>,
+    /// How the session prints values. Without it, the default settings apply.
+    pub types: Option<&'a datum::TypeContext>,
 }
 
 impl<'a> Names<'a> {
     pub fn new(database: Oid, search_path: &'a [String]) -> Self {
-        Self { database, search_path, printer: None }
+        Self { database, search_path, printer: None, types: None }
     }
 
     /// Names that hold under any search path.

@@ -1,35 +1,54 @@
-//! Keeps stored SQL text true when something that it names is renamed or moved.
+//! Keeps the meaning of stored SQL text through schema changes: renames, added and dropped columns, and new overloads.
 
 use super::CatalogChange;
-use crate::definitions::Definition;
-use crate::{Catalog, CatalogError, Result};
+use crate::definitions::{Context, Definition};
+use crate::extension::Extension;
+use crate::types::{TypeDescriptor, TypeKind};
+use crate::{Catalog, CatalogError, Oid, Result};
+use datum::ColumnType;
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 
 impl CatalogChange {
-    /// `respell` gets each definition of `before`, the catalog that this change started from, and the catalog as it
-    /// is now. It returns the new text of those that name something that has changed.
+    /// `respell` gets each definition that the change may affect as it was in `before`, the catalog that this change
+    /// started from, then as it is now, and the catalog as it is now. It returns the text that keeps the definition's
+    /// meaning, unless the present text does. `renames` says whether the change renames or moves something.
     ///
     /// # Errors
-    /// 0A000 if a definition no longer `binds`: a name in it has become ambiguous, or is gone from one side of a USING.
+    /// 0A000 if a definition no longer `binds`.
     pub fn respell_definitions(
         &mut self,
         before: &Catalog,
-        respell: impl Fn(Definition<'_>, &Catalog) -> Option<String>,
+        renames: bool,
+        respell: impl Fn([Definition<'_>; 2], &Catalog) -> Option<String>,
         binds: impl Fn(Definition<'_>, &Catalog) -> bool,
     ) -> Result<()> {
+        let changed = match renames {
+            false => Some(changed_names(before, &self.catalog, self.database)),
+            // Temporary objects catch up with any number of changes at once.
+            true if self.is_local => None,
+            true => renamed_names(before, &self.catalog, self.database),
+        };
+        if changed.as_ref().is_some_and(HashSet::is_empty) {
+            return Ok(());
+        }
         self.link_types()?;
         let after = self.catalog.clone();
-        let mut sound = std::collections::HashSet::new();
-        for (oid, place, definition) in before.definitions_of(self.database) {
-            let is_gone =
-                after.type_place(self.database, oid).is_none() && after.routine(oid).is_none();
-            if is_gone
-                || self.is_local && !crate::temporary::is_temporary(oid)
-                || !binds(definition, before)
+        let present = after.definitions_of(self.database).into_iter();
+        let present: HashMap<_, _> = present.map(|(oid, place, own)| ((oid, place), own)).collect();
+        let mut sound = HashSet::new();
+        for (oid, place, old) in before.definitions_of(self.database) {
+            let Some(&new) = present.get(&(oid, place)) else { continue };
+            // A definition that the statement itself has replaced is left alone.
+            let is_affected = |names| (renames || old.sql == new.sql) && may_name(old, names);
+            if self.is_local && !crate::temporary::is_temporary(oid)
+                || !changed.as_ref().is_none_or(is_affected)
+                || !binds(old, before)
             {
                 continue;
             }
             sound.insert((oid, place));
-            let Some(sql) = respell(definition, &after) else { continue };
+            let Some(sql) = respell([old, new], &after) else { continue };
             if after.routine(oid).is_some() {
                 self.alter_routine(oid, |own| {
                     own.definition_mut(place).into_iter().for_each(|text| text.clone_from(&sql))
@@ -62,5 +81,99 @@ impl CatalogChange {
             }
             None => Ok(()),
         }
+    }
+}
+
+/// The old and the new name of the column, table, view or routine that a statement has renamed. `None` if it has renamed or
+/// moved something else, which any definition may depend on without naming it.
+fn renamed_names(before: &Catalog, after: &Catalog, database: Oid) -> Option<HashSet<String>> {
+    let mut names = HashSet::new();
+    let mut compare = |old: &str, new: &str| {
+        if old != new {
+            names.extend([old.to_owned(), new.to_owned()]);
+        }
+    };
+    let mut renamed_rows = Vec::new();
+    let tables = after.tables_of(database).map(|own| own.oid);
+    for oid in tables.chain(after.views_of(database).map(|own| own.oid)) {
+        let Some((old, new)) = before.relation_by_oid(oid).zip(after.relation_by_oid(oid)) else {
+            continue;
+        };
+        compare(old.name(), new.name());
+        renamed_rows.extend((old.name() != new.name()).then_some(oid));
+        old.columns().iter().zip(new.columns()).for_each(|(old, new)| compare(old.1, new.1));
+    }
+    for new in after.routines_of(database) {
+        before.routine(new.oid).into_iter().for_each(|old| compare(&old.name, &new.name));
+    }
+    // The mark of an overload depends on the names of its types.
+    let is_renamed =
+        |ty: &ColumnType| ty.defined_oid().is_some_and(|oid| renamed_rows.contains(&oid));
+    let takers = after.routines_of(database).filter(|own| own.types().any(is_renamed));
+    names.extend(takers.map(|own| own.name.clone()));
+    (!names.is_empty()).then_some(names)
+}
+
+/// The names through which a definition can meet a change other than a rename: those of the rows that have gained or lost
+/// a column, of the relations and routines that have such rows, and of the routines that have a new overload.
+fn changed_names(before: &Catalog, after: &Catalog, database: Oid) -> HashSet<String> {
+    let tables = after.tables_of(database).filter(|new| {
+        before.table(new.oid).filter(|old| !Arc::ptr_eq(old, new)).is_some_and(|old| {
+            // ON CONFLICT may name a constraint.
+            let mut constraints = old.constraints.iter();
+            !old.columns.iter().map(|own| own.id).eq(new.columns.iter().map(|own| own.id))
+                || constraints.any(|was| {
+                    new.constraints.iter().any(|own| own.oid == was.oid && own.name != was.name)
+                })
+        })
+    });
+    let views = after.views_of(database).filter(|new| {
+        before.view(new.oid).is_some_and(|old| old.columns.len() != new.columns.len())
+    });
+    let types = after
+        .types_of(database)
+        .filter(|new| before.defined_type(new.oid).is_some_and(|old| width(old) != width(new)));
+    let rows = tables.map(|own| (own.oid, &own.name));
+    let rows = rows.chain(views.map(|own| (own.oid, &own.name)));
+    let rows: HashMap<Oid, &String> = rows.chain(types.map(|own| (own.oid, &own.name))).collect();
+    let is_changed = |ty: &ColumnType| ty.defined_oid().is_some_and(|oid| rows.contains_key(&oid));
+    let mut names: HashSet<String> = rows.values().map(|name| (*name).clone()).collect();
+    if !rows.is_empty() {
+        let holders = after.tables_of(database);
+        let holders = holders.filter(|table| table.columns.iter().any(|own| is_changed(&own.ty)));
+        names.extend(holders.map(|table| table.name.clone()));
+    }
+    let routines = after.routines_of(database).filter(|new| {
+        let is_overload = || {
+            let schema = after.schema_name(new.schema);
+            after.resolve_routines(database, &[], schema, &new.name).len() > 1
+                || Extension::with_function(&new.name).is_some()
+        };
+        let is_new = before.routine(new.oid).is_none_or(|old| old.parameters != new.parameters);
+        is_new && is_overload() || new.types().any(is_changed)
+    });
+    names.extend(routines.map(|own| own.name.clone()));
+    names
+}
+
+/// The number of fields of a composite type.
+fn width(ty: &TypeDescriptor) -> usize {
+    match &ty.kind {
+        TypeKind::Composite(fields) => fields.len(),
+        _ => 0,
+    }
+}
+
+/// Whether the text, or the parameter or column that it belongs to, may have one of `names`.
+fn may_name(definition: Definition<'_>, names: &HashSet<String>) -> bool {
+    let is_word = |c: char| c.is_ascii_alphanumeric() || c == '_';
+    let has = |name: &String| {
+        let mut words = definition.sql.split(|c| !is_word(c));
+        !name.chars().all(is_word) || words.any(|word| word.eq_ignore_ascii_case(name))
+    };
+    match definition.context {
+        Context::Body(routine) if names.contains(&routine.name) => true,
+        Context::Default(ty) if ty.ty.composite().is_some() => true,
+        _ => names.iter().any(has),
     }
 }

@@ -51,7 +51,11 @@ pub struct VirtualContext {
 
 impl VirtualContext {
     pub fn names(&self) -> Names<'_> {
-        Names { database: self.database, search_path: &self.search_path, printer: self.printer }
+        Names {
+            printer: self.printer,
+            types: Some(&self.types),
+            ..Names::new(self.database, &self.search_path)
+        }
     }
 }
 

@@ -383,10 +383,11 @@ fn renaming_follows_into_checks() {
     let before = f.catalog.clone();
     f.run(|c| {
         c.rename_column(album, "album_id", "select")?;
-        let respell = |old: catalog::definitions::Definition<'_>, _: &catalog::Catalog| {
+        let respell = |[old, _]: [catalog::definitions::Definition<'_>; 2],
+                       _: &catalog::Catalog| {
             Some(old.sql.replace("album_id", "\"select\""))
         };
-        c.respell_definitions(&before, respell, |_, _| true)
+        c.respell_definitions(&before, true, respell, |_, _| true)
     });
     let made = f.table("album");
     let (constraint, checked) = made.checks().next().unwrap();

@@ -183,13 +183,24 @@ pub trait SessionFacts: Send + Sync {
     }
 
     /// `pg_get_indexdef(oid, column, pretty)`; column 0 is the whole statement.
-    fn index_definition(&self, _index: u32, _column: i32, _pretty: bool) -> Option<String> {
+    fn index_definition(
+        &self,
+        _index: u32,
+        _column: i32,
+        _pretty: bool,
+        _types: &TypeContext,
+    ) -> Option<String> {
         None
     }
-    fn constraint_definition(&self, _constraint: u32, _pretty: bool) -> Option<String> {
+    fn constraint_definition(
+        &self,
+        _constraint: u32,
+        _pretty: bool,
+        _types: &TypeContext,
+    ) -> Option<String> {
         None
     }
-    fn view_definition(&self, _view: u32, _pretty: bool) -> Option<String> {
+    fn view_definition(&self, _view: u32, _pretty: bool, _types: &TypeContext) -> Option<String> {
         None
     }
     fn definition(
@@ -213,7 +224,13 @@ pub trait SessionFacts: Send + Sync {
         false
     }
     /// `pg_get_expr`.
-    fn expression(&self, stored: &str, _relation: u32, _pretty: bool) -> String {
+    fn expression(
+        &self,
+        stored: &str,
+        _relation: u32,
+        _pretty: bool,
+        _types: &TypeContext,
+    ) -> String {
         stored.to_owned()
     }
     /// `obj_description(oid, catalog)`; the catalog is empty when it was not given.
@@ -231,7 +248,7 @@ pub trait SessionFacts: Send + Sync {
         None
     }
     /// `pg_get_ruledef`.
-    fn rule_definition(&self, _rule: u32) -> Option<String> {
+    fn rule_definition(&self, _rule: u32, _types: &TypeContext) -> Option<String> {
         None
     }
     /// `pg_describe_object`.

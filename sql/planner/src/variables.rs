@@ -21,6 +21,8 @@ pub struct Variables {
     pub collation: Option<Oid>,
     /// The transition tables of a trigger, with the relation whose columns they have.
     pub tables: Vec<(String, Oid)>,
+    /// The statements are stored text, which names each routine with its schema.
+    pub is_standard_body: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -104,6 +106,7 @@ impl Variables {
     /// The input parameters of a function in language SQL. `types` has those of all its parameters.
     pub fn of_routine(routine: &RoutineDescriptor, types: &[ColumnType]) -> Self {
         let mut all = Self { conflict: VariableConflict::UseColumn, ..Self::default() };
+        all.is_standard_body = routine.standard_body.is_some();
         let label = Some(Arc::from(routine.name.as_str()));
         for (parameter, ty) in
             routine.parameters.iter().zip(types).filter(|(own, _)| own.mode.is_input())

@@ -15,7 +15,7 @@ impl Facts {
         oid: u32,
         types: &TypeContext,
     ) -> SqlResult<Option<String>> {
-        let (catalog, names) = (&*self.catalog, self.spelling());
+        let (catalog, names) = (&*self.catalog, self.printing(types));
         let found = catalog.routine(oid).filter(|own| own.database == self.database);
         Ok(match (of, found) {
             (DefinitionOf::Trigger { pretty }, _) => {

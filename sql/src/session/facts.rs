@@ -107,7 +107,13 @@ impl Facts {
             database: self.database,
             search_path: &self.authority.schemas,
             printer: Some(planner::print_definition),
+            types: None,
         }
+    }
+
+    /// The same for definitions, whose constants are printed as `types` says.
+    pub(super) fn printing<'a>(&'a self, types: &'a TypeContext) -> deparse::Names<'a> {
+        deparse::Names { types: Some(types), ..self.spelling() }
     }
 }
 
@@ -417,23 +423,40 @@ impl SessionFacts for Facts {
         table.is_some_and(|table| self.authority.rights.is_bound_by_policies(table, &self.catalog))
     }
 
-    fn index_definition(&self, index: u32, column: i32, pretty: bool) -> Option<String> {
+    fn index_definition(
+        &self,
+        index: u32,
+        column: i32,
+        pretty: bool,
+        types: &TypeContext,
+    ) -> Option<String> {
         match usize::try_from(column).ok()? {
-            0 => deparse::index_definition(&self.catalog, self.spelling(), index, pretty),
-            n => deparse::index_column_definition(&self.catalog, self.spelling(), index, n, pretty),
+            0 => deparse::index_definition(&self.catalog, self.printing(types), index, pretty),
+            n => deparse::index_column_definition(
+                &self.catalog,
+                self.printing(types),
+                index,
+                n,
+                pretty,
+            ),
         }
     }
 
-    fn constraint_definition(&self, constraint: u32, pretty: bool) -> Option<String> {
-        deparse::constraint_definition(&self.catalog, self.spelling(), constraint, pretty)
+    fn constraint_definition(
+        &self,
+        constraint: u32,
+        pretty: bool,
+        types: &TypeContext,
+    ) -> Option<String> {
+        deparse::constraint_definition(&self.catalog, self.printing(types), constraint, pretty)
     }
 
-    fn view_definition(&self, view: u32, pretty: bool) -> Option<String> {
-        deparse::view_definition(&self.catalog, self.spelling(), view, pretty)
+    fn view_definition(&self, view: u32, pretty: bool, types: &TypeContext) -> Option<String> {
+        deparse::view_definition(&self.catalog, self.printing(types), view, pretty)
     }
 
-    fn expression(&self, stored: &str, relation: u32, pretty: bool) -> String {
-        deparse::expression(&self.catalog, self.spelling(), stored, relation, pretty)
+    fn expression(&self, stored: &str, relation: u32, pretty: bool, types: &TypeContext) -> String {
+        deparse::expression(&self.catalog, self.printing(types), stored, relation, pretty)
     }
 
     fn object_description(&self, object: u32, catalog: &str) -> Option<String> {
@@ -454,8 +477,8 @@ impl SessionFacts for Facts {
         self.is_on_search_path(kind, oid)
     }
 
-    fn rule_definition(&self, rule: u32) -> Option<String> {
-        deparse::rule_definition(&self.catalog, self.spelling(), rule)
+    fn rule_definition(&self, rule: u32, types: &TypeContext) -> Option<String> {
+        deparse::rule_definition(&self.catalog, self.printing(types), rule)
     }
 
     fn describe_object(

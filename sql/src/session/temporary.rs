@@ -49,7 +49,7 @@ impl Session {
             let mut change = catalog.change(self.database.oid, 0, &[]);
             change.keep_in_session(None);
             // A definition that another session's rename has broken reports its error when it is used.
-            drop(crate::exec::ddl::respell(&mut change, &merged.1, self.database.oid));
+            drop(crate::exec::ddl::respell(&mut change, &merged.1, self.database.oid, true));
             *merged = (shared, change.finish().catalog);
         }
         Ok(merged.1.clone())

@@ -30,18 +30,30 @@ fn is_pretty(args: &[Datum]) -> bool {
 fn register_definitions(r: &mut Registry) {
     for signature in ["pg_get_expr(text, oid) text", "pg_get_expr(text, oid, bool) text"] {
         r.strict(signature, |args, call| {
-            Ok(call.ctx.facts.expression(text(args, 0)?, oid(args, 1)?, is_pretty(args)).into())
+            Ok(call
+                .ctx
+                .facts
+                .expression(text(args, 0)?, oid(args, 1)?, is_pretty(args), call.ctx.types)
+                .into())
         });
     }
     for signature in ["pg_get_indexdef(oid) text", "pg_get_indexdef(oid, int4, bool) text"] {
         r.strict(signature, |args, call| {
             let column = args.get(1).and_then(Datum::as_i64).unwrap_or(0) as i32;
-            Ok(call.ctx.facts.index_definition(oid(args, 0)?, column, is_pretty(args)).into())
+            Ok(call
+                .ctx
+                .facts
+                .index_definition(oid(args, 0)?, column, is_pretty(args), call.ctx.types)
+                .into())
         });
     }
     for signature in ["pg_get_constraintdef(oid) text", "pg_get_constraintdef(oid, bool) text"] {
         r.strict(signature, |args, call| {
-            Ok(call.ctx.facts.constraint_definition(oid(args, 0)?, is_pretty(args)).into())
+            Ok(call
+                .ctx
+                .facts
+                .constraint_definition(oid(args, 0)?, is_pretty(args), call.ctx.types)
+                .into())
         });
     }
     for signature in [
@@ -50,13 +62,17 @@ fn register_definitions(r: &mut Registry) {
         "pg_get_viewdef(oid, int4) text",
     ] {
         r.strict(signature, |args, call| {
-            Ok(call.ctx.facts.view_definition(oid(args, 0)?, is_pretty(args)).into())
+            Ok(call
+                .ctx
+                .facts
+                .view_definition(oid(args, 0)?, is_pretty(args), call.ctx.types)
+                .into())
         });
     }
     for signature in ["pg_get_viewdef(text) text", "pg_get_viewdef(text, bool) text"] {
         r.strict(signature, |args, call| {
             let view = relation(text(args, 0)?, call)?;
-            Ok(call.ctx.facts.view_definition(view, is_pretty(args)).into())
+            Ok(call.ctx.facts.view_definition(view, is_pretty(args), call.ctx.types).into())
         });
     }
     for signature in ["pg_get_triggerdef(oid) text", "pg_get_triggerdef(oid, bool) text"] {
@@ -71,7 +87,9 @@ fn register_definitions(r: &mut Registry) {
         r.strict(signature, |_, _| Ok(Datum::Null));
     }
     for signature in ["pg_get_ruledef(oid) text", "pg_get_ruledef(oid, bool) text"] {
-        r.strict(signature, |args, call| Ok(call.ctx.facts.rule_definition(oid(args, 0)?).into()));
+        r.strict(signature, |args, call| {
+            Ok(call.ctx.facts.rule_definition(oid(args, 0)?, call.ctx.types).into())
+        });
     }
 }
 

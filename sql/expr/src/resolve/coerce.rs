@@ -179,6 +179,7 @@ impl Resolver<'_> {
         } else {
             value
         };
+        self.note_literal_type(position, &input_type);
         if depends_on_session(&to.ty, &text) {
             self.note_session_dependence(position, &value, &to.ty);
         }

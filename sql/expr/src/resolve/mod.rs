@@ -44,6 +44,9 @@ pub enum CoercionContext {
     Explicit,
 }
 
+/// The types of quoted literals, by their position.
+pub type LiteralTypes = std::collections::HashMap<u32, ColumnType>;
+
 /// Binds names and literals. Lives as long as the binding of one statement.
 pub struct Resolver<'a> {
     /// For parsing literals (time zone, date style, `'now'`) and `regclass` names.
@@ -53,6 +56,8 @@ pub struct Resolver<'a> {
     session_dependent: Cell<bool>,
     /// Such dates and times by their position, as every session reads them.
     settled: RefCell<BTreeMap<u32, String>>,
+    /// `None` unless they are being recorded.
+    literal_types: RefCell<Option<LiteralTypes>>,
     /// Nodes that the statement has grown by: see [`Resolver::grow`].
     grown: Rc<Cell<usize>>,
 }
@@ -63,8 +68,8 @@ const GROWTH_MAX: usize = 2_000_000;
 
 impl<'a> Resolver<'a> {
     pub fn new(ctx: &'a EvalContext<'a>, params: &'a ParamTypes) -> Self {
-        let (session_dependent, settled, grown) = Default::default();
-        Self { ctx, params, session_dependent, settled, grown }
+        let (session_dependent, settled, literal_types, grown) = Default::default();
+        Self { ctx, params, session_dependent, settled, literal_types, grown }
     }
 
     /// Accounts for `nodes` that binding adds by repeating a part of the statement or by expanding a view.
@@ -106,6 +111,17 @@ impl<'a> Resolver<'a> {
     /// means the same to all.
     pub fn settled_literals(&self) -> BTreeMap<u32, String> {
         self.settled.borrow().clone()
+    }
+
+    /// Records the types that literals are read as in `types` from now on, and returns the record so far.
+    pub fn record_literal_types(&self, types: Option<LiteralTypes>) -> Option<LiteralTypes> {
+        self.literal_types.replace(types)
+    }
+
+    fn note_literal_type(&self, position: Position, ty: &ColumnType) {
+        if let (Some(types), Some(at)) = (self.literal_types.borrow_mut().as_mut(), position.0) {
+            types.insert(at, ty.clone());
+        }
     }
 
     fn note_session_dependence(&self, position: Position, value: &Datum, ty: &SqlType) {

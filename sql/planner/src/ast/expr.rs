@@ -129,6 +129,8 @@ pub struct Call {
     /// Written with SQL's own syntax (`extract(x from y)`, `current_date`): resolved in
     /// pg_catalog, and named as such.
     pub special: bool,
+    /// In stored text, which overload is meant if a later one would take its place: `f(/*04718327590021348865*/1)`.
+    pub overload: Option<u64>,
 }
 
 #[derive(Clone, Debug)]

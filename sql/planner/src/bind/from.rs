@@ -404,7 +404,7 @@ impl Binder<'_> {
         scope.star = (0..scope.columns.len()).collect();
         if let Some(alias) = alias {
             let columns = scope.star.clone();
-            scope.tables.push(ScopeTable::named(alias.name.name.clone(), columns));
+            scope.tables.push(ScopeTable::item(&alias.name, columns));
         }
         let mut source = Source { rel, scope };
         self.name_record_fields(&mut source)?;

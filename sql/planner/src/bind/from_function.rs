@@ -40,7 +40,7 @@ impl Binder<'_> {
             return self.named(virtual_scan(table), &call.name, alias);
         }
         self.push_level(Scope::default(), Clause::From);
-        let result = self.function_rel(calls, ordinality, definitions);
+        let result = self.function_rel(calls, ordinality, definitions, pos);
         self.pop_level();
         let (rel, names_alone) = result?;
         let scalar = names_alone && !ordinality;
@@ -67,6 +67,7 @@ impl Binder<'_> {
             table.scalar = scalar;
             table.rowless = Some("a function");
         }
+        self.note(|notes| notes.add_function_names(pos, &source.scope));
         Ok(source)
     }
 
@@ -75,6 +76,7 @@ impl Binder<'_> {
         calls: &[(Ast, Vec<ColumnDefItem>)],
         ordinality: bool,
         definitions: &[ColumnDefItem],
+        pos: Pos,
     ) -> Result<(Rel, bool)> {
         let mut functions = Vec::new();
         let mut outputs = Vec::new();
@@ -101,6 +103,13 @@ impl Binder<'_> {
             let field = Field::new("ordinality", ColumnType::plain(SqlType::Int8));
             outputs.push(Output { field, parts: None });
         }
+        self.note(|notes| {
+            let width = |own: &Output| own.parts.as_ref().map_or(1, Vec::len);
+            notes.add_function_results(
+                pos,
+                outputs.iter().map(|own| (&own.field.ty.ty, width(own))),
+            );
+        });
         if let ([TableFunctionCall { source: TableFunctionSource::Set(call), .. }], false) =
             (&functions[..], ordinality)
         {

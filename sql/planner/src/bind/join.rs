@@ -91,7 +91,8 @@ impl Binder<'_> {
         right_scope.append(right.scope, 0);
         let merged = self.merged_columns(&scope, &right_scope, condition)?;
         self.note(|notes| {
-            _ = notes.merged.insert(pos, merged.iter().map(|m| m.name.clone()).collect())
+            let names = merged.iter().map(|m| m.name.clone()).collect();
+            notes.add_join(pos, names, [&scope, &right_scope]);
         });
         for m in &merged {
             let sides = [scope.columns[m.left].origin, right_scope.columns[m.right].origin];
@@ -139,10 +140,11 @@ impl Binder<'_> {
         };
         if !merged.is_empty() {
             self.merge(kind, &mut scope, &merged, left_columns)?;
+            let start = scope.columns.len() - merged.len();
+            scope.merged.extend((start..scope.columns.len()).map(|column| (column, pos)));
             if let JoinCondition::Using { alias: Some(alias), .. } = condition {
-                let start = scope.columns.len() - merged.len();
                 let columns = (start..scope.columns.len()).collect();
-                let mut table = ScopeTable::named(alias.name.clone(), columns);
+                let mut table = ScopeTable::item(alias, columns);
                 table.rowless = Some("a join");
                 scope.tables.push(table);
             }
@@ -294,6 +296,16 @@ impl Binder<'_> {
             );
             return Err(self.error("42P10", message, alias.name.pos));
         }
+        // An alias finds its column by position, so a definition depends on the columns that have one.
+        for column in &scope.star[..alias.columns.len()] {
+            if let Some((relation, ordinal)) = scope.columns[*column].origin {
+                self.note_use(relation, Some(ordinal));
+            }
+        }
+        let star = scope.star.clone();
+        self.push_level(scope, Clause::From);
+        self.note_star(alias.name.pos, self.levels.len() - 1, &star);
+        let scope = self.pop_level().scope;
         let mut columns: Vec<ScopeColumn> =
             scope.star.iter().map(|c| scope.columns[*c].clone()).collect();
         for (i, column) in columns.iter_mut().enumerate() {
@@ -303,9 +315,15 @@ impl Binder<'_> {
             }
         }
         let all: Vec<usize> = (0..columns.len()).collect();
-        let mut table = ScopeTable::named(alias.name.name.clone(), all.clone());
+        let mut table = ScopeTable::item(&alias.name, all.clone());
         table.rowless = Some("a join");
-        Ok(Scope { columns, tables: vec![table], star: all, parts: scope.parts, xmax: None })
+        Ok(Scope {
+            columns,
+            tables: vec![table],
+            star: all,
+            parts: scope.parts,
+            ..Scope::default()
+        })
     }
 }
 

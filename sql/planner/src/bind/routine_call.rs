@@ -6,11 +6,12 @@ use super::{Binder, planned};
 use crate::ast::{Arg, Call, Expr as Ast, ExprKind, Ident, ObjectName, Pos};
 use crate::error::{PlanError, Result};
 use crate::plan::{CallPlan, OutColumn, Plan, Planned, Tag};
+use catalog::deparse::Names;
 use catalog::routine::{
     self, Aggregate, FunctionRef, Parameter, ParameterMode, PseudoType, RoutineDescriptor,
     RoutineType,
 };
-use catalog::{Privileges, Securable};
+use catalog::{Catalog, Privileges, Securable};
 use datum::{ColumnType, Datum, SqlType};
 use expr::resolve::{Overload, OverloadParameter, Placement};
 use expr::{
@@ -25,6 +26,17 @@ struct Filled {
     args: Vec<Expr>,
     /// Of an aggregate.
     state_type: Option<ColumnType>,
+}
+
+/// The [`Call::overload`] of a function that is built in, or comes with an extension.
+pub(super) const BUILT_IN_MARK: u64 = 0;
+
+/// The [`Call::overload`] of a routine: FNV-1a of the names of its input types. Unlike OIDs, they survive a restore.
+pub(super) fn overload_mark(routine: &RoutineDescriptor, catalog: &Catalog) -> u64 {
+    let names = Names::qualifying(routine.database);
+    let types = Vec::from_iter(routine.inputs().map(|own| own.ty.name(catalog, names))).join(",");
+    let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+    types.bytes().fold(0xcbf2_9ce4_8422_2325, step)
 }
 
 /// A routine whose types are `concrete` of the declared ones.
@@ -70,9 +82,18 @@ impl<'a> Binder<'a> {
         }
         let (context, name) = (self.context, &call.name);
         // Stored text qualifies its routines, so that none can take the place of a built-in function.
-        let path = if self.in_stored_text() { &[] } else { &self.search_path[..] };
-        let found =
+        let is_stored = self.in_stored_text()
+            || self.variables.as_ref().is_some_and(|own| own.is_standard_body);
+        let path = if is_stored { &[] } else { &self.search_path[..] };
+        let mut found =
             context.catalog.resolve_routines(context.database, path, name.schema(), name.name());
+        if let Some(mark) = call.overload.filter(|_| is_stored) {
+            let is_meant =
+                |own: &&Arc<RoutineDescriptor>| overload_mark(own, context.catalog) == mark;
+            if mark == BUILT_IN_MARK || found.iter().any(is_meant) {
+                found.retain(is_meant);
+            }
+        }
         if !found.is_empty() && !self.in_stored_text() {
             self.check_database(name)?;
             self.check_usage(name)?;
@@ -89,7 +110,8 @@ impl<'a> Binder<'a> {
         options: &CallOptions,
         pos: Pos,
     ) -> Result<Option<Bound>> {
-        let with_built_ins = self.check_function_schema(call, pos).is_ok();
+        let with_built_ins =
+            call.overload.is_none() && self.check_function_schema(call, pos).is_ok();
         let Some(placement) =
             choose(&call.name.to_string(), routines, with_built_ins, args, options)?
         else {
@@ -137,6 +159,7 @@ impl<'a> Binder<'a> {
             filter: None,
             over: None,
             special: false,
+            overload: None,
         };
         if table.is_empty()
             || self.notes.borrow().is_some()
@@ -378,7 +401,7 @@ impl<'a> Binder<'a> {
     }
 }
 
-fn choose(
+pub(super) fn choose(
     name: &str,
     routines: &[&Arc<RoutineDescriptor>],
     with_built_ins: bool,

@@ -28,6 +28,8 @@ pub(crate) struct Scope {
     pub parts: Vec<Part>,
     /// The position of that system column, if rows have it.
     pub xmax: Option<usize>,
+    /// The columns that USING has merged, each with the position of its join.
+    pub merged: Vec<(usize, Pos)>,
 }
 
 #[derive(Clone, Debug)]
@@ -45,6 +47,8 @@ pub(crate) struct ScopeColumn {
 #[derive(Clone, Debug)]
 pub(crate) struct ScopeTable {
     pub alias: String,
+    /// Of the alias or name in FROM. It tells apart the items that share a name.
+    pub pos: Option<Pos>,
     /// The schema, for `schema.table.column`; only where no alias hides it.
     pub schema: Option<String>,
     /// Positions in `Scope::columns`.
@@ -86,10 +90,16 @@ pub(crate) enum Witnesses {
 }
 
 impl ScopeTable {
+    /// The columns of an item of FROM.
+    pub(crate) fn item(alias: &Ident, columns: Vec<usize>) -> Self {
+        Self { pos: Some(alias.pos), ..Self::named(alias.name.clone(), columns) }
+    }
+
     /// A name for columns, and nothing more.
     pub(crate) fn named(alias: impl Into<String>, columns: Vec<usize>) -> Self {
         Self {
             alias: alias.into(),
+            pos: None,
             schema: None,
             columns,
             stored: None,
@@ -125,6 +135,7 @@ impl Scope {
             self.tables.push(table);
         }
         self.star.extend(other.star.into_iter().map(|c| c + shift));
+        self.merged.extend(other.merged.into_iter().map(|(column, join)| (column + shift, join)));
         for mut part in other.parts {
             part.shift(width as isize);
             self.parts.push(part);

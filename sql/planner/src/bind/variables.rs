@@ -172,6 +172,9 @@ impl Binder<'_> {
         let Some((variable, name, field)) = all.names.iter().rev().find_map(named) else {
             return Ok(None);
         };
+        self.note(|notes| {
+            notes.add_variable(parts[0].pos, variable, &all.types[variable].ty, field)
+        });
         let value = self.read_variable(&all, variable, name.pos)?;
         let Some(field) = field else { return Ok(Some(value)) };
         if *value.sql_type() == SqlType::Record && value.shape().is_none() {
@@ -223,7 +226,10 @@ impl Binder<'_> {
     pub(crate) fn expand_star(&mut self, ast: &Ast) -> Result<Option<Vec<Expr>>> {
         let fields = match &ast.kind {
             ExprKind::Star(parts) => match self.table_fields(parts) {
-                Some((fields, ..)) => return Ok(Some(fields)),
+                Some((fields, level, table)) => {
+                    self.note_star(ast.pos, level, &table.columns);
+                    return Ok(Some(fields));
+                }
                 None => Some(self.variable_fields(parts)?.ok_or_else(|| self.no_table(parts))?),
             },
             ExprKind::FieldStar(row) => {

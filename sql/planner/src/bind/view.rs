@@ -82,8 +82,10 @@ impl Binder<'_> {
         (typed, pos): &(String, Pos),
     ) -> Result<(Rel, String)> {
         let (rel, notes) = self.noting(|b| b.top_query(query))?;
-        if !self.resolver.params.snapshot().is_empty() {
-            return Err(PlanError::new("42P02", "there is no parameter $1"));
+        // Of the statements with a definition, only CREATE MATERIALIZED VIEW sees the variables of a routine.
+        if notes.reads_parameters() && self.variables.is_some() {
+            let message = "materialized views may not be defined using bound parameters";
+            return Err(PlanError::new("0A000", message));
         }
         let sql = self.stored_form(Tree::Query(query, &[]), &notes)?;
         // With all its parentheses it may be nested too deeply to be read back.

@@ -40,10 +40,17 @@ impl Parser<'_> {
         }
         let mut call = blank(ObjectName { parts });
         self.expect(&Tok::LParen)?;
+        call.overload = self.overload_mark();
         self.arguments(&mut call)?;
         self.expect(&Tok::RParen)?;
         self.after_call(&mut call)?;
         Ok(node(ExprKind::Call(Box::new(call)), pos))
+    }
+
+    /// The number in a comment of 20 digits that directly follows the last token.
+    fn overload_mark(&self) -> Option<u64> {
+        let comment = self.sql.get(self.tokens[self.at - 1].end..)?.strip_prefix("/*")?;
+        comment.get(..22)?.strip_suffix("*/")?.parse().ok()
     }
 
     fn arguments(&mut self, call: &mut Call) -> Result<()> {
@@ -420,5 +427,6 @@ fn blank(name: ObjectName) -> Call {
         filter: None,
         over: None,
         special: false,
+        overload: None,
     }
 }

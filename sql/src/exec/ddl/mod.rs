@@ -77,9 +77,7 @@ impl SchemaChange {
             change.keep_in_session(ids);
         }
         let more = change::apply(plan, &mut change, ctx)?;
-        if plan.affects_definitions() {
-            respell(&mut change, &ctx.catalog, ctx.database)?;
-        }
+        respell(&mut change, &ctx.catalog, ctx.database, plan.affects_definitions())?;
         change.link_types()?;
         change.check_persistence()?;
         Ok(Self { update: change.finish(), more })
@@ -176,7 +174,7 @@ fn in_progress(message: String, index: &str) -> SqlError {
         )
 }
 
-/// Prints the definitions anew that name what has been renamed since `before`.
+/// Prints the definitions anew that would no longer mean what they meant in `before`.
 ///
 /// # Errors
 /// 0A000 if one no longer binds. The others are renewed all the same.
@@ -184,9 +182,11 @@ pub(crate) fn respell(
     change: &mut CatalogChange,
     before: &Catalog,
     database: u32,
+    renames: bool,
 ) -> SqlResult<()> {
     Ok(change.respell_definitions(
         before,
+        renames,
         |definition, after| planner::respell_definition(before, after, database, definition),
         |definition, after| planner::check_definition(after, database, definition).is_ok(),
     )?)

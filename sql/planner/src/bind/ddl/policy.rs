@@ -106,11 +106,8 @@ impl Binder<'_> {
         self.pop_level();
         let (bound, notes) = bound?;
         self.resolver.coerce_to_boolean(bound, "argument of POLICY")?;
-        if !self.resolver.params.snapshot().is_empty() {
-            return Err(PlanError::new("42P02", "there is no parameter $1"));
-        }
-        let sql = self.stored_form(Tree::Policy(&text.expr), &notes)?;
-        // The stored form fails to bind if it nests too deeply, or if a subquery hides the table's name.
+        let sql = self.stored_form(Tree::Policy(&text.expr, table.oid), &notes)?;
+        // The stored form fails to bind if it nests too deeply.
         let definition = Definition { sql: &sql, context: Context::Policy(table) };
         check_definition(self.context.catalog, self.context.database, definition).map_err(
             |error| PlanError::unsupported("this policy expression").detail(error.message),

@@ -180,7 +180,11 @@ impl<'a> Binder<'a> {
             })
         };
         let ((), notes) = self.with_parameters(routine, |b| b.noting(bind))?;
-        routine.body = self.qualified_body(body, &notes)?;
+        routine.body = self.stored_body(body, routine, &notes)?;
+        // With all its parentheses it may be nested too deeply to be read back.
+        if self.bind_stored_body(routine).is_err() {
+            routine.body = self.qualified_body(body, &notes)?;
+        }
         routine.standard_body = Some(StandardBody {
             search_path: self.search_path.clone(),
             dependencies: self.dependencies(),
@@ -195,7 +199,16 @@ impl<'a> Binder<'a> {
         Ok(())
     }
 
-    /// The body's text with a schema before each relation, routine and type, so that a dump restores under any search path.
+    /// Also makes the routine depend on the columns that only the stored form names, such as those of INSERT.
+    fn bind_stored_body(&mut self, routine: &RoutineDescriptor) -> Result<()> {
+        let statements = crate::parse::parse_standard_body(&routine.body)?;
+        let bind =
+            |b: &mut Self| statements.iter().try_for_each(|own| b.statement(&own.ast).map(drop));
+        self.apart(None, |b| b.with_parameters(routine, |b| b.noting(bind))).map(drop)
+    }
+
+    /// The body as it was typed, with a schema before each relation, routine and type, and with its dates and times
+    /// spelled out.
     fn qualified_body(&self, body: &BodyClause, notes: &Notes) -> Result<String> {
         let catalog = self.context.catalog;
         let element_oid = |ty: &ColumnType| {
@@ -213,12 +226,19 @@ impl<'a> Binder<'a> {
             };
             catalog.schema_name(relation().or_else(routine).or_else(ty)?)
         };
+        let literals = self.resolver.settled_literals();
         let (mut sql, mut copied) = (String::new(), 0);
         for pair in tokenize(&body.sql)?.windows(2).filter(|pair| pair[1].tok != Tok::Dot) {
             let start = pair[0].start;
             if let Some(schema) = schema_at(body.pos + start as Pos) {
                 sql.extend([&body.sql[copied..start], &*quote_identifier(schema), "."]);
                 copied = start;
+            } else if let Tok::Str(_) = pair[0].tok
+                && let Some(text) =
+                    self.at(body.pos + start as Pos).and_then(|at| literals.get(&at))
+            {
+                sql.extend([&body.sql[copied..start], text]);
+                copied = pair[0].end;
             }
         }
         Ok(sql + &body.sql[copied..])

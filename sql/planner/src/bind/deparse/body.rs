@@ -1,111 +1,69 @@
-//! Routine bodies in the SQL standard's form. They are stored as they were typed, with schemas added.
+//! Routine bodies in the SQL standard's form. They are stored like any other definition, with parameters as `$1`, `$2`.
 //!
-//! Queries are shown in PostgreSQL's layout, and other statements as they are stored. A rename replaces names in the text.
+//! Format 7 may also have a body as it was typed, with schemas added. It is printed anew before the first schema change
+//! that would give it another meaning.
 
-use super::notes::{ColumnSource, Qualifier};
 use super::{Notes, Style, Tree, with_binder};
-use crate::Statement;
-use crate::ast::{Pos, SelectItem, SetExpr, Stmt};
+use crate::ast::{BodyClause, SelectItem, SetExpr, Stmt};
 use crate::bind::Binder;
 use crate::error::Result;
-use crate::parse::lexer::{Tok, tokenize};
 use crate::parse::parse_standard_body;
 use catalog::Catalog;
-use catalog::deparse::{Names, qualified};
+use catalog::deparse::Names;
 use catalog::routine::RoutineDescriptor;
-use datum::keywords::quote_identifier;
+use datum::TypeContext;
 
 /// Binds each statement of the body and passes it to `visit`.
 pub(super) fn with_statements<T>(
     catalog: &Catalog,
     routine: &RoutineDescriptor,
-    visit: impl Fn(&Binder<'_>, &Statement, &Notes) -> Result<T>,
+    types: &TypeContext,
+    visit: impl Fn(&Binder<'_>, Tree<'_>, &Notes) -> Result<T>,
 ) -> Result<Vec<T>> {
-    let bind = |statement: &Statement| {
-        with_binder(catalog, routine.database, None, &statement.text, |binder| {
+    let bind = |statement: &crate::Statement| {
+        with_binder(catalog, routine.database, None, &statement.text, types, |binder| {
             if let Some(body) = &routine.standard_body {
                 binder.search_path.clone_from(&body.search_path);
             }
             let (_, notes) =
                 binder.with_parameters(routine, |b| b.noting(|b| b.statement(&statement.ast)))?;
-            visit(binder, statement, &notes)
+            visit(binder, tree_of(&statement.ast, &statement.text, routine), &notes)
         })
     };
     parse_standard_body(&routine.body)?.iter().map(bind).collect()
 }
 
-pub(super) fn print(
-    catalog: &Catalog,
-    names: Names<'_>,
-    routine: &RoutineDescriptor,
-) -> Result<String> {
-    let texts = with_statements(catalog, routine, |binder, statement, notes| {
-        let Stmt::Query(query) = &*statement.ast else { return Ok(statement.text.to_string()) };
-        let print = |tree| binder.print(tree, notes, catalog, names, Style::Shown);
-        if let SetExpr::Select(select) = &query.body
-            && let [SelectItem::Expr { expr, .. }] = &select.items[..]
-            && is_return(&statement.text)
-        {
-            return Ok(format!("RETURN {}", print(Tree::Returned(expr))?));
-        }
-        print(Tree::Statement(query))
-    })?;
-    Ok(assemble(routine, &texts))
+impl Binder<'_> {
+    /// The stored form of a body that was bound under [`noting`](Self::noting).
+    pub(in crate::bind) fn stored_body(
+        &self,
+        body: &BodyClause,
+        routine: &RoutineDescriptor,
+        notes: &Notes,
+    ) -> Result<String> {
+        let (catalog, names) = (self.context.catalog, Names::qualifying(self.context.database));
+        let statements = body.statements.iter().zip(parse_standard_body(&body.sql)?);
+        let texts = statements.map(|(ast, typed)| {
+            self.print(tree_of(ast, &typed.text, routine), notes, catalog, names, Style::Stored)
+        });
+        Ok(assemble(&body.sql, &texts.collect::<Result<Vec<_>>>()?))
+    }
 }
 
-/// The body with the names of `after`; `None` if they are those of `before`.
-pub(super) fn respell(
-    before: &Catalog,
-    after: &Catalog,
-    routine: &RoutineDescriptor,
-) -> Option<String> {
-    let texts = with_statements(before, routine, |_, statement, notes| {
-        let (old, tokens) = (&*statement.text, tokenize(&statement.text)?);
-        let (mut new, mut copied) = (String::new(), 0);
-        for name in tokens.chunk_by(|a, b| a.tok == Tok::Dot || b.tok == Tok::Dot) {
-            let start = name[0].start;
-            let [was, is] = [before, after].map(|own| name_at(start as Pos, notes, before, own));
-            if let Some(is) = is.filter(|is| was.as_ref() != Some(is)) {
-                new.extend([&old[copied..start], &is]);
-                copied = name[name.len() - 1].end;
-            }
-        }
-        Ok((new + &old[copied..], copied > 0))
-    });
-    let (texts, changes): (Vec<String>, Vec<bool>) = texts.ok()?.into_iter().unzip();
-    changes.contains(&true).then(|| assemble(routine, &texts))
+fn tree_of<'t>(statement: &'t Stmt, text: &str, routine: &'t RoutineDescriptor) -> Tree<'t> {
+    if let Stmt::Query(query) = statement
+        && let SetExpr::Select(select) = &query.body
+        && let [SelectItem::Expr { expr, .. }] = &select.items[..]
+        && is_return(text)
+    {
+        return Tree::Returned(expr, routine);
+    }
+    Tree::Statement(statement, routine)
 }
 
-/// How `catalog` names the object that the text names at `pos`.
-fn name_at(pos: Pos, notes: &Notes, bound_in: &Catalog, catalog: &Catalog) -> Option<String> {
-    if let Some(oid) = notes.relations.get(&pos) {
-        return catalog
-            .relation_by_oid(*oid)
-            .map(|own| qualified(catalog, own.schema(), own.name()));
-    }
-    if let Some((oid, _)) = notes.routines.get(&pos) {
-        return catalog.routine(*oid).map(|own| qualified(catalog, own.schema, &own.name));
-    }
-    if let Some(ty) = notes.types.get(&pos) {
-        return catalog
-            .defined_type(ty.defined_oid()?)
-            .map(|own| qualified(catalog, own.schema, &own.name));
-    }
-    let ColumnSource { qualifier, name, origin } = notes.column_at(pos)?;
-    let origin = origin.filter(|(of, at)| bound_in.column_name(*of, *at) == Some(name));
-    let name =
-        quote_identifier(origin.and_then(|(of, at)| catalog.column_name(of, at)).unwrap_or(name));
-    Some(match qualifier {
-        None => name.into_owned(),
-        Some(Qualifier::Alias(alias)) => format!("{}.{name}", quote_identifier(alias)),
-        Some(Qualifier::Relation(oid)) => {
-            format!("{}.{name}", quote_identifier(catalog.relation_by_oid(*oid)?.name()))
-        }
-    })
-}
-
-fn assemble(routine: &RoutineDescriptor, statements: &[String]) -> String {
-    if is_return(&routine.body) {
+/// A body of the same form as `model`.
+pub(super) fn assemble(model: &str, statements: &[String]) -> String {
+    if is_return(model) {
         return statements.concat();
     }
     let lines: Vec<String> =

@@ -2,6 +2,7 @@
 
 use super::{Printer, Style};
 use crate::ast::{Call, Expr as Ast, ExprKind, FrameEdge, OrderItem, Over, WindowSpec};
+use crate::bind::routine_call::{BUILT_IN_MARK, choose, overload_mark};
 use crate::error::Result;
 use crate::plan::{FrameExclude, FrameMode};
 use datum::SqlType;
@@ -50,7 +51,9 @@ impl Printer<'_> {
         } else {
             format!(" {}", self.order_by(&call.order)?)
         };
-        let mut sql = format!("{}({distinct}{args}{order})", self.function_name(call));
+        let mark = self.overload_mark(call, &types).map(|mark| format!("/*{mark:020}*/"));
+        let (name, mark) = (self.function_name(call), mark.unwrap_or_default());
+        let mut sql = format!("{name}({mark}{distinct}{args}{order})");
         if !call.within_group.is_empty() {
             sql += &format!(" WITHIN GROUP ({})", self.order_by(&call.within_group)?);
         }
@@ -63,6 +66,37 @@ impl Printer<'_> {
             None => {}
         }
         Ok(sql)
+    }
+
+    /// Which overload a stored call means, if its name and the `types` of its arguments no longer tell.
+    fn overload_mark(&self, call: &Call, types: &[SqlType]) -> Option<u64> {
+        if self.style != Style::Stored {
+            return None;
+        }
+        let (catalog, database) = (self.catalog, self.names.database);
+        let noted = self.notes.routines.get(&call.name.pos());
+        let routine = noted.and_then(|(oid, _)| catalog.routine(*oid));
+        let name = routine.map_or(call.name.name(), |own| &own.name);
+        let extension = catalog.extension_schema_of(database, name);
+        let schema = routine.map(|own| own.schema).or(extension)?;
+        let overloads = catalog.resolve_routines(database, &[], catalog.schema_name(schema), name);
+        let Some(routine) = routine else {
+            return (!overloads.is_empty()).then_some(BUILT_IN_MARK);
+        };
+        let with_built_ins = extension == Some(schema);
+        if overloads.len() == 1 && !with_built_ins {
+            return None;
+        }
+        let args = Vec::from_iter(types.iter().map(|ty| Expr::column(0, catalog.current_type(ty))));
+        let mut names =
+            Vec::from_iter(call.args.iter().map(|arg| Some(arg.name.as_ref()?.name.clone())));
+        if names.iter().all(Option::is_none) {
+            names.clear();
+        }
+        let options = CallOptions { names, variadic: call.variadic, ..CallOptions::default() };
+        let chosen = choose(name, &overloads, with_built_ins, &args, &options).ok().flatten();
+        let is_chosen = chosen.is_some_and(|own| overloads[own.overload].oid == routine.oid);
+        (!is_chosen).then(|| overload_mark(routine, catalog))
     }
 
     fn construct(&mut self, ast: &Ast, name: &str, args: &[&Ast]) -> Result<Option<String>> {

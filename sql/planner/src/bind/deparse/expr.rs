@@ -1,9 +1,9 @@
 //! Operators and the other constructs of expressions.
 
 use super::literal::quoted;
-use super::notes::ColumnSource;
-use super::{Printer, Style, Tree};
-use crate::ast::{Expr as Ast, ExprKind, Ident, LikeKind, Quantified, Query, Subscript};
+use super::reference::is_star;
+use super::{Printer, Style};
+use crate::ast::{Expr as Ast, ExprKind, LikeKind, Quantified, Query, Subscript};
 use crate::error::{PlanError, Result};
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, SqlType};
@@ -82,7 +82,7 @@ impl Printer<'_> {
         match &ast.kind {
             ExprKind::Null => atom("NULL".to_owned()),
             ExprKind::Bool(value) => atom(value.to_string()),
-            ExprKind::Str(text) => atom(quoted(text)),
+            ExprKind::Str(text) => atom(self.bare_literal(ast, text)),
             ExprKind::Int(digits) | ExprKind::Decimal(digits) if self.style == Style::Stored => {
                 atom(digits.clone())
             }
@@ -95,14 +95,10 @@ impl Printer<'_> {
                     text.ok_or_else(|| PlanError::new("XX000", "a constant was not bound"))?;
                 atom(self.constant(&text, ty))
             }
-            ExprKind::Param(number) => atom(format!("${number}")),
+            ExprKind::Param(number) => atom(self.parameter(*number as usize)),
             ExprKind::Default => atom("DEFAULT".to_owned()),
-            ExprKind::Column(parts) => atom(self.column_or_row(ast, parts)),
-            ExprKind::Star(parts) => atom(format!("{}.*", self.column_or_row(ast, parts))),
-            ExprKind::Field(record, name) => {
-                let name = self.field_name(record, &name.name);
-                atom(format!("({}).{}", self.expr(record)?.sql, quote_identifier(&name)))
-            }
+            ExprKind::Column(parts) | ExprKind::Star(parts) => atom(self.reference(ast, parts)),
+            ExprKind::Field(record, name) => self.field(record, &name.name).map(Text::atom),
             ExprKind::FieldStar(record) => atom(format!("({}).*", self.expr(record)?.sql)),
             ExprKind::Subscript(array, subscripts) => self.subscript(array, subscripts),
             ExprKind::Unary(op, arg) => {
@@ -188,7 +184,7 @@ impl Printer<'_> {
                 self.case(ast, operand.as_deref(), whens, otherwise.as_deref())
             }
             ExprKind::Call(call) => self.call(ast, call).map(Text::atom),
-            ExprKind::Row(fields) => atom(format!("ROW({})", self.exprs(fields, None)?)),
+            ExprKind::Row(fields) => self.row(fields, &SqlType::Record).map(Text::atom),
             ExprKind::Array(elements) => {
                 let is_nested = elements.iter().any(|element| self.type_of(element).is_array());
                 let to = if is_nested {
@@ -217,71 +213,30 @@ impl Printer<'_> {
         }
     }
 
-    fn column_or_row(&self, ast: &Ast, parts: &[Ident]) -> String {
-        let note = self.notes.of(ast);
-        match (
-            note.and_then(|note| note.column.as_ref()),
-            note.and_then(|note| note.table.as_ref()),
-        ) {
-            (Some(column), _) => self.column(column),
-            (None, Some(table)) => self.qualifier(table),
-            (None, None) => {
-                Vec::from_iter(parts.iter().map(|part| quote_identifier(&part.name))).join(".")
-            }
-        }
-    }
-
-    pub(super) fn column(&self, column: &ColumnSource) -> String {
-        let name = quote_identifier(self.column_name(column));
-        match (self.tree, &column.qualifier) {
-            (_, Some(qualifier)) if self.qualifies_columns => {
-                format!("{}.{name}", self.qualifier(qualifier))
-            }
-            (Tree::OverValue(_), _) => "VALUE".to_owned(),
-            _ => name.into_owned(),
-        }
-    }
-
-    /// What it is called now.
-    pub(super) fn column_name<'c>(&'c self, column: &'c ColumnSource) -> &'c str {
-        column.origin.map_or(&column.name, |(relation, ordinal)| {
-            self.renamed(relation, ordinal, &column.name)
-        })
-    }
-
-    /// The present name of a relation's column, unless an alias has given it `name`.
-    pub(super) fn renamed<'c>(&'c self, relation: u32, ordinal: usize, name: &'c str) -> &'c str {
-        let name_in = |catalog: &'c catalog::Catalog| catalog.column_name(relation, ordinal);
-        name_in(self.catalog).filter(|_| name_in(self.bound_in) == Some(name)).unwrap_or(name)
-    }
-
-    pub(super) fn field_name(&self, record: &Ast, name: &str) -> String {
-        let ty = self.type_of(record);
-        let position =
-            ty.composite().and_then(|old| old.names.iter().position(|own| **own == *name));
-        let now = self.catalog.column_type(ty.oid());
-        let renamed = position.and_then(|at| Some(now?.ty.composite()?.names.get(at)?.to_string()));
-        renamed.unwrap_or_else(|| name.to_owned())
-    }
-
     fn subscript(&mut self, array: &Ast, subscripts: &[Subscript]) -> Result<Text> {
+        let brackets =
+            subscripts.iter().map(|own| self.bracketed(own)).collect::<Result<String>>()?;
+        let base = self.expr(array)?.sql;
+        Ok(Text::atom(match array.kind {
+            ExprKind::Column(_) | ExprKind::Field(..) | ExprKind::Param(_)
+                if !base.ends_with('*') =>
+            {
+                format!("{base}{brackets}")
+            }
+            _ => format!("({base}){brackets}"),
+        }))
+    }
+
+    pub(super) fn bracketed(&mut self, subscript: &Subscript) -> Result<String> {
         let mut bound = |ast: Option<&Ast>| {
             ast.map_or(Ok(String::new()), |ast| self.expr(ast).map(|text| text.sql))
         };
-        let mut brackets = String::new();
-        for subscript in subscripts {
-            brackets += &match subscript {
-                Subscript::Index(index) => format!("[{}]", bound(Some(index))?),
-                Subscript::Slice(lower, upper) => {
-                    format!("[{}:{}]", bound(lower.as_deref())?, bound(upper.as_deref())?)
-                }
-            };
-        }
-        let base = self.expr(array)?.sql;
-        Ok(Text::atom(match array.kind {
-            ExprKind::Column(_) | ExprKind::Field(..) => format!("{base}{brackets}"),
-            _ => format!("({base}){brackets}"),
-        }))
+        Ok(match subscript {
+            Subscript::Index(index) => format!("[{}]", bound(Some(index))?),
+            Subscript::Slice(lower, upper) => {
+                format!("[{}:{}]", bound(lower.as_deref())?, bound(upper.as_deref())?)
+            }
+        })
     }
 
     /// What the operator takes; nothing if that is not settled by these types alone.
@@ -326,11 +281,14 @@ impl Printer<'_> {
             _ => Shape::Operator,
         };
         let [left, right] = match (&left.kind, &right.kind) {
-            (ExprKind::Row(a), ExprKind::Row(b)) if a.len() == b.len() => {
-                let pairs: Result<Vec<_>> =
-                    a.iter().zip(b).map(|(a, b)| self.operands(symbol, a, b)).collect();
-                let (a, b): (Vec<_>, Vec<_>) =
-                    pairs?.into_iter().map(|[a, b]| (a.sql, b.sql)).unzip();
+            (ExprKind::Row(a), ExprKind::Row(b))
+                if a.len() == b.len() && !a.iter().chain(b).any(is_star) =>
+            {
+                let pairs = a.iter().zip(b).map(|(a, b)| {
+                    let [left, right] = self.operands(symbol, a, b)?;
+                    Ok((self.kept_whole(a, left.sql), self.kept_whole(b, right.sql)))
+                });
+                let (a, b): (Vec<_>, Vec<_>) = pairs.collect::<Result<_>>()?;
                 [a, b].map(|fields| Text::atom(format!("ROW({})", fields.join(", "))))
             }
             _ => self.operands(symbol, left, right)?,

@@ -1,9 +1,11 @@
 //! The items of FROM, and the names that qualify their columns.
 
+use super::columns::numbered;
 use super::notes::Qualifier;
-use super::{Printer, Style};
+use super::{Printer, Style, Tree};
 use crate::ast::{
-    ColumnDefItem, FromItem, Ident, JoinCondition, JoinType, ObjectName, SampleClause, TableAlias,
+    ColumnDefItem, Expr as Ast, ExprKind, FromItem, Ident, JoinCondition, JoinType, ObjectName,
+    Pos, SampleClause, TableAlias,
 };
 use crate::bind::call::column_name;
 use crate::error::Result;
@@ -12,7 +14,21 @@ use datum::SqlType;
 use datum::keywords::quote_identifier;
 
 impl Printer<'_> {
-    pub(super) fn source(&mut self, item: &FromItem) -> Result<String> {
+    /// The clause that begins with `keyword`, if it has `items`.
+    pub(super) fn sources(&mut self, keyword: &str, items: &[FromItem]) -> Result<String> {
+        let mut sql = String::new();
+        for (at, item) in items.iter().enumerate() {
+            let start = if at == 0 {
+                format!("{}{keyword} ", self.line(-5))
+            } else {
+                format!(",{}", self.line(-4))
+            };
+            sql += &(start + &self.source(item)?);
+        }
+        Ok(sql)
+    }
+
+    fn source(&mut self, item: &FromItem) -> Result<String> {
         self.deeper(|p| match item {
             FromItem::Table { name, only, alias, sample } => {
                 let only = if *only { "ONLY " } else { "" };
@@ -22,7 +38,7 @@ impl Printer<'_> {
                 let lateral = if *lateral { "LATERAL " } else { "" };
                 Ok(format!("{lateral}({}){}", p.query(query, &[])?.0, p.alias(alias.as_ref())))
             }
-            FromItem::Function { calls, ordinality, alias, columns, .. } => {
+            FromItem::Function { calls, ordinality, alias, columns, pos } => {
                 let texts = p.list(calls, |p, (call, own)| {
                     let own = if own.is_empty() {
                         String::new()
@@ -34,15 +50,12 @@ impl Printer<'_> {
                 let is_plain = matches!(calls.as_slice(), [(_, own)] if own.is_empty());
                 let mut sql = if is_plain { texts } else { format!("ROWS FROM({texts})") };
                 sql += if *ordinality { " WITH ORDINALITY" } else { "" };
-                let own =
-                    calls.first().map(|(call, _)| Ident { name: column_name(call), pos: call.pos });
-                let own = own.map(|name| TableAlias { name, columns: Vec::new() });
-                sql += &p.alias(alias.as_ref().or(own.as_ref()));
-                Ok(if columns.is_empty() { sql } else { sql + &p.column_definitions(columns)? })
+                Ok(sql + &p.function_alias(calls, alias.as_ref(), columns, *pos)?)
             }
             FromItem::Join { kind, left, right, condition, alias, pos } => {
                 let is_nested = matches!(**right, FromItem::Join { alias: None, .. })
                     && p.style == Style::Pretty;
+                let changed_before = p.columns.changed_items;
                 let (left, right) = (p.source(left)?, p.source(right)?);
                 let right = if is_nested { format!("({right})") } else { right };
                 let words = match kind {
@@ -57,6 +70,12 @@ impl Printer<'_> {
                     p.line(-3),
                     p.join_condition(condition, *pos)?
                 );
+                if let Some(alias) =
+                    alias.as_ref().filter(|_| p.columns.changed_items > changed_before)
+                    && let Some(sql) = p.join_as_subquery(&sql, alias)
+                {
+                    return Ok(sql);
+                }
                 Ok(if p.style == Style::Pretty && alias.is_none() {
                     sql
                 } else {
@@ -64,6 +83,45 @@ impl Printer<'_> {
                 })
             }
         })
+    }
+
+    /// The alias of a join names its columns by position or by their own names. A subquery keeps both as they were bound.
+    fn join_as_subquery(&mut self, join: &str, alias: &TableAlias) -> Option<String> {
+        let sources = self.notes.stars.get(&alias.name.pos)?.iter().enumerate();
+        let columns = sources.filter(|(_, source)| !self.is_dropped(source)).map(|(at, source)| {
+            let name = alias.columns.get(at).map_or(&source.name, |given| &given.name);
+            format!("{} AS {}", self.column(source), quote_identifier(name))
+        });
+        let columns = Vec::from_iter(columns).join(", ");
+        Some(format!(
+            "LATERAL (SELECT {columns} FROM {join}) {}",
+            self.item_alias(&alias.name, &[])
+        ))
+    }
+
+    fn function_alias(
+        &mut self,
+        calls: &[(Ast, Vec<ColumnDefItem>)],
+        alias: Option<&TableAlias>,
+        definitions: &[ColumnDefItem],
+        pos: Pos,
+    ) -> Result<String> {
+        let own = || Ident {
+            name: calls.first().map(|own| column_name(&own.0)).unwrap_or_default(),
+            pos,
+        };
+        let name = alias.map_or_else(own, |alias| alias.name.clone());
+        if !definitions.is_empty() {
+            let alias = self.item_alias(&name, &[]);
+            return Ok(format!(" {alias}{}", self.column_definitions(definitions)?));
+        }
+        // Beside other functions, a routine gives its own name to its column.
+        let is_routine = |(ast, _): &(Ast, _)| matches!(&ast.kind, ExprKind::Call(call) if self.notes.routines.contains_key(&call.name.pos()));
+        let given = alias.map_or(&[][..], |alias| &alias.columns);
+        let kept =
+            if calls.len() > 1 && calls.iter().any(is_routine) { usize::MAX } else { given.len() };
+        let columns = Some(self.function_aliases(name.pos, kept)).filter(|own| !own.is_empty());
+        Ok(format!(" {}", self.item_alias(&name, &columns.unwrap_or_else(|| quoted_names(given)))))
     }
 
     fn join_condition(&mut self, condition: &JoinCondition, pos: u32) -> Result<String> {
@@ -79,10 +137,23 @@ impl Printer<'_> {
                 }
             }
             JoinCondition::Using { alias: Some(alias), .. } => {
-                format!(" USING ({merged}) AS {}", self.with_columns(alias, &[]))
+                format!(" USING ({merged}) AS {}", self.item_alias(alias, &[]))
             }
             JoinCondition::Natural if merged.is_empty() => " ON TRUE".to_owned(),
-            JoinCondition::Using { .. } | JoinCondition::Natural => format!(" USING ({merged})"),
+            JoinCondition::Using { .. } | JoinCondition::Natural => match self.using_alias(pos) {
+                Some(alias) => format!(" USING ({merged}) AS {alias}"),
+                None => format!(" USING ({merged})"),
+            },
+        })
+    }
+
+    /// An alias for the merged columns of a join, if another column has the name of one that is read.
+    fn using_alias(&self, join: Pos) -> Option<String> {
+        let is_captured =
+            self.notes.bare.get(&join)?.iter().any(|own| self.columns.new.contains(own));
+        (is_captured || self.notes.ambiguous_joins.contains(&join)).then(|| {
+            let number = self.notes.bare.keys().filter(|other| **other <= join).count();
+            numbered("merged", number, |name| self.taken.contains_key(name))
         })
     }
 
@@ -93,33 +164,31 @@ impl Printer<'_> {
         sample: Option<&SampleClause>,
     ) -> Result<String> {
         let noted = self.notes.relations.get(&name.pos()).copied();
+        let item = name.parts.last().map_or(0, |own| own.pos);
         let Some((oid, relation)) =
             noted.and_then(|oid| Some((oid, self.catalog.relation_by_oid(oid)?)))
         else {
-            return Ok(quote_identifier(name.name()).into_owned() + &self.alias(alias));
+            let own = quote_identifier(name.name()).into_owned();
+            let called = self.qualifier(&Qualifier::Alias(name.name().to_owned(), Some(item)));
+            return Ok(match alias {
+                None if called != own => format!("{own} {called}"),
+                alias => own + &self.alias(alias),
+            });
         };
-        let own = relation.name().to_owned();
         // A WITH query of the same name would hide it.
-        let mut sql = match self.taken.get(&own) {
-            Some(None) => catalog::deparse::qualified(self.catalog, relation.schema(), &own),
-            _ => self.names.relation(self.catalog, oid).unwrap_or_default(),
+        let mut sql = if self.aliases.contains(relation.name()) {
+            catalog::deparse::qualified(self.catalog, relation.schema(), relation.name())
+        } else {
+            self.names.relation(self.catalog, oid).unwrap_or_default()
         };
-        match alias {
-            Some(alias) => {
-                let column = |(at, column): (usize, &Ident)| Ident {
-                    name: self.renamed(oid, at, &column.name).to_owned(),
-                    pos: 0,
-                };
-                let columns: Vec<Ident> = alias.columns.iter().enumerate().map(column).collect();
-                sql += &format!(" {}", self.with_columns(&alias.name, &columns));
-            }
-            None => {
-                let known = self.taken.entry(own.clone()).or_insert(Some(oid));
-                *known = known.filter(|known| *known == oid);
-                let qualifier = self.qualifier(&Qualifier::Relation(oid));
-                if qualifier != quote_identifier(&own) {
-                    sql += &format!(" {qualifier}");
-                }
+        if let Some(alias) = alias {
+            let columns = self.relation_aliases(alias.name.pos, oid, &alias.columns);
+            sql += &format!(" {}", self.item_alias(&alias.name, &columns));
+        } else {
+            let (own, columns) = (self.claim_name(oid), self.relation_aliases(item, oid, &[]));
+            let qualifier = self.qualifier(&Qualifier::Relation(oid, Some(item)));
+            if qualifier != quote_identifier(&own) || !columns.is_empty() {
+                sql += &format!(" {}", with_list(qualifier, &columns));
             }
         }
         if let Some(sample) = sample {
@@ -135,27 +204,49 @@ impl Printer<'_> {
         Ok(sql)
     }
 
-    /// A relation without an alias goes by its name, unless something else in the query does.
+    /// Records that a relation without an alias goes by its own name, and returns that.
+    pub(super) fn claim_name(&mut self, oid: Oid) -> String {
+        let name = self.relation_name(oid);
+        let known = self.taken.entry(name.clone()).or_insert(Some(oid));
+        *known = known.filter(|known| *known == oid);
+        name
+    }
+
+    fn relation_name(&self, oid: Oid) -> String {
+        self.catalog.relation_by_oid(oid).map(|own| own.name().to_owned()).unwrap_or_default()
+    }
+
+    /// An item of FROM goes by its alias or its name, unless something else in the query must. Empty for a merged
+    /// column that its bare name finds.
     pub(super) fn qualifier(&self, qualifier: &Qualifier) -> String {
-        let oid: Oid = match qualifier {
-            Qualifier::Alias(alias) => return quote_identifier(alias).into_owned(),
-            Qualifier::Relation(oid) => *oid,
+        let (name, number) = match qualifier {
+            Qualifier::Merged(join) => return self.using_alias(*join).unwrap_or_default(),
+            Qualifier::Alias(alias, None) => (alias.clone(), None),
+            Qualifier::Alias(alias, Some(item)) => {
+                let hides_row = matches!(self.tree, Tree::Policy(_, table) if self.relation_name(table) == *alias);
+                let rank = self.notes.hiding.iter().position(|own| own == item).map(|at| at + 1);
+                // The numbers of aliases come after those of relations.
+                let number = rank.or(hides_row.then_some(0));
+                (alias.clone(), number.map(|number| 1 + self.notes.relations.len() + number))
+            }
+            Qualifier::Relation(oid, item) => {
+                let name = self.relation_name(*oid);
+                let is_shared = item.is_some() && self.taken.get(&name) == Some(&None);
+                let first = || {
+                    self.notes.relations.iter().filter(|own| own.1 == oid).map(|own| own.0).min()
+                };
+                let number =
+                    || self.notes.relations.keys().filter(|own| Some(*own) <= first()).count();
+                (name, is_shared.then(number))
+            }
         };
-        let name =
-            self.catalog.relation_by_oid(oid).map(|own| own.name().to_owned()).unwrap_or_default();
-        if self.taken.get(&name) != Some(&None) {
-            return quote_identifier(&name).into_owned();
+        match number {
+            Some(number) => {
+                quote_identifier(&numbered(&name, number, |own| self.taken.contains_key(own)))
+                    .into_owned()
+            }
+            None => quote_identifier(&name).into_owned(),
         }
-        let mut relations =
-            Vec::from_iter(self.notes.relations.iter().map(|(pos, oid)| (*pos, *oid)));
-        relations.sort_unstable();
-        let number = 1 + relations.iter().position(|(_, own)| *own == oid).unwrap_or(0);
-        let stem = &name[..name.floor_char_boundary(48)];
-        let mut alias = format!("{stem}_{number}");
-        while self.taken.contains_key(&alias) {
-            alias.push('_');
-        }
-        quote_identifier(&alias).into_owned()
     }
 
     /// What FOR UPDATE OF, and a `*` that is not spelled out, must call the item of FROM that they called `name`.
@@ -164,30 +255,32 @@ impl Printer<'_> {
             |oid: &&Oid| self.bound_in.relation_by_oid(**oid).is_some_and(|own| own.name() == name);
         let is_alias = self.aliases.contains(name);
         match self.notes.relations.values().filter(|_| !is_alias).filter(was_called).min() {
-            Some(oid) => self.qualifier(&Qualifier::Relation(*oid)),
+            Some(oid) => self.qualifier(&Qualifier::Relation(*oid, Some(0))),
             None => quote_identifier(name).into_owned(),
         }
     }
 
     fn alias(&mut self, alias: Option<&TableAlias>) -> String {
         alias.map_or_else(String::new, |alias| {
-            format!(" {}", self.with_columns(&alias.name, &alias.columns))
+            format!(" {}", self.item_alias(&alias.name, &quoted_names(&alias.columns)))
         })
     }
 
-    /// `name(a, b)`, for an alias or a WITH query.
-    pub(super) fn with_columns(&mut self, name: &Ident, columns: &[Ident]) -> String {
+    /// `name(a, b)`, for an item of FROM.
+    pub(super) fn item_alias(&mut self, name: &Ident, columns: &[String]) -> String {
+        self.take_name(name);
+        with_list(self.qualifier(&Qualifier::Alias(name.name.clone(), Some(name.pos))), columns)
+    }
+
+    /// The same for a WITH query.
+    pub(super) fn query_name(&mut self, name: &Ident, columns: &[Ident]) -> String {
+        self.take_name(name);
+        with_list(quote_identifier(&name.name).into_owned(), &quoted_names(columns))
+    }
+
+    fn take_name(&mut self, name: &Ident) {
         self.taken.insert(name.name.clone(), None);
         self.aliases.insert(name.name.clone());
-        let (name, columns) = (
-            quote_identifier(&name.name),
-            Vec::from_iter(columns.iter().map(|c| quote_identifier(&c.name))),
-        );
-        if columns.is_empty() {
-            name.into_owned()
-        } else {
-            format!("{name}({})", columns.join(", "))
-        }
     }
 
     fn column_definitions(&mut self, columns: &[ColumnDefItem]) -> Result<String> {
@@ -200,4 +293,12 @@ impl Printer<'_> {
         };
         Ok(format!("({})", self.list(columns, column)?))
     }
+}
+
+fn quoted_names(names: &[Ident]) -> Vec<String> {
+    names.iter().map(|own| quote_identifier(&own.name).into_owned()).collect()
+}
+
+fn with_list(name: String, columns: &[String]) -> String {
+    if columns.is_empty() { name } else { format!("{name}({})", columns.join(", ")) }
 }

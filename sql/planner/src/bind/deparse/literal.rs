@@ -33,6 +33,9 @@ impl Printer<'_> {
             (ExprKind::Str(text), Some(to)) if to.ty == SqlType::Interval => {
                 Ok(self.literal(text, &ColumnType::new(SqlType::Interval, to.typmod), false))
             }
+            (ExprKind::Row(fields), Some(to)) if to.ty.composite().is_some() => {
+                self.row(fields, &to.ty)
+            }
             _ => Ok(self.converted(ast, to.map(|to| &to.ty).filter(|_| is_literal))?.sql),
         }
     }
@@ -46,6 +49,10 @@ impl Printer<'_> {
         let is_domain = self.notes.of(ast).is_some_and(|note| note.ty.own_domain().is_some());
         match &ast.kind {
             ExprKind::Str(text) => Ok(Text::atom(self.literal(text, &target, false))),
+            ExprKind::Row(fields) if to.composite().is_some() => {
+                let row = Text::atom(self.row(fields, to)?);
+                Ok(if self.style == Style::Stored { row } else { self.cast_of(row, &target) })
+            }
             _ if self.style == Style::Stored => self.expr(ast),
             ExprKind::Null => Ok(Text::atom(format!("NULL::{}", self.type_name(&target)))),
             _ if from == SqlType::Unknown || (from == *to && !is_domain) => self.expr(ast),
@@ -83,22 +90,36 @@ impl Printer<'_> {
                     },
                 ))
             }
-            ExprKind::Row(fields) if let Some(composite) = to.ty.composite() => {
-                let types = composite
-                    .fields
-                    .iter()
-                    .map(|field| Some(&field.ty))
-                    .chain(std::iter::repeat(None));
-                let list = self.list(fields.iter().zip(types), |p, (field, to)| {
-                    Ok(p.converted(field, to)?.sql)
-                })?;
-                Ok(Text::atom(format!("ROW({list})::{}", self.type_name(&to))))
+            ExprKind::Row(fields) if to.ty.composite().is_some() => {
+                Ok(Text::atom(format!("{}::{}", self.row(fields, &to.ty)?, self.type_name(&to))))
             }
             _ => {
                 let inner = self.expr(arg)?;
                 let changes_nothing = self.notes.of(arg).is_some_and(|note| note.ty == to);
                 Ok(if changes_nothing && !is_stored { inner } else { self.cast_of(inner, &to) })
             }
+        }
+    }
+
+    /// `ROW(fields)` as a value of type `to`. It has NULL for the fields that a composite type has gained since.
+    pub(super) fn row(&mut self, fields: &[Ast], to: &SqlType) -> Result<String> {
+        let types = to.composite().map_or(&[][..], |own| &own.fields[..]);
+        let mut texts = self.items(fields, |p, at, ast| {
+            Ok(p.converted(ast, types.get(at).map(|own| &own.ty))?.sql)
+        })?;
+        if to.composite().is_some() && texts.len() == types.len() {
+            let field = |at: Option<usize>| at.map_or("NULL", |at| &texts[at]).to_owned();
+            texts = self.present_columns(to.oid()).into_iter().map(|(_, at)| field(at)).collect();
+        }
+        Ok(format!("ROW({})", texts.join(", ")))
+    }
+
+    /// A quoted literal whose type is not told by the expression around it, as in UNION or INSERT.
+    pub(super) fn bare_literal(&self, ast: &Ast, text: &str) -> String {
+        let key = self.notes.of(ast).and_then(|note| note.literal);
+        match key.and_then(|key| self.notes.literal_types.get(&key)) {
+            Some(to) if to.ty != SqlType::Text => self.literal(text, to, false),
+            _ => quoted(text),
         }
     }
 
@@ -115,12 +136,18 @@ impl Printer<'_> {
     fn literal(&self, text: &str, to: &ColumnType, is_cast: bool) -> String {
         let input =
             if to.ty == SqlType::Interval { to.clone() } else { ColumnType::plain(to.ty.clone()) };
-        let value = ::expr::cast::parse_input(&input, text, self.resolver.ctx).ok();
-        let output = value.and_then(|value| self.output(&value, &to.ty));
+        let element = to.ty.element_type();
+        let names_objects = element.as_ref().unwrap_or(&to.ty).is_oid_like()
+            || ColumnType::plain(to.ty.clone()).defined_oid().is_some();
+        let output = if self.keeps_values && !names_objects {
+            Some(text.to_owned())
+        } else {
+            let value = ::expr::cast::parse_input(&input, text, self.resolver.ctx).ok();
+            value.and_then(|value| self.output(&value, &to.ty))
+        };
         let Some(output) = output else {
             return if is_cast { self.labelled(text, to) } else { quoted(text) };
         };
-        let element = to.ty.element_type();
         let needs_type = to.ty == SqlType::Regclass
             || element.as_ref().unwrap_or(&to.ty).category() == Category::DateTime;
         match self.style {
@@ -130,9 +157,10 @@ impl Printer<'_> {
         }
     }
 
-    /// A value's text, the same under any settings.
+    /// A value's text. The stored form reads the same under any settings; the others follow the session's.
     pub(super) fn output(&self, value: &Datum, ty: &SqlType) -> Option<String> {
-        let types = TypeContext::default();
+        let fixed = TypeContext::default();
+        let types = if self.style == Style::Stored { &fixed } else { self.resolver.ctx.types };
         match (ty, value) {
             (SqlType::Regclass, Datum::Oid(oid)) => self.names.relation(self.catalog, *oid),
             (SqlType::Regtype, Datum::Oid(oid)) => {
@@ -145,17 +173,43 @@ impl Printer<'_> {
                 self.names.regproc(self.catalog, *oid, *ty == SqlType::Regprocedure)
             }
             (SqlType::Regconfig | SqlType::Regdictionary, _) => {
-                Some(datum::text::to_string(value, ty, &types))
+                Some(datum::text::to_string(value, ty, types))
+            }
+            (_, Datum::Array(array))
+                if let Some(element) = ty.element_type().filter(SqlType::is_oid_like) =>
+            {
+                let mut names = (**array).clone();
+                names.element = SqlType::Text;
+                for own in names.items.iter_mut().filter(|own| !own.is_null()) {
+                    *own = self.output(own, &element)?.into();
+                }
+                let names = Datum::Array(names.into());
+                Some(datum::text::to_string(&names, &SqlType::array_of(SqlType::Text), types))
             }
             _ if ty.element_type().as_ref().unwrap_or(ty).is_oid_like() => None,
             // Labels may have other names by now, but their keys are the same.
             _ if ColumnType::plain(ty.clone()).defined_oid().is_some() => {
                 let (now, mut bytes) = (self.catalog.column_type(ty.oid())?.ty, Vec::new());
-                codec::write_datum(value, &mut bytes);
-                Some(datum::text::to_string(&codec::read_datum(&now, &bytes).ok()?, &now, &types))
+                codec::write_datum(&self.with_present_fields(value, ty, &now), &mut bytes);
+                Some(datum::text::to_string(&codec::read_datum(&now, &bytes).ok()?, &now, types))
             }
-            _ => Some(datum::text::to_string(value, ty, &types)),
+            _ => Some(datum::text::to_string(value, ty, types)),
         }
+    }
+
+    /// A row of type `was` with the fields that the type has `now`; any other value as it is.
+    fn with_present_fields(&self, value: &Datum, was: &SqlType, now: &SqlType) -> Datum {
+        let (Datum::Record(record), Some(now)) = (value, now.composite()) else {
+            return value.clone();
+        };
+        let field = |at: Option<usize>| record.fields.get(at?).cloned();
+        let fields = self.present_columns(was.oid()).into_iter();
+        let types = now.fields.iter().map(|own| own.ty.clone()).collect();
+        Datum::named_record(
+            None,
+            types,
+            fields.map(|(_, at)| field(at).unwrap_or_default()).collect(),
+        )
     }
 
     /// With a cast, unless the bare spelling reads back with the same type.

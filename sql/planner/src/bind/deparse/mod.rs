@@ -7,23 +7,27 @@
 //! ```
 //!
 //! The stored form binds as the typed one did, but under any search path, time zone and date style, and with `*` and
-//! NATURAL spelled out. The shown form is PostgreSQL's, which tools compare and parse. After a rename, stored text is
-//! bound in the old catalog and printed with the names of the new one.
+//! NATURAL spelled out. The shown form is PostgreSQL's, which tools compare and parse. After a schema change, stored text
+//! is bound in the old catalog and printed for the new one.
 //!
 //! ```text
 //! notes.rs  what the binder records      expr.rs     operators and other constructs
 //! call.rs   functions and windows        literal.rs  constants and casts
 //! query.rs  SELECT, WITH and set operations          from.rs  FROM
-//! body.rs   the bodies of routines
+//! body.rs   the bodies of routines       write.rs    INSERT, UPDATE, DELETE and MERGE
+//! reference.rs  columns, rows and parameters         columns.rs  the names of columns after a change
 //! ```
 
 mod body;
 mod call;
+mod columns;
 mod expr;
 mod from;
 mod literal;
 mod notes;
 mod query;
+mod reference;
+mod write;
 
 pub(super) use notes::Notes;
 
@@ -37,6 +41,7 @@ use crate::parse::{parse_expr, parse_one};
 use ::expr::{EvalContext, ParamTypes, Resolver};
 use catalog::definitions::{Context, Definition};
 use catalog::deparse::Names;
+use catalog::routine::RoutineDescriptor;
 use catalog::{Catalog, Oid, Rights, ViewDescriptor};
 use datum::{ColumnType, TypeContext};
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -61,14 +66,14 @@ pub(super) enum Tree<'t> {
     Expr(&'t Ast, Option<&'t ColumnType>),
     /// A domain's check.
     OverValue(&'t Ast),
-    /// May have subqueries.
-    Policy(&'t Ast),
+    /// Over the row of this table. May have subqueries.
+    Policy(&'t Ast, Oid),
     /// Over `old` and `new`.
     TriggerCondition(&'t Ast),
     /// After RETURN in a routine's body.
-    Returned(&'t Ast),
+    Returned(&'t Ast, &'t RoutineDescriptor),
     /// In BEGIN ATOMIC.
-    Statement(&'t Query),
+    Statement(&'t Stmt, &'t RoutineDescriptor),
     /// With the names that a view gives its columns, if they are to be shown.
     Query(&'t Query, &'t [&'t str]),
 }
@@ -85,9 +90,14 @@ struct Printer<'a> {
     tree: Tree<'a>,
     indent: usize,
     qualifies_columns: bool,
+    /// Some FROM clause is in scope.
+    has_tables: bool,
+    /// Literals stay as they are, unless they name objects: those of old stored text may depend on the session.
+    keeps_values: bool,
     /// Each name in FROM, with its relation unless it is an alias or has several.
     taken: HashMap<String, Option<Oid>>,
     aliases: HashSet<String>,
+    columns: columns::ColumnNames,
 }
 
 impl Printer<'_> {
@@ -95,22 +105,37 @@ impl Printer<'_> {
         let text = match self.tree {
             Tree::Expr(ast, to) => self.assigned(ast, to)?,
             Tree::OverValue(ast) | Tree::TriggerCondition(ast) => self.assigned(ast, None)?,
-            // In two passes, as a query is.
-            Tree::Policy(ast) | Tree::Returned(ast) => {
-                self.assigned(ast, None).and_then(|_| self.assigned(ast, None))?
+            Tree::Policy(ast, table) => {
+                let name = self.claim_name(table);
+                self.taken.insert(name, None);
+                self.in_two_passes(|p| p.assigned(ast, None))?
             }
-            Tree::Statement(query) => {
-                self.indented(1, |p| p.subquery(query).and_then(|_| p.subquery(query)))?
+            Tree::Returned(ast, _) => {
+                format!("RETURN {}", self.in_two_passes(|p| p.assigned(ast, None))?)
             }
-            Tree::Query(query, names) => {
-                // The first pass collects the names in FROM, which relations without an alias must keep clear of.
-                self.query(query, names)?;
-                self.query(query, names)?.0
+            Tree::Statement(statement, _) => {
+                self.indented(1, |p| p.in_two_passes(|p| p.statement(statement)))?
             }
+            Tree::Query(query, names) => self.in_two_passes(|p| Ok(p.query(query, names)?.0))?,
         };
         let lines: Vec<&str> = text.split(BREAK).map(|line| line.trim_end_matches(' ')).collect();
         let text = lines.join("\n");
         Ok(if self.style == Style::Stored { text.trim_start().to_owned() } else { text })
+    }
+
+    /// The first pass collects the names of the items of FROM and of their columns, which the text before them needs.
+    fn in_two_passes(&mut self, print: impl Fn(&mut Self) -> Result<String>) -> Result<String> {
+        print(self)?;
+        print(self)
+    }
+
+    /// Prints a part of a statement that `has_tables` of its own.
+    fn over_tables<T>(&mut self, has_tables: bool, inner: impl FnOnce(&mut Self) -> T) -> T {
+        let around = self.has_tables;
+        self.has_tables |= has_tables;
+        let printed = inner(self);
+        self.has_tables = around;
+        printed
     }
 
     fn subquery(&mut self, query: &Query) -> Result<String> {
@@ -156,14 +181,22 @@ impl Binder<'_> {
     ) -> Result<(T, Notes)> {
         let around = self.notes.replace(Some(Notes::default()));
         let was_off = std::mem::replace(&mut self.policies.is_off, true);
+        let literals = self.resolver.record_literal_types(Some(HashMap::new()));
         let bound = bind(self);
         self.policies.is_off = was_off;
-        let notes = self.notes.replace(around).unwrap_or_default();
+        let mut notes = self.notes.replace(around).unwrap_or_default();
+        notes.literal_types = self.resolver.record_literal_types(literals).unwrap_or_default();
         Ok((bound?, notes))
     }
 
     /// The stored form of a tree that was bound under [`noting`](Self::noting).
+    ///
+    /// # Errors
+    /// 42P02 if it reads a parameter of the statement.
     pub(super) fn stored_form(&self, tree: Tree<'_>, notes: &Notes) -> Result<String> {
+        if let Some(number) = notes.first_parameter {
+            return Err(PlanError::new("42P02", format!("there is no parameter ${number}")));
+        }
         let (catalog, names) = (self.context.catalog, Names::qualifying(self.context.database));
         self.print(tree, notes, catalog, names, Style::Stored)
     }
@@ -189,7 +222,13 @@ impl Binder<'_> {
             style,
             tree,
             indent: 0,
-            qualifies_columns: matches!(tree, Tree::Query(..) | Tree::TriggerCondition(_)),
+            qualifies_columns: matches!(
+                tree,
+                Tree::Query(..) | Tree::Statement(..) | Tree::TriggerCondition(_)
+            ),
+            has_tables: false,
+            keeps_values: style == Style::Stored && self.in_stored_text(),
+            columns: columns::ColumnNames::default(),
             taken,
             aliases,
         }
@@ -203,9 +242,10 @@ fn with_binder<T>(
     database: Oid,
     view: Option<Arc<ViewDescriptor>>,
     sql: &str,
+    types: &TypeContext,
     bind: impl FnOnce(&mut Binder<'_>) -> Result<T>,
 ) -> Result<T> {
-    with_binder_of(catalog::bootstrap::BOOTSTRAP_ROLE, catalog, database, view, sql, bind)
+    with_binder_of(catalog::bootstrap::BOOTSTRAP_ROLE, catalog, database, view, sql, types, bind)
 }
 
 /// The same for text of `owner` that will be evaluated.
@@ -215,15 +255,16 @@ fn with_binder_of<T>(
     database: Oid,
     view: Option<Arc<ViewDescriptor>>,
     sql: &str,
+    types: &TypeContext,
     bind: impl FnOnce(&mut Binder<'_>) -> Result<T>,
 ) -> Result<T> {
-    let (public, types) = (["public".to_owned()], TypeContext::default());
+    let public = ["public".to_owned()];
     let context = BindContext {
         catalog,
         database,
         search_path: view.as_ref().map_or(&public[..], |view| &view.search_path[..]),
         param_types: &[],
-        types: &types,
+        types,
         user: "",
         session_user: "",
         rights: &Rights::for_stored_text(owner),
@@ -248,24 +289,48 @@ fn with_context<T>(
     bind(&mut binder)
 }
 
-/// Binds stored text, and lets `print` have it.
+/// Binds stored text, and lets `print` have it, or each statement of a body.
 fn with_bound<T>(
     catalog: &Catalog,
     database: Oid,
     definition: Definition<'_>,
-    print: impl FnOnce(&Binder<'_>, Tree<'_>, &Notes) -> Result<T>,
-) -> Result<T> {
+    types: &TypeContext,
+    print: impl Fn(&Binder<'_>, Tree<'_>, &Notes) -> Result<T>,
+) -> Result<Vec<T>> {
     let view = match definition.context {
+        Context::Body(routine) => return body::with_statements(catalog, routine, types, print),
         Context::Query(relation) => catalog.as_view(relation),
         Context::Default(_)
         | Context::Row(_)
         | Context::Policy(_)
         | Context::Trigger(_)
-        | Context::Body(_)
         | Context::Value(_) => None,
     };
-    with_binder(catalog, database, view, definition.sql, |binder| {
-        bind_and_print(binder, definition, print)
+    with_binder(catalog, database, view, definition.sql, types, |binder| {
+        Ok(vec![bind_and_print(binder, definition, print)?])
+    })
+}
+
+/// Binds stored text in `bound_in`, and prints it for `catalog`.
+fn reprint(
+    [bound_in, catalog]: [&Catalog; 2],
+    names: Names<'_>,
+    definition: Definition<'_>,
+    style: Style,
+) -> Result<String> {
+    let print = |binder: &Binder<'_>, tree: Tree<'_>, notes: &Notes| {
+        let tree = match tree {
+            Tree::Query(query, _) if style == Style::Stored => Tree::Query(query, &[]),
+            other => other,
+        };
+        binder.print(tree, notes, catalog, names, style)
+    };
+    let fixed = TypeContext::default();
+    let texts =
+        with_bound(bound_in, names.database, definition, names.types.unwrap_or(&fixed), print)?;
+    Ok(match definition.context {
+        Context::Body(_) => body::assemble(definition.sql, &texts),
+        _ => texts.concat(),
     })
 }
 
@@ -288,8 +353,7 @@ fn bind_and_print<T>(
             return Err(PlanError::new("XX000", "a routine's body is not an expression"));
         }
         Context::Default(_) | Context::Row(None) => Scope::default(),
-        Context::Row(Some(table)) => Binder::row_scope(table, &table.name, 0),
-        Context::Policy(table) => binder.policy_scope(table),
+        Context::Row(Some(table)) | Context::Policy(table) => binder.policy_scope(table),
         Context::Trigger(table) => Binder::trigger_scope(table),
         Context::Value(ty) => named_scope("", &[NamedType::value(ty)]),
     };
@@ -299,7 +363,7 @@ fn bind_and_print<T>(
     let (_, notes) = binder.noting(|b| b.expr(&ast))?;
     let tree = match definition.context {
         Context::Default(ty) => Tree::Expr(&ast, Some(ty)),
-        Context::Policy(_) => Tree::Policy(&ast),
+        Context::Policy(table) => Tree::Policy(&ast, table.oid),
         Context::Trigger(_) => Tree::TriggerCondition(&ast),
         Context::Value(_) => Tree::OverValue(&ast),
         Context::Row(_) | Context::Query(_) | Context::Body(_) => Tree::Expr(&ast, None),
@@ -314,37 +378,21 @@ pub fn print_definition(
     definition: Definition<'_>,
     is_pretty: bool,
 ) -> Option<String> {
-    if let Context::Body(routine) = definition.context {
-        return body::print(catalog, names, routine).ok();
-    }
     let style = if is_pretty { Style::Pretty } else { Style::Shown };
-    let print = |binder: &Binder<'_>, tree: Tree<'_>, notes: &Notes| {
-        binder.print(tree, notes, catalog, names, style)
-    };
-    with_bound(catalog, names.database, definition, print).ok()
+    reprint([catalog; 2], names, definition, style).ok()
 }
 
-/// A definition of `before` with the names of `after`. `None` if it names nothing that has changed.
+/// The text that means in `after` what `old` meant in `before`. `None` if `new`, the same definition in `after`, does.
 pub fn respell_definition(
     before: &Catalog,
     after: &Catalog,
     database: Oid,
-    definition: Definition<'_>,
+    [old, new]: [Definition<'_>; 2],
 ) -> Option<String> {
-    if let Context::Body(routine) = definition.context {
-        return body::respell(before, after, routine);
-    }
     let names = Names::qualifying(database);
-    let print = |binder: &Binder<'_>, tree: Tree<'_>, notes: &Notes| {
-        let tree = match tree {
-            Tree::Query(query, _) => Tree::Query(query, &[]),
-            other => other,
-        };
-        let old = binder.print(tree, notes, before, names, Style::Stored)?;
-        let new = binder.print(tree, notes, after, names, Style::Stored)?;
-        Ok((new != old).then_some(new))
-    };
-    with_bound(before, database, definition, print).ok()?
+    let meant = reprint([before, after], names, old, Style::Stored).ok()?;
+    let found = reprint([after; 2], names, new, Style::Stored);
+    (!found.is_ok_and(|found| found == meant)).then_some(meant)
 }
 
 /// A [`catalog::definitions::CallFinder`].
@@ -359,7 +407,8 @@ pub fn routines_called(
     let called = |_: &Binder<'_>, _: Tree<'_>, notes: &Notes| {
         Ok(notes.routines.values().map(|(oid, _)| *oid).collect::<BTreeSet<_>>())
     };
-    with_bound(catalog, database, definition, called).ok().map(Vec::from_iter)
+    let all = with_bound(catalog, database, definition, &TypeContext::default(), called).ok()?;
+    Some(all.into_iter().flatten().collect())
 }
 
 /// A trigger's WHEN, over the old row followed by the new one.
@@ -388,7 +437,7 @@ pub fn domain_check(catalog: &Catalog, domain: Oid, check: Oid) -> Result<::expr
     let (ty, base, sql) =
         found.ok_or_else(|| PlanError::new("XX000", "a domain's check is missing"))?;
     let bind = |binder: &mut Binder<'_>| binder.over_value(sql, base);
-    with_binder_of(ty.owner, catalog, ty.database, None, sql, bind)
+    with_binder_of(ty.owner, catalog, ty.database, None, sql, &TypeContext::default(), bind)
 }
 
 /// # Errors
@@ -398,8 +447,5 @@ pub fn check_definition(
     database: Oid,
     definition: Definition<'_>,
 ) -> Result<()> {
-    if let Context::Body(routine) = definition.context {
-        return body::with_statements(catalog, routine, |_, _, _| Ok(())).map(drop);
-    }
-    with_bound(catalog, database, definition, |_, _, _| Ok(()))
+    with_bound(catalog, database, definition, &TypeContext::default(), |_, _, _| Ok(())).map(drop)
 }

@@ -2,11 +2,11 @@
 
 use crate::ast::{Expr as Ast, ExprKind, Ident, Pos};
 use crate::bind::Binder;
-use crate::bind::scope::ScopeTable;
+use crate::bind::scope::{Scope, ScopeTable};
 use catalog::Oid;
 use datum::ColumnType;
 use expr::Expr;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::mem::{Discriminant, discriminant};
 
 /// Positions are those of the text, since the binder copies parts of the tree.
@@ -20,10 +20,47 @@ pub(in crate::bind) struct Notes {
     pub types: HashMap<Pos, ColumnType>,
     /// The columns behind each `*`. Missing if their names do not tell them apart.
     pub(super) stars: HashMap<Pos, Vec<ColumnSource>>,
+    /// For a `*` that is missing there: what it stands for, with `t.*` for each table that has a name twice.
+    pub(super) open_stars: HashMap<Pos, Vec<StarPart>>,
     /// Some `*` is not in `stars`, so the positions of output columns are not known.
     pub(super) has_open_star: bool,
     /// The columns that each join merges.
-    pub merged: HashMap<Pos, Vec<String>>,
+    pub(super) merged: HashMap<Pos, Vec<String>>,
+    /// For each item of FROM, the names in the USING clauses of the joins around it.
+    pub(super) joined_by: HashMap<Pos, HashSet<String>>,
+    /// The columns that only their bare name finds, by the join that has merged them.
+    pub(super) bare: HashMap<Pos, HashSet<String>>,
+    /// The joins that have merged a column whose bare name is ambiguous.
+    pub(super) ambiguous_joins: HashSet<Pos>,
+    /// The aliases that hide an outer one whose columns are read.
+    pub(super) hiding: BTreeSet<Pos>,
+    pub(super) functions: HashMap<Pos, FunctionColumns>,
+    /// The names that may be a parameter of the routine: its position, and the field that is read.
+    pub(super) variables: HashMap<Pos, (usize, ColumnType, Option<String>)>,
+    /// The type that each quoted literal was read as, by its position in errors.
+    pub(super) literal_types: HashMap<u32, ColumnType>,
+    /// The number of the first parameter or variable that is read.
+    pub(super) first_parameter: Option<usize>,
+}
+
+pub(super) enum StarPart {
+    Column(ColumnSource),
+    All(Qualifier),
+}
+
+/// What the functions of an item of FROM return.
+#[derive(Default)]
+pub(super) struct FunctionColumns {
+    pub parts: Vec<RowPart>,
+    /// With aliases applied.
+    pub names: Vec<String>,
+}
+
+/// Adjacent columns of an item of FROM.
+pub(super) struct RowPart {
+    /// The relation or composite type whose columns they are.
+    pub row_type: Option<Oid>,
+    pub width: usize,
 }
 
 /// `a::x::y` has two casts at one position; the last number counts those inside.
@@ -38,21 +75,34 @@ pub(super) struct Note {
     /// Of a whole row.
     pub table: Option<Qualifier>,
     pub reads_columns: bool,
+    /// Of a quoted literal: its key in `literal_types`.
+    pub literal: Option<u32>,
 }
 
 #[derive(Clone)]
 pub(super) struct ColumnSource {
-    /// `None` for a column that only its bare name finds.
     pub qualifier: Option<Qualifier>,
     pub name: String,
-    /// Its relation and ordinal.
-    pub origin: Option<(Oid, usize)>,
+    /// The relation that it belongs to, if it follows that relation's renames.
+    pub relation: Option<Oid>,
 }
 
+/// Positions are those of an item's alias or name in FROM. The row of a check, policy or trigger has none.
 #[derive(Clone)]
 pub(super) enum Qualifier {
-    Alias(String),
-    Relation(Oid),
+    Alias(String, Option<Pos>),
+    Relation(Oid, Option<Pos>),
+    /// The join that has merged a column which is not that of either side.
+    Merged(Pos),
+}
+
+impl Qualifier {
+    pub(super) fn item(&self) -> Option<Pos> {
+        match self {
+            Self::Alias(_, item) | Self::Relation(_, item) => *item,
+            Self::Merged(_) => None,
+        }
+    }
 }
 
 impl Notes {
@@ -60,8 +110,53 @@ impl Notes {
         self.exprs.get(&key(ast))
     }
 
-    pub(super) fn column_at(&self, pos: Pos) -> Option<&ColumnSource> {
-        self.exprs.get(&(pos, discriminant(&ExprKind::Column(Vec::new())), 0))?.column.as_ref()
+    pub(in crate::bind) fn reads_parameters(&self) -> bool {
+        self.first_parameter.is_some()
+    }
+
+    /// `pos` is that of a name that is the routine's variable, unless it is a column.
+    pub(in crate::bind) fn add_variable(
+        &mut self,
+        pos: Pos,
+        variable: usize,
+        ty: &ColumnType,
+        field: Option<&Ident>,
+    ) {
+        self.variables.insert(pos, (variable, ty.clone(), field.map(|own| own.name.clone())));
+    }
+
+    /// The join at `pos` merges the columns `names` of its two `sides`.
+    pub(in crate::bind) fn add_join(&mut self, pos: Pos, names: Vec<String>, sides: [&Scope; 2]) {
+        if !names.is_empty() {
+            for item in sides.iter().flat_map(|side| &side.tables).filter_map(|table| table.pos) {
+                self.joined_by.entry(item).or_default().extend(names.iter().cloned());
+            }
+        }
+        self.merged.insert(pos, names);
+    }
+
+    /// The functions in FROM at `pos` return these types. Each comes with the number of its columns.
+    pub(in crate::bind) fn add_function_results<'t>(
+        &mut self,
+        pos: Pos,
+        results: impl Iterator<Item = (&'t datum::SqlType, usize)>,
+    ) {
+        let part = |(ty, width): (&datum::SqlType, usize)| RowPart {
+            row_type: ty.composite().filter(|own| own.names.len() == width).map(|_| ty.oid()),
+            width,
+        };
+        self.functions.entry(pos).or_default().parts = results.map(part).collect();
+    }
+
+    /// Completes [`add_function_results`](Self::add_function_results), once the item has its names.
+    pub(in crate::bind) fn add_function_names(&mut self, pos: Pos, scope: &Scope) {
+        let item = scope.tables.first().and_then(|table| table.pos);
+        if let (Some(mut function), Some(item)) = (self.functions.remove(&pos), item) {
+            function.names = scope.columns.iter().map(|own| own.name.clone()).collect();
+            if function.parts.iter().map(|own| own.width).sum::<usize>() == function.names.len() {
+                self.functions.insert(item, function);
+            }
+        }
     }
 
     /// For `(record).*` of an anonymous record.
@@ -106,13 +201,25 @@ impl Binder<'_> {
     pub(in crate::bind) fn note_expr(&self, ast: &Ast, bound: &Expr) {
         self.note(|notes| {
             let (column, table) = match &ast.kind {
-                ExprKind::Column(parts) => (self.column_source(parts), self.table_source(parts)),
+                ExprKind::Column(parts) => match self.column_source(parts, notes) {
+                    None => (None, self.table_source(parts)),
+                    column => (column, None),
+                },
                 ExprKind::Star(parts) => (None, self.table_source(parts)),
                 _ => (None, None),
             };
+            let parameter = match &ast.kind {
+                ExprKind::Param(number) => Some(*number as usize),
+                ExprKind::Column(_) | ExprKind::Star(_) if column.is_none() && table.is_none() => {
+                    notes.variables.get(&ast.pos).map(|(variable, ..)| variable + 1)
+                }
+                _ => None,
+            };
+            notes.first_parameter = notes.first_parameter.or(parameter);
+            let literal = matches!(ast.kind, ExprKind::Str(_)).then(|| self.at(ast.pos)).flatten();
             let (ty, value) = (bound.ty().clone(), bound.as_const().cloned());
             let reads_columns = !bound.is_row_independent();
-            notes.exprs.insert(key(ast), Note { ty, value, column, table, reads_columns });
+            notes.exprs.insert(key(ast), Note { ty, value, column, table, reads_columns, literal });
         });
     }
 
@@ -120,21 +227,45 @@ impl Binder<'_> {
     pub(in crate::bind) fn note_star(&self, pos: Pos, level: usize, columns: &[usize]) {
         self.note(|notes| {
             let scope = &self.levels[level].scope;
-            let source = |column: &usize| {
-                let table = scope.tables.iter().find(|table| table.columns.contains(column));
-                let is_twin =
-                    |other: usize| scope.columns[other].name == scope.columns[*column].name;
-                let twins = match table {
-                    Some(table) => table.columns.iter().filter(|other| is_twin(**other)).count(),
-                    None => (0..scope.columns.len())
-                        .filter(|at| scope.columns[*at].bare && is_twin(*at))
-                        .count(),
-                };
-                (twins == 1).then(|| self.source(level, *column, table))
+            let has_twin = |column: usize, among: &mut dyn Iterator<Item = usize>| {
+                let name = &scope.columns[column].name;
+                among.filter(|other| scope.columns[*other].name == *name).count() > 1
             };
-            match columns.iter().map(source).collect() {
-                Some(sources) => _ = notes.stars.insert(pos, sources),
-                None => notes.has_open_star = true,
+            let (mut parts, mut rest) = (Vec::new(), columns);
+            while let [column, others @ ..] = rest {
+                let table = scope.tables.iter().find(|table| table.columns.contains(column));
+                let is_unclear = |own: &ScopeTable, column: usize| {
+                    has_twin(column, &mut own.columns.iter().copied())
+                };
+                if let Some(table) = table.filter(|own| rest.starts_with(&own.columns))
+                    && table.columns.iter().any(|column| is_unclear(table, *column))
+                {
+                    parts.push(StarPart::All(self.qualifier(table)));
+                    rest = &rest[table.columns.len()..];
+                    continue;
+                }
+                if table.is_some_and(|table| is_unclear(table, *column)) {
+                    return notes.add_open_star();
+                }
+                let source = self.source(level, *column, table, notes);
+                let mut bare = (0..scope.columns.len()).filter(|at| scope.columns[*at].bare);
+                if let Some(Qualifier::Merged(join)) = source.qualifier
+                    && has_twin(*column, &mut bare)
+                {
+                    notes.ambiguous_joins.insert(join);
+                }
+                parts.push(StarPart::Column(source));
+                rest = others;
+            }
+            let column = |part: &StarPart| match part {
+                StarPart::Column(source) => Some(source.clone()),
+                StarPart::All(_) => None,
+            };
+            if let Some(sources) = parts.iter().map(column).collect() {
+                notes.stars.insert(pos, sources);
+            } else {
+                notes.open_stars.insert(pos, parts);
+                notes.add_open_star();
             }
         });
     }
@@ -143,20 +274,28 @@ impl Binder<'_> {
         (0..self.levels.len()).rev().filter(|level| !self.levels[*level].hidden)
     }
 
-    fn column_source(&self, parts: &[Ident]) -> Option<ColumnSource> {
+    fn column_source(&self, parts: &[Ident], notes: &mut Notes) -> Option<ColumnSource> {
         let (name, qualifier) = parts.split_last()?;
-        self.visible_levels().find_map(|level| {
+        for level in self.visible_levels() {
             let scope = &self.levels[level].scope;
             let is_named = |column: &usize| scope.columns[*column].name == name.name;
             if qualifier.is_empty() {
-                let column =
-                    (0..scope.columns.len()).find(|at| scope.columns[*at].bare && is_named(at))?;
+                let mut bare = (0..scope.columns.len()).filter(|at| scope.columns[*at].bare);
+                let Some(column) = bare.find(is_named) else { continue };
                 let table = scope.tables.iter().find(|table| table.columns.contains(&column));
-                return Some(self.source(level, column, table));
+                return Some(self.source(level, column, table, notes));
             }
-            let table = scope.table_named(qualifier)?;
-            Some(self.source(level, table.columns.iter().copied().find(is_named)?, Some(table)))
-        })
+            let Some(table) = scope.table_named(qualifier) else { continue };
+            return match table.columns.iter().copied().find(is_named) {
+                Some(column) => Some(self.source(level, column, Some(table), notes)),
+                None => matches!(&*name.name, "tableoid" | "xmax").then(|| ColumnSource {
+                    qualifier: Some(self.qualifier(table)),
+                    name: name.name.clone(),
+                    relation: None,
+                }),
+            };
+        }
+        None
     }
 
     fn table_source(&self, parts: &[Ident]) -> Option<Qualifier> {
@@ -165,13 +304,13 @@ impl Binder<'_> {
         Some(self.qualifier(table))
     }
 
-    fn source(&self, level: usize, column: usize, table: Option<&ScopeTable>) -> ColumnSource {
-        let is_shadowed = |table: &&ScopeTable| {
-            let inner = self.visible_levels().take_while(|inner| *inner > level);
-            let mut inner = inner.flat_map(|inner| &self.levels[inner].scope.tables);
-            table.schema.is_none()
-                && inner.any(|other| other.alias == table.alias && other.schema.is_none())
-        };
+    fn source(
+        &self,
+        level: usize,
+        column: usize,
+        table: Option<&ScopeTable>,
+        notes: &mut Notes,
+    ) -> ColumnSource {
         // A column that USING has merged is that of one side, except in a full join or after a cast.
         let scope = &self.levels[level].scope;
         let own = &scope.columns[column];
@@ -180,10 +319,23 @@ impl Binder<'_> {
         };
         let table =
             table.or_else(|| scope.tables.iter().find(|table| table.columns.iter().any(is_same)));
-        let qualifier =
-            table.filter(|table| !is_shadowed(table)).map(|table| self.qualifier(table));
-        let column = &self.levels[level].scope.columns[column];
-        ColumnSource { qualifier, name: column.name.clone(), origin: column.origin }
+        let name = own.name.clone();
+        let Some(table) = table else {
+            let join = scope.merged.iter().find(|(at, _)| *at == column).map(|(_, join)| *join);
+            if let Some(join) = join {
+                notes.bare.entry(join).or_default().insert(name.clone());
+            }
+            return ColumnSource { qualifier: join.map(Qualifier::Merged), name, relation: None };
+        };
+        let inner = self.visible_levels().take_while(|inner| *inner > level);
+        let inner = inner.flat_map(|inner| &self.levels[inner].scope.tables);
+        let hiding = inner.filter(|other| {
+            other.alias == table.alias && other.schema.is_none() && table.schema.is_none()
+        });
+        notes.hiding.extend(hiding.filter_map(|other| other.pos));
+        let origin = own.origin.filter(|_| table.rowless != Some("a join"));
+        let relation = origin.map(|(relation, _)| relation);
+        ColumnSource { qualifier: Some(self.qualifier(table)), name, relation }
     }
 
     fn qualifier(&self, table: &ScopeTable) -> Qualifier {
@@ -191,8 +343,8 @@ impl Binder<'_> {
         let schema =
             table.schema.as_deref().and_then(|schema| catalog.schema_oid(database, schema));
         match schema.and_then(|schema| catalog.relation(schema, &table.alias)) {
-            Some(relation) => Qualifier::Relation(relation.oid()),
-            None => Qualifier::Alias(table.alias.clone()),
+            Some(relation) => Qualifier::Relation(relation.oid(), table.pos),
+            None => Qualifier::Alias(table.alias.clone(), table.pos),
         }
     }
 }

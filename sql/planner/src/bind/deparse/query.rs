@@ -1,7 +1,9 @@
 //! Queries, in PostgreSQL's layout.
 
 use super::call::direction;
-use super::{BREAK, Printer, Style};
+use super::notes::StarPart;
+use super::reference::is_star;
+use super::{BREAK, Printer, Style, Tree};
 use crate::ast::{
     CteBody, Distinct, Expr as Ast, ExprKind, GroupItem, Query, Select, SelectItem, SetExpr, With,
 };
@@ -13,7 +15,7 @@ use datum::SqlType;
 use datum::keywords::quote_identifier;
 
 /// What each level of queries is indented by.
-const LEVEL: usize = 8;
+pub(super) const LEVEL: usize = 8;
 
 /// A column of a query's result.
 pub(super) struct Output {
@@ -30,7 +32,7 @@ impl Printer<'_> {
     }
 
     /// `literals` is the type of bare literals in the select list, unless a set operation decides it.
-    fn query_within(
+    pub(super) fn query_within(
         &mut self,
         query: &Query,
         names: &[&str],
@@ -39,65 +41,69 @@ impl Printer<'_> {
         let mut sql = query.with.as_ref().map_or(Ok(String::new()), |with| self.with(with))?;
         let (body, outputs) = self.body(&query.body, names, literals)?;
         sql += &body;
-        let rest = self.indented(LEVEL, |p| {
-            let mut sql = String::new();
-            if !query.order.is_empty() {
-                let keys = p.list(&query.order, |p, item| {
-                    Ok(p.key(&item.expr, &outputs)? + direction(item))
-                })?;
-                sql += &format!("{}ORDER BY {keys}", p.line(-6));
-            }
-            if let Some(offset) = &query.offset {
-                sql += &format!("{}OFFSET {}", p.line(-7), p.expr(offset)?.sql);
-            }
-            match &query.limit {
-                Some(count) if query.with_ties => {
-                    sql += &format!(
-                        "{}FETCH FIRST ({}) ROWS WITH TIES",
-                        p.line(-7),
-                        p.expr(count)?.sql
-                    )
-                }
-                Some(count) => sql += &format!("{}LIMIT {}", p.line(-7), p.expr(count)?.sql),
-                None => {}
-            }
-            for clause in &query.locking {
-                let of = p.list(&clause.of, |p, name| Ok(p.locked_name(name.name())))?;
-                let wait = match clause.wait {
-                    RowLockWait::Wait => "",
-                    RowLockWait::NoWait => " NOWAIT",
-                    RowLockWait::SkipLocked => " SKIP LOCKED",
-                };
-                sql += &format!(
-                    "{}{}{}{of}{wait}",
-                    p.line(-7),
-                    words(clause),
-                    if of.is_empty() { "" } else { " OF " }
-                );
-            }
-            Ok(sql)
-        })?;
+        let has_tables = matches!(&query.body, SetExpr::Select(own) if !own.from.is_empty());
+        let rest =
+            self.over_tables(has_tables, |p| p.indented(LEVEL, |p| p.after_body(query, &outputs)))?;
         Ok((sql + &rest, outputs))
     }
 
-    fn with(&mut self, with: &With) -> Result<String> {
+    /// ORDER BY, LIMIT and FOR UPDATE.
+    fn after_body(&mut self, query: &Query, outputs: &[Output]) -> Result<String> {
+        let mut sql = String::new();
+        if !query.order.is_empty() {
+            let keys = self
+                .list(&query.order, |p, item| Ok(p.key(&item.expr, outputs)? + direction(item)))?;
+            sql += &format!("{}ORDER BY {keys}", self.line(-6));
+        }
+        if let Some(offset) = &query.offset {
+            sql += &format!("{}OFFSET {}", self.line(-7), self.expr(offset)?.sql);
+        }
+        match &query.limit {
+            Some(count) if query.with_ties => {
+                sql += &format!(
+                    "{}FETCH FIRST ({}) ROWS WITH TIES",
+                    self.line(-7),
+                    self.expr(count)?.sql
+                )
+            }
+            Some(count) => sql += &format!("{}LIMIT {}", self.line(-7), self.expr(count)?.sql),
+            None => {}
+        }
+        for clause in &query.locking {
+            let of = self.list(&clause.of, |p, name| Ok(p.locked_name(name.name())))?;
+            let wait = match clause.wait {
+                RowLockWait::Wait => "",
+                RowLockWait::NoWait => " NOWAIT",
+                RowLockWait::SkipLocked => " SKIP LOCKED",
+            };
+            sql += &format!(
+                "{}{}{}{of}{wait}",
+                self.line(-7),
+                words(clause),
+                if of.is_empty() { "" } else { " OF " }
+            );
+        }
+        Ok(sql)
+    }
+
+    pub(super) fn with(&mut self, with: &With) -> Result<String> {
         let ctes = self.indented(LEVEL, |p| {
             p.list(&with.ctes, |p, cte| {
-                let CteBody::Query(query) = &cte.body else {
-                    return Err(PlanError::new(
-                        "0A000",
-                        "views must not contain data-modifying statements in WITH",
-                    ));
+                let body = match &cte.body {
+                    CteBody::Query(query) => p.query(query, &[])?.0,
+                    _ if !matches!(p.tree, Tree::Statement(..)) => {
+                        let message = "views must not contain data-modifying statements in WITH";
+                        return Err(PlanError::new("0A000", message));
+                    }
+                    CteBody::Insert(insert) => p.insert(insert)?,
+                    CteBody::Update(update) => p.update(update)?,
+                    CteBody::Delete(delete) => p.delete(delete)?,
                 };
                 let materialized = cte
                     .materialized
                     .map_or("", |is| if is { "MATERIALIZED " } else { "NOT MATERIALIZED " });
-                let name = p.with_columns(&cte.name, &cte.columns);
-                Ok(format!(
-                    "{name} AS {materialized}({0}{1}{0})",
-                    p.line(0),
-                    p.query(query, &[])?.0
-                ))
+                let name = p.query_name(&cte.name, &cte.columns);
+                Ok(format!("{name} AS {materialized}({0}{body}{0})", p.line(0)))
             })
         })?;
         Ok(format!(
@@ -114,7 +120,9 @@ impl Printer<'_> {
         literals: Option<&SqlType>,
     ) -> Result<(String, Vec<Output>)> {
         match body {
-            SetExpr::Select(select) => self.indented(LEVEL, |p| p.select(select, names, literals)),
+            SetExpr::Select(select) => self.over_tables(!select.from.is_empty(), |p| {
+                p.indented(LEVEL, |p| p.select(select, names, literals))
+            }),
             SetExpr::Values(rows) => self.values(rows, names),
             SetExpr::Nested(query) => {
                 let (sql, outputs) = self.deeper(|p| p.query_within(query, names, literals))?;
@@ -145,17 +153,20 @@ impl Printer<'_> {
     }
 
     fn values(&mut self, rows: &[Vec<Ast>], names: &[&str]) -> Result<(String, Vec<Output>)> {
-        let width = rows.first().map_or(0, Vec::len);
         let common = |column: usize| {
-            let types: Vec<_> = rows.iter().map(|row| self.type_of(&row[column]).into()).collect();
-            let is_typed = rows.iter().any(|row| self.type_of(&row[column]) != SqlType::Unknown);
+            let types = rows.iter().map(|row| Some(self.type_of(row.get(column)?).into()));
+            let types: Vec<datum::ColumnType> = types.collect::<Option<_>>()?;
+            let is_typed = types.iter().any(|own| own.ty != SqlType::Unknown);
             Some(self.resolver.common_type_of("VALUES", &types).ok().filter(|_| is_typed)?.ty)
         };
+        let has_star = rows.iter().flatten().any(is_star);
+        let mut width = rows.first().filter(|_| !has_star).map_or(0, Vec::len);
         let types: Vec<Option<SqlType>> = (0..width).map(common).collect();
         let sql = self.list(rows, |p, row| {
-            let row =
-                row.iter().zip(&types).map(|(ast, to)| Ok(p.converted(ast, to.as_ref())?.sql));
-            Ok(format!("({})", row.collect::<Result<Vec<_>>>()?.join(",")))
+            let to = |at: usize| types.get(at).and_then(Option::as_ref);
+            let row = p.items(row, |p, at, ast| Ok(p.converted(ast, to(at))?.sql))?;
+            width = row.len();
+            Ok(format!("({})", row.join(",")))
         })?;
         let outputs: Vec<_> =
             (1..=width).map(|n| Output { name: format!("column{n}"), sql: None }).collect();
@@ -189,27 +200,9 @@ impl Printer<'_> {
                 format!(" SELECT DISTINCT ON ({})", self.list(keys, |p, key| p.key(key, &outputs))?)
             }
         };
-        for (at, item) in items.iter().enumerate() {
-            let separator = if at > 0 { "," } else { "" };
-            let space =
-                if at == 0 || item.starts_with(BREAK) { " ".to_owned() } else { self.line(-4) };
-            sql += &format!("{separator}{space}{item}");
-        }
-        for (at, item) in select.from.iter().enumerate() {
-            let start = if at == 0 {
-                format!("{}FROM ", self.line(-5))
-            } else {
-                format!(",{}", self.line(-4))
-            };
-            sql += &(start + &self.source(item)?);
-        }
-        if let Some(filter) = &select.filter {
-            sql += &format!(
-                "{}WHERE {}",
-                self.line(-6),
-                self.converted(filter, Some(&SqlType::Bool))?.sql
-            );
-        }
+        sql += &items;
+        sql += &self.sources("FROM", &select.from)?;
+        sql += &self.filter(select.filter.as_ref())?;
         if !select.group.is_empty() {
             let keys = self.list(&select.group, |p, item| p.group_item(item, &outputs))?;
             sql += &format!(
@@ -234,13 +227,20 @@ impl Printer<'_> {
         Ok((sql, outputs))
     }
 
+    /// The WHERE clause, if there is a condition.
+    pub(super) fn filter(&mut self, condition: Option<&Ast>) -> Result<String> {
+        let Some(condition) = condition else { return Ok(String::new()) };
+        let condition = self.converted(condition, Some(&SqlType::Bool))?.sql;
+        Ok(format!("{}WHERE {condition}", self.line(-6)))
+    }
+
     /// The items as they are printed, and the columns that they give.
-    fn select_list(
+    pub(super) fn select_list(
         &mut self,
         items: &[SelectItem],
         names: &[&str],
         literals: Option<&SqlType>,
-    ) -> Result<(Vec<String>, Vec<Output>)> {
+    ) -> Result<(String, Vec<Output>)> {
         let (mut texts, mut outputs) = (Vec::new(), Vec::new());
         // A `*` that stays has an unknown number of columns, so later ones have no known position.
         let mut names = names;
@@ -261,7 +261,14 @@ impl Printer<'_> {
                 outputs.push(output);
             }
         }
-        Ok((texts, outputs))
+        let mut sql = String::new();
+        for (at, item) in texts.iter().enumerate() {
+            let separator = if at > 0 { "," } else { "" };
+            let space =
+                if at == 0 || item.starts_with(BREAK) { " ".to_owned() } else { self.line(-4) };
+            sql += &format!("{separator}{space}{item}");
+        }
+        Ok((sql, outputs))
     }
 
     /// Each column of an item: with its text, and the name that this text has by itself if it is a column.
@@ -270,28 +277,29 @@ impl Printer<'_> {
         item: &SelectItem,
         literals: Option<&SqlType>,
     ) -> Result<Option<Vec<(Output, String, Option<String>)>>> {
-        let column = |name: &str, sql: String, own: Option<&str>| {
-            (Output { name: name.to_owned(), sql: Some(sql.clone()) }, sql, own.map(str::to_owned))
+        let column = |name: &str, sql: String, own: Option<String>| {
+            (Output { name: name.to_owned(), sql: Some(sql.clone()) }, sql, own)
+        };
+        let fields = |fields: Vec<(String, String)>| {
+            fields.into_iter().map(|(name, sql)| column(&name, sql, None)).collect()
         };
         Ok(match item {
-            SelectItem::Star { pos, .. } => self.notes.stars.get(pos).map(|sources| {
-                sources
-                    .iter()
-                    .map(|own| column(&own.name, self.column(own), Some(self.column_name(own))))
-                    .collect()
-            }),
+            SelectItem::Star { pos, .. } => match self.notes.stars.get(pos) {
+                Some(sources) => Some(
+                    sources
+                        .iter()
+                        .map(|own| column(&own.name, self.column(own), Some(self.column_name(own))))
+                        .collect(),
+                ),
+                None => self.variable_fields(*pos).map(fields),
+            },
             SelectItem::Expr { expr: Ast { kind: ExprKind::FieldStar(record), .. }, .. } => {
-                let (ty, sql) = (self.type_of(record), self.expr(record)?.sql);
-                let field = |name: &str| {
-                    format!("({sql}).{}", quote_identifier(&self.field_name(record, name)))
-                };
-                ty.composite().map(|composite| {
-                    composite.names.iter().map(|name| column(name, field(name), None)).collect()
-                })
+                self.record_fields(record)?.map(fields)
             }
             SelectItem::Expr { expr, alias } => {
                 let is_literal = matches!(expr.kind, ExprKind::Str(_) | ExprKind::Null);
                 let sql = self.converted(expr, literals.filter(|_| is_literal))?.sql;
+                let sql = self.kept_whole(expr, sql);
                 let name =
                     alias.as_ref().map_or_else(|| column_name(expr), |alias| alias.name.clone());
                 let note = self.notes.of(expr);
@@ -311,6 +319,16 @@ impl Printer<'_> {
 
     fn unexpanded(&mut self, item: &SelectItem) -> Result<String> {
         match item {
+            SelectItem::Star { pos, .. } if let Some(parts) = self.notes.open_stars.get(pos) => {
+                self.list(parts, |p, part| {
+                    Ok(match part {
+                        StarPart::Column(own) => {
+                            format!("{} AS {}", p.column(own), quote_identifier(&own.name))
+                        }
+                        StarPart::All(table) => format!("{}.*", p.qualifier(table)),
+                    })
+                })
+            }
             SelectItem::Star { qualifier, .. } => Ok(qualifier.last().map_or_else(
                 || "*".to_owned(),
                 |table| format!("{}.*", self.locked_name(&table.name)),
@@ -372,10 +390,20 @@ impl Printer<'_> {
     }
 }
 
-/// An output column by its expression, or by its position where an earlier one has the same expression.
+/// An output column by its expression, or by its position where an earlier one has the same expression or another one has
+/// that expression as its name.
 fn output_key(at: usize, outputs: &[Output]) -> String {
     let is_first = outputs[..at].iter().all(|earlier| earlier.sql != outputs[at].sql);
-    outputs[at].sql.clone().filter(|_| is_first).unwrap_or_else(|| (at + 1).to_string())
+    let is_name = |sql: &String| {
+        outputs
+            .iter()
+            .any(|own| quote_identifier(&own.name) == *sql && own.sql.as_ref() != Some(sql))
+    };
+    outputs[at]
+        .sql
+        .clone()
+        .filter(|sql| is_first && !is_name(sql))
+        .unwrap_or_else(|| (at + 1).to_string())
 }
 
 fn by_position(outputs: Vec<Output>) -> Vec<Output> {
