@@ -1,7 +1,8 @@
 """Compares Shanghai with PostgreSQL on random schemas, data and queries.
 
-Works in a database of its own on each server. Prints each difference as a short script for
-psql. Exits with 1 if there is a difference, and with 2 if the run itself fails.
+Works in a database of its own on each server, and sends each statement at least twice, with other
+integers or parameters. Prints each difference as a short script for psql. Exits with 1 if there
+is a difference, and with 2 if the run itself fails.
 """
 
 import argparse
@@ -11,7 +12,7 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from itertools import count, product
+from itertools import count, islice, product
 
 import psycopg
 from compare import ROWS_MAX, compare
@@ -22,7 +23,6 @@ from shrink import Case, Shrinker
 from statements import random_schema, random_statement
 from tree import Statement
 
-STATEMENTS_PER_SEED = 100
 UNSUPPORTED = "0A000"
 # PostgreSQL's own index scans and merge joins assume that converting a timestamp to timestamptz
 # keeps the order, which is false in the hour that daylight saving skips.
@@ -44,6 +44,8 @@ def parse_arguments() -> argparse.Namespace:
     add("--shanghai", required=True, metavar="URL")
     add("--seed", type=int, default=1, help="the first seed; each gives one schema (default: 1)")
     add("--queries", type=int, default=300, help="how many to compare (default: 300)")
+    add("--seeds", type=int, metavar="N", help="run this many seeds, whatever --queries says")
+    add("--per-seed", type=int, default=100, metavar="N", help="statements (default: 100)")
     add("--only", type=int, metavar="N", help="run only statement N of the seed")
     add(
         "--executors",
@@ -88,7 +90,7 @@ class Run:
         timeout = f"statement_timeout = '{arguments.timeout_seconds}s'"
         self.reference = Session(reference, [path, *REFERENCE_SETTINGS])
         self.modes = [(m, Session(shanghai, [path, timeout, *m])) for m in modes(arguments)]
-        self.compared = self.with_rows = self.differences = 0
+        self.seeds = self.compared = self.with_rows = self.differences = 0
         self.unsupported: Counter[str] = Counter()
         self.skipped: Counter[str] = Counter()
 
@@ -98,14 +100,16 @@ class Run:
 
     def is_done(self) -> bool:
         arguments = self.arguments
-        return bool(self.compared >= arguments.queries or self.differences >= arguments.differences)
+        has_enough = arguments.seeds is None and self.compared >= arguments.queries
+        return bool(has_enough or self.differences >= arguments.differences)
 
     def run(self) -> None:
         only = self.arguments.only
-        for seed in count(self.arguments.seed):
+        for seed in islice(count(self.arguments.seed), self.arguments.seeds):
             schema = random_schema(seed)
             if self.install(schema):
-                for number in range(STATEMENTS_PER_SEED) if only is None else [only]:
+                self.seeds += 1
+                for number in range(self.arguments.per_seed) if only is None else [only]:
                     self.check(schema, seed, number)
                     if self.is_done():
                         return
@@ -177,7 +181,8 @@ class Run:
             for message, times in counts.most_common(12):
                 print(f"-- {title}: {times} x {message}")
         print(
-            f"-- {self.compared} queries ({self.with_rows} with rows) in {len(self.modes)} modes, "
+            f"-- {self.compared} queries ({self.with_rows} with rows) of {self.seeds} seeds "
+            f"in {len(self.modes)} modes, "
             f"{self.differences} differences, {self.unsupported.total()} unsupported, "
             f"{self.skipped.total()} skipped, {seconds:.0f} s"
         )

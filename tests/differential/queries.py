@@ -157,8 +157,15 @@ class Queries(Expressions):
         keys = self.random.sample(scope.inputs, min(self.pick([1, 1, 2, 3]), len(scope.inputs)))
         group: Sql = ""
         if has_keys:
-            if keys[0].kind == "int" and self.chance(0.15):
-                keys[0] = Input(form("({} % 3)", keys[0].sql), "int")
+            is_computed = keys[0].kind == "int" and self.chance(0.3)
+            if is_computed:
+                column = keys[0]
+                keys[0] = Input(form(self.pick(["({} % 3)", "({} / 2)"]), column.sql), "int")
+                if self.chance(0.6):
+                    # An output can now be computed from the column, also where it must be the key.
+                    keys.insert(1, column)
+                    if self.chance(0.3):
+                        inputs.append(Input(form("({} % 4)", column.sql), "int"))
             listed = joined(", ", [key.sql for key in keys])
             sets = [
                 "ROLLUP ({})",
@@ -166,9 +173,10 @@ class Queries(Expressions):
                 "GROUPING SETS ({}, ())",
                 "GROUPING SETS (({0}), {0})",
             ]
-            if self.chance(0.2):
+            if self.chance(0.6 if is_computed else 0.2):
                 listed = form(self.pick(sets), listed, to=(0,))
-                inputs.append(Input(form("GROUPING({})", keys[0].sql), "int"))
+                if self.chance(0.5):
+                    inputs.append(Input(form("GROUPING({})", keys[0].sql), "int"))
             group = optional(" GROUP BY {}", listed)
             inputs += keys
         rows = min(scope.rows, 40)

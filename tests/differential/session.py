@@ -1,5 +1,6 @@
 """A connection to either server, and answers in a form that can be compared."""
 
+import re
 from dataclasses import dataclass
 
 import psycopg
@@ -10,6 +11,8 @@ from tree import Parameter, Statement, quote, render
 
 NUMERIC, FLOAT8, BPCHAR = (psycopg.postgres.types[n].oid for n in ("numeric", "float8", "bpchar"))
 CONNECTION_LOST = "08006"
+# A quoted literal, or an operator and the integer after it.
+OPERAND = re.compile(r"'[^']*'|([-+*/%<>=] ?)(\d+)(?![\w.])")
 
 
 class ServerError(Exception):
@@ -75,7 +78,7 @@ class Session:
             checked(server.prepare(b"q", sql.encode(), [oid(p.type) for p in parameters]))
         results = []
         try:
-            for execution in statement.executions if parameters else (0,):
+            for execution in statement.executions if parameters else statement.executions[:2]:
                 if statement.checks:
                     self.execute("BEGIN")
                 if parameters:
@@ -85,7 +88,7 @@ class Session:
                     result = server.exec_prepared(b"q", values)  # type: ignore[arg-type]
                     results.append(checked(result))
                 else:
-                    results.append(self.execute(sql))
+                    results.append(self.execute(with_other_integers(sql, execution)))
                 if statement.checks:
                     results += [self.execute(check) for check in statement.checks]
                     self.execute("ROLLBACK")
@@ -104,7 +107,8 @@ def script(statement: Statement) -> list[str]:
     """What `Session.answer` sends, as statements for psql."""
     parameters: list[Parameter] = []
     sql = render(statement.sql, parameters)
-    lines, runs = [], [sql]
+    lines = []
+    runs = [with_other_integers(sql, execution) for execution in statement.executions[:2]]
     if parameters:
         lines.append(f"PREPARE q({', '.join(p.type for p in parameters)}) AS {sql}")
         runs = [
@@ -114,6 +118,22 @@ def script(statement: Statement) -> list[str]:
     for run in runs:
         lines += ["BEGIN", run, *statement.checks, "ROLLBACK"] if statement.checks else [run]
     return lines
+
+
+def with_other_integers(sql: str, execution: int) -> str:
+    """The text of a statement without parameters in one of its executions.
+
+    Shanghai runs a text that differs from an earlier one only in its integer operands with the
+    earlier one's plan. Equal integers stay equal, so GROUP BY still finds its expressions, and 3
+    and 4 become equal. Zero stays, since it guards divisions.
+    """
+
+    def other(match: re.Match[str]) -> str:
+        if match[2] is None or int(match[2]) in (0, 4):
+            return match[0]
+        return f"{match[1]}{int(match[2]) + execution}"
+
+    return OPERAND.sub(other, sql)
 
 
 def oid(type_name: str) -> int:

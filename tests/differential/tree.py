@@ -212,7 +212,8 @@ class Statement:
     sql: Sql
     # For UPDATE and DELETE: queries that show the effect before it is rolled back.
     checks: tuple[str, ...] = ()
-    # Which of its parameters' values a prepared statement is executed with, in turn.
+    # Which of its parameters' values a prepared statement is executed with, in turn. Any other
+    # statement is sent for the first two, each time with other integers.
     executions: tuple[int, ...] = (0,)
 
     def simpler(self) -> Iterator[Statement]:
