@@ -40,6 +40,7 @@ fn simplify_node(rel: &mut Rel, eval: &EvalContext<'_>) -> Result<()> {
         match &rel.node {
             RelNode::Filter { .. } => simplify_filter(rel, eval)?,
             RelNode::Sort { .. } => sort_first(rel),
+            RelNode::DistinctOn { .. } => distinct_first(rel),
             _ => {}
         }
         Ok(())
@@ -92,6 +93,21 @@ fn sort_first(rel: &mut Rel) {
     rel.fields.clone_from(&input.fields);
     let sorted = std::mem::replace(rel, crate::bind::one_row());
     *rel = Rel::new(RelNode::Project { input: Box::new(sorted), exprs: shown }, fields);
+}
+
+/// What [`sort_first`] has put after the sort of a DISTINCT ON is computed only for the rows that remain.
+fn distinct_first(rel: &mut Rel) {
+    let RelNode::DistinctOn { input, keys } = &mut rel.node else { return };
+    let RelNode::Project { input: sorted, exprs } = &mut input.node else { return };
+    let stays = |at: usize| matches!(exprs[at], Expr::Column { index, .. } if index == at);
+    if !exprs.iter().any(Expr::is_volatile) || !keys.iter().flat_map(Expr::columns).all(stays) {
+        return;
+    }
+    let (keys, exprs) = (std::mem::take(keys), std::mem::take(exprs));
+    let input = Box::new(std::mem::replace(&mut **sorted, crate::bind::one_row()));
+    let fields = input.fields.clone();
+    let input = Box::new(Rel::new(RelNode::DistinctOn { input, keys }, fields));
+    rel.node = RelNode::Project { input, exprs };
 }
 
 /// Whether it may be asked elsewhere than where it stands.

@@ -37,9 +37,12 @@ impl Binder<'_> {
     /// A condition; `construct` is "argument of WHERE".
     pub(crate) fn condition(&mut self, ast: &Ast, construct: &str) -> Result<Expr> {
         let mut expr = self.expr(ast)?;
-        if let (true, Expr::And(terms)) = (self.calls_routines, &mut expr) {
-            // As in PostgreSQL, the cheap conditions spare most calls.
-            terms.sort_by_cached_key(Expr::calls_routine);
+        if let Expr::And(terms) = &mut expr {
+            // As in PostgreSQL, the cheap conditions spare most calls. A lone built-in call is as cheap as a comparison.
+            let is_lone = |term: &Expr| !term.children().into_iter().any(Expr::is_volatile);
+            terms.sort_by_cached_key(|term| {
+                (self.calls_routines && term.calls_routine(), term.is_volatile() && !is_lone(term))
+            });
         }
         let at = self.at(ast.pos);
         self.resolver.coerce_to_boolean(expr, construct).map_err(|e| PlanError::from(e.at(at)))

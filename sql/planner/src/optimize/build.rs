@@ -290,7 +290,8 @@ impl Builder<'_> {
         let fields = self.fields(&apply.right_cols);
         let (mut right, outer) =
             self.subquery(&apply.right, fields, Wanted { order: &[], rows })?;
-        let is_repeatable = outer.is_empty() || self.volatile == volatile;
+        let is_volatile = self.volatile != volatile;
+        let is_repeatable = outer.is_empty() || !is_volatile;
         if self.loops > 0
             && outer.is_empty()
             && (self.volatile, self.stateful) == (volatile, stateful)
@@ -320,7 +321,16 @@ impl Builder<'_> {
         let mut bindings = self.estimator.columns.exprs(&outer);
         self.place(bindings.iter_mut().chain(&mut guard), &left.layout);
         self.place(kind.test_mut(), &[&left.layout[..], &apply.right_cols].concat());
-        let op = Apply { kind, left: left.node, right, bindings, guard, is_repeatable, hashed };
+        let op = Apply {
+            kind,
+            left: left.node,
+            right,
+            bindings,
+            guard,
+            is_repeatable,
+            is_volatile,
+            hashed,
+        };
         let layout = [&left.layout[..], &apply.added].concat();
         Ok(Built { sorted: left.sorted, ..self.node(Op::Apply(Arc::new(op)), layout, estimate) })
     }

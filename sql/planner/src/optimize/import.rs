@@ -131,7 +131,11 @@ impl Importer<'_> {
             RelNode::Aggregate { input, groups, sets, calls, groupings } => {
                 let all = [(0..groups.len()).collect()];
                 let sets = sets.as_deref().unwrap_or(&all);
-                let (queries, input) = self.shared_input(input, sets.len())?;
+                let (mut groups, mut calls) = (groups.clone(), calls.clone());
+                let computed = compute_volatile_once(input, &mut groups, &mut calls);
+                let (groups, calls) = (&groups, &calls);
+                let (queries, input) =
+                    self.shared_input(computed.as_ref().unwrap_or(input), sets.len())?;
                 let arms =
                     sets.iter().map(|set| self.grouping_set(&input, groups, set, calls, groupings));
                 let arms = arms.collect::<Result<_>>()?;
@@ -532,6 +536,30 @@ impl Importer<'_> {
             *expr = Expr::Const(value, expr.ty().clone());
         }
     }
+}
+
+/// Makes columns of the volatile keys and arguments of an aggregation, so that all its grouping sets see the same values.
+/// `None` if there are none.
+fn compute_volatile_once(
+    input: &Rel,
+    groups: &mut [Expr],
+    calls: &mut [AggregateCall],
+) -> Option<Rel> {
+    let (mut fields, mut computed) = (input.fields.clone(), Vec::new());
+    // The arguments of the others are not evaluated for every row, or are repeated as sort keys.
+    let plain = calls.iter_mut().filter(|call| call.filter.is_none() && call.order.is_empty());
+    let all = groups.iter_mut().chain(plain.flat_map(|call| &mut call.args));
+    for expr in all.filter(|expr| expr.is_volatile()) {
+        let column = Expr::column(fields.len(), expr.ty().clone());
+        fields.push(Field::new("?column?", expr.ty().clone()));
+        computed.push(std::mem::replace(expr, column));
+    }
+    (!computed.is_empty()).then(|| {
+        let columns =
+            input.fields.iter().enumerate().map(|(at, own)| Expr::column(at, own.ty.clone()));
+        let (input, exprs) = (Box::new(input.clone()), columns.chain(computed).collect());
+        Rel::new(RelNode::Project { input, exprs }, fields)
+    })
 }
 
 /// Whether no part of `expr` computes anything from a NULL.

@@ -175,6 +175,8 @@ pub struct Apply {
     pub guard: Option<Expr>,
     /// Equal bindings give the same right rows, so these may be kept.
     pub is_repeatable: bool,
+    /// `right` calls volatile functions.
+    pub is_volatile: bool,
     /// The test is `a = b` of ANY or `a <> b` of ALL: `a` over the left row, `b` of its type over the right row.
     pub hashed: Option<(Expr, Expr)>,
 }

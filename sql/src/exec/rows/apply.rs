@@ -34,6 +34,14 @@ pub(super) struct Apply {
     kept: Kept,
     lateral: Option<Lateral>,
     ahead: ReadAhead,
+    /// Of an ANY or ALL that reads no outer values.
+    partial: Option<Partial>,
+}
+
+/// A run of a volatile subquery, which ANY and ALL read only until a row decides.
+struct Partial {
+    rest: Input,
+    answer: Answer,
 }
 
 /// Reading ahead begins when an execution of the subquery has called another node.
@@ -50,7 +58,7 @@ struct Answer {
     rows: Vec<Row>,
     /// Instead of the rows: the keys of the values that ANY or ALL compares, and whether one is NULL.
     hashed: Option<(KeySet, bool)>,
-    _kept: Kept,
+    kept: Kept,
 }
 
 /// A left row whose right rows are being read.
@@ -72,6 +80,7 @@ impl Apply {
             memo_bytes: 0,
             kept: Kept::new(),
             lateral: None,
+            partial: None,
             ahead: if plan.bindings.is_empty() {
                 ReadAhead::Off(None)
             } else {
@@ -114,7 +123,16 @@ impl Apply {
             row.resize(row.len() + width, Datum::Null);
             return Ok(row);
         }
-        let answer = self.answer(values(&plan.bindings, &row, context)?, context).await?;
+        let bound = values(&plan.bindings, &row, context)?;
+        if let ApplyKind::Any { test } | ApplyKind::All { test } = &plan.kind
+            && plan.is_volatile
+            && !(plan.is_repeatable && plan.hashed.is_some())
+        {
+            let inner = context.bound(bound.into());
+            row.push(Box::pin(self.quantified_stepwise(test, &row, &inner)).await?);
+            return Ok(row);
+        }
+        let answer = self.answer(bound, context).await?;
         match (&plan.kind, answer.rows.as_slice()) {
             (ApplyKind::Exists, rows) => row.push(Datum::Bool(!rows.is_empty())),
             (ApplyKind::Array, rows) => {
@@ -154,9 +172,9 @@ impl Apply {
         let answer = Arc::new(match &self.plan.hashed {
             Some((_, value)) if rows.len() >= HASHED_ROWS_MIN => {
                 let hashed = hash_values(value, &rows, &context.eval.borrow(), &kept)?;
-                Answer { rows: Vec::new(), hashed: Some(hashed), _kept: kept }
+                Answer { rows: Vec::new(), hashed: Some(hashed), kept }
             }
-            _ => Answer { rows, hashed: None, _kept: kept },
+            _ => Answer { rows, hashed: None, kept },
         });
         if let Some(key) = key {
             if self.memo_bytes > MEMO_BYTES_MAX.min(memory::budget() / MEMO_SHARE) {
@@ -203,6 +221,36 @@ impl Apply {
             }
         }
         Ok(if is_unknown { Datum::Null } else { Datum::Bool(!any) })
+    }
+
+    /// The same, reading no row of the subquery after the one that decides.
+    async fn quantified_stepwise(
+        &mut self,
+        test: &Expr,
+        row: &[Datum],
+        context: &QueryContext,
+    ) -> SqlResult<Datum> {
+        let decided = Datum::Bool(matches!(self.plan.kind, ApplyKind::Any { .. }));
+        let Partial { mut rest, mut answer } = self.partial.take().unwrap_or_else(|| Partial {
+            rest: Input::open(&self.plan.right, Demand::Part),
+            answer: Answer { rows: Vec::new(), hashed: None, kept: Kept::new() },
+        });
+        let mut verdict = self.quantified(test, row, &answer, &context.eval.borrow())?;
+        while verdict.as_bool() != decided.as_bool()
+            && let Some(rows) = rest.next(context, 1).await?
+        {
+            let mut next = Answer { rows, hashed: None, kept: Kept::new() };
+            let own = self.quantified(test, row, &next, &context.eval.borrow())?;
+            if own.is_null() || own.as_bool() == decided.as_bool() {
+                verdict = own;
+            }
+            if self.plan.is_repeatable {
+                answer.kept.rows_once(&next.rows)?;
+                answer.rows.append(&mut next.rows);
+            }
+        }
+        self.partial = self.plan.is_repeatable.then_some(Partial { rest, answer });
+        Ok(verdict)
     }
 
     /// Adds the result for some more right rows of a left row; answers it if there may be others.
