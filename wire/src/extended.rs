@@ -365,6 +365,7 @@ impl Connection {
                 portal.run = Run::rows(columns, rows);
                 return Ok(None);
             }
+            self.session.refill(&mut rows, wanted).await?;
             match self.send_rows(&columns, &mut rows, formats, wanted).await? {
                 0 => break,
                 count => sent += count,

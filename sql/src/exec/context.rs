@@ -1,6 +1,7 @@
 //! What one execution of a statement works with.
 
 use crate::error::{Notice, SqlResult};
+use crate::exec::current_rows::CurrentRow;
 use crate::exec::displaced::{self, Displaced};
 use crate::exec::host::Host;
 use crate::exec::limits::{Deadline, Limits};
@@ -56,7 +57,7 @@ pub(crate) struct ExecContext {
     /// RETURNING rows of writing CTEs and transition tables, for `RelNode::CteRef`.
     pub cte_rows: HashMap<CteId, Arc<Vec<Row>>>,
     /// The one that WHERE CURRENT OF means.
-    pub current_row: Option<Key>,
+    pub current_row: Option<Arc<CurrentRow>>,
     /// If system relations are read.
     pub(crate) named: Option<Arc<Named>>,
     /// `txn` again, in a statement whose WITH queries write.
@@ -133,7 +134,11 @@ impl ExecContext {
 
     /// A copy for another statement that goes on with what this one has found.
     pub(crate) fn with_limits(&self, limits: Limits) -> Self {
-        let deadline = Arc::new(Deadline::at(limits.statement));
+        self.with_deadline(limits, Arc::new(Deadline::at(limits.statement)))
+    }
+
+    /// The same, with a `deadline` that other copies share.
+    pub(crate) fn with_deadline(&self, limits: Limits, deadline: Arc<Deadline>) -> Self {
         let host = self.host.with_limits(limits, deadline.clone());
         Self { host, deadline, limits, lock_timeout: limits.lock, ..self.shallow_clone() }
     }
@@ -147,7 +152,12 @@ impl ExecContext {
     pub(crate) fn for_later(&self) -> Self {
         let mark = self.txn.savepoint_of_locks().0;
         let read_at = ReadAt::Earlier { snapshot: self.snapshot, mark };
-        Self { read_at, host: self.host.keeping_role(), ..self.shallow_clone() }
+        Self { read_at, ..self.keeping_role() }
+    }
+
+    /// A copy whose functions keep their role when the session takes another.
+    pub(crate) fn keeping_role(&self) -> Self {
+        Self { host: self.host.keeping_role(), ..self.shallow_clone() }
     }
 
     /// Whether other statements may have come since its own.

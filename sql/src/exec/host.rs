@@ -1,6 +1,7 @@
 //! All that execution may ask of the session and the server that run it.
 
 use super::context::ExecContext;
+use super::current_rows::CurrentRows;
 use super::limits::{Deadline, Limits};
 use super::nested::TriggerCall;
 use super::number_blocks::NumberBlocks;
@@ -68,6 +69,8 @@ pub(crate) trait Host: SessionFacts {
 
     /// What the transaction contributes to statistics when it commits.
     fn uncommitted(&self) -> &Mutex<Uncommitted>;
+
+    fn current_rows(&self) -> &CurrentRows;
 
     fn notice(&self, notice: Notice);
 

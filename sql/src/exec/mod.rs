@@ -24,6 +24,8 @@
 //! explain/          EXPLAIN
 //! outcome.rs        what a statement answers: a row stream, a tag, or a COPY
 //! parts.rs          queries that lock their rows as the client fetches them
+//! suspended.rs      queries that call volatile functions only for the rows that are fetched
+//! current_rows.rs   the rows that WHERE CURRENT OF means
 //! row_locks.rs      errors and clean-up of row locks
 //! displaced.rs      snapshot rows whose unique values the transaction has reused
 //! table_code.rs     a table's codecs and compiled constraints
@@ -40,6 +42,7 @@ pub(crate) mod access;
 pub(crate) mod calls;
 pub(crate) mod context;
 pub(crate) mod copy;
+pub(crate) mod current_rows;
 pub(crate) mod ddl;
 pub(crate) mod dispatch;
 pub(crate) mod displaced;
@@ -65,6 +68,7 @@ pub(crate) mod sequence;
 pub(crate) mod statistics;
 pub(crate) mod stored_filter;
 pub(crate) mod stored_row;
+pub(crate) mod suspended;
 pub(crate) mod table_code;
 pub(crate) mod usage;
 pub(crate) mod write;

@@ -9,6 +9,7 @@
 
 use super::outcome::{ColumnDesc, Row};
 use super::relational::Kept;
+use super::suspended::Suspended;
 use crate::error::{Notice, SqlResult};
 use catalog::{Catalog, Oid};
 use datum::{ColumnType, Datum};
@@ -38,6 +39,8 @@ pub(crate) struct Executed {
     pub count: u64,
     /// Counts `rows` against the memory budget.
     pub kept: Kept,
+    /// Only from [`Nested::start_loop`]: makes the rows after those.
+    pub rest: Option<Suspended>,
 }
 
 /// The session as the body of a routine sees it.
@@ -66,6 +69,16 @@ pub(crate) trait Nested: Send {
         values: &'a [Datum],
         rows_max: usize,
     ) -> BoxFuture<'a, SqlResult<Executed>>;
+
+    /// Runs the statement of a FOR loop. A query with volatile functions makes only its first rows.
+    fn start_loop<'a>(
+        &'a mut self,
+        plan: &'a NestedPlan,
+        values: &'a [Datum],
+    ) -> BoxFuture<'a, SqlResult<Executed>>;
+
+    /// Replaces the rows of a result that has a [`rest`](Executed::rest) with the next ones.
+    fn continue_loop<'a>(&'a mut self, result: &'a mut Executed) -> BoxFuture<'a, SqlResult<()>>;
 
     /// The value and type of a `SELECT` of one expression that reads no table and calls no routine. `None`: use
     /// [`execute`](Self::execute).

@@ -4,6 +4,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::parts::Tables;
 use crate::exec::relational::Kept;
 use crate::exec::stored_row::StoredRow;
+use crate::exec::suspended::Suspended;
 use async_trait::async_trait;
 use datum::{ColumnType, Datum};
 use std::sync::Arc;
@@ -59,6 +60,8 @@ pub struct RowStream {
     _active: Option<Box<dyn Send + Sync>>,
     /// Of a portal that locks rows.
     pub(crate) tables: Tables,
+    /// Makes the rows after those that are ready, by [`refill`](Self::refill).
+    pub(crate) rest: Option<Suspended>,
 }
 
 enum Source {
@@ -101,7 +104,16 @@ impl RowStream {
 
     fn with_tag(source: Source, tag: TagKind) -> Self {
         let tables = Tables::default();
-        Self { source, returned: 0, tag, failed: None, _kept: None, _active: None, tables }
+        Self {
+            source,
+            returned: 0,
+            tag,
+            failed: None,
+            _kept: None,
+            _active: None,
+            tables,
+            rest: None,
+        }
     }
 
     pub(crate) fn counted(mut self, word: &'static str) -> Self {
@@ -113,6 +125,17 @@ impl RowStream {
     pub(crate) fn keeping(mut self, kept: Kept) -> Self {
         self._kept = Some(kept);
         self
+    }
+
+    /// The suspended query, if all rows that it has made so far have been read.
+    pub(crate) fn awaited(&self) -> Option<Suspended> {
+        let has_rows = matches!(&self.source, Source::Ready(rows) if rows.len() > 0);
+        self.rest.clone().filter(|_| !has_rows)
+    }
+
+    /// With the next rows of the [`awaited`](Self::awaited) query.
+    pub(crate) fn refill(&mut self, rows: Vec<Row>, kept: Kept) {
+        (self.source, self._kept) = (Source::Ready(rows.into_iter()), Some(kept));
     }
 
     /// Its session is shown as active until the rows are read, or given up.

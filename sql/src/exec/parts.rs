@@ -3,20 +3,27 @@
 //!
 //! The first part is locked while the statement runs, which may so be executed again if it loses a race. Other
 //! statements may come between the parts. What sorts or groups rows after they are locked needs them all, and locks them.
+//!
+//! A query that locks nothing but calls volatile functions is [suspended](super::suspended) after its first part.
 
 use super::dispatch::{Produced, run_rows, with_values};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::oltp::ToFetch;
 use crate::exec::outcome::{Row, RowSource, RowStream};
+use crate::exec::relational::Kept;
 use crate::exec::rows::ToLock;
+use crate::exec::suspended::Query;
 use async_trait::async_trait;
 use catalog::{Catalog, TableDescriptor};
-use planner::{OltpPlan, Plan, RelationUse, Tag};
+use planner::{Plan, RelationUse, Tag};
 use std::sync::Arc;
 
 /// Rows that are locked and handed on at once, however many are asked for.
 const BATCH_ROWS: usize = 1000;
+
+/// Rows that a suspended query makes at once for a portal, however many are asked for.
+pub(crate) const PART_ROWS_MAX: usize = 10_000;
 
 /// What the client asks for when the statement is executed.
 #[derive(Clone, Copy)]
@@ -52,7 +59,7 @@ impl Tables {
     }
 }
 
-/// Whether it matters to `plan` how many of its rows are fetched.
+/// Whether `plan` is a query that locks the rows that are fetched.
 pub(crate) fn locks_rows(plan: &Plan) -> bool {
     match plan {
         Plan::WithValues { body, .. } => locks_rows(body),
@@ -61,7 +68,7 @@ pub(crate) fn locks_rows(plan: &Plan) -> bool {
     }
 }
 
-/// As [`run_rows`], locking no more than `first`.
+/// As [`run_rows`], locking and computing no more than `first`.
 pub(crate) async fn run(
     plan: &Plan,
     tag: Tag,
@@ -74,6 +81,9 @@ pub(crate) async fn run(
         }
         plan => (plan, ctx.clone()),
     };
+    if !locks_rows(plan) {
+        return run_volatile(plan, tag, &ctx, first).await;
+    }
     let rest = match plan {
         Plan::Oltp(oltp) => {
             ToFetch::open(oltp, &ctx, first.rows)?.map(|rest| Rest::ByKey(Box::new(rest)))
@@ -93,15 +103,25 @@ pub(crate) async fn run(
     Ok(Produced::Stream(RowStream::pull(Box::new(Parts { locked: rows.into_iter(), rest, left }))))
 }
 
-/// For a cursor: the rows of `plan`, none of them locked yet, ready for other statements. `None`: it locks none.
-pub(crate) async fn unfetched(
-    plan: &OltpPlan,
+async fn run_volatile(
+    plan: &Plan,
+    tag: Tag,
     ctx: &Arc<ExecContext>,
-) -> SqlResult<Option<RowStream>> {
-    let Some(mut rest) = ToFetch::open(plan, ctx, 0)? else { return Ok(None) };
-    rest.find_rest().await?;
-    let (locked, rest) = (Vec::new().into_iter(), Rest::ByKey(Box::new(rest)));
-    Ok(Some(RowStream::pull(Box::new(Parts { locked, rest, left: usize::MAX }))))
+    first: FirstPart,
+) -> SqlResult<Produced> {
+    let wanted = if first.is_last { first.rows } else { first.rows.min(PART_ROWS_MAX) };
+    // A larger part is not held in memory for the sake of a few calls.
+    let query = match wanted <= PART_ROWS_MAX || ctx.calls_routines {
+        true => Query::open(plan, wanted, ctx)?,
+        false => None,
+    };
+    let Some(mut query) = query else { return run_rows(plan, tag, ctx).await };
+    let kept = Kept::new();
+    let rows = query.next(wanted, &kept).await?;
+    let rest = (rows.len() == wanted && ctx.host.in_block()).then(|| query.suspend());
+    let mut rows = RowStream::ready(rows).keeping(kept);
+    rows.rest = rest;
+    Ok(Produced::Stream(rows))
 }
 
 struct Parts {
@@ -127,7 +147,7 @@ impl Rest {
     /// Fewer at the end.
     async fn next(&mut self, wanted: usize) -> SqlResult<Vec<Row>> {
         match self {
-            Rest::ByKey(rest) => rest.next(wanted).await,
+            Rest::ByKey(rest) => rest.next(wanted, &Kept::new()).await,
             Rest::Found(rest) => rest.next(wanted).await,
         }
     }

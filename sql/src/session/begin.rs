@@ -196,6 +196,9 @@ impl Session {
         plan: &VersionedPlan,
     ) -> SqlResult<Arc<dyn KvTransaction>> {
         self.drain_open_stream().await;
+        if plan.planned.plan.writes() {
+            self.finish_queries_if_large().await?;
+        }
         if self.txn.block == Block::None && self.txn.kv.is_none() {
             self.start_transaction(now_micros());
         }

@@ -336,6 +336,7 @@ impl Session {
         let Some(savepoint) = self.txn.savepoints.last() else { return Ok(()) };
         if let (Some(kv), Some(mark)) = (&self.txn.kv, savepoint.kv) {
             kv.rollback_to(mark)?;
+            self.core.current_rows.rollback_to(mark);
             if let Err(error) = kv.release_since(mark).await {
                 tracing::debug!(txn = %kv.id(), %error, "locks left to the transaction's end");
             }
@@ -384,6 +385,10 @@ impl Session {
         if self.has_failed() {
             self.abort().await;
             return Err(failed_block());
+        }
+        if let Err(error) = self.finish_held_queries().await {
+            self.abort().await;
+            return Err(error);
         }
         // Under a lock that is lost nothing may be committed.
         if self.core.advisory.is_in_use()

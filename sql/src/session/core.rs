@@ -2,6 +2,7 @@
 //! pg_stat_activity.
 
 use crate::error::{Notice, SqlError, SqlResult};
+use crate::exec::current_rows::CurrentRows;
 use crate::exec::relational::Kept;
 use crate::exec::statistics::uncommitted::Uncommitted;
 use crate::exec::write::deferred::Deferred;
@@ -65,6 +66,7 @@ pub struct SessionCore {
     pub(crate) deferred: Mutex<Deferred>,
     /// What the running transaction contributes to statistics.
     pub(crate) uncommitted: Mutex<Uncommitted>,
+    pub(crate) current_rows: CurrentRows,
     pub(crate) mailbox: Mailbox,
     /// What `shanghai.last_trace` shows.
     pub(crate) last_trace: Mutex<Option<Arc<Trace>>>,
@@ -146,6 +148,7 @@ impl SessionCore {
             has_notices: AtomicBool::new(false),
             notices_sent: AtomicU64::new(0),
             notices_kept: Kept::new(),
+            current_rows: CurrentRows::default(),
             lent: Mutex::default(),
             trigger_depth: AtomicU32::new(0),
             nested_writes: AtomicU64::new(0),

@@ -3,25 +3,31 @@
 //! A cursor shows what there was when it was declared, as PostgreSQL's do; FOR UPDATE and its kin, what there is when
 //! it is fetched (found.rs). The receipt of a FETCH is that of DECLARE, grown older.
 
-use super::found::{Found, Next};
+use super::found::{Found, Next, Rows};
 use super::transaction::Block;
 use super::{Session, now_micros};
 use crate::error::{SqlError, SqlResult};
+use crate::exec::current_rows::CurrentRow;
 use crate::exec::outcome::ColumnDesc;
 use crate::exec::outcome::{Outcome, RowStream};
 use crate::exec::parts::Tables;
 use crate::exec::relational::Kept;
 use crate::session::prepared::{Prepared, VersionedPlan};
+use catalog::Oid;
 use catalog::virtual_tables::CursorInfo;
-use core_domain::{Guarantee, Key};
+use core_domain::Guarantee;
 use datum::Datum;
-use planner::{CursorPlan, FetchPlan, Plan, TargetSource, WriteOp};
+use planner::{CursorPlan, FetchDirection, FetchPlan, Plan, TargetSource, WriteOp};
 use std::sync::Arc;
 use std::time::Instant;
+
+type Positions = Vec<(Oid, Option<Arc<CurrentRow>>)>;
 
 pub(super) struct Cursor {
     columns: Arc<[ColumnDesc]>,
     found: Found,
+    /// The tables that it locks, each with the row that it is positioned on. `None` if it locks no rows.
+    positions: Option<Positions>,
     tables: Tables,
     guarantee: Guarantee,
     read: Instant,
@@ -84,6 +90,17 @@ impl Session {
             error = tokio::task::coop::unconstrained(limits) => Err(error),
         };
         let (found, guarantee) = found?;
+        let positions = match &found {
+            Found::Next(Some(next)) => self.positions(next)?,
+            Found::Rows(Rows { rest: Some(query), .. }) => {
+                self.txn.suspended.add(query);
+                if plan.hold {
+                    query.hold();
+                }
+                None
+            }
+            Found::Rows(_) | Found::Next(None) => None,
+        };
         let columns = plan.query.columns.as_deref().unwrap_or_default().iter();
         let columns = columns.map(|c| ColumnDesc {
             name: c.name.as_str().into(),
@@ -102,6 +119,7 @@ impl Session {
         let cursor = Cursor {
             columns: columns.collect(),
             found,
+            positions,
             tables: Tables::of(&plan.query.plan, &outer.planned.uses, &ctx.catalog),
             guarantee: Guarantee { asked: self.effective.consistency, ..guarantee },
             read: Instant::now(),
@@ -120,6 +138,7 @@ impl Session {
 
     pub(super) async fn fetch(&mut self, plan: &FetchPlan) -> SqlResult<Outcome> {
         let (core, limits) = (self.core.clone(), self.limits());
+        self.make_rows_for(plan).await?;
         let changed = self.changed_catalog();
         let Some(cursor) = self.cursors.get_mut(&plan.cursor) else {
             return self.fetch_from_portal(plan).await;
@@ -145,11 +164,16 @@ impl Session {
                         return Err(error);
                     }
                 };
+                let stays = matches!(plan.direction, FetchDirection::Forward(Some(0)));
+                let positions = self.positions(&found)?;
                 // A function of the cursor's query may have closed it.
-                if let Some(Cursor { found: Found::Next(next @ None), .. }) =
-                    self.cursors.get_mut(&plan.cursor)
+                if let Some(cursor) = self.cursors.get_mut(&plan.cursor)
+                    && let Found::Next(next @ None) = &mut cursor.found
                 {
                     *next = Some(found);
+                    if !stays {
+                        cursor.positions = positions;
+                    }
                 }
                 rows
             }
@@ -163,6 +187,31 @@ impl Session {
         Ok(Outcome::Rows { columns, rows })
     }
 
+    /// Has a cursor with volatile functions make the rows that `plan` moves over, if it has not made them yet.
+    async fn make_rows_for(&mut self, plan: &FetchPlan) -> SqlResult<()> {
+        let lacking = match self.cursors.get(&plan.cursor) {
+            Some(Cursor { found: Found::Rows(rows), number, .. }) => {
+                rows.lacking(plan.direction).map(|lacking| (lacking, *number))
+            }
+            _ => None,
+        };
+        let Some(((query, wanted), declared)) = lacking else { return Ok(()) };
+        let more = Box::pin(self.resume(&query, wanted, &Kept::new())).await?;
+        match self.cursors.get_mut(&plan.cursor) {
+            Some(Cursor { found: Found::Rows(rows), number, .. }) if *number == declared => {
+                rows.extend(more, wanted)
+            }
+            // A function of its query has closed it.
+            _ => Err(no_cursor(&plan.cursor)),
+        }
+    }
+
+    fn positions(&self, next: &Next) -> SqlResult<Option<Positions>> {
+        let follow = |key| self.core.current_rows.follow(key);
+        let keys = next.current_keys()?;
+        Ok(keys.map(|keys| keys.into_iter().map(|(table, key)| (table, key.map(follow))).collect()))
+    }
+
     /// The row that `planned` names by WHERE CURRENT OF.
     ///
     /// # Errors
@@ -171,7 +220,7 @@ impl Session {
         &self,
         planned: &planner::Planned,
         params: &[Datum],
-    ) -> SqlResult<Option<Key>> {
+    ) -> SqlResult<Option<Arc<CurrentRow>>> {
         let Plan::Write(write) = &planned.plan else { return Ok(None) };
         let source = match &write.op {
             WriteOp::Update(update) => &update.source,
@@ -183,21 +232,28 @@ impl Session {
             Some(Datum::Text(name)) => name,
             _ => name,
         };
-        let next = match self.cursors.get(name).map(|cursor| &cursor.found) {
-            Some(Found::Next(Some(next))) => Some(&**next),
-            Some(Found::Next(None)) => {
-                let message = format!("cursor \"{name}\" is not positioned on a row");
-                return Err(SqlError::new("24000", message));
+        let refused = |what: &str| SqlError::new("24000", format!("cursor \"{name}\" {what}"));
+        let (positions, tables) = match self.cursors.get(name) {
+            Some(Cursor { found: Found::Next(None), .. }) => {
+                return Err(refused("is not positioned on a row"));
             }
+            Some(Cursor { positions: Some(positions), tables, .. }) => (positions, tables),
             None if self.portal(name).is_none() => return Err(no_cursor(name)),
-            None | Some(Found::Rows(_)) => None,
+            _ => return Err(SqlError::unsupported("WHERE CURRENT OF a cursor without FOR UPDATE")),
         };
-        let Some(Next::ToLock(found)) = next else {
-            let such = "WHERE CURRENT OF a cursor without FOR UPDATE, or with LIMIT";
-            return Err(SqlError::unsupported(such));
-        };
-        self.cursors[name].tables.refuse_changed(name, self.changed_catalog().as_deref())?;
-        found.current_key(name, &write.table).map(Some)
+        tables.refuse_changed(name, self.changed_catalog().as_deref())?;
+        let table = &write.table.name;
+        let mut meant = positions.iter().filter(|(locked, _)| *locked == write.table.oid);
+        match (meant.next(), meant.next()) {
+            (Some((_, Some(row))), None) => Ok(Some(row.clone())),
+            (Some(_), None) => Err(refused("is not positioned on a row")),
+            (Some(_), Some(_)) => Err(refused(&format!(
+                "has multiple FOR UPDATE/SHARE references to table \"{table}\""
+            ))),
+            (None, _) => Err(refused(&format!(
+                "does not have a FOR UPDATE/SHARE reference to table \"{table}\""
+            ))),
+        }
     }
 
     /// For Describe. Those of FETCH and EXECUTE are what they name has now.

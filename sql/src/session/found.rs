@@ -2,24 +2,28 @@
 //!
 //! ```text
 //! Rows        a small result, or SCROLL     in memory, of which all statements have so much together (53200)
+//!             with volatile functions       the same, but each row is made when it is first fetched
 //! Stream      a large one                   read as it is fetched, at a snapshot that later statements do not move
 //! ToLock      FOR UPDATE and its kin        locked as they are fetched, in their newest versions
+//! ByKey       the same by one table's keys  with LIMIT it need not find all rows
 //! ```
 //!
-//! Rows may be fetched both ways, unless NO SCROLL is said, the others only forward. FOR UPDATE with LIMIT by one table's keys is
-//! a stream that locks (`parts.rs`): it need not find all rows. What the transaction itself has written is in no other snapshot: a cursor that it
-//! declares later has its rows in memory, however many.
+//! Rows may be fetched both ways, unless NO SCROLL is said, the others only forward. What the transaction itself has
+//! written is in no other snapshot: a cursor that it declares later has its rows in memory, however many.
 
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::dispatch::{Produced, run_rows, with_values};
 use crate::exec::limits::{Deadline, Limits};
+use crate::exec::oltp::ToFetch;
 use crate::exec::outcome::{Row, RowStream};
 use crate::exec::parts;
 use crate::exec::relational::Kept;
 use crate::exec::rows::ToLock;
+use crate::exec::suspended::{Query, Suspended};
 use crate::server::Server;
-use core_domain::{ConsistencyLevel, Guarantee, IsolationLevel, Timestamp, TxnOptions};
+use catalog::Oid;
+use core_domain::{ConsistencyLevel, Guarantee, IsolationLevel, Key, Timestamp, TxnOptions};
 use parking_lot::Mutex;
 use planner::{CursorPlan, FetchDirection, FetchPlan, Plan};
 use std::sync::Arc;
@@ -41,12 +45,15 @@ pub(super) enum Found {
 pub(super) enum Next {
     Stream(Stream),
     ToLock(ToLock),
+    ByKey(ToFetch),
 }
 
 /// As they were when the cursor was declared.
 pub(super) struct Rows {
-    rows: Arc<[Row]>,
-    _kept: Kept,
+    rows: Vec<Row>,
+    kept: Kept,
+    /// Makes the rows after those.
+    pub rest: Option<Suspended>,
     /// The row the cursor is on, from one; zero before the first, one past the last after it.
     at: usize,
     scroll: bool,
@@ -88,10 +95,21 @@ impl Found {
         }
         if let Plan::Oltp(oltp) = plan
             && locks_as_fetched
-            && let Some(rest) = parts::unfetched(oltp, &ctx).await?
+            && let Some(mut found) = ToFetch::open(oltp, &ctx, 0)?
         {
-            let stream = Stream::new(Vec::new(), Kept::new(), rest, &ctx);
-            return Ok((Found::Next(Some(Box::new(Next::Stream(stream)))), ctx.txn.guarantee()));
+            found.find_rest().await?;
+            return Ok((Found::Next(Some(Box::new(Next::ByKey(found)))), ctx.txn.guarantee()));
+        }
+        let scroll = cursor.scroll != Some(false);
+        if cursor.is_volatile
+            && !plan.writes()
+            && let Some(query) = Query::open(plan, 0, &ctx)?
+        {
+            let (rows, kept, rest) = (Vec::new(), Kept::new(), Some(query.suspend()));
+            return Ok((
+                Found::Rows(Rows { rows, kept, rest, at: 0, scroll }),
+                ctx.txn.guarantee(),
+            ));
         }
         let apart = apart(server, cursor, &ctx).await?;
         let is_apart = apart.is_some();
@@ -123,8 +141,7 @@ impl Found {
             guarantee.staleness = Duration::ZERO;
         }
         let Some(rest) = rest else {
-            let (rows, scroll) = (rows.into(), cursor.scroll != Some(false));
-            return Ok((Found::Rows(Rows { rows, _kept: kept, at: 0, scroll }), guarantee));
+            return Ok((Found::Rows(Rows { rows, kept, rest: None, at: 0, scroll }), guarantee));
         };
         if !is_apart {
             return Err(SqlError::new("54000", "a cursor holds too many rows"));
@@ -167,16 +184,50 @@ async fn apart(
 }
 
 impl Rows {
-    /// Moves, and answers the rows on the way (or the row arrived at).
-    pub fn fetch(&mut self, direction: FetchDirection) -> SqlResult<Vec<Row>> {
-        let len = self.rows.len();
-        let backward = match direction {
+    /// The query, and how many more rows it must make before a [`fetch`](Self::fetch) in this `direction`.
+    pub fn lacking(&self, direction: FetchDirection) -> Option<(Suspended, usize)> {
+        let row = |number: i64| usize::try_from(number).unwrap_or(0);
+        let last = match direction {
+            _ if self.is_backward(direction) && !self.scroll => 0,
+            FetchDirection::Forward(Some(count)) => {
+                self.at.saturating_add(usize::try_from(count).unwrap_or(usize::MAX))
+            }
+            FetchDirection::Forward(None)
+            | FetchDirection::Last
+            | FetchDirection::Absolute(..0) => usize::MAX,
+            FetchDirection::Backward(_) => 0,
+            FetchDirection::First => 1,
+            FetchDirection::Absolute(to) => row(to),
+            FetchDirection::Relative(by) => self.at.saturating_add(row(by)),
+        };
+        let count = last.saturating_sub(self.rows.len());
+        self.rest.clone().filter(|_| count > 0).map(|query| (query, count))
+    }
+
+    /// Adds what the query has answered when it was asked for `wanted` rows.
+    ///
+    /// # Errors
+    /// 53200.
+    pub fn extend(&mut self, mut rows: Vec<Row>, wanted: usize) -> SqlResult<()> {
+        let counted = self.kept.rows_once(&rows);
+        self.rest.take_if(|_| rows.len() < wanted);
+        self.rows.append(&mut rows);
+        counted
+    }
+
+    fn is_backward(&self, direction: FetchDirection) -> bool {
+        match direction {
             FetchDirection::Forward(_) => false,
             FetchDirection::Backward(_) | FetchDirection::First | FetchDirection::Last => true,
             FetchDirection::Absolute(to) => (to.max(0) as usize) <= self.at,
             FetchDirection::Relative(by) => by <= 0,
-        };
-        if backward && !self.scroll {
+        }
+    }
+
+    /// Moves, and answers the rows on the way (or the row arrived at).
+    pub fn fetch(&mut self, direction: FetchDirection) -> SqlResult<Vec<Row>> {
+        let len = self.rows.len();
+        if self.is_backward(direction) && !self.scroll {
             return Err(only_forward());
         }
         let range = match direction {
@@ -241,13 +292,31 @@ impl Next {
             Next::ToLock(found) => {
                 let (passed, wanted) = steps_forward(plan, found.fetched())?;
                 found.limit_by(limits);
-                let mut rows = found.next(passed.saturating_add(wanted)).await?;
-                rows.drain(..passed.min(rows.len()));
-                let count = rows.len();
-                Ok((rows, count))
+                Ok(after(passed, found.next(passed.saturating_add(wanted)).await?))
+            }
+            Next::ByKey(found) => {
+                let (passed, wanted) = steps_forward(plan, found.fetched())?;
+                found.limit_by(limits);
+                Ok(after(passed, found.next(passed.saturating_add(wanted), kept).await?))
             }
         }
     }
+
+    /// As [`ToLock::current_keys`]; `None` if it locks no rows.
+    pub fn current_keys(&self) -> SqlResult<Option<Vec<(Oid, Option<Key>)>>> {
+        match self {
+            Next::Stream(_) => Ok(None),
+            Next::ToLock(found) => found.current_keys().map(Some),
+            Next::ByKey(found) => Ok(Some(vec![found.current_key()])),
+        }
+    }
+}
+
+/// The rows after the first `passed`, and their number.
+fn after(passed: usize, mut rows: Vec<Row>) -> (Vec<Row>, usize) {
+    rows.drain(..passed.min(rows.len()));
+    let count = rows.len();
+    (rows, count)
 }
 
 impl Stream {

@@ -4,6 +4,7 @@ use super::facts::Facts;
 use super::identity::{Authority, authorize_setting};
 use crate::error::{Notice, SqlResult};
 use crate::exec::context::ExecContext;
+use crate::exec::current_rows::CurrentRows;
 use crate::exec::host::{Host, Shared};
 use crate::exec::limits::{Deadline, Limits};
 use crate::exec::nested::TriggerCall;
@@ -56,6 +57,10 @@ impl Host for Facts {
 
     fn uncommitted(&self) -> &Mutex<Uncommitted> {
         &self.core.uncommitted
+    }
+
+    fn current_rows(&self) -> &CurrentRows {
+        &self.core.current_rows
     }
 
     fn notice(&self, notice: Notice) {

@@ -26,6 +26,7 @@
 //! lock_table.rs   LOCK TABLE
 //! cursor.rs       DECLARE, FETCH, CLOSE
 //! found.rs        the rows of a cursor
+//! suspended.rs    the next rows of a query with volatile functions
 //! named.rs        prepared statements by name, and lists of what has one
 //! portal.rs       cursors that the extended protocol has bound
 //! notifications.rs  LISTEN, UNLISTEN, NOTIFY
@@ -83,6 +84,7 @@ mod schema;
 mod set_config;
 pub(crate) mod statement;
 mod statistics;
+mod suspended;
 mod tables;
 mod temporary;
 pub(crate) mod transaction;

@@ -167,13 +167,15 @@ impl Session {
         Ok(outcome)
     }
 
-    async fn read(&self, rows: &mut RowStream, wanted: usize) -> SqlResult<(Vec<Row>, Kept)> {
+    async fn read(&mut self, rows: &mut RowStream, wanted: usize) -> SqlResult<(Vec<Row>, Kept)> {
         let kept = Kept::new();
         let mut read = Vec::new();
-        let limits = tokio::task::coop::unconstrained(self.limits().reached(&self.core));
+        let core = self.core.clone();
+        let limits = tokio::task::coop::unconstrained(self.limits().reached(&core));
         let reading = async {
             while read.len() < wanted {
                 let most = (wanted - read.len()).min(ROWS_PER_BATCH);
+                self.refill(rows, most).await?;
                 let Some(mut batch) = rows.next(most).await? else { break };
                 kept.rows_once(&batch)?;
                 read.append(&mut batch);

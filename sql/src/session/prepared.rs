@@ -144,6 +144,7 @@ impl Prepared {
             acts_until_end: false,
             ignored: Vec::new(),
             calls_routines: false,
+            is_volatile_query: false,
             variables: Vec::new(),
             cursor_variable: None,
         };

@@ -53,7 +53,8 @@ impl Session {
         self.execute_noted(prepared, params).await
     }
 
-    /// The same for a portal of which `rows` are fetched at first: FOR UPDATE locks no others before they are fetched.
+    /// The same for a portal of which `rows` are fetched at first: no others are locked, or passed to
+    /// volatile functions, before they are fetched.
     /// Outside a transaction block they are all that there will be.
     ///
     /// # Errors
@@ -70,7 +71,9 @@ impl Session {
     }
 
     pub(super) fn fetch_at_first(&mut self, prepared: &Prepared, rows: usize) {
-        self.first_part = parts::locks_rows(&prepared.plan().planned.plan).then_some(rows);
+        let planned = &prepared.plan().planned;
+        let matters = parts::locks_rows(&planned.plan) || planned.is_volatile_query;
+        self.first_part = matters.then_some(rows);
     }
 
     /// The same for a simple query, whose columns may change until it has its tables: what counts is
@@ -265,6 +268,8 @@ impl Session {
         let limits = ctx.limits.reached(&core);
         // A statement that has used up its task's budget must not starve the clock that ends it.
         let limits = tokio::task::coop::unconstrained(limits);
+        let first =
+            self.first_part.map(|rows| FirstPart { rows, is_last: alone || self.is_nested() });
         let outcome = if let Plan::Ddl(statement) = &plan.planned.plan {
             tokio::select! {
                 biased;
@@ -280,9 +285,10 @@ impl Session {
         } else if let Plan::Call(_) | Plan::Do(_) = &plan.planned.plan {
             Box::pin(self.run_procedural(&plan.planned, columns, &ctx)).await
         } else if plan.calls_routines && !self.is_nested() {
-            // Routines can run only while the session is lent, so the client gets no row before the last is made.
+            // Routines can run only while the session is lent, so the client gets no row before the last of its part is made.
+            let first = first.filter(|_| !parts::locks_rows(&plan.planned.plan));
             let whole = Box::pin(self.lending(async {
-                let mut outcome = run_plan(&plan.planned, &columns, &ctx, None).await?;
+                let mut outcome = run_plan(&plan.planned, &columns, &ctx, first).await?;
                 if let Some(rows) = rows_to_come(&mut outcome) {
                     rows.read_ahead().await?;
                 }
@@ -296,8 +302,6 @@ impl Session {
         } else if let Some(outcome) = self.insert_at_once(&plan, columns.as_ref(), &ctx) {
             Ok(outcome)
         } else {
-            let first =
-                self.first_part.map(|rows| FirstPart { rows, is_last: alone || self.is_nested() });
             let _loan = plan.calls_routines.then(|| self.lend());
             tokio::select! {
                 biased;
@@ -346,6 +350,7 @@ impl Session {
             self.keep_apart(&mut outcome, &ctx);
             if let (Some(_), Outcome::Rows { rows, .. }) = (self.first_part, &mut outcome) {
                 rows.tables = Tables::of(&plan.planned.plan, &plan.planned.uses, &ctx.catalog);
+                rows.rest.iter().for_each(|query| self.txn.suspended.add(query));
             }
             return Ok(outcome);
         }

@@ -13,6 +13,7 @@
 use super::temporary::TemporaryObjects;
 use crate::exec::ddl::AtCommit;
 use crate::exec::displaced::Displaced;
+use crate::exec::suspended::SuspendedQueries;
 use crate::exec::write::deferred;
 use crate::locks::table_locks::TableGuards;
 use crate::server::Server;
@@ -53,6 +54,7 @@ pub(crate) struct Transaction {
     pub savepoints: Vec<Savepoint>,
     /// How many cursors it has declared.
     pub cursors: usize,
+    pub suspended: SuspendedQueries,
     /// Microseconds since 1970: `now()`.
     pub started_at: i64,
     /// When `transaction_timeout` ends it.

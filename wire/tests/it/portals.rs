@@ -202,3 +202,28 @@ async fn nothing_is_fetched_of_a_table_that_the_transaction_has_changed_since() 
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn volatile_functions_are_called_for_the_rows_that_are_fetched() {
+    for sql in [
+        "select n + 0 * nextval('s') from t order by id",
+        "select n from t where f() > 0 order by id",
+        "select a.n + 0 * f() from t a join t b using (id) order by a.id + 0",
+    ] {
+        let (_server, mut a, _) = two_clients().await;
+        let setup = "create sequence s; create function f() returns bigint language plpgsql \
+                     as $$ begin return nextval('s'); end $$";
+        assert_eq!(a.run(setup).await, "");
+        a.run("begin").await;
+        assert_eq!(a.open(sql, 2).await, "1 2", "{sql}");
+        assert_eq!(a.run("update t set n = 0; select currval('s')").await, "2", "{sql}");
+        assert_eq!(a.fetch(1).await, "3", "{sql}");
+        assert_eq!(a.run("fetch 1 from p").await, "4", "{sql}");
+        assert_eq!(a.run("select currval('s')").await, "4", "{sql}");
+        assert_eq!(a.fetch(0).await, "5 6", "{sql}");
+        assert_eq!(a.run("rollback").await, "", "{sql}");
+        // Outside a block, Sync ends the portal.
+        assert_eq!(a.open(sql, 1).await, "1", "{sql}");
+        assert_eq!(a.run("select currval('s')").await, "7", "{sql}");
+    }
+}

@@ -62,6 +62,7 @@ mod sizes;
 mod slow_links;
 mod splits;
 mod statistics;
+mod suspended_queries;
 mod table_locks;
 mod traces;
 mod upgrades;

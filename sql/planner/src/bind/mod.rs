@@ -40,6 +40,7 @@ mod defined_collations;
 mod defined_types;
 pub(crate) mod deparse;
 mod domains;
+mod exists;
 mod expr;
 mod extension;
 mod from;
@@ -190,6 +191,7 @@ fn bind_once(
     planned.cacheable &= !binder.resolver.is_session_dependent();
     planned.uses = binder.uses();
     planned.calls_routines = binder.calls_routines;
+    planned.is_volatile_query = session::is_volatile_query(&mut planned.plan);
     planned.cursor_variable = statement.cursor_variable();
     planned.variables =
         binder.variables_read.iter().copied().chain(planned.cursor_variable).collect();
@@ -621,6 +623,7 @@ pub(crate) fn planned(plan: Plan, tag: Tag) -> Planned {
         acts_until_end,
         ignored: Vec::new(),
         calls_routines: false,
+        is_volatile_query: false,
         variables: Vec::new(),
         cursor_variable: None,
     }

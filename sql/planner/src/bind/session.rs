@@ -339,8 +339,11 @@ impl Binder<'_> {
         let limit = query.limit.as_ref();
         let mut rel = self.top_query(query)?;
         let is_volatile = is_volatile(&mut rel);
-        // Rows are locked one by one, unless that would mean to find more than are wanted.
-        let query = match locks.is_some() && limit.is_none() {
+        // Rows are locked one by one, unless that would mean to find more than are wanted, or to call volatile
+        // functions for them. Without locks, only the operators can put off every such call.
+        let is_relational =
+            if locks.is_some() { limit.is_none() && !is_volatile } else { is_volatile };
+        let query = match is_relational {
             true => self.relational_planned(rel)?,
             false => self.plan_query(rel)?,
         };
@@ -354,6 +357,19 @@ impl Binder<'_> {
             query,
         }));
         Ok(planned(plan, Tag("DECLARE CURSOR")))
+    }
+}
+
+/// For `Planned::is_volatile_query`. False for a select list without a table, whose rows are all made at once anyway.
+pub(super) fn is_volatile_query(plan: &mut Plan) -> bool {
+    match plan {
+        Plan::WithValues { body, .. } => is_volatile_query(body),
+        Plan::Oltp(plan) => {
+            plan.table.is_some()
+                && plan.project.iter().chain(&plan.filter).any(expr::Expr::is_volatile)
+        }
+        Plan::Query(query) => is_volatile(&mut query.rel),
+        _ => false,
     }
 }
 

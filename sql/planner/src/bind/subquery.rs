@@ -39,7 +39,7 @@ impl Binder<'_> {
     }
 
     pub(crate) fn exists_query(&mut self, query: &Query, pos: Pos) -> Result<Expr> {
-        let right = self.subquery(query)?;
+        let right = super::exists::for_exists(self.subquery(query)?, query);
         let field = Field::new("exists", ColumnType::plain(SqlType::Bool));
         Ok(self.pend(ApplyKind::Exists, right, vec![field], pos))
     }

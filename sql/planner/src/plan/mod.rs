@@ -87,6 +87,8 @@ pub struct Planned {
     pub ignored: Vec<String>,
     /// One of its expressions calls a user-defined routine. Triggers and indexes are not part of a plan.
     pub calls_routines: bool,
+    /// It is a query that calls volatile functions, so it matters how many of its rows are made.
+    pub is_volatile_query: bool,
     /// The [variables](crate::Variables) that it reads.
     pub variables: Vec<usize>,
     /// The variable that holds the name of the cursor in WHERE CURRENT OF.

@@ -262,6 +262,9 @@ async fn computed_rows(
     let eval = ctx.eval();
     let mut rows = Vec::with_capacity(exprs.len());
     for exprs in exprs {
+        if rows.len() >= window.wanted() {
+            break;
+        }
         let row = calls::project(exprs, &[], &eval, ctx).await?;
         if holds(plan.filter.as_ref(), &row, &eval, ctx).await? {
             rows.push(row);
@@ -406,8 +409,11 @@ async fn lock(
             continue;
         }
         let row = code.decode_all(&value)?;
+        // A volatile filter is not asked twice about one version of a row.
+        let filter =
+            plan.filter.as_ref().filter(|own| committed_at > ctx.snapshot || !own.is_volatile());
         // The access's own conditions are not in `filter`.
-        if cursor.admits(&found.key, &row, &eval)? && passes(plan.filter.as_ref(), &row, &eval)? {
+        if cursor.admits(&found.key, &row, &eval)? && passes(filter, &row, &eval)? {
             kept.push(Found::new(found.key, row));
         }
     }

@@ -8,15 +8,20 @@
 //! ```
 //!
 //! No more are found than a LIMIT takes. If some of them drop out, the scan goes on at its snapshot.
+//!
+//! A [suspended](crate::exec::suspended) query, which locks nothing, is read in the same way.
 
-use super::{Window, lock, passes};
+use super::{Window, holds, lock, passes};
 use crate::error::SqlResult;
 use crate::exec::access::{Cursor, Found};
 use crate::exec::calls;
 use crate::exec::context::ExecContext;
+use crate::exec::limits::Limits;
 use crate::exec::outcome::Row;
 use crate::exec::relational::{Kept, row_bytes};
 use crate::exec::table_code::TableCode;
+use catalog::Oid;
+use core_domain::Key;
 use planner::OltpPlan;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -30,10 +35,14 @@ pub(crate) struct ToFetch {
     /// Not locked, and not known to pass the filter.
     found: VecDeque<Found>,
     kept: Kept,
+    /// How many rows have been answered.
+    fetched: usize,
+    /// That of the last one, unless the fetch has run out of rows.
+    current_key: Option<Key>,
 }
 
 impl ToFetch {
-    /// `None`: `plan` locks no more rows than those of the first part anyway.
+    /// `None`: `plan` has no more rows than those of the first part anyway, or must sort them.
     ///
     /// # Errors
     /// What its keys and its LIMIT meet.
@@ -42,7 +51,7 @@ impl ToFetch {
         ctx: &Arc<ExecContext>,
         first_part: usize,
     ) -> SqlResult<Option<Self>> {
-        let Some(table) = plan.table.as_ref().filter(|_| plan.lock.is_some()) else {
+        let Some(table) = &plan.table else {
             return Ok(None);
         };
         let window = Window::of(plan, &ctx.eval())?;
@@ -53,18 +62,31 @@ impl ToFetch {
         }
         let code = ctx.code(table)?;
         let cursor = Cursor::open(&plan.access, &code, ctx, ctx.read_at)?;
+        if plan.lock.is_none() && !plan.ties.is_empty() && cursor.may_meet_displaced(ctx) {
+            return Ok(None);
+        }
         let (plan, ctx, found, kept) = (plan.clone(), ctx.clone(), VecDeque::new(), Kept::new());
-        Ok(Some(Self { plan, code, cursor, window, ctx, found, kept }))
+        Ok(Some(Self {
+            plan,
+            code,
+            cursor,
+            window,
+            ctx,
+            found,
+            kept,
+            fetched: 0,
+            current_key: None,
+        }))
     }
 
-    /// The next `wanted` rows, locked; fewer at the end.
+    /// The next `wanted` rows, locked, and counted in `kept`; fewer at the end.
     ///
     /// # Errors
     /// What the reads, the locks and the expressions meet.
-    pub async fn next(&mut self, wanted: usize) -> SqlResult<Vec<Row>> {
+    pub async fn next(&mut self, wanted: usize, kept: &Kept) -> SqlResult<Vec<Row>> {
         let mut rows = Vec::new();
         while rows.len() < wanted && !self.window.is_over() {
-            let chosen = self.choose((wanted - rows.len()).min(self.window.wanted()))?;
+            let chosen = self.choose((wanted - rows.len()).min(self.window.wanted())).await?;
             if chosen.is_empty() {
                 let Some(page) = self.page().await? else { break };
                 page.iter().for_each(|found| self.ctx.watch(&found.key));
@@ -73,13 +95,35 @@ impl ToFetch {
             }
             let locked = lock(chosen, &self.plan, &self.code, &self.cursor, &self.ctx).await?;
             for found in self.window.cut(locked) {
-                rows.push(
+                let row =
                     calls::project(&self.plan.project, &found.row, &self.ctx.eval(), &self.ctx)
-                        .await?,
-                );
+                        .await?;
+                kept.bytes(row_bytes(&row))?;
+                rows.push(row);
+                self.current_key = Some(found.key);
             }
         }
+        self.fetched += rows.len();
+        self.current_key.take_if(|_| rows.len() < wanted);
         Ok(rows)
+    }
+
+    pub fn fetched(&self) -> usize {
+        self.fetched
+    }
+
+    /// Its table, and the key of the row that it is positioned on.
+    pub fn current_key(&self) -> (Oid, Option<Key>) {
+        (self.code.table.oid, self.current_key.clone())
+    }
+
+    pub fn go_on_with(&mut self, ctx: Arc<ExecContext>) {
+        self.ctx = ctx;
+    }
+
+    /// Another statement goes on with it.
+    pub fn limit_by(&mut self, limits: Limits) {
+        self.ctx = Arc::new(self.ctx.with_limits(limits));
     }
 
     /// It may have been set since the last part.
@@ -114,12 +158,12 @@ impl ToFetch {
 
     /// Of what is found, the next `wanted` to lock. As in PostgreSQL, what the transaction itself has changed since
     /// does not come.
-    fn choose(&mut self, wanted: usize) -> SqlResult<Vec<Found>> {
+    async fn choose(&mut self, wanted: usize) -> SqlResult<Vec<Found>> {
         let mut chosen = Vec::new();
         while chosen.len() < wanted
             && let Some(found) = self.found.pop_front()
         {
-            if passes(self.plan.filter.as_ref(), &found.row, &self.ctx.eval())?
+            if holds(self.plan.filter.as_ref(), &found.row, &self.ctx.eval(), &self.ctx).await?
                 && !self.ctx.is_written_since(&found.key)
             {
                 chosen.push(found);

@@ -16,7 +16,7 @@
 
 use super::context::QueryContext;
 use super::operator::{ALL, Batch, Demand, Input, Operator};
-use super::to_lock::Pending;
+use super::to_lock::{Pending, SelectList};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::displaced;
@@ -42,13 +42,22 @@ pub(super) struct Lock {
     demand: Demand,
     /// In a cursor, and in a statement whose WITH queries write: all rows are found before the first is locked.
     pending: Option<Arc<Mutex<Pending>>>,
+    /// In a cursor: what is computed only for the rows that are fetched.
+    select_list: Option<SelectList>,
     kept: Kept,
 }
 
 impl Lock {
     pub fn new(plan: &Arc<physical::Lock>, demand: Demand) -> Self {
         let input = Input::open(&plan.input, Demand::All);
-        Self { input, plan: plan.clone(), demand, pending: None, kept: Kept::new() }
+        Self {
+            input,
+            plan: plan.clone(),
+            demand,
+            pending: None,
+            select_list: None,
+            kept: Kept::new(),
+        }
     }
 }
 
@@ -59,12 +68,15 @@ impl Operator for Lock {
         if context.cursor.is_some() || context.exec.unseen.is_some() {
             self.find(context).await?;
         }
-        let found = match &self.pending {
+        let mut found = match &self.pending {
             Some(pending) => pending.lock().take(wanted),
             None => self.input.first(context, wanted, &self.kept).await?,
         };
         if found.is_empty() {
             return Ok(None);
+        }
+        if let Some(select_list) = &self.select_list {
+            select_list.complete(&mut found, context).await?;
         }
         let locked = lock(&self.plan, found, context).await?;
         if let (Some(pending), Some(last)) = (&self.pending, locked.last()) {
@@ -75,7 +87,12 @@ impl Operator for Lock {
 
     async fn find(&mut self, context: &QueryContext) -> SqlResult<()> {
         if self.pending.is_none() {
-            let found = self.input.collect(context, &self.kept).await?;
+            self.select_list =
+                context.cursor.as_ref().and_then(|_| SelectList::of(&self.plan.input));
+            let found = match &self.select_list {
+                Some(select_list) => select_list.find(context, &self.kept).await?,
+                None => self.input.collect(context, &self.kept).await?,
+            };
             watch(&context.exec, &self.plan.sources, &found)?;
             let pending = Arc::new(Mutex::new(Pending::new(&self.plan, found)));
             context.cursor.iter().for_each(|cursor| cursor.add(&pending));

@@ -107,6 +107,26 @@ pub(crate) async fn collect(rel: &Rel, context: &QueryContext) -> SqlResult<Vec<
     Input::open(&node, Demand::All).collect(context, &Kept::new()).await
 }
 
+/// A query whose operators do no more than the rows that are asked for take.
+pub(crate) struct Stepwise(Input);
+
+impl Stepwise {
+    pub fn open(query: &QueryPlan, ctx: &ExecContext) -> SqlResult<Self> {
+        let node = planning::plan_for_rows(&query.rel, &query.plans, ctx)?;
+        Ok(Self(Input::open(&node, Demand::Part)))
+    }
+
+    /// The next `wanted` rows, counted in `kept`; fewer at the end.
+    pub async fn next(
+        &mut self,
+        ctx: &Arc<ExecContext>,
+        wanted: usize,
+        kept: &Kept,
+    ) -> SqlResult<Vec<Row>> {
+        self.0.first(&QueryContext::new(ctx.clone()), wanted, kept).await
+    }
+}
+
 struct Root {
     input: Input,
     context: QueryContext,

@@ -56,7 +56,7 @@ pub(crate) fn plan(rel: &Rel, plans: &Plans, ctx: &ExecContext) -> SqlResult<Arc
     Ok(in_environment(ctx, |env| plans.get(rel, env))?)
 }
 
-/// The same for a cursor FOR UPDATE. DataFusion cannot go on reading under a later statement.
+/// The same for a query that is fetched in parts. DataFusion cannot go on reading under a later statement.
 pub(super) fn plan_for_rows(rel: &Rel, plans: &Plans, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
     Ok(in_environment(ctx, |env| {
         let options = Options { executor: Executor::Row, ..env.options };

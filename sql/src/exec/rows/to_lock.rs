@@ -12,13 +12,15 @@ use super::context::QueryContext;
 use super::lock::{key_of, watch};
 use super::operator::{ALL, Demand, Input};
 use super::streaming::counts;
-use crate::error::{SqlError, SqlResult};
+use crate::error::SqlResult;
+use crate::exec::calls;
 use crate::exec::context::ExecContext;
 use crate::exec::limits::Limits;
 use crate::exec::outcome::Row;
-use crate::exec::relational::Kept;
-use catalog::TableDescriptor;
+use crate::exec::relational::{Kept, row_bytes};
+use catalog::Oid;
 use core_domain::Key;
+use datum::Datum;
 use expr::Expr;
 use parking_lot::Mutex;
 use planner::QueryPlan;
@@ -41,6 +43,64 @@ impl Pending {
     pub fn take(&mut self, wanted: usize) -> Vec<Row> {
         self.rest.by_ref().take(wanted).collect()
     }
+}
+
+/// The projections below a lock, if they call volatile functions.
+///
+/// A row that is found has NULL in place of those calls, which leaves its keys. Behind that it has the projections' input.
+pub(super) struct SelectList {
+    input: Arc<Node>,
+    /// The lowest first.
+    projections: Vec<Arc<[Expr]>>,
+    width: usize,
+}
+
+impl SelectList {
+    pub fn of(mut node: &Arc<Node>) -> Option<Self> {
+        let (width, mut projections) = (node.fields.len(), Vec::new());
+        while let Op::Project { input, exprs } = &node.op {
+            projections.insert(0, exprs.clone());
+            node = input;
+        }
+        let is_volatile = projections.iter().any(|exprs| exprs.iter().any(Expr::is_volatile));
+        is_volatile.then(|| Self { input: node.clone(), projections, width })
+    }
+
+    pub async fn find(&self, context: &QueryContext, kept: &Kept) -> SqlResult<Vec<Row>> {
+        let without_call = |expr: &Expr| match expr.is_volatile() || expr.calls_routine() {
+            true => Expr::null(expr.ty().clone()),
+            false => expr.clone(),
+        };
+        let projections: Vec<Arc<[Expr]>> =
+            self.projections.iter().map(|exprs| exprs.iter().map(without_call).collect()).collect();
+        let mut found = Input::open(&self.input, Demand::All).collect(context, kept).await?;
+        for row in &mut found {
+            let shown = project(&projections, row, context).await?;
+            kept.bytes(row_bytes(&shown))?;
+            row.splice(..0, shown);
+        }
+        Ok(found)
+    }
+
+    /// Computes rows of [`find`](Self::find) with their calls.
+    pub async fn complete(&self, found: &mut [Row], context: &QueryContext) -> SqlResult<()> {
+        for row in found {
+            *row = project(&self.projections, &row[self.width..], context).await?;
+        }
+        Ok(())
+    }
+}
+
+async fn project(
+    projections: &[Arc<[Expr]>],
+    row: &[Datum],
+    context: &QueryContext,
+) -> SqlResult<Row> {
+    let mut row = row.to_vec();
+    for exprs in projections {
+        row = calls::project(exprs, &row, &context.eval.borrow(), &context.exec).await?;
+    }
+    Ok(row)
 }
 
 /// Those of all running operators of one cursor.
@@ -171,42 +231,25 @@ impl ToLock {
         Ok(rows)
     }
 
-    /// WHERE CURRENT OF `cursor`, this one: the key of the row of `table` that it is on.
+    /// The tables that it locks rows of, each with the key of the row that it is positioned on.
     ///
     /// # Errors
-    /// 24000: it is on none, or does not say on which.
-    pub fn current_key(&self, cursor: &str, table: &TableDescriptor) -> SqlResult<Key> {
-        let refused = |what: String| SqlError::new("24000", format!("cursor \"{cursor}\" {what}"));
-        let locked = self
-            .current
-            .iter()
-            .flat_map(|lock| &lock.sources)
-            .filter(|source| source.lock.is_some());
-        let mut meant = locked.filter_map(|source| {
-            let table = source.table.as_ref().filter(|own| own.oid == table.oid)?;
-            Some((table, source.columns.clone()))
-        });
-        let (table, columns) = match (meant.next(), meant.next()) {
-            (Some(only), None) => only,
-            (first, _) => {
-                let (has, references) = match first {
-                    None => ("does not have a", "reference"),
-                    Some(_) => ("has multiple", "references"),
-                };
-                let to = format!("FOR UPDATE/SHARE {references} to table \"{}\"", table.name);
-                return Err(refused(format!("{has} {to}")));
-            }
-        };
-        let code = self.context.exec.code(table)?;
+    /// A row has no key.
+    pub fn current_keys(&self) -> SqlResult<Vec<(Oid, Option<Key>)>> {
+        let (Some(lock), exec) = (&self.current, &self.context.exec) else { return Ok(Vec::new()) };
         let last = self.unfetched.all().iter().find_map(|pending| {
             let pending = pending.lock();
-            pending.last.clone().filter(|_| {
-                !self.is_past_end
-                    && self.current.as_ref().is_some_and(|own| Arc::ptr_eq(own, &pending.plan))
-            })
+            pending.last.clone().filter(|_| !self.is_past_end && Arc::ptr_eq(lock, &pending.plan))
         });
-        let key =
-            last.map(|row| key_of(&code, &row[columns], &self.context.exec)).transpose()?.flatten();
-        key.map(|(_, key)| key).ok_or_else(|| refused("is not positioned on a row".to_owned()))
+        let mut keys = Vec::new();
+        for source in lock.sources.iter().filter(|source| source.lock.is_some()) {
+            let Some(table) = &source.table else { continue };
+            let found = match &last {
+                Some(row) => key_of(&exec.code(table)?, &row[source.columns.clone()], exec)?,
+                None => None,
+            };
+            keys.push((table.oid, found.map(|(_, key)| key)));
+        }
+        Ok(keys)
     }
 }

@@ -153,6 +153,10 @@ impl SingleRow {
         !matches!(self.action, Action::Insert { .. })
     }
 
+    pub fn deletes(&self) -> bool {
+        matches!(self.action, Action::Delete { .. })
+    }
+
     /// The command tag of a successful [`run`](Self::run), and what that has changed.
     pub fn effect(&self) -> (&'static str, Option<Changes>) {
         match self.action {

@@ -146,8 +146,9 @@ pub(super) async fn find<'p>(
             targets.query(rel, plans, key_width, looks_again && target.is_none()).await?;
         }
         TargetSource::CurrentOf(_) => {
-            let key = ctx.current_row.clone();
-            let key = key.ok_or_else(|| SqlError::unsupported("WHERE CURRENT OF here"))?;
+            let row = ctx.current_row.as_ref();
+            let row = row.ok_or_else(|| SqlError::unsupported("WHERE CURRENT OF here"))?;
+            let Some(key) = row.key() else { return Ok(targets) };
             // The cursor has locked it.
             targets.displacing.insert(key.clone());
             return Ok(targets.only(key));

@@ -355,6 +355,7 @@ impl<'a> Writer<'a> {
                 }
                 self.ctx.txn.delete(change.key.clone())?;
                 occupied.set(change.key.clone(), None);
+                self.ctx.host.current_rows().note_move(&change.key, Some(new_key), &*self.ctx.txn);
             }
             let value = self.code.encoder.encode_with(&change.new, lineage);
             let key = moved.unwrap_or_else(|| change.key.clone());
@@ -436,6 +437,9 @@ impl<'a> Writer<'a> {
         removed.extend(unique.into_iter().map(|(_, entry)| entry.key));
         for key in removed {
             self.ctx.txn.delete(key)?;
+        }
+        for (key, _) in rows {
+            self.ctx.host.current_rows().note_move(key, None, &*self.ctx.txn);
         }
         self.ctx.txn.relieve().await?;
         self.ctx.count_changes(&self.code, Changes::deleted(rows.len()));

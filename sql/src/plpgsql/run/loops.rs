@@ -59,7 +59,7 @@ impl<'a> Frame<'a> {
             LoopKind::While(condition) => Iteration::While(condition),
             LoopKind::Integers(range) => self.integers(range).await?,
             LoopKind::Rows { targets, query } => {
-                let mut result = self.rows_of(query).await?;
+                let mut result = self.start_loop(query).await?;
                 if result.columns.is_none() {
                     let message = "cannot open a statement that returns no rows as cursor";
                     return Err(SqlError::new("42P11", message));
@@ -117,6 +117,11 @@ impl<'a> Frame<'a> {
                 return Ok(true);
             }
             Iteration::Rows(targets, result) => {
+                if result.rows.is_empty() && result.rest.is_some() {
+                    self.publish(None);
+                    self.host.continue_loop(result).await?;
+                    result.rows.reverse();
+                }
                 (targets, result.rows.pop(), result.columns.clone())
             }
             Iteration::Cursor(targets) => {

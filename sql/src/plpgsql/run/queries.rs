@@ -65,7 +65,7 @@ impl Frame<'_> {
         into: Option<&IntoClause>,
     ) -> SqlResult<()> {
         let command = self.command(dynamic).await?;
-        let result = self.run_command(&command).await?;
+        let result = self.run_command(&command, false).await?;
         self.row_count = result.count;
         let Some(into) = into else { return Ok(()) };
         if into.is_strict
@@ -78,13 +78,27 @@ impl Frame<'_> {
         self.assign_first_row(&into.targets, result).await
     }
 
-    /// All rows of the query of FOR or RETURN QUERY.
+    /// The first rows of the query of FOR.
+    pub(super) async fn start_loop(&mut self, query: &Query) -> SqlResult<Executed> {
+        let command = match query {
+            Query::Static(sql) => {
+                let plan = self.plan(sql).await?;
+                self.publish(Some(&sql.context));
+                let result = self.host.start_loop(&plan, &self.values).await;
+                return result.map_err(|error| within(error, Some(&sql.context)));
+            }
+            Query::Dynamic(dynamic) => self.command(dynamic).await?,
+        };
+        self.run_command(&command, true).await
+    }
+
+    /// All rows of the query of RETURN QUERY.
     pub(super) async fn rows_of(&mut self, query: &Query) -> SqlResult<Executed> {
         match query {
             Query::Static(sql) => self.query(sql, usize::MAX).await,
             Query::Dynamic(dynamic) => {
                 let command = self.command(dynamic).await?;
-                self.run_command(&command).await
+                self.run_command(&command, false).await
             }
         }
     }
@@ -108,7 +122,7 @@ impl Frame<'_> {
     }
 
     /// Returns the result of the last statement.
-    async fn run_command(&mut self, command: &Command) -> SqlResult<Executed> {
+    async fn run_command(&mut self, command: &Command, is_loop: bool) -> SqlResult<Executed> {
         let in_command = |error| within(error, Some(&command.context));
         self.publish(Some(&command.context));
         let mut result = Executed::default();
@@ -124,8 +138,11 @@ impl Frame<'_> {
                 )
                 .with_hint("Use EXECUTE ... INTO, or EXECUTE of CREATE TABLE ... AS."));
             }
-            result =
-                self.host.execute(&plan, &command.values, usize::MAX).await.map_err(in_command)?;
+            let running = match is_loop && command.statements.len() == 1 {
+                true => self.host.start_loop(&plan, &command.values),
+                false => self.host.execute(&plan, &command.values, usize::MAX),
+            };
+            result = running.await.map_err(in_command)?;
         }
         Ok(result)
     }

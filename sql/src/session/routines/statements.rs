@@ -5,6 +5,7 @@ use crate::error::{Notice, SqlError, SqlResult};
 use crate::exec::calls::{Caller, evaluate_all_in};
 use crate::exec::nested::{CachedPlan, Executed, Nested, NestedPlan};
 use crate::exec::outcome::Outcome;
+use crate::exec::suspended::Suspended;
 use crate::session::Answer;
 use crate::session::planning::describe;
 use crate::session::prepared::{Prepared, VersionedPlan};
@@ -19,6 +20,10 @@ use std::fmt::Display;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use tokio::task::coop::unconstrained;
+
+/// The rows that a FOR loop fetches at first and then each time, as in PostgreSQL. Where a loop may commit, it fetches one.
+const LOOP_FIRST_ROWS: usize = 10;
+const LOOP_NEXT_ROWS: usize = 50;
 
 struct RoutinePlan {
     statement: Arc<planner::Statement>,
@@ -225,11 +230,12 @@ impl Body<'_> {
         &mut self,
         current: &Current,
         values: &[Datum],
+        first_part: usize,
         rows_max: usize,
     ) -> SqlResult<Executed> {
         let Current { prepared, plan } = current;
-        if rows_max < usize::MAX {
-            self.session.fetch_at_first(prepared, rows_max);
+        if first_part < usize::MAX {
+            self.session.fetch_at_first(prepared, first_part);
         }
         let session = &mut *self.session;
         let outcome = session.execute_plan(plan, prepared, values.to_vec()).await;
@@ -251,7 +257,8 @@ impl Body<'_> {
                 return Ok(Executed::default());
             }
         };
-        let mut executed = Executed { columns: Some(columns), ..Executed::default() };
+        let rest = stream.rest.take();
+        let mut executed = Executed { columns: Some(columns), rest, ..Executed::default() };
         let _loan = (!stream.is_ready()).then(|| self.session.lend());
         while executed.rows.len() < rows_max {
             let batch = tokio::select! {
@@ -265,6 +272,10 @@ impl Body<'_> {
         }
         executed.count = count_of(&stream.tag()).max(executed.rows.len() as u64);
         Ok(executed)
+    }
+
+    fn loop_rows(&self, usual: usize) -> usize {
+        if self.session.may_end_transaction() { 1 } else { usual }
     }
 
     /// The short paths for one row. They take a new snapshot.
@@ -346,9 +357,40 @@ impl Nested for Body<'_> {
             self.begin(&current.plan.planned)?;
             let result = match self.try_short_path(&current, values) {
                 Some(executed) => Ok(executed),
-                None => Box::pin(self.run(&current, values, rows_max)).await,
+                None => Box::pin(self.run(&current, values, rows_max, rows_max)).await,
             };
-            self.end(result)
+            self.end(result).map(|executed| Executed { rest: None, ..executed })
+        })
+    }
+
+    fn start_loop<'a>(
+        &'a mut self,
+        plan: &'a NestedPlan,
+        values: &'a [Datum],
+    ) -> BoxFuture<'a, SqlResult<Executed>> {
+        Box::pin(async move {
+            let current = self.current(plan).await?;
+            let planned = &current.plan.planned;
+            if !planned.is_volatile_query || planned.plan.writes() {
+                return self.execute(plan, values, usize::MAX).await;
+            }
+            let first_part = self.loop_rows(LOOP_FIRST_ROWS);
+            self.begin(planned)?;
+            let result = Box::pin(self.run(&current, values, first_part, usize::MAX)).await;
+            self.end(result).inspect(|executed| executed.rest.iter().for_each(Suspended::hold))
+        })
+    }
+
+    fn continue_loop<'a>(&'a mut self, result: &'a mut Executed) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let Some(query) = result.rest.take() else { return Ok(()) };
+            let wanted = self.loop_rows(LOOP_NEXT_ROWS);
+            result.kept.give_back();
+            self.session.suspend_caller();
+            let rows = self.session.resume(&query, wanted, &result.kept).await;
+            result.rows = self.end(rows)?;
+            result.rest = (result.rows.len() == wanted).then_some(query);
+            Ok(())
         })
     }
 
@@ -471,6 +513,7 @@ impl Nested for Body<'_> {
                     format!("cannot {verb} while a subtransaction is active"),
                 ));
             }
+            session.finish_held_queries().await?;
             let modes = session.modes();
             match commits {
                 true => session.commit().await?,

@@ -1,0 +1,197 @@
+//! A query with volatile functions whose rows are fetched in parts, by a cursor, a portal or a FOR loop.
+//!
+//! As in PostgreSQL, such a function is called only for the rows that are fetched. So the query stops between two
+//! parts, and other statements of its transaction may run. It goes on as the caller of a routine does: at its own
+//! snapshot, and without seeing what the transaction has written since.
+//!
+//! ```text
+//! DECLARE c CURSOR FOR SELECT nextval('s'), n FROM t     no call
+//! FETCH 2 FROM c                                         two calls
+//! UPDATE t SET n = 0
+//! FETCH 1 FROM c                                         one call, and the old n
+//! ```
+
+use super::context::ExecContext;
+use super::limits::Limits;
+use super::oltp::ToFetch;
+use super::outcome::Row;
+use super::relational::Kept;
+use super::rows::Stepwise;
+use crate::error::{SqlError, SqlResult};
+use core_domain::{KvTransaction, StatementState};
+use planner::Plan;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use tokio::sync::Mutex;
+
+/// The rows that are still to come. Clones share them.
+#[derive(Clone)]
+pub(crate) struct Suspended(Arc<Shared>);
+
+struct Shared {
+    /// Locked while the query runs.
+    state: Mutex<State>,
+    /// Its reader goes on after the end of the transaction.
+    is_held: AtomicBool,
+}
+
+enum State {
+    Running(Box<Query>, StatementState),
+    /// It has run to its end, and these rows have not been fetched.
+    Finished(std::vec::IntoIter<Row>, Kept),
+    /// It has failed, or its transaction has ended.
+    Failed,
+}
+
+/// A query that makes no more rows than are asked for.
+pub(crate) struct Query {
+    source: Source,
+    ctx: Arc<ExecContext>,
+}
+
+enum Source {
+    Keys(Box<ToFetch>),
+    Operators(Stepwise),
+}
+
+impl Query {
+    /// Makes no row yet. `None`: `plan` gives no more than the `first_part` of its rows anyway, or cannot stop.
+    ///
+    /// # Errors
+    /// Those of planning, and of the keys that it reads.
+    pub fn open(plan: &Plan, first_part: usize, ctx: &Arc<ExecContext>) -> SqlResult<Option<Self>> {
+        let source = match plan {
+            Plan::Oltp(oltp) => {
+                ToFetch::open(oltp, ctx, first_part)?.map(Box::new).map(Source::Keys)
+            }
+            Plan::Query(query) => Some(Source::Operators(Stepwise::open(query, ctx)?)),
+            _ => None,
+        };
+        Ok(source.map(|source| Self { source, ctx: ctx.clone() }))
+    }
+
+    /// The next `wanted` rows, counted in `kept`; fewer at the end.
+    pub async fn next(&mut self, wanted: usize, kept: &Kept) -> SqlResult<Vec<Row>> {
+        match &mut self.source {
+            Source::Keys(rows) => rows.next(wanted, kept).await,
+            Source::Operators(rows) => rows.next(&self.ctx, wanted, kept).await,
+        }
+    }
+
+    /// Call it while the query's statement is still the running one of its transaction.
+    pub fn suspend(mut self) -> Suspended {
+        self.ctx.txn.pin_statement();
+        let statement = self.ctx.txn.statement();
+        self.ctx = Arc::new(self.ctx.keeping_role());
+        let state = Mutex::new(State::Running(Box::new(self), statement));
+        Suspended(Arc::new(Shared { state, is_held: AtomicBool::new(false) }))
+    }
+
+    async fn resume(
+        &mut self,
+        statement: &StatementState,
+        wanted: usize,
+        limits: Limits,
+        kept: &Kept,
+    ) -> SqlResult<Vec<Row>> {
+        // Operators may have kept an older context.
+        self.ctx.deadline.renew(limits.statement);
+        self.ctx = Arc::new(self.ctx.with_deadline(limits, self.ctx.deadline.clone()));
+        if let Source::Keys(rows) = &mut self.source {
+            rows.go_on_with(self.ctx.clone());
+        }
+        let txn = self.ctx.txn.clone();
+        let _interrupted = Interrupted { statement: txn.statement(), txn: &*txn };
+        txn.resume_statement(statement.clone());
+        self.next(wanted, kept).await
+    }
+}
+
+/// Returns the transaction to the statement that fetches, also if that is cancelled.
+struct Interrupted<'t> {
+    txn: &'t dyn KvTransaction,
+    statement: StatementState,
+}
+
+impl Drop for Interrupted<'_> {
+    fn drop(&mut self) {
+        self.txn.resume_statement(std::mem::take(&mut self.statement));
+    }
+}
+
+impl Suspended {
+    /// The next `wanted` rows, counted in `kept`; fewer at the end. The session must be lent.
+    ///
+    /// # Errors
+    /// What the query meets; 55000 if it has failed before, or one of its own functions asks.
+    pub async fn next(&self, wanted: usize, limits: Limits, kept: &Kept) -> SqlResult<Vec<Row>> {
+        let cannot_run = || SqlError::new("55000", "portal cannot be run");
+        let mut state = self.0.state.try_lock().map_err(|_| cannot_run())?;
+        match std::mem::replace(&mut *state, State::Failed) {
+            State::Running(mut query, statement) => {
+                let rows = query.resume(&statement, wanted, limits, kept).await?;
+                *state = match rows.len() < wanted {
+                    true => State::Finished(Vec::new().into_iter(), Kept::new()),
+                    false => State::Running(query, statement),
+                };
+                Ok(rows)
+            }
+            State::Finished(mut rest, counted) => {
+                let rows: Vec<Row> = rest.by_ref().take(wanted).collect();
+                *state = State::Finished(rest, counted);
+                kept.rows_once(&rows).map(|()| rows)
+            }
+            State::Failed => Err(cannot_run()),
+        }
+    }
+
+    /// Makes all remaining rows, and keeps them for [`next`](Self::next). The session must be lent.
+    ///
+    /// # Errors
+    /// What the query meets.
+    pub async fn finish(&self, limits: Limits) -> SqlResult<()> {
+        let kept = Kept::new();
+        let rows = self.next(usize::MAX, limits, &kept).await?;
+        *self.0.state.lock().await = State::Finished(rows.into_iter(), kept);
+        Ok(())
+    }
+
+    /// Has it finished before its transaction ends, instead of abandoned.
+    pub fn hold(&self) {
+        self.0.is_held.store(true, Ordering::Relaxed);
+    }
+
+    pub fn is_held(&self) -> bool {
+        self.0.is_held.load(Ordering::Relaxed)
+    }
+
+    fn is_waiting(&self) -> bool {
+        self.0.state.try_lock().is_ok_and(|state| matches!(*state, State::Running(..)))
+    }
+}
+
+/// The suspended queries of one transaction. Dropping it abandons those that have not finished.
+#[derive(Default)]
+pub(crate) struct SuspendedQueries(Vec<Weak<Shared>>);
+
+impl SuspendedQueries {
+    pub fn add(&mut self, query: &Suspended) {
+        self.0.retain(|known| known.strong_count() > 0);
+        self.0.push(Arc::downgrade(&query.0));
+    }
+
+    /// Those that have rows to make, and are not making any right now; the oldest first.
+    pub fn waiting(&self) -> impl Iterator<Item = Suspended> {
+        self.0.iter().filter_map(Weak::upgrade).map(Suspended).filter(Suspended::is_waiting)
+    }
+}
+
+impl Drop for SuspendedQueries {
+    fn drop(&mut self) {
+        for query in self.waiting() {
+            if let Ok(mut state) = query.0.state.try_lock() {
+                *state = State::Failed;
+            }
+        }
+    }
+}
