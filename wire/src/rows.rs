@@ -9,6 +9,8 @@ use datum::{ColumnType, Datum, DatumError, SqlType, TypeContext};
 use frontend::{Bind, Body, Formats};
 use sql::{ColumnDesc, Field, Session, SqlError, StoredRow};
 
+const SCRATCH_BYTES_MAX: usize = 1 << 20;
+
 impl Outgoing {
     /// One DataRow. After an error the buffer is as it was before.
     pub fn data_row(
@@ -175,16 +177,21 @@ impl Outgoing {
                 )?;
             }
             other => {
-                self.scratch.clear();
+                // After an error or a long text, the scratch string is freed.
+                let mut text = std::mem::take(&mut self.scratch);
+                text.clear();
                 let types = session.type_context();
                 datum::text::try_format::<DatumError>(
                     other,
                     ty,
                     types,
-                    &mut self.scratch,
+                    &mut text,
                     &mut |_| Ok(()),
                 )?;
-                self.bytes.extend_from_slice(self.scratch.as_bytes());
+                self.bytes.extend_from_slice(text.as_bytes());
+                if text.capacity() <= SCRATCH_BYTES_MAX {
+                    self.scratch = text;
+                }
             }
         }
         Ok(())

@@ -32,8 +32,48 @@ pub(super) fn format<E: From<DatumError>>(
     out: &mut String,
     progress: Progress<'_, E>,
 ) -> Result<(), E> {
+    if has_containers(value) {
+        measure(value, 1, &mut 0, progress)?;
+    }
     let length_max = out.len() + TEXT_BYTES_MAX;
     Writer { ctx, out, length_max, progress, quoted: Vec::new() }.value(value, ty)
+}
+
+/// Adds the quotes and backslashes that are certain to be in the text, so that an excess is found before memory is filled.
+/// `escape_bytes` is what each becomes where `value` stands.
+fn measure<E: From<DatumError>>(
+    value: &Datum,
+    escape_bytes: usize,
+    bytes: &mut usize,
+    progress: Progress<'_, E>,
+) -> Result<(), E> {
+    let parts = match value {
+        Datum::Array(array) => &array.items,
+        Datum::Record(record) => &record.fields,
+        _ => return Ok(()),
+    };
+    progress(size_of_val(parts.as_slice()))?;
+    for part in parts {
+        let escapes = part.as_str().map_or(0, |text| text.bytes().filter(is_escaped).count());
+        progress(part.as_str().map_or(0, str::len))?;
+        let is_quoted = escapes > 0 || has_containers(part);
+        if is_quoted {
+            *bytes += 2 * escape_bytes * (1 + escapes);
+        }
+        if *bytes > TEXT_BYTES_MAX {
+            return Err(too_long().into());
+        }
+        measure(part, if is_quoted { 2 * escape_bytes } else { escape_bytes }, bytes, progress)?;
+    }
+    Ok(())
+}
+
+fn is_escaped(byte: &u8) -> bool {
+    matches!(byte, b'"' | b'\\')
+}
+
+fn too_long() -> DatumError {
+    DatumError::new("54000", "the text of an array or a record can have at most 1 GiB")
 }
 
 #[derive(Clone, Copy)]
@@ -164,7 +204,7 @@ impl<E: From<DatumError>> Writer<'_, '_, E> {
 
     fn escaped(&mut self, text: &str) -> Result<(), E> {
         let (depth, mut start) = (self.quoted.len(), 0);
-        for (at, special) in text.bytes().enumerate().filter(|(_, b)| matches!(b, b'"' | b'\\')) {
+        for (at, special) in text.bytes().enumerate().filter(|(_, byte)| is_escaped(byte)) {
             self.out.push_str(&text[start..at]);
             start = at + 1;
             if special == b'"' { self.quote(depth)? } else { self.backslash(depth)? }
@@ -208,8 +248,7 @@ impl<E: From<DatumError>> Writer<'_, '_, E> {
         if self.out.len() + bytes <= self.length_max {
             return Ok(());
         }
-        let message = "the text of an array or a record can have at most 1 GiB";
-        Err(DatumError::new("54000", message).into())
+        Err(too_long().into())
     }
 }
 
