@@ -99,7 +99,10 @@ pub(crate) async fn evaluate_all_in(exprs: &[Expr], caller: &mut dyn Caller) -> 
     let (mut values, kept) = (Vec::with_capacity(exprs.len()), Kept::new());
     for expr in exprs {
         kept.bytes(values.last().map_or(0, own_bytes))?;
-        values.push(evaluate_in(expr, caller).await?);
+        values.push(match expr.calls_routine() {
+            true => evaluate_in(expr, caller).await?,
+            false => caller.value(expr)?,
+        });
     }
     Ok(values)
 }

@@ -129,6 +129,14 @@ impl Units<'_> {
                 self.extend(&mut unit, &mut classes[at..]);
                 self.out.push(JOINER);
                 self.out.push_str(&unit);
+                // Copies of a mark that has contracted with nothing will not do so either.
+                if unit.len() == first.len_utf8() {
+                    let same = classes[at].iter().take(LONG_RUN).take_while(|next| *next == first);
+                    // The last copy is followed by another mark.
+                    let (copies, rest) = classes[at].split_at(same.count().saturating_sub(1));
+                    self.out.extend(copies);
+                    classes[at] = rest;
+                }
             }
         }
     }
