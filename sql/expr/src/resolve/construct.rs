@@ -80,6 +80,21 @@ impl Resolver<'_> {
         if is_bare_null(&left) {
             return self.is_null_value(right, !negated);
         }
+        let (left, right) = match (left, right) {
+            // Two row constructors are compared field by field, each pair in its common type.
+            (Expr::Row { fields: left, .. }, Expr::Row { fields: right, .. }) => {
+                if left.len() != right.len() {
+                    let message = "unequal number of entries in row expressions";
+                    return Err(ExprError::new("42601", message).at(position));
+                }
+                let pairs = left.into_iter().zip(right);
+                let tests =
+                    pairs.map(|(left, right)| self.is_distinct(left, right, true, position));
+                let is_same = Expr::conjunction(tests.collect::<Result<_>>()?);
+                return Ok(if negated { is_same } else { Expr::Not(Box::new(is_same)) });
+            }
+            sides => sides,
+        };
         let (equal, left, right) = self.operands("=", left, right, position)?;
         Ok(Expr::IsDistinct { equal, left: Box::new(left), right: Box::new(right), negated })
     }

@@ -111,7 +111,12 @@ impl Binder<'_> {
                 Ok(self.resolver.is_bool(arg, test, *negated).map_err(|e| e.at(at))?)
             }
             ExprKind::IsDistinct(left, right, negated) => {
-                let (left, right) = (self.expr(left)?, self.expr(right)?);
+                let (left, right) = match (&left.kind, &right.kind) {
+                    (ExprKind::Row(_), ExprKind::Row(_)) => {
+                        (self.comparand(left)?, self.comparand(right)?)
+                    }
+                    _ => (self.expr(left)?, self.expr(right)?),
+                };
                 Ok(self.resolver.is_distinct(left, right, *negated, at)?)
             }
             ExprKind::Between { expr, low, high, negated, symmetric } => {

@@ -10,6 +10,7 @@
 //! ```
 
 use super::Binder;
+use super::scope::placeholders;
 use crate::ast::{Call, Expr as Ast, OrderItem, Pos};
 use crate::error::{PlanError, Result};
 use crate::plan::AggregateCall;
@@ -22,6 +23,17 @@ struct Compared {
     is_tied: Expr,
     /// Whether the key comes first, if it is not tied.
     is_before: Expr,
+}
+
+/// The counts read the arguments from each row, where a key is not NULL in the sets without it. `args` are over the
+/// Aggregate's output.
+pub(super) fn check_direct_args(args: &[Expr], sets: &[Vec<usize>]) -> Result<()> {
+    if args.iter().flat_map(Expr::columns).all(|key| sets.iter().all(|set| set.contains(&key))) {
+        return Ok(());
+    }
+    Err(PlanError::unsupported(
+        "a key that some grouping set lacks as the argument of a hypothetical-set aggregate",
+    ))
 }
 
 impl Binder<'_> {
@@ -90,6 +102,9 @@ impl Binder<'_> {
         let (both, _) = self.resolver.unify("WITHIN GROUP", both)?;
         let (key, value) = (&both[0], &both[1]);
         self.check_sortable(key, item.expr.pos)?;
+        if placeholders(value).is_empty() {
+            self.level().direct_args.push(value.clone());
+        }
         let resolver = &self.resolver;
         let op = if item.descending { Comparison::Gt } else { Comparison::Lt };
         let mut is_less =

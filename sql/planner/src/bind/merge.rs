@@ -151,8 +151,7 @@ impl Binder<'_> {
             let scope =
                 if clause.is_matched { &joined.source.scope } else { &joined.without_target };
             self.level().scope = scope.clone();
-            let mut applies =
-                Expr::IsNull { arg: Box::new(key.clone()), negated: clause.is_matched };
+            let mut applies = self.resolver.is_null_value(key.clone(), clause.is_matched)?;
             if let Some(condition) = &clause.condition {
                 applies = only_if(&applies, &self.condition(condition, "argument of WHEN")?);
             }

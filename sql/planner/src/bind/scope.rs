@@ -267,6 +267,8 @@ pub(crate) struct Level {
     pub aggregates: Vec<AggregateCall>,
     /// Arguments of GROUPING().
     pub groupings: Vec<Vec<Expr>>,
+    /// The arguments of hypothetical-set aggregates, which have one value for each group.
+    pub direct_args: Vec<Expr>,
     pub windows: Vec<WindowCall>,
     pub sets: Vec<SetCall>,
     pub subqueries: Vec<PendingSubquery>,
@@ -292,6 +294,7 @@ impl Level {
             clause,
             aggregates: Vec::new(),
             groupings: Vec::new(),
+            direct_args: Vec::new(),
             windows: Vec::new(),
             sets: Vec::new(),
             subqueries: Vec::new(),
@@ -591,7 +594,7 @@ impl Binder<'_> {
             }
         };
         make_outer(&mut witness, self.levels.len() - 1 - level);
-        let is_absent = Expr::IsNull { arg: Box::new(witness), negated: false };
+        let is_absent = self.resolver.is_null_value(witness, false).ok()?;
         let ty = row.ty().clone();
         let branches = vec![(is_absent, Expr::null(ty.clone()))];
         Some(Expr::Case { branches, otherwise: Some(Box::new(row)), ty })

@@ -20,6 +20,7 @@ use super::call::column_name;
 use super::collation::Sorting;
 use super::from::{Source, filter};
 use super::group::{Above, Grouping};
+use super::hypothetical::check_direct_args;
 use super::locking::{Handed, locked, not_allowed};
 use super::query::sorted;
 use super::scope::{Clause, Placeholder, placeholders};
@@ -428,14 +429,16 @@ impl Binder<'_> {
         }
         let mut above: Option<(Vec<Expr>, usize)> = None;
         if let Some(grouping) = grouping {
-            let mut all: Vec<&mut Expr> = exprs.iter_mut().collect();
+            let mut direct_args = std::mem::take(&mut self.level().direct_args);
+            let mut all: Vec<&mut Expr> = exprs.iter_mut().chain(&mut direct_args).collect();
             all.extend(having.as_mut());
             for window in &mut windows {
                 all.extend(window_exprs(window));
             }
             all.extend(sets.values_mut().flat_map(|set| &mut set.args));
             rel = self.aggregated(rel, grouping, below, &mut all)?;
-            if let RelNode::Aggregate { groups, calls, .. } = &rel.node {
+            if let RelNode::Aggregate { groups, calls, sets, .. } = &rel.node {
+                check_direct_args(&direct_args, sets.as_deref().unwrap_or_default())?;
                 above = Some((groups.clone(), calls.len()));
             }
         }
