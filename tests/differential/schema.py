@@ -1,6 +1,7 @@
 """Random tables with their rows and indexes, and the SQL that creates them."""
 
 from dataclasses import dataclass
+from datetime import datetime, timedelta
 from random import Random
 
 from tree import Sql, quote, render
@@ -175,9 +176,9 @@ def without_duplicates(rows: list[Row], columns: list[Column], key: list[str]) -
     def canonical(text: str, column: Column) -> str:
         if KIND_OF_TYPE[column.type] in NUMBERS:
             return str(float(text) + 0.0)
-        if column.type == "timestamptz":
-            # Local midnight may equal a value that is spelled in UTC on the same day.
-            return text[:10]
+        if column.type == "timestamptz" and "infinity" not in text:
+            # Local midnight may equal a value that is spelled in UTC, from two hours earlier on.
+            return str((datetime.fromisoformat(text[:19]) + timedelta(hours=2)).date())
         return text.rstrip()
 
     seen: set[tuple[str, ...]] = set()

@@ -33,7 +33,10 @@ def random_schema(seed: int) -> Schema:
 def random_statement(schema: Schema, seed: int, number: int) -> Statement:
     random = Random(f"statement {seed} {number}")
     statements = Statements(random, schema, prepared=random.random() < 0.25)
-    statement = statements.write() if random.random() < 0.1 else statements.read()
+    if number % 20 == 19:
+        statement = statements.subtotals()
+    else:
+        statement = statements.write() if random.random() < 0.1 else statements.read()
     # A server may change its plan after some executions.
     count = random.choice([3, 3, 3, 3, EXECUTIONS_MAX])
     return replace(statement, executions=tuple(range(count)))
@@ -74,6 +77,17 @@ class Statements(Queries):
         if is_aggregated or self.chance(0.35):
             return query
         return self.in_index_order(query, replace(source, paths=[path]))
+
+    def subtotals(self) -> Statement:
+        """Grouping sets of a column and an expression over it, which outputs repeat or resemble."""
+        source = self.table(self.pick(self.schema.tables))
+        column = self.pick([own for own in source.inputs if own.kind == "int"]).sql
+        texts = ["({} % 3)", "({} % 4)", "({} / 2)", "({} > 3)"]
+        key, other = (form(self.pick(texts), column) for _ in range(2))
+        sets = self.pick(["ROLLUP ({}, {})", "CUBE ({}, {})", "GROUPING SETS ({}, {})"])
+        clauses = form(" FROM {} GROUP BY " + sets, source.sql, key, column)
+        outputs = (key, other, column, "count(*)")
+        return Statement(Query(tuple(self.name("c") for _ in outputs), Select("", outputs, clauses)))
 
     def with_clause(self) -> Sql:
         items: list[Sql] = []

@@ -1,5 +1,5 @@
 //! Random schemas and queries (`tests/differential`): each executor, with and without indexes,
-//! must give PostgreSQL's answers.
+//! must give PostgreSQL's answers, also when a statement is sent again with other integers.
 //!
 //! `SHANGHAI_SEED` is the first seed, in place of 1 or, in the soak, of the current time.
 
