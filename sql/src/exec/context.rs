@@ -56,6 +56,8 @@ pub(crate) struct ExecContext {
     pub calls_routines: bool,
     /// RETURNING rows of writing CTEs and transition tables, for `RelNode::CteRef`.
     pub cte_rows: HashMap<CteId, Arc<Vec<Row>>>,
+    /// WITH queries that run as far as the statement's parts read them.
+    pub shared_queries: Option<Arc<super::rows::Frame>>,
     /// The one that WHERE CURRENT OF means.
     pub current_row: Option<Arc<CurrentRow>>,
     /// If system relations are read.
@@ -113,6 +115,11 @@ impl ExecContext {
         let mut cte_rows = self.cte_rows.clone();
         cte_rows.insert(id, Arc::new(rows));
         Self { cte_rows, ..self.shallow_clone() }
+    }
+
+    /// A copy that can also read this WITH query.
+    pub(crate) fn with_shared_query(&self, query: Arc<super::rows::Frame>) -> Self {
+        Self { shared_queries: Some(query), ..self.shallow_clone() }
     }
 
     /// A copy that also knows what its subqueries have answered.
@@ -207,6 +214,7 @@ impl ExecContext {
             is_provisional: self.is_provisional,
             calls_routines: self.calls_routines,
             cte_rows: self.cte_rows.clone(),
+            shared_queries: self.shared_queries.clone(),
             current_row: self.current_row.clone(),
             named: self.named.clone(),
             unseen: self.unseen.clone(),

@@ -118,7 +118,13 @@ async fn run_with_writes(
                 let written = write::execute(write, &ctx).await?;
                 (written.rows, written.kept)
             }
-            WithPart::Query(query) => rows::execute(query, &ctx).await?.collect_kept().await?,
+            WithPart::Query { query, is_read_in_part: true } => {
+                ctx = Arc::new(ctx.with_shared_query(rows::Frame::shared(*id, query, &ctx)?));
+                continue;
+            }
+            WithPart::Query { query, .. } => {
+                rows::execute(query, &ctx).await?.collect_kept().await?
+            }
         };
         kept.push(reservation);
         ctx = Arc::new(ctx.with_cte_rows(*id, rows));

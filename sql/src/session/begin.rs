@@ -381,6 +381,7 @@ impl Session {
             is_provisional: self.txn.replication == Some(ReplicationMode::Provisional),
             calls_routines: plan.calls_routines,
             cte_rows: self.transition_rows(),
+            shared_queries: None,
             current_row,
             named: reads_system.then(|| Arc::new(self.named())),
             unseen: None,

@@ -271,9 +271,23 @@ impl Binder<'_> {
             let position = position - open.first_part;
             let later = &mut parts[position..];
             if runs_first || !self.give_to_parts(&mut cte, later, references > 0)? {
+                let is_read_in_part = !cte.rel.locks_rows()
+                    && may_stop_reading(&mut body, cte.id, false)
+                    && kept
+                        .iter_mut()
+                        .all(|own| may_stop_reading(&mut own.rel, cte.id, own.is_read_in_part))
+                    && later.iter_mut().all(|(_, part)| match part {
+                        WithPart::Write(write) => write
+                            .op
+                            .rel_mut()
+                            .is_none_or(|rel| may_stop_reading(rel, cte.id, false)),
+                        WithPart::Query { query, is_read_in_part } => {
+                            may_stop_reading(&mut query.rel, cte.id, *is_read_in_part)
+                        }
+                    });
                 let rel = crate::access::simplify(cte.rel, self.resolver.ctx)?;
-                let query = QueryPlan { rel, plans: Plans::default(), locks_rows: false };
-                parts.insert(position, (cte.id, WithPart::Query(Box::new(query))));
+                let query = Box::new(QueryPlan { rel, plans: Plans::default(), locks_rows: false });
+                parts.insert(position, (cte.id, WithPart::Query { query, is_read_in_part }));
                 continue;
             }
             if references == 0 {
@@ -300,7 +314,7 @@ impl Binder<'_> {
         }
         for (_, part) in &mut parts {
             match part {
-                WithPart::Query(query) => query.locks_rows = query.rel.locks_rows(),
+                WithPart::Query { query, .. } => query.locks_rows = query.rel.locks_rows(),
                 WithPart::Write(write) => {
                     if let WriteOp::Update(UpdateOp { source, .. })
                     | WriteOp::Delete(DeleteOp { source }) = &mut write.op
@@ -328,7 +342,7 @@ impl Binder<'_> {
     ) -> Result<bool> {
         let rels = parts.iter_mut().filter_map(|(_, part)| match part {
             WithPart::Write(write) => write.op.rel_mut(),
-            WithPart::Query(query) => Some(&mut query.rel),
+            WithPart::Query { query, .. } => Some(&mut query.rel),
         });
         let readers: Vec<&mut Rel> =
             rels.filter_map(|rel| (count(rel, cte.id) > 0).then_some(rel)).collect();
@@ -384,6 +398,11 @@ fn count(rel: &mut Rel, id: CteId) -> usize {
         }
     });
     found
+}
+
+/// Whether no reference in `rel` is sure to read all rows. `may_stop`: the reader of `rel` may stop.
+fn may_stop_reading(rel: &mut Rel, id: CteId, may_stop: bool) -> bool {
+    count_in_part(rel, id, may_stop) == count(rel, id)
 }
 
 /// The references whose rows are passed on one by one to somebody who may stop. `may_stop`: who reads `rel` may.

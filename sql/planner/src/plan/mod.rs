@@ -142,7 +142,7 @@ pub enum Plan {
     Oltp(Box<OltpPlan>),
     Query(Box<QueryPlan>),
     Write(Box<WritePlan>),
-    /// `WITH w AS (INSERT ... RETURNING ...) SELECT ...`: every part runs to its end and its
+    /// `WITH w AS (INSERT ... RETURNING ...) SELECT ...`: every write runs to its end and its
     /// rows are kept under its CTE id, for `RelNode::CteRef`; then `body` runs. All see
     /// the same snapshot.
     WithWrites {
@@ -187,8 +187,12 @@ pub enum Plan {
 #[derive(Clone, Debug)]
 pub enum WithPart {
     Write(Box<WritePlan>),
-    /// A query that several parts read, and that must run only once.
-    Query(Box<QueryPlan>),
+    /// A query that several parts read, and that must run only once. `is_read_in_part`: each of them may stop early, so
+    /// it runs only as far as they read.
+    Query {
+        query: Box<QueryPlan>,
+        is_read_in_part: bool,
+    },
 }
 
 impl WithPart {
@@ -196,7 +200,7 @@ impl WithPart {
     pub fn as_write(&self) -> Option<&WritePlan> {
         match self {
             WithPart::Write(write) => Some(write),
-            WithPart::Query(_) => None,
+            WithPart::Query { .. } => None,
         }
     }
 }

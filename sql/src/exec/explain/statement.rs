@@ -49,7 +49,7 @@ impl<'p> Part<'p> {
                 for (id, part) in writes {
                     let part = match part {
                         WithPart::Write(write) => Self::of_write(write, ctx)?,
-                        WithPart::Query(query) => {
+                        WithPart::Query { query, .. } => {
                             Part::Query(rows::plan(&query.rel, &query.plans, ctx)?)
                         }
                     };

@@ -31,8 +31,8 @@ impl QueryContext {
     pub fn new(exec: Arc<ExecContext>) -> Self {
         Self {
             eval: exec.owned_eval(),
+            with: exec.shared_queries.clone(),
             exec,
-            with: None,
             cursor: None,
             shared_scan: None,
             prefetched: None,

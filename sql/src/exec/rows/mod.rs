@@ -50,6 +50,7 @@ pub(crate) use read::Reader;
 pub(crate) use shared_scan::{SharedScan, cut_span, readers_max};
 pub(crate) use streaming::counts;
 pub(crate) use to_lock::ToLock;
+pub(crate) use with::Frame;
 
 use crate::error::SqlResult;
 use crate::exec::context::ExecContext;

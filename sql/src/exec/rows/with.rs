@@ -5,21 +5,25 @@ use super::context::QueryContext;
 use super::keys::{self, ENTRY_BYTES, KeySet};
 use super::operator::{BATCH_ROWS, Batch, Demand, Input, Operator};
 use crate::error::{SqlError, SqlResult};
+use crate::exec::context::ExecContext;
 use crate::exec::outcome::Row;
 use crate::exec::relational::Kept;
 use async_trait::async_trait;
 use datum::Datum;
-use planner::CteId;
 use planner::physical::{self, WithQuery};
+use planner::{CteId, QueryPlan};
 use std::sync::Arc;
 use tokio::sync::Mutex;
 
 /// One WITH query, and through `outer` those that were defined before it.
-pub(super) struct Frame {
+pub(crate) struct Frame {
     id: CteId,
     outer: Option<Arc<Frame>>,
     /// The correlation variables where it is defined.
     bound: Arc<[Datum]>,
+    /// Of a query that several parts of a statement read: the context that it runs in. A reader's context holds this
+    /// frame, so the query's operators must not keep that one.
+    shared: Option<QueryContext>,
     state: Mutex<State>,
 }
 
@@ -41,7 +45,25 @@ impl Frame {
             id,
             outer,
             bound: context.eval.subqueries.clone(),
+            shared: None,
             state: Mutex::new(state),
+        }))
+    }
+
+    /// A query for the later parts of the statement. It does no work until one of them reads it.
+    pub(crate) fn shared(
+        id: CteId,
+        query: &QueryPlan,
+        ctx: &Arc<ExecContext>,
+    ) -> SqlResult<Arc<Self>> {
+        let rest = Input::open(&super::plan(&query.rel, &query.plans, ctx)?, Demand::Part);
+        let context = QueryContext::new(ctx.clone());
+        Ok(Arc::new(Self {
+            id,
+            outer: context.with.clone(),
+            bound: context.eval.subqueries.clone(),
+            shared: Some(context),
+            state: Mutex::new(State { rows: Vec::new(), rest: Some(rest), kept: Kept::new() }),
         }))
     }
 
@@ -53,7 +75,7 @@ impl Frame {
 
     /// What its query runs with, whichever reference asks.
     fn own_context(&self, context: &QueryContext) -> QueryContext {
-        let mut own = context.bound(self.bound.clone());
+        let mut own = self.shared.as_ref().unwrap_or(context).bound(self.bound.clone());
         own.with.clone_from(&self.outer);
         own
     }

@@ -19,8 +19,7 @@ pub(crate) fn takes_hints(planned: &Planned, catalog: &Catalog) -> SqlResult<boo
     };
     let (mut written, last): (Vec<&WritePlan>, &Plan) = match plan {
         Plan::WithWrites { writes, body } => {
-            let locks =
-                |part: &_| matches!(part, planner::WithPart::Query(query) if query.locks_rows);
+            let locks = |part: &_| matches!(part, planner::WithPart::Query { query, .. } if query.locks_rows);
             if writes.iter().any(|(_, part)| locks(part)) {
                 return Ok(false);
             }
