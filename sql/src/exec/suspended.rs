@@ -10,19 +10,31 @@
 //! UPDATE t SET n = 0
 //! FETCH 1 FROM c                                         one call, and the old n
 //! ```
+//!
+//! Writes that a large transaction has sent to disk cannot be hidden. So before a statement that may write many rows of
+//! its tables, the query reads the rest of its input into memory. If it cannot do that without calls, it runs to its end.
 
 use super::context::ExecContext;
 use super::limits::Limits;
 use super::oltp::ToFetch;
 use super::outcome::Row;
-use super::relational::Kept;
+use super::relational::{Kept, memory};
 use super::rows::Stepwise;
 use crate::error::{SqlError, SqlResult};
-use core_domain::{KvTransaction, StatementState};
+use catalog::Oid;
+use core_domain::{KvTransaction, SavepointId, StatementState};
 use planner::Plan;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use tokio::sync::Mutex;
+
+/// A query reads no more of its input ahead than this share of the node's memory for queries.
+const READ_AHEAD_SHARE: usize = 8;
+
+/// Whether a query may read more of its input ahead than `kept` has counted.
+pub(super) fn has_room(kept: &Kept) -> bool {
+    kept.counted() < memory::budget() / READ_AHEAD_SHARE
+}
 
 /// The rows that are still to come. Clones share them.
 #[derive(Clone)]
@@ -47,6 +59,8 @@ enum State {
 pub(crate) struct Query {
     source: Source,
     ctx: Arc<ExecContext>,
+    /// Counts the input that operators have read ahead.
+    read_ahead: Kept,
 }
 
 enum Source {
@@ -67,7 +81,7 @@ impl Query {
             Plan::Query(query) => Some(Source::Operators(Stepwise::open(query, ctx)?)),
             _ => None,
         };
-        Ok(source.map(|source| Self { source, ctx: ctx.clone() }))
+        Ok(source.map(|source| Self { source, ctx: ctx.clone(), read_ahead: Kept::new() }))
     }
 
     /// The next `wanted` rows, counted in `kept`; fewer at the end.
@@ -87,33 +101,35 @@ impl Query {
         Suspended(Arc::new(Shared { state, is_held: AtomicBool::new(false) }))
     }
 
-    async fn resume(
-        &mut self,
-        statement: &StatementState,
-        wanted: usize,
-        limits: Limits,
-        kept: &Kept,
-    ) -> SqlResult<Vec<Row>> {
+    async fn read_rest(&mut self) -> SqlResult<bool> {
+        match &mut self.source {
+            Source::Keys(rows) => rows.read_rest().await,
+            Source::Operators(rows) => rows.read_rest(&self.ctx, &self.read_ahead).await,
+        }
+    }
+
+    /// Makes the query's `statement` the running one again, until the result is dropped.
+    fn resume(&mut self, statement: &StatementState, limits: Limits) -> Interrupted {
         // Operators may have kept an older context.
         self.ctx.deadline.renew(limits.statement);
         self.ctx = Arc::new(self.ctx.with_deadline(limits, self.ctx.deadline.clone()));
         if let Source::Keys(rows) = &mut self.source {
             rows.go_on_with(self.ctx.clone());
         }
-        let txn = self.ctx.txn.clone();
-        let _interrupted = Interrupted { statement: txn.statement(), txn: &*txn };
+        let txn = &self.ctx.txn;
+        let interrupted = Interrupted { statement: txn.statement(), txn: txn.clone() };
         txn.resume_statement(statement.clone());
-        self.next(wanted, kept).await
+        interrupted
     }
 }
 
 /// Returns the transaction to the statement that fetches, also if that is cancelled.
-struct Interrupted<'t> {
-    txn: &'t dyn KvTransaction,
+struct Interrupted {
+    txn: Arc<dyn KvTransaction>,
     statement: StatementState,
 }
 
-impl Drop for Interrupted<'_> {
+impl Drop for Interrupted {
     fn drop(&mut self) {
         self.txn.resume_statement(std::mem::take(&mut self.statement));
     }
@@ -129,7 +145,8 @@ impl Suspended {
         let mut state = self.0.state.try_lock().map_err(|_| cannot_run())?;
         match std::mem::replace(&mut *state, State::Failed) {
             State::Running(mut query, statement) => {
-                let rows = query.resume(&statement, wanted, limits, kept).await?;
+                let _interrupted = query.resume(&statement, limits);
+                let rows = query.next(wanted, kept).await?;
                 *state = match rows.len() < wanted {
                     true => State::Finished(Vec::new().into_iter(), Kept::new()),
                     false => State::Running(query, statement),
@@ -156,6 +173,26 @@ impl Suspended {
         Ok(())
     }
 
+    /// Reads the input of its remaining rows, without calls. False if it cannot. The session must be lent.
+    ///
+    /// # Errors
+    /// What the query meets.
+    pub async fn read_rest(&self, limits: Limits) -> SqlResult<bool> {
+        let Ok(mut state) = self.0.state.try_lock() else { return Ok(false) };
+        Ok(match std::mem::replace(&mut *state, State::Failed) {
+            State::Running(mut query, statement) => {
+                let _interrupted = query.resume(&statement, limits);
+                let has_read = query.read_rest().await?;
+                *state = State::Running(query, statement);
+                has_read
+            }
+            other => {
+                *state = other;
+                true
+            }
+        })
+    }
+
     /// Has it finished before its transaction ends, instead of abandoned.
     pub fn hold(&self) {
         self.0.is_held.store(true, Ordering::Relaxed);
@@ -165,6 +202,10 @@ impl Suspended {
         self.0.is_held.load(Ordering::Relaxed)
     }
 
+    pub fn is(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
     fn is_waiting(&self) -> bool {
         self.0.state.try_lock().is_ok_and(|state| matches!(*state, State::Running(..)))
     }
@@ -172,17 +213,47 @@ impl Suspended {
 
 /// The suspended queries of one transaction. Dropping it abandons those that have not finished.
 #[derive(Default)]
-pub(crate) struct SuspendedQueries(Vec<Weak<Shared>>);
+pub(crate) struct SuspendedQueries(Vec<Entry>);
+
+struct Entry {
+    query: Weak<Shared>,
+    /// Those that it may still read.
+    tables: Box<[Oid]>,
+    /// Its place among savepoints. `None` if no rollback undoes what its functions do.
+    began: Option<SavepointId>,
+}
+
+impl Entry {
+    fn waiting(&self) -> Option<Suspended> {
+        self.query.upgrade().map(Suspended).filter(Suspended::is_waiting)
+    }
+}
 
 impl SuspendedQueries {
-    pub fn add(&mut self, query: &Suspended) {
-        self.0.retain(|known| known.strong_count() > 0);
-        self.0.push(Arc::downgrade(&query.0));
+    pub fn add(&mut self, query: &Suspended, tables: &[Oid], began: Option<SavepointId>) {
+        self.0.retain(|known| known.query.strong_count() > 0);
+        self.0.push(Entry { query: Arc::downgrade(&query.0), tables: tables.into(), began });
+    }
+
+    /// Those that may make rows ahead of their fetch while `newest` is the newest savepoint. A rollback to a savepoint
+    /// that is younger than the query would undo what its functions have done, and leave the rows.
+    pub fn finishable(&self, newest: Option<SavepointId>) -> impl Iterator<Item = Suspended> {
+        let is_safe = move |entry: &&Entry| {
+            entry.began.zip(newest).is_none_or(|(began, newest)| newest.0 < began.0)
+        };
+        self.0.iter().filter(is_safe).filter_map(Entry::waiting)
     }
 
     /// Those that have rows to make, and are not making any right now; the oldest first.
     pub fn waiting(&self) -> impl Iterator<Item = Suspended> {
-        self.0.iter().filter_map(Weak::upgrade).map(Suspended).filter(Suspended::is_waiting)
+        self.0.iter().filter_map(Entry::waiting)
+    }
+
+    /// One that may still read a table for which `is_written` holds. The caller has it [read](Suspended::read_rest) the rest.
+    pub fn take_reader(&mut self, is_written: impl Fn(Oid) -> bool) -> Option<Suspended> {
+        let mut readers =
+            self.0.iter_mut().filter(|own| own.tables.iter().any(|table| is_written(*table)));
+        readers.find_map(|entry| entry.waiting().inspect(|_| entry.tables = Box::default()))
     }
 }
 

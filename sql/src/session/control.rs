@@ -386,10 +386,6 @@ impl Session {
             self.abort().await;
             return Err(failed_block());
         }
-        if let Err(error) = self.finish_held_queries().await {
-            self.abort().await;
-            return Err(error);
-        }
         // Under a lock that is lost nothing may be committed.
         if self.core.advisory.is_in_use()
             && let Err(error) = self.core.advisory.check().await
@@ -397,7 +393,7 @@ impl Session {
             self.abort().await;
             return Err(error);
         }
-        if let Err(error) = self.check_deferred(None).await.and_then(|()| self.run_on_commit()) {
+        if let Err(error) = self.run_deferred().await.and_then(|()| self.run_on_commit()) {
             self.abort().await;
             return Err(self.explain_conflict(error));
         }
@@ -485,6 +481,16 @@ impl Session {
             Box::pin(self.save_analyses(analyses)).await;
         }
         Ok(())
+    }
+
+    /// Deferred triggers may open cursors WITH HOLD, and the functions of those may defer more.
+    async fn run_deferred(&mut self) -> SqlResult<()> {
+        loop {
+            self.check_deferred(None).await?;
+            if !self.finish_held_queries().await? {
+                return Ok(());
+            }
+        }
     }
 
     fn after_commit(&self, at_commit: AtCommit) {

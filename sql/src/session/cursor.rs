@@ -93,7 +93,7 @@ impl Session {
         let positions = match &found {
             Found::Next(Some(next)) => self.positions(next)?,
             Found::Rows(Rows { rest: Some(query), .. }) => {
-                self.txn.suspended.add(query);
+                self.keep_suspended(query, &outer);
                 if plan.hold {
                     query.hold();
                 }

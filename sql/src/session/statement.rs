@@ -203,6 +203,7 @@ impl Session {
         prepared: &Arc<Prepared>,
         params: Vec<Datum>,
     ) -> SqlResult<Outcome> {
+        self.read_before_writes(plan).await?;
         let columns = &prepared.columns;
         match &plan.planned.plan {
             Plan::Empty => Ok(Outcome::Empty),
@@ -350,7 +351,7 @@ impl Session {
             self.keep_apart(&mut outcome, &ctx);
             if let (Some(_), Outcome::Rows { rows, .. }) = (self.first_part, &mut outcome) {
                 rows.tables = Tables::of(&plan.planned.plan, &plan.planned.uses, &ctx.catalog);
-                rows.rest.iter().for_each(|query| self.txn.suspended.add(query));
+                rows.rest.iter().for_each(|query| self.keep_suspended(query, &plan));
             }
             return Ok(outcome);
         }

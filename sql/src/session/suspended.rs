@@ -1,11 +1,14 @@
 //! Goes on with [suspended queries](crate::exec::suspended), whose functions need the session.
 
 use super::Session;
+use super::prepared::VersionedPlan;
 use crate::error::SqlResult;
 use crate::exec::outcome::{Row, RowStream};
 use crate::exec::parts::PART_ROWS_MAX;
 use crate::exec::relational::Kept;
 use crate::exec::suspended::Suspended;
+use core_domain::SavepointId;
+use planner::TableLockMode;
 use tokio::task::coop::unconstrained;
 
 /// A transaction that has buffered more than this share of `transaction_memory` may soon write to disk. Its memory
@@ -33,30 +36,66 @@ impl Session {
         wanted: usize,
         kept: &Kept,
     ) -> SqlResult<Vec<Row>> {
+        self.finish_queries_if_large().await?;
         let limits = self.limits();
         self.run_suspended(query.next(wanted, limits, kept)).await
     }
 
-    /// Before the transaction ends: makes the remaining rows of cursors WITH HOLD and of FOR loops.
-    pub(super) async fn finish_held_queries(&mut self) -> SqlResult<()> {
-        self.finish_queries(Suspended::is_held).await
+    /// `query` belongs to `plan`, which has just begun.
+    pub(super) fn keep_suspended(&mut self, query: &Suspended, plan: &VersionedPlan) {
+        let acts = plan.calls_routines || plan.planned.acts_until_end;
+        let began = self.txn.kv.as_ref().filter(|_| acts).map(|kv| SavepointId(kv.mark()));
+        self.txn.suspended.add(query, &plan.read_tables, began);
     }
 
-    /// Before a write. A query cannot be kept from seeing writes that have gone to disk, so it finishes first.
-    pub(super) async fn finish_queries_if_large(&mut self) -> SqlResult<()> {
-        let bytes_max = self.effective.transaction_memory / LARGE_TRANSACTION_SHARE;
-        let is_large = self.txn.suspended.waiting().next().is_some()
-            && self.txn.kv.as_ref().is_some_and(|kv| kv.buffered_bytes() > bytes_max);
-        if is_large { Box::pin(self.finish_queries(|_| true)).await } else { Ok(()) }
-    }
-
-    async fn finish_queries(&mut self, is_due: fn(&Suspended) -> bool) -> SqlResult<()> {
+    /// Before the transaction ends: makes the remaining rows of cursors WITH HOLD and of FOR loops. False if there are none.
+    pub(super) async fn finish_held_queries(&mut self) -> SqlResult<bool> {
+        let mut has_finished = false;
         // The functions of one may close others, or open more.
         loop {
-            let Some(query) = self.txn.suspended.waiting().find(is_due) else { return Ok(()) };
-            let limits = self.limits();
-            Box::pin(self.run_suspended(query.finish(limits))).await?;
+            let held = self.txn.suspended.waiting().find(Suspended::is_held);
+            let Some(query) = held else { return Ok(has_finished) };
+            self.finish_query(&query).await?;
+            has_finished = true;
         }
+    }
+
+    /// Before a write or a fetch. Neither a query nor its stable functions can be kept from seeing writes that have gone
+    /// to disk, so it finishes first.
+    pub(super) async fn finish_queries_if_large(&mut self) -> SqlResult<()> {
+        let bytes_max = self.effective.transaction_memory / LARGE_TRANSACTION_SHARE;
+        loop {
+            let Some(query) = self.finishable().next() else { return Ok(()) };
+            if self.txn.kv.as_ref().is_none_or(|kv| kv.buffered_bytes() <= bytes_max) {
+                return Ok(());
+            }
+            self.finish_query(&query).await?;
+        }
+    }
+
+    /// Before `plan` runs: if it may write many rows, no suspended query should have to read its tables afterwards.
+    pub(super) async fn read_before_writes(&mut self, plan: &VersionedPlan) -> SqlResult<()> {
+        let is_written = |table| {
+            plan.point_write.is_none()
+                && plan.shared_tables.contains(&(table, TableLockMode::RowExclusive))
+        };
+        while let Some(query) = self.txn.suspended.take_reader(is_written) {
+            let limits = self.limits();
+            let has_read = Box::pin(self.run_suspended(query.read_rest(limits))).await?;
+            if !has_read && self.finishable().any(|own| own.is(&query)) {
+                self.finish_query(&query).await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn finishable(&self) -> impl Iterator<Item = Suspended> {
+        self.txn.suspended.finishable(self.txn.savepoints.last().and_then(|newest| newest.kv))
+    }
+
+    async fn finish_query(&mut self, query: &Suspended) -> SqlResult<()> {
+        let limits = self.limits();
+        Box::pin(self.run_suspended(query.finish(limits))).await
     }
 
     async fn run_suspended<T>(&mut self, work: impl Future<Output = SqlResult<T>>) -> SqlResult<T> {

@@ -19,6 +19,7 @@ use crate::exec::context::ExecContext;
 use crate::exec::limits::Limits;
 use crate::exec::outcome::Row;
 use crate::exec::relational::{Kept, row_bytes};
+use crate::exec::suspended::has_room;
 use crate::exec::table_code::TableCode;
 use catalog::Oid;
 use core_domain::Key;
@@ -154,6 +155,25 @@ impl ToFetch {
         self.cursor.go_on_at(self.ctx.read_at);
         self.found.iter().for_each(|found| self.ctx.watch(&found.key));
         Ok(())
+    }
+
+    /// For a suspended query: reads all that it may still need from its table. False if that is too much to keep.
+    ///
+    /// # Errors
+    /// What the reads meet.
+    pub async fn read_rest(&mut self) -> SqlResult<bool> {
+        let needed = if self.plan.filter.is_some() { usize::MAX } else { self.window.wanted() };
+        while self.found.len() < needed
+            && !self.window.is_over()
+            && has_room(&self.kept)
+            && let Some(page) = self.page().await?
+        {
+            let bytes =
+                |found: &Found| size_of::<Found>() + found.key.len() + row_bytes(&found.row);
+            self.kept.bytes(page.iter().map(bytes).sum())?;
+            self.found.extend(page);
+        }
+        Ok(has_room(&self.kept))
     }
 
     /// Of what is found, the next `wanted` to lock. As in PostgreSQL, what the transaction itself has changed since

@@ -2,13 +2,16 @@
 
 use super::context::QueryContext;
 use super::{
-    aggregate, apply, functions, join, lock, lookup, read, sets, sort, streaming, window_stream,
-    with,
+    Stepwise, aggregate, apply, functions, join, lock, lookup, read, sets, sort, streaming,
+    window_stream, with,
 };
 use crate::error::SqlResult;
+use crate::exec::context::ExecContext;
 use crate::exec::outcome::Row;
 use crate::exec::relational::{self, Kept, memory, row_bytes};
+use crate::exec::suspended::has_room;
 use async_trait::async_trait;
+use expr::Expr;
 use expr::work::STEP;
 use planner::optimize::Executor;
 use planner::physical::{JoinMethod, Node, Op};
@@ -43,6 +46,17 @@ pub(crate) trait Operator: Send + Sync {
     /// For a cursor FOR UPDATE: finds the rows that it will lock, before other statements run.
     async fn find(&mut self, _context: &QueryContext) -> SqlResult<()> {
         Ok(())
+    }
+
+    /// For a suspended query: reads all that its next `wanted` rows need from tables, and calls no volatile function.
+    /// False if it cannot, or if that is too much to count in `kept`.
+    async fn read_rest(
+        &mut self,
+        _: &QueryContext,
+        _wanted: usize,
+        _kept: &Kept,
+    ) -> SqlResult<bool> {
+        Ok(false)
     }
 }
 
@@ -138,6 +152,29 @@ impl Input {
         Deep::new(operator.level().find(context)).await
     }
 
+    /// As [`Operator::read_rest`].
+    pub async fn read_rest(
+        &mut self,
+        context: &QueryContext,
+        wanted: usize,
+        kept: &Kept,
+    ) -> SqlResult<bool> {
+        let Some(operator) = &mut self.operator else { return Ok(true) };
+        if may_be_volatile(&self.node) {
+            return Deep::new(operator.level().read_rest(context, wanted, kept)).await;
+        }
+        let mut read = Vec::new();
+        while read.len() < wanted
+            && has_room(kept)
+            && let Some(mut rows) = self.next(context, wanted - read.len()).await?
+        {
+            kept.rows_once(&rows)?;
+            read.append(&mut rows);
+        }
+        self.unread(context, read);
+        Ok(has_room(kept))
+    }
+
     /// All rows that are left, counted in `kept`.
     pub async fn collect(&mut self, context: &QueryContext, kept: &Kept) -> SqlResult<Vec<Row>> {
         self.first(context, ALL, kept).await
@@ -159,6 +196,36 @@ impl Input {
         }
         Ok(all)
     }
+}
+
+impl Stepwise {
+    /// As [`Operator::read_rest`], for all its rows.
+    pub async fn read_rest(&mut self, ctx: &Arc<ExecContext>, kept: &Kept) -> SqlResult<bool> {
+        self.0.read_rest(&QueryContext::new(ctx.clone()), ALL, kept).await
+    }
+}
+
+/// It errs on the side of yes.
+fn may_be_volatile(node: &Node) -> bool {
+    let is_own = match &node.op {
+        Op::Read(read) => read.filter.iter().any(Expr::is_volatile),
+        Op::Filter { predicate, .. } => predicate.is_volatile(),
+        Op::Project { exprs, .. } | Op::DistinctOn { keys: exprs, .. } => {
+            exprs.iter().any(Expr::is_volatile)
+        }
+        Op::Sort(sort) => sort.keys.iter().any(|key| key.expr.is_volatile()),
+        Op::Join(join) => join
+            .on
+            .iter()
+            .flat_map(|(left, right)| [left, right])
+            .chain(&join.filter)
+            .any(Expr::is_volatile),
+        Op::Limit(_) | Op::Append(_) | Op::SetOp { .. } | Op::Virtual { .. } | Op::Apply(_) => {
+            false
+        }
+        _ => true,
+    };
+    is_own || with_stack(|| node.inputs().into_iter().any(|input| may_be_volatile(input)))
 }
 
 /// The rows that a sort or aggregate holds before it knows whether they are few.

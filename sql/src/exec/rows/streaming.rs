@@ -7,7 +7,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::calls;
 use crate::exec::oltp::project;
 use crate::exec::outcome::Row;
-use crate::exec::relational::{Computed, batch_bytes_max, row_bytes};
+use crate::exec::relational::{Computed, Kept, batch_bytes_max, row_bytes};
 use async_trait::async_trait;
 use expr::Expr;
 use planner::physical::{self, Node};
@@ -43,6 +43,15 @@ impl Operator for Filter {
 
     async fn find(&mut self, context: &QueryContext) -> SqlResult<()> {
         self.input.find(context).await
+    }
+
+    async fn read_rest(
+        &mut self,
+        context: &QueryContext,
+        _: usize,
+        kept: &Kept,
+    ) -> SqlResult<bool> {
+        self.input.read_rest(context, ALL, kept).await
     }
 }
 
@@ -131,6 +140,15 @@ impl Operator for Project {
     async fn find(&mut self, context: &QueryContext) -> SqlResult<()> {
         self.input.find(context).await
     }
+
+    async fn read_rest(
+        &mut self,
+        context: &QueryContext,
+        wanted: usize,
+        kept: &Kept,
+    ) -> SqlResult<bool> {
+        self.input.read_rest(context, wanted, kept).await
+    }
 }
 
 pub(super) struct Limit {
@@ -212,6 +230,18 @@ impl Operator for Limit {
     async fn find(&mut self, context: &QueryContext) -> SqlResult<()> {
         self.counts(context)?;
         self.input.find(context).await
+    }
+
+    async fn read_rest(
+        &mut self,
+        context: &QueryContext,
+        wanted: usize,
+        kept: &Kept,
+    ) -> SqlResult<bool> {
+        let (skip, left) = self.counts(context)?;
+        let needed =
+            if self.plan.ties.is_some() { ALL } else { skip.saturating_add(left.min(wanted)) };
+        self.input.read_rest(context, needed, kept).await
     }
 }
 

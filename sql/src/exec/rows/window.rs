@@ -31,15 +31,19 @@ pub(super) fn evaluate(
     let input = |position: usize| &rows[partition[position].index][..width];
     match &call.function {
         WindowFunction::Window { function, args } => {
-            let mut columns = vec![Vec::with_capacity(partition.len()); args.len()];
-            for position in 0..partition.len() {
-                for (column, arg) in columns.iter_mut().zip(args) {
-                    column.push(arg.eval(input(position), &context.eval.borrow())?);
-                }
-            }
             let expr::FunctionKind::Window(kind) = function.def.0.kind else {
                 return Err(SqlError::internal("a window call of no window function"));
             };
+            let mut columns = vec![Vec::<Datum>::with_capacity(partition.len()); args.len()];
+            for position in 0..partition.len() {
+                for (at, arg) in args.iter().enumerate() {
+                    // Only lag and lead have a third argument: their default.
+                    let is_used = at != 2
+                        || leaves_partition(kind, position, &columns[1][position], partition.len());
+                    let value = is_used.then(|| arg.eval(input(position), &context.eval.borrow()));
+                    columns[at].push(value.transpose()?.unwrap_or_default());
+                }
+            }
             let frames = if kind.uses_frame() {
                 if call.frame.exclude != FrameExclude::NoOthers {
                     return Err(SqlError::unsupported(
@@ -64,6 +68,19 @@ pub(super) fn evaluate(
             aggregate_over(aggregate, partition.len(), input, &frames, &peers, &call.frame, context)
         }
     }
+}
+
+/// Whether lag or lead by `offset` from `position` finds no row among the partition's `rows`.
+fn leaves_partition(
+    kind: expr::WindowFunction,
+    position: usize,
+    offset: &Datum,
+    rows: usize,
+) -> bool {
+    let sign = if matches!(kind, expr::WindowFunction::Lag) { -1 } else { 1 };
+    offset
+        .as_i64()
+        .is_some_and(|offset| !(0..rows as i64).contains(&(position as i64 + sign * offset)))
 }
 
 /// One aggregate value per row, over its frame. Equal and growing frames are not computed anew.
