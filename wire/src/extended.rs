@@ -254,7 +254,9 @@ impl Connection {
         };
         let rows_max = usize::try_from(rows_max).ok().filter(|max| *max > 0);
         let first = self.join_pipeline(name, &portal, rows_max);
-        let ended = self.execute_portal(name, portal, rows_max).await?;
+        let ended = self.execute_portal(name, portal, rows_max).await;
+        self.session.leave_pipeline_start();
+        let ended = ended?;
         if let Some(first) = first.filter(|_| self.session.is_implicit()) {
             self.extended.held = Some(Box::new(Held { first, ended }));
             return Ok(());

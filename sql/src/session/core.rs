@@ -38,6 +38,8 @@ pub struct SessionCore {
     pub(crate) settings: Mutex<Settings>,
     /// Whether settings are changed within a transaction that may undo it.
     pub(crate) in_transaction: AtomicBool,
+    /// The running statement is the first of a pipeline, and may turn out to be its only one. False within a routine.
+    pub(crate) is_pipeline_start: AtomicBool,
     notices: Mutex<Vec<Notice>>,
     has_notices: AtomicBool,
     /// How often notices were taken to be sent.
@@ -144,6 +146,7 @@ impl SessionCore {
             connected_at: now,
             settings: Mutex::new(settings),
             in_transaction: AtomicBool::new(false),
+            is_pipeline_start: AtomicBool::new(false),
             notices: Mutex::default(),
             has_notices: AtomicBool::new(false),
             notices_sent: AtomicU64::new(0),

@@ -674,7 +674,8 @@ impl SessionFacts for Facts {
 
     fn resolve_conflict(&self, id: &str, choice: &str) -> expr::Result<Option<String>> {
         self.refuse_if_read_only("resolve_conflict()")?;
-        if self.in_block {
+        if self.in_block && !self.core.is_pipeline_start.load(std::sync::atomic::Ordering::Relaxed)
+        {
             let message = "resolve_conflict() cannot run inside a transaction block";
             return Err(ExprError::new("25001", message));
         }

@@ -69,6 +69,7 @@ async fn later_statements_share_the_first_ones_transaction() {
     raw.ask(&query(TABLES)).await;
     for (statements, expected) in [
         (&["insert into t values (1)", "vacuum"][..], "INSERT 0 1, ERROR 25001"),
+        (&["select 1", "select resolve_conflict('none', 'current')"], "1, SELECT 1, ERROR 25001"),
         (&["select count(*) from t"], "0, SELECT 1"),
         (
             &["vacuum", "create index concurrently i on t (a)", "select 1/0"],

@@ -13,6 +13,7 @@ use planner::{
     CopyDirection, DdlPlan, DiscardTarget, JobPlan, Plan, SessionPlan, SettingScope, TxnPlan,
     UtilityPlan,
 };
+use std::sync::atomic::Ordering;
 
 /// The session's state before the first statement of a pipeline.
 pub struct PipelineStart {
@@ -41,11 +42,17 @@ impl Session {
         let (locks, notices) = (self.core.advisory.session_locks(), self.core.notice_mark());
         self.follow_system_settings();
         self.begin_implicit();
+        self.core.is_pipeline_start.store(true, Ordering::Relaxed);
         if let Some(command) = meant_for_block(plan) {
             let message = format!("{command} can only be used in transaction blocks");
             self.core.notice(SqlError::warning("25P01", message));
         }
         Some(PipelineStart { is_repeatable: !is_copy, locks, notices })
+    }
+
+    /// Call it after each Execute for which [`join_pipeline`](Self::join_pipeline) was called.
+    pub fn leave_pipeline_start(&self) {
+        self.core.is_pipeline_start.store(false, Ordering::Relaxed);
     }
 
     /// Whether the only statement of a pipeline may run again after its commit has failed with `error`. If so, the session is

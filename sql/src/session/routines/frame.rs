@@ -88,6 +88,7 @@ pub(super) struct Entered<'s> {
     hidden: Option<Box<Hidden>>,
     tells_columns: bool,
     first_part: Option<usize>,
+    is_pipeline_start: bool,
 }
 
 impl<'s> Body<'s> {
@@ -201,6 +202,7 @@ impl<'s> Entered<'s> {
             hidden: None,
             tells_columns: session.tells_columns,
             first_part: session.first_part,
+            is_pipeline_start: session.core.is_pipeline_start.swap(false, Ordering::Relaxed),
             session,
         }
     }
@@ -256,6 +258,7 @@ impl Drop for Entered<'_> {
         session.txn.savepoints.truncate(self.savepoints);
         session.routines.call_stack.truncate(self.call_stack);
         (session.tells_columns, session.first_part) = (self.tells_columns, self.first_part);
+        session.core.is_pipeline_start.store(self.is_pipeline_start, Ordering::Relaxed);
         if self.block == Block::None {
             session.txn.block = Block::None;
             session.core.in_transaction.store(false, Ordering::Release);
