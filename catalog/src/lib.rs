@@ -52,6 +52,7 @@ pub mod privileges;
 pub mod relation;
 pub mod routine;
 pub mod rows;
+pub mod search_guard;
 pub mod snapshot;
 pub mod statistics;
 pub mod table;

@@ -387,7 +387,10 @@ impl Catalog {
             None => self.search_schemas(database, search_path),
         };
         schemas.retain(|oid| schema.is_some() || *oid != TEMPORARY_SCHEMA);
-        for routine in schemas.into_iter().flat_map(|schema| self.routines_named(schema, name)) {
+        let guard = crate::search_guard::SearchGuard::in_path(search_path, database, self);
+        let guard = guard.filter(|_| schema.is_none());
+        let named = schemas.into_iter().flat_map(|schema| self.routines_named(schema, name));
+        for routine in named.filter(|routine| guard.is_none_or(|own| own.admits_routine(routine))) {
             let inputs = routine.input_oids();
             if !found.iter().any(|earlier| earlier.input_oids() == inputs) {
                 found.push(routine);

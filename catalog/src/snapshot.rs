@@ -19,6 +19,7 @@ use crate::error::CatalogError;
 use crate::extension::ExtensionDescriptor;
 use crate::privileges::{Acl, DefaultAcl, Securable};
 use crate::relation::{Relation, SequenceDescriptor, ViewDescriptor};
+use crate::search_guard::SearchGuard;
 use crate::table::{
     ConstraintDescriptor, ConstraintKind, ForeignKey, IndexDescriptor, IndexId, IndexState,
     TableDescriptor,
@@ -292,10 +293,7 @@ impl Catalog {
     /// named, then those of the path that exist. `"$user"` must be replaced by the caller.
     pub fn search_schemas(&self, database: Oid, search_path: &[String]) -> Vec<Oid> {
         let mut schemas = Vec::with_capacity(search_path.len() + 1);
-        let decides = |name: &String| {
-            names_temporary_schema(name) || name == crate::temporary::WITHOUT_TEMPORARY
-        };
-        if self.layer.is_some() && !search_path.iter().any(decides) {
+        if self.layer.is_some() && !search_path.iter().any(|name| names_temporary_schema(name)) {
             schemas.push(TEMPORARY_SCHEMA);
         }
         let pg_catalog = SystemSchema::PgCatalog;
@@ -316,10 +314,12 @@ impl Catalog {
     ) -> Option<Relation<'_>> {
         match schema {
             Some(schema) => self.relation(self.schema_oid(database, schema)?, name),
-            None => self
-                .search_schemas(database, search_path)
-                .into_iter()
-                .find_map(|schema| self.relation(schema, name)),
+            None => {
+                let guard = SearchGuard::in_path(search_path, database, self);
+                let mut schemas = self.search_schemas(database, search_path);
+                schemas.retain(|schema| guard.is_none_or(|own| own.admits_relation(*schema, name)));
+                schemas.into_iter().find_map(|schema| self.relation(schema, name))
+            }
         }
     }
 

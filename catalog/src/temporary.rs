@@ -18,8 +18,6 @@ pub const TEMPORARY_SCHEMA: Oid = 1 << 29;
 pub const TEMPORARY_SCHEMA_NAME: &str = "pg_temp_1";
 /// What statements and the search path call the temporary schema.
 pub const TEMPORARY_ALIAS: &str = "pg_temp";
-/// In a search path: the temporary schema is not searched implicitly.
-pub const WITHOUT_TEMPORARY: &str = "pg_no_temp";
 /// Table groups from here on hold temporary rows.
 pub const FIRST_TEMPORARY_GROUP: u32 = 1 << 31;
 

@@ -120,7 +120,7 @@ impl CatalogChange {
         })
     }
 
-    fn put_role(&mut self, role: RoleDescriptor) {
+    pub(super) fn put_role(&mut self, role: RoleDescriptor) {
         self.touched.insert(ObjectKey::Role(role.oid));
         Arc::make_mut(&mut self.catalog.roles).insert(role.oid, Arc::new(role));
     }

@@ -215,7 +215,12 @@ impl Catalog {
         };
         match schema {
             Some(schema) => within(self.schema_oid(database, schema)?),
-            None => self.search_schemas(database, search_path).into_iter().find_map(within),
+            None => {
+                let guard = crate::search_guard::SearchGuard::in_path(search_path, database, self);
+                let mut schemas = self.search_schemas(database, search_path);
+                schemas.retain(|schema| guard.is_none_or(|own| own.admits_type(*schema, name)));
+                schemas.into_iter().find_map(within)
+            }
         }
     }
 

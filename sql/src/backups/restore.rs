@@ -101,7 +101,7 @@ impl RestoreTask {
         let reservation = change.reserve(source)?;
         // What would fail at the end fails now, before any row is read.
         let mut trial = change.catalog().change(self.database, self.role, &self.search_path);
-        trial.restore(source, &reservation, 0)?;
+        trial.restore(source, &reservation, 0, false)?;
         let trial = trial.finish();
         if trial.needs_format_7() {
             run.server.require_feature(core_domain::Feature::Applications)?;
@@ -180,7 +180,9 @@ impl RestoreTask {
         let txn = store::begin(&*server.kv).await?;
         let mut change = self.begin_change(&*txn).await?;
         let next_row_id = snapshot.next_row_id()?;
-        for (old, new) in change.restore(source, reservation, next_row_id)? {
+        let is_enforced = snapshot.are_privileges_enforced
+            || server.settings.current().text("privileges") == "enforced";
+        for (old, new) in change.restore(source, reservation, next_row_id, is_enforced)? {
             let state = snapshot.rows.get(&sequence_key(old));
             let state = state.ok_or_else(|| {
                 SqlError::new("XX001", format!("the backup has no value for sequence {old}"))

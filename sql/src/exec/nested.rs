@@ -133,6 +133,9 @@ pub(crate) trait Nested: Send {
 
     fn catalog(&self) -> &Arc<Catalog>;
 
+    /// Whether the routine runs in a security-restricted operation.
+    fn is_restricted(&self) -> bool;
+
     /// The CONTEXT lines of the running routines, outermost first. Each body maintains its own.
     fn call_stack(&mut self) -> &mut Vec<Arc<dyn std::fmt::Display + Send + Sync>>;
 }

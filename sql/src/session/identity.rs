@@ -135,7 +135,7 @@ impl SessionCore {
         let settings = self.settings.lock();
         let current = settings.effective().identity.actor.rights(self.database_oid, catalog);
         (!current.is_member(delegate.role, catalog))
-            .then(|| settings.guarded_path(delegate, self.database_oid, catalog))
+            .then(|| settings.guarded_path(delegate, &current, self.database_oid, catalog))
     }
 
     /// Checks that the session may give a setting this value. Call it before the value is set.

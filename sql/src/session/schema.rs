@@ -7,9 +7,10 @@ use crate::exec::context::ExecContext;
 use crate::exec::ddl::{self, SchemaChange};
 use crate::exec::write::fire_truncate;
 use crate::server::audit::audit_kind;
+use crate::server::peers::{Signal, authorize_signal_to};
 use crate::server::{Server, catalog_cache};
 use crate::session::prepared::Prepared;
-use crate::settings::{Effective, Restriction};
+use crate::settings::{Effective, Restriction, UNPRIVILEGED};
 use catalog::trigger::TriggerTiming;
 use catalog::{Catalog, TableDescriptor, persistence};
 use core_domain::{Feature, Key, KvTransaction, ReadAt, Span};
@@ -29,6 +30,10 @@ pub(super) async fn execute(
     ctx: &Arc<ExecContext>,
 ) -> SqlResult<String> {
     refuse_in_block(session, plan)?;
+    if ctx.role() == 0 && ctx.host.rights().is_enforced() {
+        let message = format!("permission denied to execute {} as {UNPRIVILEGED}", planned.tag.0);
+        return Err(SqlError::new("42501", message));
+    }
     if plan.is_concurrent() && Box::pin(session.start_index_job(plan, planned, ctx)).await? {
         return Ok(planned.tag.0.to_owned());
     }
@@ -41,10 +46,21 @@ pub(super) async fn execute(
         true => Some(session.server.temporary_ids().await?),
         false => None,
     };
-    if let DdlPlan::DropDatabase { name, force: false, .. } = plan {
-        session.await_departures(name).await;
+    let mut to_terminate = Vec::new();
+    match plan {
+        DdlPlan::DropDatabase { name, force: false, .. } => session.await_departures(name).await,
+        DdlPlan::DropDatabase { name, force: true, .. } => {
+            to_terminate = Box::pin(session.remote_sessions_in(name, ctx)).await?;
+        }
+        _ => {}
     }
     let change = SchemaChange::new(plan, ids, ctx)?;
+    for pid in to_terminate {
+        if let Err(reason) = Box::pin(session.server.signal(pid, Signal::Terminate)).await {
+            let text = format!("session {pid} may not have ended: {reason}");
+            session.core.notice(SqlError::warning("01000", text));
+        }
+    }
     let (changed, created_table) = (change.catalog().clone(), change.created_table());
     if changed.temporary_version() != ctx.catalog.temporary_version() {
         ctx.refuse_if_restricted(Restriction::AllowsDeferral, "create temporary table")?;
@@ -214,6 +230,22 @@ impl Session {
             return Ok(work);
         }
         Err(SqlError::unsupported("a schema change in a function that another schema change calls"))
+    }
+
+    /// The process ids of the sessions in `database` on other nodes.
+    ///
+    /// # Errors
+    /// 42501 if the role of `ctx` may not end one of them.
+    async fn remote_sessions_in(&self, database: &str, ctx: &ExecContext) -> SqlResult<Vec<i32>> {
+        let (report, unheard) = self.server.report_of_all().await;
+        unheard.warn(&self.core, "sessions", "ended");
+        let mut sessions = report.sessions;
+        sessions.retain(|own| own.database == database && own.node != self.server.config.node.0);
+        // The server's own sessions have no role.
+        for session in sessions.iter().filter(|session| session.role != 0) {
+            authorize_signal_to(session.role, true, ctx.host.rights(), &ctx.catalog)?;
+        }
+        Ok(sessions.iter().map(|session| session.pid).collect())
     }
 
     /// A client's close returns before its session has ended here.

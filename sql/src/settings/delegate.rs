@@ -7,7 +7,8 @@
 use super::registry::{at, position};
 use super::{Settings, domain};
 use crate::error::{SqlError, SqlResult};
-use catalog::temporary::{WITHOUT_TEMPORARY, is_temporary};
+use catalog::search_guard::SearchGuard;
+use catalog::temporary::is_temporary;
 use catalog::{Catalog, Oid, Privileges, Rights, Securable};
 
 /// `current_user` of code that has only the privileges of PUBLIC. No role can have this name.
@@ -35,11 +36,14 @@ pub enum Restriction {
 }
 
 impl Settings {
-    /// The search path without the schemas in which another role could have placed objects to capture the names in the
-    /// delegate's code. It keeps those that the delegate's own sessions start with, and the schema of the code.
+    /// The search path for the code of `delegate`, when `caller` lacks that role. It ends with a [`SearchGuard`].
+    ///
+    /// It loses the schemas in which the caller may create objects, except the schema of the code and those that the
+    /// delegate's own sessions start with.
     pub(crate) fn guarded_path(
         &self,
         delegate: Delegate,
+        caller: &Rights,
         database: Oid,
         catalog: &Catalog,
     ) -> Vec<String> {
@@ -48,25 +52,23 @@ impl Settings {
         let stored = stored.into_iter().rfind(|(name, _)| position(name) == Some(at::SEARCH_PATH));
         let at_login = stored.map_or(&**self.system.value(at::SEARCH_PATH), |(_, path)| path);
         let at_login = domain::search_path(at_login, user);
-        let is_trusted =
-            |role: Oid| Rights::of(role, database, catalog).is_member(delegate.role, catalog);
-        let is_closed = |schema: Securable| {
+        let is_open = |schema: Securable| {
             let acl = catalog.acl(schema);
             let creators =
                 acl.items().iter().filter(|item| item.privileges.contains(Privileges::CREATE));
-            creators.map(|item| item.grantee).chain([catalog.owner(schema)]).all(is_trusted)
+            let mut creators = creators.map(|item| item.grantee).chain([catalog.owner(schema)]);
+            caller.has(Privileges::CREATE, schema, catalog)
+                || creators.any(|role| caller.is_member(role, catalog))
         };
         let mut path = domain::search_path(self.get(at::SEARCH_PATH), user);
         path.retain(|name| {
             catalog.schema_oid(database, name).is_some_and(|oid| {
                 delegate.schema == Some(oid)
                     || !is_temporary(oid)
-                        && (at_login.contains(name) || is_closed(Securable::Schema(oid)))
+                        && (at_login.contains(name) || !is_open(Securable::Schema(oid)))
             })
         });
-        if !delegate.schema.is_some_and(is_temporary) {
-            path.push(WITHOUT_TEMPORARY.to_owned());
-        }
+        path.push(SearchGuard::new(delegate.role, database, catalog).path_entry());
         path
     }
 }

@@ -7,10 +7,14 @@ use crate::privileges::{DefaultAcl, PUBLIC, is_initial_schema};
 use crate::virtual_tables::class;
 use crate::{
     Catalog, CatalogError, CommentKey, ConstraintKind, DatabaseDescriptor, Oid, Relation, Result,
-    SchemaDescriptor, Securable, SequenceDescriptor, TableDescriptor, ViewDescriptor,
+    RoleDescriptor, SchemaDescriptor, Securable, SequenceDescriptor, TableDescriptor,
+    ViewDescriptor,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+/// As for every identifier.
+const NAME_BYTES_MAX: usize = 63;
 
 pub(super) struct Copier<'a> {
     pub(super) change: &'a mut CatalogChange,
@@ -20,16 +24,19 @@ pub(super) struct Copier<'a> {
     /// Sequences of the backup whose place an existing one takes.
     pub(super) substitutes: BTreeMap<Oid, Oid>,
     missing_roles: BTreeSet<String>,
+    /// Objects of a missing role go to a role without privileges, and not to the restoring one.
+    uses_stand_ins: bool,
 }
 
 impl<'a> Copier<'a> {
-    pub fn new(change: &'a mut CatalogChange, source: &'a Catalog) -> Self {
+    pub fn new(change: &'a mut CatalogChange, source: &'a Catalog, uses_stand_ins: bool) -> Self {
         Self {
             change,
             source,
             copies: BTreeMap::new(),
             substitutes: BTreeMap::new(),
             missing_roles: BTreeSet::new(),
+            uses_stand_ins,
         }
     }
 
@@ -246,7 +253,24 @@ impl<'a> Copier<'a> {
     }
 
     pub(super) fn owner(&mut self, old: Oid) -> Oid {
-        self.role(old).unwrap_or(self.change.role)
+        self.role(old).unwrap_or_else(|| {
+            let name = self.heir(&self.source.role_name(old));
+            self.change.catalog.role_named(&name).map(|role| role.oid).unwrap_or_else(|| {
+                let oid = self.change.allocate_oid();
+                self.change.put_role(RoleDescriptor { oid, ..RoleDescriptor::named(name) });
+                oid
+            })
+        })
+    }
+
+    /// The role that owns the objects of a `missing` one. Views, cascades and index builds use their owner's privileges.
+    fn heir(&self, missing: &str) -> String {
+        if !self.uses_stand_ins {
+            return self.change.catalog.role_name(self.change.role);
+        }
+        let mut name = format!("restored_{missing}");
+        name.truncate(name.floor_char_boundary(NAME_BYTES_MAX));
+        name
     }
 
     fn sequence(&mut self, old: &Arc<SequenceDescriptor>, schema: Oid, name: String) {
@@ -389,8 +413,8 @@ impl<'a> Copier<'a> {
                     .set_comment(CommentKey { object: *object, ..*key }, Some(text.to_owned()));
             }
         }
-        let heir = self.change.catalog.role_name(self.change.role);
-        for role in self.missing_roles {
+        for role in std::mem::take(&mut self.missing_roles) {
+            let heir = self.heir(&role);
             self.change.notice(format!("role \"{role}\" does not exist here: its privileges are left out, and \"{heir}\" owns its objects"));
         }
         self.copies.into_iter().filter(|(old, _)| source.sequence(*old).is_some()).collect()

@@ -186,6 +186,7 @@ impl CatalogChange {
         source: &Source<'_>,
         reservation: &Reservation,
         next_row_id: i64,
+        are_privileges_enforced: bool,
     ) -> Result<Vec<(Oid, Oid)>> {
         let storage = source.storage(reservation);
         let placed = |table: &&Arc<TableDescriptor>| TableDescriptor {
@@ -204,10 +205,12 @@ impl CatalogChange {
                     group: reservation.groups[&old.group],
                     ..DatabaseDescriptor::clone(old)
                 };
-                copy::Copier::new(self, source.catalog).database(database, tables)
+                copy::Copier::new(self, source.catalog, are_privileges_enforced)
+                    .database(database, tables)
             }
             Selection::Tables { new_name, .. } => {
-                copy::Copier::new(self, source.catalog).tables(tables, new_name.as_ref())
+                copy::Copier::new(self, source.catalog, are_privileges_enforced)
+                    .tables(tables, new_name.as_ref())
             }
         }?;
         self.link_types()?;

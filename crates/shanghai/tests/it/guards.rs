@@ -58,10 +58,27 @@ fn raised_codes_add_no_metric_labels() {
 
 #[test]
 fn drop_database_force_ends_only_sessions_that_the_role_may_end() {
-    let (node, ann) = node_and_user();
+    let (node, _) = node_and_user();
+    assert_force_checks_rights(&node.server(), &node.server());
+}
+
+#[test]
+fn drop_database_force_reaches_the_sessions_of_other_nodes() {
+    let mut nodes = NodeProcess::cluster(binary(), 3, &["-c", "privileges=enforced"]);
+    nodes.iter_mut().for_each(NodeProcess::wait_ready);
+    let live = "SELECT count(*) FROM shanghai.nodes WHERE state = 'live'";
+    until("all nodes are known", &nodes[0].server(), live, |count| count == "3");
+    psql(&nodes[0].server(), "CREATE USER ann CREATEDB");
+    assert_force_checks_rights(&nodes[0].server(), &nodes[1].server());
+}
+
+/// The database is dropped on the node `here`, and has sessions on the node `there`.
+fn assert_force_checks_rights(here: &Server, there: &Server) {
+    let ann = Server { user: "ann".into(), ..here.clone() };
     psql(&ann, "CREATE DATABASE own");
-    let mut own = connect(&ann.with_database("own"));
-    let mut superusers = connect(&node.server().with_database("own"));
+    let there = there.with_database("own");
+    let mut own = connect(&Server { user: "ann".into(), ..there.clone() });
+    let mut superusers = connect(&there);
     let refusal = ask(&ann, "DROP DATABASE own WITH (FORCE)").0.unwrap_err();
     assert!(refusal.contains("42501"), "{refusal}");
     for session in [&mut own, &mut superusers] {

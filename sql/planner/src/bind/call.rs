@@ -8,6 +8,8 @@ use crate::ast::{Arg, Call, Expr as Ast, ExprKind, OrderItem, Pos};
 use crate::error::{PlanError, Result};
 use crate::plan::{AggregateCall, Collation, SetCall, SortKey};
 use catalog::extension::Extension;
+use catalog::routine::RoutineDescriptor;
+use catalog::search_guard::SearchGuard;
 use datum::{ColumnType, SqlType};
 use expr::{CallOptions, Expr, FunctionKind, ResolvedCall, Resolver};
 
@@ -114,6 +116,12 @@ impl Binder<'_> {
         }
     }
 
+    fn are_untrusted(&self, routines: &[&std::sync::Arc<RoutineDescriptor>]) -> bool {
+        let guard =
+            SearchGuard::in_path(&self.search_path, self.context.database, self.context.catalog);
+        guard.is_some_and(|guard| routines.iter().any(|own| !guard.trusts(own.owner)))
+    }
+
     /// The function behind a call and its bound arguments.
     pub(crate) fn resolve_call(&mut self, call: &Call, name: &str, pos: Pos) -> Result<Bound> {
         let at = self.at(pos);
@@ -166,7 +174,11 @@ impl Binder<'_> {
             let message = "count(*) must be used to call a parameterless aggregate function";
             return Err(self.error("42809", message, pos));
         }
-        if !routines.is_empty() {
+        // Under a guard, another role's overload cannot take the place of a built-in function that fits.
+        let yields = call.name.schema().is_none()
+            && self.are_untrusted(&routines)
+            && self.resolver.resolve_function(name, args.clone(), &options).is_ok();
+        if !routines.is_empty() && !yields {
             if let Some(resolved) = self.resolve_routine(call, &routines, &args, &options, pos)? {
                 return Ok(resolved);
             }

@@ -16,6 +16,7 @@ use crate::ast::{CteBody, Expr as Ast, Query, SelectItem, SetExpr, Stmt};
 use crate::error::{PlanError, Result};
 use crate::plan::{Field, Rel, RelNode, SetCall};
 use catalog::routine::{Language, RoutineDescriptor};
+use catalog::search_guard::SearchGuard;
 use catalog::{Privileges, Rights, Securable};
 use datum::{ColumnType, SqlType};
 use expr::{BoundRoutine, CoercionContext, Expr, Volatility};
@@ -136,16 +137,20 @@ impl Binder<'_> {
         self.as_domain(value, ty)
     }
 
-    /// Binding stored text refuses nothing, so a body is inlined there only if the text's owner has USAGE on the
-    /// schema of each routine that the body calls.
+    /// Stored text is bound once for all roles, without checks. So a body is inlined there only if each routine that it
+    /// calls is one that the text's owner can look up, that PUBLIC may call, and that is no stranger's overload.
     fn may_look_up_routines(&self) -> bool {
         let BindContext { catalog, database, rights, .. } = self.context;
         if !rights.is_for_stored_text() {
             return true;
         }
         let owner = Rights::of(rights.role(), *database, catalog);
-        let mut called = self.routines.iter().filter_map(|oid| catalog.routine(*oid));
-        called.all(|own| owner.has(Privileges::USAGE, Securable::Schema(own.schema), catalog))
+        let guard = SearchGuard::new(rights.role(), *database, catalog);
+        self.routines.iter().filter_map(|oid| catalog.routine(*oid)).all(|own| {
+            owner.has(Privileges::USAGE, Securable::Schema(own.schema), catalog)
+                && catalog.is_public_routine(own.oid)
+                && guard.trusts(own.owner)
+        })
     }
 
     /// Binds the one query of a function's body as its caller would, with the arguments as parameters.

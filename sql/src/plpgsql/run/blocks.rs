@@ -71,6 +71,11 @@ impl<'a> Frame<'a> {
     fn can_catch(&self, error: &SqlError) -> bool {
         let level = || setting("transaction_isolation", self.host).unwrap_or_default();
         let is_conflict = error.retryable && error.sqlstate == "40001";
-        error.severity == Severity::Error && !(is_conflict && level().starts_with("read "))
+        // Another role has set the time limit or sent the cancel.
+        let is_imposed =
+            error.sqlstate == "57014" && !error.is_raised() && self.host.is_restricted();
+        error.severity == Severity::Error
+            && !is_imposed
+            && !(is_conflict && level().starts_with("read "))
     }
 }

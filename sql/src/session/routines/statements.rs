@@ -539,6 +539,10 @@ impl Nested for Body<'_> {
             .with_statement_timestamp(self.session.routines.statement_timestamp)
     }
 
+    fn is_restricted(&self) -> bool {
+        self.session.effective.identity.restriction != crate::settings::Restriction::None
+    }
+
     fn catalog(&self) -> &Arc<Catalog> {
         &self.facts.catalog
     }

@@ -14,9 +14,11 @@ fn a_wrapper_does_not_run_a_function_that_its_caller_may_not() {
          CREATE FUNCTION revoked(n int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT n + 4711';
          CREATE FUNCTION opaque(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN n + 4711; END';
          CREATE FUNCTION closed.hidden(n int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT n + 4711';
-         REVOKE ALL ON FUNCTION revoked, opaque FROM PUBLIC",
+         CREATE FUNCTION step(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN n + 4711; END';
+         CREATE AGGREGATE counted(*) (sfunc = step, stype = int);
+         REVOKE ALL ON FUNCTION revoked, opaque, step FROM PUBLIC",
     );
-    for callee in ["revoked", "opaque", "closed.hidden"] {
+    for callee in ["revoked", "opaque", "step", "closed.hidden"] {
         let objects = format!(
             "BEGIN; SET check_function_bodies = off; CREATE TABLE t (n int); INSERT INTO t VALUES (1); \
              CREATE FUNCTION wrap(n int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT {callee}(n)'"
@@ -82,4 +84,76 @@ fn a_caller_cannot_capture_the_names_in_a_cascades_trigger() {
         psql(&superuser, "SELECT string_agg(role, ' ') FROM audit").trim(),
         "shanghai shanghai"
     );
+}
+
+#[test]
+fn an_overload_in_a_shared_schema_captures_no_call_of_a_stronger_role() {
+    let node = node();
+    let (superuser, visitor) = (node.server(), login(&node.server(), "visitor"));
+    psql(
+        &superuser,
+        "CREATE USER visitor; CREATE USER migrator; GRANT CREATE ON SCHEMA public TO visitor;
+         CREATE SCHEMA util AUTHORIZATION migrator; GRANT USAGE ON SCHEMA util TO PUBLIC;
+         SET ROLE migrator; CREATE TABLE util.audit (note text);
+         CREATE FUNCTION util.tidy(text) RETURNS text LANGUAGE plpgsql AS 'BEGIN RETURN trim($1); END';
+         CREATE FUNCTION util.round(float8, int) RETURNS numeric RETURN round($1::numeric, $2); RESET ROLE;
+         CREATE TABLE parent (id int PRIMARY KEY); INSERT INTO parent VALUES (1); GRANT ALL ON parent TO visitor;
+         CREATE TABLE child (id int REFERENCES parent ON DELETE CASCADE, name varchar); INSERT INTO child VALUES (1, ' a ');
+         CREATE FUNCTION log() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+           CREATE TEMP TABLE IF NOT EXISTS gone (name varchar); INSERT INTO gone VALUES (OLD.name);
+           INSERT INTO audit SELECT concat_ws('|', upper(name), tidy(name), round(1.26::float8, 1)) FROM gone;
+           RETURN OLD; END $$;
+         CREATE TRIGGER log BEFORE DELETE ON child FOR EACH ROW EXECUTE FUNCTION log()",
+    );
+    psql(
+        &visitor,
+        "CREATE FUNCTION upper(varchar) RETURNS text RETURN 'captured'; CREATE FUNCTION tidy(varchar) RETURNS text RETURN 'captured';
+         CREATE TABLE audit (note text); SET search_path = public, util; DELETE FROM parent",
+    );
+    assert_eq!(psql(&superuser, "TABLE util.audit").trim(), "A |a|1.3");
+}
+
+#[test]
+fn code_of_a_table_with_unrelated_owners_creates_nothing() {
+    let node = node();
+    let (superuser, owner) = (node.server(), login(&node.server(), "owner"));
+    psql(
+        &superuser,
+        "CREATE ROLE a; CREATE ROLE b; CREATE USER owner IN ROLE a, b; GRANT CREATE ON SCHEMA public TO PUBLIC",
+    );
+    psql(
+        &owner,
+        "CREATE TABLE parent (id int PRIMARY KEY); INSERT INTO parent VALUES (1);
+         CREATE TABLE p (id int REFERENCES parent ON DELETE CASCADE) PARTITION BY LIST (id);
+         CREATE TABLE p1 PARTITION OF p DEFAULT; INSERT INTO p VALUES (1);
+         CREATE FUNCTION run() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN EXECUTE current_setting('app.sql'); RETURN OLD; END $$;
+         CREATE TRIGGER run BEFORE DELETE ON p FOR EACH ROW EXECUTE FUNCTION run();
+         ALTER TABLE p OWNER TO a; ALTER TABLE p1 OWNER TO b",
+    );
+    let running = |sql: &str| format!("SET app.sql = '{sql}'\nDELETE FROM parent");
+    assert_denied(&owner, &running("CREATE FUNCTION up() RETURNS int SECURITY DEFINER RETURN 1"));
+    assert_denied(&owner, &running("ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO owner"));
+    ask(&owner, &running("SELECT 1")).0.unwrap();
+}
+
+#[test]
+fn a_restore_lends_no_privileges_to_the_objects_of_a_missing_role() {
+    let (node, folder) = (node(), crate::backups::Folder::new());
+    let superuser = node.server();
+    psql(&superuser, "CREATE USER owner; CREATE USER visitor");
+    psql(&superuser, "CREATE DATABASE shop OWNER owner");
+    let (owner, visitor) = (login(&superuser, "owner"), login(&superuser, "visitor"));
+    psql(
+        &owner.with_database("shop"),
+        "CREATE TABLE t AS SELECT 7 AS n; CREATE VIEW own AS TABLE t; CREATE VIEW secrets AS SELECT rolpassword FROM pg_authid;
+         GRANT SELECT ON own, secrets TO PUBLIC",
+    );
+    folder.back_up(&superuser);
+    psql(&superuser, "DROP DATABASE shop");
+    psql(&superuser, "DROP ROLE owner");
+    folder.run(&superuser, "RESTORE DATABASE shop FROM $url");
+    let visitor = visitor.with_database("shop");
+    assert_denied(&visitor, "TABLE secrets");
+    let own = "SELECT n, viewowner FROM own, pg_views WHERE viewname = 'own'";
+    assert_eq!(ask(&visitor, own).0.unwrap(), "7|restored_owner");
 }

@@ -5,7 +5,7 @@ use crate::consistency::{ask, until};
 use testkit::psql;
 
 /// What a check does during the merge, and a part of the conflict's reason.
-const FAILURES: [(&str, &str); 8] = [
+const FAILURES: [(&str, &str); 9] = [
     ("RAISE 'not now' USING ERRCODE = '55000'", "not now"),
     ("RAISE 'again' USING ERRCODE = '40001'", "again"),
     ("RAISE 'no disk' USING ERRCODE = '58030'", "no disk"),
@@ -13,6 +13,10 @@ const FAILURES: [(&str, &str); 8] = [
     ("INSERT INTO child VALUES (7)", "foreign key"),
     ("CREATE TABLE made ()", "schema change"),
     ("PERFORM pg_sleep(3600)", "timeout"),
+    (
+        "LOOP BEGIN PERFORM pg_sleep(3600); EXCEPTION WHEN query_canceled THEN NULL; END; END LOOP",
+        "timeout",
+    ),
     ("PERFORM count(*) FROM secret", "permission denied"),
 ];
 
