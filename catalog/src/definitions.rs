@@ -42,7 +42,8 @@ pub enum Context<'a> {
 /// Prints a definition as PostgreSQL would; the flag asks for few parentheses. `None` if it does not bind.
 pub type Printer = fn(&Catalog, Names<'_>, Definition<'_>, bool) -> Option<String>;
 
-/// Binds a definition in a database, and returns the routines that it calls. `None` if it does not bind.
+/// Binds a definition in a database, and returns the routines that it calls and the constraints that it relies on.
+/// `None` if it does not bind.
 pub type CallFinder = fn(&Catalog, Oid, Definition<'_>) -> Option<Vec<Oid>>;
 
 /// Which of an object's definitions.
@@ -290,6 +291,20 @@ impl Catalog {
         called.sort_unstable();
         called.dedup();
         called
+    }
+
+    /// The constraints that a definition names in ON CONFLICT, and the primary keys that its GROUP BY relies on.
+    pub(crate) fn constraints_used(
+        &self,
+        database: Oid,
+        definition: Definition<'_>,
+        finder: Option<CallFinder>,
+    ) -> Vec<Oid> {
+        let sql = definition.sql.to_ascii_lowercase();
+        let finder = finder.filter(|_| sql.contains("group") || sql.contains("constraint"));
+        let mut used = finder.and_then(|find| find(self, database, definition)).unwrap_or_default();
+        used.retain(|oid| self.routine(*oid).is_none());
+        used
     }
 
     /// Every definition in a database, with the OID of its table, view, domain or routine.

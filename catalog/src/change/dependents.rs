@@ -3,7 +3,7 @@
 use super::dependency::{Edge, Object};
 use super::name::mentions_column;
 use super::routine::routine_users;
-use super::type_users::{extension_users, index_owner, type_users};
+use super::type_users::{definition_owner, extension_users, index_owner, type_users};
 use crate::definitions::CallFinder;
 use crate::{
     Catalog, ColumnDescriptor, ColumnId, ConstraintKind, Dependency, Oid, Relation, TableDescriptor,
@@ -58,6 +58,7 @@ pub(super) fn dependents(
             let found = catalog.table(oid).and_then(|t| t.constraint(constraint));
             if let Some(index) = found.and_then(|c| c.index()) {
                 index_users(catalog, oid, index, &mut add);
+                key_users(catalog, oid, constraint, finder, &mut add);
             }
         }
         Object::Default(..)
@@ -105,6 +106,26 @@ fn index_users(catalog: &Catalog, table: Oid, index: Oid, add: &mut impl FnMut(O
     for (holder, constraint, key) in catalog.referenced_by(table) {
         if key.referenced_index == index {
             add(Object::Constraint(holder.oid, constraint.oid), Edge::Normal);
+        }
+    }
+}
+
+/// The definitions that rely on a key of `table`.
+fn key_users(
+    catalog: &Catalog,
+    table: Oid,
+    constraint: Oid,
+    finder: Option<CallFinder>,
+    add: &mut impl FnMut(Object, Edge),
+) {
+    let readers = readers(catalog, &|used| used.relation == table);
+    let Some(table) = catalog.table(table).filter(|_| !readers.is_empty()) else { return };
+    for (holder, place, definition) in catalog.definitions_of(table.database) {
+        let user = definition_owner(catalog, holder, place);
+        if readers.contains(&user)
+            && catalog.constraints_used(table.database, definition, finder).contains(&constraint)
+        {
+            add(user, Edge::Normal);
         }
     }
 }

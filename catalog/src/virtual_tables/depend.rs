@@ -106,11 +106,8 @@ fn routine_edges(catalog: &Catalog, database: Oid, edges: &mut Vec<Depends>) {
     }
 }
 
-/// From defaults, checks, views and other stored text to the routines that they call.
+/// From defaults, checks, views and other stored text to the routines that they call and the keys that they rely on.
 fn call_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depends>) {
-    if catalog.routines_of(context.database).next().is_none() {
-        return;
-    }
     for (holder, place, definition) in catalog.definitions_of(context.database) {
         let (class, caller) = match place {
             Place::Default(_) if catalog.defined_type(holder).is_some() => (class::TYPE, holder),
@@ -121,10 +118,16 @@ fn call_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depen
             Place::When(oid) => (class::TRIGGER, oid),
             Place::Using(oid) | Place::WithCheck(oid) => (class::POLICY, oid),
             Place::PartitionKey(_) => (class::RELATION, holder),
-            Place::Parameter(_) => (class::PROC, holder),
-            // `routine_edges` has these.
-            Place::Body => continue,
+            Place::Parameter(_) | Place::Body => (class::PROC, holder),
         };
+        let keys = catalog.constraints_used(context.database, definition, context.call_finder);
+        edges.extend(
+            keys.into_iter().map(|oid| ((class, caller, 0), (class::CONSTRAINT, oid, 0), b'n')),
+        );
+        // `routine_edges` has the calls of a body.
+        if place == Place::Body {
+            continue;
+        }
         let called = catalog.routines_called(context.database, definition, context.call_finder);
         edges.extend(
             called.into_iter().map(|oid| ((class, caller, 0), (class::PROC, oid, 0), b'n')),

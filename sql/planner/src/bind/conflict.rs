@@ -105,6 +105,7 @@ impl Binder<'_> {
             let message = "constraint in ON CONFLICT clause has no associated index";
             return Err(self.error("42809", message, name.pos));
         };
+        self.note(|notes| notes.constraints.push(constraint.oid));
         self.need_each(Privileges::SELECT, table.oid, &table.index_ordinals(index));
         Ok(index.id)
     }
@@ -151,7 +152,8 @@ impl Binder<'_> {
                 found.push(index.id);
             }
         }
-        if found.is_empty() {
+        // The body of a routine may be older than the index, as it is in a dump.
+        if found.is_empty() && self.notes.borrow().is_none() {
             let message =
                 "there is no unique or exclusion constraint matching the ON CONFLICT specification";
             return Err(PlanError::new("42P10", message));

@@ -343,7 +343,7 @@ impl Binder<'_> {
     /// A table's other columns come along when its whole primary key is in every grouping set.
     fn add_dependent_columns(&mut self, grouping: &mut Grouping, exprs: &mut [&mut Expr]) {
         let Grouping { groups, sets, .. } = grouping;
-        let mut dependent: Vec<(usize, ColumnType)> = Vec::new();
+        let mut dependent: Vec<(usize, ColumnType, catalog::Oid)> = Vec::new();
         let level = &mut self.levels.last_mut().expect("aggregation happens at some level");
         for table in &level.scope.tables {
             let Some((table, start)) = &table.stored else { continue };
@@ -356,7 +356,7 @@ impl Binder<'_> {
             };
             if !key.is_empty() && key.iter().all(grouped) {
                 let columns = table.columns.iter().enumerate();
-                dependent.extend(columns.map(|(i, c)| (start + i, c.ty.clone())));
+                dependent.extend(columns.map(|(i, c)| (start + i, c.ty.clone(), table.oid)));
             }
         }
         if dependent.is_empty() {
@@ -380,11 +380,17 @@ impl Binder<'_> {
                 }
             }
         }
-        for (index, ty) in dependent {
+        for (index, ty, table) in dependent {
             let column = Expr::column(index, ty);
             if used.contains(&index) && !groups.contains(&column) {
                 sets.iter_mut().flatten().for_each(|set| set.push(groups.len()));
                 groups.push(column);
+                self.note(|notes| {
+                    let table = self.context.catalog.table(table);
+                    let key =
+                        table.and_then(|own| own.constraint_of_index(own.primary_index()?.oid));
+                    notes.constraints.extend(key.map(|own| own.oid));
+                });
             }
         }
     }

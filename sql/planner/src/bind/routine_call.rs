@@ -83,7 +83,10 @@ impl<'a> Binder<'a> {
         let (context, name) = (self.context, &call.name);
         // Stored text qualifies its routines, so that none can take the place of a built-in function.
         let is_stored = self.in_stored_text()
-            || self.variables.as_ref().is_some_and(|own| own.is_standard_body);
+            || match &self.variables {
+                Some(variables) => variables.is_standard_body,
+                None => context.rights.is_for_stored_text(),
+            };
         let path = if is_stored { &[] } else { &self.search_path[..] };
         let mut found =
             context.catalog.resolve_routines(context.database, path, name.schema(), name.name());

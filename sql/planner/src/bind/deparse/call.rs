@@ -5,6 +5,7 @@ use crate::ast::{Call, Expr as Ast, ExprKind, FrameEdge, OrderItem, Over, Window
 use crate::bind::routine_call::{BUILT_IN_MARK, choose, overload_mark};
 use crate::error::Result;
 use crate::plan::{FrameExclude, FrameMode};
+use catalog::routine::ParameterMode;
 use datum::SqlType;
 use datum::keywords::quote_identifier;
 use expr::{CallOptions, Expr, ResolvedCall};
@@ -41,7 +42,10 @@ impl Printer<'_> {
                 *text = format!("{} => {text}", quote_identifier(&name.name));
             }
         }
-        if let Some(last) = args.last_mut().filter(|_| call.variadic) {
+        if let Some(first) = self.first_collected(call) {
+            let elements = args.split_off(first).join(", ");
+            args.push(format!("VARIADIC ARRAY[{elements}]"));
+        } else if let Some(last) = args.last_mut().filter(|_| call.variadic) {
             last.insert_str(0, "VARIADIC ");
         }
         let distinct = if call.distinct { "DISTINCT " } else { "" };
@@ -66,6 +70,14 @@ impl Printer<'_> {
             None => {}
         }
         Ok(sql)
+    }
+
+    /// The first of the arguments that a variadic routine collects. PostgreSQL shows them as an array.
+    fn first_collected(&self, call: &Call) -> Option<usize> {
+        let routine = self.catalog.routine(self.notes.routines.get(&call.name.pos())?.0)?;
+        let first = routine.inputs().position(|own| own.mode == ParameterMode::Variadic)?;
+        let is_positional = !call.variadic && call.args.iter().all(|arg| arg.name.is_none());
+        (self.style != Style::Stored && is_positional && first < call.args.len()).then_some(first)
     }
 
     /// Which overload a stored call means, if its name and the `types` of its arguments no longer tell.

@@ -102,6 +102,12 @@ impl Printer<'_> {
         self.entry_of(column).is_some_and(Option::is_none)
     }
 
+    /// False if an alias has given the column another name.
+    pub(super) fn is_column(&self, column: &ColumnSource) -> bool {
+        let item = column.qualifier.as_ref().and_then(|own| self.columns.by_item.get(&own.item()?));
+        item.is_none_or(|names| names.contains_key(&column.name))
+    }
+
     fn entry_of(&self, column: &ColumnSource) -> Option<&Option<String>> {
         self.columns.by_item.get(&column.qualifier.as_ref()?.item()?)?.get(&column.name)
     }

@@ -99,7 +99,7 @@ impl Printer<'_> {
             ExprKind::Default => atom("DEFAULT".to_owned()),
             ExprKind::Column(parts) | ExprKind::Star(parts) => atom(self.reference(ast, parts)),
             ExprKind::Field(record, name) => self.field(record, &name.name).map(Text::atom),
-            ExprKind::FieldStar(record) => atom(format!("({}).*", self.expr(record)?.sql)),
+            ExprKind::FieldStar(record) => atom(format!("({}).*", self.single(record)?)),
             ExprKind::Subscript(array, subscripts) => self.subscript(array, subscripts),
             ExprKind::Unary(op, arg) => {
                 let types = self.operand_types(&op.name, &[self.type_of(arg)]);
@@ -216,12 +216,16 @@ impl Printer<'_> {
     fn subscript(&mut self, array: &Ast, subscripts: &[Subscript]) -> Result<Text> {
         let brackets =
             subscripts.iter().map(|own| self.bracketed(own)).collect::<Result<String>>()?;
-        let base = self.expr(array)?.sql;
+        let base = self.single(array)?;
         Ok(Text::atom(match array.kind {
-            ExprKind::Column(_) | ExprKind::Field(..) | ExprKind::Param(_)
-                if !base.ends_with('*') =>
-            {
+            ExprKind::Column(_) if self.notes.of(array).is_some_and(|own| own.column.is_some()) => {
                 format!("{base}{brackets}")
+            }
+            ExprKind::Field(..) => format!("{base}{brackets}"),
+            // Without the cast, releases before format 8 read both lists of subscripts as one.
+            ExprKind::Subscript(..) if self.style == Style::Stored => {
+                let ty = ColumnType::plain(self.type_of(array));
+                format!("({}){brackets}", self.cast_of(Text::atom(base), &ty).sql)
             }
             _ => format!("({base}){brackets}"),
         }))

@@ -12,6 +12,7 @@ use crate::error::Result;
 use catalog::Oid;
 use datum::SqlType;
 use datum::keywords::quote_identifier;
+use std::collections::BTreeSet;
 
 impl Printer<'_> {
     /// The clause that begins with `keyword`, if it has `items`.
@@ -176,7 +177,7 @@ impl Printer<'_> {
             });
         };
         // A WITH query of the same name would hide it.
-        let mut sql = if self.aliases.contains(relation.name()) {
+        let mut sql = if self.queries.contains(relation.name()) {
             catalog::deparse::qualified(self.catalog, relation.schema(), relation.name())
         } else {
             self.names.relation(self.catalog, oid).unwrap_or_default()
@@ -212,6 +213,15 @@ impl Printer<'_> {
         name
     }
 
+    fn relations_named(&self, name: &str) -> BTreeSet<Oid> {
+        self.notes
+            .relations
+            .values()
+            .copied()
+            .filter(|oid| self.relation_name(*oid) == name)
+            .collect()
+    }
+
     fn relation_name(&self, oid: Oid) -> String {
         self.catalog.relation_by_oid(oid).map(|own| own.name().to_owned()).unwrap_or_default()
     }
@@ -224,20 +234,17 @@ impl Printer<'_> {
             Qualifier::Alias(alias, None) => (alias.clone(), None),
             Qualifier::Alias(alias, Some(item)) => {
                 let hides_row = matches!(self.tree, Tree::Policy(_, table) if self.relation_name(table) == *alias);
-                let rank = self.notes.hiding.iter().position(|own| own == item).map(|at| at + 1);
+                let earlier = self.notes.hiding.range(..=item).filter(|(_, own)| *own == alias);
+                let rank = if self.notes.hiding.contains_key(item) { earlier.count() } else { 0 };
+                let number = usize::from(hides_row) + rank;
                 // The numbers of aliases come after those of relations.
-                let number = rank.or(hides_row.then_some(0));
-                (alias.clone(), number.map(|number| 1 + self.notes.relations.len() + number))
+                (alias.clone(), (number > 0).then(|| self.relations_named(alias).len() + number))
             }
             Qualifier::Relation(oid, item) => {
                 let name = self.relation_name(*oid);
                 let is_shared = item.is_some() && self.taken.get(&name) == Some(&None);
-                let first = || {
-                    self.notes.relations.iter().filter(|own| own.1 == oid).map(|own| own.0).min()
-                };
-                let number =
-                    || self.notes.relations.keys().filter(|own| Some(*own) <= first()).count();
-                (name, is_shared.then(number))
+                let number = is_shared.then(|| self.relations_named(&name).range(..=oid).count());
+                (name, number)
             }
         };
         match number {
@@ -275,6 +282,7 @@ impl Printer<'_> {
     /// The same for a WITH query.
     pub(super) fn query_name(&mut self, name: &Ident, columns: &[Ident]) -> String {
         self.take_name(name);
+        self.queries.insert(name.name.clone());
         with_list(quote_identifier(&name.name).into_owned(), &quoted_names(columns))
     }
 

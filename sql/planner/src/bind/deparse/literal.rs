@@ -189,27 +189,41 @@ impl Printer<'_> {
             _ if ty.element_type().as_ref().unwrap_or(ty).is_oid_like() => None,
             // Labels may have other names by now, but their keys are the same.
             _ if ColumnType::plain(ty.clone()).defined_oid().is_some() => {
-                let (now, mut bytes) = (self.catalog.column_type(ty.oid())?.ty, Vec::new());
-                codec::write_datum(&self.with_present_fields(value, ty, &now), &mut bytes);
-                Some(datum::text::to_string(&codec::read_datum(&now, &bytes).ok()?, &now, types))
+                let now = self.catalog.column_type(ty.oid())?.ty;
+                Some(datum::text::to_string(&self.present_value(value, ty, &now)?, &now, types))
             }
             _ => Some(datum::text::to_string(value, ty, types)),
         }
     }
 
-    /// A row of type `was` with the fields that the type has `now`; any other value as it is.
-    fn with_present_fields(&self, value: &Datum, was: &SqlType, now: &SqlType) -> Datum {
-        let (Datum::Record(record), Some(now)) = (value, now.composite()) else {
-            return value.clone();
-        };
-        let field = |at: Option<usize>| record.fields.get(at?).cloned();
-        let fields = self.present_columns(was.oid()).into_iter();
-        let types = now.fields.iter().map(|own| own.ty.clone()).collect();
-        Datum::named_record(
-            None,
-            types,
-            fields.map(|(_, at)| field(at).unwrap_or_default()).collect(),
-        )
+    /// A value of type `was`, with the labels and fields that the type has `now`.
+    fn present_value(&self, value: &Datum, was: &SqlType, now: &SqlType) -> Option<Datum> {
+        Some(match value {
+            Datum::Record(record)
+                if let Some((old, new)) = was.composite().zip(now.composite()) =>
+            {
+                let fields = self.present_columns(was.oid()).into_iter().zip(&new.fields);
+                let fields = fields.map(|((_, at), field)| match at {
+                    Some(at) => {
+                        self.present_value(record.fields.get(at)?, &old.fields[at].ty, &field.ty)
+                    }
+                    None => Some(Datum::Null),
+                });
+                now.defined()?.record(fields.collect::<Option<_>>()?)
+            }
+            Datum::Array(array) => {
+                let (was, element) = (was.element_type()?, now.element_type()?);
+                let items = array.items.iter().map(|item| self.present_value(item, &was, &element));
+                let (items, dims) = (items.collect::<Option<_>>()?, array.dims.clone());
+                Datum::Array(datum::ArrayValue { element, dims, items }.into())
+            }
+            _ if value.is_null() || now.defined().is_none() => value.clone(),
+            _ => {
+                let mut bytes = Vec::new();
+                codec::write_datum(value, &mut bytes);
+                codec::read_datum(now, &bytes).ok()?
+            }
+        })
     }
 
     /// With a cast, unless the bare spelling reads back with the same type.

@@ -97,6 +97,8 @@ struct Printer<'a> {
     /// Each name in FROM, with its relation unless it is an alias or has several.
     taken: HashMap<String, Option<Oid>>,
     aliases: HashSet<String>,
+    /// The names of WITH queries.
+    queries: HashSet<String>,
     columns: columns::ColumnNames,
 }
 
@@ -159,7 +161,7 @@ impl Printer<'_> {
 
     fn deeper<T>(&mut self, inner: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         self.resolver.ctx.charge(super::STEP_UNITS)?;
-        stacker::maybe_grow(256 << 10, 4 << 20, || inner(self))
+        crate::stack::with_stack(|| inner(self))
     }
 
     /// `a, b, c`.
@@ -231,6 +233,7 @@ impl Binder<'_> {
             columns: columns::ColumnNames::default(),
             taken,
             aliases,
+            queries: HashSet::new(),
         }
         .print()
     }
@@ -401,11 +404,9 @@ pub fn routines_called(
     database: Oid,
     definition: Definition<'_>,
 ) -> Option<Vec<Oid>> {
-    if let Context::Body(routine) = definition.context {
-        return Some(routine.routines_used().collect());
-    }
     let called = |_: &Binder<'_>, _: Tree<'_>, notes: &Notes| {
-        Ok(notes.routines.values().map(|(oid, _)| *oid).collect::<BTreeSet<_>>())
+        let routines = notes.routines.values().map(|(oid, _)| *oid);
+        Ok(routines.chain(notes.constraints.iter().copied()).collect::<BTreeSet<_>>())
     };
     let all = with_bound(catalog, database, definition, &TypeContext::default(), called).ok()?;
     Some(all.into_iter().flatten().collect())

@@ -6,7 +6,7 @@ use crate::bind::scope::{Scope, ScopeTable};
 use catalog::Oid;
 use datum::ColumnType;
 use expr::Expr;
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::mem::{Discriminant, discriminant};
 
 /// Positions are those of the text, since the binder copies parts of the tree.
@@ -17,6 +17,8 @@ pub(in crate::bind) struct Notes {
     /// With the type that each argument is converted to.
     pub routines: HashMap<Pos, (Oid, Vec<datum::SqlType>)>,
     pub collations: HashMap<Pos, Oid>,
+    /// Those that ON CONFLICT names, and the primary keys that GROUP BY relies on.
+    pub constraints: Vec<Oid>,
     pub types: HashMap<Pos, ColumnType>,
     /// The columns behind each `*`. Missing if their names do not tell them apart.
     pub(super) stars: HashMap<Pos, Vec<ColumnSource>>,
@@ -33,7 +35,7 @@ pub(in crate::bind) struct Notes {
     /// The joins that have merged a column whose bare name is ambiguous.
     pub(super) ambiguous_joins: HashSet<Pos>,
     /// The aliases that hide an outer one whose columns are read.
-    pub(super) hiding: BTreeSet<Pos>,
+    pub(super) hiding: BTreeMap<Pos, String>,
     pub(super) functions: HashMap<Pos, FunctionColumns>,
     /// The names that may be a parameter of the routine: its position, and the field that is read.
     pub(super) variables: HashMap<Pos, (usize, ColumnType, Option<String>)>,
@@ -332,7 +334,7 @@ impl Binder<'_> {
         let hiding = inner.filter(|other| {
             other.alias == table.alias && other.schema.is_none() && table.schema.is_none()
         });
-        notes.hiding.extend(hiding.filter_map(|other| other.pos));
+        notes.hiding.extend(hiding.filter_map(|other| Some((other.pos?, other.alias.clone()))));
         let origin = own.origin.filter(|_| table.rowless != Some("a join"));
         let relation = origin.map(|(relation, _)| relation);
         ColumnSource { qualifier: Some(self.qualifier(table)), name, relation }

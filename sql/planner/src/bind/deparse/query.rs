@@ -369,11 +369,10 @@ impl Printer<'_> {
         let keys = |p: &mut Self, keys: &[Ast]| p.list(keys, |p, key| p.key(key, outputs));
         let groups = |p: &mut Self, groups: &[Vec<Ast>]| {
             p.list(groups, |p, group| {
-                Ok(if group.len() == 1 {
-                    keys(p, group)?
-                } else {
-                    format!("({})", keys(p, group)?)
-                })
+                let sql = keys(p, group)?;
+                // Releases before format 8 read a leading parenthesis as that of a list.
+                let is_misread = p.style == Style::Stored && sql.starts_with('(');
+                Ok(if group.len() == 1 && !is_misread { sql } else { format!("({sql})") })
             })
         };
         Ok(match item {

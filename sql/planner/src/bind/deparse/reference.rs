@@ -65,13 +65,22 @@ impl Printer<'_> {
     /// `(record).name`.
     pub(super) fn field(&mut self, record: &Ast, name: &str) -> Result<String> {
         let ty = self.type_of(record);
-        // The row of a view, subquery or function is an anonymous record with the names of the item's columns.
-        if let (Some(table), SqlType::Record) = (self.whole_row(record), &ty) {
-            let (qualifier, name) = (Some(table.clone()), name.to_owned());
-            return Ok(self.column(&ColumnSource { qualifier, name, relation: None }));
+        if let Some(table) = self.whole_row(record) {
+            let relation = ty.composite().map(|_| ty.oid());
+            let column =
+                ColumnSource { qualifier: Some(table.clone()), name: name.to_owned(), relation };
+            if self.is_column(&column) && (relation.is_some() || ty == SqlType::Record) {
+                return Ok(self.column(&column));
+            }
         }
-        let record = self.expr(record)?.sql;
+        let record = self.single(record)?;
         Ok(self.field_of(&record, &ty, name))
+    }
+
+    /// `ast` where a bare `t.*` cannot stand.
+    pub(super) fn single(&mut self, ast: &Ast) -> Result<String> {
+        let sql = self.expr(ast)?.sql;
+        Ok(self.kept_whole(ast, sql))
     }
 
     fn whole_row(&self, ast: &Ast) -> Option<&Qualifier> {
@@ -90,7 +99,7 @@ impl Printer<'_> {
 
     /// The same for `(record).*`.
     pub(super) fn record_fields(&mut self, record: &Ast) -> Result<Option<Vec<(String, String)>>> {
-        let sql = self.expr(record)?.sql;
+        let sql = self.single(record)?;
         Ok(self.fields_of(&sql, &self.type_of(record)))
     }
 
