@@ -62,6 +62,7 @@ mod sizes;
 mod slow_links;
 mod splits;
 mod statistics;
+mod stored_definitions;
 mod suspended_queries;
 mod table_locks;
 mod traces;

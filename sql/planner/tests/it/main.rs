@@ -2,6 +2,7 @@
 
 mod access_paths;
 mod binding;
+mod definitions;
 mod missing_features;
 mod semantics;
 mod support;

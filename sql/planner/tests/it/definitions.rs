@@ -1,0 +1,32 @@
+//! Stored text of earlier formats, when the schema changes under it.
+
+use crate::support::World;
+use catalog::definitions::{Context, Definition};
+use planner::plan::RoutineChange;
+use planner::{DdlPlan, Plan};
+
+/// Format 7 kept a body as it was typed, so a column that takes a parameter's name would capture it.
+#[test]
+fn a_body_that_was_stored_as_typed_is_printed_anew_when_a_column_would_capture_a_name() {
+    let world = World::new();
+    let create = "create function f(who int) returns void begin atomic end";
+    let Plan::Ddl(ddl) = world.plan(create).unwrap().plan else { panic!("not DDL") };
+    let DdlPlan::Routine(RoutineChange::Create { mut routine, .. }) = *ddl else {
+        panic!("not CREATE FUNCTION")
+    };
+    let before = &world.catalog;
+    let database = before.database_named("postgres").unwrap().oid;
+    routine.database = database;
+    routine.body = "BEGIN ATOMIC delete from public.t where a = who and ts < 'now'; END".to_owned();
+    let body = Definition { sql: &routine.body, context: Context::Body(&routine) };
+    let after_renaming_to = |name: &str| {
+        let mut change = before.change(database, routine.owner, &[]);
+        let table = before.resolve(database, &[], Some("public"), "t").unwrap().oid();
+        change.rename_column(table, "d", name).unwrap();
+        planner::respell_definition(before, &change.finish().catalog, database, [body; 2])
+    };
+
+    assert_eq!(after_renaming_to("other"), None);
+    let expected = "BEGIN ATOMIC\n DELETE FROM public.t\n   WHERE ((t.a = $1) AND (t.ts < 'now'::timestamp without time zone));\nEND";
+    assert_eq!(after_renaming_to("who").as_deref(), Some(expected));
+}
