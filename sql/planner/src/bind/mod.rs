@@ -505,13 +505,6 @@ impl<'a> Binder<'a> {
         Ok(self.select_planned(columns, plan))
     }
 
-    /// The same, where a cancellation cannot be reported.
-    pub(crate) fn query_planned(&mut self, rel: Rel) -> Planned {
-        let eval = EvalContext::new(self.context.types, &::expr::NoSession);
-        let columns = out_columns(&rel);
-        self.select_planned(columns, query_plan(rel, &eval).expect("no session, no cancellation"))
-    }
-
     /// The same, always for the relational engine.
     pub(crate) fn relational_planned(&mut self, rel: Rel) -> Result<Planned> {
         let columns = out_columns(&rel);

@@ -163,7 +163,7 @@ impl Binder<'_> {
                 ),
             ));
         }
-        let query = with_data.then(|| Box::new(self.query_planned(rel)));
+        let query = with_data.then(|| self.plan_query(rel)).transpose()?.map(Box::new);
         Ok(ddl(DdlPlan::Refresh { table: view.oid, query }, "REFRESH MATERIALIZED VIEW"))
     }
 
