@@ -55,7 +55,7 @@ async fn a_sort_of_wide_computed_values_spills() {
     let directory = tempfile::tempdir().unwrap();
     let (db, mut c) = with_table(directory.path()).await;
     let (key, series) = ("to_char(g * 7 % 500, 'FM000')", "generate_series(1, 500) g");
-    let wide = format!("({key} || repeat('x', 100000))");
+    let wide = format!("({key} || repeat(repeat('x', 1000), 100))");
     for executor in ["auto", "vectorized"] {
         c.run(&format!("set executor = '{executor}'")).await;
         assert_order(&db, &mut c, &format!("select {wide} from {series} order by 1"), 0..500).await;
@@ -75,4 +75,7 @@ async fn groups_with_wide_keys_spill() {
     ] {
         assert_order(&db, &mut c, query, 0..1000).await;
     }
+    let computed = "select distinct to_char(g, 'FM000') || repeat(repeat('x', 1000), 100)
+        from generate_series(1, 400) g order by 1";
+    assert_order(&db, &mut c, computed, 1..=400).await;
 }

@@ -27,6 +27,12 @@ pub(super) const SPILL_FILES_OPEN_MAX: usize = 16;
 /// have one part in so many of the budget, beyond it if need be.
 const GUARANTEED_SHARE: usize = 8;
 
+/// How the names begin under which DataFusion's sorts reserve memory for their rows.
+pub(super) const SORT_CONSUMER: &str = "ExternalSorter[";
+
+/// A sort that holds one part in so many of the budget has enough rows to spill.
+const LARGE_SORT_SHARE: usize = 16;
+
 /// What all [`Kept`] have reserved.
 static KEPT_BYTES: AtomicUsize = AtomicUsize::new(0);
 static BYTES_MAX: AtomicUsize = AtomicUsize::new(QUERY_BYTES_MAX);
@@ -80,9 +86,17 @@ impl MemoryPool for Pool {
         self.used.fetch_sub(shrink, Ordering::Relaxed);
     }
 
-    fn try_grow(&self, _: &MemoryReservation, additional: usize) -> Result<(), DataFusionError> {
+    fn try_grow(
+        &self,
+        reservation: &MemoryReservation,
+        additional: usize,
+    ) -> Result<(), DataFusionError> {
         let budget = budget();
-        let grow = |used: usize| used.checked_add(additional).filter(|sum| *sum <= budget);
+        // A large sort spills early. A GROUP BY below it needs the rest to merge its own spill files.
+        let is_large_sort = reservation.size() > budget / LARGE_SORT_SHARE
+            && reservation.consumer().name().starts_with(SORT_CONSUMER);
+        let used_max = if is_large_sort { budget - budget / GUARANTEED_SHARE } else { budget };
+        let grow = |used: usize| used.checked_add(additional).filter(|sum| *sum <= used_max);
         self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grow).map(drop).map_err(|used| {
             let [additional, used, budget] = [additional, used, budget].map(human_readable_size);
             DataFusionError::ResourcesExhausted(format!(

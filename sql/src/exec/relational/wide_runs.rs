@@ -4,7 +4,7 @@
 //! one *run*. At the end the runs are merged, in several passes if one batch of each would not fit.
 
 use super::fault::into_datafusion;
-use super::memory::{self, SPILL_FILES_OPEN_MAX};
+use super::memory::{self, SORT_CONSUMER, SPILL_FILES_OPEN_MAX};
 use super::widths::{Batches, SPILLED_BATCH_SHARE, batch_bytes, row_widths};
 use datafusion::arrow::compute::{SortOptions, interleave_record_batch};
 use datafusion::arrow::datatypes::SchemaRef;
@@ -83,7 +83,8 @@ impl WideRuns {
             held_bytes: 0,
             runs: Vec::new(),
             batch_bytes_max: 1,
-            reservation: MemoryConsumer::new("wide rows").register(&runtime.memory_pool),
+            reservation: MemoryConsumer::new(format!("{SORT_CONSUMER}wide rows]"))
+                .register(&runtime.memory_pool),
             files: SpillManager::new(runtime, metrics, schema.clone()),
             facts,
         })

@@ -44,18 +44,7 @@ struct Groups {
 
 impl Aggregate {
     pub fn new(node: &Arc<Node>, plan: &Arc<physical::Aggregate>) -> Self {
-        let groups = Groups {
-            plan: plan.clone(),
-            shapes: plan.calls.iter().map(shape_of).collect(),
-            numbers: KeyMap::default(),
-            values: Vec::new(),
-            states: Vec::new(),
-            key: Vec::new(),
-            arguments: Vec::new(),
-            bytes: 0,
-            bytes_counted: 0,
-            kept: Kept::new(),
-        };
+        let groups = Groups::new(plan);
         let (node, input) = (node.clone(), Input::open(&plan.input, Demand::All));
         Self {
             node,
@@ -102,17 +91,29 @@ impl Aggregate {
             }
             rows.into_iter().for_each(|row| held.push(row));
             if held.is_too_large(context)? {
-                self.input.unread(context, held.rows);
-                self.handed_over = Some(Vectorized::resuming(&self.node, self.input.take()));
+                self.hand_over(held.rows, context);
                 return Ok(Vec::new());
             }
         }
-        held.rows.iter().try_for_each(|row| self.groups.add(row, context))?;
+        match held.rows.iter().try_for_each(|row| self.groups.add(row, context)) {
+            // Computed keys may be much wider than the rows.
+            Err(error) if error.sqlstate == "53200" && self.groups.is_repeatable() => {
+                self.groups = Groups::new(&self.groups.plan);
+                self.hand_over(held.rows, context);
+                return Ok(Vec::new());
+            }
+            added => added?,
+        }
         if self.groups.plan.groups.is_empty() {
             self.groups.number_of(&[], context)?;
         }
         self.is_done = true;
         self.groups.finish(context)
+    }
+
+    fn hand_over(&mut self, rows: Vec<Row>, context: &QueryContext) {
+        self.input.unread(context, rows);
+        self.handed_over = Some(Vectorized::resuming(&self.node, self.input.take()));
     }
 }
 
@@ -129,6 +130,29 @@ impl Operator for Aggregate {
 }
 
 impl Groups {
+    fn new(plan: &Arc<physical::Aggregate>) -> Self {
+        Self {
+            plan: plan.clone(),
+            shapes: plan.calls.iter().map(shape_of).collect(),
+            numbers: KeyMap::default(),
+            values: Vec::new(),
+            states: Vec::new(),
+            key: Vec::new(),
+            arguments: Vec::new(),
+            bytes: 0,
+            bytes_counted: 0,
+            kept: Kept::new(),
+        }
+    }
+
+    /// Whether a row may be added a second time, to another table, without a visible effect.
+    fn is_repeatable(&self) -> bool {
+        let operands = self.plan.calls.iter().flat_map(|call| {
+            call.args.iter().chain(&call.filter).chain(call.order.iter().map(|key| &key.expr))
+        });
+        !self.plan.groups.iter().chain(operands).any(|e| e.is_volatile() || e.calls_routine())
+    }
+
     /// The number of the row's group, which is added if it is new.
     fn number_of(&mut self, row: &[Datum], context: &QueryContext) -> SqlResult<usize> {
         if self.plan.groups.is_empty() && !self.values.is_empty() {
