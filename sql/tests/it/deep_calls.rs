@@ -16,22 +16,25 @@ async fn define(c: &mut Client, head: &str, body: &str) {
     assert_eq!(c.run(&sql).await, "CREATE FUNCTION", "{body:.200}");
 }
 
-/// At the bottom, `deep` takes advisory lock 1 and sleeps.
-async fn with_deep_function(db: &Database) -> Client {
-    let mut c = db.connect().await;
+/// At the bottom, `deep` takes advisory lock 1, and waits for a row that the returned session has locked.
+async fn define_deep_function(db: &Database) -> Client {
+    let mut holder = db.connect().await;
+    holder.run("create table t (id int primary key); insert into t values (1)").await;
     let body = format!(
-        "begin if n = 0 then perform pg_advisory_lock(1); perform pg_sleep(600); end if; return {}; end",
+        "begin if n = 0 then perform pg_advisory_lock(1); delete from t; end if; return {}; end",
         nested(60, "(select #)", "deep(n - 1)")
     );
-    define(&mut c, "deep(n int)", &body).await;
-    c
+    define(&mut holder, "deep(n int)", &body).await;
+    holder.expect(&[("begin", "BEGIN"), ("delete from t", "DELETE 1")]).await;
+    holder
 }
 
-/// A time-out does this if it passes while the statement is not being polled by its innermost call.
+/// A time-out does this if it passes after the innermost statement has been polled, and before an outer one is.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deep_recursion_can_be_dropped() {
     let db = Database::new();
-    let (mut c, mut observer) = (with_deep_function(&db).await, db.connect().await);
+    let _holder = define_deep_function(&db).await;
+    let (mut c, mut observer) = (db.connect().await, db.connect().await);
     let is_at_bottom = async {
         let locks = "select count(*) from pg_locks where locktype = 'advisory'";
         while observer.run(locks).await != "1\nSELECT 1" {
@@ -42,16 +45,15 @@ async fn a_deep_recursion_can_be_dropped() {
         ended = c.run("select deep(200)") => panic!("{ended:.200}"),
         () = is_at_bottom => {}
     }
-    drop(c);
-    observer.expect(&[("select pg_advisory_lock(1)", "\nSELECT 1")]).await;
     assert_eq!(db.server.query_bytes(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deep_recursion_ends_with_the_error_of_its_time_out() {
     let db = Database::new();
+    let _holder = define_deep_function(&db).await;
     for timeout_ms in [100, 300, 900] {
-        let mut c = with_deep_function(&db).await;
+        let mut c = db.connect().await;
         c.run(&format!("set transaction_timeout = {timeout_ms}")).await;
         let ended = c.run("select deep(300)").await;
         assert!(ended.starts_with("FATAL 25P04"), "{ended:.200}");
