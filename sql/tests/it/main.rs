@@ -3,17 +3,20 @@
 mod collations;
 mod constraints;
 mod copying;
+mod deep_calls;
 mod explain;
 mod fast_paths;
 mod golden_plans;
 mod hand_off;
 mod harness;
+mod hash_partitions;
 mod ignored_options;
 #[path = "../../../crates/query/tests/it/support/mod.rs"]
 mod in_process_cluster;
 mod large_statements;
 mod lenient_syntax;
 mod locks;
+mod long_computations;
 mod notification_queue;
 mod notifications;
 mod online_indexes;
@@ -30,3 +33,4 @@ mod statements;
 mod statistics;
 mod temporary;
 mod transactions;
+mod wide_rows;
