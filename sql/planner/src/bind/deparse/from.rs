@@ -89,9 +89,11 @@ impl Printer<'_> {
     /// The alias of a join names its columns by position or by their own names. A subquery keeps both as they were bound.
     fn join_as_subquery(&mut self, join: &str, alias: &TableAlias) -> Option<String> {
         let sources = self.notes.stars.get(&alias.name.pos)?.iter().enumerate();
-        let columns = sources.filter(|(_, source)| !self.is_dropped(source)).map(|(at, source)| {
+        let columns = sources.filter_map(|(at, source)| {
             let name = alias.columns.get(at).map_or(&source.name, |given| &given.name);
-            format!("{} AS {}", self.column(source), quote_identifier(name))
+            // The other columns can still be dropped.
+            let is_needed = self.notes.reads(alias.name.pos, name) && !self.is_dropped(source);
+            is_needed.then(|| format!("{} AS {}", self.column(source), quote_identifier(name)))
         });
         let columns = Vec::from_iter(columns).join(", ");
         Some(format!(

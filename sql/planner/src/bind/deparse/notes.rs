@@ -112,6 +112,17 @@ impl Notes {
         self.exprs.get(&key(ast))
     }
 
+    /// Whether the text may read the column `name` of the item of FROM at `item`.
+    pub(super) fn reads(&self, item: Pos, name: &str) -> bool {
+        let is_item = |own: &Qualifier| own.item() == Some(item);
+        let named = self.exprs.values().filter_map(|note| note.column.as_ref());
+        let mut columns = named.chain(self.stars.values().flatten());
+        self.has_open_star
+            || self.joined_by.get(&item).is_some_and(|names| names.contains(name))
+            || self.exprs.values().any(|note| note.table.as_ref().is_some_and(is_item))
+            || columns.any(|own| own.name == name && own.qualifier.as_ref().is_some_and(is_item))
+    }
+
     pub(in crate::bind) fn reads_parameters(&self) -> bool {
         self.first_parameter.is_some()
     }
