@@ -50,7 +50,9 @@ impl<'a> Copier<'a> {
         self.change
             .expect_free_database(&database.name)
             .map_err(|error| error.hint("Add AS and another name."))?;
-        let (oid, owner) = (self.allocate(old), self.owner(database.owner));
+        // This may allocate an OID too.
+        let owner = self.owner(database.owner);
+        let oid = self.allocate(old);
         self.change.put_database(DatabaseDescriptor { oid, owner, ..database });
         // The OID after a database's marks its first schema.
         let initial = self.change.allocate_oid();
