@@ -33,8 +33,6 @@ pub enum Feature {
     RangeDirectory,
     /// Routines, triggers, policies, partitions, inverted indexes, and the types of text search and hstore.
     Applications,
-    /// Stored definitions that record what their names and literals were bound to.
-    BoundDefinitions,
     /// Hash partitions that route arrays, jsonb and other composite values as PostgreSQL does.
     CompositeHashes,
     /// Every node with listeners records how far it has read the notification queue, so the rest can be deleted early.
@@ -51,7 +49,7 @@ impl Feature {
             | Self::OnlineIndexes
             | Self::RangeDirectory => 6,
             Self::Applications => 7,
-            Self::BoundDefinitions | Self::CompositeHashes | Self::NotifyReaders => 8,
+            Self::CompositeHashes | Self::NotifyReaders => 8,
         }
     }
 }
@@ -67,7 +65,6 @@ impl fmt::Display for Feature {
             Self::Applications => {
                 "functions, triggers, policies, partitions, and the types and indexes for search"
             }
-            Self::BoundDefinitions => "definitions with bound names",
             Self::CompositeHashes => "hash partitions on composite values",
             Self::NotifyReaders => "records of the nodes that read notifications",
         })
