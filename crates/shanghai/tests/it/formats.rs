@@ -55,8 +55,13 @@ fn recorded_format(node: &NodeProcess) -> Option<u32> {
 }
 
 fn assert_passes_check(server: &Server, format: u32) {
-    let later =
-        [(5, "check-5", "typed"), (6, "check-6", "placed"), (7, "check-7", "app")].into_iter();
+    let later = [
+        (5, "check-5", "typed"),
+        (6, "check-6", "placed"),
+        (7, "check-7", "app"),
+        (8, "check-8", "bound"),
+    ]
+    .into_iter();
     let later = later.filter(|(since, ..)| format >= *since);
     let later = later.map(|(_, check, database)| (check, server.with_database(database)));
     for (check, server) in [("check", server.clone())].into_iter().chain(later) {

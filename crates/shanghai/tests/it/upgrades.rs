@@ -102,17 +102,17 @@ fn a_node_that_is_down_holds_the_version_back_until_it_counts_as_dead() {
     until("a quorum", &server, "TABLE t", |n| n == "7");
     std::thread::sleep(Duration::from_secs(3));
     assert_eq!(ask(&server, versions).0, Ok(PREVIOUS.to_string()));
-    let of_new_format = [
-        "CREATE FUNCTION f() RETURNS int RETURN 1",
-        "CREATE TABLE words (v tsvector)",
-        "CREATE TABLE parts (n int) PARTITION BY LIST (n)",
-        "CREATE INDEX ON t USING gin ((ARRAY[n]))",
-        "CREATE INDEX CONCURRENTLY ON t USING gin ((ARRAY[n + 1]))",
-        "ALTER TABLE t ENABLE ROW LEVEL SECURITY",
-    ];
-    for sql in of_new_format {
-        assert!(ask(&server, sql).0.is_err_and(|error| error.contains("55000")), "{sql}");
-    }
+    // The old binary must be able to route the rows of a table that is made now.
+    let routed = |table: &str| {
+        let partitions = [0, 1].map(|n| format!("CREATE TABLE {table}{n} PARTITION OF {table} FOR VALUES WITH (modulus 2, remainder {n})"));
+        let script = format!(
+            "CREATE TABLE {table} (k int[]) PARTITION BY HASH (k)\n{}\nINSERT INTO {table} SELECT ARRAY[n] FROM generate_series(1, 12) n\n\
+             SELECT array_agg(k[1] ORDER BY k) FROM {table}0",
+            partitions.join("\n")
+        );
+        ask(&server, &script).0.unwrap()
+    };
+    assert_eq!(routed("early"), "{2,4,7,10,11,12}");
     ask(&server, "ALTER SYSTEM SET dead_node_timeout = '10s'").0.unwrap();
     let all = versions.replace("max", "min");
     until("the version rises", &server, &all, |version| version == FORMAT.to_string());
@@ -125,7 +125,6 @@ fn a_node_that_is_down_holds_the_version_back_until_it_counts_as_dead() {
     nodes[2].wait_ready();
     await_versions(&nodes[2].server(), [FORMAT; 3], FORMAT);
     until("it serves", &nodes[2].server(), "TABLE t", |n| n == "7");
-    for sql in of_new_format {
-        ask(&server, sql).0.unwrap();
-    }
+    assert_eq!(routed("late"), "{3,4,5,6,7,8,9,10,11}");
+    ask(&nodes[2].server(), "INSERT INTO early0 TABLE early0").0.unwrap();
 }

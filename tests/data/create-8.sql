@@ -1,0 +1,14 @@
+-- What format 8 can store and earlier ones cannot, and definitions that keep their meaning through later changes.
+CREATE DATABASE bound;
+\c bound
+CREATE TABLE hashed (k int[], j jsonb) PARTITION BY HASH (k, j);
+CREATE TABLE hashed0 PARTITION OF hashed FOR VALUES WITH (modulus 2, remainder 0);
+CREATE TABLE hashed1 PARTITION OF hashed FOR VALUES WITH (modulus 2, remainder 1);
+INSERT INTO hashed SELECT ARRAY[n], to_jsonb(n) FROM generate_series(1, 20) n;
+CREATE TABLE job (id int PRIMARY KEY, owner text);
+INSERT INTO job VALUES (1, 'ann'), (2, 'bob');
+CREATE FUNCTION owned(who text) RETURNS bigint STABLE RETURN (SELECT min(id) FROM job WHERE owner = who);
+ALTER TABLE job ADD who text DEFAULT 'bob';
+CREATE FUNCTION pick(a int, b int DEFAULT 2) RETURNS int IMMUTABLE RETURN a - b;
+CREATE VIEW picked AS SELECT pick(9);
+CREATE FUNCTION pick(a int) RETURNS int IMMUTABLE RETURN -1;
