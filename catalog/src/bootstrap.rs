@@ -52,9 +52,9 @@ pub fn catalog() -> Catalog {
         owner: predefined::DATABASE_OWNER,
     });
     let mut catalog = Catalog::empty(1, FIRST_NORMAL_OID);
-    catalog.schemas = Arc::new(schemas.map(|s| (s.oid, Arc::new(s))).collect());
-    catalog.databases = Arc::new(databases.into_iter().map(|d| (d.oid, Arc::new(d))).collect());
-    catalog.roles = Arc::new([(role.oid, Arc::new(role))].into());
+    schemas.for_each(|schema| catalog.put_schema(schema));
+    catalog.databases = databases.into_iter().map(|d| (d.oid, Arc::new(d))).collect();
+    catalog.put_role(role);
     predefined::add_missing(&mut catalog);
     catalog
 }

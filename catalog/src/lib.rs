@@ -9,6 +9,7 @@
 //! partition/      partition keys and bounds, and the routing of rows
 //! definitions.rs  the SQL text that descriptors keep
 //! snapshot.rs     Catalog: one immutable version of everything, with its look-ups
+//! maps.rs         the persistent maps of the look-ups      difference.rs  what differs between two catalogs
 //! bootstrap.rs    what a new cluster contains
 //! persistence.rs  /system/catalog/... keys and their values
 //! change/         CatalogChange: DDL as pure functions: a catalog in, a catalog and key writes out
@@ -39,10 +40,12 @@ pub mod conflict;
 pub mod database;
 pub mod definitions;
 pub mod deparse;
+pub mod difference;
 pub mod error;
 pub mod extension;
 pub mod index_method;
 pub mod keys;
+mod maps;
 mod options;
 pub mod partition;
 pub mod persistence;

@@ -43,8 +43,8 @@ use serde::{Serialize, de::DeserializeOwned};
 use std::sync::Arc;
 
 /// An object with a key of its own.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum ObjectKey {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum ObjectKey {
     Database(Oid),
     Schema(Oid),
     Role(Oid),
@@ -129,15 +129,15 @@ fn load_one(catalog: &mut Catalog, key: &Key, value: &[u8]) -> Result<()> {
         }
         ("database", [_]) => {
             let database: DatabaseDescriptor = decode(key, value)?;
-            Arc::make_mut(&mut catalog.databases).insert(database.oid, Arc::new(database));
+            catalog.databases.insert(database.oid, Arc::new(database));
         }
         ("schema", [_]) => {
             let schema: SchemaDescriptor = decode(key, value)?;
-            Arc::make_mut(&mut catalog.schemas).insert(schema.oid, Arc::new(schema));
+            catalog.put_schema(schema);
         }
         ("role", [_]) => {
             let role: RoleDescriptor = decode(key, value)?;
-            Arc::make_mut(&mut catalog.roles).insert(role.oid, Arc::new(role));
+            catalog.put_role(role);
         }
         ("table", [_]) => catalog.put_table(decode::<TableDescriptor>(key, value)?),
         ("view", [_]) => catalog.put_view(decode::<ViewDescriptor>(key, value)?),
@@ -146,28 +146,28 @@ fn load_one(catalog: &mut Catalog, key: &Key, value: &[u8]) -> Result<()> {
         ("routine", [_]) => catalog.put_routine(decode::<RoutineDescriptor>(key, value)?),
         ("extension", [_]) => {
             let extension: ExtensionDescriptor = decode(key, value)?;
-            Arc::make_mut(&mut catalog.extensions).insert(extension.oid, Arc::new(extension));
+            catalog.extensions.insert(extension.oid, Arc::new(extension));
         }
         ("collation", [_]) => {
             let collation: crate::collation::CollationDescriptor = decode(key, value)?;
-            Arc::make_mut(&mut catalog.collations).insert(collation.oid, Arc::new(collation));
+            catalog.collations.insert(collation.oid, Arc::new(collation));
         }
         ("comment", &[class, object, sub]) => {
             let key_of = CommentKey { class: class as Oid, object: object as Oid, sub: sub as i32 };
-            Arc::make_mut(&mut catalog.comments).insert(key_of, decode(key, value)?);
+            catalog.comments.insert(key_of, decode(key, value)?);
         }
         ("setting", &[database, role]) => {
             let scope = (database as Oid, role as Oid);
-            Arc::make_mut(&mut catalog.settings).insert(scope, decode(key, value)?);
+            catalog.settings.insert(scope, decode(key, value)?);
         }
         ("acl", &[class, oid, column]) => {
             let object =
                 Securable::at((class as Oid, oid as Oid, column as u16)).ok_or_else(bad_key)?;
-            Arc::make_mut(&mut catalog.acls).insert(object, decode(key, value)?);
+            catalog.acls.insert(object, decode(key, value)?);
         }
         ("default_acl", [_]) => {
             let default: DefaultAcl = decode(key, value)?;
-            Arc::make_mut(&mut catalog.default_acls).insert(default.oid, default);
+            catalog.default_acls.insert(default.oid, default);
         }
         _ => return Err(bad_key()),
     }
@@ -175,7 +175,7 @@ fn load_one(catalog: &mut Catalog, key: &Key, value: &[u8]) -> Result<()> {
 }
 
 impl ObjectKey {
-    pub(crate) fn key(self) -> Key {
+    pub fn key(self) -> Key {
         let path = match self {
             ObjectKey::Database(oid) => format!("database/{oid:010}"),
             ObjectKey::Schema(oid) => format!("schema/{oid:010}"),

@@ -11,10 +11,9 @@ use crate::{Catalog, Dependency, Oid};
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, SqlType};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub type Routines = BTreeMap<Oid, Arc<RoutineDescriptor>>;
+pub type Routines = imbl::OrdMap<Oid, Arc<RoutineDescriptor>>;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RoutineDescriptor {
@@ -436,14 +435,13 @@ impl Catalog {
     pub(crate) fn put_routine(&mut self, routine: impl Into<Arc<RoutineDescriptor>>) {
         let routine = routine.into();
         self.remove_routine(routine.oid);
-        let names = Arc::make_mut(&mut self.routine_names);
-        names.entry(routine.name.clone()).or_default().insert(routine.oid);
+        self.routine_names.entry(routine.name.clone()).or_default().insert(routine.oid);
         Arc::make_mut(&mut self.routines).insert(routine.oid, routine);
     }
 
     pub(crate) fn remove_routine(&mut self, oid: Oid) {
         let Some(routine) = Arc::make_mut(&mut self.routines).remove(&oid) else { return };
-        let names = Arc::make_mut(&mut self.routine_names);
+        let names = &mut self.routine_names;
         if names.get_mut(&routine.name).is_some_and(|oids| oids.remove(&oid) && oids.is_empty()) {
             names.remove(&routine.name);
         }

@@ -6,8 +6,8 @@
 //! names: schema OID -> name -> entry   tables, views, sequences and indexes in one namespace
 //! ```
 //!
-//! A snapshot is shared as `Arc<Catalog>`. Its maps are `Arc`s themselves: a change clones only the
-//! maps that it touches, and the descriptors in them not at all.
+//! A snapshot is shared as `Arc<Catalog>`. Its maps are persistent: a change copies only the
+//! paths to the entries that it touches, and shares everything else with the version before.
 //!
 //! Names and OIDs in `pg_catalog`, `information_schema` and `shanghai` are not stored: they are the
 //! same in every database and come from `virtual_tables`.
@@ -17,6 +17,7 @@ use crate::database::{
 };
 use crate::error::CatalogError;
 use crate::extension::ExtensionDescriptor;
+use crate::maps::{Multimap, Names};
 use crate::privileges::{Acl, DefaultAcl, Securable};
 use crate::relation::{Relation, SequenceDescriptor, ViewDescriptor};
 use crate::search_guard::SearchGuard;
@@ -29,11 +30,15 @@ use crate::types::TypeDescriptor;
 use crate::virtual_tables::{self, SystemSchema};
 use crate::{Oid, Result};
 use core_domain::TableId;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use imbl::OrdMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// (database or zero, role or zero): what ALTER DATABASE/ROLE ... SET applies to.
 pub type SettingScope = (Oid, Oid);
+
+/// The scope of the names of roles.
+const CLUSTER: Oid = 0;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Catalog {
@@ -41,34 +46,37 @@ pub struct Catalog {
     pub(crate) version: u64,
     /// The next OID to hand out; persisted, so never reused.
     pub(crate) next_oid: Oid,
-    pub(crate) databases: Arc<BTreeMap<Oid, Arc<DatabaseDescriptor>>>,
-    pub(crate) schemas: Arc<BTreeMap<Oid, Arc<SchemaDescriptor>>>,
-    pub(crate) roles: Arc<BTreeMap<Oid, Arc<RoleDescriptor>>>,
-    pub(crate) tables: Arc<BTreeMap<Oid, Arc<TableDescriptor>>>,
-    pub(crate) views: Arc<BTreeMap<Oid, Arc<ViewDescriptor>>>,
-    pub(crate) sequences: Arc<BTreeMap<Oid, Arc<SequenceDescriptor>>>,
-    pub(crate) comments: Arc<BTreeMap<CommentKey, String>>,
-    pub(crate) settings: Arc<BTreeMap<SettingScope, Vec<(String, String)>>>,
-    pub(crate) acls: Arc<BTreeMap<Securable, Acl>>,
-    pub(crate) default_acls: Arc<BTreeMap<Oid, DefaultAcl>>,
-    pub(crate) types: Arc<BTreeMap<Oid, Arc<TypeDescriptor>>>,
-    pub(crate) extensions: Arc<BTreeMap<Oid, Arc<ExtensionDescriptor>>>,
+    pub(crate) databases: OrdMap<Oid, Arc<DatabaseDescriptor>>,
+    pub(crate) schemas: OrdMap<Oid, Arc<SchemaDescriptor>>,
+    pub(crate) roles: OrdMap<Oid, Arc<RoleDescriptor>>,
+    pub(crate) tables: OrdMap<Oid, Arc<TableDescriptor>>,
+    pub(crate) views: OrdMap<Oid, Arc<ViewDescriptor>>,
+    pub(crate) sequences: OrdMap<Oid, Arc<SequenceDescriptor>>,
+    pub(crate) comments: OrdMap<CommentKey, String>,
+    pub(crate) settings: OrdMap<SettingScope, Vec<(String, String)>>,
+    pub(crate) acls: OrdMap<Securable, Acl>,
+    pub(crate) default_acls: OrdMap<Oid, DefaultAcl>,
+    pub(crate) types: OrdMap<Oid, Arc<TypeDescriptor>>,
+    pub(crate) extensions: OrdMap<Oid, Arc<ExtensionDescriptor>>,
     /// Present if the maps above have a session's temporary objects.
     pub(crate) layer: Option<Layer>,
-    pub(crate) collations: Arc<BTreeMap<Oid, Arc<crate::collation::CollationDescriptor>>>,
+    pub(crate) collations: OrdMap<Oid, Arc<crate::collation::CollationDescriptor>>,
     pub(crate) routines: Arc<crate::routine::Routines>,
     // Everything below follows from the above.
     /// Over all schemas.
-    pub(crate) routine_names: Arc<HashMap<String, BTreeSet<Oid>>>,
+    pub(crate) routine_names: OrdMap<String, BTreeSet<Oid>>,
     /// By the OID of the partitioned table.
-    pub(crate) partitions: Arc<HashMap<Oid, crate::partition::Partitions>>,
-    names: Arc<HashMap<Oid, BTreeMap<String, Entry>>>,
-    pub(crate) type_names: Arc<HashMap<Oid, BTreeMap<String, Oid>>>,
+    pub(crate) partitions: OrdMap<Oid, crate::partition::Partitions>,
+    names: Names<Entry>,
+    /// By database.
+    schema_names: Names<Oid>,
+    role_names: Names<Oid>,
+    pub(crate) type_names: Names<Oid>,
     /// Index OID to table OID.
-    index_tables: Arc<HashMap<Oid, Oid>>,
+    index_tables: OrdMap<Oid, Oid>,
     /// Referenced table to the (table, constraint) pairs that point at it.
-    referencing: Arc<HashMap<Oid, Vec<(Oid, Oid)>>>,
-    storage: Arc<HashMap<TableId, Oid>>,
+    referencing: Multimap<Oid, (Oid, Oid)>,
+    storage: OrdMap<TableId, Oid>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,7 +112,7 @@ impl Catalog {
     }
 
     pub fn schema_named(&self, database: Oid, name: &str) -> Option<&Arc<SchemaDescriptor>> {
-        self.schemas.values().find(|s| s.database == database && s.name == name)
+        self.schema(self.schema_names.get(database, name)?)
     }
 
     /// The OID of a schema by name, system schemas included.
@@ -134,7 +142,7 @@ impl Catalog {
     }
 
     pub fn role_named(&self, name: &str) -> Option<&Arc<RoleDescriptor>> {
-        self.roles.values().find(|r| r.name == name)
+        self.role(self.role_names.get(CLUSTER, name)?)
     }
 
     pub fn roles(&self) -> impl Iterator<Item = &Arc<RoleDescriptor>> {
@@ -181,14 +189,14 @@ impl Catalog {
 
     /// The same for who cannot read by these indexes, each with its table's OID; writers keep them up.
     pub fn without_reading(&self, indexes: &[(Oid, IndexId)]) -> Self {
-        let mut tables = BTreeMap::clone(&self.tables);
+        let mut tables = self.tables.clone();
         for (table, id) in indexes {
             let Some(table) = tables.get_mut(table) else { continue };
             for index in Arc::make_mut(table).indexes.iter_mut().filter(|index| index.id == *id) {
                 index.state = IndexState::NewerThanSnapshot;
             }
         }
-        Self { tables: Arc::new(tables), ..self.clone() }
+        Self { tables, ..self.clone() }
     }
 
     /// A copy for binding the defaults that the old rows of a rewritten table get. `None` if it would be the same.
@@ -236,10 +244,9 @@ impl Catalog {
         &self,
         table: Oid,
     ) -> impl Iterator<Item = (&Arc<TableDescriptor>, &ConstraintDescriptor, &ForeignKey)> {
-        let pairs = self.referencing.get(&table).map_or(&[][..], Vec::as_slice);
-        pairs.iter().filter_map(|(holder, constraint)| {
-            let holder = self.tables.get(holder)?;
-            let constraint = holder.constraint(*constraint)?;
+        self.referencing.get(&table).filter_map(|(holder, constraint)| {
+            let holder = self.tables.get(&holder)?;
+            let constraint = holder.constraint(constraint)?;
             match &constraint.kind {
                 ConstraintKind::ForeignKey(key) => Some((holder, constraint, key)),
                 ConstraintKind::PrimaryKey { .. }
@@ -272,7 +279,11 @@ impl Catalog {
         if let Some(system) = SystemSchema::by_oid(schema) {
             return virtual_tables::lookup(system.name(), name).map(Relation::Virtual);
         }
-        match *self.names.get(&schema)?.get(name)? {
+        self.relation_of(self.names.get(schema, name)?)
+    }
+
+    fn relation_of(&self, entry: Entry) -> Option<Relation<'_>> {
+        match entry {
             Entry::Table(oid) => self.tables.get(&oid).map(Relation::Table),
             Entry::View(oid) => self.views.get(&oid).map(Relation::View),
             Entry::Sequence(oid) => self.sequences.get(&oid).map(Relation::Sequence),
@@ -285,8 +296,7 @@ impl Catalog {
 
     /// Everything in a stored schema, in order of name.
     pub fn relations_in(&self, schema: Oid) -> impl Iterator<Item = Relation<'_>> {
-        let names = self.names.get(&schema).into_iter().flat_map(BTreeMap::keys);
-        names.filter_map(move |name| self.relation(schema, name))
+        self.names.values_in(schema).filter_map(|entry| self.relation_of(entry))
     }
 
     /// The schemas that `search_path` stands for, in order: the temporary schema and pg_catalog first unless they are
@@ -376,6 +386,16 @@ impl Catalog {
         self.comments.iter().map(|(key, text)| (key, text.as_str()))
     }
 
+    /// The comments on one object and on its columns.
+    pub fn comments_on(
+        &self,
+        class: Oid,
+        object: Oid,
+    ) -> impl Iterator<Item = (&CommentKey, &str)> {
+        let key = |sub| CommentKey { class, object, sub };
+        self.comments.range(key(i32::MIN)..=key(i32::MAX)).map(|(key, text)| (key, text.as_str()))
+    }
+
     /// Settings for a session of `role` in `database`, weakest first.
     pub fn settings_for(&self, database: Oid, role: Oid) -> Vec<(&str, &str)> {
         let scopes = [(database, 0), (0, role), (database, role)];
@@ -394,88 +414,89 @@ impl Catalog {
         Self { version, next_oid, ..Self::default() }
     }
 
+    pub(crate) fn put_schema(&mut self, schema: impl Into<Arc<SchemaDescriptor>>) {
+        let schema = schema.into();
+        self.remove_schema(schema.oid);
+        self.schema_names.insert(schema.database, &schema.name, schema.oid);
+        self.schemas.insert(schema.oid, schema);
+    }
+
+    pub(crate) fn remove_schema(&mut self, oid: Oid) {
+        let Some(schema) = self.schemas.remove(&oid) else { return };
+        self.schema_names.remove(schema.database, &schema.name, oid);
+    }
+
+    pub(crate) fn put_role(&mut self, role: impl Into<Arc<RoleDescriptor>>) {
+        let role = role.into();
+        self.remove_role(role.oid);
+        self.role_names.insert(CLUSTER, &role.name, role.oid);
+        self.roles.insert(role.oid, role);
+    }
+
+    pub(crate) fn remove_role(&mut self, oid: Oid) {
+        let Some(role) = self.roles.remove(&oid) else { return };
+        self.role_names.remove(CLUSTER, &role.name, oid);
+    }
+
     pub(crate) fn put_table(&mut self, table: impl Into<Arc<TableDescriptor>>) {
         let table = table.into();
         self.remove_table(table.oid);
         self.track_partition(&table, true);
-        let names = Arc::make_mut(&mut self.names).entry(table.schema).or_default();
-        names.insert(table.name.clone(), Entry::Table(table.oid));
-        let index_tables = Arc::make_mut(&mut self.index_tables);
+        self.names.insert(table.schema, &table.name, Entry::Table(table.oid));
         for index in &table.indexes {
-            names.insert(index.name.clone(), Entry::Index { table: table.oid, index: index.oid });
-            index_tables.insert(index.oid, table.oid);
+            let entry = Entry::Index { table: table.oid, index: index.oid };
+            self.names.insert(table.schema, &index.name, entry);
+            self.index_tables.insert(index.oid, table.oid);
         }
-        if table.foreign_keys().next().is_some() {
-            let referencing = Arc::make_mut(&mut self.referencing);
-            for (constraint, key) in table.foreign_keys() {
-                let holders = referencing.entry(key.referenced_table).or_default();
-                holders.push((table.oid, constraint.oid));
-                holders.sort_unstable();
-            }
+        for (constraint, key) in table.foreign_keys() {
+            self.referencing.set(key.referenced_table, (table.oid, constraint.oid), true);
         }
-        Arc::make_mut(&mut self.storage).insert(table.id, table.oid);
-        Arc::make_mut(&mut self.tables).insert(table.oid, table);
+        self.storage.insert(table.id, table.oid);
+        self.tables.insert(table.oid, table);
     }
 
     pub(crate) fn remove_table(&mut self, oid: Oid) -> Option<Arc<TableDescriptor>> {
-        if !self.tables.contains_key(&oid) {
-            return None;
-        }
-        let table = Arc::make_mut(&mut self.tables).remove(&oid)?;
+        self.tables.get(&oid)?;
+        let table = self.tables.remove(&oid)?;
         self.track_partition(&table, false);
-        self.forget_name(table.schema, &table.name);
+        self.names.remove(table.schema, &table.name, Entry::Table(oid));
         for index in &table.indexes {
-            self.forget_name(table.schema, &index.name);
-            Arc::make_mut(&mut self.index_tables).remove(&index.oid);
+            let entry = Entry::Index { table: oid, index: index.oid };
+            self.names.remove(table.schema, &index.name, entry);
+            self.index_tables.remove(&index.oid);
         }
-        if table.foreign_keys().next().is_some() {
-            let referencing = Arc::make_mut(&mut self.referencing);
-            for (_, key) in table.foreign_keys() {
-                if let Some(holders) = referencing.get_mut(&key.referenced_table) {
-                    holders.retain(|(holder, _)| *holder != oid);
-                }
-            }
-            referencing.retain(|_, holders| !holders.is_empty());
+        for (constraint, key) in table.foreign_keys() {
+            self.referencing.set(key.referenced_table, (oid, constraint.oid), false);
         }
-        Arc::make_mut(&mut self.storage).remove(&table.id);
+        self.storage.remove(&table.id);
         Some(table)
     }
 
-    pub(crate) fn put_view(&mut self, view: ViewDescriptor) {
+    pub(crate) fn put_view(&mut self, view: impl Into<Arc<ViewDescriptor>>) {
+        let view = view.into();
         self.remove_view(view.oid);
-        let names = Arc::make_mut(&mut self.names).entry(view.schema).or_default();
-        names.insert(view.name.clone(), Entry::View(view.oid));
-        Arc::make_mut(&mut self.views).insert(view.oid, Arc::new(view));
+        self.names.insert(view.schema, &view.name, Entry::View(view.oid));
+        self.views.insert(view.oid, view);
     }
 
     pub(crate) fn remove_view(&mut self, oid: Oid) -> Option<Arc<ViewDescriptor>> {
         self.views.get(&oid)?;
-        let view = Arc::make_mut(&mut self.views).remove(&oid)?;
-        self.forget_name(view.schema, &view.name);
+        let view = self.views.remove(&oid)?;
+        self.names.remove(view.schema, &view.name, Entry::View(oid));
         Some(view)
     }
 
-    pub(crate) fn put_sequence(&mut self, sequence: SequenceDescriptor) {
+    pub(crate) fn put_sequence(&mut self, sequence: impl Into<Arc<SequenceDescriptor>>) {
+        let sequence = sequence.into();
         self.remove_sequence(sequence.oid);
-        let names = Arc::make_mut(&mut self.names).entry(sequence.schema).or_default();
-        names.insert(sequence.name.clone(), Entry::Sequence(sequence.oid));
-        Arc::make_mut(&mut self.sequences).insert(sequence.oid, Arc::new(sequence));
+        self.names.insert(sequence.schema, &sequence.name, Entry::Sequence(sequence.oid));
+        self.sequences.insert(sequence.oid, sequence);
     }
 
     pub(crate) fn remove_sequence(&mut self, oid: Oid) -> Option<Arc<SequenceDescriptor>> {
         self.sequences.get(&oid)?;
-        let sequence = Arc::make_mut(&mut self.sequences).remove(&oid)?;
-        self.forget_name(sequence.schema, &sequence.name);
+        let sequence = self.sequences.remove(&oid)?;
+        self.names.remove(sequence.schema, &sequence.name, Entry::Sequence(oid));
         Some(sequence)
-    }
-
-    fn forget_name(&mut self, schema: Oid, name: &str) {
-        let names = Arc::make_mut(&mut self.names);
-        if let Some(entries) = names.get_mut(&schema) {
-            entries.remove(name);
-            if entries.is_empty() {
-                names.remove(&schema);
-            }
-        }
     }
 }

@@ -4,9 +4,9 @@
 //! which belongs to one run of one node.
 
 use crate::change::DropBehavior;
-use crate::privileges::Securable;
+use crate::privileges::{Acl, Securable};
 use crate::types::link::relink_temporary;
-use crate::{Catalog, CatalogError, Oid, Result, SchemaDescriptor};
+use crate::{Catalog, CatalogError, CommentKey, Oid, Result, SchemaDescriptor};
 use core_domain::TableId;
 use datum::defined::ARRAY_OID_OFFSET;
 use std::collections::BTreeMap;
@@ -137,10 +137,37 @@ impl Catalog {
             shared.remove_sequence(oid);
         }
         self.temporary_routines().for_each(|routine| shared.remove_routine(routine.oid));
-        Arc::make_mut(&mut shared.schemas).remove(&TEMPORARY_SCHEMA);
-        Arc::make_mut(&mut shared.comments).retain(|key, _| !is_temporary(key.object));
-        Arc::make_mut(&mut shared.acls).retain(|object, _| !is_temporary_object(*object));
+        shared.remove_temporary_schema();
         Arc::new(shared)
+    }
+
+    /// Removes the schema, and the comments and ACLs of temporary objects.
+    pub(crate) fn remove_temporary_schema(&mut self) {
+        let before = self.clone();
+        self.remove_schema(TEMPORARY_SCHEMA);
+        before.temporary_comments().for_each(|(key, _)| _ = self.comments.remove(key));
+        before.temporary_acls().for_each(|(object, _)| _ = self.acls.remove(object));
+    }
+
+    fn temporary_comments(&self) -> impl Iterator<Item = (&CommentKey, &String)> {
+        let first = |class, object| CommentKey { class, object, sub: i32::MIN };
+        let class_from = move |class| Some(self.comments.get_next(&first(class, 0))?.0.class);
+        let classes = std::iter::successors(class_from(0), move |class| class_from(class + 1));
+        classes.flat_map(move |class| {
+            self.comments.range(first(class, TEMPORARY_SCHEMA)..first(class, ARRAY_OID_OFFSET))
+        })
+    }
+
+    fn temporary_acls(&self) -> impl Iterator<Item = (&Securable, &Acl)> {
+        let kinds: [fn(Oid) -> Securable; 4] = [
+            Securable::Schema,
+            Securable::Relation,
+            |oid| Securable::Column(oid, crate::ColumnId(0)),
+            Securable::Routine,
+        ];
+        kinds
+            .into_iter()
+            .flat_map(|kind| self.acls.range(kind(TEMPORARY_SCHEMA)..kind(ARRAY_OID_OFFSET)))
     }
 
     /// This shared catalog with the temporary objects of `other`. Another session may have dropped or reshaped a type
@@ -154,20 +181,20 @@ impl Catalog {
             return Ok((Arc::new(merged), Vec::new()));
         };
         merged.layer.clone_from(&other.layer);
-        Arc::make_mut(&mut merged.schemas).insert(TEMPORARY_SCHEMA, schema.clone());
+        merged.put_schema(schema.clone());
         for oid in other.temporary_relations() {
             other.table(oid).into_iter().for_each(|table| merged.put_table(table.clone()));
-            other.view(oid).into_iter().for_each(|view| merged.put_view((**view).clone()));
+            other.view(oid).into_iter().for_each(|view| merged.put_view(view.clone()));
             other
                 .sequence(oid)
                 .into_iter()
-                .for_each(|sequence| merged.put_sequence((**sequence).clone()));
+                .for_each(|sequence| merged.put_sequence(sequence.clone()));
         }
-        for (key, text) in other.comments.iter().filter(|(key, _)| is_temporary(key.object)) {
-            Arc::make_mut(&mut merged.comments).insert(*key, text.clone());
+        for (key, text) in other.temporary_comments() {
+            merged.comments.insert(*key, text.clone());
         }
-        for (object, acl) in other.acls.iter().filter(|(object, _)| is_temporary_object(**object)) {
-            Arc::make_mut(&mut merged.acls).insert(*object, acl.clone());
+        for (object, acl) in other.temporary_acls() {
+            merged.acls.insert(*object, acl.clone());
         }
         other.temporary_routines().for_each(|routine| merged.put_routine(routine.clone()));
         let broken = relink_temporary(&mut merged, other);

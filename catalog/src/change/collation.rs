@@ -178,11 +178,11 @@ impl CatalogChange {
 
     pub(super) fn put_collation(&mut self, collation: CollationDescriptor) {
         self.touched.insert(ObjectKey::Collation(collation.oid));
-        Arc::make_mut(&mut self.catalog.collations).insert(collation.oid, Arc::new(collation));
+        self.catalog.collations.insert(collation.oid, Arc::new(collation));
     }
 
     pub(super) fn remove_collation(&mut self, oid: Oid) {
-        Arc::make_mut(&mut self.catalog.collations).remove(&oid);
+        self.catalog.collations.remove(&oid);
         self.touched.insert(ObjectKey::Collation(oid));
         self.drop_comments(class::COLLATION, oid, None);
     }

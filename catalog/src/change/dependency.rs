@@ -402,7 +402,7 @@ impl CatalogChange {
     fn remove(&mut self, object: Object) -> Result<()> {
         match object {
             Object::Schema(oid) => {
-                std::sync::Arc::make_mut(&mut self.catalog.schemas).remove(&oid);
+                self.catalog.remove_schema(oid);
                 self.touched.insert(ObjectKey::Schema(oid));
                 self.drop_comments(class::NAMESPACE, oid, None);
                 self.drop_acls(Securable::Schema(oid));

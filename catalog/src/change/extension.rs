@@ -27,11 +27,11 @@ impl CatalogChange {
 
     pub(super) fn put_extension(&mut self, extension: ExtensionDescriptor) {
         self.touched.insert(ObjectKey::Extension(extension.oid));
-        Arc::make_mut(&mut self.catalog.extensions).insert(extension.oid, Arc::new(extension));
+        self.catalog.extensions.insert(extension.oid, Arc::new(extension));
     }
 
     pub(super) fn remove_extension(&mut self, oid: Oid) {
-        Arc::make_mut(&mut self.catalog.extensions).remove(&oid);
+        self.catalog.extensions.remove(&oid);
         self.touched.insert(ObjectKey::Extension(oid));
         self.drop_comments(class::EXTENSION, oid, None);
     }

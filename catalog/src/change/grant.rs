@@ -113,7 +113,7 @@ impl CatalogChange {
             // Stored text inlines only the routines that PUBLIC may call, so it must be bound again.
             self.catalog.routines = Arc::new((*self.catalog.routines).clone());
         }
-        let acls = Arc::make_mut(&mut self.catalog.acls);
+        let acls = &mut self.catalog.acls;
         let is_column = matches!(object, Securable::Column(..));
         match acl.filter(|acl| !is_column || !acl.items().is_empty()) {
             Some(acl) => acls.insert(object, acl),
@@ -126,7 +126,7 @@ impl CatalogChange {
     pub(super) fn store_default_acl(&mut self, mut default: DefaultAcl) {
         default.acl.sort();
         self.touched.insert(ObjectKey::DefaultAcl(default.oid));
-        let stored = Arc::make_mut(&mut self.catalog.default_acls);
+        let stored = &mut self.catalog.default_acls;
         match default.acl == built_in_acl(default.role, default.schema, default.kind) {
             true => stored.remove(&default.oid),
             false => stored.insert(default.oid, default),
@@ -137,7 +137,7 @@ impl CatalogChange {
         let meant = self.catalog.default_acls().filter(|own| is_meant(own));
         for oid in meant.map(|own| own.oid).collect::<Vec<_>>() {
             self.touched.insert(ObjectKey::DefaultAcl(oid));
-            Arc::make_mut(&mut self.catalog.default_acls).remove(&oid);
+            self.catalog.default_acls.remove(&oid);
         }
     }
 

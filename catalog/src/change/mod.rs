@@ -316,7 +316,7 @@ impl CatalogChange {
 
     /// Sets or removes (`None`) a comment.
     pub fn set_comment(&mut self, key: CommentKey, text: Option<String>) {
-        let comments = Arc::make_mut(&mut self.catalog.comments);
+        let comments = &mut self.catalog.comments;
         match text {
             Some(text) => comments.insert(key, text),
             None => comments.remove(&key),
@@ -326,10 +326,8 @@ impl CatalogChange {
 
     /// Forgets the comments of an object; of one of its columns if `sub` is given.
     fn drop_comments(&mut self, class: Oid, object: Oid, sub: Option<i32>) {
-        let wanted = |key: &&CommentKey| {
-            key.class == class && key.object == object && sub.is_none_or(|sub| key.sub == sub)
-        };
-        let keys: Vec<CommentKey> = self.catalog.comments.keys().filter(wanted).copied().collect();
+        let all = self.catalog.comments_on(class, object).map(|(key, _)| *key);
+        let keys: Vec<_> = all.filter(|key| sub.is_none_or(|sub| key.sub == sub)).collect();
         for key in keys {
             self.set_comment(key, None);
         }

@@ -66,17 +66,17 @@ impl CatalogChange {
             self.remove_extension(extension);
         }
         for schema in self.catalog.schemas_of(oid).map(|s| s.oid).collect::<Vec<Oid>>() {
-            Arc::make_mut(&mut self.catalog.schemas).remove(&schema);
+            self.catalog.remove_schema(schema);
             self.touched.insert(ObjectKey::Schema(schema));
             self.drop_comments(class::NAMESPACE, schema, None);
             self.drop_acls(Securable::Schema(schema));
         }
         let scopes = self.catalog.settings.keys().filter(|(database, _)| *database == oid);
         for scope in scopes.copied().collect::<Vec<_>>() {
-            Arc::make_mut(&mut self.catalog.settings).remove(&scope);
+            self.catalog.settings.remove(&scope);
             self.touched.insert(ObjectKey::Setting(scope));
         }
-        Arc::make_mut(&mut self.catalog.databases).remove(&oid);
+        self.catalog.databases.remove(&oid);
         self.touched.insert(ObjectKey::Database(oid));
         self.drop_comments(class::DATABASE, oid, None);
         self.drop_acls(Securable::Database(oid));
@@ -154,7 +154,7 @@ impl CatalogChange {
     /// ALTER DATABASE/ROLE ... SET name = value; `None` resets. Zero stands for "any".
     pub fn set_setting(&mut self, database: Oid, role: Oid, name: &str, value: Option<String>) {
         let scope = (database, role);
-        let settings = Arc::make_mut(&mut self.catalog.settings);
+        let settings = &mut self.catalog.settings;
         let list = settings.entry(scope).or_default();
         list.retain(|(existing, _)| existing != name);
         list.extend(value.map(|value| (name.to_owned(), value)));
@@ -166,19 +166,19 @@ impl CatalogChange {
 
     /// ALTER DATABASE/ROLE ... RESET ALL.
     pub fn reset_settings(&mut self, database: Oid, role: Oid) {
-        Arc::make_mut(&mut self.catalog.settings).remove(&(database, role));
+        self.catalog.settings.remove(&(database, role));
         self.touched.insert(ObjectKey::Setting((database, role)));
     }
 
     pub(super) fn put_database(&mut self, database: DatabaseDescriptor) {
         self.touched.insert(ObjectKey::Database(database.oid));
-        let databases = Arc::make_mut(&mut self.catalog.databases);
+        let databases = &mut self.catalog.databases;
         databases.insert(database.oid, Arc::new(database));
     }
 
     pub(super) fn put_schema(&mut self, schema: SchemaDescriptor) {
         self.touched.insert(ObjectKey::Schema(schema.oid));
-        Arc::make_mut(&mut self.catalog.schemas).insert(schema.oid, Arc::new(schema));
+        self.catalog.put_schema(schema);
     }
 
     pub(super) fn expect_free_database(&self, name: &str) -> Result<()> {

@@ -8,7 +8,6 @@ use crate::persistence::ObjectKey;
 use crate::privileges::predefined;
 use crate::virtual_tables::class;
 use crate::{Oid, Result};
-use std::sync::Arc;
 
 impl CatalogChange {
     /// CREATE ROLE; `role.oid` is ignored.
@@ -69,7 +68,7 @@ impl CatalogChange {
         for scope in scopes.copied().collect::<Vec<_>>() {
             self.reset_settings(scope.0, scope.1);
         }
-        Arc::make_mut(&mut self.catalog.roles).remove(&oid);
+        self.catalog.remove_role(oid);
         self.touched.insert(ObjectKey::Role(oid));
         self.drop_comments(class::AUTHID, oid, None);
         Ok(())
@@ -122,7 +121,7 @@ impl CatalogChange {
 
     pub(super) fn put_role(&mut self, role: RoleDescriptor) {
         self.touched.insert(ObjectKey::Role(role.oid));
-        Arc::make_mut(&mut self.catalog.roles).insert(role.oid, Arc::new(role));
+        self.catalog.put_role(role);
     }
 
     fn expect_free_role(&self, name: &str) -> Result<()> {

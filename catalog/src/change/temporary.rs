@@ -29,7 +29,7 @@ impl CatalogChange {
             name,
             owner: BOOTSTRAP_ROLE,
         };
-        Arc::make_mut(&mut self.catalog.schemas).insert(TEMPORARY_SCHEMA, Arc::new(schema));
+        self.catalog.put_schema(schema);
     }
 
     /// Drops the tables with ON COMMIT DROP. Empties those with ON COMMIT DELETE ROWS if `is_written` holds for one.
@@ -216,9 +216,7 @@ impl CatalogChange {
         {
             self.catalog.layer = Some(layer);
         } else {
-            Arc::make_mut(&mut self.catalog.schemas).remove(&TEMPORARY_SCHEMA);
-            Arc::make_mut(&mut self.catalog.comments).retain(|key, _| !is_temporary(key.object));
-            Arc::make_mut(&mut self.catalog.acls).retain(|object, _| !is_temporary_object(*object));
+            self.catalog.remove_temporary_schema();
         }
     }
 }

@@ -298,10 +298,10 @@ impl Catalog {
     /// Records that a table is stored or removed, and discards the maps that were built from it.
     pub(crate) fn track_partition(&mut self, table: &TableDescriptor, is_present: bool) {
         if self.partitions.contains_key(&table.oid) {
-            Arc::make_mut(&mut self.partitions).entry(table.oid).or_default().map.take();
+            self.partitions.entry(table.oid).or_default().map.take();
         }
         let Some(parent) = table.parent() else { return };
-        let all = Arc::make_mut(&mut self.partitions);
+        let all = &mut self.partitions;
         let siblings = all.entry(parent).or_default();
         siblings.map.take();
         if is_present {

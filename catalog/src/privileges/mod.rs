@@ -41,7 +41,7 @@ const PRIVATE_RELATIONS: [&str; 12] = [
 ];
 
 /// An object that has an ACL.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Securable {
     Database(Oid),
     Schema(Oid),

@@ -2,7 +2,6 @@
 
 use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::{Catalog, Oid, RoleDescriptor, RoleMembership};
-use std::sync::Arc;
 
 pub const MONITOR: Oid = 3373;
 pub const READ_ALL_SETTINGS: Oid = 3374;
@@ -39,6 +38,8 @@ pub(crate) fn add_missing(catalog: &mut Catalog) {
     for (oid, name, member_of) in ROLES {
         let member_of = member_of.iter().map(membership).collect();
         let role = RoleDescriptor { oid, member_of, ..RoleDescriptor::named(name) };
-        Arc::make_mut(&mut catalog.roles).entry(oid).or_insert_with(|| Arc::new(role));
+        if catalog.role(oid).is_none() {
+            catalog.put_role(role);
+        }
     }
 }

@@ -185,8 +185,8 @@ impl Catalog {
 
     /// The OID of the type with this name in a stored schema.
     pub fn type_in(&self, schema: Oid, name: &str) -> Option<Oid> {
-        if let Some(oid) = self.type_names.get(&schema).and_then(|names| names.get(name)) {
-            return Some(*oid);
+        if let Some(oid) = self.type_names.get(schema, name) {
+            return Some(oid);
         }
         if let Some(row @ (Relation::Table(_) | Relation::View(_))) = self.relation(schema, name) {
             return Some(row.oid());
@@ -226,17 +226,14 @@ impl Catalog {
 
     pub(crate) fn put_type(&mut self, ty: TypeDescriptor) {
         self.remove_type(ty.oid);
-        let names = Arc::make_mut(&mut self.type_names).entry(ty.schema).or_default();
-        names.insert(ty.name.clone(), ty.oid);
-        Arc::make_mut(&mut self.types).insert(ty.oid, Arc::new(ty));
+        self.type_names.insert(ty.schema, &ty.name, ty.oid);
+        self.types.insert(ty.oid, Arc::new(ty));
     }
 
     pub(crate) fn remove_type(&mut self, oid: Oid) -> Option<Arc<TypeDescriptor>> {
         self.types.get(&oid)?;
-        let ty = Arc::make_mut(&mut self.types).remove(&oid)?;
-        let all = Arc::make_mut(&mut self.type_names);
-        all.entry(ty.schema).or_default().remove(&ty.name);
-        all.retain(|_, names| !names.is_empty());
+        let ty = self.types.remove(&oid)?;
+        self.type_names.remove(ty.schema, &ty.name, oid);
         Some(ty)
     }
 }
