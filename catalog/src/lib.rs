@@ -13,6 +13,7 @@
 //! bootstrap.rs    what a new cluster contains
 //! persistence.rs  /system/catalog/... keys and their values
 //! change/         CatalogChange: DDL as pure functions: a catalog in, a catalog and key writes out
+//! private/        a transaction's uncommitted changes, their locks, and their rebase on what others commit
 //! conflict/       what tables do with changes that did not know of each other
 //! privileges/     access control lists, and what a role may do
 //! index_method.rs access methods and operator classes
@@ -25,7 +26,7 @@
 //!
 //! A DDL statement: the session holds `Arc<Catalog>`; it starts `catalog.change()`, calls
 //! `create_table(...)`, and `finish()` answers a new `Arc<Catalog>` together with the writes that
-//! make it durable. The session puts those writes into its own key-value transaction, so DDL
+//! make it durable. The session's own key-value transaction writes the changed records, so DDL
 //! commits and rolls back with everything else.
 //!
 //! Invariants, as absences: nothing here performs I/O, waits, or reads a clock; nothing here
@@ -51,6 +52,7 @@ pub mod partition;
 pub mod persistence;
 pub mod placement;
 pub mod policy;
+pub mod private;
 pub mod privileges;
 pub mod relation;
 pub mod routine;

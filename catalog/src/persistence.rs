@@ -21,10 +21,11 @@
 //!
 //! Numbers in keys are ten decimal digits, so that keys sort and people can read them. An object's
 //! value is a [`record`]: written as version 2, and also read as version 1 (`version1.rs`). A record
-//! keeps its version until DDL changes its object. Every DDL transaction writes `version`, so DDL is
-//! serialised by that key's lock; a node reloads when the value has moved.
+//! keeps its version until DDL changes its object. Every DDL transaction locks and writes `version` when it
+//! commits; a node reloads when the value has moved.
 
 mod format7;
+mod records;
 mod version1;
 
 use crate::database::{CommentKey, DatabaseDescriptor, RoleDescriptor, SchemaDescriptor};
@@ -66,7 +67,7 @@ pub fn span() -> Span {
     Span::prefix(Key::system(CATALOG_PATH))
 }
 
-/// The key whose value moves with every DDL transaction: lock it first, read it to see whether a
+/// The key whose value moves with every DDL transaction: lock it to commit one, read it to see whether a
 /// cached catalog is current.
 pub fn version_key() -> Key {
     Key::system("catalog/version")
@@ -176,7 +177,11 @@ fn load_one(catalog: &mut Catalog, key: &Key, value: &[u8]) -> Result<()> {
 
 impl ObjectKey {
     pub fn key(self) -> Key {
-        let path = match self {
+        Key::system(&format!("{CATALOG_PATH}{}", self.path()))
+    }
+
+    pub(crate) fn path(self) -> String {
+        match self {
             ObjectKey::Database(oid) => format!("database/{oid:010}"),
             ObjectKey::Schema(oid) => format!("schema/{oid:010}"),
             ObjectKey::Role(oid) => format!("role/{oid:010}"),
@@ -196,8 +201,7 @@ impl ObjectKey {
                 format!("acl/{class:010}/{oid:010}/{column:010}")
             }
             ObjectKey::DefaultAcl(oid) => format!("default_acl/{oid:010}"),
-        };
-        Key::system(&format!("{CATALOG_PATH}{path}"))
+        }
     }
 
     /// The object's value in `catalog`; `None` if it is not there (any more).

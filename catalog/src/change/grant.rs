@@ -185,7 +185,10 @@ impl CatalogChange {
     ) -> Result<()> {
         let mut acl = self.catalog.acl(object).into_owned();
         self.apply(grant, &mut acl, grantor, self.catalog.owner(object), privileges)?;
-        self.set_acl(object, Some(acl));
+        // A role that can grant nothing must not store the default list: that would lock it.
+        if !privileges.is_empty() {
+            self.set_acl(object, Some(acl));
+        }
         Ok(())
     }
 

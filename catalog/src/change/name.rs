@@ -173,6 +173,28 @@ pub(crate) fn qualified_calls(sql: &str) -> Vec<(String, String)> {
     calls.filter_map(|four| four[0].identifier().zip(four[2].identifier())).collect()
 }
 
+/// The schema and the name of each `schema.name` in stored text, also within a literal such as `'s.t'::regclass`.
+pub(crate) fn qualified_names(sql: &str) -> Vec<(String, String)> {
+    let mut names = dotted_pairs(sql);
+    for token in (Tokens { rest: sql }) {
+        if let Token::String(literal) = token {
+            names.extend(dotted_pairs(&literal.trim_matches('\'').replace("''", "'")));
+        }
+    }
+    names
+}
+
+fn dotted_pairs(text: &str) -> Vec<(String, String)> {
+    // A literal may end within quotes.
+    let is_whole = |token: &Token<'_>| match token {
+        Token::Quoted(quoted) => quoted.len() > 1 && quoted.ends_with('"'),
+        _ => true,
+    };
+    let tokens: Vec<Token<'_>> = Tokens { rest: text }.filter(is_whole).collect();
+    let pairs = tokens.windows(3).filter(|three| three[1].text() == ".");
+    pairs.filter_map(|three| three[0].identifier().zip(three[2].identifier())).collect()
+}
+
 /// Whether stored text has `COLLATE schema.name`.
 pub(crate) fn mentions_collation(sql: &str, schema: &str, name: &str) -> bool {
     if !sql.contains(&*quote_identifier(name)) {

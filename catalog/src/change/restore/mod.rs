@@ -160,7 +160,8 @@ impl CatalogChange {
     /// 3D000 if the database of the change is gone.
     pub fn reserve(&mut self, source: &Source<'_>) -> Result<Reservation> {
         if *source.selection == Selection::Cluster {
-            self.catalog.next_oid = self.catalog.next_oid.max(source.catalog.next_oid);
+            // Nodes give up their leased OIDs when the counter moves. The backup's objects may have those.
+            self.catalog.next_oid = (self.catalog.next_oid + 1).max(source.catalog.next_oid);
         }
         let mut groups = BTreeMap::new();
         for database in &source.databases {

@@ -1,0 +1,111 @@
+//! A catalog from an earlier one and the records that have changed since.
+
+use super::{ObjectKey, load_one, split_key};
+use crate::database::CommentKey;
+use crate::privileges::Securable;
+use crate::types::link::link;
+use crate::{Catalog, CatalogError, Oid, Result};
+use core_domain::{Key, Value};
+use std::collections::HashSet;
+use std::sync::Arc;
+
+impl Catalog {
+    /// This catalog after `records` were written, each key at most once. `None` deletes a key. The counters may be among
+    /// them. Descriptors that neither change nor use a changed type are shared with `self`.
+    ///
+    /// # Errors
+    /// XX001 for a record that does not load, or a type that is missing afterwards.
+    pub fn with_records(
+        &self,
+        records: impl IntoIterator<Item = (Key, Option<Value>)>,
+    ) -> Result<Self> {
+        let records: Vec<_> = records.into_iter().collect();
+        let mut catalog = self.clone();
+        let mut changed = HashSet::new();
+        // All removals first: two objects may have swapped names.
+        for (key, value) in &records {
+            match ObjectKey::parse(key) {
+                Some(object) => {
+                    object.remove_from(&mut catalog);
+                    changed.extend(object.linked_oid());
+                }
+                None if value.is_some() => {}
+                None => return Err(CatalogError::corrupt(format_args!("deleted key {key}"))),
+            }
+        }
+        for (key, value) in &records {
+            value.iter().try_for_each(|value| load_one(&mut catalog, key, value))?;
+        }
+        link(&mut catalog, &|oid| changed.contains(&oid), 0)?;
+        catalog.link_routines(&|oid| changed.contains(&oid), 0);
+        Ok(catalog)
+    }
+
+    /// The objects whose stored records differ in `new`, with their values there.
+    pub(crate) fn changed_records(&self, new: &Self) -> Vec<(ObjectKey, Option<Value>)> {
+        let records = self.changed_objects(new).map(|object| (object, object.value(new)));
+        records.filter(|(object, value)| object.value(self) != *value).collect()
+    }
+}
+
+impl ObjectKey {
+    /// The reverse of [`key`](Self::key).
+    fn parse(key: &Key) -> Option<Self> {
+        let (kind, parts) = split_key(key)?;
+        let numbers: Vec<Oid> = parts.map(|part| part.parse().ok()).collect::<Option<_>>()?;
+        Some(match (kind, numbers.as_slice()) {
+            ("database", &[oid]) => Self::Database(oid),
+            ("schema", &[oid]) => Self::Schema(oid),
+            ("role", &[oid]) => Self::Role(oid),
+            ("table", &[oid]) => Self::Table(oid),
+            ("view", &[oid]) => Self::View(oid),
+            ("sequence", &[oid]) => Self::Sequence(oid),
+            ("type", &[oid]) => Self::Type(oid),
+            ("extension", &[oid]) => Self::Extension(oid),
+            ("collation", &[oid]) => Self::Collation(oid),
+            ("routine", &[oid]) => Self::Routine(oid),
+            ("comment", &[class, object, sub]) => {
+                Self::Comment(CommentKey { class, object, sub: sub.try_into().ok()? })
+            }
+            ("setting", &[database, role]) => Self::Setting((database, role)),
+            ("acl", &[class, oid, column]) => {
+                Self::Acl(Securable::at((class, oid, column.try_into().ok()?))?)
+            }
+            ("default_acl", &[oid]) => Self::DefaultAcl(oid),
+            _ => return None,
+        })
+    }
+
+    /// The OID of an object that is a type or has types.
+    fn linked_oid(self) -> Option<Oid> {
+        match self {
+            Self::Type(oid) | Self::Table(oid) | Self::View(oid) | Self::Routine(oid) => Some(oid),
+            _ => None,
+        }
+    }
+
+    fn remove_from(self, catalog: &mut Catalog) {
+        match self {
+            Self::Database(oid) => _ = catalog.databases.remove(&oid),
+            Self::Schema(oid) => catalog.remove_schema(oid),
+            Self::Role(oid) => catalog.remove_role(oid),
+            Self::Table(oid) => _ = catalog.remove_table(oid),
+            Self::View(oid) => _ = catalog.remove_view(oid),
+            Self::Sequence(oid) => _ = catalog.remove_sequence(oid),
+            Self::Type(oid) => _ = catalog.remove_type(oid),
+            Self::Extension(oid) => _ = catalog.extensions.remove(&oid),
+            Self::Collation(oid) => _ = catalog.collations.remove(&oid),
+            Self::Routine(oid) => catalog.remove_routine(oid),
+            Self::Comment(key) => _ = catalog.comments.remove(&key),
+            Self::Setting(scope) => _ = catalog.settings.remove(&scope),
+            Self::Acl(object) => {
+                catalog.acls.remove(&object);
+                if let Securable::Routine(_) = object {
+                    // Stored text inlines only the routines that PUBLIC may call, so it must be bound again.
+                    catalog.routines = Arc::new((*catalog.routines).clone());
+                }
+            }
+            Self::DefaultAcl(oid) => _ = catalog.default_acls.remove(&oid),
+        }
+    }
+}

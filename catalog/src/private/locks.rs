@@ -1,0 +1,369 @@
+//! The key locks of a schema change, derived from the records that it changes. No value is ever stored at these keys.
+//!
+//! | Key under `/system/schema_lock/` | Exclusive                                        | Shared                    |
+//! |----------------------------------|--------------------------------------------------|---------------------------|
+//! | `acl/<oid>`                      | GRANT, REVOKE; a new owner; DROP                 |                           |
+//! | `change/<record>`                | any change of the record                         | a new foreign key to it   |
+//! | `name/<kind>/<scope>/<name>`     | an object takes the name                         | a call in stored text     |
+//! | `role/<oid>/password`            | a new password                                   |                           |
+//! | `role/<oid>/in/<role>`           | this membership changes                          |                           |
+//! | `role/<oid>/joins`               | it joins a role                                  | a role joins below it     |
+//! | `use/<oid>`                      | DROP, or a change that a reference could notice  | a new reference           |
+//! | `use/catalog`                    | RESTORE CLUSTER                                  | a new object              |
+//!
+//! Only new references are locked. A change finds the committed ones in the catalog, and then fails or changes their records.
+
+use super::attributes;
+use super::references::{Reference, new_references};
+use crate::extension::Extension;
+use crate::persistence::ObjectKey;
+use crate::{Catalog, Oid, RoleDescriptor, Securable, TableDescriptor};
+use core_domain::{Key, LockMode};
+use imbl::OrdMap;
+use std::collections::BTreeSet;
+use std::fmt::Display;
+
+/// Keys, each with [`LockMode::Share`] or [`LockMode::Exclusive`].
+#[derive(Clone, Debug, Default)]
+pub struct SchemaLocks(OrdMap<Key, LockMode>);
+
+impl SchemaLocks {
+    /// What the change from `before` to `after` needs. Empty exactly if no record differs.
+    pub fn of_change(before: &Catalog, after: &Catalog) -> Self {
+        let records = before.changed_records(after).into_iter();
+        Self::of_objects(records.map(|(object, _)| object), before, after)
+    }
+
+    pub(super) fn of_objects(
+        objects: impl Iterator<Item = ObjectKey>,
+        before: &Catalog,
+        after: &Catalog,
+    ) -> Self {
+        let mut locks = Self::default();
+        for object in objects {
+            locks.add_record(object, before, after);
+            locks.add_names(object, before, after);
+            for reference in new_references(object, before, after) {
+                let path = match reference {
+                    Reference::Object(oid) => use_path(oid),
+                    Reference::WholeTable(oid) => change_path(ObjectKey::Table(oid)),
+                    Reference::Overloads(schema, name) => name_path("routine", schema, &name),
+                };
+                locks.add(path, LockMode::Share);
+            }
+        }
+        locks
+    }
+
+    /// For a change of what belongs to an object, such as the value of a sequence.
+    pub fn add_change_of(&mut self, object: ObjectKey) {
+        self.exclusive(change_path(object));
+    }
+
+    /// For a change that brings its own OIDs, which open transactions may have given to new objects.
+    pub fn add_whole_catalog(&mut self) {
+        self.exclusive(use_path("catalog"));
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn extend(&mut self, other: &Self) {
+        other.0.iter().for_each(|(key, mode)| self.insert(key.clone(), *mode));
+    }
+
+    /// Those that `held` does not cover.
+    #[must_use]
+    pub fn without(&self, held: &Self) -> Self {
+        let is_missing = |(key, mode): &(&Key, &LockMode)| {
+            !held.0.get(*key).is_some_and(|held| held.covers(**mode))
+        };
+        Self(self.0.iter().filter(is_missing).map(|(key, mode)| (key.clone(), *mode)).collect())
+    }
+
+    /// The requests that take the locks in the order of their keys, so that two single statements do not deadlock.
+    pub fn requests(&self) -> Vec<(LockMode, Vec<Key>)> {
+        let mut requests: Vec<(LockMode, Vec<Key>)> = Vec::new();
+        for (key, mode) in &self.0 {
+            match requests.last_mut() {
+                Some((last, keys)) if last == mode => keys.push(key.clone()),
+                _ => requests.push((*mode, vec![key.clone()])),
+            }
+        }
+        requests
+    }
+
+    pub(super) fn conflicts_with(&self, other: &Self) -> bool {
+        self.0.iter().any(|(key, mode)| other.0.get(key).is_some_and(|it| it.conflicts_with(*mode)))
+    }
+
+    fn insert(&mut self, key: Key, mode: LockMode) {
+        let mode = self.0.get(&key).map_or(mode, |held| held.and(mode));
+        self.0.insert(key, mode);
+    }
+
+    fn add(&mut self, path: String, mode: LockMode) {
+        self.insert(Key::system(&format!("schema_lock/{path}")), mode);
+    }
+
+    fn exclusive(&mut self, path: String) {
+        self.add(path, LockMode::Exclusive);
+    }
+
+    fn add_record(&mut self, object: ObjectKey, before: &Catalog, after: &Catalog) {
+        let oid = match object {
+            ObjectKey::Acl(securable) => return self.exclusive(acl_path(securable.address().1)),
+            ObjectKey::Comment(_) | ObjectKey::Setting(_) => return self.add_change_of(object),
+            ObjectKey::DefaultAcl(oid) => {
+                for own in [before, after].into_iter().filter_map(|it| it.default_acls.get(&oid)) {
+                    let name = format!("{}/{}/{}", own.role, own.schema, own.kind.word());
+                    self.exclusive(name_path("default_acl", own.database, &name));
+                }
+                return;
+            }
+            ObjectKey::Database(oid)
+            | ObjectKey::Schema(oid)
+            | ObjectKey::Role(oid)
+            | ObjectKey::Table(oid)
+            | ObjectKey::View(oid)
+            | ObjectKey::Sequence(oid)
+            | ObjectKey::Type(oid)
+            | ObjectKey::Extension(oid)
+            | ObjectKey::Collation(oid)
+            | ObjectKey::Routine(oid) => oid,
+        };
+        let (existed, exists) = (has(before, object), has(after, object));
+        if !existed {
+            self.add(use_path("catalog"), LockMode::Share);
+        } else if !exists || is_noticeable(object, before, after) {
+            self.exclusive(use_path(oid));
+        }
+        let kept = parts(after, oid);
+        parts(before, oid).difference(&kept).for_each(|part| self.exclusive(use_path(part)));
+        if existed && voids_acl(object, before, after) {
+            self.exclusive(acl_path(oid));
+        }
+        match object {
+            ObjectKey::Role(_) => self.add_role(oid, before, after),
+            _ if existed => self.add_change_of(object),
+            _ => {}
+        }
+        // The bounds of siblings must not overlap, and a partition must have what its parent has.
+        let [old, new] = [before, after].map(|it| it.table(oid)?.partition_of.as_ref());
+        for link in old.iter().chain(&new).filter(|_| old != new) {
+            self.add_change_of(ObjectKey::Table(link.parent));
+        }
+    }
+
+    fn add_role(&mut self, oid: Oid, before: &Catalog, after: &Catalog) {
+        let (old, new) = (before.role(oid), after.role(oid));
+        if let Some((old, new)) = old.zip(new) {
+            self.add(use_path(oid), LockMode::Share);
+            if attributes(old) != attributes(new) {
+                self.add_change_of(ObjectKey::Role(oid));
+            }
+            if old.password != new.password {
+                self.exclusive(format!("role/{oid}/password"));
+            }
+        }
+        let memberships = |role: Option<&std::sync::Arc<RoleDescriptor>>| {
+            role.map(|role| role.member_of.clone()).unwrap_or_default()
+        };
+        let (old, new) = (memberships(old), memberships(new));
+        for changed in old.iter().chain(&new).filter(|it| old.contains(it) != new.contains(it)) {
+            self.exclusive(format!("role/{oid}/in/{}", changed.role));
+        }
+        // Two new memberships can close a cycle only if the member of one is above the other.
+        for joined in new.iter().filter(|it| old.iter().all(|was| was.role != it.role)) {
+            self.exclusive(format!("role/{oid}/joins"));
+            for above in after.member_roles(joined.role) {
+                self.add(format!("role/{above}/joins"), LockMode::Share);
+            }
+        }
+    }
+
+    fn add_names(&mut self, object: ObjectKey, before: &Catalog, after: &Catalog) {
+        let had = names(object, before);
+        names(object, after).difference(&had).for_each(|name| self.exclusive(name.clone()));
+        // A new default can make the calls of another overload ambiguous.
+        if let ObjectKey::Routine(oid) = object
+            && let Some((old, new)) = before.routine(oid).zip(after.routine(oid))
+            && old.parameters != new.parameters
+        {
+            self.exclusive(name_path("routine", new.schema, &new.name));
+        }
+    }
+}
+
+fn acl_path(oid: Oid) -> String {
+    format!("acl/{oid}")
+}
+
+fn change_path(object: ObjectKey) -> String {
+    format!("change/{}", object.path())
+}
+
+fn name_path(kind: &str, scope: Oid, name: &str) -> String {
+    format!("name/{kind}/{scope}/{name}")
+}
+
+fn use_path(object: impl Display) -> String {
+    format!("use/{object}")
+}
+
+/// Whether `catalog` has an object that has an OID of its own.
+fn has(catalog: &Catalog, object: ObjectKey) -> bool {
+    match object {
+        ObjectKey::Database(oid) => catalog.databases.contains_key(&oid),
+        ObjectKey::Schema(oid) => catalog.schemas.contains_key(&oid),
+        ObjectKey::Role(oid) => catalog.roles.contains_key(&oid),
+        ObjectKey::Table(oid) => catalog.tables.contains_key(&oid),
+        ObjectKey::View(oid) => catalog.views.contains_key(&oid),
+        ObjectKey::Sequence(oid) => catalog.sequences.contains_key(&oid),
+        ObjectKey::Type(oid) => catalog.types.contains_key(&oid),
+        ObjectKey::Extension(oid) => catalog.extensions.contains_key(&oid),
+        ObjectKey::Collation(oid) => catalog.collations.contains_key(&oid),
+        ObjectKey::Routine(oid) => catalog.routines.contains_key(&oid),
+        ObjectKey::Comment(_)
+        | ObjectKey::Setting(_)
+        | ObjectKey::Acl(_)
+        | ObjectKey::DefaultAcl(_) => false,
+    }
+}
+
+/// The lock paths of the names that an object occupies. Relations and types share theirs.
+fn names(object: ObjectKey, catalog: &Catalog) -> BTreeSet<String> {
+    let of = || {
+        let relation = |schema, name: &str| name_path("relation", schema, name);
+        Some(match object {
+            ObjectKey::Database(oid) => {
+                vec![name_path("database", 0, &catalog.database(oid)?.name)]
+            }
+            ObjectKey::Role(oid) => vec![name_path("role", 0, &catalog.role(oid)?.name)],
+            ObjectKey::Schema(oid) => {
+                let own = catalog.schema(oid)?;
+                vec![name_path("schema", own.database, &own.name)]
+            }
+            ObjectKey::Table(oid) => {
+                let own = catalog.table(oid)?;
+                let all = own.indexes.iter().map(|index| &index.name).chain([&own.name]);
+                all.map(|name| relation(own.schema, name)).collect()
+            }
+            ObjectKey::View(oid) | ObjectKey::Sequence(oid) => {
+                let own = catalog.relation_by_oid(oid)?;
+                vec![relation(own.schema(), own.name())]
+            }
+            ObjectKey::Type(oid) => {
+                let own = catalog.defined_type(oid)?;
+                vec![relation(own.schema, &own.name)]
+            }
+            ObjectKey::Collation(oid) => {
+                let own = catalog.collations.get(&oid)?;
+                vec![name_path("collation", own.schema, &own.name)]
+            }
+            ObjectKey::Routine(oid) => {
+                let own = catalog.routine(oid)?;
+                vec![name_path("routine", own.schema, &own.name)]
+            }
+            ObjectKey::Extension(oid) => {
+                let own = catalog.extension(oid)?;
+                let members = Extension::named(&own.name).into_iter().flat_map(Extension::members);
+                let members = members.map(|name| match Extension::with_type(name) {
+                    Some(_) => relation(own.schema, name),
+                    None => name_path("routine", own.schema, name),
+                });
+                members.chain([name_path("extension", own.database, &own.name)]).collect()
+            }
+            ObjectKey::Comment(_)
+            | ObjectKey::Setting(_)
+            | ObjectKey::Acl(_)
+            | ObjectKey::DefaultAcl(_) => return None,
+        })
+    };
+    of().into_iter().flatten().collect()
+}
+
+/// The indexes, constraints, triggers and policies in the record of a relation or type. Comments refer to them.
+fn parts(catalog: &Catalog, oid: Oid) -> BTreeSet<Oid> {
+    let mut parts = BTreeSet::new();
+    for trigger in catalog.triggers_on(oid) {
+        parts.extend(trigger.constraint.map(|own| own.oid).into_iter().chain([trigger.oid]));
+    }
+    if let Some(table) = catalog.table(oid) {
+        parts.extend(table.indexes.iter().map(|own| own.oid));
+        parts.extend(table.constraints.iter().map(|own| own.oid));
+        parts.extend(table.row_security.policies.iter().map(|own| own.oid));
+    }
+    let domain = catalog.defined_type(oid).and_then(|ty| ty.domain());
+    parts.extend(domain.iter().flat_map(|domain| &domain.checks).map(|own| own.oid));
+    parts
+}
+
+/// Whether the change of an object that stays could make a new reference to it wrong.
+fn is_noticeable(object: ObjectKey, before: &Catalog, after: &Catalog) -> bool {
+    let differs = || {
+        Some(match object {
+            ObjectKey::Schema(oid) => before.schema(oid)?.name != after.schema(oid)?.name,
+            ObjectKey::Table(oid) => !has_same_shape(before.table(oid)?, after.table(oid)?),
+            ObjectKey::View(oid) => {
+                let (old, new) = (before.view(oid)?, after.view(oid)?);
+                (old.schema, &old.name, &old.columns, &old.definition)
+                    != (new.schema, &new.name, &new.columns, &new.definition)
+            }
+            ObjectKey::Sequence(oid) => {
+                let (old, new) = (before.sequence(oid)?, after.sequence(oid)?);
+                (old.schema, &old.name) != (new.schema, &new.name)
+            }
+            ObjectKey::Routine(oid) => {
+                let (old, new) = (before.routine(oid)?, after.routine(oid)?);
+                (old.schema, &old.name, &old.parameters, &old.kind)
+                    != (new.schema, &new.name, &new.parameters, &new.kind)
+                    || (old.volatility, old.strict) != (new.volatility, new.strict)
+            }
+            ObjectKey::Type(_) | ObjectKey::Collation(_) | ObjectKey::Extension(_) => true,
+            ObjectKey::Database(_)
+            | ObjectKey::Role(_)
+            | ObjectKey::Comment(_)
+            | ObjectKey::Setting(_)
+            | ObjectKey::Acl(_)
+            | ObjectKey::DefaultAcl(_) => false,
+        })
+    };
+    differs().unwrap_or(true)
+}
+
+/// Stored text can name columns, constraints and indexes, or rely on a key. An owned sequence follows the owner.
+fn has_same_shape(old: &TableDescriptor, new: &TableDescriptor) -> bool {
+    let columns = old.columns.iter().zip(&new.columns);
+    (old.schema, &old.name, old.owner) == (new.schema, &new.name, new.owner)
+        && old.columns.len() == new.columns.len()
+        && columns.into_iter().all(|(old, new)| {
+            (old.id, &old.name, &old.ty, old.collation)
+                == (new.id, &new.name, &new.ty, new.collation)
+        })
+        && old
+            .constraints
+            .iter()
+            .all(|was| new.constraint(was.oid).is_some_and(|it| it.name == was.name))
+        && old.indexes.iter().all(|was| new.index(was.oid).is_some_and(|it| it.name == was.name))
+}
+
+/// Whether a concurrent GRANT would name an object, a column or an owner that is gone.
+fn voids_acl(object: ObjectKey, before: &Catalog, after: &Catalog) -> bool {
+    let securable = match object {
+        ObjectKey::Database(oid) => Securable::Database(oid),
+        ObjectKey::Schema(oid) => Securable::Schema(oid),
+        ObjectKey::Routine(oid) => Securable::Routine(oid),
+        ObjectKey::Table(oid) | ObjectKey::View(oid) | ObjectKey::Sequence(oid) => {
+            Securable::Relation(oid)
+        }
+        _ => return false,
+    };
+    let oid = securable.address().1;
+    let loses_column = before
+        .table(oid)
+        .zip(after.table(oid))
+        .is_some_and(|(old, new)| old.columns.iter().any(|column| new.column(column.id).is_none()));
+    !has(after, object) || before.owner(securable) != after.owner(securable) || loses_column
+}

@@ -1,0 +1,205 @@
+//! The objects that a record refers to: by OID, or by a qualified name in stored SQL text.
+//!
+//! These are the edges of `change/dependents.rs` in the other direction, and those to roles. Too many are harmless.
+
+use crate::change::name::qualified_names;
+use crate::definitions::Definition;
+use crate::extension::Extension;
+use crate::persistence::ObjectKey;
+use crate::privileges::Acl;
+use crate::{Catalog, Dependency, Oid, TableDescriptor};
+use datum::ColumnType;
+use std::collections::BTreeSet;
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Reference {
+    Object(Oid),
+    /// A foreign key relies on more of its table than the names and types.
+    WholeTable(Oid),
+    /// A call relies on which routines have its name in a schema.
+    Overloads(Oid, String),
+}
+
+/// The references of `object` in `after` that it did not have in `before`.
+pub(super) fn new_references(
+    object: ObjectKey,
+    before: &Catalog,
+    after: &Catalog,
+) -> BTreeSet<Reference> {
+    let (old, new) = (Record::of(object, before), Record::of(object, after));
+    let mut references = BTreeSet::new();
+    let mut open: Vec<Oid> = new.oids.difference(&old.oids).copied().collect();
+    for (_, table) in new.foreign_keys.difference(&old.foreign_keys) {
+        references.insert(Reference::WholeTable(*table));
+    }
+    open.extend(
+        new.owning_column.filter(|_| new.owning_column != old.owning_column).map(|it| it.0),
+    );
+    for text in new.texts.difference(&old.texts) {
+        for (schema, name) in qualified_names(text) {
+            let Some(schema) = after.schema_named(new.database, &schema) else { continue };
+            open.push(schema.oid);
+            open.extend(after.relation(schema.oid, &name).map(|own| match own {
+                crate::Relation::Index(table, _) => table.oid,
+                own => own.oid(),
+            }));
+            open.extend(after.type_in(schema.oid, &name));
+            open.extend(after.collation_in(schema.oid, &name).map(|own| own.oid));
+            let extension = Extension::with_type(&name).or(Extension::with_function(&name));
+            let extension = extension.and_then(|own| after.extension_named(new.database, own.name));
+            let callable = after.routines_named(schema.oid, &name).map(|own| own.oid);
+            let callable: Vec<Oid> = callable.chain(extension.map(|own| own.oid)).collect();
+            if !callable.is_empty() {
+                references.insert(Reference::Overloads(schema.oid, name));
+            }
+            open.extend(callable);
+        }
+    }
+    // A change of a type leaves the records of the types that contain it as they are.
+    while let Some(oid) = open.pop() {
+        if oid != 0 && references.insert(Reference::Object(oid)) {
+            open.extend(types_of(after, oid).filter_map(ColumnType::defined_oid));
+        }
+    }
+    references
+}
+
+/// The column, attribute or parameter types of the relation, type or routine `oid`.
+fn types_of(catalog: &Catalog, oid: Oid) -> impl Iterator<Item = &ColumnType> {
+    let of_view = catalog.view(oid).into_iter().flat_map(|own| &own.columns).map(|own| &own.ty);
+    of_view
+        .chain(catalog.table(oid).into_iter().flat_map(|own| own.types()))
+        .chain(catalog.defined_type(oid).into_iter().flat_map(|own| own.parts()))
+        .chain(catalog.routine(oid).into_iter().flat_map(|own| own.types()))
+}
+
+/// What one record refers to. Empty if the catalog does not have it.
+#[derive(Default)]
+struct Record<'a> {
+    database: Oid,
+    oids: BTreeSet<Oid>,
+    /// Each constraint with its referenced table.
+    foreign_keys: BTreeSet<(Oid, Oid)>,
+    /// Of a sequence.
+    owning_column: Option<(Oid, crate::ColumnId)>,
+    texts: BTreeSet<&'a str>,
+}
+
+impl<'a> Record<'a> {
+    fn of(object: ObjectKey, catalog: &'a Catalog) -> Self {
+        let mut record = Self::default();
+        record.read(object, catalog);
+        record
+    }
+
+    fn read(&mut self, object: ObjectKey, catalog: &'a Catalog) -> Option<()> {
+        match object {
+            ObjectKey::Database(oid) => self.oids.extend([catalog.database(oid)?.owner]),
+            ObjectKey::Schema(oid) => {
+                let own = catalog.schema(oid)?;
+                self.oids.extend([own.database, own.owner]);
+            }
+            ObjectKey::Role(oid) => {
+                self.oids.extend(catalog.memberships(oid).iter().map(|it| it.role))
+            }
+            ObjectKey::Table(oid) => self.read_table(catalog.table(oid)?, catalog),
+            ObjectKey::View(oid) => {
+                let own = catalog.view(oid)?;
+                self.place(own.database, own.schema, own.owner);
+                self.typed(oid, own.definitions(), catalog);
+                self.oids.extend(own.columns.iter().filter_map(|column| column.collation));
+                self.reads(&own.dependencies);
+            }
+            ObjectKey::Sequence(oid) => {
+                let own = catalog.sequence(oid)?;
+                self.place(own.database, own.schema, own.owner);
+                self.owning_column = own.owned_by;
+            }
+            ObjectKey::Type(oid) => {
+                let own = catalog.defined_type(oid)?;
+                self.place(own.database, own.schema, own.owner);
+                self.typed(oid, own.definitions(), catalog);
+                self.oids.extend(own.attributes().iter().filter_map(|column| column.collation));
+                self.oids.extend(own.domain().and_then(|domain| domain.collation));
+            }
+            ObjectKey::Extension(oid) => {
+                let own = catalog.extension(oid)?;
+                self.place(own.database, own.schema, own.owner);
+            }
+            ObjectKey::Collation(oid) => {
+                let own = catalog.collations.get(&oid)?;
+                self.place(own.database, own.schema, own.owner);
+            }
+            ObjectKey::Routine(oid) => {
+                let own = catalog.routine(oid)?;
+                self.place(own.database, own.schema, own.owner);
+                self.typed(oid, own.definitions(), catalog);
+                self.oids.extend(own.routines_used());
+                self.reads(own.standard_body.iter().flat_map(|body| &body.dependencies));
+            }
+            ObjectKey::Comment(key) => self.oids.extend(catalog.comment(key).map(|_| key.object)),
+            ObjectKey::Setting(scope) => {
+                catalog.settings.get(&scope)?;
+                self.oids.extend([scope.0, scope.1]);
+            }
+            ObjectKey::Acl(securable) => self.grants(catalog.acls.get(&securable)?),
+            ObjectKey::DefaultAcl(oid) => {
+                let own = catalog.default_acls.get(&oid)?;
+                self.place(own.database, own.schema, own.role);
+                self.grants(&own.acl);
+            }
+        }
+        Some(())
+    }
+
+    fn read_table(&mut self, table: &'a TableDescriptor, catalog: &'a Catalog) {
+        self.place(table.database, table.schema, table.owner);
+        self.typed(table.oid, table.definitions(), catalog);
+        for column in &table.columns {
+            self.oids.extend(column.collation.iter().chain(&column.default_sequences));
+        }
+        for index in &table.indexes {
+            self.oids.extend(index.collations.iter().filter_map(|key| key.collation));
+            for name in crate::index_method::extensions_of_index(table, index) {
+                self.oids.extend(catalog.extension_named(table.database, name).map(|own| own.oid));
+            }
+        }
+        self.oids.extend(table.partition_key_parts().iter().filter_map(|part| part.collation));
+        self.foreign_keys
+            .extend(table.foreign_keys().map(|(own, key)| (own.oid, key.referenced_table)));
+        for policy in &table.row_security.policies {
+            self.oids.extend(&policy.roles);
+            self.reads(policy.dependencies());
+        }
+        self.reads(table.materialized.iter().flat_map(|view| &view.dependencies));
+    }
+
+    fn place(&mut self, database: Oid, schema: Oid, owner: Oid) {
+        self.database = database;
+        self.oids.extend([database, schema, owner]);
+    }
+
+    /// The types, triggers and stored texts of the relation, type or routine `oid`.
+    fn typed<P>(&mut self, oid: Oid, definitions: Vec<(P, Definition<'a>)>, catalog: &'a Catalog) {
+        for ty in types_of(catalog, oid) {
+            let element = ty.element();
+            let extension = Extension::with_type(element.as_ref().unwrap_or(ty).ty.sql_name());
+            let extension =
+                extension.and_then(|own| catalog.extension_named(self.database, own.name));
+            self.oids.extend(ty.defined_oid().or(extension.map(|own| own.oid)));
+        }
+        for trigger in catalog.triggers_on(oid) {
+            self.oids.extend(trigger.function.routine());
+            self.oids.extend(trigger.constraint.and_then(|own| own.referenced_table));
+        }
+        self.texts.extend(definitions.iter().map(|(_, own)| own.sql));
+    }
+
+    fn reads<'d>(&mut self, dependencies: impl IntoIterator<Item = &'d Dependency>) {
+        self.oids.extend(dependencies.into_iter().map(|used| used.relation));
+    }
+
+    fn grants(&mut self, acl: &Acl) {
+        self.oids.extend(acl.items().iter().flat_map(|item| [item.grantee, item.grantor]));
+    }
+}
