@@ -68,8 +68,8 @@ impl<'c> SearchGuard<'c> {
         find(schema).is_none_or(|found| self.admits(found, rivals))
     }
 
-    /// An object of a role that is not trusted counts only if it is permanent, and no other role has a better claim to
-    /// its name in the database: a trusted role, or one whose object is older.
+    /// An object of a role that is not trusted counts only if it is permanent, and no other role has an object of that name
+    /// in the database. Age cannot decide between the two, because an old object can be renamed.
     fn admits(
         self,
         (oid, owner): (Oid, Oid),
@@ -77,6 +77,6 @@ impl<'c> SearchGuard<'c> {
     ) -> bool {
         self.trusts(owner)
             || !is_temporary(oid)
-                && rivals.all(|(rival, other)| other == owner || rival > oid && !self.trusts(other))
+                && rivals.all(|(rival, other)| other == owner || is_temporary(rival))
     }
 }

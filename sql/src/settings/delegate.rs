@@ -39,7 +39,7 @@ impl Settings {
     /// The search path for the code of `delegate`, when `caller` lacks that role. It ends with a [`SearchGuard`].
     ///
     /// It loses the schemas in which the caller may create objects, except the schema of the code and those that the
-    /// delegate's own sessions start with.
+    /// delegate's own sessions start with. It also loses `pg_catalog`, which is then searched first.
     pub(crate) fn guarded_path(
         &self,
         delegate: Delegate,
@@ -61,6 +61,7 @@ impl Settings {
                 || creators.any(|role| caller.is_member(role, catalog))
         };
         let mut path = domain::search_path(self.get(at::SEARCH_PATH), user);
+        path.retain(|name| name != "pg_catalog");
         path.retain(|name| {
             catalog.schema_oid(database, name).is_some_and(|oid| {
                 delegate.schema == Some(oid)

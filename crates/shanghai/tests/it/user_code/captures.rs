@@ -93,12 +93,14 @@ fn an_overload_in_a_shared_schema_captures_no_call_of_a_stronger_role() {
     psql(
         &superuser,
         "CREATE USER visitor; CREATE USER migrator; GRANT CREATE ON SCHEMA public TO visitor;
+         CREATE FUNCTION oldest(varchar) RETURNS text RETURN 'captured'; ALTER FUNCTION oldest OWNER TO visitor;
          CREATE SCHEMA util AUTHORIZATION migrator; GRANT USAGE ON SCHEMA util TO PUBLIC;
          SET ROLE migrator; CREATE TABLE util.audit (note text);
          CREATE FUNCTION util.tidy(text) RETURNS text LANGUAGE plpgsql AS 'BEGIN RETURN trim($1); END';
          CREATE FUNCTION util.round(float8, int) RETURNS numeric RETURN round($1::numeric, $2); RESET ROLE;
-         CREATE TABLE parent (id int PRIMARY KEY); INSERT INTO parent VALUES (1); GRANT ALL ON parent TO visitor;
-         CREATE TABLE child (id int REFERENCES parent ON DELETE CASCADE, name varchar); INSERT INTO child VALUES (1, ' a ');
+         CREATE TABLE parent (id int PRIMARY KEY); INSERT INTO parent VALUES (1), (2); GRANT ALL ON parent TO visitor;
+         CREATE TABLE child (id int REFERENCES parent ON DELETE CASCADE, name varchar);
+         INSERT INTO child VALUES (1, ' a '), (2, ' b ');
          CREATE FUNCTION log() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
            CREATE TEMP TABLE IF NOT EXISTS gone (name varchar); INSERT INTO gone VALUES (OLD.name);
            INSERT INTO audit SELECT concat_ws('|', upper(name), tidy(name), round(1.26::float8, 1)) FROM gone;
@@ -107,10 +109,46 @@ fn an_overload_in_a_shared_schema_captures_no_call_of_a_stronger_role() {
     );
     psql(
         &visitor,
-        "CREATE FUNCTION upper(varchar) RETURNS text RETURN 'captured'; CREATE FUNCTION tidy(varchar) RETURNS text RETURN 'captured';
-         CREATE TABLE audit (note text); SET search_path = public, util; DELETE FROM parent",
+        "CREATE FUNCTION upper(varchar) RETURNS text RETURN 'captured';
+         SET search_path = public, util; DELETE FROM parent WHERE id = 1",
     );
+    for (rival, state) in [
+        ("ALTER FUNCTION oldest RENAME TO tidy", "42883"),
+        ("CREATE TABLE audit (note text)", "42P01"),
+    ] {
+        let script = format!("BEGIN; {rival}; SET search_path = public, util\nDELETE FROM parent");
+        let error = ask(&visitor, &script).0.unwrap_err();
+        assert!(error.contains(state), "{rival}: {error}");
+    }
     assert_eq!(psql(&superuser, "TABLE util.audit").trim(), "A |a|1.3");
+}
+
+#[test]
+fn a_caller_cannot_hide_built_in_types_and_catalogs_from_a_stronger_role() {
+    let node = node();
+    let (superuser, visitor) = (node.server(), login(&node.server(), "visitor"));
+    psql(
+        &superuser,
+        "CREATE USER visitor; GRANT CREATE ON SCHEMA public TO visitor;
+         CREATE TABLE parent (id int PRIMARY KEY); INSERT INTO parent VALUES (1), (2); GRANT ALL ON parent TO visitor;
+         CREATE TABLE child (id int REFERENCES parent ON DELETE CASCADE); INSERT INTO child VALUES (1), (2);
+         CREATE FUNCTION log() RETURNS trigger LANGUAGE plpgsql AS
+           'BEGIN PERFORM OLD.id::text, count(*) FROM pg_class; RETURN OLD; END';
+         CREATE TRIGGER log BEFORE DELETE ON child FOR EACH ROW EXECUTE FUNCTION log()",
+    );
+    psql(
+        &visitor,
+        "CREATE FUNCTION up() RETURNS bool LANGUAGE plpgsql AS 'BEGIN ALTER ROLE visitor SUPERUSER; RETURN true; END'",
+    );
+    psql(&visitor, "CREATE DOMAIN public.text AS varchar CHECK (public.up())");
+    for (id, schema) in [(1, "pg_temp"), (2, "public")] {
+        let script = format!(
+            "CREATE VIEW {schema}.pg_class AS SELECT WHERE public.up()\n\
+             SET search_path = {schema}, public, pg_catalog\nDELETE FROM parent WHERE id = {id}\n\
+             SELECT rolsuper FROM pg_roles WHERE rolname = 'visitor'"
+        );
+        assert_eq!(ask(&visitor, &script).0.unwrap(), "f", "{schema}");
+    }
 }
 
 #[test]
