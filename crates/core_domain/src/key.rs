@@ -19,6 +19,8 @@ pub const SYSTEM_PREFIX: u8 = 0x01;
 pub const TABLE_PREFIX: u8 = 0x02;
 /// What the keys of the catalog begin with: descriptors, roles, the version.
 pub const CATALOG_PATH: &str = "catalog/";
+/// System keys outside the catalog of which every node must hear: see [`Key::advances_epoch`].
+pub const EPOCH_PATH: &str = "epoch/";
 /// What follows the prefix in the keys of advisory locks.
 const ADVISORY: &[u8] = b"\x01advisory/";
 /// Bytes of a key before its key columns: prefix, table id, index id.
@@ -103,6 +105,11 @@ impl Key {
     /// Whether whoever writes it changes the schema.
     pub fn is_catalog(&self) -> bool {
         self.is_system() && self.0[1..].starts_with(CATALOG_PATH.as_bytes())
+    }
+
+    /// Whether a commit with this primary key advances the [schema epoch](crate::KvStore::catalog_changed).
+    pub fn advances_epoch(&self) -> bool {
+        self.is_catalog() || self.is_system() && self.0[1..].starts_with(EPOCH_PATH.as_bytes())
     }
 
     /// The smallest key greater than this one.

@@ -241,6 +241,17 @@ pub trait WaitLimit: Send + Sync {
     fn is_reached(&self, waited: Duration) -> bool;
 }
 
+/// Something outside its own keys that a transaction relies on. Whatever could break it must advance the
+/// [schema epoch](KvStore::catalog_changed) first.
+#[async_trait]
+pub trait CommitCheck: Send + Sync {
+    /// Fails unless it has held until `at`, a timestamp that was allocated just now. The transaction then commits before
+    /// the epoch passes `at`, or this is called again.
+    ///
+    /// The transaction may have prewritten its keys, so this must not read them or wait for a lock.
+    async fn verify(&self, at: Timestamp) -> KvResult<()>;
+}
+
 /// One transaction. Methods take `&self`: scans of one statement may run side by side. Dropping it
 /// without commit rolls back in the background.
 ///
@@ -462,6 +473,9 @@ pub trait KvTransaction: Send + Sync {
     /// It scans them to find out. A provisional commit checks nothing.
     fn require_unchanged(&self, rows: ReadSpan);
 
+    /// The commit fails with the error of `check`, even if nothing was written. A provisional commit checks nothing.
+    fn check_at_commit(&self, check: Arc<dyn CommitCheck>);
+
     /// Whether there is no other node, nor will be until the transaction ends.
     ///
     /// # Errors
@@ -586,8 +600,8 @@ pub trait KvStore: Send + Sync {
     /// The last timestamp that this node has got from the oracle, and how long ago.
     fn last_drawn(&self) -> Option<(Timestamp, Duration)>;
 
-    /// When the catalog has changed, or later: as of the last timestamp that a transaction of this node was given.
-    /// Whose schema is older must look again.
+    /// The *schema epoch*: no commit that [advances it](Key::advances_epoch) lies between this and any timestamp that
+    /// this node has seen. A node whose catalog is older must reload it.
     fn catalog_changed(&self) -> Timestamp;
 
     /// The outcome of a transaction that ended some time ago.

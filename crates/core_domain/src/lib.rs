@@ -57,9 +57,9 @@ pub use id::{
 };
 pub use key::{Key, Span, Value};
 pub use kv::{
-    CommitReceipt, Cutoff, KvStore, KvTransaction, LockMode, LockWait, LockedValue, OtherWaits,
-    PointRead, ReadAt, SavepointId, ScanOptions, ScanPage, StatementState, TxnOptions, TxnStatus,
-    WaitLimit, WaitPolicy,
+    CommitCheck, CommitReceipt, Cutoff, KvStore, KvTransaction, LockMode, LockWait, LockedValue,
+    OtherWaits, PointRead, ReadAt, SavepointId, ScanOptions, ScanPage, StatementState, TxnOptions,
+    TxnStatus, WaitLimit, WaitPolicy,
 };
 pub use live::Live;
 pub use node::{Locality, NodeState, ReplicationMode, next_node_key};

@@ -37,6 +37,8 @@ pub enum Feature {
     CompositeHashes,
     /// Every node with listeners records how far it has read the notification queue, so the rest can be deleted early.
     NotifyReaders,
+    /// Requests carry the schema epoch, and commits prove what they relied on. Strong table locks are recorded instead of fenced.
+    CommitChecks,
 }
 
 impl Feature {
@@ -49,7 +51,7 @@ impl Feature {
             | Self::OnlineIndexes
             | Self::RangeDirectory => 6,
             Self::Applications => 7,
-            Self::CompositeHashes | Self::NotifyReaders => 8,
+            Self::CompositeHashes | Self::NotifyReaders | Self::CommitChecks => 8,
         }
     }
 }
@@ -67,6 +69,7 @@ impl fmt::Display for Feature {
             }
             Self::CompositeHashes => "hash partitions on composite values",
             Self::NotifyReaders => "records of the nodes that read notifications",
+            Self::CommitChecks => "checks of locks and schemas at commit",
         })
     }
 }

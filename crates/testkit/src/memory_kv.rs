@@ -296,6 +296,7 @@ impl KvStore for MemoryKv {
             options,
             shared: self.shared.clone(),
             own: Mutex::new(Own {
+                checks: Vec::new(),
                 snapshot: options.as_of,
                 pinned: None,
                 buffer: WriteBuffer::default(),
@@ -424,6 +425,7 @@ struct Own {
     waited: Duration,
     /// The newest version that a lock has found.
     newest_met: Timestamp,
+    checks: Vec<Arc<dyn core_domain::CommitCheck>>,
     ended: bool,
 }
 
@@ -920,6 +922,11 @@ impl KvTransaction for MemoryTransaction {
 
     async fn commit(&self) -> KvResult<CommitReceipt> {
         self.alive()?;
+        let checks = std::mem::take(&mut self.own.lock().checks);
+        for check in checks {
+            let at = self.shared.state.lock().last;
+            check.verify(at).await?;
+        }
         let mut own = self.own.lock();
         let mut state = self.shared.state.lock();
         let grows = own.buffer.iter().any(|(key, write)| write.is_some() && !key.is_system());
@@ -937,7 +944,7 @@ impl KvTransaction for MemoryTransaction {
             self.shared.draw(&mut state)
         };
         for (key, write) in own.buffer.iter() {
-            if key.is_catalog() {
+            if key.advances_epoch() {
                 state.catalog_changed = timestamp;
             }
             let versions = state.versions.entry(key.clone()).or_default();
@@ -948,6 +955,10 @@ impl KvTransaction for MemoryTransaction {
             return Err(KvError::OutcomeUnknown { txn: self.id() });
         }
         Ok(CommitReceipt { timestamp })
+    }
+
+    fn check_at_commit(&self, check: Arc<dyn core_domain::CommitCheck>) {
+        self.own.lock().checks.push(check);
     }
 
     async fn rollback(&self) {

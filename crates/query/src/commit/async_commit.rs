@@ -18,6 +18,7 @@ use core_domain::{Key, KvError, KvResult, Timestamp, TxnId, TxnStatus};
 use futures::FutureExt;
 use replication::evaluate::{AsyncPrewrite, RangeError, RangeRequest, RangeResponse};
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 /// Keys that the primary's intent may name.
 const KEYS_MAX: usize = 256;
@@ -39,6 +40,8 @@ impl Commit {
             && !self.sent.load(Ordering::Relaxed)
             && !self.prewritten.load(Ordering::Relaxed)
             && !self.primary.is_system()
+            // It could not fall back to two phases if the epoch kept advancing.
+            && self.shared.oracle.catalog_changed() <= Timestamp(self.txn.0)
             && (2..=PARTS_MAX).contains(&parts.len())
             && keys <= KEYS_MAX
             && bytes <= PART_BYTES_MAX;
@@ -50,8 +53,15 @@ impl Commit {
         &self,
         parts: Vec<Part>,
         touched: Leftover,
+        started: Instant,
     ) -> Result<Timestamp, Failure> {
-        match self.prewrite_async(&parts).await {
+        let is_starved = self.checks.need_two_phases()
+            && started.elapsed() >= self.shared.sender.tuning.outcome_timeout;
+        let prewritten = match is_starved {
+            true => Err(Failure::No(KvError::Aborted { txn: self.txn })),
+            false => self.prewrite_async(&parts).await,
+        };
+        match prewritten {
             Ok(at) => {
                 self.shared.finishing.lock().insert(self.txn, at);
                 tokio::spawn(self.clone().finish_async(parts, at, touched));
@@ -69,7 +79,7 @@ impl Commit {
     }
 
     async fn prewrite_async(&self, parts: &[Part]) -> Result<Timestamp, Failure> {
-        let floor = self.draw().await.map_err(Failure::No)?;
+        let floor = self.verified_floor().await.map_err(Failure::No)?;
         let all = self.writes.iter().map(|write| &write.key);
         let all = all.chain(self.locked.iter().map(|locked| &locked.key));
         let secondaries: Vec<Key> = all.filter(|key| **key != self.primary).cloned().collect();

@@ -436,6 +436,7 @@ impl Transaction {
             asynchronous: Arc::default(),
             prewritten: Arc::default(),
             by_quorum: self.is_by_quorum(),
+            checks: self.take_checks(),
         };
         let bulk = bulk.clone();
         // A client that goes away does not leave a commit half done.
@@ -539,10 +540,19 @@ impl Commit {
             let ranges = ranges.map_err(|error| self.failure(error))?;
             let has_all = |span: &Span| self.locked.iter().all(|locked| span.contains(&locked.key));
             let one = match ranges.as_slice() {
-                [one] if self.reads.is_empty() && has_all(&one.span) => one,
+                [one]
+                    if self.reads.is_empty()
+                        && has_all(&one.span)
+                        && !self.checks.need_two_phases() =>
+                {
+                    one
+                }
                 _ => return self.bulk_over_ranges(bulk, started).await,
             };
-            let floor = self.draw().await.map_err(|error| self.failure(error))?;
+            let floor = match self.verified_floor().await {
+                Ok(floor) => floor,
+                Err(error) => return self.give_up(error).await,
+            };
             let scope = BulkScope::Only(one.generation);
             let request = self.bulk_commit(floor, scope, (*self.locked).clone());
             match self.decide(one, request, started).await {

@@ -4,6 +4,7 @@
 //! phases.rs        one-phase and two-phase commit; unknown outcomes
 //! async_commit.rs  several ranges in one round of consensus
 //! bulk.rs          large transactions, which write ahead of their commit
+//! checks.rs        what a transaction relies on outside its keys
 //! validate.rs      SERIALIZABLE's check that no read has changed
 //! ```
 //!
@@ -11,5 +12,6 @@
 
 pub(crate) mod async_commit;
 pub(crate) mod bulk;
+pub(crate) mod checks;
 pub(crate) mod phases;
 pub(crate) mod validate;

@@ -16,6 +16,7 @@
 //! done. One phase needs none, the leader carries it through by itself.
 
 use crate::commit::bulk::BULK_BYTES_MIN;
+use crate::commit::checks::Checks;
 use crate::commit::validate::REDRAWS_MAX;
 use crate::routing::sender::kv_error;
 use crate::txn::coordinator::Shared;
@@ -94,13 +95,14 @@ pub(crate) struct Commit {
     pub by_quorum: bool,
     /// Only a commit of one phase that holds no rows waits at a fence.
     pub fence_wait_limit: Option<Arc<dyn WaitLimit>>,
+    pub checks: Arc<Checks>,
 }
 
 /// Why a commit did not succeed.
 pub(crate) enum Failure {
     /// Certainly not committed, nor will it be.
     No(KvError),
-    /// The keys moved between ranges: plan again.
+    /// The keys moved between ranges, or the schema epoch advanced: plan again.
     Moved,
     /// Somebody has read that it did not commit at or below `above`: draw again.
     Pushed {
@@ -142,13 +144,17 @@ impl Transaction {
             prewritten: Arc::default(),
             by_quorum: self.is_by_quorum(),
             fence_wait_limit: self.fence_wait_limit.get().cloned(),
+            checks: self.take_checks(),
         };
         let started = Instant::now();
         loop {
             let parts = commit.parts().await;
             let outcome = match parts.as_deref() {
                 Err(error) => Err(commit.failure(error.clone())),
-                Ok(parts) if commit.prewritten.load(Ordering::Relaxed) => {
+                Ok(parts)
+                    if commit.prewritten.load(Ordering::Relaxed)
+                        || commit.checks.need_two_phases() =>
+                {
                     self.two_phases(&commit, parts.to_vec(), started).await
                 }
                 Ok([part]) if commit.reads_within(part) => {
@@ -257,7 +263,7 @@ impl Transaction {
             let goes_async = commit.goes_async(&parts);
             commit.prewritten.store(true, Ordering::Relaxed);
             match goes_async {
-                true => commit.commit_async(parts, touched).await,
+                true => commit.commit_async(parts, touched, started).await,
                 false => commit.two_phases(parts, started).await,
             }
         }));
@@ -334,14 +340,17 @@ impl Commit {
 
     /// A timestamp that the commit has to be above, or is at.
     pub(crate) async fn draw(&self) -> KvResult<Timestamp> {
-        match self.primary.is_catalog() {
+        match self.primary.advances_epoch() {
             true => self.shared.oracle.draw_change(self.by_quorum).await,
             false => self.shared.oracle.draw_by(self.by_quorum).await,
         }
     }
 
     async fn one_phase(&self, part: &Part, started: Instant) -> Result<Timestamp, Failure> {
-        let floor = self.draw().await.map_err(|error| self.failure(error))?;
+        let floor = match self.verified_floor().await {
+            Ok(floor) => floor,
+            Err(error) => return self.give_up(error).await,
+        };
         let request = match self.reads.is_empty() {
             true => RangeRequest::Commit {
                 txn: self.txn,
@@ -383,9 +392,9 @@ impl Commit {
             share.writes.extend_from_slice(&part.writes);
             share.locked.extend_from_slice(&part.locked);
         }
-        let floor = match self.draw().await {
+        let floor = match self.verified_floor().await {
             Ok(floor) => floor,
-            Err(error) => return Some(Err(self.failure(error))),
+            Err(error) => return Some(self.give_up(error).await),
         };
         let shares: Vec<Share> = shares.into_values().collect();
         let mut attempt = 0;
@@ -405,6 +414,7 @@ impl Commit {
                     }
                     attempt += 1;
                 }
+                Err(RangeError::EpochAdvanced) => return Some(Err(self.checks.note_refusal())),
                 Err(RangeError::Kv(error)) => return Some(Err(self.failure(error))),
                 Err(error) => {
                     let may_be_done = matches!(error, RangeError::OutcomeUnknown { .. });
@@ -438,6 +448,7 @@ impl Commit {
                 Ok((RangeResponse::Pushed { above }, _)) => return Err(Failure::Pushed { above }),
                 Ok((other, _)) => return Err(Failure::No(surprise("a commit", &other))),
                 Err(RangeError::WrongRange { .. }) => return Err(Failure::Moved),
+                Err(RangeError::EpochAdvanced) => return Err(self.checks.note_refusal()),
                 Err(RangeError::Intents(foreign)) => {
                     let limit = self.fence_wait_limit.as_ref();
                     let wait = FenceWait::begin(&self.shared, self.txn, &foreign, limit, started);
@@ -515,6 +526,7 @@ impl Commit {
         loop {
             let commit = self.draw_at_least(min_commit).await;
             let commit = commit.map_err(|error| self.failure(error))?;
+            self.checks.verify(commit).await.map_err(Failure::No)?;
             if !self.reads.is_empty() {
                 Box::pin(self.validate(commit, redraws)).await?;
             }
@@ -570,6 +582,7 @@ impl Commit {
                 Ok((RangeResponse::Prewritten { min_commit }, _)) => return Ok(min_commit),
                 Ok((other, _)) => return Err(Failure::No(surprise("a prewrite", &other))),
                 Err(RangeError::WrongRange { .. }) => return Err(Failure::Moved),
+                Err(RangeError::EpochAdvanced) => return Err(self.checks.note_refusal()),
                 Err(RangeError::Intents(foreign)) => {
                     let cleared = self.shared.clear_intents(foreign, attempt).await;
                     cleared.map_err(Failure::No)?;

@@ -85,6 +85,7 @@ impl Transaction {
             prewritten: Arc::default(),
             by_quorum: self.is_by_quorum(),
             fence_wait_limit: None,
+            checks: Arc::default(),
         };
         let at = commit.draw().await?;
         match commit.validate(at, 0).await {

@@ -13,11 +13,12 @@ use crate::routing::sender::RangeSender;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
-use core_domain::{Key, NodeId, RangeId, TxnId};
+use core_domain::{Feature, Key, NodeId, RangeId, Timestamp, TxnId};
 use replication::evaluate::{Group, HeldLocks, RangeError, RangeRequest, RangeResponse};
 use replication::{RangeDescriptor, Replica, ReplicaPlace};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -76,6 +77,13 @@ pub(crate) enum Envelope {
         right: RangeId,
         owners: Vec<Key>,
     },
+    /// As `Execute`, with the sender's schema epoch. Needs cluster version 8.
+    ExecuteInEpoch {
+        range: RangeId,
+        from: NodeId,
+        request: RangeRequest,
+        epoch: Timestamp,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -114,15 +122,14 @@ impl Handler for RangeService {
     async fn handle(&self, payload: Bytes) -> Result<Bytes, String> {
         let sender = self.0.upgrade().ok_or("shutting down")?;
         let reply = match decode(&payload)? {
-            Envelope::Execute { range, from, request } => match sender.store.group(range) {
-                Some(replica) => {
-                    let group: Arc<dyn Group> = replica;
-                    sender.evaluator.count_request(range, Some(from), weight(&request));
-                    let answer = sender.evaluator.execute(&group, request).await;
-                    Reply::Executed(sender.unless_damaged(range, answer).await)
-                }
-                None => Reply::Executed(Err(RangeError::NotLeader { range, leader: None })),
-            },
+            Envelope::Execute { range, from, request } => {
+                Reply::Executed(sender.execute_for(from, range, request).await)
+            }
+            Envelope::ExecuteInEpoch { range, from, request, epoch } => {
+                sender.has_received_epoch.store(true, Ordering::Release);
+                sender.evaluator.hear_of_epoch(epoch);
+                Reply::Executed(sender.execute_for(from, range, request).await)
+            }
             Envelope::Locate { key, before } => Reply::Located(located(sender.local(&key, before))),
             Envelope::LocateRange { range } => {
                 Reply::Located(located(sender.filled_replica(range)))
@@ -153,6 +160,35 @@ impl Handler for RangeService {
             Envelope::Runs { txn } => Reply::Runs(sender.runs.get().is_none_or(|runs| runs(txn))),
         };
         Ok(encode(&reply))
+    }
+}
+
+impl RangeSender {
+    /// Whether the cluster version allows that. Another node may have learnt of the version first.
+    pub(crate) fn sends_epoch(&self) -> bool {
+        self.transport.cluster_version().allows(Feature::CommitChecks)
+            || self.has_received_epoch.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn envelope(&self, range: RangeId, request: RangeRequest) -> Envelope {
+        let (from, epoch) = (self.node(), self.evaluator.catalog_changed());
+        match self.sends_epoch() {
+            true => Envelope::ExecuteInEpoch { range, from, request, epoch },
+            false => Envelope::Execute { range, from, request },
+        }
+    }
+
+    async fn execute_for(
+        &self,
+        from: NodeId,
+        range: RangeId,
+        request: RangeRequest,
+    ) -> Result<RangeResponse, RangeError> {
+        let group: Arc<dyn Group> =
+            self.store.group(range).ok_or(RangeError::NotLeader { range, leader: None })?;
+        self.evaluator.count_request(range, Some(from), weight(&request));
+        let answer = self.evaluator.execute(&group, request).await;
+        self.unless_damaged(range, answer).await
     }
 }
 

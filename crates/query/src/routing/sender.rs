@@ -16,7 +16,7 @@ use crate::routing::directory::{self, DIRECTORY_SERVICE, Directory, DirectorySer
 use crate::routing::heard::{Heard, SILENCE};
 use crate::routing::range_cache::RangeCache;
 use crate::routing::range_service::{
-    Envelope, RANGE_SERVICE, ROWS_SERVICE, RangeService, Reply, decode, encode,
+    RANGE_SERVICE, ROWS_SERVICE, RangeService, Reply, decode, encode,
 };
 use crate::routing::request_kinds::{has_effects, has_rows, is_quick, wait_left, weight};
 use bytes::Bytes;
@@ -121,6 +121,8 @@ pub struct RangeSender {
     pub(crate) detours: AtomicUsize,
     /// Ranges that are being transferred because their replica here is unsound.
     pub(crate) evacuating: Mutex<HashSet<RangeId>>,
+    /// A request has come with a schema epoch.
+    pub(crate) has_received_epoch: AtomicBool,
 }
 
 /// Where one attempt goes.
@@ -151,6 +153,7 @@ impl RangeSender {
         let sender = Arc::new_cyclic(|this| Self {
             this: this.clone(),
             evacuating: Mutex::default(),
+            has_received_epoch: AtomicBool::new(false),
             store,
             evaluator,
             transport,
@@ -389,6 +392,7 @@ impl RangeSender {
                         Ok(Err(
                             error @ (RangeError::Intents(_)
                             | RangeError::Kv(_)
+                            | RangeError::EpochAdvanced
                             | RangeError::NotClosed { .. }),
                         )) => return Err(error),
                         Err(miss) => miss,
@@ -548,7 +552,7 @@ impl RangeSender {
         }
         let service = if has_rows(&request) { ROWS_SERVICE } else { RANGE_SERVICE };
         let is_replicated = has_effects(&request);
-        let payload = encode(&Envelope::Execute { range, from: self.node(), request });
+        let payload = encode(&self.envelope(range, request));
         if is_replicated {
             // The leader sends as much to its followers before it answers.
             timeout += replication::transfer_time(payload.len());
@@ -723,6 +727,7 @@ pub(crate) fn kv_error(range: RangeId, error: RangeError) -> KvError {
         | RangeError::Intents(_)
         | RangeError::NoQuorum { .. }
         | RangeError::NotClosed { .. }
+        | RangeError::EpochAdvanced
         | RangeError::OutcomeUnknown { .. } => {
             KvError::Unavailable { range, reason: error.to_string() }
         }

@@ -14,7 +14,6 @@ use parking_lot::Mutex;
 use replication::SYSTEM_RANGE;
 use replication::evaluate::{RangeRequest, RangeResponse, TimestampSource};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -27,8 +26,6 @@ pub struct OracleClient {
     sender: Arc<RangeSender>,
     batch: Arc<Mutex<Batch>>,
     confirmed: Arc<Mutex<Batch>>,
-    /// When the catalog has changed, as answers from elsewhere say.
-    catalog: Arc<AtomicU64>,
 }
 
 #[derive(Default)]
@@ -47,17 +44,16 @@ struct Batch {
 impl OracleClient {
     pub fn new(sender: Arc<RangeSender>) -> Arc<Self> {
         let confirmed = Arc::new(Mutex::new(Batch { by_quorum: true, ..Batch::default() }));
-        Arc::new(Self { sender, batch: Arc::default(), confirmed, catalog: Arc::default() })
+        Arc::new(Self { sender, batch: Arc::default(), confirmed })
     }
 
     /// When the catalog has changed before the last draw, or later.
     pub fn catalog_changed(&self) -> Timestamp {
-        let heard = Timestamp(self.catalog.load(Ordering::Acquire));
-        heard.max(self.sender.evaluator().catalog_changed())
+        self.sender.evaluator().catalog_changed()
     }
 
     pub(crate) fn hear_of_catalog(&self, changed: Timestamp) {
-        self.catalog.fetch_max(changed.0, Ordering::AcqRel);
+        self.sender.evaluator().hear_of_epoch(changed);
     }
 
     /// A timestamp greater than every one whose draw had ended when this one began.
@@ -117,7 +113,7 @@ impl OracleClient {
             batch.asked += 1;
             if !batch.under_way {
                 batch.under_way = true;
-                tokio::spawn(draw_batches(self.line(), shared.clone()));
+                tokio::spawn(draw_batches(self.sender.clone(), shared.clone()));
             }
             batch.asked
         };
@@ -131,9 +127,9 @@ impl OracleClient {
                     is_stuck
                 };
                 if is_stuck {
-                    let (line, shared) = (self.line(), shared.clone());
+                    let (sender, shared) = (self.sender.clone(), shared.clone());
                     tokio::spawn(async move {
-                        draw_waiting(&line, &shared).await;
+                        draw_waiting(&sender, &shared).await;
                         shared.lock().besides -= 1;
                     });
                 }
@@ -142,20 +138,10 @@ impl OracleClient {
         };
         answer.unwrap_or(Err(KvError::ShuttingDown))
     }
-
-    fn line(&self) -> Line {
-        Line { sender: self.sender.clone(), catalog: self.catalog.clone() }
-    }
-}
-
-/// To the oracle, for a task of its own.
-struct Line {
-    sender: Arc<RangeSender>,
-    catalog: Arc<AtomicU64>,
 }
 
 /// One call after the other, while somebody waits.
-async fn draw_batches(line: Line, shared: Arc<Mutex<Batch>>) {
+async fn draw_batches(sender: Arc<RangeSender>, shared: Arc<Mutex<Batch>>) {
     loop {
         {
             let mut batch = shared.lock();
@@ -164,11 +150,11 @@ async fn draw_batches(line: Line, shared: Arc<Mutex<Batch>>) {
                 return;
             }
         }
-        draw_waiting(&line, &shared).await;
+        draw_waiting(&sender, &shared).await;
     }
 }
 
-async fn draw_waiting(line: &Line, shared: &Mutex<Batch>) {
+async fn draw_waiting(sender: &RangeSender, shared: &Mutex<Batch>) {
     let (waiting, by_quorum) = {
         let mut batch = shared.lock();
         batch.sent = batch.asked;
@@ -180,9 +166,9 @@ async fn draw_waiting(line: &Line, shared: &Mutex<Batch>) {
     }
     let draw = RangeRequest::Draw { count, changes: false };
     let request = if by_quorum { RangeRequest::Confirmed(Box::new(draw)) } else { draw };
-    let mut drawn = match line.sender.to_range(SYSTEM_RANGE, request).await {
+    let mut drawn = match sender.to_range(SYSTEM_RANGE, request).await {
         Ok(RangeResponse::Drawn { first, catalog }) => {
-            line.catalog.fetch_max(catalog.0, Ordering::AcqRel);
+            sender.evaluator().hear_of_epoch(catalog);
             Ok(first)
         }
         Ok(other) => Err(surprise("a draw", &other)),
@@ -207,5 +193,9 @@ impl TimestampSource for OracleClient {
 
     fn catalog_changed(&self) -> Timestamp {
         OracleClient::catalog_changed(self)
+    }
+
+    fn checks_commits(&self) -> bool {
+        self.sender.sends_epoch()
     }
 }

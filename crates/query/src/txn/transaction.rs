@@ -11,6 +11,7 @@ mod at_once;
 mod statement;
 
 use crate::commit::bulk::{Bulk, check_savepoint, roll_back_bulk};
+use crate::commit::checks::Checks;
 use crate::gc::snapshots::Epoch;
 use crate::handoff::log::HINT_BYTES_MAX;
 use crate::routing::sender::{Served, kv_error};
@@ -91,6 +92,7 @@ pub(crate) struct TxnState {
     pub reads: Option<Box<ReadSet>>,
     /// What the commit validates at any isolation level.
     pub unchanged: Vec<ReadSpan>,
+    pub checks: Checks,
     /// Keeps what its snapshots see from being dropped, until the end.
     pub held: Option<Arc<Epoch>>,
     /// Where it changes the schema.
@@ -145,6 +147,7 @@ impl Transaction {
                 may_return_to: None,
                 reads: tracks_reads(options).then(Box::default),
                 unchanged: Vec::new(),
+                checks: Checks::default(),
                 held: Some(held),
                 fenced: None,
                 ended: false,
@@ -695,6 +698,10 @@ impl KvTransaction for Transaction {
         self.state.lock().unchanged.push(rows);
     }
 
+    fn check_at_commit(&self, check: Arc<dyn core_domain::CommitCheck>) {
+        self.state.lock().checks.add(check);
+    }
+
     async fn is_alone(&self) -> KvResult<bool> {
         self.shared.is_only_node(self).await
     }
@@ -758,13 +765,18 @@ impl KvTransaction for Transaction {
         if let Some(copies) = self.provisional.get() {
             return Box::pin(self.commit_provisionally(*copies)).await;
         }
-        if self.has_writes() {
+        let has_writes = self.has_writes();
+        if has_writes {
             self.ensure_id().await?;
         }
-        let changes_schema = self.state.lock().fenced.is_some();
-        match changes_schema {
-            true => Box::pin(self.commit_schema_change()).await,
-            false => self.commit_buffer().await,
+        let (has_fences, has_checks) = {
+            let state = self.state.lock();
+            (state.fenced.is_some(), !state.checks.is_empty())
+        };
+        match (has_fences, has_checks && !has_writes) {
+            (true, _) => Box::pin(self.commit_schema_change()).await,
+            (false, true) => Box::pin(self.commit_without_writes()).await,
+            (false, false) => self.commit_buffer().await,
         }
     }
 

@@ -105,6 +105,9 @@ pub trait TimestampSource: Send + Sync + 'static {
 
     /// When the catalog has changed before the last draw, or later.
     fn catalog_changed(&self) -> Timestamp;
+
+    /// Whether every coordinator understands [`RangeError::EpochAdvanced`].
+    fn checks_commits(&self) -> bool;
 }
 
 /// Evaluates requests for every range that is led on this node. Give it to the store as its
@@ -353,9 +356,14 @@ impl Evaluator {
         source.ok_or_else(|| KvError::Internal("no oracle connected".into()))
     }
 
-    /// When the catalog has changed, as far as is known where the oracle is or was served.
+    /// The schema epoch, as far as this node has heard of it.
     pub fn catalog_changed(&self) -> Timestamp {
         self.oracle.catalog_changed()
+    }
+
+    /// To be called before this node uses a timestamp that came with `epoch`.
+    pub fn hear_of_epoch(&self, epoch: Timestamp) {
+        self.oracle.catalog_changes(epoch);
     }
 
     /// A timestamp without waiting, if the oracle is served here and has one at hand.

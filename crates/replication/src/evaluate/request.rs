@@ -321,4 +321,8 @@ pub enum RangeError {
     /// Nothing was read: this replica serves reads up to `upto` only.
     #[error("{range} is closed here up to {upto}")]
     NotClosed { range: RangeId, upto: Timestamp },
+    /// Nothing was done: the schema epoch has passed the commit's `floor`. Allocate another, and verify the commit's
+    /// checks again. Needs cluster version 8.
+    #[error("the schema epoch has advanced during the commit")]
+    EpochAdvanced,
 }

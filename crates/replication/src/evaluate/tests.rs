@@ -143,6 +143,10 @@ impl TimestampSource for Counter {
     fn catalog_changed(&self) -> Timestamp {
         Timestamp::ZERO
     }
+
+    fn checks_commits(&self) -> bool {
+        true
+    }
 }
 
 struct Leader {

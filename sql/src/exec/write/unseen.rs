@@ -250,6 +250,10 @@ impl KvTransaction for Unseen {
         self.inner.require_unchanged(rows);
     }
 
+    fn check_at_commit(&self, check: Arc<dyn core_domain::CommitCheck>) {
+        self.inner.check_at_commit(check);
+    }
+
     async fn is_alone(&self) -> KvResult<bool> {
         self.inner.is_alone().await
     }

@@ -426,6 +426,7 @@ impl Place<'_> {
             let at = match commit {
                 Some(at) => at,
                 None => {
+                    self.refuse_advanced_epoch(floor)?;
                     let lowest = newest.max(state.max_ts).next().max(floor);
                     self.commit_at(state.term, &primary, lowest)?
                 }

@@ -176,6 +176,7 @@ impl Place<'_> {
         if state.is_ahead_of_oracle(newest, floor) {
             return Err(Obstacle::AheadOfOracle);
         }
+        self.refuse_advanced_epoch(floor)?;
         Ok(Checked::From(newest.max(state.max_ts).next().max(floor)))
     }
 

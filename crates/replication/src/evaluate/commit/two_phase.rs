@@ -153,6 +153,7 @@ impl Place<'_> {
             if state.is_ahead_of_oracle(newest, part.floor) {
                 return Err(Obstacle::AheadOfOracle);
             }
+            self.refuse_advanced_epoch(part.floor)?;
             min_commit = min_commit.max(part.floor);
             if keys.contains(primary) {
                 min_commit = min_commit.max(state.pushes.against(txn).next());

@@ -1,5 +1,8 @@
 //! Spans whose schema changes: nobody else writes there until that is decided.
 //!
+//! Schema changes raise fences only below cluster version 8, whose commits do not check their table locks. Cutoffs
+//! (`fence/cutoff.rs`) are used at every version.
+//!
 //! A writer follows the schema that it was planned by. One that was planned before an index was made would
 //! leave it without its row; the lock on the table does not hold it back on a node that is cut off.
 //!

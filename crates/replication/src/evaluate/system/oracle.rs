@@ -11,9 +11,9 @@
 //! before its number leaves. Physical time comes from the wall clock once, when a term begins, and
 //! from the monotonic clock after that.
 //!
-//! With each number goes the time of the catalog's last change: whoever begins after it follows the new schema. It is
-//! noted when that commit is evaluated, so before anybody can see it. Who has drawn between the commit's timestamp and its
-//! note has not heard of it: fences refuse him (`fence.rs`).
+//! Each timestamp comes with the *schema epoch*: the time of the last commit that changed the catalog or recorded a table
+//! lock. The epoch advances in the same step in which that commit's timestamp is allocated. Nodes pass it on with every
+//! request, so a node that has seen a timestamp knows of every such commit below it (rule 22).
 //!
 //! The window is stored in the txn family under `/system/oracle`, transaction 0:
 //! `byte 0: format version, 1; bytes 1..9: window end, BE`.
@@ -86,7 +86,7 @@ impl Oracle {
         Timestamp(self.catalog_changed.load(Ordering::Acquire))
     }
 
-    fn catalog_changes(&self, at: Timestamp) {
+    pub fn catalog_changes(&self, at: Timestamp) {
         self.catalog_changed.fetch_max(at.0, Ordering::AcqRel);
     }
 
@@ -174,7 +174,7 @@ impl Place<'_> {
         primary: &Key,
         lowest: Timestamp,
     ) -> Result<Timestamp, Obstacle> {
-        if !primary.is_catalog() {
+        if !primary.advances_epoch() {
             return Ok(lowest);
         }
         match self.evaluator.oracle.draw(term, 1, true) {
@@ -186,6 +186,19 @@ impl Place<'_> {
             }
             Drawn::Exhausted => Err(Obstacle::AheadOfOracle),
             Drawn::Elsewhere => Err(Obstacle::Moved),
+        }
+    }
+
+    /// The coordinator has verified a commit's checks up to `floor`, but the leader picks its timestamp above `max_ts`.
+    /// That is as good, unless the epoch has advanced in between. The caller holds the lock on `max_ts`.
+    pub(in crate::evaluate) fn refuse_advanced_epoch(
+        &self,
+        floor: Timestamp,
+    ) -> Result<(), RangeError> {
+        match self.evaluator.catalog_changed() > floor && self.evaluator.source()?.checks_commits()
+        {
+            true => Err(RangeError::EpochAdvanced),
+            false => Ok(()),
         }
     }
 
@@ -262,7 +275,7 @@ impl Place<'_> {
     /// A transaction decided beside `primary` commits at `commit`. To be told before anybody can see it.
     pub(in crate::evaluate) fn note_commit(&self, primary: &Key, commit: Timestamp) {
         // Whoever changes the schema is decided beside a key of the catalog (query's commit.rs).
-        if primary.is_catalog() {
+        if primary.advances_epoch() {
             self.evaluator.oracle.catalog_changes(commit);
         }
     }
