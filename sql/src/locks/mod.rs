@@ -6,6 +6,8 @@
 //! table_request.rs    one wait for a table
 //! table_claims.rs     strong table locks, which every node mirrors
 //! table_peers.rs      the calls between nodes for them
+//! table_records.rs    strong table locks in replicated state
+//! table_proofs.rs     how a commit proves that its table locks have held
 //! table_deadlocks.rs  cycles of waits through tables
 //! advisory.rs         one session's advisory locks
 //! lock_view.rs        holders and waiters in the cluster, for `pg_locks`
@@ -19,5 +21,7 @@ mod table_claims;
 mod table_deadlocks;
 pub(crate) mod table_locks;
 pub(crate) mod table_peers;
+pub(crate) mod table_proofs;
 pub(crate) mod table_queue;
+mod table_records;
 mod table_request;

@@ -17,21 +17,23 @@
 //! ```
 //!
 //! Weak modes do not conflict with each other, so they are held on the session's node only. A strong
-//! mode is held on every node (`table_claims.rs`).
+//! mode is held on every node (`table_claims.rs`). A node can miss that, so commits prove their locks (`table_proofs.rs`).
 //!
 //! A SELECT on its own looks at these locks only while there is one that could be against it: its
 //! snapshot is enough afterwards.
 
 use super::table_claims::{Mirrors, OwnClaims};
 use super::table_peers::Peers;
+use super::table_proofs::{Proofs, Requester, TableCheck};
 use super::table_queue::{Blocked, Table, TableWait};
+use super::table_records::LockRecords;
 use super::table_request::Request;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::limits::Limits;
 use crate::server::Server;
 use crate::session::SessionCore;
 use catalog::temporary::is_temporary;
-use core_domain::ReadSpan;
+use core_domain::{ReadSpan, Timestamp, TxnId};
 use hashbrown::HashMap;
 use parking_lot::Mutex;
 use planner::TableLockMode;
@@ -53,6 +55,7 @@ pub(crate) struct TableLocks {
     /// Locked before `tables`.
     pub(super) mirrors: Mutex<Mirrors>,
     pub(super) peers: Peers,
+    pub(super) records: LockRecords,
 }
 
 impl TableLocks {
@@ -107,6 +110,7 @@ pub(crate) struct TableGuards {
     server: Arc<Server>,
     owner: u64,
     held: Vec<(u32, TableLockMode)>,
+    proofs: Proofs,
     /// Of the strong locks: the place in `held`, and the claim's id.
     claims: Vec<(usize, u64)>,
     /// Other nodes may have heard of this transaction.
@@ -117,7 +121,7 @@ pub(crate) struct TableGuards {
     began: u64,
     /// Locks on tables that may have changed since then, and that it had not used in this way before.
     changed: Vec<(u32, TableLockMode)>,
-    /// The strong locks of LOCK TABLE, with the rows that no other transaction may write.
+    /// Below cluster version 8: the strong locks of LOCK TABLE, with the rows that no other transaction may write.
     explicit: Vec<((u32, TableLockMode), Option<ReadSpan>)>,
 }
 
@@ -129,6 +133,7 @@ impl TableGuards {
             server,
             owner,
             held: Vec::new(),
+            proofs: Proofs::default(),
             claims: Vec::new(),
             has_claimed: false,
             holds_catalog: false,
@@ -214,13 +219,76 @@ impl TableGuards {
         changed.map(|changed| self.note_held(table, mode, changed)).is_some()
     }
 
+    /// Records the strong locks that are new. Returns false if NOWAIT has met another transaction's.
+    ///
+    /// # Errors
+    /// What ends a wait; 58030 if the system range does not answer.
+    pub async fn record(&mut self, requester: Requester<'_>) -> SqlResult<bool> {
+        match self.proofs.next_grant(&self.server, requester.txn.id(), &self.held) {
+            Some(grant) => requester.record(&grant).await,
+            None => Ok(true),
+        }
+    }
+
+    /// Whether there are locks that no statement has relied on yet.
+    pub fn has_unused(&self) -> bool {
+        self.proofs.has_new(&self.held)
+    }
+
+    /// The running statement relies on the locks, with a catalog that was current at `at`.
+    pub fn rely(&mut self, at: Timestamp) {
+        self.proofs.rely(&self.held, at);
+    }
+
+    /// As [`rely`](Self::rely), if this node knows that no recorded lock is in the way.
+    pub fn try_rely(&mut self, at: Timestamp) -> bool {
+        let is_free = || {
+            let grants = self.server.table_locks.records.known(&*self.server.kv);
+            let blocker =
+                |grants: Arc<_>| self.proofs.blocker(TxnId(self.owner), &self.held, &grants);
+            grants.is_some_and(|grants| blocker(grants).is_none())
+        };
+        let may_rely = !self.has_unused() || is_free();
+        if may_rely {
+            self.rely(at);
+        }
+        may_rely
+    }
+
+    /// Waits for a recorded lock that this node has missed, and that conflicts with one that no statement has relied on yet.
+    /// `None` if there is none as of `at`; false if NOWAIT has met one.
+    ///
+    /// # Errors
+    /// As [`record`](Self::record).
+    pub async fn outwait_recorded(
+        &self,
+        at: Timestamp,
+        requester: Requester<'_>,
+    ) -> SqlResult<Option<bool>> {
+        let held = self.server.table_locks.records.held(&*self.server.kv, at);
+        let grants = requester.limited(async { Ok(held.await?) }).await?;
+        match self.proofs.blocker(requester.txn.id(), &self.held, &grants) {
+            Some(grant) => requester.outwait(grant).await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    /// What the commit of `txn` must verify, if anything.
+    pub fn check(&self, txn: TxnId) -> Option<TableCheck> {
+        self.proofs.check(&self.server, txn, &self.held)
+    }
+
+    /// Whether the transaction has done more than read its tables.
+    pub fn holds_more_than_reads(&self) -> bool {
+        self.held.iter().any(|(_, mode)| *mode != TableLockMode::AccessShare)
+    }
+
     /// Whether [`take_changed`](Self::take_changed) has something to return.
     pub fn has_changed(&self) -> bool {
         !self.changed.is_empty()
     }
 
-    /// The new locks on tables whose schema may have changed since the transaction began. It has
-    /// written none of these tables.
+    /// The new locks on tables whose schema may have changed since the transaction began.
     pub fn take_changed(&mut self) -> Vec<(u32, TableLockMode)> {
         std::mem::take(&mut self.changed)
     }
@@ -267,6 +335,10 @@ impl TableGuards {
 
     /// Gives back what was taken since there were `mark`. Returns when the other nodes know.
     pub async fn release_to(&mut self, mark: usize) {
+        // First, so that the sessions that wait do not meet the record.
+        if let Some(removal) = self.proofs.release_to(&self.server, mark) {
+            Box::pin(removal.finish()).await;
+        }
         self.release_here(mark);
         if self.has_claimed {
             self.has_claimed = !self.claims.is_empty();
@@ -334,7 +406,9 @@ impl TableGuards {
 
     fn note_held(&mut self, table: u32, mode: TableLockMode, changed: u64) {
         if changed > self.began {
-            let least = mode.min(TableLockMode::RowShare);
+            // A fence must go on refusing the rows that were locked under the old schema.
+            let is_fenced = !self.server.records_table_locks();
+            let least = if is_fenced { mode.min(TableLockMode::RowShare) } else { mode };
             if !self.held.iter().any(|(other, held)| *other == table && *held >= least) {
                 self.changed.push((table, mode));
             }
@@ -345,6 +419,7 @@ impl TableGuards {
 
 impl Drop for TableGuards {
     fn drop(&mut self) {
+        self.proofs.release_to(&self.server, 0);
         self.release_here(0);
     }
 }

@@ -173,6 +173,10 @@ impl Server {
         self.config.cluster_view.cluster_version().allows(Feature::ClusterTableLocks)
     }
 
+    pub(crate) fn records_table_locks(&self) -> bool {
+        self.config.cluster_view.cluster_version().allows(Feature::CommitChecks)
+    }
+
     /// Whether strong table locks are taken on other nodes, too.
     pub(crate) fn shares_table_locks(&self) -> bool {
         !self.lock_peers().is_empty()

@@ -404,6 +404,13 @@ impl Session {
             return Err(error);
         }
         let announced = self.announce().await?;
+        let table_check = match self.check_tables_at_commit().await {
+            Ok(check) => check,
+            Err(error) => {
+                self.abort().await;
+                return Err(error);
+            }
+        };
         let mut txn = std::mem::take(&mut self.txn);
         let guards = txn.guards.take();
         let mut committed_at = Timestamp::ZERO;
@@ -435,6 +442,9 @@ impl Session {
                     }
                     let error = match error {
                         KvError::LockTimeout { .. } => self.core.fence_wait_ended(),
+                        KvError::Aborted { .. } => table_check
+                            .and_then(|check| check.error())
+                            .unwrap_or_else(|| error.into()),
                         error => error.into(),
                     };
                     if let Some(guards) = guards {

@@ -1,7 +1,8 @@
-//! LOCK TABLE: held as every statement holds its own tables (table_locks.rs).
+//! LOCK TABLE, and the strong locks of schema changes: held as every statement holds its own tables (table_locks.rs), and
+//! recorded so that no conflicting transaction commits (table_records.rs).
 //!
-//! Other nodes keep a strong lock as a lease, so the commit checks that it was upheld: it asks them, and
-//! has the store validate that no other transaction has written the table since.
+//! Nodes of format 7 do not read those records. Below cluster version 8 a schema change therefore fences its tables. After
+//! LOCK TABLE, the commit asks the other nodes whether they have upheld the lock, and scans the table for other writes.
 //!
 //! Before the cluster version allows such locks, strong modes are refused unless this node is the only one,
 //! which it then stays until the transaction ends.
@@ -9,11 +10,16 @@
 use super::Session;
 use super::transaction::Block;
 use crate::error::{SqlError, SqlResult};
+use crate::exec::context::ExecContext;
 use crate::exec::outcome::Outcome;
+use crate::locks::table_proofs::Requester;
 use crate::session::prepared::VersionedPlan;
+use catalog::persistence;
 use catalog::table::ROWS_INDEX;
 use catalog::temporary::is_temporary;
-use core_domain::{ConsistencyLevel, Key, ReadSpan, ReplicationMode, Span, Timestamp};
+use core_domain::{
+    ConsistencyLevel, Key, KvTransaction, ReadSpan, ReplicationMode, Span, Timestamp,
+};
 use planner::TableLockMode;
 
 impl Session {
@@ -50,24 +56,36 @@ impl Session {
             // They could not be merged while the table is locked.
             self.await_own_hints().await?;
         }
+        // A transaction that reads the past can lock no key.
+        let is_recorded =
+            mode.is_strong() && server.records_table_locks() && self.txn.as_of.is_none();
+        let is_shared = tables.iter().any(|table| !is_temporary(*table));
+        let refuse = |table: Option<&u32>| {
+            let name =
+                table.and_then(|oid| plan.catalog.table(*oid)).map(|table| table.name.as_str());
+            let name = name.unwrap_or_default();
+            SqlError::new("55P03", format!("could not obtain lock on relation \"{name}\""))
+        };
         self.go_by(kv.id());
         for table in tables {
             let guards = self.txn.guards(&server, kv.id().0);
             if !nowait {
                 guards.hold(*table, mode, &core, limits).await?;
             } else if !guards.try_hold(*table, mode, &core, limits).await? {
-                let name = plan.catalog.table(*table).map(|table| table.name.as_str());
-                let name = name.unwrap_or_default();
-                let message = format!("could not obtain lock on relation \"{name}\"");
-                return Err(SqlError::new("55P03", message));
+                return Err(refuse(Some(table)));
             }
         }
+        if is_recorded && is_shared && !self.record_locks(&*kv, !nowait).await? {
+            return Err(refuse(tables.first()));
+        }
         self.follow_changed_tables(true).await?;
-        let is_shared = tables.iter().any(|table| !is_temporary(*table));
         let locked_at = match mode.is_strong() && is_cluster_wide && is_shared {
             true => Some(self.reload_catalog().await?),
             false => None,
         };
+        if !mode.is_strong() && is_shared && !self.rely_on_weak_lock(&*kv, !nowait).await? {
+            return Err(refuse(tables.first()));
+        }
         self.txn.locked_at = self.txn.locked_at.max(locked_at);
         // It may have been waited for whoever dropped one.
         let now = self.catalog().await?;
@@ -76,7 +94,7 @@ impl Session {
                 let message = format!("relation \"{}\" does not exist", known.name);
                 return Err(SqlError::new("42P01", message));
             };
-            if let Some(since) = locked_at.filter(|_| !is_temporary(table.oid)) {
+            if let Some(since) = locked_at.filter(|_| !is_recorded && !is_temporary(table.oid)) {
                 // Without the indexes, which a concurrent build may fill meanwhile.
                 let span = Span::prefix(Key::index_prefix(table.id, ROWS_INDEX));
                 let rows = mode.keeps_writers_out().then_some(ReadSpan { span, since });
@@ -86,7 +104,79 @@ impl Session {
         Ok(Outcome::Complete { tag: plan.planned.tag.0.to_owned() })
     }
 
-    /// Before the commit of a transaction that has run LOCK TABLE.
+    /// Takes the locks of a schema change. From then on, no transaction with a conflicting lock commits, on any node. Each
+    /// call costs a cluster one consensus round.
+    ///
+    /// # Errors
+    /// What ends a lock wait.
+    pub(super) async fn hold_strongly(
+        &mut self,
+        locks: &[(u32, TableLockMode)],
+        ctx: &ExecContext,
+    ) -> SqlResult<()> {
+        let mut locks = locks.iter().copied().filter(|(table, _)| !is_temporary(*table)).peekable();
+        if locks.peek().is_none() {
+            return Ok(());
+        }
+        let (is_alone, is_recorded) =
+            (ctx.txn.is_alone().await?, self.server.records_table_locks());
+        for (table, mode) in locks {
+            // A fence also refuses transactions that only lock rows, as foreign-key checks do. Wait for them.
+            let is_fenced = !is_alone && !is_recorded && mode.keeps_writers_out();
+            let mode = if is_fenced { mode.max(TableLockMode::Exclusive) } else { mode };
+            let guards = self.txn.guards(&self.server, ctx.txn.id().0);
+            guards.hold(table, mode, &self.core, ctx.limits).await?;
+            if let Some(table) = ctx.catalog.table(table).filter(|_| is_fenced) {
+                let rows = Span::prefix(Key::table_prefix(table.id));
+                ctx.txn.fence(&rows, &persistence::version_key()).await?;
+            }
+        }
+        if is_recorded && !is_alone {
+            self.record_locks(&*ctx.txn, true).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns false if NOWAIT has met another transaction's recorded lock.
+    async fn record_locks(&mut self, txn: &dyn KvTransaction, may_wait: bool) -> SqlResult<bool> {
+        let (server, core, limits) = (self.server.clone(), self.core.clone(), self.limits());
+        let requester = Requester { server: &server, txn, core: &core, limits, may_wait };
+        let id = requester.limited(async { Ok(txn.assign_id().await?) }).await?;
+        self.go_by(id);
+        self.txn.guards(&server, id.0).record(requester).await
+    }
+
+    /// The lock counts from now on, although no statement may ever use its table. Returns false if NOWAIT has met a recorded
+    /// lock. Causal and eventual sessions rely on it from their first write.
+    async fn rely_on_weak_lock(
+        &mut self,
+        txn: &dyn KvTransaction,
+        may_wait: bool,
+    ) -> SqlResult<bool> {
+        if self.txn.as_of.is_some() || !self.asks_leaders() {
+            return Ok(true);
+        }
+        let snapshot =
+            txn.statement().snapshot.filter(|_| txn.guarantee().served == ConsistencyLevel::Strong);
+        if snapshot.is_none() && self.txn.schema_at == Timestamp::ZERO {
+            self.reload_catalog().await?;
+        }
+        loop {
+            let at = snapshot.unwrap_or_default().max(self.txn.schema_at);
+            match self.rely_after_waiting(txn, at, may_wait).await? {
+                Some(true) => {}
+                Some(false) => return Ok(false),
+                None => return Ok(true),
+            }
+        }
+    }
+
+    fn asks_leaders(&self) -> bool {
+        self.effective.consistency == ConsistencyLevel::Strong
+            || self.txn.replication == Some(ReplicationMode::Quorum)
+    }
+
+    /// Before the commit of a transaction that has run LOCK TABLE below cluster version 8.
     ///
     /// # Errors
     /// 40001 if another node has not upheld a strong lock.
@@ -99,8 +189,8 @@ impl Session {
         guards.confirm().await
     }
 
-    /// The transaction has just locked tables that another node may have changed since it began. It
-    /// learns their new schema, and tells their fences so, which would otherwise refuse its writes.
+    /// The transaction has just locked tables that another transaction has held strongly since it began. It learns their
+    /// new schema, so that its commit need not fail. Below cluster version 8 it also tells their fences.
     ///
     /// Its first snapshot does both. `is_without_snapshot`: the running statement takes none.
     pub(super) async fn follow_changed_tables(
@@ -113,13 +203,15 @@ impl Session {
         let mut changed = guards.take_changed();
         changed.retain(|(table, _)| !is_temporary(*table));
         let has_begun = self.txn.snapshot_catalog.is_some();
-        let asks_leaders = self.effective.consistency == ConsistencyLevel::Strong
-            || self.txn.replication == Some(ReplicationMode::Quorum);
-        let is_needed = (has_begun || is_without_snapshot) && asks_leaders && !changed.is_empty();
-        if !is_needed || self.txn.as_of.is_some() || !self.server.shares_table_locks() {
+        let is_needed =
+            (has_begun || is_without_snapshot) && self.asks_leaders() && !changed.is_empty();
+        if !is_needed || self.txn.as_of.is_some() {
             return Ok(());
         }
         let schema_at = self.reload_catalog().await?;
+        if self.server.records_table_locks() || !self.server.shares_table_locks() {
+            return Ok(());
+        }
         let catalog = self.catalog().await?;
         changed.retain(|(_, mode)| has_begun && *mode >= TableLockMode::RowShare);
         for table in changed.iter().filter_map(|(table, _)| catalog.table(*table)) {
@@ -134,15 +226,16 @@ impl Session {
     }
 
     /// Returns a new timestamp, as of which the known catalog is current.
-    async fn reload_catalog(&self) -> SqlResult<Timestamp> {
+    pub(super) async fn reload_catalog(&mut self) -> SqlResult<Timestamp> {
         let reloaded = async {
             let now = self.server.kv.now().await?;
             self.server.catalog.refresh().await.map(|_| now)
         };
-        tokio::select! {
+        self.txn.schema_at = tokio::select! {
             biased;
-            now = reloaded => now,
-            error = self.limits().reached(&self.core) => Err(error),
-        }
+            now = reloaded => now?,
+            error = self.limits().reached(&self.core) => return Err(error),
+        };
+        Ok(self.txn.schema_at)
     }
 }

@@ -47,6 +47,7 @@
 mod alter_system;
 mod begin;
 mod command;
+mod commit_check;
 mod constraints;
 mod control;
 mod copying;

@@ -2,7 +2,6 @@
 
 use super::Session;
 use super::jobs::goes_on;
-use super::schema::hold_table;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::ddl::{self, SchemaChange};
@@ -65,7 +64,7 @@ impl Session {
             self.core.warn_once(&planner::ignored_text("CONCURRENTLY", &why));
             return Ok(false);
         }
-        hold_table(self, table.oid, TableLockMode::ShareUpdateExclusive, ctx).await?;
+        self.hold_strongly(&[(table.oid, TableLockMode::ShareUpdateExclusive)], ctx).await?;
         let (change, index) = SchemaChange::first_step(plan, ctx)?;
         if change.needs_format_7() {
             self.server.require_feature(Feature::Applications)?;

@@ -117,7 +117,9 @@ impl Session {
             Some(kv) if self.holds_read_tables(&question.plan) => kv.try_get(&question.key)?,
             Some(_) => return None,
         };
-        self.point_answer(&question, read, params)
+        let at = read.at;
+        let row = self.point_answer(&question, read, params)?;
+        self.txn.guards.as_mut().is_none_or(|guards| guards.try_rely(at)).then_some(row)
     }
 
     /// The same as part of a statement's execution, which may wait. `None`: go on with that.

@@ -137,6 +137,7 @@ impl Session {
         {
             return None;
         }
+        self.txn.guards.as_mut()?.try_rely(snapshot).then_some(())?;
         let answer = self.run_single_row(plan, write, &*kv, params)?;
         self.txn.replication = Some(ReplicationMode::Quorum);
         self.txn.snapshot_catalog.get_or_insert_with(|| plan.catalog.clone());

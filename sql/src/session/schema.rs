@@ -12,8 +12,8 @@ use crate::server::{Server, catalog_cache};
 use crate::session::prepared::Prepared;
 use crate::settings::{Effective, Restriction, UNPRIVILEGED};
 use catalog::trigger::TriggerTiming;
-use catalog::{Catalog, TableDescriptor, persistence};
-use core_domain::{Feature, Key, KvTransaction, ReadAt, Span};
+use catalog::{Catalog, TableDescriptor};
+use core_domain::{Feature, Key, KvTransaction, ReadAt};
 use planner::{DdlPlan, Plan, Planned, TableLockMode};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -38,9 +38,7 @@ pub(super) async fn execute(
         return Ok(planned.tag.0.to_owned());
     }
     let named = ddl::tables_of(plan, &ctx.catalog);
-    for (table, mode) in &named {
-        hold_table(session, *table, *mode, ctx).await?;
-    }
+    session.hold_strongly(&named, ctx).await?;
 
     let ids = match plan.is_local() && !matches!(plan, DdlPlan::Drop { .. }) {
         true => Some(session.server.temporary_ids().await?),
@@ -78,12 +76,11 @@ pub(super) async fn execute(
     let stays = |old: &Arc<TableDescriptor>| {
         changed.table(old.oid).is_some_and(|new| Arc::ptr_eq(old, new))
     };
-    for old in ctx.catalog.tables().filter(|old| !is_named(old.oid) && !stays(old)) {
-        hold_table(session, old.oid, TableLockMode::AccessExclusive, ctx).await?;
-    }
-    for table in change.validated_tables().into_iter().filter(|oid| !is_named(*oid)) {
-        hold_table(session, table, TableLockMode::Share, ctx).await?;
-    }
+    let reached = ctx.catalog.tables().filter(|old| !is_named(old.oid) && !stays(old));
+    let validated = change.validated_tables().into_iter().filter(|oid| !is_named(*oid));
+    let unnamed = reached.map(|old| (old.oid, TableLockMode::AccessExclusive));
+    let unnamed: Vec<_> = unnamed.chain(validated.map(|oid| (oid, TableLockMode::Share))).collect();
+    session.hold_strongly(&unnamed, ctx).await?;
     refuse_pending_events(planned.tag.0, &changed, ctx)?;
     let truncated = truncated_tables(plan, &named, &changed, ctx);
     let created_routine = change.created_routine();
@@ -302,29 +299,6 @@ impl Session {
         );
         self.txn.at_commit.audit.push((kind, description));
     }
-}
-
-/// Keeps other sessions out with a table lock. A fence stops the writers of nodes that the lock does not reach.
-pub(super) async fn hold_table(
-    session: &mut Session,
-    table: u32,
-    mode: TableLockMode,
-    ctx: &ExecContext,
-) -> SqlResult<()> {
-    if catalog::temporary::is_temporary(table) {
-        return Ok(());
-    }
-    // A fence also refuses transactions that only lock rows, as foreign-key checks do. Wait for them.
-    let is_fenced = mode.keeps_writers_out() && !ctx.txn.is_alone().await?;
-    let mode = if is_fenced { mode.max(TableLockMode::Exclusive) } else { mode };
-    let guards = session.txn.guards(&session.server, ctx.txn.id().0);
-    guards.hold(table, mode, &session.core, ctx.limits).await?;
-    if !is_fenced {
-        return Ok(());
-    }
-    let Some(table) = ctx.catalog.table(table) else { return Ok(()) };
-    let rows = Span::prefix(Key::table_prefix(table.id));
-    Ok(ctx.txn.fence(&rows, &persistence::version_key()).await?)
 }
 
 fn refuse_in_block(session: &Session, plan: &DdlPlan) -> SqlResult<()> {

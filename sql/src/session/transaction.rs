@@ -74,6 +74,8 @@ pub(crate) struct Transaction {
     /// When LOCK TABLE last got a strong lock. At every consistency level, it reads nothing older and writes
     /// nothing provisionally from then on.
     pub locked_at: Option<Timestamp>,
+    /// When the transaction last made sure that the known catalog was current, apart from its snapshots.
+    pub schema_at: Timestamp,
     /// The catalog as of the first snapshot. Once there is one, SET TRANSACTION comes too late.
     pub snapshot_catalog: Option<Arc<Catalog>>,
 }

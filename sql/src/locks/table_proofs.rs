@@ -1,0 +1,218 @@
+//! How a transaction proves at COMMIT that its table locks have held (rule 22).
+//!
+//! ```text
+//! strong lock   it is recorded, and the commit rests on the lock on the holder's key (`table_records.rs`)
+//! weak lock     no conflicting lock was recorded between the first statement that relied on it and the commit
+//! ```
+//!
+//! Both only matter if a node has missed a message. Otherwise the waits in `table_queue.rs` have kept the two apart.
+
+use super::table_records::{self, Grant, GrantId, Grants, TableLock};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::limits::Limits;
+use crate::server::Server;
+use crate::session::SessionCore;
+use async_trait::async_trait;
+use catalog::temporary::is_temporary;
+use core_domain::{
+    CommitCheck, KvError, KvResult, KvTransaction, LockMode, Timestamp, TxnId, WaitPolicy,
+};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::task::JoinHandle;
+
+/// How long a transaction's end waits for its grants to be removed. Any transaction that meets them removes them, too.
+const REMOVAL_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// Refers to a transaction's table locks by their positions in the order of acquisition.
+#[derive(Default)]
+pub(super) struct Proofs {
+    /// Of the first locks: since when the transaction has relied on each.
+    since: Vec<Timestamp>,
+    /// Each with the position of its first lock.
+    grants: Vec<(usize, GrantId)>,
+    /// The locks below this position are recorded, if they need to be.
+    recorded: usize,
+    grants_made: u32,
+}
+
+impl Proofs {
+    pub fn has_new(&self, held: &[TableLock]) -> bool {
+        self.since.len() < held.len()
+    }
+
+    /// Another transaction's grant against a lock that `txn` has not relied on yet.
+    pub fn blocker(&self, txn: TxnId, held: &[TableLock], grants: &Grants) -> Option<GrantId> {
+        held[self.since.len()..].iter().find_map(|lock| grants.against(txn, *lock))
+    }
+
+    /// The transaction relies on its new locks from `at` on, when its catalog was current.
+    pub fn rely(&mut self, held: &[TableLock], at: Timestamp) {
+        self.since.resize(held.len(), at);
+    }
+
+    /// `None` if there is nothing to check.
+    pub fn check(
+        &self,
+        server: &Arc<Server>,
+        txn: TxnId,
+        held: &[TableLock],
+    ) -> Option<TableCheck> {
+        let locks = held.iter().copied().zip(self.since.iter().copied());
+        let locks = locks.filter(|((table, mode), _)| !mode.is_strong() && !is_temporary(*table));
+        let locks: Vec<_> = locks.collect();
+        let lost = OnceLock::new();
+        (!locks.is_empty()).then(|| TableCheck { server: server.clone(), txn, locks, lost })
+    }
+
+    /// The grant for the strong locks that are new, to be [recorded](record). `None` if there are none.
+    pub fn next_grant(&mut self, server: &Server, txn: TxnId, held: &[TableLock]) -> Option<Grant> {
+        let first = std::mem::replace(&mut self.recorded, held.len());
+        // No other transaction can know a table that is temporary or not yet committed.
+        let catalog = server.catalog.peek();
+        let is_shared = |table| catalog.as_ref().is_none_or(|known| known.table(table).is_some());
+        let new = held[first..].iter().copied();
+        let locks: Vec<_> =
+            new.filter(|(table, mode)| mode.is_strong() && is_shared(*table)).collect();
+        if locks.is_empty() {
+            return None;
+        }
+        self.grants_made += 1;
+        let id = GrantId { holder: txn, number: self.grants_made };
+        self.grants.push((first, id));
+        Some(Grant { id, locks })
+    }
+
+    /// Forgets the locks from position `mark` on, and starts to remove their grants.
+    pub fn release_to(&mut self, server: &Arc<Server>, mark: usize) -> Option<Removal> {
+        self.since.truncate(mark);
+        self.recorded = self.recorded.min(mark);
+        let kept = self.grants.partition_point(|(first, _)| *first < mark);
+        if kept == self.grants.len() {
+            return None;
+        }
+        let grants: Vec<GrantId> = self.grants.drain(kept..).map(|(_, id)| id).collect();
+        let kv = server.kv.clone();
+        // Without a runtime the process is ending.
+        let task = tokio::runtime::Handle::try_current().ok()?.spawn(async move {
+            if let Err(error) = table_records::remove(&*kv, &grants).await {
+                tracing::debug!(%error, "table locks stay recorded until a transaction meets them");
+            }
+        });
+        Some(Removal(task))
+    }
+}
+
+pub(super) struct Removal(JoinHandle<()>);
+
+impl Removal {
+    pub async fn finish(self) {
+        let _ = tokio::time::timeout(REMOVAL_WAIT_MAX, self.0).await;
+    }
+}
+
+/// A transaction that deals with recorded locks, and what ends its waits.
+#[derive(Clone, Copy)]
+pub(crate) struct Requester<'a> {
+    pub server: &'a Server,
+    pub txn: &'a dyn KvTransaction,
+    pub core: &'a SessionCore,
+    pub limits: Limits,
+    /// False for NOWAIT.
+    pub may_wait: bool,
+}
+
+impl Requester<'_> {
+    /// Returns false if it may not wait for a grant that is in the way.
+    pub(super) async fn record(self, grant: &Grant) -> SqlResult<bool> {
+        let (keys, kv) = ([grant.id.key()], &*self.server.kv);
+        let claimed = self.txn.claim(&keys, LockMode::Exclusive, WaitPolicy::Wait(None));
+        self.limited(async { Ok(claimed.await?) }).await?;
+        while let Some(blocker) = self.limited(table_records::record(kv, grant)).await? {
+            if !self.outwait(blocker).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Waits for the holder of `grant` as for a row, so that deadlocks are found, and removes the grant. Returns false if
+    /// it may not wait.
+    pub async fn outwait(self, grant: GrantId) -> SqlResult<bool> {
+        let keys = [grant.key()];
+        let wait =
+            if self.may_wait { WaitPolicy::Wait(self.limits.lock) } else { WaitPolicy::NoWait };
+        let _span = telemetry::trace::span("table lock wait");
+        let claimed = tokio::select! {
+            biased;
+            claimed = self.txn.claim(&keys, LockMode::Share, wait) => claimed,
+            error = self.limits.reached(self.core) => return Err(error),
+        };
+        match claimed {
+            Ok(_) => self.txn.unlock(&keys).await?,
+            Err(KvError::LockNotAvailable { .. }) => return Ok(false),
+            Err(error) => return Err(error.into()),
+        }
+        self.limited(table_records::remove(&*self.server.kv, &[grant])).await.map(|()| true)
+    }
+
+    pub async fn limited<T>(self, work: impl Future<Output = SqlResult<T>>) -> SqlResult<T> {
+        tokio::select! {
+            biased;
+            done = work => done,
+            error = self.limits.reached(self.core) => Err(error),
+        }
+    }
+}
+
+/// The weak locks of a committing transaction.
+pub(crate) struct TableCheck {
+    server: Arc<Server>,
+    txn: TxnId,
+    /// Each with the time since which the transaction has relied on it.
+    locks: Vec<(TableLock, Timestamp)>,
+    /// The table that has failed the check.
+    lost: OnceLock<u32>,
+}
+
+impl TableCheck {
+    /// The commit's error, if this check has failed.
+    pub fn error(&self) -> Option<SqlError> {
+        let table = self.server.describe_table(*self.lost.get()?);
+        let message = "could not serialize access because a table lock was lost";
+        let detail =
+            format!("{table} was locked or changed by a node that could not reach this one.");
+        let mut error = SqlError::new("40001", message).with_detail(detail);
+        error.retryable = true;
+        Some(error)
+    }
+
+    /// Whether a lock was relied on before `at`.
+    pub fn began_before(&self, at: Timestamp) -> bool {
+        self.locks.iter().any(|(_, since)| *since < at)
+    }
+
+    /// Fails if a grant from `grants` was in force at `at`, and conflicts with a lock that was relied on by then.
+    fn refuse(&self, grants: &Grants, at: Timestamp) -> KvResult<()> {
+        let mut relied_on = self.locks.iter().filter(|(_, since)| *since < at);
+        match relied_on.find(|(lock, _)| grants.against(self.txn, *lock).is_some()) {
+            Some(((table, _), _)) => {
+                self.lost.get_or_init(|| *table);
+                Err(KvError::Aborted { txn: self.txn })
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+#[async_trait]
+impl CommitCheck for TableCheck {
+    async fn verify(&self, at: Timestamp) -> KvResult<()> {
+        let kv = &*self.server.kv;
+        // In this order: a grant that is not held any more has been released by then.
+        self.refuse(&*self.server.table_locks.records.held(kv, at).await?, Timestamp::MAX)?;
+        let oldest = self.locks.iter().map(|(_, since)| *since).min().unwrap_or(at);
+        let released = table_records::released_since(kv, oldest).await?;
+        released.iter().try_for_each(|(at, grants)| self.refuse(grants, *at))
+    }
+}
