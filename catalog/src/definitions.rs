@@ -47,7 +47,7 @@ pub type Printer = fn(&Catalog, Names<'_>, Definition<'_>, bool) -> Option<Strin
 pub type CallFinder = fn(&Catalog, Oid, Definition<'_>) -> Option<Vec<Oid>>;
 
 /// Which of an object's definitions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Place {
     Default(ColumnId),
     Generated(ColumnId),
@@ -309,12 +309,6 @@ impl Catalog {
 
     /// Every definition in a database, with the OID of its table, view, domain or routine.
     pub(crate) fn definitions_of(&self, database: Oid) -> Vec<(Oid, Place, Definition<'_>)> {
-        let tables = self.tables_of(database).map(|table| (table.oid, table.definitions()));
-        let views = self.views_of(database).map(|view| (view.oid, view.definitions()));
-        let types = self.types_of(database).map(|ty| (ty.oid, ty.definitions()));
-        let routines = self.routines_of(database).map(|own| (own.oid, own.definitions()));
-        let all = tables.chain(views).chain(types).chain(routines);
-        all.flat_map(|(oid, own)| own.into_iter().map(move |(place, text)| (oid, place, text)))
-            .collect()
+        self.all_holders(database).definitions()
     }
 }

@@ -264,8 +264,9 @@ pub fn constraint_definition(
         return Some(format!("CHECK ({}){validity}", names.print(catalog, definition, pretty)));
     }
     let Some((table, constraint)) = catalog.constraint(oid) else {
+        let holders = catalog.holders_of(crate::snapshot::references::Reference::Part(oid));
         let own =
-            catalog.triggers().find_map(|(_, own)| own.constraint.filter(|own| own.oid == oid))?;
+            holders.triggers().find_map(|(_, own)| own.constraint.filter(|own| own.oid == oid))?;
         return Some(format!("TRIGGER{}", deferral(own.deferrable, own.initially_deferred)));
     };
     constraint_text(catalog, names, table, constraint, pretty)

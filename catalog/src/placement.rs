@@ -4,6 +4,7 @@
 //! takes what it does not name from its database, and a database from the cluster.
 
 use crate::error::CatalogError;
+use crate::snapshot::references::Reference;
 use crate::{Catalog, Result};
 use core_domain::placement::{Localities, Rule, Rules};
 use core_domain::{Key, Span};
@@ -73,7 +74,7 @@ impl Catalog {
                 of_databases.insert(oid, rule);
             }
         }
-        for table in self.tables() {
+        for table in self.holders_of(Reference::Placement).tables() {
             if let Some(rule) =
                 refine(of_databases.get(&table.database).unwrap_or(&default), &table.options)
             {
@@ -85,8 +86,8 @@ impl Catalog {
 
     /// Whether any database or table names a part of a rule.
     pub fn has_placement_rules(&self) -> bool {
-        let options = self.tables().flat_map(|table| &table.options);
-        let settings = self.settings().flat_map(|(_, list)| list);
-        options.chain(settings).any(|(name, _)| is_placement(name))
+        let mut settings = self.settings().flat_map(|(_, list)| list);
+        self.referrers(Reference::Placement).next().is_some()
+            || settings.any(|(name, _)| is_placement(name))
     }
 }

@@ -11,6 +11,7 @@ use crate::{Catalog, Dependency, Oid};
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, SqlType};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub type Routines = imbl::OrdMap<Oid, Arc<RoutineDescriptor>>;
@@ -404,15 +405,25 @@ impl Catalog {
         found.iter().any(|own| own.oid == routine.oid)
     }
 
-    /// Gives routines the current definitions of their types, after relations and types are linked. `is_changed` is
-    /// asked about routines and types. Returns the routines that it replaced, their versions raised by `version_step`.
-    pub(crate) fn link_routines(
+    /// As [`Catalog::relink_routines`], for all objects for which `is_changed` holds.
+    pub(crate) fn link_routines(&mut self, is_changed: &dyn Fn(Oid) -> bool, version_step: u64) {
+        let all = self.tables.keys().chain(self.views.keys()).chain(self.types.keys());
+        let changed = all.chain(self.routines.keys()).copied().filter(|oid| is_changed(*oid));
+        self.relink_routines(&changed.collect(), version_step);
+    }
+
+    /// Gives routines the current definitions of their types, after relations and types are linked. `changed` has
+    /// routines and types. Returns the routines that it replaced, their versions raised by `version_step`.
+    pub(crate) fn relink_routines(
         &mut self,
-        is_changed: &dyn Fn(Oid) -> bool,
+        changed: &BTreeSet<Oid>,
         version_step: u64,
     ) -> Vec<Oid> {
         let mut replaced = Vec::new();
-        for old in self.routines.clone().values() {
+        let is_changed = |oid| changed.contains(&oid);
+        let reached: Vec<_> =
+            self.containing(changed.iter().copied()).routines().cloned().collect();
+        for old in &reached {
             if !old
                 .types()
                 .any(|ty| contains_any_type(ty, &|oid| is_changed(oid) || is_changed(old.oid)))
@@ -436,11 +447,13 @@ impl Catalog {
         let routine = routine.into();
         self.remove_routine(routine.oid);
         self.routine_names.entry(routine.name.clone()).or_default().insert(routine.oid);
+        self.references.update(routine.oid, None, Some(&*routine));
         Arc::make_mut(&mut self.routines).insert(routine.oid, routine);
     }
 
     pub(crate) fn remove_routine(&mut self, oid: Oid) {
         let Some(routine) = Arc::make_mut(&mut self.routines).remove(&oid) else { return };
+        self.references.update(oid, Some(&*routine), None);
         let names = &mut self.routine_names;
         if names.get_mut(&routine.name).is_some_and(|oids| oids.remove(&oid) && oids.is_empty()) {
             names.remove(&routine.name);

@@ -12,6 +12,8 @@
 //! Names and OIDs in `pg_catalog`, `information_schema` and `shanghai` are not stored: they are the
 //! same in every database and come from `virtual_tables`.
 
+pub(crate) mod references;
+
 use crate::database::{
     CommentKey, DatabaseDescriptor, RoleDescriptor, RoleMembership, SchemaDescriptor,
 };
@@ -31,6 +33,7 @@ use crate::virtual_tables::{self, SystemSchema};
 use crate::{Oid, Result};
 use core_domain::TableId;
 use imbl::OrdMap;
+use references::{Reference, References};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -77,6 +80,7 @@ pub struct Catalog {
     /// Referenced table to the (table, constraint) pairs that point at it.
     referencing: Multimap<Oid, (Oid, Oid)>,
     storage: OrdMap<TableId, Oid>,
+    pub(crate) references: References,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -179,7 +183,7 @@ impl Catalog {
     }
 
     pub fn constraint(&self, oid: Oid) -> Option<(&Arc<TableDescriptor>, &ConstraintDescriptor)> {
-        self.tables.values().find_map(|t| Some((t, t.constraint(oid)?)))
+        self.holders_of(Reference::Part(oid)).tables().find_map(|t| Some((t, t.constraint(oid)?)))
     }
 
     /// The table whose rows are under `/table/<id>`.
@@ -196,6 +200,13 @@ impl Catalog {
                 index.state = IndexState::NewerThanSnapshot;
             }
         }
+        Self { tables, ..self.clone() }
+    }
+
+    /// A copy for planning at an older snapshot. The `reduced` descriptors differ only in what the planner may rely on.
+    pub fn with_reduced_tables(&self, reduced: Vec<TableDescriptor>) -> Self {
+        let mut tables = self.tables.clone();
+        tables.extend(reduced.into_iter().map(|table| (table.oid, Arc::new(table))));
         Self { tables, ..self.clone() }
     }
 
@@ -236,7 +247,7 @@ impl Catalog {
 
     /// Sequences owned by a table's columns.
     pub fn sequences_owned_by(&self, table: Oid) -> impl Iterator<Item = &Arc<SequenceDescriptor>> {
-        self.sequences.values().filter(move |s| s.owned_by.is_some_and(|(t, _)| t == table))
+        self.referrers(Reference::Owner(table)).filter_map(|oid| self.sequence(oid))
     }
 
     /// Foreign keys that point at `table`, with the tables that hold them.
@@ -440,8 +451,10 @@ impl Catalog {
 
     pub(crate) fn put_table(&mut self, table: impl Into<Arc<TableDescriptor>>) {
         let table = table.into();
-        self.remove_table(table.oid);
-        self.track_partition(&table, true);
+        let old = self.tables.insert(table.oid, table.clone());
+        old.iter().for_each(|old| self.forget_table(old));
+        self.track_partitions(old.as_deref(), Some(&table));
+        self.references.update(table.oid, old.as_deref(), Some(&table));
         self.names.insert(table.schema, &table.name, Entry::Table(table.oid));
         for index in &table.indexes {
             let entry = Entry::Index { table: table.oid, index: index.oid };
@@ -452,13 +465,20 @@ impl Catalog {
             self.referencing.set(key.referenced_table, (table.oid, constraint.oid), true);
         }
         self.storage.insert(table.id, table.oid);
-        self.tables.insert(table.oid, table);
     }
 
     pub(crate) fn remove_table(&mut self, oid: Oid) -> Option<Arc<TableDescriptor>> {
         self.tables.get(&oid)?;
         let table = self.tables.remove(&oid)?;
-        self.track_partition(&table, false);
+        self.forget_table(&table);
+        self.track_partitions(Some(&table), None);
+        self.references.update(oid, Some(&*table), None);
+        Some(table)
+    }
+
+    /// Takes a descriptor out of the look-ups by name, index, foreign key and storage.
+    fn forget_table(&mut self, table: &TableDescriptor) {
+        let oid = table.oid;
         self.names.remove(table.schema, &table.name, Entry::Table(oid));
         for index in &table.indexes {
             let entry = Entry::Index { table: oid, index: index.oid };
@@ -469,13 +489,13 @@ impl Catalog {
             self.referencing.set(key.referenced_table, (oid, constraint.oid), false);
         }
         self.storage.remove(&table.id);
-        Some(table)
     }
 
     pub(crate) fn put_view(&mut self, view: impl Into<Arc<ViewDescriptor>>) {
         let view = view.into();
         self.remove_view(view.oid);
         self.names.insert(view.schema, &view.name, Entry::View(view.oid));
+        self.references.update(view.oid, None, Some(&*view));
         self.views.insert(view.oid, view);
     }
 
@@ -483,6 +503,7 @@ impl Catalog {
         self.views.get(&oid)?;
         let view = self.views.remove(&oid)?;
         self.names.remove(view.schema, &view.name, Entry::View(oid));
+        self.references.update(oid, Some(&*view), None);
         Some(view)
     }
 
@@ -490,6 +511,7 @@ impl Catalog {
         let sequence = sequence.into();
         self.remove_sequence(sequence.oid);
         self.names.insert(sequence.schema, &sequence.name, Entry::Sequence(sequence.oid));
+        self.references.update(sequence.oid, None, Some(&*sequence));
         self.sequences.insert(sequence.oid, sequence);
     }
 
@@ -497,6 +519,7 @@ impl Catalog {
         self.sequences.get(&oid)?;
         let sequence = self.sequences.remove(&oid)?;
         self.names.remove(sequence.schema, &sequence.name, Entry::Sequence(oid));
+        self.references.update(oid, Some(&*sequence), None);
         Some(sequence)
     }
 }

@@ -111,15 +111,10 @@ impl Catalog {
         }
     }
 
-    /// Every trigger of every database, with the OID of its relation.
-    pub fn triggers(&self) -> impl Iterator<Item = (Oid, &TriggerDescriptor)> {
-        let tables = self.tables.values().map(|table| (table.oid, &table.triggers));
-        let views = self.views.values().map(|view| (view.oid, &view.triggers));
-        tables.chain(views).flat_map(|(oid, all)| all.iter().map(move |trigger| (oid, trigger)))
-    }
-
     /// A trigger, with the OID of its relation.
     pub fn trigger(&self, oid: Oid) -> Option<(Oid, &TriggerDescriptor)> {
-        self.triggers().find(|(_, trigger)| trigger.oid == oid)
+        self.holders_of(crate::snapshot::references::Reference::Part(oid))
+            .triggers()
+            .find(|(_, trigger)| trigger.oid == oid)
     }
 }

@@ -7,7 +7,7 @@ use super::{CatalogChange, Validation};
 use crate::conflict::rename_merge;
 use crate::error::CatalogError;
 use crate::table::{ColumnDescriptor, ColumnId, Identity, TableDescriptor};
-use crate::types::contains_type;
+use crate::types::contains_any_type;
 use crate::{Oid, Result};
 use datum::{ColumnType, SqlType};
 
@@ -58,10 +58,11 @@ impl CatalogChange {
 
     /// Whether a domain forbids or replaces the NULL that old rows have in a new column, or must test its default.
     fn has_domain_rules(&self, ty: &ColumnType) -> bool {
-        let mut domains =
-            self.catalog.types_of(self.database).filter(|own| contains_type(ty, own.oid));
-        domains.any(|own| {
-            own.domain().is_some_and(|d| d.not_null || d.default.is_some() || !d.checks.is_empty())
+        contains_any_type(ty, &|oid| {
+            self.catalog
+                .defined_type(oid)
+                .and_then(|own| own.domain())
+                .is_some_and(|d| d.not_null || d.default.is_some() || !d.checks.is_empty())
         })
     }
 

@@ -3,10 +3,12 @@
 use super::CatalogChange;
 use crate::definitions::{Context, Definition};
 use crate::extension::Extension;
+use crate::persistence::ObjectKey;
+use crate::snapshot::references::Holders;
 use crate::types::{TypeDescriptor, TypeKind};
 use crate::{Catalog, CatalogError, Oid, Result};
 use datum::ColumnType;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 impl CatalogChange {
@@ -23,28 +25,28 @@ impl CatalogChange {
         respell: impl Fn([Definition<'_>; 2], &Catalog) -> Option<String>,
         binds: impl Fn(Definition<'_>, &Catalog) -> bool,
     ) -> Result<()> {
+        let keys: Vec<ObjectKey> = before.changed_objects(&self.catalog).collect();
+        let reached = self.catalog.containing(keys.iter().filter_map(|key| key.holder()));
         let changed = match renames {
-            false => Some(changed_names(before, &self.catalog, self.database)),
+            false => Some(changed_names(before, &self.catalog, &reached, self.database)),
             // Temporary objects catch up with any number of changes at once.
             true if self.is_local => None,
-            true => renamed_names(before, &self.catalog, self.database),
+            true => renamed_names(before, &self.catalog, &reached),
         };
         if changed.as_ref().is_some_and(HashSet::is_empty) {
             return Ok(());
         }
+        let holders = self.exposed_holders(before, &keys, &reached);
         self.link_types()?;
         let after = self.catalog.clone();
-        let present = after.definitions_of(self.database).into_iter();
+        let present = after.holders(holders.clone()).definitions().into_iter();
         let present: HashMap<_, _> = present.map(|(oid, place, own)| ((oid, place), own)).collect();
         let mut sound = HashSet::new();
-        for (oid, place, old) in before.definitions_of(self.database) {
+        for (oid, place, old) in before.holders(holders.clone()).definitions() {
             let Some(&new) = present.get(&(oid, place)) else { continue };
             // A definition that the statement itself has replaced is left alone.
             let is_affected = |names| (renames || old.sql == new.sql) && may_name(old, names);
-            if self.is_local && !crate::temporary::is_temporary(oid)
-                || !changed.as_ref().is_none_or(is_affected)
-                || !binds(old, before)
-            {
+            if !changed.as_ref().is_none_or(is_affected) || !binds(old, before) {
                 continue;
             }
             sound.insert((oid, place));
@@ -67,7 +69,7 @@ impl CatalogChange {
                 self.put_type(ty);
             }
         }
-        let mut all = self.catalog.definitions_of(self.database).into_iter();
+        let mut all = self.catalog.holders(holders).definitions().into_iter();
         match all.find(|(oid, place, text)| {
             sound.contains(&(*oid, *place)) && !binds(*text, &self.catalog)
         }) {
@@ -82,11 +84,48 @@ impl CatalogChange {
             None => Ok(()),
         }
     }
+
+    /// The holders of the definitions that a change of the objects `keys` can affect. `reached` has those objects, and
+    /// all that contain their types. A definition meets one of these by belonging to it, or by naming it.
+    fn exposed_holders(
+        &self,
+        before: &Catalog,
+        keys: &[ObjectKey],
+        reached: &Holders<'_>,
+    ) -> BTreeSet<Oid> {
+        if self.is_local {
+            let routines = self.catalog.temporary_routines().map(|own| own.oid);
+            return self.catalog.temporary_relations().chain(routines).collect();
+        }
+        let mut oids = Vec::from_iter(reached.oids.iter().copied());
+        for key in keys {
+            match key {
+                ObjectKey::Schema(_) | ObjectKey::Collation(_) | ObjectKey::Extension(_) => {
+                    return before.all_holders(self.database).oids;
+                }
+                ObjectKey::Sequence(oid) => oids.push(*oid),
+                _ => {}
+            }
+        }
+        let mut names: HashSet<&str> = HashSet::new();
+        for (catalog, &oid) in oids.iter().flat_map(|oid| [(before, oid), (&self.catalog, oid)]) {
+            names.extend(catalog.type_place(self.database, oid).map(|place| place.name));
+            names.extend(catalog.routine(oid).map(|own| &*own.name));
+            names.extend(catalog.sequence(oid).map(|own| &*own.name));
+            let indexes = catalog.table(oid).into_iter().flat_map(|own| &own.indexes);
+            names.extend(indexes.map(|own| &*own.name));
+        }
+        &before.mentioning(self.database, names).oids | &reached.oids
+    }
 }
 
 /// The old and the new name of the column, table, view or routine that a statement has renamed. `None` if it has renamed or
-/// moved something else, which any definition may depend on without naming it.
-fn renamed_names(before: &Catalog, after: &Catalog, database: Oid) -> Option<HashSet<String>> {
+/// moved something else, which a definition may depend on without naming it.
+fn renamed_names(
+    before: &Catalog,
+    after: &Catalog,
+    reached: &Holders<'_>,
+) -> Option<HashSet<String>> {
     let mut names = HashSet::new();
     let mut compare = |old: &str, new: &str| {
         if old != new {
@@ -94,8 +133,8 @@ fn renamed_names(before: &Catalog, after: &Catalog, database: Oid) -> Option<Has
         }
     };
     let mut renamed_rows = Vec::new();
-    let tables = after.tables_of(database).map(|own| own.oid);
-    for oid in tables.chain(after.views_of(database).map(|own| own.oid)) {
+    let tables = reached.tables().map(|own| own.oid);
+    for oid in tables.chain(reached.views().map(|own| own.oid)) {
         let Some((old, new)) = before.relation_by_oid(oid).zip(after.relation_by_oid(oid)) else {
             continue;
         };
@@ -103,21 +142,26 @@ fn renamed_names(before: &Catalog, after: &Catalog, database: Oid) -> Option<Has
         renamed_rows.extend((old.name() != new.name()).then_some(oid));
         old.columns().iter().zip(new.columns()).for_each(|(old, new)| compare(old.1, new.1));
     }
-    for new in after.routines_of(database) {
+    for new in reached.routines() {
         before.routine(new.oid).into_iter().for_each(|old| compare(&old.name, &new.name));
     }
     // The mark of an overload depends on the names of its types.
     let is_renamed =
         |ty: &ColumnType| ty.defined_oid().is_some_and(|oid| renamed_rows.contains(&oid));
-    let takers = after.routines_of(database).filter(|own| own.types().any(is_renamed));
+    let takers = reached.routines().filter(|own| own.types().any(is_renamed));
     names.extend(takers.map(|own| own.name.clone()));
     (!names.is_empty()).then_some(names)
 }
 
 /// The names through which a definition can meet a change other than a rename: those of the rows that have gained or lost
 /// a column, of the relations and routines that have such rows, and of the routines that have a new overload.
-fn changed_names(before: &Catalog, after: &Catalog, database: Oid) -> HashSet<String> {
-    let tables = after.tables_of(database).filter(|new| {
+fn changed_names(
+    before: &Catalog,
+    after: &Catalog,
+    reached: &Holders<'_>,
+    database: Oid,
+) -> HashSet<String> {
+    let tables = reached.tables().filter(|new| {
         before.table(new.oid).filter(|old| !Arc::ptr_eq(old, new)).is_some_and(|old| {
             // ON CONFLICT may name a constraint.
             let mut constraints = old.constraints.iter();
@@ -127,11 +171,11 @@ fn changed_names(before: &Catalog, after: &Catalog, database: Oid) -> HashSet<St
                 })
         })
     });
-    let views = after.views_of(database).filter(|new| {
+    let views = reached.views().filter(|new| {
         before.view(new.oid).is_some_and(|old| old.columns.len() != new.columns.len())
     });
-    let types = after
-        .types_of(database)
+    let types = reached
+        .types()
         .filter(|new| before.defined_type(new.oid).is_some_and(|old| width(old) != width(new)));
     let rows = tables.map(|own| (own.oid, &own.name));
     let rows = rows.chain(views.map(|own| (own.oid, &own.name)));
@@ -139,11 +183,11 @@ fn changed_names(before: &Catalog, after: &Catalog, database: Oid) -> HashSet<St
     let is_changed = |ty: &ColumnType| ty.defined_oid().is_some_and(|oid| rows.contains_key(&oid));
     let mut names: HashSet<String> = rows.values().map(|name| (*name).clone()).collect();
     if !rows.is_empty() {
-        let holders = after.tables_of(database);
+        let holders = reached.tables();
         let holders = holders.filter(|table| table.columns.iter().any(|own| is_changed(&own.ty)));
         names.extend(holders.map(|table| table.name.clone()));
     }
-    let routines = after.routines_of(database).filter(|new| {
+    let routines = reached.routines().filter(|new| {
         let is_overload = || {
             let schema = after.schema_name(new.schema);
             after.resolve_routines(database, &[], schema, &new.name).len() > 1

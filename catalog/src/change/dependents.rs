@@ -5,6 +5,7 @@ use super::name::mentions_column;
 use super::routine::routine_users;
 use super::type_users::{definition_owner, extension_users, index_owner, type_users};
 use crate::definitions::CallFinder;
+use crate::snapshot::references::Reference;
 use crate::{
     Catalog, ColumnDescriptor, ColumnId, ConstraintKind, Dependency, Oid, Relation, TableDescriptor,
 };
@@ -30,7 +31,8 @@ pub(super) fn dependents(
             for extension in catalog.extensions.values().filter(|own| own.schema == schema) {
                 add(Object::Extension(extension.oid), Edge::Normal);
             }
-            for ty in catalog.types.values().filter(|own| own.schema == schema) {
+            let members = catalog.holders_of(Reference::Owner(schema));
+            for ty in members.types() {
                 add(Object::Type(ty.oid), Edge::Normal);
             }
             for relation in catalog.relations_in(schema) {
@@ -41,7 +43,7 @@ pub(super) fn dependents(
                     add(Object::Relation(relation.oid()), edge);
                 }
             }
-            for routine in catalog.routines.values().filter(|own| own.schema == schema) {
+            for routine in members.routines() {
                 add(Object::Routine(routine.oid), Edge::Normal);
             }
         }
@@ -76,7 +78,8 @@ fn relation_dependents(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(Object,
     for partition in catalog.partitions_of(oid) {
         add(Object::Relation(partition.oid), Edge::Auto);
     }
-    for (relation, trigger) in catalog.triggers() {
+    let users = catalog.holders_of(Reference::Use(oid));
+    for (relation, trigger) in users.triggers() {
         if trigger.constraint.is_some_and(|own| own.referenced_table == Some(oid)) {
             add(Object::Trigger(relation, trigger.oid), Edge::Auto);
         }
@@ -87,12 +90,12 @@ fn relation_dependents(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(Object,
             add(Object::Constraint(holder.oid, constraint.oid), Edge::Normal);
         }
     }
-    for reader in readers(catalog, &|used| used.relation == oid) {
+    for reader in readers(catalog, oid, None) {
         add(reader, Edge::Normal);
     }
     type_users(catalog, oid, add);
     if catalog.sequence(oid).is_some() {
-        for table in catalog.tables.values() {
+        for table in users.tables() {
             for column in &table.columns {
                 if column.default_sequences.contains(&oid) {
                     add(Object::Default(table.oid, column.id), Edge::Normal);
@@ -118,9 +121,9 @@ fn key_users(
     finder: Option<CallFinder>,
     add: &mut impl FnMut(Object, Edge),
 ) {
-    let readers = readers(catalog, &|used| used.relation == table);
-    let Some(table) = catalog.table(table).filter(|_| !readers.is_empty()) else { return };
-    for (holder, place, definition) in catalog.definitions_of(table.database) {
+    let readers = readers(catalog, table, None);
+    let Some(table) = catalog.table(table) else { return };
+    for (holder, place, definition) in catalog.holders_of(Reference::Use(table.oid)).definitions() {
         let user = definition_owner(catalog, holder, place);
         if readers.contains(&user)
             && catalog.constraints_used(table.database, definition, finder).contains(&constraint)
@@ -193,8 +196,7 @@ pub(super) fn column_readers(
     table: &TableDescriptor,
     column: &ColumnDescriptor,
 ) -> Vec<Object> {
-    let mut all =
-        readers(catalog, &|used| used.relation == table.oid && used.columns.contains(&column.id));
+    let mut all = readers(catalog, table.oid, Some(column.id));
     let names_it =
         |sql: &String| ["old", "new"].iter().any(|row| mentions_column(sql, row, &column.name));
     for trigger in &table.triggers {
@@ -205,13 +207,22 @@ pub(super) fn column_readers(
     all
 }
 
-/// The views, policies and routines that have a dependency for which `is_meant` holds.
-fn readers(catalog: &Catalog, is_meant: &dyn Fn(&Dependency) -> bool) -> Vec<Object> {
-    let views = catalog.readers().filter(|(_, used)| used.iter().any(is_meant));
-    let policies = catalog.policies().filter(|(_, own)| own.dependencies().any(is_meant));
-    let routines = catalog
-        .routines
-        .values()
+/// The views, policies and routines that read a relation, or one of its columns.
+fn readers(catalog: &Catalog, relation: Oid, column: Option<ColumnId>) -> Vec<Object> {
+    let is_meant = |used: &Dependency| {
+        used.relation == relation && column.is_none_or(|id| used.columns.contains(&id))
+    };
+    let users = catalog.holders_of(Reference::Use(relation));
+    let materialized =
+        users.tables().filter_map(|own| Some((own.oid, &own.materialized.as_ref()?.dependencies)));
+    let views = users.views().map(|own| (own.oid, &own.dependencies)).chain(materialized);
+    let views = views.filter(|(_, used)| used.iter().any(is_meant));
+    let policies = users
+        .tables()
+        .flat_map(|table| table.row_security.policies.iter().map(move |own| (table, own)))
+        .filter(|(_, own)| own.dependencies().any(is_meant));
+    let routines = users
+        .routines()
         .filter(|own| own.standard_body.iter().flat_map(|body| &body.dependencies).any(is_meant));
     views
         .map(|(view, _)| Object::Relation(view))

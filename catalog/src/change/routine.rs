@@ -123,19 +123,22 @@ pub(super) fn routine_users(
 ) {
     let Some(routine) = catalog.routine(oid) else { return };
     let schema = catalog.schema_name(routine.schema).unwrap_or_default();
-    for (owner, place, definition) in catalog.definitions_of(routine.database) {
+    for (owner, place, definition) in
+        catalog.mentioning(routine.database, [&*routine.name]).definitions()
+    {
         if mentions(definition.sql, schema, &routine.name)
             && catalog.routines_called(routine.database, definition, finder).contains(&oid)
         {
             add(definition_owner(catalog, owner, place), Edge::Normal);
         }
     }
-    for (relation, trigger) in catalog.triggers() {
+    let users = catalog.holders_of(crate::snapshot::references::Reference::Use(oid));
+    for (relation, trigger) in users.triggers() {
         if trigger.function.routine() == Some(oid) {
             add(Object::Trigger(relation, trigger.oid), Edge::Normal);
         }
     }
-    for user in catalog.routines_of(routine.database) {
+    for user in users.routines() {
         if user.routines_used().any(|used| used == oid) {
             add(Object::Routine(user.oid), Edge::Normal);
         }

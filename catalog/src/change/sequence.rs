@@ -99,8 +99,9 @@ impl CatalogChange {
     /// Replaces a sequence's old spelling in the defaults that call it.
     pub(super) fn respell_sequence(&mut self, oid: Oid, old: &str) {
         let new = super::name::quoted_qualified(&self.catalog, oid);
-        let users = self.catalog.tables.values();
-        let users = users.filter(|t| t.columns.iter().any(|c| c.default_sequences.contains(&oid)));
+        let users = self.catalog.holders_of(crate::snapshot::references::Reference::Use(oid));
+        let users =
+            users.tables().filter(|t| t.columns.iter().any(|c| c.default_sequences.contains(&oid)));
         let users: Vec<Oid> = users.map(|t| t.oid).collect();
         for table in users {
             let Ok(mut table) = self.edit_table(table) else { continue };

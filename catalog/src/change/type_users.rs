@@ -4,6 +4,7 @@ use super::dependency::{Edge, Object};
 use super::name::mentions;
 use crate::definitions::Place;
 use crate::extension::Extension;
+use crate::snapshot::references::{Holders, Reference};
 use crate::{Catalog, Oid};
 use datum::ColumnType;
 
@@ -11,7 +12,8 @@ use datum::ColumnType;
 pub(super) fn type_users(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(Object, Edge)) {
     let Some(place) = catalog.type_place(0, oid) else { return };
     let is_it = |ty: &ColumnType| ty.defined_oid() == Some(oid);
-    users(catalog, place.schema, &[place.name], &is_it, add);
+    let holders = catalog.holders_of(Reference::Type(oid));
+    users(catalog, place.schema, &[place.name], &holders, &is_it, add);
 }
 
 pub(super) fn extension_users(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(Object, Edge)) {
@@ -19,8 +21,9 @@ pub(super) fn extension_users(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(
     let names: Vec<&str> =
         Extension::named(&own.name).into_iter().flat_map(Extension::members).collect();
     let is_it = |ty: &ColumnType| ty.defined_oid().is_none() && names.contains(&ty.ty.sql_name());
-    users(catalog, own.schema, &names, &is_it, add);
-    for table in catalog.tables_of(own.database) {
+    let holders = catalog.all_holders(own.database);
+    users(catalog, own.schema, &names, &holders, &is_it, add);
+    for table in holders.tables() {
         for index in &table.indexes {
             if crate::index_method::extensions_of_index(table, index).contains(&own.name.as_str()) {
                 add(index_owner(catalog, index.oid), Edge::Normal);
@@ -29,16 +32,18 @@ pub(super) fn extension_users(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(
     }
 }
 
+/// `holders` has all that may have a type for which `is_it` holds.
 fn users(
     catalog: &Catalog,
     schema: Oid,
     names: &[&str],
+    holders: &Holders<'_>,
     is_it: &dyn Fn(&ColumnType) -> bool,
     add: &mut impl FnMut(Object, Edge),
 ) {
     let Some(schema) = catalog.schema(schema) else { return };
     let mut add = |object| add(object, Edge::Normal);
-    for ty in catalog.types_of(schema.database) {
+    for ty in holders.types() {
         for (at, _) in ty.parts().enumerate().filter(|(_, part)| is_it(part)) {
             add(if ty.domain().is_some() {
                 Object::Type(ty.oid)
@@ -47,7 +52,7 @@ fn users(
             });
         }
     }
-    for table in catalog.tables_of(schema.database) {
+    for table in holders.tables() {
         for column in table.columns.iter().filter(|column| is_it(&column.ty)) {
             add(if table.materialized.is_some() {
                 Object::Relation(table.oid)
@@ -62,13 +67,12 @@ fn users(
             add(Object::Relation(table.oid));
         }
     }
-    let views = catalog
-        .views_of(schema.database)
-        .filter(|view| view.columns.iter().any(|column| is_it(&column.ty)));
+    let views = holders.views().filter(|view| view.columns.iter().any(|column| is_it(&column.ty)));
     views.for_each(|view| add(Object::Relation(view.oid)));
-    let routines = catalog.routines_of(schema.database).filter(|own| own.types().any(is_it));
+    let routines = holders.routines().filter(|own| own.types().any(is_it));
     routines.for_each(|routine| add(Object::Routine(routine.oid)));
-    for (oid, place, definition) in catalog.definitions_of(schema.database) {
+    let mentioning = catalog.mentioning(schema.database, names.iter().copied());
+    for (oid, place, definition) in mentioning.definitions() {
         if !names.iter().any(|name| mentions(definition.sql, &schema.name, name)) {
             continue;
         }

@@ -3,14 +3,12 @@
 use super::name::free_name;
 use super::{CatalogChange, DropBehavior, NewCheck, Validation};
 use crate::persistence::ObjectKey;
-use crate::types::link::link;
 use crate::types::{DomainCheck, DomainDescriptor, Label, TypeDescriptor, TypeKind, contains_type};
 use crate::virtual_tables::class;
 use crate::{CatalogError, ColumnDescriptor, Oid, Result, TableDescriptor, ViewColumn};
 use datum::ColumnType;
 use datum::defined::EnumLabel;
 use datum::text::NAME_BYTES_MAX;
-use std::collections::HashSet;
 
 const ATTRIBUTES_MAX: usize = 1600;
 /// Every statement that reads a label looks through them.
@@ -360,8 +358,9 @@ impl CatalogChange {
         &self,
         ty: Oid,
     ) -> impl Iterator<Item = (&TableDescriptor, &ColumnDescriptor)> {
-        let tables = self.catalog.tables_of(self.database);
-        let columns = tables.flat_map(|table| table.columns.iter().map(move |c| (&**table, c)));
+        let tables: Vec<_> = self.catalog.containing([ty]).tables().collect();
+        let columns =
+            tables.into_iter().flat_map(|table| table.columns.iter().map(move |c| (&**table, c)));
         columns.filter(move |(_, column)| contains_type(&column.ty, ty))
     }
 
@@ -375,7 +374,7 @@ impl CatalogChange {
 
     /// An expression over a whole composite value, such as `IS NOT NULL`, changes with the type's fields. Its index would not.
     pub(super) fn refuse_if_indexed_whole(&self, ty: Oid) -> Result<()> {
-        for table in self.catalog.tables_of(self.database) {
+        for table in self.catalog.containing([ty]).tables() {
             let reads_whole = |sql: &String| {
                 table.columns.iter().filter(|column| contains_type(&column.ty, ty)).any(|column| {
                     let without_fields = sql.replace(
@@ -439,18 +438,9 @@ impl CatalogChange {
     /// # Errors
     /// 42P16 for a type that contains itself, 54001 for one that is too complex.
     pub fn link_types(&mut self) -> Result<()> {
-        let changed = self.touched.iter().filter_map(|key| match key {
-            ObjectKey::Type(oid)
-            | ObjectKey::Table(oid)
-            | ObjectKey::Routine(oid)
-            | ObjectKey::View(oid) => Some(*oid),
-            _ => None,
-        });
-        let changed: HashSet<Oid> = changed.collect();
-        let replaced = link(&mut self.catalog, &|oid| changed.contains(&oid), 1)?;
+        let changed = self.touched.iter().filter_map(|key| key.holder());
+        let replaced = self.catalog.link_types(&changed.collect(), 1)?;
         self.touched.extend(replaced);
-        let routines = self.catalog.link_routines(&|oid| changed.contains(&oid), 1);
-        self.touched.extend(routines.into_iter().map(ObjectKey::Routine));
         Ok(())
     }
 

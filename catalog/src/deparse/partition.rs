@@ -107,13 +107,13 @@ impl Level<'_> {
     fn any_sibling(&self) -> Option<String> {
         let map = self.catalog.partition_map(self.parent.oid).ok()?;
         if map.strategy == PartitionStrategy::List {
-            let values = map.values.iter().map(|(value, _)| value.clone());
+            let values = map.values().map(|(value, _)| value.clone());
             return joined(
                 self.list(&Vec::from_iter(values.chain(map.null.map(|_| Datum::Null)))),
                 " AND ",
             );
         }
-        let ranges = map.ranges.iter().map(|own| joined(self.range(&own.from, &own.to), " AND "));
+        let ranges = map.ranges().map(|own| joined(self.range(&own.from, &own.to), " AND "));
         let any = joined(ranges.map(|own| own.unwrap_or_else(|| "true".to_owned())), " OR ")?;
         joined(self.not_null().chain([any]), " AND ")
     }

@@ -5,13 +5,16 @@
 //! ids may differ. It also has a clone of each index, constraint and row trigger of its parent, linked by `parent`.
 //!
 //! ```text
-//! map.rs   the sorted bounds of one table's partitions, for routing and pruning
-//! hash.rs  the hash of a key, which equals PostgreSQL's
+//! children.rs  which partitions each table has
+//! map.rs       the sorted bounds of one table's partitions, for routing and pruning
+//! hash.rs      the hash of a key, which equals PostgreSQL's
 //! ```
 
+mod children;
 mod hash;
 mod map;
 
+pub(crate) use children::Partitions;
 pub use hash::{HashVersion, hash_key};
 pub use map::{PartitionMap, RangePartition};
 
@@ -21,8 +24,7 @@ use crate::{
 };
 use datum::{Collator, ColumnType, Datum};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionKey {
@@ -84,19 +86,6 @@ pub enum RangeValue<V = Datum> {
     Min,
     Value(V),
     Max,
-}
-
-/// The partitions of one table. The map is built on first use.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Partitions {
-    oids: BTreeSet<Oid>,
-    map: OnceLock<Result<Arc<PartitionMap>>>,
-}
-
-impl PartialEq for Partitions {
-    fn eq(&self, other: &Self) -> bool {
-        self.oids == other.oids
-    }
 }
 
 impl PartitionStrategy {
@@ -208,12 +197,6 @@ impl TableDescriptor {
 }
 
 impl Catalog {
-    /// The direct partitions of a table, in the order of their OIDs.
-    pub fn partitions_of(&self, table: Oid) -> impl Iterator<Item = &Arc<TableDescriptor>> {
-        let oids = self.partitions.get(&table).into_iter().flat_map(|own| &own.oids);
-        oids.filter_map(|oid| self.table(*oid))
-    }
-
     /// A table and the partitions at all levels below it, parents first.
     pub fn partition_tree(&self, table: Oid) -> Vec<&Arc<TableDescriptor>> {
         let mut all: Vec<_> = self.table(table).into_iter().collect();
@@ -233,13 +216,6 @@ impl Catalog {
     /// The parent of a partition, then that table's parent, and so on.
     pub fn ancestors(&self, table: Oid) -> impl Iterator<Item = &Arc<TableDescriptor>> {
         std::iter::successors(self.table(table), |own| self.table(own.parent()?)).skip(1)
-    }
-
-    /// # Errors
-    /// 42809 if the table is not partitioned, XX001 if a bound is damaged.
-    pub fn partition_map(&self, table: Oid) -> Result<Arc<PartitionMap>> {
-        let build = || PartitionMap::new(self, table).map(Arc::new);
-        self.partitions.get(&table).map_or_else(build, |own| own.map.get_or_init(build).clone())
     }
 
     /// # Errors
@@ -293,21 +269,5 @@ impl Catalog {
             referenced_columns: columns.collect(),
             ..key.clone()
         })
-    }
-
-    /// Records that a table is stored or removed, and discards the maps that were built from it.
-    pub(crate) fn track_partition(&mut self, table: &TableDescriptor, is_present: bool) {
-        if self.partitions.contains_key(&table.oid) {
-            self.partitions.entry(table.oid).or_default().map.take();
-        }
-        let Some(parent) = table.parent() else { return };
-        let all = &mut self.partitions;
-        let siblings = all.entry(parent).or_default();
-        siblings.map.take();
-        if is_present {
-            siblings.oids.insert(table.oid);
-        } else if siblings.oids.remove(&table.oid) && siblings.oids.is_empty() {
-            all.remove(&parent);
-        }
     }
 }

@@ -5,7 +5,7 @@ use crate::persistence::ObjectKey;
 use crate::{Catalog, CatalogError, Oid, Result, TableDescriptor, ViewDescriptor};
 use datum::defined::{ARRAY_OID_OFFSET, DefinedKind, EnumLabel};
 use datum::{ColumnType, Domain};
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 /// Types within types. Values are read and written by recursion.
@@ -19,25 +19,52 @@ pub(crate) fn unlinked(oid: Oid) -> ColumnType {
     if oid >= ARRAY_OID_OFFSET { ty.array() } else { ty }
 }
 
-fn is_linked(ty: &ColumnType) -> bool {
+pub(crate) fn is_linked(ty: &ColumnType) -> bool {
     ty.domain.is_some() || !ty.ty.sql_name().is_empty()
 }
 
-/// Renews what is made of the types for which `is_changed` holds. Returns the tables and views that it replaced, with
-/// their versions raised by `version_step`.
-///
-/// # Errors
-/// 42P16 for a type that contains itself, 54001 for one that is too complex, XX001 for one that is missing.
+impl Catalog {
+    /// Renews the tables, views, types and routines in `changed`, and those that are made of them. Returns the tables,
+    /// views and routines that it replaced, with their versions raised by `version_step`.
+    ///
+    /// # Errors
+    /// 42P16 for a type that contains itself, 54001 for one that is too complex, XX001 for one that is missing.
+    pub(crate) fn link_types(
+        &mut self,
+        changed: &BTreeSet<Oid>,
+        version_step: u64,
+    ) -> Result<Vec<ObjectKey>> {
+        let mut replaced = link_relations(self, changed, version_step)?;
+        replaced.extend(
+            self.relink_routines(changed, version_step).into_iter().map(ObjectKey::Routine),
+        );
+        Ok(replaced)
+    }
+}
+
+/// As [`Catalog::link_types`], for all objects for which `is_changed` holds.
 pub(crate) fn link(
     catalog: &mut Catalog,
     is_changed: &dyn Fn(Oid) -> bool,
     version_step: u64,
 ) -> Result<Vec<ObjectKey>> {
+    let all = catalog.tables.keys().chain(catalog.views.keys()).chain(catalog.types.keys());
+    let changed = all.copied().filter(|oid| is_changed(*oid)).collect();
+    link_relations(catalog, &changed, version_step)
+}
+
+fn link_relations(
+    catalog: &mut Catalog,
+    changed: &BTreeSet<Oid>,
+    version_step: u64,
+) -> Result<Vec<ObjectKey>> {
     let before = catalog.clone();
+    let (reached, is_changed) =
+        (before.containing(changed.iter().copied()), &|oid| changed.contains(&oid));
     let mut linker =
         Linker { catalog: &before, is_changed, done: HashMap::new(), open: Vec::new() };
     let mut replaced = Vec::new();
-    for old in before.types.values() {
+    for old in reached.types() {
         let own = linker.by_oid(old.oid)?;
         if own.is_new {
             let mut ty = TypeDescriptor { linked: Some(own.ty), ..TypeDescriptor::clone(old) };
@@ -45,7 +72,7 @@ pub(crate) fn link(
             catalog.put_type(ty);
         }
     }
-    for old in before.tables.values() {
+    for old in reached.tables() {
         if linker.any_new(old.types())? {
             // A table must not contain its own rows.
             linker.by_oid(old.oid)?;
@@ -56,7 +83,7 @@ pub(crate) fn link(
             catalog.put_table(table);
         }
     }
-    for old in before.views.values() {
+    for old in reached.views() {
         if linker.any_new(old.columns.iter().map(|column| &column.ty))? {
             let mut view = ViewDescriptor::clone(old);
             linker.renew(view.columns.iter_mut().map(|column| &mut column.ty))?;

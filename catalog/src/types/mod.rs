@@ -128,8 +128,8 @@ impl Catalog {
     }
 
     pub fn domain_check(&self, oid: Oid) -> Option<(&Arc<TypeDescriptor>, &DomainCheck)> {
-        self.types
-            .values()
+        self.holders_of(crate::snapshot::references::Reference::Part(oid))
+            .types()
             .find_map(|ty| Some((ty, ty.domain()?.checks.iter().find(|check| check.oid == oid)?)))
     }
 
@@ -227,6 +227,7 @@ impl Catalog {
     pub(crate) fn put_type(&mut self, ty: TypeDescriptor) {
         self.remove_type(ty.oid);
         self.type_names.insert(ty.schema, &ty.name, ty.oid);
+        self.references.update(ty.oid, None, Some(&ty));
         self.types.insert(ty.oid, Arc::new(ty));
     }
 
@@ -234,6 +235,7 @@ impl Catalog {
         self.types.get(&oid)?;
         let ty = self.types.remove(&oid)?;
         self.type_names.remove(ty.schema, &ty.name, oid);
+        self.references.update(oid, Some(&*ty), None);
         Some(ty)
     }
 }

@@ -174,7 +174,7 @@ fn check_modulus(map: &PartitionMap, modulus: u32, remainder: u32) -> Result<()>
 
 fn check_range_end(map: &PartitionMap, values: &[RangeValue], clause: &str) -> Result<()> {
     use RangeValue::{Max, Min, Value};
-    if values.len() != map.types.len() {
+    if values.len() != map.types().len() {
         let message = format!("{clause} must specify exactly one value per partitioning column");
         return Err(CatalogError::new("42P16", message));
     }

@@ -219,8 +219,9 @@ impl CatalogChange {
     fn complete_index(&mut self, oid: Oid) -> Result<()> {
         let (table, index) = self.index(oid)?;
         let serves = |own: &IndexDescriptor| own.parent == Some(oid) && !own.lacks_partitions;
+        // A dump attaches the indexes of the newest partitions last.
         let lacks =
-            !self.catalog.partitions_of(table.oid).all(|own| own.indexes.iter().any(serves));
+            !self.catalog.partitions_of(table.oid).rev().all(|own| own.indexes.iter().any(serves));
         if lacks == index.lacks_partitions {
             return Ok(());
         }

@@ -93,7 +93,7 @@ impl CatalogChange {
             table.hash_version() == HashVersion::Composites
                 && table.partition_key_parts().iter().any(|part| contains_type(part.ty(table), ty))
         };
-        match self.catalog.tables_of(self.database).find(|table| hashes(table)) {
+        match self.catalog.containing([ty]).tables().find(|table| hashes(table)) {
             Some(table) => Err(CatalogError::unsupported(format_args!(
                 "adding a field to a type that table \"{}\" is hash-partitioned by",
                 table.name
@@ -172,7 +172,8 @@ impl CatalogChange {
 
     /// The default partition beside a new partition must have none of its keys.
     pub(super) fn validate_default_partition(&mut self, new: Oid) -> Result<()> {
-        let default = self.table(new)?.parent().and_then(|parent| self.default_partition(parent));
+        let default =
+            self.table(new)?.parent().and_then(|parent| self.catalog.default_partition(parent));
         if let Some(default) = default.filter(|default| *default != new) {
             self.validate_partition(default, true);
         }
@@ -186,18 +187,12 @@ impl CatalogChange {
             .extend(leaves.map(|leaf| Validation::Partition { table: leaf.oid, is_default }));
     }
 
-    fn default_partition(&self, parent: Oid) -> Option<Oid> {
-        let is_default = |link: &PartitionOf| link.bound == PartitionBound::Default;
-        let mut all = self.catalog.partitions_of(parent);
-        all.find(|own| own.partition_of.as_ref().is_some_and(is_default)).map(|own| own.oid)
-    }
-
     /// Raises the version of each table that routes or accepts other rows when `partition` comes or goes, so that no
     /// writer goes on with its old descriptor.
     pub(super) fn touch_relatives(&mut self, partition: Oid) {
         let mut all: Vec<Oid> = self.catalog.ancestors(partition).map(|own| own.oid).collect();
         let Some(&parent) = all.first() else { return };
-        for root in self.default_partition(parent).into_iter().chain([partition]) {
+        for root in self.catalog.default_partition(parent).into_iter().chain([partition]) {
             all.extend(self.tree_oids(root));
         }
         for oid in all {

@@ -201,8 +201,8 @@ impl Level<'_> {
                 let meets = |value| {
                     next.iter().all(|term| term.op.holds(map.compare(0, value, &term.value)))
                 };
-                let listed = map.values.iter().filter(|(value, _)| meets(value));
-                Some(listed.map(|(_, table)| *table).chain(map.default).collect())
+                let listed = map.values().filter(|(value, _)| meets(value));
+                Some(listed.map(|(_, table)| table).chain(map.default).collect())
             }
             PartitionStrategy::Range if prefix.iter().any(Datum::is_null) => {
                 Some(map.default.into_iter().collect())
@@ -228,7 +228,7 @@ impl Level<'_> {
                 Comparison::Eq | Comparison::Ne => true,
             })
         };
-        let ranges: Vec<&RangePartition> = map.ranges.iter().filter(overlaps).collect();
+        let ranges: Vec<&RangePartition> = map.ranges().filter(overlaps).collect();
         let default = map.default.filter(|_| !self.covers(&ranges, &limits));
         ranges.iter().map(|range| range.table).chain(default).collect()
     }
