@@ -16,13 +16,13 @@
 
 use crate::error::{SqlError, SqlResult};
 use crate::server::catalog_copy::CatalogCopy;
-use catalog::{Catalog, TableDescriptor, bootstrap, persistence};
+use crate::server::change_times::ChangeTimes;
+use catalog::{Catalog, Oid, bootstrap, persistence};
 use core_domain::{
     ConsistencyLevel, KvStore, KvTransaction, LockMode, LockedValue, PointRead, ReadAt, ReadWish,
     ScanOptions, Span, Timestamp, TxnOptions, WaitPolicy,
 };
 use parking_lot::{Mutex, RwLock};
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -49,14 +49,16 @@ pub(crate) struct CatalogCache {
     glance_at_ms: AtomicU64,
     /// Up to here `current` is known to be the newest.
     newest_at: AtomicU64,
-    /// From when on the store has what `current` says of these tables.
-    since: RwLock<HashMap<u32, Timestamp>>,
+    /// Written while `current` is locked.
+    changes: RwLock<ChangeTimes>,
+    /// The older catalog that was last asked for.
+    past: Mutex<Option<Arc<Catalog>>>,
     /// A version that another node has committed; zero after a failure to load it.
     announced: AtomicU64,
     loading: tokio::sync::Mutex<()>,
     /// This node's copy, and up to when it was the newest; until the first load.
     copy: Mutex<Option<(CatalogCopy, Timestamp)>>,
-    /// If `current` came from the copy: up to when that was the newest. Else zero.
+    /// If this node started with its copy or with what its replicas had: up to when that was the newest. Else zero.
     copied_at: AtomicU64,
 }
 
@@ -70,7 +72,8 @@ impl CatalogCache {
             checking: AtomicBool::new(false),
             glance_at_ms: AtomicU64::new(0),
             newest_at: AtomicU64::new(0),
-            since: RwLock::default(),
+            changes: RwLock::default(),
+            past: Mutex::default(),
             announced: AtomicU64::new(0),
             loading: tokio::sync::Mutex::new(()),
             copy: Mutex::default(),
@@ -172,7 +175,7 @@ impl CatalogCache {
     /// Whether it has changed before the last timestamp that somebody here has drawn.
     pub fn is_outdated(&self) -> bool {
         let newest_at = self.newest_at.load(Ordering::Acquire);
-        // No leader has confirmed the copy since this node started.
+        // No leader has confirmed the catalog since this node started.
         let is_unconfirmed = newest_at > 0 && newest_at == self.copied_at.load(Ordering::Acquire);
         is_unconfirmed || self.kv.catalog_changed().0 > newest_at
     }
@@ -232,26 +235,41 @@ impl CatalogCache {
         if current.as_ref().is_some_and(|known| known.version() >= catalog.version()) {
             return;
         }
-        // Where rows and entries are; the rest of a schema does not matter to who reads them.
-        let places = |table: &Arc<TableDescriptor>| {
-            (table.id, table.valid_indexes().map(|index| index.id).collect::<Vec<_>>())
-        };
-        let before = |oid| current.as_ref().and_then(|known| known.table(oid)).map(places);
-        let moved = catalog.tables().filter(|table| before(table.oid) != Some(places(table)));
-        self.since.write().extend(moved.map(|table| (table.oid, since)));
+        self.changes.write().record(current.as_deref(), &catalog, since);
         *current = Some(catalog);
     }
 
-    /// Who follows the current catalog must not read these tables below: rows and index entries may be
-    /// missing there.
-    pub fn since<'t>(&self, tables: impl Iterator<Item = &'t u32>) -> Timestamp {
-        let since = self.since.read();
-        tables.filter_map(|table| since.get(table)).copied().max().unwrap_or_default()
+    /// A statement that follows the current catalog and depends on these objects must not read below this timestamp.
+    pub fn last_change_of(&self, objects: impl Iterator<Item = Oid>) -> Timestamp {
+        self.changes.read().last_of(objects)
     }
 
-    /// The same for all tables: of a snapshot that is kept.
-    pub fn since_all(&self) -> Timestamp {
-        self.since.read().values().copied().max().unwrap_or_default()
+    /// The same for all objects.
+    pub fn last_change(&self) -> Timestamp {
+        self.changes.read().last()
+    }
+
+    /// The catalog at a snapshot that a transaction of this node holds. It is empty before the cluster's first one.
+    pub async fn at(&self, snapshot: Timestamp) -> SqlResult<Arc<Catalog>> {
+        // In this order: a newer one may come in between.
+        let is_new_enough = self.is_right_at(snapshot);
+        let current = self.peek();
+        if let Some(current) = current.filter(|_| is_new_enough && self.last_change() <= snapshot) {
+            return Ok(current);
+        }
+        let options =
+            TxnOptions { read_only: true, as_of: Some(snapshot), ..TxnOptions::default() };
+        let txn = self.kv.begin(options).await?;
+        txn.begin_statement().await?;
+        let version = txn.get(&persistence::version_key(), ReadAt::Snapshot).await?;
+        let version = version.map(|stored| persistence::decode_version(&stored)).transpose()?;
+        let known = [self.peek(), self.past.lock().clone()];
+        if let Some(known) = known.into_iter().flatten().find(|own| Some(own.version()) == version)
+        {
+            return Ok(known);
+        }
+        let Some(loaded) = load(&*txn, ReadAt::Snapshot).await? else { return Ok(Arc::default()) };
+        Ok(self.past.lock().insert(Arc::new(loaded)).clone())
     }
 
     /// Looks at the version now and loads what is newer.
@@ -314,6 +332,8 @@ impl CatalogCache {
             return Ok(copied);
         }
         if let Some(recalled) = self.recall().await {
+            // The replicas of tables may have got further before the node stopped, past a change that it has forgotten.
+            self.copied_at.store(self.newest_at.load(Ordering::Acquire), Ordering::Release);
             return Ok(recalled);
         }
         let answer = match in_time {

@@ -24,6 +24,7 @@ mod alter_system;
 pub(crate) mod audit;
 pub(crate) mod catalog_cache;
 pub(crate) mod catalog_copy;
+mod change_times;
 pub(crate) mod cluster_settings;
 pub mod console;
 pub(crate) mod guarantees;

@@ -1,14 +1,16 @@
 //! Where a statement begins: its transaction, the tables it holds, its snapshot.
 //!
 //! ```text
-//! plan ─▶ open transaction ─▶ share the tables ─▶ plan still current? ─▶ snapshot, id ─▶ catalog still the newest? ─▶ run
+//! plan ─▶ open transaction ─▶ share the tables ─▶ plan still current? ─▶ snapshot, id ─▶ catalog still the newest? ─▶ fit ─▶ run
 //!                 ▲                                     │ no: plan again                     │ no
 //!                 └─────────────────────────────────────┴────────────────────────────────────┘
 //! ```
 //!
 //! In this order, since a schema change may come in at each step: a writer that has waited for one
 //! must not follow the old schema, and what a change drops stays until those who were open before
-//! it are gone.
+//! it are gone. `snapshot_schema.rs` fits the plan to a snapshot that is older than its catalog.
+
+mod snapshot_schema;
 
 use super::facts::Facts;
 use super::tables::mode_of_reading;
@@ -27,6 +29,7 @@ use core_domain::{
 };
 use datum::{Datum, TypeContext};
 use planner::TableLockMode;
+use snapshot_schema::concurrent_schema_change;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::time::Instant;
@@ -44,49 +47,82 @@ impl Session {
         params: &Arc<[Datum]>,
     ) -> SqlResult<(Arc<VersionedPlan>, Arc<ExecContext>)> {
         let mut plan = self.hold_tables(plan, prepared).await?;
-        loop {
-            let is_first = self.txn.snapshot_catalog.is_none();
-            let ctx = self.begin_statement(&plan, params.clone()).await?;
-            let catalog = self.server.catalog.clone();
-            let is_current =
-                |plan: &VersionedPlan| catalog.known_version() == Some(plan.made_for.catalog);
-            // In this order: a newer one may come in between.
-            if self.txn.catalog.is_some() || !catalog.is_outdated() && is_current(&plan) {
-                return Ok((plan, ctx));
+        let is_first = self.txn.snapshot_catalog.is_none();
+        let keeps_snapshot = self.txn.isolation.keeps_snapshot();
+        let mut is_kept = self.txn.as_of.is_some()
+            || !is_first && (keeps_snapshot || self.fixed_view().is_some());
+        let (kv, snapshot) = loop {
+            let (kv, snapshot) = self.take_snapshot(&plan).await?;
+            // In this order: a newer catalog may come in between.
+            let is_known = !self.server.catalog.is_outdated()
+                || Box::pin(self.learn_schema(&*kv, &plan, snapshot)).await?;
+            let is_current = self.is_on_known_catalog(&plan);
+            if is_current && (is_known || is_kept) {
+                break (kv, snapshot);
             }
-            let keeps_snapshot =
-                self.txn.isolation.keeps_snapshot() || !is_first && self.fixed_view().is_some();
-            let writes = plan.planned.plan.writes();
-            // Whether the snapshot goes with the schema that is known by then.
-            let fits = match ctx.is_provisional {
-                // What it writes into a table that has been emptied comes to nothing.
-                true if writes => {
-                    catalog.glance().await;
-                    true
-                }
-                false if writes || ctx.txn.guarantee().served == ConsistencyLevel::Strong => {
-                    self.catch_up().await?;
-                    true
-                }
-                _ => catalog.is_right_at(ctx.snapshot) || catalog.glance().await,
-            };
-            let is_current = is_current(&plan);
-            if is_current && (fits || keeps_snapshot && !is_first) {
-                return Ok((plan, ctx));
-            }
-            let needs_snapshot = is_first && keeps_snapshot;
-            if needs_snapshot && self.txn.has_locked_tables {
-                let message = "could not serialize access due to a concurrent schema change";
-                return Err(SqlError::new("40001", message));
-            }
-            if needs_snapshot {
-                // This one may be older than the new schema, or newer than the known one.
-                self.begin_block_again().await;
+            // The transaction's first snapshot may be older than the new schema, or newer than the known one.
+            let needs_snapshot = keeps_snapshot && !is_kept;
+            match (needs_snapshot, self.txn.has_locked_tables) {
+                (true, false) => self.begin_block_again().await,
+                (true, true) if is_known => is_kept = true,
+                (true, true) => return Err(concurrent_schema_change()),
+                (false, _) => {}
             }
             if needs_snapshot || !is_current {
                 plan = self.hold_tables(&plan, prepared).await?;
             }
+        };
+        if is_first && is_kept {
+            Box::pin(self.find_snapshot_catalog(&plan, snapshot)).await?;
         }
+        self.note_snapshot(&*kv, &plan);
+        let plan = self.fit_to_snapshot(plan, prepared)?;
+        let ctx = self.exec_context(kv, snapshot, &plan, params.clone())?;
+        Ok((plan, ctx))
+    }
+
+    /// Whether `plan` was made on the newest catalog that this node knows.
+    fn is_on_known_catalog(&self, plan: &VersionedPlan) -> bool {
+        self.txn.catalog.is_some()
+            || self.server.catalog.known_version() == Some(plan.made_for.catalog)
+    }
+
+    /// The catalog has changed. Returns whether this node now knows one that is as new as `snapshot`.
+    async fn learn_schema(
+        &self,
+        kv: &dyn KvTransaction,
+        plan: &VersionedPlan,
+        snapshot: Timestamp,
+    ) -> SqlResult<bool> {
+        let catalog = &self.server.catalog;
+        let is_provisional = self.txn.replication == Some(ReplicationMode::Provisional);
+        match (plan.planned.plan.writes(), is_provisional) {
+            (true, true) => Ok(catalog.glance().await || catalog.is_right_at(snapshot)),
+            (false, _) if kv.guarantee().served != ConsistencyLevel::Strong => {
+                Ok(catalog.is_right_at(snapshot) || catalog.glance().await)
+            }
+            _ => self.catch_up().await.map(|()| true),
+        }
+    }
+
+    /// For a first snapshot that may be older than the catalog of `plan`.
+    async fn find_snapshot_catalog(
+        &mut self,
+        plan: &VersionedPlan,
+        snapshot: Timestamp,
+    ) -> SqlResult<()> {
+        let then = tokio::select! {
+            biased;
+            then = self.server.catalog.at(snapshot) => then?,
+            error = self.limits().reached(&self.core) => return Err(error),
+        };
+        self.txn.snapshot_catalog = Some(match self.txn.as_of {
+            None if plan.catalog.temporary_version() != 0 => {
+                then.with_temporary_of(&plan.catalog)?.0
+            }
+            _ => then,
+        });
+        Ok(())
     }
 
     /// Knows the schema as of the last timestamp that somebody here has drawn.
@@ -136,58 +172,14 @@ impl Session {
             }
             // Who changes the catalog is alone in that.
             if self.txn.catalog.is_some() {
-                return self.plan_at_snapshot(plan, prepared);
+                return Ok(plan);
             }
             let current = self.plan_to_run(prepared).await?;
             if current.made_for.catalog == plan.made_for.catalog {
-                return self.plan_at_snapshot(current, prepared);
+                return Ok(current);
             }
             plan = current;
         }
-    }
-
-    /// A snapshot that is kept does not see into what was filled after it: a new index would seem
-    /// to lack its rows, so the plan does without.
-    fn plan_at_snapshot(
-        &self,
-        plan: Arc<VersionedPlan>,
-        prepared: &Prepared,
-    ) -> SqlResult<Arc<VersionedPlan>> {
-        let then = match self.txn.isolation.keeps_snapshot() {
-            true => self.txn.snapshot_catalog.as_ref(),
-            false => self.fixed_view().map(|(_, catalog)| catalog),
-        };
-        let Some(then) = then.filter(|then| then.version() != plan.catalog.version()) else {
-            return Ok(plan);
-        };
-        let mut unseen = Vec::new();
-        for used in plan.planned.uses.iter().filter(|used| !is_temporary(used.relation)) {
-            let (Some(old), Some(new)) =
-                (then.table(used.relation), plan.catalog.table(used.relation))
-            else {
-                continue;
-            };
-            if old.id != new.id && self.txn.catalog.is_some() {
-                // This transaction has emptied or filled it itself: nothing is older.
-                continue;
-            }
-            let known = |index| old.valid_indexes().any(|i| i.id == index);
-            let new_indexes = new.valid_indexes().filter(|index| !known(index.id));
-            unseen.extend(new_indexes.map(|index| (new.oid, index.id)));
-            if old.id != new.id {
-                let message = "could not serialize access due to a concurrent schema change";
-                return Err(SqlError::new("40001", message).with_detail(format!(
-                    "Table \"{}\" was changed after this transaction's snapshot.",
-                    new.name
-                )));
-            }
-        }
-        let Some(parsed) = prepared.parsed.as_ref().filter(|_| !unseen.is_empty()) else {
-            return Ok(plan);
-        };
-        let catalog = Arc::new(plan.catalog.without_reading(&unseen));
-        let planned = self.bind_on(&catalog, parsed, &prepared.param_types)?;
-        Ok(Arc::new(self.versioned(&catalog, planned)))
     }
 
     /// Opens the transaction that `plan` runs in, if none is open and the plan may run in it.
@@ -248,8 +240,8 @@ impl Session {
             || self.outermost_read_only().is_some();
         let floor = match (self.effective.consistency, is_shared) {
             (ConsistencyLevel::Strong, _) => Timestamp::ZERO,
-            (_, false) => self.server.catalog.since(plan.tables()),
-            (_, true) => self.server.catalog.since_all(),
+            (_, false) => self.schema_since(plan),
+            (_, true) => self.server.catalog.last_change(),
         };
         let keeps_snapshot =
             self.txn.isolation.keeps_snapshot() && self.txn.snapshot_catalog.is_some();
@@ -261,8 +253,10 @@ impl Session {
         let floor = if may_read_temporary { floor.max(self.seen) } else { floor };
         let floor = floor.max(self.txn.locked_at.unwrap_or_default());
         let beside = if keeps_snapshot { Timestamp::ZERO } else { self.core.seen_beside() };
+        // The transaction has filled its new indexes and checked its new constraints on the newest rows.
+        let needs_newest = self.txn.catalog.is_some() && !self.txn.isolation.keeps_snapshot();
         ReadWish {
-            level: self.effective.consistency,
+            level: if needs_newest { ConsistencyLevel::Strong } else { self.effective.consistency },
             after: self.seen.max(beside),
             floor,
             ceiling: self.server.catalog.ceiling(),
@@ -288,13 +282,25 @@ impl Session {
         }
     }
 
-    /// The key-value statement and what the executors need, once [`hold_tables`](Self::hold_tables)
-    /// or, for DDL, the catalog's lock has settled the plan.
+    /// Begins a schema change, once its locks have settled the plan.
     pub(super) async fn begin_statement(
         &mut self,
         plan: &VersionedPlan,
         params: Arc<[Datum]>,
     ) -> SqlResult<Arc<ExecContext>> {
+        let (kv, snapshot) = self.take_snapshot(plan).await?;
+        if self.txn.snapshot_catalog.is_none() && self.txn.isolation.keeps_snapshot() {
+            Box::pin(self.find_snapshot_catalog(plan, snapshot)).await?;
+        }
+        self.note_snapshot(&*kv, plan);
+        self.exec_context(kv, snapshot, plan, params)
+    }
+
+    /// Begins the key-value statement.
+    async fn take_snapshot(
+        &mut self,
+        plan: &VersionedPlan,
+    ) -> SqlResult<(Arc<dyn KvTransaction>, Timestamp)> {
         let kv = self.open_transaction(plan).await?;
         let is_raft = plan.planned.plan.writes() && !self.writes_provisionally(&*kv, plan)?;
         if !self.dots.is_empty()
@@ -325,12 +331,17 @@ impl Session {
             error = self.limits().reached(&self.core) => return Err(error),
         };
         self.go_by(kv.id());
+        Ok((kv, snapshot))
+    }
+
+    /// The statement runs at the snapshot that it has taken.
+    fn note_snapshot(&mut self, kv: &dyn KvTransaction, plan: &VersionedPlan) {
         if plan.planned.calls_routines && !plan.shared_tables.is_empty() {
             // A stable function must not see the rows that this statement writes before its first call.
             kv.pin_statement();
         }
         match self.is_nested() {
-            true => self.fix_view(&*kv, &plan.catalog),
+            true => self.fix_view(kv, &plan.catalog),
             false => self.routines.statement_timestamp = now_micros(),
         }
         if !self.dots_awaited.is_zero() {
@@ -339,10 +350,16 @@ impl Session {
         if kv.sees_hints() {
             self.note_hints_seen();
         }
-        if self.txn.as_of.is_some() {
-            Box::pin(self.refuse_changed_since(&*kv, plan)).await?;
-        }
         self.txn.snapshot_catalog.get_or_insert_with(|| plan.catalog.clone());
+    }
+
+    fn exec_context(
+        &mut self,
+        kv: Arc<dyn KvTransaction>,
+        snapshot: Timestamp,
+        plan: &VersionedPlan,
+        params: Arc<[Datum]>,
+    ) -> SqlResult<Arc<ExecContext>> {
         self.last_actor = plan.made_for.actor;
         let types = self.transaction_types();
         let current_row = self.current_row(&plan.planned, &params)?;

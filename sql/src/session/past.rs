@@ -11,16 +11,13 @@
 //!
 //! Such a transaction only reads. Below the garbage collection's threshold it is refused (72000), in
 //! the future too (22023), and where a table has changed since then (0A000): its rows of then are not
-//! read by its columns of now, unless the others were merely dropped.
+//! read by its columns of now, unless the others were merely dropped (`begin/snapshot_schema.rs`).
 
 use super::control::begin_conflict;
 use super::transaction::Block;
 use super::{Session, now_micros};
 use crate::error::{SqlError, SqlResult};
-use crate::server::catalog_cache;
-use crate::session::prepared::VersionedPlan;
-use catalog::persistence;
-use core_domain::{KvTransaction, ReadAt, Timestamp};
+use core_domain::Timestamp;
 use datum::blanks::TrimBlanks;
 use datum::datetime::{parse_interval, parse_timestamptz};
 use planner::TxnModes;
@@ -142,43 +139,6 @@ impl Session {
             true => Ok(Timestamp::new(ms, 0)),
             false => Err(invalid(text, "it lies in the future")),
         }
-    }
-
-    /// Refuses tables that are not what they were.
-    pub(super) async fn refuse_changed_since(
-        &self,
-        txn: &dyn KvTransaction,
-        plan: &VersionedPlan,
-    ) -> SqlResult<()> {
-        if plan.planned.uses.iter().any(|used| catalog::temporary::is_temporary(used.relation)) {
-            return Err(SqlError::unsupported("AS OF SYSTEM TIME of a temporary relation"));
-        }
-        let version = txn.get(&persistence::version_key(), ReadAt::Snapshot).await?;
-        let version =
-            version.map(|stored| persistence::decode_version(stored.as_ref())).transpose()?;
-        if version == Some(plan.catalog.version()) {
-            return Ok(());
-        }
-        let then = catalog_cache::load(txn, ReadAt::Snapshot).await?;
-        for used in &plan.planned.uses {
-            let oid = used.relation;
-            let table = plan.catalog.table(oid);
-            let view = plan.catalog.view(oid);
-            let reads = then.as_ref().is_some_and(|then| {
-                let reads_table = match (table, then.table(oid)) {
-                    (Some(now), Some(then)) => now.reads_rows_of(then),
-                    (now, then) => now.is_none() && then.is_none(),
-                };
-                reads_table && then.view(oid).map(|v| &**v) == view.map(|v| &**v)
-            });
-            let name = table.map(|t| &t.name).or(view.map(|v| &v.name));
-            if let (false, Some(name)) = (reads, name) {
-                let what = "AS OF SYSTEM TIME before a change of a table's schema";
-                return Err(SqlError::unsupported(what)
-                    .with_detail(format!("Relation \"{name}\" has changed since then.")));
-            }
-        }
-        Ok(())
     }
 }
 

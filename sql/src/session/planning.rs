@@ -19,7 +19,7 @@ use datum::keywords::quote_identifier;
 use datum::{Datum, SqlType};
 use planner::{Plan, Planned};
 use std::borrow::Cow;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// How long a newer catalog is waited for that may have a name, by eventual sessions.
@@ -360,6 +360,22 @@ impl Session {
         parsed: &planner::Statement,
         types: &[SqlType],
     ) -> SqlResult<VersionedPlan> {
+        let bound = self.bind_on_newest(parsed, types).await;
+        if bound
+            .as_ref()
+            .is_err_and(|error| error.sqlstate.starts_with("42") || error.sqlstate == "3F000")
+        {
+            // The session has seen that an object is gone. Its token must not lead to a node that still has it.
+            self.saw(self.server.catalog.last_change());
+        }
+        bound
+    }
+
+    async fn bind_on_newest(
+        &mut self,
+        parsed: &planner::Statement,
+        types: &[SqlType],
+    ) -> SqlResult<VersionedPlan> {
         let catalog = self.catalog().await?;
         match self.bind_on(&catalog, parsed, types) {
             Ok(planned) => Ok(self.versioned(&catalog, planned)),
@@ -445,6 +461,7 @@ impl Session {
             shared_tables,
             point: PointPlan::of(&planned).filter(|_| !calls_routines),
             point_write: PointWrite::of(&planned, catalog).filter(|_| !calls_routines),
+            since: OnceLock::new(),
             planned,
             made_for: PlanKey {
                 catalog: version,

@@ -10,10 +10,11 @@ use crate::session::identity::Authority;
 use crate::session::{PointPlan, PointWrite};
 use crate::settings::{Actor, Effective};
 use catalog::Catalog;
+use core_domain::Timestamp;
 use datum::SqlType;
 use parking_lot::RwLock;
 use planner::{Plan, Planned, TableLockMode, Tag};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// One statement of a simple query's text.
 #[derive(Clone)]
@@ -60,6 +61,8 @@ pub(crate) struct VersionedPlan {
     pub point: Option<PointPlan>,
     /// If it locks or writes one row and nothing else.
     pub point_write: Option<PointWrite>,
+    /// `Session::schema_since`.
+    pub since: OnceLock<Timestamp>,
 }
 
 impl VersionedPlan {
@@ -139,6 +142,8 @@ impl Prepared {
             cacheable: false,
             tag: Tag(""),
             uses: Vec::new(),
+            routines: Vec::new(),
+            types: Vec::new(),
             as_of: None,
             notifies: false,
             acts_until_end: false,
@@ -165,6 +170,7 @@ impl Prepared {
             calls_routines: false,
             point: None,
             point_write: None,
+            since: OnceLock::new(),
         }));
         let param_types = Vec::new();
         let (text, kind) = ("".into(), StatementKind::Other);

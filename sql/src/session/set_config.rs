@@ -138,7 +138,7 @@ impl Server {
         let config = &self.config;
         let open = |now| CausalToken::open(text, &config.token_key, config.cluster, now);
         // The schema was read at a snapshot, too: after a restart that is all that is known.
-        let newest_seen = self.newest_seen().max(self.catalog.since_all());
+        let newest_seen = self.newest_seen().max(self.catalog.last_change());
         let token = match open(newest_seen) {
             // Another node may have given it out: what replicas here have by now was no future by then. Else the oracle
             // is asked.

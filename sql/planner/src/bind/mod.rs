@@ -190,6 +190,8 @@ fn bind_once(
     planned.params = params.finish().map_err(PlanError::from)?;
     planned.cacheable &= !binder.resolver.is_session_dependent();
     planned.uses = binder.uses();
+    planned.routines = binder.all_routines.iter().copied().collect();
+    planned.types = binder.types.borrow().iter().copied().collect();
     planned.calls_routines = binder.calls_routines;
     planned.is_volatile_query = session::is_volatile_query(&mut planned.plan);
     planned.cursor_variable = statement.cursor_variable();
@@ -286,6 +288,10 @@ pub(crate) struct Binder<'a> {
     policies: policy::PolicyState,
     /// The routines that the text names.
     pub(crate) routines: BTreeSet<Oid>,
+    /// The same with those that inlined bodies and aggregates name.
+    all_routines: BTreeSet<Oid>,
+    /// For `Planned::types`.
+    types: RefCell<BTreeSet<Oid>>,
     /// Some call of a routine has not been inlined.
     calls_routines: bool,
     /// The functions whose bodies are being bound, outermost first.
@@ -334,6 +340,8 @@ impl<'a> Binder<'a> {
             notes: RefCell::default(),
             policies: policy::PolicyState::default(),
             routines: BTreeSet::new(),
+            all_routines: BTreeSet::new(),
+            types: RefCell::default(),
             calls_routines: false,
             inlined: Vec::new(),
             variables: None,
@@ -611,6 +619,8 @@ pub(crate) fn planned(plan: Plan, tag: Tag) -> Planned {
         depends_on_literals: false,
         tag,
         uses,
+        routines: Vec::new(),
+        types: Vec::new(),
         as_of,
         notifies,
         acts_until_end,

@@ -217,6 +217,7 @@ impl<'a> Binder<'a> {
             context.catalog,
         )?;
         self.routines.insert(routine.oid);
+        self.all_routines.insert(routine.oid);
         self.arrange(routine, placement, args)
     }
 

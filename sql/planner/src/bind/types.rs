@@ -45,12 +45,10 @@ impl Binder<'_> {
         if !self.facts.is_stored_text.load(Ordering::Relaxed) {
             self.check_usage(name)?;
         }
-        Ok(self.context.catalog.resolve_type(
-            self.context.database,
-            &self.search_path,
-            name.schema(),
-            name.name(),
-        ))
+        let (catalog, database) = (self.context.catalog, self.context.database);
+        let ty = catalog.resolve_type(database, &self.search_path, name.schema(), name.name());
+        self.types.borrow_mut().extend(ty.as_ref().and_then(ColumnType::defined_oid));
+        Ok(ty)
     }
 
     fn no_type(&self, name: &TypeName) -> PlanError {

@@ -76,6 +76,10 @@ pub struct Planned {
     pub tag: Tag,
     /// Relations the plan reads or writes, for privileges, `EXPLAIN` and dependency records.
     pub uses: Vec<RelationUse>,
+    /// The routines that it calls, inlined ones included.
+    pub routines: Vec<Oid>,
+    /// The defined types and row types that it names.
+    pub types: Vec<Oid>,
     /// AS OF SYSTEM TIME: what it reads is read as of then.
     pub as_of: Option<std::sync::Arc<str>>,
     /// Calls `pg_notify`.
