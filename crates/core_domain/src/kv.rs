@@ -389,6 +389,13 @@ pub trait KvTransaction: Send + Sync {
     /// A leader did not answer; its locks go with the transaction.
     async fn unlock(&self, keys: &[Key]) -> KvResult<()>;
 
+    /// Proves that its advisory locks were held at every timestamp that this node has seen since their grant. It asks the
+    /// leader only if the [schema epoch](KvStore::catalog_changed) has moved.
+    ///
+    /// # Errors
+    /// `Aborted` if one was lost, which ends the transaction. `Unavailable`.
+    async fn prove_advisory_locks(&self) -> KvResult<()>;
+
     /// Undoes the last call of [`lock`](Self::lock) or [`claim`](Self::claim) for `keys`, which may have failed or
     /// been dropped, and have locked some all the same. What was held before it is held as it was.
     ///

@@ -839,6 +839,10 @@ impl KvTransaction for MemoryTransaction {
         Ok(())
     }
 
+    async fn prove_advisory_locks(&self) -> KvResult<()> {
+        self.alive()
+    }
+
     async fn give_up(&self, keys: &[Key]) -> KvResult<()> {
         self.alive()?;
         let mut own = self.own.lock();

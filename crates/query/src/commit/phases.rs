@@ -127,8 +127,13 @@ impl Transaction {
                 true => Ok(snapshot.unwrap_or_default()),
                 false => Box::pin(self.validate_alone(reads, locked)).await,
             };
+            let validated = match validated {
+                Ok(at) => Box::pin(self.release_if_held()).await.map(|()| at),
+                failed => failed,
+            };
             self.release_except(&[]).await;
-            let timestamp = validated?.max(self.newest_met());
+            let timestamp =
+                validated.inspect_err(|_| self.remember_rollback())?.max(self.newest_met());
             self.remember_end(TxnStatus::Committed(timestamp));
             return Ok(CommitReceipt { timestamp });
         };
@@ -222,20 +227,21 @@ impl Transaction {
             let seen = locked.remove(key).map(|held| held.seen);
             writes.push(Write { key: key.clone(), value: value.clone(), seen });
         }
-        let locked = match writes.is_empty() && !tracks_reads(self.options()) {
-            true => {
-                // Nothing to check; they are released where they are.
-                state.locked = locked;
-                Vec::new()
-            }
-            false => locked
-                .into_iter()
-                // Nothing is stored under these: there is nothing to check.
-                .filter(|(key, _)| !key.is_advisory())
-                .map(|(key, held)| LockedKey { key, mode: held.mode, seen: held.seen })
-                .collect(),
-        };
-        Ok((writes, locked, state.snapshot))
+        let mut listed = Vec::new();
+        if !writes.is_empty() || tracks_reads(self.options()) {
+            // Advisory locks have a proof of their own.
+            let rows = locked.iter().filter(|(key, _)| !key.is_advisory());
+            listed.extend(rows.map(|(key, held)| LockedKey {
+                key: key.clone(),
+                mode: held.mode,
+                seen: held.seen,
+            }));
+        }
+        if writes.is_empty() {
+            // For `release_if_held`.
+            state.locked = locked;
+        }
+        Ok((writes, listed, state.snapshot))
     }
 
     /// Frees the locks in every range but those where the commit freed them.

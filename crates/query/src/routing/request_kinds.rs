@@ -90,6 +90,8 @@ pub(crate) fn has_effects(request: &RangeRequest) -> bool {
         | RangeRequest::Release { .. }
         | RangeRequest::ReleaseKeys { .. }
         | RangeRequest::Reassert { .. }
+        | RangeRequest::Renew { .. }
+        | RangeRequest::CheckLocks { .. }
         | RangeRequest::ReportWaits(_)
         | RangeRequest::ListWaits
         | RangeRequest::WeakenKeys { .. }

@@ -688,6 +688,8 @@ impl RangeSender {
             | RangeRequest::Release { .. }
             | RangeRequest::ReleaseKeys { .. }
             | RangeRequest::Reassert { .. }
+            | RangeRequest::Renew { .. }
+            | RangeRequest::CheckLocks { .. }
             | RangeRequest::ReportWaits(_)
             | RangeRequest::ListWaits
             | RangeRequest::WeakenKeys { .. }

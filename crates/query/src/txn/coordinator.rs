@@ -247,7 +247,11 @@ async fn send_heartbeats(shared: Weak<Shared>) {
         for txn in alive.into_iter().filter(|txn| txn.age() >= HEARTBEAT_INTERVAL) {
             if txn.has_advisory_locks() {
                 let txn = txn.clone();
-                tokio::spawn(async move { txn.reassert().await });
+                tokio::spawn(async move {
+                    if let Err(error) = txn.renew().await {
+                        tracing::debug!(txn = %txn.id(), %error, "advisory locks not renewed");
+                    }
+                });
             }
             tokio::spawn(send_heartbeat(shared.clone(), txn));
         }

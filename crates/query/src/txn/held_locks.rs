@@ -5,10 +5,8 @@
 //!    heartbeats follow the locks into ranges that have split off
 //!    ROLLBACK TO: steps undone, newest first      the end: released wherever touched
 //! ```
-//!
-//! Advisory locks guard nothing that a commit would look at again: they are asserted while they are held,
-//! and a transaction that cannot is over.
 
+use crate::commit::phases::PART_BYTES_MAX;
 use crate::txn::coordinator::Shared;
 use crate::txn::transaction::{Transaction, TxnState, UNKNOWN, surprise};
 use core_domain::{
@@ -19,10 +17,7 @@ use hashbrown::HashMap;
 use replication::RangeDescriptor;
 use replication::evaluate::{RangeRequest, RangeResponse};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
-
-/// A wait after which an advisory lock is confirmed before its holder goes on.
-const CONFIRM_AFTER: Duration = Duration::from_millis(500);
+use std::time::Instant;
 
 /// Where locks were asked for.
 #[derive(Clone, Debug)]
@@ -44,9 +39,8 @@ pub(crate) struct Leftover {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HeldLock {
     pub mode: LockMode,
+    /// For an advisory lock, the last schema epoch in which it is known to have been held.
     pub seen: Timestamp,
-    /// Whether there was a row: whoever holds the key of none guards nothing else by it.
-    was_there: bool,
     /// `ForUpdate` was asked for, which `mode` does not tell once the row is written.
     was_for_update: bool,
     /// The number of the call that asked for it last, and what was held before that.
@@ -110,7 +104,7 @@ impl TxnState {
         was_there: bool,
     ) -> KvResult<()> {
         let call = self.lock_calls;
-        let new = HeldLock { mode, seen, was_there, was_for_update: false, call, before: None };
+        let new = HeldLock { mode, seen, was_for_update: false, call, before: None };
         let held = self.locked.entry(key.clone()).or_insert(new);
         if held.call != call {
             (held.call, held.before) = (call, Some(held.mode));
@@ -140,16 +134,12 @@ impl TxnState {
         (keys.iter().take_while(|key| is_own(key) == first).count(), (!first).then_some(snapshot))
     }
 
-    /// Those of `keys` whose locks may guard more than their rows. Advisory ones are asserted.
+    /// The leader must find these held, or refuse the request.
     fn held_among(&self, keys: &[Key]) -> Vec<Key> {
         if self.locked.is_empty() {
             return Vec::new();
         }
-        let is_held = |key: &&Key| {
-            let guards = |held: &HeldLock| held.was_there && held.mode != LockMode::KeyShare;
-            self.locked.get(*key).is_some_and(guards) && !key.is_advisory()
-        };
-        keys.iter().filter(is_held).cloned().collect()
+        keys.iter().filter(|key| self.locked.contains_key(*key)).cloned().collect()
     }
 
     /// Of `keys`, those that are held and not written, and how they are to be held then.
@@ -272,7 +262,7 @@ impl Transaction {
         // Whatever it was for.
         self.state.lock().guarantee.waited = waited_before + started.elapsed();
         if keys.first().is_some_and(Key::is_advisory) {
-            Box::pin(self.confirm(started)).await?;
+            Box::pin(self.note_advisory_grant(started)).await?;
         }
         Ok(answers)
     }
@@ -326,14 +316,17 @@ impl Transaction {
         if state.ended {
             return Err(KvError::Aborted { txn: self.id() });
         }
+        state.newest_met = state.newest_met.max(committed_at);
+        if mode != LockMode::Unchanged {
+            state.hold(key, mode, committed_at, value.is_some())?;
+        }
         if key.is_advisory() {
             state.confirmed.get_or_insert_with(Instant::now);
             // Its holder reads and writes nothing, and may live as long as its session.
             state.held = None;
-        }
-        state.newest_met = state.newest_met.max(committed_at);
-        if mode != LockMode::Unchanged {
-            state.hold(key, mode, committed_at, value.is_some())?;
+            if let Some(held) = state.locked.get_mut(key) {
+                held.seen = held.seen.max(there_since);
+            }
         }
         let value = match state.buffer.get(key) {
             Some(own) => own.clone(),
@@ -342,59 +335,48 @@ impl Transaction {
         Ok(LockedValue::Locked { value, committed_at, there_since })
     }
 
-    pub(crate) fn has_advisory_locks(&self) -> bool {
-        self.state.lock().confirmed.is_some()
-    }
-
-    /// An advisory lock that was asked for at `asked` has been granted: when did the leader say so?
-    pub(crate) async fn confirm(&self, asked: Instant) -> KvResult<()> {
-        if asked.elapsed() <= CONFIRM_AFTER {
-            let mut state = self.state.lock();
-            state.confirmed = state.confirmed.map(|at| at.min(asked));
+    /// The commit of a transaction without writes: each leader checks its locks in the request that releases them. All
+    /// were held when this was called, which is the commit point.
+    ///
+    /// # Errors
+    /// `LockLost`. The caller releases the rest.
+    pub(crate) async fn release_if_held(&self) -> KvResult<()> {
+        if !self.shared.sender.sends_epoch() {
             return Ok(());
         }
-        // The answer may be old: what counts is that the lock is held now.
-        let now = Instant::now();
-        self.reassert().await;
-        {
-            let mut state = self.state.lock();
-            let confirmed = state.confirmed.is_none_or(|at| at >= now);
-            state.ended |= !confirmed;
-        }
-        self.running()
-    }
-
-    /// Tells the leader that the advisory locks are held. Once one is lost, every call is refused.
-    pub(crate) async fn reassert(&self) {
-        // What has lapsed is not asserted: others may have had it since.
-        if self.running().is_err() {
-            return;
-        }
-        let _turn = self.turn.lock().await;
-        let asserted: Vec<(Key, LockMode)> = {
+        let mut all: Vec<(Key, LockMode)> = {
             let state = self.state.lock();
-            let advisory = state.locked.iter().filter(|(key, _)| key.is_advisory());
-            advisory.map(|(key, held)| (key.clone(), held.mode)).collect()
+            state.locked.iter().map(|(key, held)| (key.clone(), held.mode)).collect()
         };
-        if asserted.is_empty() {
-            return;
-        }
-        let sent = Instant::now();
-        let answer = self.assert_all(asserted).await;
-        let mut state = self.state.lock();
-        match answer {
-            Ok(()) => state.confirmed = state.confirmed.map(|at| at.max(sent)),
-            Err(KvError::Aborted { .. }) => {
-                tracing::warn!(txn = %self.id(), "an advisory lock expired or was lost with its leader");
-                state.ended = true;
+        all.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+        let mut left = &all[..];
+        while let Some((first, _)) = left.first() {
+            let descriptor = self.shared.sender.locate(first).await?;
+            let in_range = left.partition_point(|(key, _)| descriptor.span.contains(key));
+            let mut bytes = 0;
+            let fits = |(key, _): &&(Key, LockMode)| {
+                bytes += key.len();
+                bytes <= PART_BYTES_MAX
+            };
+            let count = left[..in_range].iter().take_while(fits).count().max(1);
+            let is_last = count >= in_range;
+            let request = RangeRequest::CheckLocks {
+                txn: self.id(),
+                locks: left[..count].to_vec(),
+                // Not the leader's own span: after a merge that has locks which are yet to be checked.
+                release: is_last.then(|| descriptor.span.clone()),
+            };
+            if self.ask(&descriptor, request).await?.is_none() {
+                continue;
             }
-            Err(error) => tracing::debug!(txn = %self.id(), %error, "locks not asserted"),
+            left = &left[count..];
+            let touched = &mut self.state.lock().touched;
+            let is_unsplit = |at: &Touched| at.generation == descriptor.generation;
+            if is_last && touched.get(&descriptor.range).is_some_and(is_unsplit) {
+                touched.remove(&descriptor.range);
+            }
         }
-    }
-
-    async fn assert_all(&self, locks: Vec<(Key, LockMode)>) -> KvResult<()> {
-        let request = |locks| RangeRequest::Reassert { txn: self.id(), locks };
-        self.ask_each_range(locks, |(key, _)| key, request).await
+        Ok(())
     }
 
     pub(crate) async fn release_keys(&self, keys: Vec<Key>) -> KvResult<()> {

@@ -7,6 +7,7 @@
 //! point_read.rs     one key read without a transaction
 //! export.rs         committed versions, for backups
 //! held_locks.rs     the locks that a transaction holds at leaders
+//! advisory.rs       renewing advisory locks, and proving that they are held
 //! intents.rs        resolving other transactions' intents
 //! orphans.rs        transactions whose node has died
 //! outcome.rs        the status of a transaction, for `txid_status`
@@ -15,6 +16,7 @@
 //!
 //! May import every other folder of this crate.
 
+pub(crate) mod advisory;
 pub(crate) mod coordinator;
 pub(crate) mod export;
 pub(crate) mod held_locks;

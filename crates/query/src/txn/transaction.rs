@@ -249,6 +249,7 @@ impl Transaction {
                 | RangeRequest::OwnGet { .. }
                 | RangeRequest::OwnScan { .. }
                 | RangeRequest::Lock { .. }
+                | RangeRequest::CheckLocks { .. }
         );
         match shows_rows && self.is_by_quorum() {
             true => RangeRequest::Confirmed(Box::new(request)),
@@ -624,6 +625,10 @@ impl KvTransaction for Transaction {
             unwritten
         };
         self.release_keys(unwritten).await
+    }
+
+    async fn prove_advisory_locks(&self) -> KvResult<()> {
+        self.renew_if_outdated().await
     }
 
     async fn give_up(&self, keys: &[Key]) -> KvResult<()> {

@@ -9,6 +9,7 @@ mod failures;
 mod garbage;
 mod histories;
 mod leaders;
+mod lost_locks;
 mod merge_histories;
 mod merges;
 mod near;

@@ -66,6 +66,7 @@ use core_domain::{
     Clock, Generation, Key, KvError, KvResult, LogSequenceNumber, PushdownDecoder, RangeId, Span,
     Timestamp, TxnId,
 };
+use lock::advisory::Horizon;
 use lock::deadlock::WaitGraph;
 use parking_lot::{Mutex, RwLock};
 use propose::convoy::Convoys;
@@ -118,6 +119,7 @@ pub struct Evaluator {
     locks: Mutex<LockTable>,
     /// Used where the system range is led.
     graph: Mutex<WaitGraph>,
+    horizon: Horizon,
     gates: RwLock<HashMap<RangeId, Arc<Gate>>>,
     convoys: Arc<Convoys>,
     closings: ClosingDisk,
@@ -145,6 +147,7 @@ impl Evaluator {
             clock,
             locks: Mutex::default(),
             graph: Mutex::default(),
+            horizon: Horizon::default(),
             gates: RwLock::default(),
             convoys: Convoys::new(propose::convoy::PATIENCE),
             source: OnceLock::new(),
@@ -250,7 +253,17 @@ impl Evaluator {
             RangeRequest::ReleaseKeys { txn, keys } => at.release_keys(txn, &keys),
             RangeRequest::ReportWaits(report) => Box::pin(at.report_waits(report)).await,
             RangeRequest::ListWaits => Box::pin(at.list_waits()).await,
-            RangeRequest::Reassert { txn, locks } => Box::pin(at.reassert(txn, locks)).await,
+            RangeRequest::CheckLocks { txn, locks, release } => {
+                Box::pin(at.check_locks(txn, &locks, release)).await
+            }
+            // Its sender knows no epochs, and ends by itself when its lease does.
+            RangeRequest::Reassert { txn, locks } => {
+                Box::pin(at.renew(txn, &locks, Timestamp::MAX)).await.map(|_| RangeResponse::Done)
+            }
+            RangeRequest::Renew { txn, locks, held_in } => {
+                let epoch = Box::pin(at.renew(txn, &locks, held_in)).await?;
+                Ok(RangeResponse::Renewed { epoch })
+            }
             RangeRequest::WeakenKeys { txn, locks } => at.weaken_keys(txn, &locks),
             RangeRequest::Heartbeat { txn, generation } => {
                 at.refuse_if_led_elsewhere()?;

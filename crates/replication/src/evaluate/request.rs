@@ -160,6 +160,11 @@ pub enum RangeRequest {
     /// As `search`, a `FindTxn` or `FindIntents`, which name no keys; `WrongRange` unless the range had `generation` all
     /// the while. Needs cluster version 6.
     InGeneration { generation: Generation, search: Box<RangeRequest> },
+    /// The commit of a transaction without writes → `Done`, or `LockLost` unless it holds `locks`, which must lie in the
+    /// range. Then frees all that it holds in `release`. Needs cluster version 8.
+    CheckLocks { txn: TxnId, locks: Vec<(Key, LockMode)>, release: Option<Span> },
+    /// Replaces `Reassert` from cluster version 8 on → `Renewed`. `held_in`: a schema epoch in which all were held.
+    Renew { txn: TxnId, locks: Vec<(Key, LockMode)>, held_in: Timestamp },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -220,10 +225,11 @@ impl RangeRequest {
             Self::QueryTxn { .. } | Self::FindTxn { .. } | Self::PushTxn { .. } => {
                 "check transaction"
             }
-            Self::Release { .. } | Self::ReleaseKeys { .. } | Self::WeakenKeys { .. } => {
-                "release locks"
-            }
-            Self::Reassert { .. } | Self::Heartbeat { .. } => "heartbeat",
+            Self::Release { .. }
+            | Self::CheckLocks { .. }
+            | Self::ReleaseKeys { .. }
+            | Self::WeakenKeys { .. } => "release locks",
+            Self::Reassert { .. } | Self::Renew { .. } | Self::Heartbeat { .. } => "heartbeat",
             Self::Fence { .. }
             | Self::SettleFence { .. }
             | Self::PassFences { .. }
@@ -285,6 +291,10 @@ pub enum RangeResponse {
         catalog: Timestamp,
     },
     Exported(ExportPage),
+    /// The advisory locks are held in this schema epoch.
+    Renewed {
+        epoch: Timestamp,
+    },
 }
 
 /// Another transaction's intent that is in the way.

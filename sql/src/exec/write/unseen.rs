@@ -197,6 +197,10 @@ impl KvTransaction for Unseen {
         self.inner.unlock(keys).await
     }
 
+    async fn prove_advisory_locks(&self) -> KvResult<()> {
+        self.inner.prove_advisory_locks().await
+    }
+
     async fn give_up(&self, keys: &[Key]) -> KvResult<()> {
         self.inner.give_up(keys).await
     }

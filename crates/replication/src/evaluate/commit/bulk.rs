@@ -251,6 +251,10 @@ impl Place<'_> {
                     // This is a copy: it was written, and maybe changed since.
                     continue;
                 }
+                // The earlier version may stand for a weaker lock than this write had.
+                if unguarded.contains(&write.key) {
+                    return Err(KvError::LockLost { key: write.key.clone() }.into());
+                }
                 if part.absent {
                     let own = own_reader.get_or_insert_with(|| {
                         PointReader::new(self.engine(), 1).with(fates(&own_reading))
@@ -263,8 +267,7 @@ impl Place<'_> {
                 continue;
             }
             // First: once the lock is taken again, nothing tells of the gap.
-            let is_there = newest.as_ref().is_some_and(|version| version.value.is_some());
-            if is_there && unguarded.contains(&write.key) {
+            if unguarded.contains(&write.key) {
                 return Err(KvError::LockLost { key: write.key.clone() }.into());
             }
             if foreign.contains(&write.key) {
@@ -337,8 +340,10 @@ impl Place<'_> {
             return HashSet::new();
         }
         let locks = self.evaluator.locks.lock();
-        let is_lost = |key: &&Key| !locks.holds(part.txn, key, LockMode::NoKeyExclusive);
-        held.map(|write| &write.key).filter(is_lost).cloned().collect()
+        let is_lost = |write: &&Write| {
+            write.held_mode().is_some_and(|mode| !locks.holds(part.txn, &write.key, mode))
+        };
+        held.filter(is_lost).map(|write| write.key.clone()).collect()
     }
 
     /// Those of `keys` that others hold in the lock table: as a rule none.

@@ -2,7 +2,6 @@
 
 use super::bulk::Decides;
 use super::one_log::Elsewhere;
-use crate::evaluate::lock::lock_table::Standing;
 use crate::evaluate::propose::flight::Flight;
 use crate::evaluate::propose::pipeline::{Landing, Leaves, Submission};
 use crate::evaluate::state::concluded::Concluded;
@@ -196,7 +195,7 @@ impl Place<'_> {
     ) -> Result<Timestamp, Obstacle> {
         self.refuse_forgotten(txn)?;
         self.evaluator.refuse_growth(writes)?;
-        let unheld = self.find_unheld(state, txn, writes, locked)?;
+        let lost_lock = self.find_lost(state, txn, writes, locked)?;
         let written = writes.iter().map(|write| (&write.key, LockMode::NoKeyExclusive));
         let keys = written.chain(locked.iter().map(|l| (&l.key, l.mode)));
         let mut foreign = state.intents.foreign(txn, keys);
@@ -237,42 +236,12 @@ impl Place<'_> {
                 return Err(KvError::Conflict { key: key.clone(), other: start }.into());
             }
             newest_of_all = newest_of_all.max(commit);
-            // Last: a version tells who had it since. And who held the key of no row guarded nothing else by it.
-            if there && !unheld.is_empty() && unheld.contains(&key) {
-                return Err(KvError::LockLost { key: key.clone() }.into());
-            }
         }
-        Ok(newest_of_all)
-    }
-
-    /// Keys that were locked and are not any more, while nobody else holds any of them. As a rule none.
-    fn find_unheld<'k>(
-        &self,
-        state: &GateState,
-        txn: TxnId,
-        writes: &'k [Write],
-        locked: &'k [LockedKey],
-    ) -> KvResult<Vec<&'k Key>> {
-        let written = writes.iter().map(|w| (&w.key, LockMode::NoKeyExclusive, w.seen.is_some()));
-        // Who shares a key alone is safe by versions.
-        let held = locked.iter().map(|l| (&l.key, l.mode, l.mode != LockMode::KeyShare));
-        let locks = self.evaluator.locks.lock();
-        let mut unheld = Vec::new();
-        for (key, mode, was_held) in written.chain(held) {
-            match locks.standing(txn, key, mode) {
-                Standing::Behind(other) => {
-                    return Err(KvError::Conflict { key: key.clone(), other });
-                }
-                Standing::Without if was_held && !is_planted(PlantedBug::CommitTrustsLocks) => {
-                    // What is prewritten is held by that.
-                    if !state.intents.on(key).is_some_and(|on| on.are_of(txn)) {
-                        unheld.push(key);
-                    }
-                }
-                Standing::Without | Standing::Holds => {}
-            }
+        // Last, because a newer version names the other transaction.
+        match lost_lock {
+            Some(key) => Err(KvError::LockLost { key: key.clone() }.into()),
+            None => Ok(newest_of_all),
         }
-        Ok(unheld)
     }
 
     /// Proposes, and answers after the entry is applied and what it held is free.

@@ -27,23 +27,25 @@ impl Place<'_> {
         wait: WaitPolicy,
         snapshot: Option<Timestamp>,
     ) -> Result<RangeResponse, RangeError> {
+        if keys.first().is_some_and(Key::is_advisory) {
+            return Box::pin(self.lock_advisory(txn, keys, held_before, mode, wait)).await;
+        }
         let _asking = (mode == LockMode::Unchanged).then(|| Asking { place: self, txn, keys });
         if mode != LockMode::Unchanged || !matches!(wait, WaitPolicy::Wait(_)) {
-            return self.lock_all(txn, keys, held_before, mode, wait, snapshot).await;
+            let locked = self.lock_all(txn, keys, held_before, mode, wait, snapshot).await;
+            return locked.map(RangeResponse::Locked);
         }
         let mut values = Vec::with_capacity(keys.len());
         for key in keys.chunks(1) {
-            match self.lock_all(txn, key, held_before, mode, wait, snapshot).await? {
-                RangeResponse::Locked(value) => values.extend(value),
-                other => return Ok(other),
-            }
+            values.extend(self.lock_all(txn, key, held_before, mode, wait, snapshot).await?);
             // Who waits for the next one keeps nobody from changing this one.
             self.evaluator.locks.lock().answered(txn, key);
         }
         Ok(RangeResponse::Locked(values))
     }
 
-    async fn lock_all(
+    /// `held_before` must be in the order of `keys`.
+    pub(super) async fn lock_all(
         &self,
         txn: TxnId,
         keys: &[Key],
@@ -51,7 +53,7 @@ impl Place<'_> {
         mode: LockMode,
         wait: WaitPolicy,
         snapshot: Option<Timestamp>,
-    ) -> Result<RangeResponse, RangeError> {
+    ) -> Result<Vec<LockedValue>, RangeError> {
         let mut deadline = self.deadline(wait);
         let mut waited_at = None;
         'again: loop {
@@ -62,7 +64,7 @@ impl Place<'_> {
             {
                 return Err(KvError::LockTimeout { key: key.clone() }.into());
             }
-            self.refuse_lost(txn, held_before)?;
+            let mut held_ahead = held_before.iter().peekable();
             let mut held: Vec<bool> = Vec::with_capacity(keys.len());
             let mut judged = 0;
             for (at, key) in keys.iter().enumerate() {
@@ -74,7 +76,10 @@ impl Place<'_> {
                     }
                 }
                 let asked = deadline.map(|_| self.now());
-                match self.acquire(txn, key, mode, (snapshot, wait), deadline).await? {
+                let is_held = held_ahead.next_if_eq(&key).is_some();
+                let acquired = self.request(txn, key, mode, wait, is_held)?;
+                match self.await_grant(acquired, txn, key, mode, (snapshot, wait), deadline).await?
+                {
                     Held::Yes => {
                         held.push(true);
                         // Each lock may take as long.
@@ -117,15 +122,16 @@ impl Place<'_> {
                 }
             };
             let wish = (snapshot, wait);
+            let asked = (keys, held_before);
             let locked =
-                self.read_locked(&admission, txn, keys, &mut held, mode, wish, &view, &concluded)?;
+                self.read_locked(&admission, txn, asked, &mut held, mode, wish, &view, &concluded)?;
             // Whoever hands the range over waits until nobody has these flights.
             drop(concluded);
             let values = match locked {
                 Ok(values) => values,
                 Err((at, met)) => {
-                    // Its writer must not wait for this one on the same key. It was not held before.
-                    self.let_go(txn, &keys[at], mode);
+                    // Its writer must not wait for this one on the same key.
+                    self.let_go(txn, &keys[at], mode, held_before);
                     if waited_at.replace(at) != Some(at) {
                         deadline = self.deadline(wait);
                     }
@@ -134,7 +140,7 @@ impl Place<'_> {
                 }
             };
             if self.still(&admission).await? {
-                return Ok(RangeResponse::Locked(values));
+                return Ok(values);
             }
         }
     }
@@ -143,16 +149,22 @@ impl Place<'_> {
         matches!(self.evaluator.locks.lock().standing(txn, key, mode), Standing::Behind(_))
     }
 
-    /// Once a lost lock is taken again, nothing tells of the gap.
-    fn refuse_lost(&self, txn: TxnId, held_before: &[Key]) -> KvResult<()> {
-        if held_before.is_empty() {
-            return Ok(());
+    /// Asks the lock table for `key`. If the transaction takes it for held, it must be: a new grant would hide the gap
+    /// from the commit.
+    fn request(
+        &self,
+        txn: TxnId,
+        key: &Key,
+        mode: LockMode,
+        wait: WaitPolicy,
+        is_held: bool,
+    ) -> KvResult<Acquired> {
+        let expires = self.evaluator.expiry();
+        let mut locks = self.evaluator.locks.lock();
+        if is_held && !locks.holds(txn, key, LockMode::KeyShare) {
+            return Err(KvError::LockLost { key: key.clone() });
         }
-        let locks = self.evaluator.locks.lock();
-        match held_before.iter().find(|key| !locks.holds(txn, key, LockMode::KeyShare)) {
-            Some(key) => Err(KvError::LockLost { key: key.clone() }),
-            None => Ok(()),
-        }
+        Ok(locks.acquire(txn, key, mode, matches!(wait, WaitPolicy::Wait(_)), expires))
     }
 
     pub(in crate::evaluate) fn deadline(&self, wait: WaitPolicy) -> Option<Duration> {
@@ -189,16 +201,17 @@ impl Place<'_> {
         })
     }
 
-    /// Gives up what was just taken of a key.
-    fn let_go(&self, txn: TxnId, key: &Key, mode: LockMode) {
+    /// Gives up what was just taken of a key that a large transaction has written.
+    fn let_go(&self, txn: TxnId, key: &Key, mode: LockMode, held_before: &[Key]) {
         let mut locks = self.evaluator.locks.lock();
         match mode {
             LockMode::Unchanged => locks.answered(txn, std::slice::from_ref(key)),
+            // No other mode can be held beside a writer.
+            _ if held_before.contains(key) => locks.weaken(txn, key, LockMode::KeyShare),
             _ => locks.release_keys(txn, [key]),
         }
     }
 
-    /// Who keeps a `snapshot` of its own does not wait for a row that has changed since.
     pub(in crate::evaluate) async fn acquire(
         &self,
         txn: TxnId,
@@ -207,9 +220,20 @@ impl Place<'_> {
         (snapshot, wait): (Option<Timestamp>, WaitPolicy),
         deadline: Option<Duration>,
     ) -> Result<Held, RangeError> {
-        let may_wait = matches!(wait, WaitPolicy::Wait(_));
-        let expires = self.evaluator.expiry();
-        let acquired = self.evaluator.locks.lock().acquire(txn, key, mode, may_wait, expires);
+        let acquired = self.request(txn, key, mode, wait, false)?;
+        self.await_grant(acquired, txn, key, mode, (snapshot, wait), deadline).await
+    }
+
+    /// A transaction that keeps a `snapshot` does not wait for a row that has changed since.
+    async fn await_grant(
+        &self,
+        acquired: Acquired,
+        txn: TxnId,
+        key: &Key,
+        mode: LockMode,
+        (snapshot, wait): (Option<Timestamp>, WaitPolicy),
+        deadline: Option<Duration>,
+    ) -> Result<Held, RangeError> {
         if let (Some(snapshot), false) = (snapshot, matches!(acquired, Acquired::Granted))
             && let Err(changed) = self.refuse_changed(key, mode, snapshot)
         {
@@ -301,7 +325,7 @@ impl Place<'_> {
         &self,
         admission: &Admission,
         txn: TxnId,
-        keys: &[Key],
+        (keys, held_before): (&[Key], &[Key]),
         held: &mut [bool],
         mode: LockMode,
         (snapshot, wait): (Option<Timestamp>, WaitPolicy),
@@ -330,13 +354,13 @@ impl Place<'_> {
                 Some(Met { stage: Stage::Open | Stage::Prepared { .. }, .. })
                     if wait == WaitPolicy::NoWait =>
                 {
-                    self.let_go(txn, key, mode);
+                    self.let_go(txn, key, mode, held_before);
                     return Err(KvError::LockNotAvailable { key: key.clone() }.into());
                 }
                 Some(Met { stage: Stage::Open | Stage::Prepared { .. }, .. })
                     if wait == WaitPolicy::SkipLocked =>
                 {
-                    self.let_go(txn, key, mode);
+                    self.let_go(txn, key, mode, held_before);
                     *held = false;
                     values.push(LockedValue::Skipped);
                     continue;

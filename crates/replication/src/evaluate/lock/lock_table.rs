@@ -14,8 +14,8 @@
 //! fair, as there: a request that conflicts with an earlier waiter waits behind it. A holder that asks for more on the
 //! same key goes to the front: the others wait for it anyway.
 //!
-//! Locks are memory only. What makes losing them harmless is the commit: it looks at versions again (protocol.md,
-//! rule 3), and wants the locks on rows still held. Circles through several nodes are not seen here but in `deadlock.rs`.
+//! Locks are memory only. A commit fails if one of its locks was lost (`held.rs`).
+//! Circles through several nodes are not seen here but in `deadlock.rs`.
 
 #[cfg(test)]
 mod golden;
@@ -81,6 +81,7 @@ pub struct LockTable {
     tickets: u64,
     /// The newest ticket when the waits were last reported.
     reported: u64,
+    advisory_lapses: u64,
 }
 
 #[derive(Default)]
@@ -351,11 +352,16 @@ impl LockTable {
         }
     }
 
-    /// Frees what it holds in `span`.
+    /// Frees what it holds in `span`, and ends its waits there.
     pub fn release_within(&mut self, txn: TxnId, span: &Span) {
         let Some(holdings) = self.txns.get(&txn) else { return };
         let keys: Vec<Key> =
             holdings.keys.iter().filter(|key| span.contains(key)).cloned().collect();
+        let waits: Vec<(Key, Ticket)> =
+            holdings.waits.iter().filter(|(key, _)| span.contains(key)).cloned().collect();
+        for (key, ticket) in &waits {
+            self.cancel(txn, key, *ticket);
+        }
         self.release_keys(txn, &keys);
         if self.txns.get(&txn).is_some_and(|left| left.keys.is_empty() && left.waits.is_empty()) {
             self.txns.remove(&txn);
@@ -439,8 +445,15 @@ impl LockTable {
             .map(|(txn, _)| *txn)
             .collect();
         let held = dead.iter().copied().filter(|txn| !self.txns[txn].keys.is_empty()).collect();
+        let has_advisory = |txn: &TxnId| self.txns[txn].keys.iter().any(Key::is_advisory);
+        self.advisory_lapses += u64::from(dead.iter().any(has_advisory));
         dead.iter().for_each(|txn| self.release(*txn));
         held
+    }
+
+    /// Rises whenever an advisory lock is taken from its holder.
+    pub fn advisory_lapses(&self) -> u64 {
+        self.advisory_lapses
     }
 
     /// The range of `span` is led elsewhere now: its locks are void, its waiters must move.
@@ -448,6 +461,7 @@ impl LockTable {
         let left: Vec<Key> = self.keys.keys().filter(|key| span.contains(key)).cloned().collect();
         for key in left {
             let Some(locks) = self.keys.remove(&key) else { continue };
+            self.advisory_lapses += u64::from(key.is_advisory());
             for (holder, _) in locks.holders {
                 if let Some(holdings) = self.txns.get_mut(&holder) {
                     holdings.keys.remove(&key);
