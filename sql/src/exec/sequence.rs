@@ -5,24 +5,30 @@
 //! A sequence that the running transaction has created or changed itself is worked on inside that
 //! transaction: nobody else can see it yet, and who wants values meanwhile waits for its end.
 //!
-//! A sequence that begins anew, or is told its value, is made known to all nodes (`peers.rs`); one that does not hear it uses up
-//! its block first.
+//! A block is good up to a schema epoch. A restart or `setval` advances the epoch, so a node that knows of a later one checks
+//! the sequence's [`resets`] before it goes on with the block.
+
+pub(crate) mod resets;
 
 use crate::error::{SqlError, SqlResult};
 use catalog::keys::SequenceState;
 use catalog::{Catalog, SequenceDescriptor};
-use core_domain::{
-    Key, KvStore, KvTransaction, LockMode, LockedValue, ReadAt, TxnOptions, WaitPolicy,
-};
+use core_domain::{KvResult, KvStore, KvTransaction, ReadAt, Timestamp, TxnOptions, WaitPolicy};
 use parking_lot::Mutex;
+use resets::{LockedSequence, Reset, Resets};
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 /// Values fetched ahead, as PostgreSQL logs ahead (SEQ_LOG_VALS).
 const BLOCK: usize = 32;
 /// A sequence in heavy use gets larger blocks, up to this.
 const BLOCK_MAX: usize = 1024;
+/// How long a provisional write waits for the check of a block.
+const PROVISIONAL_WAIT_MAX: Duration = Duration::from_millis(100);
+/// After such a wait in vain, provisional writes check no block for so long.
+const PROVISIONAL_PAUSE: Duration = Duration::from_secs(2);
 
 pub(crate) struct Sequences {
     kv: Arc<dyn KvStore>,
@@ -30,17 +36,28 @@ pub(crate) struct Sequences {
     blocks_fetched: AtomicU64,
     /// Held while a block is fetched.
     filling: Mutex<HashMap<u32, Arc<tokio::sync::Mutex<()>>>>,
+    /// When a provisional write last failed to check a block.
+    cut_off_at: Mutex<Option<Instant>>,
 }
 
 /// A value from memory, and the number of its block.
 #[derive(Clone, Copy)]
 pub(crate) struct Taken {
     pub value: i64,
+    pub origin: Origin,
     block: u64,
+}
+
+/// The sequence's resets when a block was fetched, which were still the same in `epoch`.
+#[derive(Clone, Copy)]
+pub(crate) struct Origin {
+    pub resets: Resets,
+    pub epoch: Timestamp,
 }
 
 struct Block {
     number: u64,
+    origin: Origin,
     /// A changed definition makes the block void.
     descriptor: Arc<SequenceDescriptor>,
     values: VecDeque<i64>,
@@ -67,6 +84,7 @@ impl Sequences {
             blocks: Mutex::default(),
             blocks_fetched: AtomicU64::new(0),
             filling: Mutex::default(),
+            cut_off_at: Mutex::default(),
         }
     }
 
@@ -74,49 +92,83 @@ impl Sequences {
         self.filling.lock().entry(sequence).or_default().clone()
     }
 
-    /// A value from memory, if there is one.
+    /// A value from memory, if there is one and its block needs no check.
     pub fn take(&self, sequence: &Arc<SequenceDescriptor>) -> Option<Taken> {
+        self.take_in(sequence, self.kv.catalog_changed())
+    }
+
+    fn take_in(&self, sequence: &Arc<SequenceDescriptor>, epoch: Timestamp) -> Option<Taken> {
         let mut blocks = self.blocks.lock();
         let block = blocks.get_mut(&sequence.oid)?;
         if !Arc::ptr_eq(&block.descriptor, sequence) && block.descriptor != *sequence {
             blocks.remove(&sequence.oid);
             return None;
         }
+        if block.origin.epoch < epoch {
+            return None;
+        }
         block.given = block.values.pop_front()?;
-        Some(Taken { value: block.given, block: block.number })
+        Some(Taken { value: block.given, origin: block.origin, block: block.number })
     }
 
     /// Whether the block of `taken` is still in use, so that the sequence has not been restarted or altered since.
     pub fn is_current(&self, sequence: &Arc<SequenceDescriptor>, taken: Taken) -> bool {
         let blocks = self.blocks.lock();
-        blocks
-            .get(&sequence.oid)
-            .is_some_and(|block| block.number == taken.block && block.descriptor == *sequence)
+        blocks.get(&sequence.oid).is_some_and(|block| {
+            block.number == taken.block
+                && block.descriptor == *sequence
+                && block.origin.epoch >= self.kv.catalog_changed()
+        })
     }
 
-    /// The next value, fetching a block if there is none. `txn` is the caller's transaction; `is_own`: it has changed
-    /// the sequence.
+    /// Brings a sequence's block up to `epoch`, or drops it if the sequence was reset.
+    async fn check_block(&self, oid: u32, epoch: Timestamp) -> KvResult<()> {
+        let is_outdated = |block: &Block| block.origin.epoch < epoch && !block.values.is_empty();
+        if !self.blocks.lock().get(&oid).is_some_and(is_outdated) {
+            return Ok(());
+        }
+        let resets = resets::read(&*self.kv, oid).await?;
+        let mut blocks = self.blocks.lock();
+        match blocks.get_mut(&oid).filter(|block| block.origin.resets == resets) {
+            Some(block) => block.origin.epoch = block.origin.epoch.max(epoch),
+            None => drop(blocks.remove(&oid)),
+        }
+        Ok(())
+    }
+
+    /// A provisional write must not need a leader: on a node that is cut off, it uses the block unchecked.
+    async fn take_provisionally(&self, sequence: &Arc<SequenceDescriptor>) -> Option<Taken> {
+        if self.cut_off_at.lock().is_none_or(|at| at.elapsed() >= PROVISIONAL_PAUSE) {
+            let check = self.check_block(sequence.oid, self.kv.catalog_changed());
+            if !matches!(tokio::time::timeout(PROVISIONAL_WAIT_MAX, check).await, Ok(Ok(()))) {
+                *self.cut_off_at.lock() = Some(Instant::now());
+            }
+        }
+        self.take_in(sequence, Timestamp::ZERO)
+    }
+
+    /// The next value, fetching a block if there is none. `None` if the sequence is not committed yet.
     pub async fn next(
         &self,
-        txn: &dyn KvTransaction,
         sequence: &Arc<SequenceDescriptor>,
-        is_own: bool,
-    ) -> SqlResult<i64> {
-        if is_own {
-            return next_within(txn, sequence).await;
+        is_provisional: bool,
+    ) -> SqlResult<Option<Taken>> {
+        if is_provisional && let Some(taken) = self.take_provisionally(sequence).await {
+            return Ok(Some(taken));
         }
-        let key = sequence.key();
+        let epoch = self.kv.catalog_changed();
         let filling = self.filling(sequence.oid);
         let _one_at_a_time = filling.lock().await;
-        if let Some(taken) = self.take(sequence) {
-            return Ok(taken.value);
+        self.check_block(sequence.oid, epoch).await?;
+        if let Some(taken) = self.take_in(sequence, epoch) {
+            return Ok(Some(taken));
         }
         let (count, size_next) = match self.blocks.lock().get(&sequence.oid) {
             Some(block) => (block.size_next, (block.size_next * 2).min(BLOCK_MAX)),
             None => (BLOCK, BLOCK),
         };
-        let mut values = loop {
-            let fetched = self.fetch(&key, sequence, count).await;
+        let (mut values, origin) = loop {
+            let fetched = self.fetch(sequence, count).await;
             let fetched = fetched.map_err(|error| match &*error.sqlstate {
                 "58030" => {
                     let name = &sequence.name;
@@ -125,37 +177,50 @@ impl Sequences {
                 _ => error,
             });
             match fetched? {
-                Fetched::Values(values) => break values,
+                Fetched::Values(values, origin) => break (values, origin),
                 Fetched::Raced => continue,
-                Fetched::Absent => return next_within(txn, sequence).await,
+                Fetched::Absent => return Ok(None),
             }
         };
         let first = values
             .pop_front()
             .ok_or_else(|| SqlError::internal("a block of a sequence without values"))?;
         let number = self.blocks_fetched.fetch_add(1, Ordering::Relaxed);
-        let block = Block { number, descriptor: sequence.clone(), values, given: first, size_next };
+        let descriptor = sequence.clone();
+        let block = Block { number, origin, descriptor, values, given: first, size_next };
         self.blocks.lock().insert(sequence.oid, block);
-        Ok(first)
+        Ok(Some(Taken { value: first, origin, block: number }))
     }
 
-    async fn fetch(
+    /// The next value of a sequence that `txn` has created or changed.
+    pub async fn next_within(
         &self,
-        key: &Key,
+        txn: &dyn KvTransaction,
         sequence: &SequenceDescriptor,
-        count: usize,
-    ) -> SqlResult<Fetched> {
+    ) -> SqlResult<i64> {
+        let locked = lock(txn, sequence).await?;
+        let (value, next) =
+            locked.state.unwrap_or(SequenceState::initial(sequence)).next(sequence)?;
+        locked.advance(next)?;
+        Ok(value)
+    }
+
+    async fn fetch(&self, sequence: &SequenceDescriptor, count: usize) -> SqlResult<Fetched> {
         let own = self.kv.begin(TxnOptions::default()).await?;
         own.begin_statement().await?;
         // Not there outside the caller's transaction: it has just been created inside it.
-        if own.get(key, ReadAt::Latest).await?.is_none() {
+        if own.get(&sequence.key(), ReadAt::Latest).await?.is_none() {
             own.rollback().await;
             return Ok(Fetched::Absent);
         }
-        let Some(mut state) = locked_state(&*own, key).await? else {
+        let locked = lock(&*own, sequence).await?;
+        let Some(mut state) = locked.state else {
             own.rollback().await;
             return Ok(Fetched::Absent);
         };
+        // No reset commits while the lock is held. A temporary sequence is reset only by this node.
+        let epoch = sequence.storage.map_or_else(|| self.kv.catalog_changed(), |_| Timestamp::MAX);
+        let origin = Origin { resets: locked.resets, epoch };
         let mut values = VecDeque::with_capacity(count);
         while values.len() < count.max(sequence.cache.max(1) as usize) {
             match state.next(sequence) {
@@ -167,9 +232,9 @@ impl Sequences {
                 Err(_) => break,
             }
         }
-        own.put(key.clone(), state.encode())?;
+        locked.advance(state)?;
         match own.commit().await {
-            Ok(_) => Ok(Fetched::Values(values)),
+            Ok(_) => Ok(Fetched::Values(values, origin)),
             Err(error) if error.is_retryable() => Ok(Fetched::Raced),
             Err(error) => Err(error.into()),
         }
@@ -185,10 +250,11 @@ impl Sequences {
         sequence: &Arc<SequenceDescriptor>,
         state: SequenceState,
         is_own: bool,
+        counted: Option<Reset>,
     ) -> SqlResult<()> {
         check_bounds(sequence, state.last_value)?;
         if is_own {
-            return set_within(txn, sequence, state).await;
+            return Ok(lock(txn, sequence).await?.reset(state, counted)?);
         }
         let key = sequence.key();
         let filling = self.filling(sequence.oid);
@@ -198,10 +264,9 @@ impl Sequences {
             own.begin_statement().await?;
             if own.get(&key, ReadAt::Latest).await?.is_none() {
                 own.rollback().await;
-                return set_within(txn, sequence, state).await;
+                return Ok(lock(txn, sequence).await?.reset(state, counted)?);
             }
-            locked_state(&*own, &key).await?;
-            own.put(key.clone(), state.encode())?;
+            lock(&*own, sequence).await?.reset(state, counted)?;
             match own.commit().await {
                 Ok(_) => break,
                 Err(error) if error.is_retryable() => continue,
@@ -251,24 +316,17 @@ impl Sequences {
 }
 
 enum Fetched {
-    Values(VecDeque<i64>),
+    Values(VecDeque<i64>, Origin),
     Absent,
     /// Another transaction was faster: again.
     Raced,
 }
 
-async fn locked_state(txn: &dyn KvTransaction, key: &Key) -> SqlResult<Option<SequenceState>> {
-    let wait = WaitPolicy::Wait(None);
-    let locked = txn.claim(std::slice::from_ref(key), LockMode::Exclusive, wait).await?;
-    match locked.into_iter().next() {
-        Some(LockedValue::Locked { value: Some(value), .. }) => {
-            Ok(Some(SequenceState::decode(&value)?))
-        }
-        Some(LockedValue::Locked { value: None, .. }) => Ok(None),
-        Some(LockedValue::Skipped) | None => {
-            Err(SqlError::internal("a lock was neither taken nor refused"))
-        }
-    }
+async fn lock<'t>(
+    txn: &'t dyn KvTransaction,
+    sequence: &SequenceDescriptor,
+) -> SqlResult<LockedSequence<'t>> {
+    LockedSequence::lock(txn, sequence.oid, sequence.key(), WaitPolicy::Wait(None)).await
 }
 
 fn check_bounds(sequence: &SequenceDescriptor, value: i64) -> SqlResult<()> {
@@ -279,22 +337,4 @@ fn check_bounds(sequence: &SequenceDescriptor, value: i64) -> SqlResult<()> {
     let text =
         format!("setval: value {value} is out of bounds for sequence \"{name}\" ({min}..{max})");
     Err(SqlError::new("22003", text))
-}
-
-async fn next_within(txn: &dyn KvTransaction, sequence: &SequenceDescriptor) -> SqlResult<i64> {
-    let key = sequence.key();
-    let state = locked_state(txn, &key).await?.unwrap_or(SequenceState::initial(sequence));
-    let (value, next) = state.next(sequence)?;
-    txn.put(key, next.encode())?;
-    Ok(value)
-}
-
-async fn set_within(
-    txn: &dyn KvTransaction,
-    sequence: &SequenceDescriptor,
-    state: SequenceState,
-) -> SqlResult<()> {
-    let key = sequence.key();
-    locked_state(txn, &key).await?;
-    Ok(txn.put(key, state.encode())?)
 }

@@ -9,16 +9,17 @@
 //!
 //! All are held by one key-value transaction of the session's own, the holder, which reads and writes
 //! nothing, has no snapshot, and lives as long as a lock is held: so the session never waits for
-//! itself, and its locks outlive its transactions. The leaders keep them as leases (`advisory.rs` in
-//! replication); a session that lost one is ended with 57P02, as PostgreSQL's are after a crash.
+//! itself, and its locks outlive its transactions. Each commit and each unlock proves that they are still held
+//! (`advisory.rs` in query). A session that lost one is ended with 57P02, as PostgreSQL's are after a crash.
 //!
 //! What it does not do: hold a lock that is held both exclusively and shared more weakly when only
 //! the shared part is left.
 
 use crate::error::{SqlError, SqlResult};
+use async_trait::async_trait;
 use core_domain::{
-    Key, KvError, KvResult, KvStore, KvTransaction, LockMode, LockedValue, TxnId, TxnOptions,
-    WaitPolicy,
+    CommitCheck, Key, KvError, KvResult, KvStore, KvTransaction, LockMode, LockedValue, Timestamp,
+    TxnId, TxnOptions, WaitPolicy,
 };
 use expr::session_facts::AdvisoryKey;
 use parking_lot::Mutex;
@@ -159,6 +160,16 @@ pub(crate) async fn are_waited_for(locks: &SessionLocks, kv: &dyn KvStore) -> bo
     locks.keys().map(|lock| lock.key()).any(|key| waits.iter().any(|wait| wait.key == key))
 }
 
+/// Fails a commit if the holder has lost a lock.
+struct StillHeld(Arc<dyn KvTransaction>);
+
+#[async_trait]
+impl CommitCheck for StillHeld {
+    async fn verify(&self, _: Timestamp) -> KvResult<()> {
+        self.0.prove_advisory_locks().await
+    }
+}
+
 /// Forgets that a lock is waited for, also when the wait is dropped.
 struct Waiting<'a>(&'a Mutex<Held>);
 
@@ -237,7 +248,11 @@ impl Advisory {
     }
 
     /// Gives a session-level lock back; false if there is none.
-    pub async fn unlock(&self, database: u32, wanted: Wanted) -> KvResult<bool> {
+    ///
+    /// # Errors
+    /// As [`prove`](Self::prove): the commit would not look at this lock any more.
+    pub async fn unlock(&self, database: u32, wanted: Wanted) -> SqlResult<bool> {
+        let proved = self.prove_before_release().await?;
         let _turn = self.turn.lock().await;
         let lock = Lock::new(database, wanted);
         {
@@ -252,17 +267,25 @@ impl Advisory {
             }
         }
         self.free(vec![lock]).await?;
-        Ok(true)
+        proved.map(|()| true)
     }
 
     /// Gives back every session-level lock.
-    pub async fn unlock_all(&self) -> KvResult<()> {
+    pub async fn unlock_all(&self) -> SqlResult<()> {
         if !self.is_in_use() {
             return Ok(());
         }
+        let proved = self.prove_before_release().await?;
         let _turn = self.turn.lock().await;
         let freed = self.forget(|counts| counts.session = 0);
-        self.free(freed).await
+        self.free(freed).await?;
+        proved
+    }
+
+    /// The outer error is a lost lock, whose holder stays so that the session ends. After the inner one, the release goes on.
+    async fn prove_before_release(&self) -> SqlResult<SqlResult<()>> {
+        let proved = self.prove().await;
+        self.check().await.map(|()| proved)
     }
 
     /// For [`back_to`](Self::back_to).
@@ -360,6 +383,26 @@ impl Advisory {
         }
     }
 
+    /// Makes the commit of `txn` fail unless the locks are held at its timestamp. [`check`](Self::check) then tells why.
+    pub fn check_at_commit(&self, txn: &dyn KvTransaction) {
+        if let Some(holder) = self.held.lock().holder.clone() {
+            txn.check_at_commit(Arc::new(StillHeld(holder)));
+        }
+    }
+
+    /// Proves that the locks were held at every snapshot so far.
+    ///
+    /// # Errors
+    /// As [`check`](Self::check); 58030 if the leader must be asked and does not answer.
+    pub async fn prove(&self) -> SqlResult<()> {
+        let Some(holder) = self.held.lock().holder.clone() else { return Ok(()) };
+        let proved = holder.prove_advisory_locks().await;
+        self.check().await?;
+        Ok(proved?)
+    }
+
+    /// Asks no other node.
+    ///
     /// # Errors
     /// 57P02, fatal: a lock was lost; others may have it.
     pub async fn check(&self) -> SqlResult<()> {
@@ -373,7 +416,9 @@ impl Advisory {
                 "57P02",
                 "terminating connection because an advisory lock was lost",
             )
-            .with_detail("The leader that held the lock did not answer in time.")),
+            .with_detail(
+                "The lock was not renewed in time, so another session may have been granted it.",
+            )),
             Ok(()) | Err(_) => Ok(()),
         }
     }

@@ -357,7 +357,8 @@ impl Server {
         largest.values().sum()
     }
 
-    /// Sequences have begun anew. A node that does not answer uses up its block first.
+    /// Sequences have begun anew. Only provisional writes need this message, and clusters below version 8: other statements
+    /// learn of it from the schema epoch.
     pub(crate) async fn forget_numbers(&self, sequences: &[u32]) {
         sequences.iter().for_each(|sequence| self.sequences.forget(*sequence));
         let shared: Vec<u32> = sequences

@@ -89,6 +89,7 @@ impl Session {
     pub(super) fn start_transaction(&mut self, now: i64) {
         // After COMMIT AND CHAIN nobody speaks to the client in between.
         self.publish_token();
+        *self.core.sequence_use.lock() = Default::default();
         self.txn = Transaction {
             isolation: self.effective.default_isolation,
             read_only: self.effective.default_read_only,
@@ -386,19 +387,18 @@ impl Session {
             self.abort().await;
             return Err(failed_block());
         }
-        // Under a lock that is lost nothing may be committed.
-        if self.core.advisory.is_in_use()
-            && let Err(error) = self.core.advisory.check().await
-        {
-            self.abort().await;
-            return Err(error);
-        }
         if let Err(error) = self.run_deferred().await.and_then(|()| self.run_on_commit()) {
             self.abort().await;
             return Err(self.explain_conflict(error));
         }
         if self.txn.has_locked_tables
             && let Err(error) = Box::pin(self.confirm_table_locks()).await
+        {
+            self.abort().await;
+            return Err(error);
+        }
+        if self.core.advisory.is_in_use()
+            && let Err(error) = Box::pin(self.core.advisory.prove()).await
         {
             self.abort().await;
             return Err(error);
@@ -411,6 +411,14 @@ impl Session {
                 return Err(error);
             }
         };
+        let sequence_check = self.check_sequences_at_commit();
+        // A standalone query commits at its snapshot, which the proof above covers.
+        if self.core.advisory.is_in_use()
+            && let Some(kv) = &self.txn.kv
+            && (kv.has_writes() || self.txn.is_explicit())
+        {
+            self.core.advisory.check_at_commit(&**kv);
+        }
         let mut txn = std::mem::take(&mut self.txn);
         let guards = txn.guards.take();
         let mut committed_at = Timestamp::ZERO;
@@ -431,6 +439,7 @@ impl Session {
                     self.saw(kv.newest_met());
                     // Dropping the transaction rolls it back; a retry must not find its locks.
                     kv.rollback().await;
+                    let lost_lock = self.core.advisory.check().await.err();
                     self.core.advisory.end_transaction().await;
                     if matches!(error, KvError::OutcomeUnknown { .. })
                         && let Some(announced) = announced
@@ -442,8 +451,9 @@ impl Session {
                     }
                     let error = match error {
                         KvError::LockTimeout { .. } => self.core.fence_wait_ended(),
-                        KvError::Aborted { .. } => table_check
-                            .and_then(|check| check.error())
+                        KvError::Aborted { .. } => lost_lock
+                            .or_else(|| table_check?.error())
+                            .or_else(|| self.explain_restart(sequence_check.as_deref()?))
                             .unwrap_or_else(|| error.into()),
                         error => error.into(),
                     };

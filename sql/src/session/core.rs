@@ -57,6 +57,9 @@ pub struct SessionCore {
     wake: Notify,
     pub(crate) activity: Mutex<Activity>,
     pub(crate) sequences: Mutex<SessionSequences>,
+    pub(crate) sequence_use: Mutex<super::sequence_values::SequenceUse>,
+    /// This node is known to have got a timestamp since the client's statement began.
+    pub(super) knows_epoch: AtomicBool,
     /// What `setseed` has begun.
     pub(crate) random_state: Mutex<Option<u64>>,
     /// What `set_config` has left for the session to do.
@@ -166,6 +169,8 @@ impl SessionCore {
                 state_change: now,
             }),
             sequences: Mutex::default(),
+            sequence_use: Mutex::default(),
+            knows_epoch: AtomicBool::new(false),
             random_state: Mutex::default(),
             setting_requests: Mutex::default(),
             advisory: Advisory::default(),

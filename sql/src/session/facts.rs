@@ -254,15 +254,7 @@ impl SessionFacts for Facts {
         self.refuse_if_read_only("nextval()")?;
         let descriptor = sequence::expect(&self.catalog, sequence)?;
         self.authority.authorize_nextval(sequence, &self.catalog)?;
-        let sequences = &self.server.sequences;
-        let is_own = self.changed_sequences.contains(&sequence);
-        let at_hand = if is_own { None } else { self.core.take_value(sequences, descriptor) };
-        let value = match at_hand {
-            Some(taken) => taken.value,
-            None => self.wait_for(sequences.next(&*self.txn, descriptor, is_own))?,
-        };
-        self.core.note_nextval(sequence, value);
-        Ok(value)
+        Ok(self.next_value(descriptor)?)
     }
 
     fn currval(&self, sequence: u32) -> expr::Result<i64> {
@@ -283,15 +275,7 @@ impl SessionFacts for Facts {
         self.refuse_if_read_only("setval()")?;
         let descriptor = sequence::expect(&self.catalog, sequence)?;
         self.require(Privileges::UPDATE, Securable::Relation(sequence))?;
-        let is_own = self.changed_sequences.contains(&sequence);
-        let state = SequenceState { last_value: value, is_called };
-        self.wait_for(async {
-            self.server.sequences.set(&*self.txn, descriptor, state, is_own).await?;
-            if !is_own {
-                self.server.forget_numbers(&[sequence]).await;
-            }
-            Ok(())
-        })?;
+        self.set_value(descriptor, SequenceState { last_value: value, is_called })?;
         if is_called {
             self.core.sequences.lock().current.insert(sequence, value);
         }
@@ -607,8 +591,7 @@ impl SessionFacts for Facts {
 
     fn advisory_unlock(&self, key: AdvisoryKey, shared: bool) -> expr::Result<bool> {
         let wanted = Wanted { key, shared };
-        let unlocked = block_on(self.core.advisory.unlock(self.database, wanted));
-        let unlocked = unlocked.map_err(SqlError::from)?;
+        let unlocked = block_on(self.core.advisory.unlock(self.database, wanted))?;
         if !unlocked {
             let mode = if shared { "ShareLock" } else { "ExclusiveLock" };
             let text = format!("you don't own a lock of type {mode}");
@@ -618,7 +601,7 @@ impl SessionFacts for Facts {
     }
 
     fn advisory_unlock_all(&self) -> expr::Result<()> {
-        Ok(block_on(self.core.advisory.unlock_all()).map_err(SqlError::from)?)
+        Ok(block_on(self.core.advisory.unlock_all())?)
     }
 
     fn cancel_backend(&self, pid: i32, terminate: bool) -> expr::Result<bool> {

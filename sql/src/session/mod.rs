@@ -82,6 +82,7 @@ mod ranges;
 mod retry;
 mod routines;
 mod schema;
+mod sequence_values;
 mod set_config;
 pub(crate) mod statement;
 mod statistics;

@@ -38,6 +38,7 @@ impl<'a> TentativeValues<'a> {
     /// The write has succeeded.
     pub fn keep(mut self) {
         for (sequence, taken) in self.taken.get_mut().drain(..) {
+            self.core.note_origin(sequence, taken);
             self.core.note_nextval(sequence, taken.value);
         }
     }

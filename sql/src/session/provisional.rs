@@ -55,6 +55,7 @@ impl Session {
                     && self.txn.isolation != IsolationLevel::Serializable
                     && self.txn.catalog.is_none() && self.txn.temporary.is_none()
                     && self.txn.locked_at.is_none()
+                    && !self.core.advisory.is_in_use()
                     && !self.core.pending.lock().has_messages()
                     && takes_hints(&plan.planned, &plan.catalog)?;
                 let mode = match wanted {
@@ -62,6 +63,7 @@ impl Session {
                     false => ReplicationMode::Quorum,
                 };
                 self.txn.replication = Some(mode);
+                self.core.sequence_use.lock().is_provisional = mode == ReplicationMode::Provisional;
                 Ok(mode == ReplicationMode::Provisional)
             }
         }

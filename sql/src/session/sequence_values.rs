@@ -1,0 +1,150 @@
+//! `nextval` and `setval` in a session, and the proof at commit that no sequence has restarted under its transaction.
+//!
+//! A block of values is good up to a schema epoch (`exec/sequence.rs`). Most statements learn the current epoch with their
+//! snapshot. One that keeps an earlier snapshot, or reads at a replica, allocates a timestamp before its first value.
+//!
+//! In PostgreSQL a restart waits for the transactions that have taken a value. Here it does not, and their commits fail.
+
+use super::facts::Facts;
+use super::{Session, SessionCore};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::host::Host;
+use crate::exec::sequence::resets::{self, Reset};
+use crate::exec::sequence::{Origin, Taken};
+use async_trait::async_trait;
+use catalog::keys::SequenceState;
+use catalog::{Oid, SequenceDescriptor};
+use core_domain::{
+    CommitCheck, ConsistencyLevel, Feature, KvError, KvResult, KvStore, Timestamp, TxnId,
+};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+/// Two commits that each restart a sequence which the other has used would wait for each other.
+const CHECK_WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// What the running transaction has to do with sequences.
+#[derive(Default)]
+pub(crate) struct SequenceUse {
+    /// Of the first value that it took from each sequence's blocks.
+    origins: Vec<(Oid, Origin)>,
+    pub is_provisional: bool,
+}
+
+impl Facts {
+    pub(super) fn next_value(&self, sequence: &Arc<SequenceDescriptor>) -> SqlResult<i64> {
+        let sequences = &self.server.sequences;
+        let value = if self.changed_sequences.contains(&sequence.oid) {
+            self.wait_for(sequences.next_within(&*self.txn, sequence))?
+        } else if let Some(taken) = self.take_from_block(sequence)? {
+            self.core.note_origin(sequence.oid, taken);
+            taken.value
+        } else {
+            self.wait_for(sequences.next_within(&*self.txn, sequence))?
+        };
+        self.core.note_nextval(sequence.oid, value);
+        Ok(value)
+    }
+
+    /// `None` if the sequence exists only in this transaction.
+    fn take_from_block(&self, sequence: &Arc<SequenceDescriptor>) -> SqlResult<Option<Taken>> {
+        let is_provisional = self.core.sequence_use.lock().is_provisional;
+        if !is_provisional && sequence.storage.is_none() {
+            self.learn_epoch()?;
+        }
+        let sequences = &self.server.sequences;
+        match self.core.take_value(sequences, sequence) {
+            Some(taken) => Ok(Some(taken)),
+            None => self.wait_for(sequences.next(sequence, is_provisional)),
+        }
+    }
+
+    /// Makes sure that this node has got a timestamp since the client's statement began.
+    fn learn_epoch(&self) -> SqlResult<()> {
+        if self.core.knows_epoch.load(Ordering::Acquire) {
+            return Ok(());
+        }
+        let has_new_snapshot = self.snapshot.is_some()
+            && !(self.in_block && self.txn.options().isolation.keeps_snapshot())
+            && self.txn.guarantee().served == ConsistencyLevel::Strong;
+        if !has_new_snapshot {
+            self.wait_for(async { Ok(self.server.kv.now().await?) })?;
+        }
+        self.core.knows_epoch.store(true, Ordering::Release);
+        Ok(())
+    }
+
+    pub(super) fn set_value(
+        &self,
+        sequence: &Arc<SequenceDescriptor>,
+        state: SequenceState,
+    ) -> SqlResult<()> {
+        let is_own = self.changed_sequences.contains(&sequence.oid);
+        let reset = if is_own { Reset::Restart } else { Reset::Setval };
+        let counted = self.has_feature(Feature::CommitChecks).then_some(reset);
+        self.wait_for(async {
+            self.server.sequences.set(&*self.txn, sequence, state, is_own, counted).await?;
+            if !is_own {
+                self.server.forget_numbers(&[sequence.oid]).await;
+            }
+            Ok(())
+        })
+    }
+}
+
+impl SessionCore {
+    pub(super) fn note_origin(&self, sequence: Oid, taken: Taken) {
+        let origins = &mut self.sequence_use.lock().origins;
+        if origins.iter().all(|(known, _)| *known != sequence) {
+            origins.push((sequence, taken.origin));
+        }
+    }
+}
+
+impl Session {
+    /// Has the commit verify the sequences whose values it may have written. The result explains a failure.
+    pub(super) fn check_sequences_at_commit(&self) -> Option<Arc<SequenceCheck>> {
+        let mut origins = std::mem::take(&mut self.core.sequence_use.lock().origins);
+        origins.retain(|(oid, _)| !self.txn.at_commit.changed_sequences.contains(oid));
+        let txn = self.txn.kv.as_ref().filter(|kv| !origins.is_empty() && kv.has_writes())?;
+        let (kv, restarted) = (self.server.kv.clone(), OnceLock::new());
+        let check = Arc::new(SequenceCheck { kv, txn: txn.id(), origins, restarted });
+        txn.check_at_commit(check.clone());
+        Some(check)
+    }
+
+    pub(super) fn explain_restart(&self, check: &SequenceCheck) -> Option<SqlError> {
+        let oid = *check.restarted.get()?;
+        let catalog = self.server.catalog.peek();
+        let name = catalog.as_ref().and_then(|catalog| catalog.sequence(oid));
+        let name = name.map_or_else(|| oid.to_string(), |sequence| sequence.name.clone());
+        let mut error = SqlError::from(KvError::Aborted { txn: check.txn });
+        error.message = "could not serialize access due to a concurrent sequence restart".into();
+        Some(error.with_detail(format!(
+            "Sequence \"{name}\" was restarted after this transaction took a value from it."
+        )))
+    }
+}
+
+pub(super) struct SequenceCheck {
+    kv: Arc<dyn KvStore>,
+    txn: TxnId,
+    origins: Vec<(Oid, Origin)>,
+    restarted: OnceLock<Oid>,
+}
+
+#[async_trait]
+impl CommitCheck for SequenceCheck {
+    async fn verify(&self, _: Timestamp) -> KvResult<()> {
+        let (epoch, aborted) = (self.kv.catalog_changed(), || KvError::Aborted { txn: self.txn });
+        for (oid, origin) in self.origins.iter().filter(|(_, origin)| origin.epoch < epoch) {
+            let read = tokio::time::timeout(CHECK_WAIT_MAX, resets::read(&*self.kv, *oid));
+            if read.await.map_err(|_| aborted())??.restarts > origin.resets.restarts {
+                self.restarted.get_or_init(|| *oid);
+                return Err(aborted());
+            }
+        }
+        Ok(())
+    }
+}
