@@ -4,5 +4,6 @@ mod ddl;
 mod dependencies;
 mod encodings;
 mod fixture;
+mod growth;
 mod stored;
 mod system_tables;
