@@ -247,7 +247,8 @@ impl Session {
             replicas,
             ..Guarantee::default()
         };
-        self.saw(read.seen);
+        // A row that TRUNCATE or DROP has removed leaves no version.
+        self.saw(read.seen.max(self.schema_since(plan)));
         Some(row)
     }
 

@@ -123,8 +123,16 @@ impl Shared {
             }
             upto => upto,
         };
+        let mut closed =
+            replicas.iter().map(|replica| self.sender.evaluator().closed(&**replica)).max();
         if !all_here || replicas.is_empty() {
-            upto = upto.into_iter().chain(self.served_elsewhere(spans).await).min();
+            let elsewhere = self.served_elsewhere(spans).await;
+            (upto, closed) = (upto.into_iter().chain(elsewhere).min(), closed.max(elsewhere));
+        }
+        // A closed timestamp comes with the schema epoch, and a token does not. Leaders will answer, after the oracle is asked
+        // anyway: ask it now, before the caller checks its catalog.
+        if wish.ceiling.is_none() && closed.is_some_and(|closed| closed < after) {
+            self.await_oracle(after).await?;
         }
         Ok(dated(upto))
     }
@@ -356,7 +364,7 @@ impl Shared {
             return None;
         }
         let (seen, value) =
-            version.map(|version| (version.commit, version.value)).unwrap_or_default();
+            version.map_or_else(|| self.no_version(at), |version| (version.commit, version.value));
         let (node, served) = (self.sender.node(), wish.level);
         let (waited, redirects) = Default::default();
         Some(PointRead { value, at, seen, node, served, staleness, waited, redirects })

@@ -34,8 +34,13 @@ impl Shared {
     /// If the oracle and the key are led here and nothing has to be waited for.
     pub(crate) fn try_read_point(&self, key: &Key) -> Option<PointRead> {
         let at = self.sender.try_draw()?;
-        let (seen, value) = self.sender.try_get(key, at)?.unwrap_or_default();
+        let (seen, value) = self.sender.try_get(key, at)?.unwrap_or_else(|| self.no_version(at));
         Some(PointRead { seen, ..self.point_here(value, at) })
+    }
+
+    /// Stands for the version of a key that has none here at `at`: a deletion that may have been collected.
+    pub(crate) fn no_version(&self, at: Timestamp) -> (Timestamp, Option<Value>) {
+        (self.sender.evaluator().tombstones_removed_until().min(at), None)
     }
 
     /// What this node has answered by itself.

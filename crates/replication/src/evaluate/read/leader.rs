@@ -37,7 +37,10 @@ impl Place<'_> {
         let found = |version: Option<Version>| version.map(|found| (found.commit, found.value));
         let mut versions = self.read_keys(std::slice::from_ref(&key), at, None, found).await?;
         let catalog = self.evaluator.source()?.catalog_changed();
-        Ok(RangeResponse::Version { at, version: versions.pop().flatten(), catalog })
+        let deleted = self.evaluator.tombstones_removed_until().min(at);
+        let version =
+            versions.pop().flatten().or((deleted > Timestamp::ZERO).then_some((deleted, None)));
+        Ok(RangeResponse::Version { at, version, catalog })
     }
 
     /// What `take` makes of the version that each key has at `at`.

@@ -13,6 +13,11 @@ use core_domain::{Key, Timestamp};
 use storage::mvcc::{PointReader, Version};
 
 impl Evaluator {
+    /// A key without any version may have been deleted as late as this: garbage collection removes tombstones.
+    pub fn tombstones_removed_until(&self) -> Timestamp {
+        self.engine.garbage().threshold()
+    }
+
     /// The version of `key` at `at`; `None`: ask in the ordinary way.
     pub fn try_get(&self, group: &dyn Group, key: &Key, at: Timestamp) -> Option<Option<Version>> {
         let leadership = group.leadership();
