@@ -5,7 +5,7 @@
 //!                    no leader answers: what the replicas here have of it, or this node's copy
 //! DDL committed here `install`: visible to the next statement of every session of this process
 //! DDL elsewhere      every timestamp of the oracle comes with the time of the catalog's last change: who
-//!                    begins after it looks again first (`catch_up`)
+//!                    begins after it looks again first (`catch_up`), and reads the records that have changed
 //! ```
 //!
 //! Sessions that ask no leader, causal and eventual ones, hear of a change together with the closed timestamps that
@@ -18,11 +18,13 @@ use crate::error::{SqlError, SqlResult};
 use crate::server::catalog_copy::CatalogCopy;
 use crate::server::change_times::ChangeTimes;
 use catalog::{Catalog, Oid, bootstrap, persistence};
+use core_domain::history::{Export, Versions};
 use core_domain::{
-    ConsistencyLevel, KvStore, KvTransaction, LockMode, LockedValue, PointRead, ReadAt, ReadWish,
-    ScanOptions, Span, Timestamp, TxnOptions, WaitPolicy,
+    ConsistencyLevel, KvError, KvStore, KvTransaction, LockMode, LockedValue, PointRead, ReadAt,
+    ReadWish, ScanOptions, Span, Timestamp, TxnOptions, WaitPolicy,
 };
 use parking_lot::{Mutex, RwLock};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -261,8 +263,7 @@ impl CatalogCache {
             TxnOptions { read_only: true, as_of: Some(snapshot), ..TxnOptions::default() };
         let txn = self.kv.begin(options).await?;
         txn.begin_statement().await?;
-        let version = txn.get(&persistence::version_key(), ReadAt::Snapshot).await?;
-        let version = version.map(|stored| persistence::decode_version(&stored)).transpose()?;
+        let version = read_version(&*txn).await?;
         let known = [self.peek(), self.past.lock().clone()];
         if let Some(known) = known.into_iter().flatten().find(|own| Some(own.version()) == version)
         {
@@ -295,14 +296,21 @@ impl CatalogCache {
             }
             _ => None,
         };
+        // In this order: `known` is at least as new as the catalog at `known_at`.
+        let known_at = Timestamp(self.newest_at.load(Ordering::Acquire));
         let known = self.current.read().clone();
         let now = self.start.elapsed().as_millis() as u64;
-        if let (Some(read), Some(known)) = (&version, &known)
-            && told == Some(known.version())
-        {
-            self.is_newest_at(read.at);
-            self.checked_at_ms.store(now, Ordering::Relaxed);
-            return Ok(known.clone());
+        if let (Some(read), Some(told), Some(known)) = (&version, told, known) {
+            let newest = match told > known.version() {
+                true => load_changes(&*self.kv, &known, known_at, read.at).await?.map(Arc::new),
+                false => Some(known),
+            };
+            if let Some(newest) = newest.filter(|newest| newest.version() >= told) {
+                self.replace(newest.clone(), read.seen);
+                self.is_newest_at(read.at);
+                self.checked_at_ms.store(now, Ordering::Relaxed);
+                return Ok(newest);
+            }
         }
         let txn = self.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
         let snapshot = txn.begin_statement().await?;
@@ -359,7 +367,10 @@ impl CatalogCache {
         let txn = self.kv.begin(options).await?;
         let wish = ReadWish { level: ConsistencyLevel::Eventual, ..ReadWish::default() };
         let snapshot = txn.begin_reading(&wish, &[served]).await?;
-        if let Some(catalog) = load(&*txn, ReadAt::Snapshot).await? {
+        let version = read_version(&*txn).await?;
+        if self.peek().is_some_and(|known| Some(known.version()) == version) {
+            self.is_newest_at(snapshot);
+        } else if let Some(catalog) = load(&*txn, ReadAt::Snapshot).await? {
             self.install(Arc::new(catalog), snapshot);
         }
         Ok(())
@@ -417,6 +428,36 @@ pub(crate) async fn load(txn: &dyn KvTransaction, read_at: ReadAt) -> SqlResult<
         span = page.rest;
     }
     Ok(Catalog::load(pairs)?)
+}
+
+/// The catalog's version at the transaction's snapshot.
+async fn read_version(txn: &dyn KvTransaction) -> SqlResult<Option<u64>> {
+    let stored = txn.get(&persistence::version_key(), ReadAt::Snapshot).await?;
+    Ok(stored.map(|stored| persistence::decode_version(&stored)).transpose()?)
+}
+
+/// The catalog at `upto`, from `known` and the records written after `after`. `None` if their history has been collected.
+async fn load_changes(
+    kv: &dyn KvStore,
+    known: &Catalog,
+    after: Timestamp,
+    upto: Timestamp,
+) -> SqlResult<Option<Catalog>> {
+    let mut records = BTreeMap::new();
+    let mut rest = Some(Export::new(persistence::span(), Some(after), upto));
+    while let Some(export) = rest {
+        let page = match kv.export(export).await {
+            Err(KvError::SnapshotTooOld { .. }) => return Ok(None),
+            page => page?,
+        };
+        for version in Versions(page.versions) {
+            // The newest version of a key comes first.
+            let version = version?;
+            records.entry(version.key).or_insert(version.value);
+        }
+        rest = page.rest;
+    }
+    Ok(Some(known.with_records(records)?))
 }
 
 #[cfg(test)]
