@@ -24,8 +24,7 @@ use crate::privileges::{Acl, DefaultAcl, Securable};
 use crate::relation::{Relation, SequenceDescriptor, ViewDescriptor};
 use crate::search_guard::SearchGuard;
 use crate::table::{
-    ConstraintDescriptor, ConstraintKind, ForeignKey, IndexDescriptor, IndexId, IndexState,
-    TableDescriptor,
+    ConstraintDescriptor, ConstraintKind, ForeignKey, IndexDescriptor, TableDescriptor,
 };
 use crate::temporary::{Layer, TEMPORARY_SCHEMA, TEMPORARY_SCHEMA_NAME, names_temporary_schema};
 use crate::types::TypeDescriptor;
@@ -189,18 +188,6 @@ impl Catalog {
     /// The table whose rows are under `/table/<id>`.
     pub fn table_by_storage(&self, id: TableId) -> Option<&Arc<TableDescriptor>> {
         self.tables.get(self.storage.get(&id)?)
-    }
-
-    /// The same for who cannot read by these indexes, each with its table's OID; writers keep them up.
-    pub fn without_reading(&self, indexes: &[(Oid, IndexId)]) -> Self {
-        let mut tables = self.tables.clone();
-        for (table, id) in indexes {
-            let Some(table) = tables.get_mut(table) else { continue };
-            for index in Arc::make_mut(table).indexes.iter_mut().filter(|index| index.id == *id) {
-                index.state = IndexState::NewerThanSnapshot;
-            }
-        }
-        Self { tables, ..self.clone() }
     }
 
     /// A copy for planning at an older snapshot. The `reduced` descriptors differ only in what the planner may rely on.

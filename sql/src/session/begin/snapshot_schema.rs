@@ -116,12 +116,7 @@ impl Session {
         };
         comparison.check_names(planned)?;
         let reduced = comparison.check_tables(planned, shared_tables)?;
-        let unseen = reduced.iter().flat_map(|table| {
-            let newer =
-                table.indexes.iter().filter(|own| own.state == IndexState::NewerThanSnapshot);
-            newer.map(|index| (table.oid, index.id))
-        });
-        Ok((!reduced.is_empty()).then(|| now.without_reading(&unseen.collect::<Vec<_>>())))
+        Ok((!reduced.is_empty()).then(|| now.with_reduced_tables(reduced)))
     }
 }
 
