@@ -3,10 +3,9 @@
 use super::{ObjectKey, load_one, split_key};
 use crate::database::CommentKey;
 use crate::privileges::Securable;
-use crate::types::link::link;
 use crate::{Catalog, CatalogError, Oid, Result};
 use core_domain::{Key, Value};
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl Catalog {
@@ -19,25 +18,23 @@ impl Catalog {
         &self,
         records: impl IntoIterator<Item = (Key, Option<Value>)>,
     ) -> Result<Self> {
-        let records: Vec<_> = records.into_iter().collect();
-        let mut catalog = self.clone();
-        let mut changed = HashSet::new();
-        // All removals first: two objects may have swapped names.
-        for (key, value) in &records {
-            match ObjectKey::parse(key) {
-                Some(object) => {
-                    object.remove_from(&mut catalog);
-                    changed.extend(object.linked_oid());
+        let (mut catalog, mut changed) = (self.clone(), BTreeSet::new());
+        for (key, value) in records {
+            let object = ObjectKey::parse(&key);
+            match (value, object) {
+                (Some(value), _) => load_one(&mut catalog, &key, &value)?,
+                (None, Some(object)) => object.remove_from(&mut catalog),
+                (None, None) => {
+                    return Err(CatalogError::corrupt(format_args!("deleted key {key}")));
                 }
-                None if value.is_some() => {}
-                None => return Err(CatalogError::corrupt(format_args!("deleted key {key}"))),
             }
+            if let Some(ObjectKey::Acl(Securable::Routine(_))) = object {
+                // Stored text inlines only the routines that PUBLIC may call, so it must be bound again.
+                catalog.routines = Arc::new((*catalog.routines).clone());
+            }
+            changed.extend(object.and_then(ObjectKey::holder));
         }
-        for (key, value) in &records {
-            value.iter().try_for_each(|value| load_one(&mut catalog, key, value))?;
-        }
-        link(&mut catalog, &|oid| changed.contains(&oid), 0)?;
-        catalog.link_routines(&|oid| changed.contains(&oid), 0);
+        catalog.link_types(&changed, 0)?;
         Ok(catalog)
     }
 
@@ -76,14 +73,6 @@ impl ObjectKey {
         })
     }
 
-    /// The OID of an object that is a type or has types.
-    fn linked_oid(self) -> Option<Oid> {
-        match self {
-            Self::Type(oid) | Self::Table(oid) | Self::View(oid) | Self::Routine(oid) => Some(oid),
-            _ => None,
-        }
-    }
-
     fn remove_from(self, catalog: &mut Catalog) {
         match self {
             Self::Database(oid) => _ = catalog.databases.remove(&oid),
@@ -98,13 +87,7 @@ impl ObjectKey {
             Self::Routine(oid) => catalog.remove_routine(oid),
             Self::Comment(key) => _ = catalog.comments.remove(&key),
             Self::Setting(scope) => _ = catalog.settings.remove(&scope),
-            Self::Acl(object) => {
-                catalog.acls.remove(&object);
-                if let Securable::Routine(_) = object {
-                    // Stored text inlines only the routines that PUBLIC may call, so it must be bound again.
-                    catalog.routines = Arc::new((*catalog.routines).clone());
-                }
-            }
+            Self::Acl(object) => _ = catalog.acls.remove(&object),
             Self::DefaultAcl(oid) => _ = catalog.default_acls.remove(&oid),
         }
     }

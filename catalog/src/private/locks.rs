@@ -17,52 +17,70 @@ use super::attributes;
 use super::references::{Reference, new_references};
 use crate::extension::Extension;
 use crate::persistence::ObjectKey;
-use crate::{Catalog, Oid, RoleDescriptor, Securable, TableDescriptor};
+use crate::{Catalog, Oid, Securable, TableDescriptor};
 use core_domain::{Key, LockMode};
 use imbl::OrdMap;
 use std::collections::BTreeSet;
-use std::fmt::Display;
 
 /// Keys, each with [`LockMode::Share`] or [`LockMode::Exclusive`].
 #[derive(Clone, Debug, Default)]
 pub struct SchemaLocks(OrdMap<Key, LockMode>);
 
+/// What a lock is on. The table above has the meanings.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Resource {
+    Acl(Oid),
+    Change(ObjectKey),
+    /// The kind of name, and the schema or database that it is unique in.
+    Name(&'static str, Oid, String),
+    Password(Oid),
+    /// The member and the role.
+    Membership(Oid, Oid),
+    Joins(Oid),
+    Use(Oid),
+    Catalog,
+}
+
+/// The locks of one change, while they are being derived.
+struct Derivation<'a> {
+    before: &'a Catalog,
+    after: &'a Catalog,
+    /// Objects from this OID on are new. No other transaction knows them, and their OIDs may not be final.
+    first_new: Oid,
+    locks: SchemaLocks,
+}
+
 impl SchemaLocks {
-    /// What the change from `before` to `after` needs. Empty exactly if no record differs.
-    pub fn of_change(before: &Catalog, after: &Catalog) -> Self {
+    /// What the change from `before` to `after` needs. It has numbered its new objects from `first_new` on. Empty if no
+    /// record differs.
+    pub fn of_change(before: &Catalog, after: &Catalog, first_new: Oid) -> Self {
         let records = before.changed_records(after).into_iter();
-        Self::of_objects(records.map(|(object, _)| object), before, after)
+        Self::of_objects(records.map(|(object, _)| object), before, after, first_new)
     }
 
     pub(super) fn of_objects(
         objects: impl Iterator<Item = ObjectKey>,
         before: &Catalog,
         after: &Catalog,
+        first_new: Oid,
     ) -> Self {
-        let mut locks = Self::default();
+        let mut derivation = Derivation { before, after, first_new, locks: Self::default() };
         for object in objects {
-            locks.add_record(object, before, after);
-            locks.add_names(object, before, after);
-            for reference in new_references(object, before, after) {
-                let path = match reference {
-                    Reference::Object(oid) => use_path(oid),
-                    Reference::WholeTable(oid) => change_path(ObjectKey::Table(oid)),
-                    Reference::Overloads(schema, name) => name_path("routine", schema, &name),
-                };
-                locks.add(path, LockMode::Share);
-            }
+            derivation.add_record(object);
+            derivation.add_names(object);
+            derivation.add_references(object);
         }
-        locks
+        derivation.locks
     }
 
     /// For a change of what belongs to an object, such as the value of a sequence.
     pub fn add_change_of(&mut self, object: ObjectKey) {
-        self.exclusive(change_path(object));
+        self.insert(Resource::Change(object).key(), LockMode::Exclusive);
     }
 
     /// For a change that brings its own OIDs, which open transactions may have given to new objects.
     pub fn add_whole_catalog(&mut self) {
-        self.exclusive(use_path("catalog"));
+        self.insert(Resource::Catalog.key(), LockMode::Exclusive);
     }
 
     pub fn is_empty(&self) -> bool {
@@ -102,25 +120,67 @@ impl SchemaLocks {
         let mode = self.0.get(&key).map_or(mode, |held| held.and(mode));
         self.0.insert(key, mode);
     }
+}
 
-    fn add(&mut self, path: String, mode: LockMode) {
-        self.insert(Key::system(&format!("schema_lock/{path}")), mode);
+impl Resource {
+    fn key(&self) -> Key {
+        let path = match self {
+            Self::Acl(oid) => format!("acl/{oid}"),
+            Self::Change(object) => format!("change/{}", object.path()),
+            Self::Name(kind, scope, name) => format!("name/{kind}/{scope}/{name}"),
+            Self::Password(role) => format!("role/{role}/password"),
+            Self::Membership(member, role) => format!("role/{member}/in/{role}"),
+            Self::Joins(role) => format!("role/{role}/joins"),
+            Self::Use(oid) => format!("use/{oid}"),
+            Self::Catalog => "use/catalog".to_owned(),
+        };
+        Key::system(&format!("schema_lock/{path}"))
     }
 
-    fn exclusive(&mut self, path: String) {
-        self.add(path, LockMode::Exclusive);
+    /// The highest OID in its key that can be of a new object.
+    fn newest_oid(&self) -> Oid {
+        match *self {
+            Self::Acl(oid)
+            | Self::Change(ObjectKey::Table(oid))
+            | Self::Name(_, oid, _)
+            | Self::Password(oid)
+            | Self::Joins(oid)
+            | Self::Use(oid) => oid,
+            Self::Change(ObjectKey::Comment(key)) => key.object,
+            Self::Change(ObjectKey::Setting((one, other))) | Self::Membership(one, other) => {
+                one.max(other)
+            }
+            Self::Change(_) | Self::Catalog => 0,
+        }
+    }
+}
+
+impl Derivation<'_> {
+    fn add(&mut self, resource: Resource, mode: LockMode) {
+        if resource.newest_oid() < self.first_new {
+            self.locks.insert(resource.key(), mode);
+        }
     }
 
-    fn add_record(&mut self, object: ObjectKey, before: &Catalog, after: &Catalog) {
+    fn exclusive(&mut self, resource: Resource) {
+        self.add(resource, LockMode::Exclusive);
+    }
+
+    fn add_record(&mut self, object: ObjectKey) {
+        let (before, after) = (self.before, self.after);
         let oid = match object {
-            ObjectKey::Acl(securable) => return self.exclusive(acl_path(securable.address().1)),
-            ObjectKey::Comment(_) | ObjectKey::Setting(_) => return self.add_change_of(object),
+            ObjectKey::Acl(securable) => {
+                return self.exclusive(Resource::Acl(securable.address().1));
+            }
+            ObjectKey::Comment(_) | ObjectKey::Setting(_) => {
+                return self.exclusive(Resource::Change(object));
+            }
             ObjectKey::DefaultAcl(oid) => {
                 for own in [before, after].into_iter().filter_map(|it| it.default_acls.get(&oid)) {
                     let name = format!("{}/{}/{}", own.role, own.schema, own.kind.word());
-                    self.exclusive(name_path("default_acl", own.database, &name));
+                    self.exclusive(Resource::Name("default_acl", own.database, name));
                 }
-                return;
+                return self.add(Resource::Catalog, LockMode::Share);
             }
             ObjectKey::Database(oid)
             | ObjectKey::Schema(oid)
@@ -135,81 +195,72 @@ impl SchemaLocks {
         };
         let (existed, exists) = (has(before, object), has(after, object));
         if !existed {
-            self.add(use_path("catalog"), LockMode::Share);
+            self.add(Resource::Catalog, LockMode::Share);
         } else if !exists || is_noticeable(object, before, after) {
-            self.exclusive(use_path(oid));
+            self.exclusive(Resource::Use(oid));
         }
         let kept = parts(after, oid);
-        parts(before, oid).difference(&kept).for_each(|part| self.exclusive(use_path(part)));
+        parts(before, oid).difference(&kept).for_each(|part| self.exclusive(Resource::Use(*part)));
         if existed && voids_acl(object, before, after) {
-            self.exclusive(acl_path(oid));
+            self.exclusive(Resource::Acl(oid));
         }
         match object {
-            ObjectKey::Role(_) => self.add_role(oid, before, after),
-            _ if existed => self.add_change_of(object),
+            ObjectKey::Role(_) => self.add_role(oid),
+            _ if existed => self.exclusive(Resource::Change(object)),
             _ => {}
         }
         // The bounds of siblings must not overlap, and a partition must have what its parent has.
         let [old, new] = [before, after].map(|it| it.table(oid)?.partition_of.as_ref());
         for link in old.iter().chain(&new).filter(|_| old != new) {
-            self.add_change_of(ObjectKey::Table(link.parent));
+            self.exclusive(Resource::Change(ObjectKey::Table(link.parent)));
         }
     }
 
-    fn add_role(&mut self, oid: Oid, before: &Catalog, after: &Catalog) {
-        let (old, new) = (before.role(oid), after.role(oid));
-        if let Some((old, new)) = old.zip(new) {
-            self.add(use_path(oid), LockMode::Share);
+    fn add_role(&mut self, oid: Oid) {
+        if let Some((old, new)) = self.before.role(oid).zip(self.after.role(oid)) {
+            self.add(Resource::Use(oid), LockMode::Share);
             if attributes(old) != attributes(new) {
-                self.add_change_of(ObjectKey::Role(oid));
+                self.exclusive(Resource::Change(ObjectKey::Role(oid)));
             }
             if old.password != new.password {
-                self.exclusive(format!("role/{oid}/password"));
+                self.exclusive(Resource::Password(oid));
             }
         }
-        let memberships = |role: Option<&std::sync::Arc<RoleDescriptor>>| {
-            role.map(|role| role.member_of.clone()).unwrap_or_default()
-        };
-        let (old, new) = (memberships(old), memberships(new));
-        for changed in old.iter().chain(&new).filter(|it| old.contains(it) != new.contains(it)) {
-            self.exclusive(format!("role/{oid}/in/{}", changed.role));
+        let (old, new) = (self.before.memberships(oid), self.after.memberships(oid));
+        for changed in old.iter().chain(new).filter(|it| old.contains(it) != new.contains(it)) {
+            self.exclusive(Resource::Membership(oid, changed.role));
         }
         // Two new memberships can close a cycle only if the member of one is above the other.
         for joined in new.iter().filter(|it| old.iter().all(|was| was.role != it.role)) {
-            self.exclusive(format!("role/{oid}/joins"));
-            for above in after.member_roles(joined.role) {
-                self.add(format!("role/{above}/joins"), LockMode::Share);
+            self.exclusive(Resource::Joins(oid));
+            for above in self.after.member_roles(joined.role) {
+                self.add(Resource::Joins(above), LockMode::Share);
             }
         }
     }
 
-    fn add_names(&mut self, object: ObjectKey, before: &Catalog, after: &Catalog) {
-        let had = names(object, before);
-        names(object, after).difference(&had).for_each(|name| self.exclusive(name.clone()));
+    fn add_names(&mut self, object: ObjectKey) {
+        let (had, has) = (names(object, self.before), names(object, self.after));
+        has.difference(&had).for_each(|name| self.exclusive(name.clone()));
         // A new default can make the calls of another overload ambiguous.
         if let ObjectKey::Routine(oid) = object
-            && let Some((old, new)) = before.routine(oid).zip(after.routine(oid))
+            && let Some((old, new)) = self.before.routine(oid).zip(self.after.routine(oid))
             && old.parameters != new.parameters
         {
-            self.exclusive(name_path("routine", new.schema, &new.name));
+            self.exclusive(Resource::Name("routine", new.schema, new.name.clone()));
         }
     }
-}
 
-fn acl_path(oid: Oid) -> String {
-    format!("acl/{oid}")
-}
-
-fn change_path(object: ObjectKey) -> String {
-    format!("change/{}", object.path())
-}
-
-fn name_path(kind: &str, scope: Oid, name: &str) -> String {
-    format!("name/{kind}/{scope}/{name}")
-}
-
-fn use_path(object: impl Display) -> String {
-    format!("use/{object}")
+    fn add_references(&mut self, object: ObjectKey) {
+        for reference in new_references(object, self.before, self.after) {
+            let resource = match reference {
+                Reference::Object(oid) => Resource::Use(oid),
+                Reference::WholeTable(oid) => Resource::Change(ObjectKey::Table(oid)),
+                Reference::Overloads(schema, name) => Resource::Name("routine", schema, name),
+            };
+            self.add(resource, LockMode::Share);
+        }
+    }
 }
 
 /// Whether `catalog` has an object that has an OID of its own.
@@ -232,18 +283,19 @@ fn has(catalog: &Catalog, object: ObjectKey) -> bool {
     }
 }
 
-/// The lock paths of the names that an object occupies. Relations and types share theirs.
-fn names(object: ObjectKey, catalog: &Catalog) -> BTreeSet<String> {
+/// The names that an object occupies. Relations and types share theirs.
+fn names(object: ObjectKey, catalog: &Catalog) -> BTreeSet<Resource> {
+    let name_in = |kind, scope, name: &str| Resource::Name(kind, scope, name.to_owned());
     let of = || {
-        let relation = |schema, name: &str| name_path("relation", schema, name);
+        let relation = |schema, name: &str| name_in("relation", schema, name);
         Some(match object {
             ObjectKey::Database(oid) => {
-                vec![name_path("database", 0, &catalog.database(oid)?.name)]
+                vec![name_in("database", 0, &catalog.database(oid)?.name)]
             }
-            ObjectKey::Role(oid) => vec![name_path("role", 0, &catalog.role(oid)?.name)],
+            ObjectKey::Role(oid) => vec![name_in("role", 0, &catalog.role(oid)?.name)],
             ObjectKey::Schema(oid) => {
                 let own = catalog.schema(oid)?;
-                vec![name_path("schema", own.database, &own.name)]
+                vec![name_in("schema", own.database, &own.name)]
             }
             ObjectKey::Table(oid) => {
                 let own = catalog.table(oid)?;
@@ -260,20 +312,20 @@ fn names(object: ObjectKey, catalog: &Catalog) -> BTreeSet<String> {
             }
             ObjectKey::Collation(oid) => {
                 let own = catalog.collations.get(&oid)?;
-                vec![name_path("collation", own.schema, &own.name)]
+                vec![name_in("collation", own.schema, &own.name)]
             }
             ObjectKey::Routine(oid) => {
                 let own = catalog.routine(oid)?;
-                vec![name_path("routine", own.schema, &own.name)]
+                vec![name_in("routine", own.schema, &own.name)]
             }
             ObjectKey::Extension(oid) => {
                 let own = catalog.extension(oid)?;
                 let members = Extension::named(&own.name).into_iter().flat_map(Extension::members);
                 let members = members.map(|name| match Extension::with_type(name) {
                     Some(_) => relation(own.schema, name),
-                    None => name_path("routine", own.schema, name),
+                    None => name_in("routine", own.schema, name),
                 });
-                members.chain([name_path("extension", own.database, &own.name)]).collect()
+                members.chain([name_in("extension", own.database, &own.name)]).collect()
             }
             ObjectKey::Comment(_)
             | ObjectKey::Setting(_)

@@ -73,7 +73,9 @@ impl PrivateCatalog {
     pub fn rebased(&self, newer: &Arc<Catalog>) -> Result<Self> {
         let records = self.committed.changed_records(newer);
         let objects = records.iter().map(|(object, _)| *object);
-        if SchemaLocks::of_objects(objects, &self.committed, newer).conflicts_with(&self.locks) {
+        if SchemaLocks::of_objects(objects, &self.committed, newer, Oid::MAX)
+            .conflicts_with(&self.locks)
+        {
             return Err(concurrent_change());
         }
         let mut merged = Vec::with_capacity(records.len());

@@ -14,15 +14,16 @@ use crate::exec::{ddl, number_blocks};
 use crate::handoff::record;
 use crate::jobs::store::{self, write};
 use crate::jobs::{Run, Task};
-use crate::server::{catalog_cache, cluster_settings};
+use crate::server::{catalog_commit, cluster_settings};
 use backup::{BackupError, Chain, Destination, Part, Rows};
 use bytes::{BufMut, BytesMut};
 use catalog::change::restore::{Reservation, Selection, Source};
 use catalog::keys::sequence_key;
 use catalog::partition::HashVersion;
-use catalog::{CatalogChange, CatalogUpdate, Oid};
+use catalog::private::SchemaLocks;
+use catalog::{Catalog, CatalogChange, CatalogUpdate, Oid};
 use core_domain::key::TABLE_PREFIX;
-use core_domain::{Key, KvTransaction, ReadAt, Span, TableId, Timestamp, Value, WaitPolicy};
+use core_domain::{Key, KvTransaction, Span, TableId, Timestamp, Value, WaitPolicy};
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -84,11 +85,7 @@ impl RestoreTask {
             .try_for_each(|span| txn.drop_span(&span))?)
     }
 
-    async fn begin_change(&self, txn: &dyn KvTransaction) -> SqlResult<CatalogChange> {
-        catalog_cache::lock(txn, WaitPolicy::Wait(None)).await?;
-        let catalog = catalog_cache::load(txn, ReadAt::Latest)
-            .await?
-            .ok_or_else(|| SqlError::internal("the catalog is gone"))?;
+    fn begin_change(&self, catalog: &Catalog) -> SqlResult<CatalogChange> {
         if catalog.role(self.role).is_none() {
             return Err(SqlError::new("42704", "the role that started the restore was dropped"));
         }
@@ -97,7 +94,19 @@ impl RestoreTask {
 
     async fn reserve(&mut self, run: &Run, source: &Source<'_>) -> SqlResult<Reservation> {
         let txn = store::begin(&*run.server.kv).await?;
-        let mut change = self.begin_change(&*txn).await?;
+        let make = |newest: &Catalog| self.reserve_in(newest, run, source);
+        let (_, reservation) = run.server.change_catalog(&*txn, make).await?;
+        self.reservation = Some(reservation.clone());
+        self.commit(run, &*txn).await.map(|()| reservation)
+    }
+
+    fn reserve_in(
+        &self,
+        catalog: &Catalog,
+        run: &Run,
+        source: &Source<'_>,
+    ) -> SqlResult<(CatalogUpdate, Reservation)> {
+        let mut change = self.begin_change(catalog)?;
         let reservation = change.reserve(source)?;
         // What would fail at the end fails now, before any row is read.
         let mut trial = change.catalog().change(self.database, self.role, &self.search_path);
@@ -110,9 +119,7 @@ impl RestoreTask {
             run.server.require_feature(core_domain::Feature::CompositeHashes)?;
         }
         check(&trial, &source.storage(&reservation))?;
-        write(&*txn, change.finish().writes)?;
-        self.reservation = Some(reservation.clone());
-        self.commit(run, &*txn).await.map(|()| reservation)
+        Ok((change.finish(), reservation))
     }
 
     /// Commits `txn` together with the state of this task.
@@ -178,20 +185,27 @@ impl RestoreTask {
         let (server, storage) = (&run.server, source.storage(reservation));
         server.kv.advance_oracle(self.at).await?;
         let txn = store::begin(&*server.kv).await?;
-        let mut change = self.begin_change(&*txn).await?;
+        if self.selection == Selection::Cluster {
+            let mut locks = SchemaLocks::default();
+            locks.add_whole_catalog();
+            catalog_commit::acquire(&*txn, &locks, WaitPolicy::Wait(None)).await?;
+        }
         let next_row_id = snapshot.next_row_id()?;
         let is_enforced = snapshot.are_privileges_enforced
             || server.settings.current().text("privileges") == "enforced";
-        for (old, new) in change.restore(source, reservation, next_row_id, is_enforced)? {
+        let make = |newest: &Catalog| {
+            let mut change = self.begin_change(newest)?;
+            let sequences = change.restore(source, reservation, next_row_id, is_enforced)?;
+            Ok((change.finish(), sequences))
+        };
+        let (update, sequences) = server.change_catalog(&*txn, make).await?;
+        for (old, new) in sequences {
             let state = snapshot.rows.get(&sequence_key(old));
             let state = state.ok_or_else(|| {
                 SqlError::new("XX001", format!("the backup has no value for sequence {old}"))
             })?;
             txn.put(sequence_key(new), state.clone())?;
         }
-        let update = change.finish();
-        write(&*txn, update.writes)?;
-        update.dropped_spans.iter().try_for_each(|span| txn.drop_span(span))?;
         number_blocks::advance(&*txn, |next| next.max(next_row_id)).await?;
         if self.selection == Selection::Cluster {
             cluster_settings::restore(

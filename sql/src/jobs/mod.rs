@@ -27,6 +27,7 @@ pub(crate) use runner::{Jobs, TAKEOVER_TIMEOUT};
 use crate::backups::{BackupTask, RestoreTask};
 use crate::error::{SqlError, SqlResult};
 use crate::online_index::IndexTask;
+use crate::server::Server;
 use catalog::Rights;
 use catalog::privileges::predefined::READ_ALL_STATS;
 use catalog::virtual_tables::JobInfo;
@@ -126,11 +127,16 @@ impl Task {
     }
 
     /// Runs in the transaction that marks the job as failed or cancelled.
-    async fn clean_up(&self, txn: &dyn KvTransaction, error: &SqlError) -> SqlResult<()> {
+    async fn clean_up(
+        &self,
+        server: &Server,
+        txn: &dyn KvTransaction,
+        error: &SqlError,
+    ) -> SqlResult<()> {
         match self {
             Self::Backup(backup) => backup.clean_up(txn, error).await,
             Self::Restore(restore) => restore.clean_up(txn),
-            Self::Index(index) => index.clean_up(txn).await,
+            Self::Index(index) => index.clean_up(server, txn).await,
         }
     }
 }

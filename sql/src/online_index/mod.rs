@@ -24,12 +24,12 @@ mod validate;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::table_code::{IndexCode, TableCode};
 use crate::jobs::{Run, store};
-use crate::server::{Server, catalog_cache};
+use crate::server::Server;
 use backfill::Checkpoint;
 use catalog::bootstrap::BOOTSTRAP_ROLE;
 use catalog::keys::IndexEntry;
 use catalog::{Catalog, CatalogChange, IndexDescriptor, IndexId, IndexState, Oid};
-use core_domain::{Key, KvTransaction, ReadAt, ScanOptions, Span, TxnId, Value, WaitPolicy};
+use core_domain::{Key, KvTransaction, ScanOptions, Span, TxnId, Value};
 use datum::TypeContext;
 use expr::{EvalContext, NoSession};
 use serde::{Deserialize, Serialize};
@@ -118,30 +118,34 @@ impl IndexTask {
     }
 
     /// Leaves the index public or gone. A drop can be taken back as long as writers have added every entry.
-    pub async fn clean_up(&self, txn: &dyn KvTransaction) -> SqlResult<()> {
-        let mut change = begin_change(txn).await?;
-        match (self.goal, change.catalog().index(self.index).map(|(_, index)| index.state)) {
-            (_, None) => return Ok(()),
-            (Goal::Drop, Some(IndexState::WriteOnly)) => {
-                change.set_index_state(self.index, IndexState::Public)?
+    pub async fn clean_up(&self, server: &Server, txn: &dyn KvTransaction) -> SqlResult<()> {
+        let clean_up = |change: &mut CatalogChange| {
+            match (self.goal, change.catalog().index(self.index).map(|(_, index)| index.state)) {
+                (_, None) => {}
+                (Goal::Drop, Some(IndexState::WriteOnly)) => {
+                    change.set_index_state(self.index, IndexState::Public)?
+                }
+                (_, Some(_)) => change.remove_invalid_index(self.index)?,
             }
-            (_, Some(_)) => change.remove_invalid_index(self.index)?,
-        }
-        write_change(txn, change).map(drop)
+            Ok(())
+        };
+        write_change(server, txn, clean_up).await.map(drop)
     }
 
     /// Commits the next state; `None` removes the index. The job succeeds together with its last step.
     async fn step(&self, run: &Run, next: Option<IndexState>) -> SqlResult<()> {
         let server = &run.server;
         let txn = store::begin(&*server.kv).await?;
-        let mut change = begin_change(&*txn).await?;
-        match (change.catalog().index(self.index).is_some(), next) {
-            (true, Some(state)) => change.set_index_state(self.index, state)?,
-            (true, None) => change.remove_invalid_index(self.index)?,
-            (false, _) if self.goal == Goal::Create => return Err(self.dropped()),
-            (false, _) => {}
-        }
-        let catalog = write_change(&*txn, change)?;
+        let step = |change: &mut CatalogChange| {
+            match (change.catalog().index(self.index).is_some(), next) {
+                (true, Some(state)) => change.set_index_state(self.index, state)?,
+                (true, None) => change.remove_invalid_index(self.index)?,
+                (false, _) if self.goal == Goal::Create => return Err(self.dropped()),
+                (false, _) => {}
+            }
+            Ok(())
+        };
+        let catalog = write_change(server, &*txn, step).await?;
         let job = run.lock(&*txn).await?;
         match next {
             Some(IndexState::Public) | None => run.succeed(&*txn, job).await?,
@@ -211,20 +215,16 @@ fn bytes_of(rows: &[(Key, Value)]) -> usize {
     rows.iter().map(|(key, value)| key.len() + value.len()).sum()
 }
 
-async fn begin_change(txn: &dyn KvTransaction) -> SqlResult<CatalogChange> {
-    catalog_cache::lock(txn, WaitPolicy::Wait(None)).await?;
-    let catalog = catalog_cache::load(txn, ReadAt::Latest).await?;
-    // The steps create nothing, so they need no database, owner or search path.
-    Ok(catalog.ok_or_else(|| SqlError::internal("the catalog is gone"))?.change(
-        0,
-        BOOTSTRAP_ROLE,
-        &[],
-    ))
-}
-
-fn write_change(txn: &dyn KvTransaction, change: CatalogChange) -> SqlResult<Arc<Catalog>> {
-    let update = change.finish();
-    store::write(txn, update.writes)?;
-    update.dropped_spans.iter().try_for_each(|span| txn.drop_span(span))?;
-    Ok(update.catalog)
+/// Returns the catalog that `txn` commits.
+async fn write_change(
+    server: &Server,
+    txn: &dyn KvTransaction,
+    apply: impl Fn(&mut CatalogChange) -> SqlResult<()>,
+) -> SqlResult<Arc<Catalog>> {
+    let make = |newest: &Catalog| {
+        // The steps create nothing, so they need no database, owner or search path.
+        let mut change = newest.change(0, BOOTSTRAP_ROLE, &[]);
+        apply(&mut change).map(|()| (change.finish(), ()))
+    };
+    Ok(server.change_catalog(txn, make).await?.0.catalog)
 }

@@ -23,12 +23,14 @@
 mod alter_system;
 pub(crate) mod audit;
 pub(crate) mod catalog_cache;
+pub(crate) mod catalog_commit;
 pub(crate) mod catalog_copy;
 mod change_times;
 pub(crate) mod cluster_settings;
 pub mod console;
 pub(crate) mod guarantees;
 mod login;
+mod oids;
 pub(crate) mod peers;
 mod placement;
 pub(crate) mod plan_cache;
@@ -213,6 +215,7 @@ pub struct Server {
     pub(crate) kv: Arc<dyn KvStore>,
     pub(crate) config: ServerConfig,
     pub(crate) catalog: Arc<CatalogCache>,
+    oids: oids::OidBlock,
     pub(crate) plans: PlanCache<Arc<Prepared>>,
     /// By texts whose literals are lifted; `None`: such a text does not mean the same.
     pub(crate) templates: PlanCache<Option<Arc<Prepared>>>,
@@ -270,6 +273,7 @@ impl Server {
         let readers = Readers::new(kv.clone(), config.cluster_view.cluster_version(), config.node);
         let server = Arc::new(Self {
             catalog,
+            oids: oids::OidBlock::default(),
             plans: PlanCache::new(config.plan_cache_entries_max),
             templates: PlanCache::new(config.plan_cache_entries_max),
             shared,

@@ -28,7 +28,6 @@ use core_domain::{
     ConsistencyLevel, Key, KvTransaction, ReadAt, ReadWish, ReplicationMode, Span, Timestamp, TxnId,
 };
 use datum::{Datum, TypeContext};
-use planner::TableLockMode;
 use snapshot_schema::concurrent_schema_change;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -41,6 +40,20 @@ impl Session {
     /// # Errors
     /// As `hold_tables`; of the store.
     pub(super) async fn hold_and_begin(
+        &mut self,
+        plan: &Arc<VersionedPlan>,
+        prepared: &Arc<Prepared>,
+        params: &Arc<[Datum]>,
+    ) -> SqlResult<(Arc<VersionedPlan>, Arc<ExecContext>)> {
+        loop {
+            let (plan, ctx) = self.begin_with_current_plan(plan, prepared, params).await?;
+            if self.rely_on_tables(&plan, &ctx).await? {
+                return Ok((plan, ctx));
+            }
+        }
+    }
+
+    async fn begin_with_current_plan(
         &mut self,
         plan: &Arc<VersionedPlan>,
         prepared: &Arc<Prepared>,
@@ -83,8 +96,7 @@ impl Session {
 
     /// Whether `plan` was made on the newest catalog that this node knows.
     fn is_on_known_catalog(&self, plan: &VersionedPlan) -> bool {
-        self.txn.catalog.is_some()
-            || self.server.catalog.known_version() == Some(plan.made_for.catalog)
+        self.server.catalog.known_version() == Some(plan.catalog.version())
     }
 
     /// The catalog has changed. Returns whether this node now knows one that is as new as `snapshot`.
@@ -159,7 +171,7 @@ impl Session {
             let mode = mode_of_reading(&plan.planned.plan);
             if self.txn.is_explicit()
                 || self.is_nested()
-                || mode != TableLockMode::AccessShare
+                || plan.planned.plan.writes()
                 || self.server.table_locks.any_against_readers()
             {
                 for table in &plan.read_tables {
@@ -170,12 +182,12 @@ impl Session {
             if self.txn.guards.as_ref().is_some_and(TableGuards::has_changed) {
                 Box::pin(self.follow_changed_tables(false)).await?;
             }
-            // Who changes the catalog is alone in that.
-            if self.txn.catalog.is_some() {
+            // A plan on the transaction's own catalog is in no cache, so it would be bound again.
+            if self.txn.catalog.is_some() && self.is_on_known_catalog(&plan) {
                 return Ok(plan);
             }
             let current = self.plan_to_run(prepared).await?;
-            if current.made_for.catalog == plan.made_for.catalog {
+            if current.catalog.version() == plan.catalog.version() && self.txn.catalog.is_none() {
                 return Ok(current);
             }
             plan = current;
@@ -187,6 +199,7 @@ impl Session {
         &mut self,
         plan: &VersionedPlan,
     ) -> SqlResult<Arc<dyn KvTransaction>> {
+        self.txn.catalog.iter().try_for_each(|own| own.check())?;
         self.drain_open_stream().await;
         if plan.planned.plan.writes() {
             self.finish_queries_if_large().await?;

@@ -403,6 +403,17 @@ impl Session {
             self.abort().await;
             return Err(error);
         }
+        let catalog = match self.txn.catalog.is_some() {
+            true => Box::pin(self.write_catalog()).await,
+            false => Ok(None),
+        };
+        let catalog = match catalog {
+            Ok(catalog) => catalog,
+            Err(error) => {
+                self.abort().await;
+                return Err(error);
+            }
+        };
         let announced = self.announce().await?;
         let table_check = match self.check_tables_at_commit().await {
             Ok(check) => check,
@@ -469,7 +480,7 @@ impl Session {
         if let Some(temporary) = txn.temporary {
             self.temporary = temporary;
         }
-        if let Some(catalog) = txn.catalog {
+        if let Some(catalog) = catalog {
             self.server.catalog.install(catalog, committed_at);
             self.server.statistics.schema_changed();
         }

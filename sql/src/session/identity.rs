@@ -231,8 +231,10 @@ fn no_role(name: &str) -> SqlError {
 impl Session {
     /// The catalog for a check outside a snapshot. The cached one may lack a REVOKE of another node.
     pub(super) async fn catalog_for_checks(&self) -> SqlResult<Arc<Catalog>> {
-        match self.txn.catalog.is_none() && self.effective.identity.actor.is_enforced {
-            true => self.with_temporary(self.server.catalog.for_login().await?),
+        match self.effective.identity.actor.is_enforced {
+            true => {
+                self.with_temporary(self.with_own_changes(self.server.catalog.for_login().await?))
+            }
             false => self.catalog().await,
         }
     }

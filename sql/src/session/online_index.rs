@@ -10,9 +10,10 @@ use crate::exec::table_code::TableCode;
 use crate::jobs::{Task, store};
 use crate::online_index::{Goal, IndexTask};
 use crate::session::prepared::{Prepared, VersionedPlan};
+use catalog::Catalog;
 use core_domain::Feature;
 use datum::Datum;
-use planner::{DdlPlan, Planned, TableLockMode};
+use planner::DdlPlan;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -41,50 +42,50 @@ impl Session {
         ended.map(|()| outcome)
     }
 
-    /// Writes the first step and the job in the statement's transaction. False: the statement runs in one step, as
-    /// without CONCURRENTLY.
-    pub(super) async fn start_index_job(
-        &mut self,
-        plan: &DdlPlan,
-        planned: &Planned,
-        ctx: &Arc<ExecContext>,
-    ) -> SqlResult<bool> {
-        self.index_job = None;
+    /// The table of a statement that takes only a first step. `None`: it runs in one step, as without CONCURRENTLY.
+    pub(super) fn online_table(&self, plan: &DdlPlan, ctx: &ExecContext) -> SqlResult<Option<u32>> {
+        if !plan.is_concurrent() {
+            return Ok(None);
+        }
         let tables = ddl::tables_of(plan, &ctx.catalog);
         let table = tables.first().and_then(|(table, _)| ctx.catalog.table(*table));
         // Temporary tables and materialized views have no writers to block.
         let Some(table) = table.filter(|table| !plan.is_local() && table.materialized.is_none())
         else {
-            return Ok(false);
+            return Ok(None);
         };
         if let Err(not_yet) =
             self.server.config.cluster_view.cluster_version().require(Feature::OnlineIndexes)
         {
             let why = format!("the statement blocks writers, because {not_yet}");
             self.core.warn_once(&planner::ignored_text("CONCURRENTLY", &why));
-            return Ok(false);
+            return Ok(None);
         }
-        self.hold_strongly(&[(table.oid, TableLockMode::ShareUpdateExclusive)], ctx).await?;
-        let (change, index) = SchemaChange::first_step(plan, ctx)?;
-        if change.needs_format_7() {
-            self.server.require_feature(Feature::Applications)?;
-        }
-        let changed = change.catalog().clone();
-        if let Some((table, index)) = index.and_then(|index| changed.index(index))
+        // Its errors count only once the table is locked.
+        if let Ok(change) = SchemaChange::first_step(plan, ctx.catalog.next_oid(), ctx)
+            && let Some((table, index)) =
+                change.job_index().and_then(|it| change.catalog().index(it))
             && !matches!(plan, DdlPlan::Drop { .. })
-            && TableCode::new(table, &changed)?.index(index.id)?.calls_routine()
+            && TableCode::new(table, change.catalog())?.index(index.id)?.calls_routine()
         {
             // A job has no session to run the function in.
             let why =
                 "the statement blocks writers, because the index calls a user-defined function";
             self.core.warn_once(&planner::ignored_text("CONCURRENTLY", why));
-            return Ok(false);
+            return Ok(None);
         }
-        let work = change.carry_out(ctx).await?;
-        ctx.warn_of_ignored(planned);
-        self.txn.at_commit.append(work);
-        self.note_change(&ctx.catalog, &changed, false);
-        if let Some((_, index)) = index.and_then(|index| changed.index(index)) {
+        Ok(Some(table.oid))
+    }
+
+    /// Writes the job that follows a first step, in the statement's transaction.
+    pub(super) async fn start_index_job(
+        &mut self,
+        plan: &DdlPlan,
+        index: u32,
+        changed: &Catalog,
+        ctx: &ExecContext,
+    ) -> SqlResult<()> {
+        if let Some((table, index)) = changed.index(index) {
             let goal = if matches!(plan, DdlPlan::Drop { .. }) { Goal::Drop } else { Goal::Create };
             let task = IndexTask::new(
                 goal,
@@ -92,7 +93,7 @@ impl Session {
                 self.effective.lock_timeout,
                 self.core.advisory.holder(),
             );
-            let name = catalog::deparse::qualified(&changed, table.schema, &table.name);
+            let name = catalog::deparse::qualified(changed, table.schema, &table.name);
             let description = format!(
                 "{} {} on {name} in database {}",
                 task.kind(),
@@ -105,7 +106,7 @@ impl Session {
                     .await?,
             );
         }
-        Ok(true)
+        Ok(())
     }
 
     /// The statement was interrupted by `error`. It succeeds all the same if the job was faster.

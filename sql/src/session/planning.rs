@@ -379,11 +379,11 @@ impl Session {
         let catalog = self.catalog().await?;
         match self.bind_on(&catalog, parsed, types) {
             Ok(planned) => Ok(self.versioned(&catalog, planned)),
-            Err(error) if self.txn.catalog.is_none() && may_be_stale(&error) => {
+            Err(error) if may_be_stale(&error) => {
                 let newer = self.newer_catalog().await?;
                 let newer = newer.filter(|newer| newer.version() != catalog.version());
                 let Some(newer) = newer else { return Err(error.into()) };
-                let newer = self.with_temporary(newer)?;
+                let newer = self.with_temporary(self.with_own_changes(newer))?;
                 let planned = self.bind_on(&newer, parsed, types)?;
                 Ok(self.versioned(&newer, planned))
             }
@@ -476,10 +476,7 @@ impl Session {
 
     /// The catalog that statements of this session see now.
     pub(crate) async fn catalog(&self) -> SqlResult<Arc<Catalog>> {
-        self.with_temporary(match &self.txn.catalog {
-            Some(changed) => changed.clone(),
-            None => self.server.catalog.current().await?,
-        })
+        self.with_temporary(self.with_own_changes(self.server.catalog.current().await?))
     }
 
     fn cache_key(&self, text: Arc<str>, types: &[SqlType]) -> CacheKey {

@@ -1,20 +1,22 @@
-//! The session's part in a schema change: the catalog's lock, table locks and fences. `exec::ddl` does the work.
+//! The session's part in a schema change whose locks are held (`schema_locks.rs`). `exec::ddl` does the work.
 
 use super::Session;
+use super::own_catalog::OwnCatalog;
+use super::schema_locks::{BegunDdl, LockedChange};
 use super::transaction::Block;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::ddl::{self, SchemaChange};
 use crate::exec::write::fire_truncate;
+use crate::server::Server;
 use crate::server::audit::audit_kind;
 use crate::server::peers::{Signal, authorize_signal_to};
-use crate::server::{Server, catalog_cache};
 use crate::session::prepared::Prepared;
 use crate::settings::{Effective, Restriction, UNPRIVILEGED};
 use catalog::trigger::TriggerTiming;
-use catalog::{Catalog, TableDescriptor};
-use core_domain::{Feature, Key, KvTransaction, ReadAt};
-use planner::{DdlPlan, Plan, Planned, TableLockMode};
+use catalog::{Catalog, TableDescriptor, persistence};
+use core_domain::{Feature, Key, Value};
+use planner::{DdlPlan, Plan, TableLockMode};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -22,43 +24,25 @@ use std::time::{Duration, Instant};
 const DEPARTURE_TIMEOUT: Duration = Duration::from_secs(5);
 const DEPARTURE_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Executes a plan that was made on the newest catalog, which is locked; answers the tag.
-pub(super) async fn execute(
-    session: &mut Session,
-    plan: &DdlPlan,
-    planned: &Planned,
-    ctx: &Arc<ExecContext>,
-) -> SqlResult<String> {
-    refuse_in_block(session, plan)?;
-    if ctx.role() == 0 && ctx.host.rights().is_enforced() {
-        let message = format!("permission denied to execute {} as {UNPRIVILEGED}", planned.tag.0);
+/// # Errors
+/// 25001 for a statement that cannot run in a block; 42501 for a session without a role.
+pub(super) fn refuse_unless_allowed(session: &Session, begun: &BegunDdl) -> SqlResult<()> {
+    refuse_in_block(session, begun.statement()?)?;
+    if begun.ctx.role() == 0 && begun.ctx.host.rights().is_enforced() {
+        let tag = begun.plan.planned.tag.0;
+        let message = format!("permission denied to execute {tag} as {UNPRIVILEGED}");
         return Err(SqlError::new("42501", message));
     }
-    if plan.is_concurrent() && Box::pin(session.start_index_job(plan, planned, ctx)).await? {
-        return Ok(planned.tag.0.to_owned());
-    }
-    let named = ddl::tables_of(plan, &ctx.catalog);
-    session.hold_strongly(&named, ctx).await?;
+    Ok(())
+}
 
-    let ids = match plan.is_local() && !matches!(plan, DdlPlan::Drop { .. }) {
-        true => Some(session.server.temporary_ids().await?),
-        false => None,
-    };
-    let mut to_terminate = Vec::new();
-    match plan {
-        DdlPlan::DropDatabase { name, force: false, .. } => session.await_departures(name).await,
-        DdlPlan::DropDatabase { name, force: true, .. } => {
-            to_terminate = Box::pin(session.remote_sessions_in(name, ctx)).await?;
-        }
-        _ => {}
-    }
-    let change = SchemaChange::new(plan, ids, ctx)?;
-    for pid in to_terminate {
-        if let Err(reason) = Box::pin(session.server.signal(pid, Signal::Terminate)).await {
-            let text = format!("session {pid} may not have ended: {reason}");
-            session.core.notice(SqlError::warning("01000", text));
-        }
-    }
+/// Carries out a change. Returns the statement's tag.
+pub(super) async fn execute(
+    session: &mut Session,
+    begun: &BegunDdl,
+    LockedChange { change, named, keys }: LockedChange,
+) -> SqlResult<String> {
+    let (plan, planned, ctx) = (begun.statement()?, &begun.plan.planned, &begun.ctx);
     let (changed, created_table) = (change.catalog().clone(), change.created_table());
     if changed.temporary_version() != ctx.catalog.temporary_version() {
         ctx.refuse_if_restricted(Restriction::AllowsDeferral, "create temporary table")?;
@@ -71,23 +55,24 @@ pub(super) async fn execute(
     if !plan.is_local() && change.needs_format_7() {
         session.server.require_feature(Feature::Applications)?;
     }
-    // CASCADE may reach tables that the statement does not name.
-    let is_named = |oid| named.iter().any(|(table, _)| *table == oid);
-    let stays = |old: &Arc<TableDescriptor>| {
-        changed.table(old.oid).is_some_and(|new| Arc::ptr_eq(old, new))
-    };
-    let reached = ctx.catalog.tables().filter(|old| !is_named(old.oid) && !stays(old));
-    let validated = change.validated_tables().into_iter().filter(|oid| !is_named(*oid));
-    let unnamed = reached.map(|old| (old.oid, TableLockMode::AccessExclusive));
-    let unnamed: Vec<_> = unnamed.chain(validated.map(|oid| (oid, TableLockMode::Share))).collect();
-    session.hold_strongly(&unnamed, ctx).await?;
     refuse_pending_events(planned.tag.0, &changed, ctx)?;
     let truncated = truncated_tables(plan, &named, &changed, ctx);
-    let created_routine = change.created_routine();
+    let (created_routine, job_index) = (change.created_routine(), change.job_index());
     let work = session.carry_out(change, &truncated, ctx).await?;
     ctx.warn_of_ignored(planned);
     session.txn.at_commit.append(work);
-    session.note_change(&ctx.catalog, &changed, plan.is_local());
+    let shared = session.note_change(&ctx.catalog, &changed);
+    if let Some(base) = begun.base.as_ref().filter(|_| !keys.is_empty()) {
+        if session.txn.locks_catalog_first {
+            // Its fences stand as long as this key is written. The commit raises the value.
+            let version = base.committed().version().to_be_bytes();
+            ctx.txn.put(persistence::version_key(), Value::copy_from_slice(&version))?;
+        }
+        session.txn.catalog = Some(OwnCatalog::new(base.with_change(shared, &keys)));
+    }
+    if let Some(index) = job_index {
+        Box::pin(session.start_index_job(plan, index, &changed, ctx)).await?;
+    }
     if !truncated.is_empty() {
         let ctx = Arc::new(ctx.with_catalog(changed.clone(), &[]));
         session.lending(fire_all(&truncated, TriggerTiming::After, &ctx)).await?;
@@ -160,9 +145,9 @@ fn truncated_tables(
             || ctx.is_all_powerful(role)
             || asked.iter().filter_map(owner).any(|own| own == role)
     };
-    let emptied =
-        before.tables().filter(|old| after.table(old.oid).is_some_and(|new| new.id != old.id));
-    for oid in named.iter().map(|(oid, _)| *oid).chain(emptied.map(|old| old.oid)) {
+    let emptied = before.changed_tables(after).filter_map(|(old, new)| old.zip(new));
+    let emptied = emptied.filter(|(old, new)| new.id != old.id).map(|(old, _)| old.oid);
+    for oid in named.iter().map(|(oid, _)| *oid).chain(emptied) {
         if !before.triggers_on(oid).is_empty() && tables.iter().all(|own| own.oid != oid) {
             tables.push(Truncated { oid, is_trusted: owner(&oid).is_some_and(is_trusted) });
         }
@@ -186,14 +171,13 @@ async fn fire_all(
 
 /// Deferred trigger events hold rows in the layout that their table has now.
 fn refuse_pending_events(command: &str, after: &Catalog, ctx: &ExecContext) -> SqlResult<()> {
-    let keeps_rows = |old: &Arc<TableDescriptor>| {
-        after.table(old.oid).is_some_and(|new| {
-            Arc::ptr_eq(old, new) || (new.id == old.id && new.columns == old.columns)
-        })
+    let keeps_rows = |old: &TableDescriptor, new: Option<&Arc<TableDescriptor>>| {
+        new.is_some_and(|new| new.id == old.id && new.columns == old.columns)
     };
     let deferred = ctx.host.deferred().lock();
-    let pending =
-        ctx.catalog.tables().find(|old| !keeps_rows(old) && deferred.has_trigger_events(old.oid));
+    let pending = ctx.catalog.changed_tables(after).find_map(|(old, new)| {
+        old.filter(|old| !keeps_rows(old, new) && deferred.has_trigger_events(old.oid))
+    });
     let Some(name) = pending.map(|table| &table.name) else { return Ok(()) };
     Err(SqlError::new(
         "55006",
@@ -227,6 +211,34 @@ impl Session {
             return Ok(work);
         }
         Err(SqlError::unsupported("a schema change in a function that another schema change calls"))
+    }
+
+    /// Before DROP DATABASE: waits for the sessions in it to leave. With FORCE, returns those of other nodes instead.
+    ///
+    /// # Errors
+    /// 42501 if the role of `ctx` may not end one of them.
+    pub(super) async fn await_sessions_of_dropped(
+        &self,
+        plan: &DdlPlan,
+        ctx: &ExecContext,
+    ) -> SqlResult<Vec<i32>> {
+        match plan {
+            DdlPlan::DropDatabase { name, force: true, .. } => {
+                return Box::pin(self.remote_sessions_in(name, ctx)).await;
+            }
+            DdlPlan::DropDatabase { name, .. } => self.await_departures(name).await,
+            _ => {}
+        }
+        Ok(Vec::new())
+    }
+
+    pub(super) async fn terminate_all(&self, pids: Vec<i32>) {
+        for pid in pids {
+            if let Err(reason) = Box::pin(self.server.signal(pid, Signal::Terminate)).await {
+                let text = format!("session {pid} may not have ended: {reason}");
+                self.core.notice(SqlError::warning("01000", text));
+            }
+        }
     }
 
     /// The process ids of the sessions in `database` on other nodes.
@@ -272,7 +284,7 @@ impl Session {
         let mut as_owner = Effective::clone(&self.effective);
         as_owner.identity.actor.role = view.owner;
         let own = std::mem::replace(&mut self.effective, Arc::new(as_owner));
-        let planned = self.bind_on(&ctx.catalog, &statement, &[]);
+        let planned = self.bind_at_snapshot(&ctx.catalog, &statement, &[]);
         self.effective = own;
         let Plan::Ddl(plan) = planned?.plan else {
             return Err(SqlError::internal("REFRESH is no schema change"));
@@ -325,26 +337,4 @@ pub(super) async fn split_off(server: Arc<Server>, groups: Vec<u32>) {
             tracing::warn!(%error, group, "failed to split off a new database's range");
         }
     }
-}
-
-/// The newest catalog, once its lock is held.
-pub(super) async fn newest(
-    session: &Session,
-    txn: &dyn KvTransaction,
-    version: u64,
-) -> SqlResult<Arc<catalog::Catalog>> {
-    if let Some(changed) = &session.txn.catalog {
-        return Ok(changed.clone());
-    }
-    let known = session.server.catalog.current().await?;
-    if known.version() == version {
-        return Ok(known);
-    }
-    // First: another change may come as soon as it is loaded, should the lock have been lost.
-    let now = session.server.kv.now().await?;
-    let loaded = catalog_cache::load(txn, ReadAt::Latest).await?;
-    let loaded = loaded.ok_or_else(|| SqlError::internal("the catalog is gone"))?;
-    let loaded = Arc::new(loaded);
-    session.server.catalog.install(loaded.clone(), now);
-    Ok(loaded)
 }

@@ -14,7 +14,7 @@
 use super::core::Active;
 use super::limits::timed_out;
 use super::planning::describe;
-use super::schema;
+use super::schema_locks::Source;
 use super::transaction::Block;
 use super::unavailable::explain_damage;
 use super::{Receipt, Session, lost_race, now_micros};
@@ -24,12 +24,12 @@ use crate::exec::dispatch::run_plan;
 use crate::exec::limits::Deadline;
 use crate::exec::outcome::{Outcome, Row, RowSource, RowStream};
 use crate::exec::parts::{self, FirstPart, Tables};
-use crate::server::{Server, catalog_cache};
+use crate::server::Server;
 use crate::session::prepared::{Prepared, VersionedPlan};
 use crate::settings::Effective;
 use async_trait::async_trait;
 use catalog::Catalog;
-use core_domain::{ConsistencyLevel, Guarantee, KvTransaction, WaitPolicy};
+use core_domain::{ConsistencyLevel, Guarantee, KvTransaction};
 use datum::{Datum, TypeContext};
 use planner::{CopyDirection, Plan, UtilityPlan};
 use std::sync::atomic::Ordering;
@@ -258,8 +258,13 @@ impl Session {
         params: &Arc<[Datum]>,
         alone: bool,
     ) -> SqlResult<Outcome> {
+        let mut ddl = None;
         let (plan, ctx) = match &plan.planned.plan {
-            Plan::Ddl(_) => Box::pin(self.begin_ddl(plan, prepared, params)).await?,
+            Plan::Ddl(_) => {
+                let begun =
+                    ddl.insert(Box::new(Box::pin(self.begin_ddl(plan, prepared, params)).await?));
+                (begun.plan.clone(), begun.ctx.clone())
+            }
             _ => self.hold_and_begin(plan, prepared, params).await?,
         };
         let columns = match self.tells_columns && !Arc::ptr_eq(&plan, &prepared.plan()) {
@@ -272,10 +277,10 @@ impl Session {
         let limits = tokio::task::coop::unconstrained(limits);
         let first =
             self.first_part.map(|rows| FirstPart { rows, is_last: alone || self.is_nested() });
-        let outcome = if let Plan::Ddl(statement) = &plan.planned.plan {
+        let outcome = if let (Plan::Ddl(statement), Some(begun)) = (&plan.planned.plan, ddl) {
             tokio::select! {
                 biased;
-                result = Box::pin(schema::execute(self, statement, &plan.planned, &ctx)) => {
+                result = Box::pin(self.run_ddl(*begun, Source::of(prepared)?)) => {
                     let tag = result?;
                     if !statement.is_local() {
                         self.audit_at_commit(statement, prepared);
@@ -382,63 +387,6 @@ impl Session {
         Ok(outcome)
     }
 
-    /// A change of temporary objects begins like any other statement that writes, without the schema lock.
-    async fn begin_ddl(
-        &mut self,
-        plan: &Arc<VersionedPlan>,
-        prepared: &Arc<Prepared>,
-        params: &Arc<[Datum]>,
-    ) -> SqlResult<(Arc<VersionedPlan>, Arc<ExecContext>)> {
-        let is_local =
-            |plan: &VersionedPlan| matches!(&plan.planned.plan, Plan::Ddl(ddl) if ddl.is_local());
-        if is_local(plan) {
-            let begun = self.hold_and_begin(plan, prepared, params).await?;
-            // On a newer catalog, DROP ... IF EXISTS may have found a permanent table.
-            if is_local(&begun.0) {
-                return Ok(begun);
-            }
-        }
-        let plan = self.plan_ddl(prepared).await?;
-        let ctx = self.begin_statement(&plan, params.clone()).await?;
-        Ok((plan, ctx))
-    }
-
-    /// DDL is planned on the newest catalog, which nobody else can change from now on.
-    async fn plan_ddl(&mut self, prepared: &Prepared) -> SqlResult<Arc<VersionedPlan>> {
-        if self.txn.block == Block::None {
-            self.start_transaction(now_micros());
-        }
-        if self.txn.as_of.is_some() {
-            let tag = prepared.plan().planned.tag.0;
-            let message = format!("cannot execute {tag} in a read-only transaction");
-            return Err(SqlError::new("25006", message));
-        }
-        if !self.dots.is_empty() {
-            // It may drop, rewrite or check the rows that they change. Before anything is held that merging needs.
-            self.await_own_hints().await?;
-        }
-        let kv = self.txn.open(&self.server).await?;
-        match self.txn.snapshot_catalog {
-            None => drop(kv.begin_writing().await?),
-            Some(_) => drop(kv.assign_id().await?),
-        }
-        self.go_by(kv.id());
-        let wait = WaitPolicy::Wait(self.effective.lock_timeout);
-        let (core, limits) = (self.core.clone(), self.limits());
-        let version = tokio::select! {
-            biased;
-            version = catalog_cache::lock(&*kv, wait) => version?,
-            error = limits.reached(&core) => return Err(error),
-        };
-        self.txn.guards(&self.server, kv.id().0).note_catalog_lock();
-        let catalog = self.with_temporary(schema::newest(self, &*kv, version).await?)?;
-        let Some(parsed) = &prepared.parsed else {
-            return Err(SqlError::internal("DDL without a statement"));
-        };
-        let planned = self.bind_on(&catalog, parsed, &prepared.param_types)?;
-        Ok(Arc::new(self.versioned(&catalog, planned)))
-    }
-
     /// CREATE SCHEMA's elements: DDL with the new schema first in the search path, `as_owner` after AUTHORIZATION.
     pub(crate) async fn execute_in_schema(
         &mut self,
@@ -455,23 +403,18 @@ impl Session {
             changed.identity.actor.role = schema.owner;
         }
         self.effective = Arc::new(changed);
-        let result = self.execute_element(statement, &catalog).await;
+        let result = self.execute_element(statement).await;
         self.effective = before;
         result
     }
 
-    async fn execute_element(
-        &mut self,
-        statement: &planner::Statement,
-        catalog: &Arc<Catalog>,
-    ) -> SqlResult<()> {
-        let planned = self.bind_on(catalog, statement, &[])?;
-        let plan = self.versioned(catalog, planned);
-        let Plan::Ddl(element) = &plan.planned.plan else {
+    async fn execute_element(&mut self, parsed: &planner::Statement) -> SqlResult<()> {
+        let source = Source { parsed, prepared: None };
+        let begun = self.plan_ddl(source, &Arc::from([])).await?;
+        if !matches!(begun.plan.planned.plan, Plan::Ddl(_)) {
             return Err(SqlError::unsupported("this statement in CREATE SCHEMA"));
-        };
-        let ctx = self.begin_statement(&plan, Arc::from([])).await?;
-        schema::execute(self, element, &plan.planned, &ctx).await.map(|_| ())
+        }
+        self.run_ddl(begun, source).await.map(drop)
     }
 
     /// In a block, rows that are still to come survive the block's next statement.

@@ -57,9 +57,11 @@ pub(super) fn shared_tables(plan: &Plan, catalog: &Catalog) -> Box<[Shared]> {
         Plan::Explain(explain) if explain.options.analyze => {
             return shared_tables(&explain.plan.plan, catalog);
         }
-        // Who changes the schema has tables alone; the others write no rows.
-        Plan::Ddl(_)
-        | Plan::Explain(_)
+        Plan::Ddl(ddl) => {
+            return ddl.query().map(|it| shared_tables(&it.plan, catalog)).unwrap_or_default();
+        }
+        // These write no rows.
+        Plan::Explain(_)
         | Plan::Call(_)
         | Plan::Do(_)
         | Plan::Empty
@@ -87,7 +89,7 @@ pub(super) fn shared_tables(plan: &Plan, catalog: &Catalog) -> Box<[Shared]> {
 
 /// The tables that running `planned` reads, those left out that it has `shared`.
 pub(super) fn read_tables(planned: &Planned, shared: &[Shared], catalog: &Catalog) -> Box<[u32]> {
-    if matches!(&planned.plan, Plan::Ddl(ddl) if !ddl.is_local()) {
+    if matches!(&planned.plan, Plan::Ddl(ddl) if !ddl.is_local() && ddl.query().is_none()) {
         return Box::default();
     }
     let used = planned.uses.iter().flat_map(|used| catalog.partition_tree(used.relation));

@@ -57,8 +57,7 @@ impl Session {
 
     /// The catalog that this session sees, without waiting; `None` before the node has loaded one.
     pub(super) fn known_catalog(&self) -> Option<Arc<Catalog>> {
-        let shared = self.txn.catalog.clone().or_else(|| self.server.catalog.known())?;
-        self.with_temporary(shared).ok()
+        self.with_temporary(self.with_own_changes(self.server.catalog.known()?)).ok()
     }
 
     /// The same if the transaction has changed it.
@@ -67,16 +66,13 @@ impl Session {
             .then(|| self.known_catalog())?
     }
 
-    /// The transaction has turned `before` into `after`; with `is_local` only its temporary objects.
-    pub(super) fn note_change(&mut self, before: &Catalog, after: &Arc<Catalog>, is_local: bool) {
+    /// The transaction has turned `before` into `after`. Keeps the temporary objects of that, and returns the rest.
+    pub(super) fn note_change(&mut self, before: &Catalog, after: &Arc<Catalog>) -> Arc<Catalog> {
         let shared = after.without_temporary();
-        if !is_local {
-            self.txn.catalog = Some(shared.clone());
-        }
         if after.temporary_version() == before.temporary_version() {
-            return;
+            return shared;
         }
-        let merged = Mutex::new((shared, after.clone()));
+        let merged = Mutex::new((shared.clone(), after.clone()));
         self.txn.temporary =
             Some((after.temporary_version() != 0).then(|| Arc::new(TemporaryObjects { merged })));
         for oid in after.temporary_relations() {
@@ -84,6 +80,7 @@ impl Session {
             self.footprint.relations.extend(indexes.map(|index| index.oid).chain([oid]));
         }
         self.footprint.storage.extend(after.temporary_storage());
+        shared
     }
 
     /// Carries out ON COMMIT DROP and ON COMMIT DELETE ROWS, just before the commit.
@@ -105,7 +102,7 @@ impl Session {
         change.keep_in_session(None);
         change
             .run_on_commit(|table| kv.may_have_written(&Span::prefix(Key::table_prefix(table))))?;
-        self.note_change(&before, &change.finish().catalog, true);
+        self.note_change(&before, &change.finish().catalog);
         Ok(())
     }
 

@@ -10,6 +10,7 @@
 //! In `None` every statement is its own transaction and may be executed again from its start when
 //! it loses a race. The key-value transaction is begun by the first statement that needs one.
 
+use super::own_catalog::OwnCatalog;
 use super::temporary::TemporaryObjects;
 use crate::exec::ddl::AtCommit;
 use crate::exec::displaced::Displaced;
@@ -62,7 +63,9 @@ pub(crate) struct Transaction {
     /// The session's type context with `now`.
     pub types: Option<Arc<TypeContext>>,
     /// The shared catalog, if this transaction has changed it.
-    pub catalog: Option<Arc<Catalog>>,
+    pub catalog: Option<Arc<OwnCatalog>>,
+    /// Its first DDL came below cluster version 8. All of its DDL locks the catalog's version key, and no objects.
+    pub locks_catalog_first: bool,
     /// The session's temporary objects, if this transaction has changed them.
     pub temporary: Option<Option<Arc<TemporaryObjects>>>,
     pub at_commit: AtCommit,
@@ -95,7 +98,7 @@ pub(crate) struct Savepoint {
     pub analyses_mark: usize,
     pub read_only: bool,
     pub constraints: deferred::Mark,
-    pub catalog: Option<Arc<Catalog>>,
+    pub catalog: Option<Arc<OwnCatalog>>,
     pub temporary: Option<Option<Arc<TemporaryObjects>>>,
     pub at_commit: AtCommit,
 }

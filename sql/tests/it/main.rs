@@ -28,6 +28,7 @@ mod schema;
 mod set_config;
 mod settings;
 mod settings_reference;
+mod side_by_side;
 mod spilling;
 mod statements;
 mod statistics;

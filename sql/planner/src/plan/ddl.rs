@@ -236,6 +236,15 @@ impl ObjectKind {
 }
 
 impl DdlPlan {
+    /// The query whose rows it stores.
+    pub fn query(&self) -> Option<&Planned> {
+        match self {
+            Self::CreateTableAs { query, with_data: true, .. }
+            | Self::Refresh { query: Some(query), .. } => Some(query),
+            _ => None,
+        }
+    }
+
     /// Whether it changes temporary objects only, or nothing. It then needs no schema lock.
     pub fn is_local(&self) -> bool {
         let all = |oids: &[Oid]| oids.iter().copied().all(is_temporary);

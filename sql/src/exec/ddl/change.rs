@@ -25,6 +25,8 @@ pub(super) struct More {
     pub altered_sequences: Vec<u32>,
     /// RESTART: values to store.
     pub sequence_values: Vec<(u32, SequenceState)>,
+    /// Sent when the change is carried out: it may be worked out several times.
+    pub warnings: Vec<SqlError>,
     /// ALTER COLUMN TYPE: table to (column name, value over the old row).
     pub conversions: HashMap<u32, Vec<(String, Expr)>>,
 }
@@ -176,7 +178,7 @@ pub(super) fn apply(
             for (object, privileges) in targets {
                 change.grant(grant, *object, *privileges, ctx.host.rights())?;
             }
-            warn_if_open("privileges are stored", ctx);
+            warn_if_open("privileges are stored", &mut more, ctx);
         }
         DdlPlan::DefaultPrivileges { grant, kind, privileges, roles, schemas } => {
             let or = |given: &[u32], default| {
@@ -187,7 +189,7 @@ pub(super) fn apply(
                     change.grant_by_default(grant, (role, schema, *kind), *privileges)?;
                 }
             }
-            warn_if_open("privileges are stored", ctx);
+            warn_if_open("privileges are stored", &mut more, ctx);
         }
         DdlPlan::ReassignOwned { roles, to } => {
             roles.iter().try_for_each(|role| change.reassign_owned(*role, *to))?;
@@ -225,11 +227,11 @@ pub(super) fn owner_of(ctx: &ExecContext) -> u32 {
     }
 }
 
-fn warn_if_open(what: &str, ctx: &ExecContext) {
+fn warn_if_open(what: &str, more: &mut More, ctx: &ExecContext) {
     if !ctx.host.rights().is_enforced() {
         let message =
             format!("{what} but not enforced, because the setting \"privileges\" is 'open'");
-        ctx.notice(
+        more.warnings.push(
             SqlError::warning("01000", message)
                 .with_hint("Use ALTER SYSTEM SET privileges = 'enforced'."),
         );
@@ -418,7 +420,7 @@ fn alter_table(
         AlterTable::EnableRowSecurity(on) => {
             change.set_row_security(table, Some(*on), None)?;
             if *on {
-                warn_if_open("row-level security is enabled", ctx);
+                warn_if_open("row-level security is enabled", more, ctx);
             }
         }
         AlterTable::ForceRowSecurity(on) => change.set_row_security(table, None, Some(*on))?,

@@ -1,7 +1,103 @@
-//! The table locks that a schema change takes before it begins.
+//! The table locks of a schema change: those of the tables that it names, reads, or reaches without naming them.
 
-use catalog::{Catalog, Relation};
-use planner::{AlterTable, DdlPlan, NewConstraint, TableLockMode, TriggerChange};
+use catalog::{Catalog, CatalogUpdate, ConstraintKind, Relation, TableDescriptor, Validation};
+use planner::{AlterTable, DdlPlan, NewConstraint, Planned, TableLockMode, TriggerChange};
+use std::cmp::Reverse;
+use std::collections::HashSet;
+
+type TableLock = (u32, TableLockMode);
+
+/// The weak locks on tables that a statement consults besides those of its query: the sources of LIKE and of a view, and
+/// the tables that a foreign key is validated against.
+pub(crate) fn sources_of(plan: &DdlPlan, planned: &Planned, catalog: &Catalog) -> Vec<TableLock> {
+    match plan {
+        DdlPlan::CreateTable { .. } | DdlPlan::CreateView { .. } => {
+            let tables = planned.uses.iter().filter_map(|used| catalog.table(used.relation));
+            tables.map(|table| (table.oid, TableLockMode::AccessShare)).collect()
+        }
+        DdlPlan::AlterTable { table, actions, .. } => {
+            let referenced = |action: &AlterTable| {
+                let AlterTable::ValidateConstraint(name) = action else { return None };
+                match &catalog.table(*table)?.constraint_named(name)?.kind {
+                    ConstraintKind::ForeignKey(key) => Some(key.referenced_table),
+                    _ => None,
+                }
+            };
+            let trees =
+                actions.iter().filter_map(referenced).flat_map(|it| catalog.partition_tree(it));
+            trees.map(|table| (table.oid, TableLockMode::RowShare)).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// The strong locks that `update` needs on tables of `before`, besides the `named` ones. They follow from the descriptors
+/// that differ, so they cover CASCADE, partitions and the users of a type alike.
+pub(super) fn tables_reached(
+    named: &[TableLock],
+    before: &Catalog,
+    update: &CatalogUpdate,
+) -> Vec<TableLock> {
+    let after = &*update.catalog;
+    let is_named: HashSet<u32> = named.iter().map(|(table, _)| *table).collect();
+    let (mut locks, mut trees) = (Vec::new(), Vec::new());
+    for (old, new) in before.changed_tables(after) {
+        let (old, new) = (old.map(|it| &**it), new.map(|it| &**it));
+        if let Some(old) = old
+            && (!is_named.contains(&old.oid) || new.is_none_or(|new| new.id != old.id))
+        {
+            locks.push((old.oid, TableLockMode::AccessExclusive));
+        }
+        trees.extend(referenced_tables(old, new));
+        // The foreign keys to a partitioned table gain or lose rows with its partitions.
+        if old.and_then(TableDescriptor::parent) != new.and_then(TableDescriptor::parent) {
+            for (catalog, table) in [(before, old), (after, new)] {
+                let holders =
+                    table.into_iter().flat_map(|it| catalog.referenced_through_ancestors(it));
+                locks.extend(
+                    holders.map(|(holder, ..)| (holder.oid, TableLockMode::ShareRowExclusive)),
+                );
+            }
+        }
+    }
+    trees.sort_unstable();
+    trees.dedup();
+    for (root, mode) in trees {
+        locks.extend(before.partition_tree(root).iter().map(|table| (table.oid, mode)));
+    }
+    for validation in &update.validations {
+        let (Validation::Constraint { table, .. }
+        | Validation::Partition { table, .. }
+        | Validation::NotNull { table, .. }
+        | Validation::Domain { table, .. }) = *validation;
+        if !is_named.contains(&table) {
+            locks.push((table, TableLockMode::Share));
+        }
+    }
+    locks.retain(|(table, _)| before.table(*table).is_some());
+    // Each of the strong modes here conflicts with all that a lower one does.
+    locks.sort_unstable_by_key(|(table, mode)| (*table, Reverse(*mode)));
+    locks.dedup_by_key(|(table, _)| *table);
+    locks
+}
+
+/// The other ends of the foreign keys that a table gains or loses, with PostgreSQL's modes. A key that a partition has
+/// from its parent goes without a lock: the parent's key stays.
+fn referenced_tables(
+    old: Option<&TableDescriptor>,
+    new: Option<&TableDescriptor>,
+) -> Vec<TableLock> {
+    let gained = new.into_iter().flat_map(TableDescriptor::foreign_keys).filter(|(own, _)| {
+        old.and_then(|old| old.constraint(own.oid)).is_none_or(|was| was.parent != own.parent)
+    });
+    let lost = old.into_iter().flat_map(TableDescriptor::foreign_keys).filter(|(own, _)| {
+        own.parent.is_none() && new.and_then(|new| new.constraint(own.oid)).is_none()
+    });
+    let gained = gained.map(|(_, key)| (key.referenced_table, TableLockMode::ShareRowExclusive));
+    gained
+        .chain(lost.map(|(_, key)| (key.referenced_table, TableLockMode::AccessExclusive)))
+        .collect()
+}
 
 /// How existing tables must be held while the plan is carried out.
 pub(crate) fn tables_of(plan: &DdlPlan, catalog: &Catalog) -> Vec<(u32, TableLockMode)> {

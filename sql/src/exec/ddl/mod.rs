@@ -1,15 +1,13 @@
 //! Schema changes as transactions.
 //!
 //! ```text
-//! lock /system/catalog/version      DDL is serialised, and planned on the newest catalog (session/schema.rs)
-//! hold the tables alone             in this process: writers use the descriptor they planned with; those of
-//!                                   other nodes are fenced off
-//! change.rs     plan ─▶ CatalogChange ─▶ new catalog, key writes, work to do
+//! locks.rs      the table locks of a change; the session takes them, and its key locks (session/schema_locks.rs)
+//! change.rs     plan ─▶ CatalogChange ─▶ new catalog, work to do
 //! index_build.rs  fills new indexes
 //! data.rs       copy rewritten tables, check constraints: in the same transaction
 //! programs.rs   routines, triggers and policies
 //! role.rs       roles: passwords as SCRAM verifiers
-//! at commit     the new catalog becomes the process's; what was dropped is on record with it, and the store
+//! at commit     the changed records are written; what was dropped is on record with it, and the store
 //!               erases that when nobody reads by the old one any more
 //! ```
 //!
@@ -22,21 +20,24 @@ mod locks;
 mod programs;
 pub(crate) mod role;
 
-pub(crate) use locks::tables_of;
+pub(crate) use locks::{sources_of, tables_of};
 
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::dispatch::{Produced, run_rows};
 use crate::exec::outcome::RowStream;
+use crate::exec::sequence::resets::{LockedSequence, Reset};
 use crate::exec::table_code::{IndexCode, TableCode};
 use crate::exec::write::{CHUNK_ROWS, Effects, Rules, Writer};
 use catalog::change::Validation;
 use catalog::keys::{SequenceState, sequence_key};
+use catalog::persistence::ObjectKey;
+use catalog::private::SchemaLocks;
 use catalog::temporary::{TemporaryIds, is_temporary};
 use catalog::{Catalog, CatalogChange, CatalogUpdate, IndexState, TableDescriptor};
-use core_domain::{AuditKind, LockMode};
+use core_domain::{AuditKind, Feature};
 use expr::Volatility;
-use planner::{DdlPlan, Planned};
+use planner::{DdlPlan, Planned, TableLockMode};
 use std::sync::Arc;
 
 /// What remains to be done once the transaction has committed.
@@ -61,17 +62,18 @@ impl AtCommit {
 pub(crate) struct SchemaChange {
     update: CatalogUpdate,
     more: change::More,
+    job_index: Option<u32>,
 }
 
 impl SchemaChange {
-    /// `plan` must have been made on the newest catalog, which is locked unless the plan is local. A local plan that
-    /// creates something needs `ids`.
+    /// New objects are numbered from `first_oid` on. A local plan that creates something needs `ids` instead.
     pub fn new(
         plan: &DdlPlan,
         ids: Option<Arc<TemporaryIds>>,
+        first_oid: u32,
         ctx: &ExecContext,
     ) -> SqlResult<Self> {
-        let mut change = ctx.catalog.change(ctx.database, change::owner_of(ctx), &ctx.schemas);
+        let mut change = begin(first_oid, ctx);
         change.find_calls_with(planner::routines_called);
         if plan.is_local() {
             change.keep_in_session(ids);
@@ -80,16 +82,15 @@ impl SchemaChange {
         respell(&mut change, &ctx.catalog, ctx.database, plan.affects_definitions())?;
         change.link_types()?;
         change.check_persistence()?;
-        Ok(Self { update: change.finish(), more })
+        Ok(Self { update: change.finish().uncommitted(&ctx.catalog), more, job_index: None })
     }
 
-    /// The first step of a concurrent `plan`, and its index. `None` after IF EXISTS or IF NOT EXISTS has skipped it.
+    /// The first step of a concurrent `plan`.
     ///
     /// # Errors
     /// Those of the plain statement; 55006 if the index is already being built or dropped.
-    pub fn first_step(plan: &DdlPlan, ctx: &ExecContext) -> SqlResult<(Self, Option<u32>)> {
-        let begin = || ctx.catalog.change(ctx.database, change::owner_of(ctx), &ctx.schemas);
-        let mut change = begin();
+    pub fn first_step(plan: &DdlPlan, first_oid: u32, ctx: &ExecContext) -> SqlResult<Self> {
+        let mut change = begin(first_oid, ctx);
         let more = change::apply(plan, &mut change, ctx)?;
         let mut step = more.created_index.map(|index| (index, IndexState::DeleteOnly));
         if let DdlPlan::Drop { objects, .. } = plan
@@ -102,14 +103,20 @@ impl SchemaChange {
                 ));
             }
             // Dropping it has only shown that nothing depends on it.
-            (change, step) = (begin(), Some((index.oid, IndexState::WriteOnly)));
+            (change, step) = (begin(first_oid, ctx), Some((index.oid, IndexState::WriteOnly)));
         }
         if let Some((index, state)) = step {
             change.set_index_state(index, state)?;
         }
         change.link_types()?;
         change.check_persistence()?;
-        Ok((Self { update: change.finish(), more }, step.map(|(index, _)| index)))
+        let update = change.finish().uncommitted(&ctx.catalog);
+        Ok(Self { update, more, job_index: step.map(|(index, _)| index) })
+    }
+
+    /// The index that a job goes on with after a first step. `None` also if IF EXISTS or IF NOT EXISTS has skipped it.
+    pub fn job_index(&self) -> Option<u32> {
+        self.job_index
     }
 
     /// The catalog after the change.
@@ -129,25 +136,31 @@ impl SchemaChange {
         self.update.needs_format_7()
     }
 
-    /// The tables whose rows are checked against a constraint or a partition bound. Their descriptors may stay the same.
-    pub fn validated_tables(&self) -> Vec<u32> {
-        let table = |validation: &Validation| match *validation {
-            Validation::Constraint { table, .. } | Validation::Partition { table, .. } => {
-                Some(table)
-            }
-            Validation::NotNull { .. } | Validation::Domain { .. } => None,
-        };
-        self.update.validations.iter().filter_map(table).collect()
+    /// The table locks that it needs besides those of the `named` tables.
+    pub fn tables_reached(
+        &self,
+        named: &[(u32, TableLockMode)],
+        before: &Catalog,
+    ) -> Vec<(u32, TableLockMode)> {
+        locks::tables_reached(named, before, &self.update)
+    }
+
+    /// The key locks that it needs. `before` is its catalog without temporary objects.
+    pub fn key_locks(&self, before: &Catalog, first_oid: u32) -> SchemaLocks {
+        let mut locks =
+            SchemaLocks::of_change(before, &self.catalog().without_temporary(), first_oid);
+        let sequences = self.more.altered_sequences.iter().chain(&self.update.restarted_sequences);
+        for sequence in sequences.filter(|oid| before.sequence(**oid).is_some()) {
+            locks.add_change_of(ObjectKey::Sequence(*sequence));
+        }
+        locks
     }
 
     /// The caller holds every table that changes.
     pub async fn carry_out(self, ctx: &Arc<ExecContext>) -> SqlResult<AtCommit> {
         let changed = self.catalog();
-        let is_new = |new: &&Arc<TableDescriptor>| {
-            ctx.catalog.table(new.oid).is_none_or(|old| !Arc::ptr_eq(old, new))
-        };
         let shared = changed.without_temporary();
-        for table in changed.tables().filter(is_new) {
+        for table in ctx.catalog.changed_tables(changed).filter_map(|(_, new)| new) {
             // The job's progress refers to the rows where they are.
             if let Some(index) = table.invalid_index()
                 && ctx.catalog.table(table.oid).is_some_and(|old| old.id != table.id)
@@ -164,6 +177,10 @@ impl SchemaChange {
         }
         carry_out(self.update, &self.more, ctx).await
     }
+}
+
+fn begin(first_oid: u32, ctx: &ExecContext) -> CatalogChange {
+    ctx.catalog.numbering_from(first_oid).change(ctx.database, change::owner_of(ctx), &ctx.schemas)
 }
 
 fn in_progress(message: String, index: &str) -> SqlError {
@@ -223,12 +240,13 @@ pub(crate) fn check_texts(table: &Arc<TableDescriptor>, catalog: &Catalog) -> Sq
     TableCode::new(table, catalog)?.parts(catalog).map(drop)
 }
 
-/// Writes the new descriptors and does the work on data.
+/// Does the work on data.
 async fn carry_out(
     update: CatalogUpdate,
     more: &change::More,
     ctx: &Arc<ExecContext>,
 ) -> SqlResult<AtCommit> {
+    more.warnings.iter().for_each(|warning| ctx.notice(warning.clone()));
     for notice in &update.notices {
         let mut told = match notice.sqlstate {
             "00000" => SqlError::notice(&notice.message),
@@ -236,12 +254,6 @@ async fn carry_out(
         };
         told.detail.clone_from(&notice.detail);
         ctx.notice(told);
-    }
-    for (key, value) in update.writes {
-        match value {
-            Some(value) => ctx.txn.put(key, value)?,
-            None => ctx.txn.delete(key)?,
-        }
     }
     update.dropped_spans.iter().try_for_each(|span| ctx.txn.drop_span(span))?;
     let old = ctx.catalog.clone();
@@ -297,11 +309,11 @@ async fn write_sequence(
 ) -> SqlResult<()> {
     let key =
         ctx.catalog.sequence(oid).map_or_else(|| sequence_key(oid), |sequence| sequence.key());
-    // A sequence advances outside transactions, so a value newer than the snapshot is no conflict.
-    ctx.txn.claim(std::slice::from_ref(&key), LockMode::Exclusive, ctx.wait()).await?;
+    let locked = LockedSequence::lock(&*ctx.txn, oid, key, ctx.wait()).await?;
+    let counted = ctx.host.has_feature(Feature::CommitChecks).then_some(Reset::Restart);
     match state {
-        Some(state) => ctx.txn.put(key, state.encode())?,
-        None => ctx.txn.delete(key)?,
+        Some(state) => locked.reset(state, counted)?,
+        None => locked.remove()?,
     }
     Ok(())
 }

@@ -36,6 +36,7 @@ impl Binder<'_> {
         including: &[String],
     ) -> Result<()> {
         let source = self.like_source(name)?;
+        self.note_use(source.oid, None);
         let has = |word: &str| including.iter().any(|w| w == word);
         let catalog = self.context.catalog;
         if has("comments")

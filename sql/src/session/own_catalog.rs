@@ -1,0 +1,95 @@
+//! The catalog of a transaction that has changed the schema. It follows what other transactions commit, until its own COMMIT.
+
+use super::Session;
+use crate::error::{SqlError, SqlResult};
+use crate::jobs::store;
+use catalog::Catalog;
+use catalog::private::PrivateCatalog;
+use core_domain::WaitPolicy;
+use parking_lot::Mutex;
+use std::sync::Arc;
+
+/// One state of a transaction's changes. A savepoint keeps an earlier one.
+pub(crate) struct OwnCatalog {
+    state: Mutex<State>,
+}
+
+struct State {
+    /// On the newest committed catalog that the changes are known to fit.
+    private: PrivateCatalog,
+    /// Why they do not fit a later one. That takes a lost lock, or a rise of the cluster version.
+    conflict: Option<SqlError>,
+}
+
+impl OwnCatalog {
+    pub fn new(private: PrivateCatalog) -> Arc<Self> {
+        Arc::new(Self { state: Mutex::new(State { private, conflict: None }) })
+    }
+
+    /// `committed` with the changes. After a conflict it is an older catalog, so that ROLLBACK can still be planned.
+    pub fn on(&self, committed: &Arc<Catalog>) -> Arc<Catalog> {
+        let mut state = self.state.lock();
+        if state.conflict.is_none() && state.private.committed().version() < committed.version() {
+            match state.private.rebased(committed) {
+                Ok(rebased) => state.private = rebased,
+                Err(error) => state.conflict.insert(error.into()).retryable = true,
+            }
+        }
+        state.private.catalog().clone()
+    }
+
+    /// # Errors
+    /// 40001 if the changes conflict with a committed one.
+    pub fn check(&self) -> SqlResult<()> {
+        self.state.lock().conflict.clone().map_or(Ok(()), Err)
+    }
+
+    fn private_on(&self, committed: &Arc<Catalog>) -> SqlResult<PrivateCatalog> {
+        self.on(committed);
+        self.check().map(|()| self.state.lock().private.clone())
+    }
+}
+
+impl Session {
+    /// `committed` with the transaction's changes, and without temporary objects.
+    pub(super) fn with_own_changes(&self, committed: Arc<Catalog>) -> Arc<Catalog> {
+        match &self.txn.catalog {
+            Some(own) => own.on(&committed),
+            None => committed,
+        }
+    }
+
+    /// The same for a statement that goes on to change it.
+    ///
+    /// # Errors
+    /// 40001 if the changes so far conflict with a committed one.
+    pub(super) fn private_catalog(&self, committed: Arc<Catalog>) -> SqlResult<PrivateCatalog> {
+        match &self.txn.catalog {
+            Some(own) => own.private_on(&committed),
+            None => Ok(PrivateCatalog::new(committed)),
+        }
+    }
+
+    /// Just before the commit: writes the transaction's changes as the next version of the catalog, and returns that.
+    ///
+    /// # Errors
+    /// 40001 if they conflict with a committed change; what ends a lock wait.
+    pub(super) async fn write_catalog(&self) -> SqlResult<Option<Arc<Catalog>>> {
+        let (Some(own), Some(kv)) = (&self.txn.catalog, &self.txn.kv) else { return Ok(None) };
+        let locked = async {
+            if kv.has_writes() && !self.txn.locks_catalog_first {
+                // A range without a leader must not hold up the schema changes of other transactions.
+                kv.reach_leaders().await?;
+            }
+            self.server.lock_catalog(&**kv, WaitPolicy::Wait(None)).await
+        };
+        let newest = tokio::select! {
+            biased;
+            newest = locked => newest?,
+            error = self.limits().reached(&self.core) => return Err(error),
+        };
+        let commit = own.private_on(&newest)?.commit()?;
+        store::write(&**kv, commit.writes)?;
+        Ok(Some(commit.catalog))
+    }
+}

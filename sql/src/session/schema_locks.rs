@@ -1,0 +1,262 @@
+//! Plans a DDL statement and takes its locks.
+//!
+//! ```text
+//! newest catalog ─▶ bind ─▶ lock named tables ─▶ work out the change ─▶ lock other tables, keys ─▶ OIDs ─▶ schema.rs
+//!       ▲                                                                  │ the catalog has moved
+//!       └──────────────────────────────────────────────────────────────────┘
+//! ```
+//!
+//! The binder checks privileges, so a role locks only what it may change or use. A statement goes on once it has held all of
+//! its locks since before its catalog was the newest. That takes a second round at most, unless a wait changes what it needs.
+
+use super::prepared::{Prepared, VersionedPlan};
+use super::tables::mode_of_reading;
+use super::transaction::Block;
+use super::{Session, now_micros, schema};
+use crate::error::{SqlError, SqlResult};
+use crate::exec::context::ExecContext;
+use crate::exec::ddl::{self, SchemaChange};
+use crate::locks::table_locks::TableGuards;
+use crate::server::{catalog_cache, catalog_commit};
+use catalog::Catalog;
+use catalog::private::{PrivateCatalog, SchemaLocks};
+use core_domain::{KvTransaction, Timestamp, WaitPolicy};
+use datum::Datum;
+use planner::{DdlPlan, Plan, TableLockMode};
+use std::sync::Arc;
+
+/// What a DDL statement is planned from.
+#[derive(Clone, Copy)]
+pub(super) struct Source<'a> {
+    pub parsed: &'a planner::Statement,
+    /// `None` for an element of CREATE SCHEMA.
+    pub prepared: Option<&'a Prepared>,
+}
+
+/// A DDL statement that has begun.
+pub(super) struct BegunDdl {
+    pub plan: Arc<VersionedPlan>,
+    pub ctx: Arc<ExecContext>,
+    /// What it was planned on. `None` if it changes only temporary objects.
+    pub base: Option<PrivateCatalog>,
+}
+
+/// A change whose locks are held.
+pub(super) struct LockedChange {
+    pub change: SchemaChange,
+    /// The tables that the statement names.
+    pub named: Vec<(u32, TableLockMode)>,
+    /// Empty if no record of the shared catalog changes.
+    pub keys: SchemaLocks,
+}
+
+impl<'a> Source<'a> {
+    pub fn of(prepared: &'a Prepared) -> SqlResult<Self> {
+        let parsed = prepared.parsed.as_deref();
+        let parsed = parsed.ok_or_else(|| SqlError::internal("DDL without a statement"))?;
+        Ok(Self { parsed, prepared: Some(prepared) })
+    }
+}
+
+impl BegunDdl {
+    pub fn statement(&self) -> SqlResult<&DdlPlan> {
+        match &self.plan.planned.plan {
+            Plan::Ddl(statement) => Ok(statement),
+            _ => Err(SqlError::internal("a schema change has become another statement")),
+        }
+    }
+}
+
+impl Session {
+    /// A change of temporary objects begins like any other statement that writes.
+    pub(super) async fn begin_ddl(
+        &mut self,
+        plan: &Arc<VersionedPlan>,
+        prepared: &Arc<Prepared>,
+        params: &Arc<[Datum]>,
+    ) -> SqlResult<BegunDdl> {
+        let is_local =
+            |plan: &VersionedPlan| matches!(&plan.planned.plan, Plan::Ddl(ddl) if ddl.is_local());
+        if is_local(plan) {
+            let (plan, ctx) = self.hold_and_begin(plan, prepared, params).await?;
+            // On a newer catalog, DROP ... IF EXISTS may have found a permanent table.
+            if is_local(&plan) {
+                return Ok(BegunDdl { plan, ctx, base: None });
+            }
+        }
+        if self.txn.block == Block::None && self.txn.kv.is_none() {
+            self.start_transaction(now_micros());
+        }
+        if self.txn.as_of.is_some() {
+            let tag = plan.planned.tag.0;
+            let message = format!("cannot execute {tag} in a read-only transaction");
+            return Err(SqlError::new("25006", message));
+        }
+        if !self.dots.is_empty() {
+            // It may drop, rewrite or check the rows that they change. Before anything is held that merging needs.
+            self.await_own_hints().await?;
+        }
+        self.plan_ddl(Source::of(prepared)?, params).await
+    }
+
+    /// Binds a statement on the newest catalog, and begins it.
+    pub(super) async fn plan_ddl(
+        &mut self,
+        source: Source<'_>,
+        params: &Arc<[Datum]>,
+    ) -> SqlResult<BegunDdl> {
+        let kv = self.txn.open(&self.server).await?;
+        let (core, limits) = (self.core.clone(), self.limits());
+        let newest = tokio::select! {
+            biased;
+            newest = self.catalog_for_ddl(&*kv) => newest?,
+            error = limits.reached(&core) => return Err(error),
+        };
+        let base = self.private_catalog(newest)?;
+        let catalog = self.with_temporary(base.catalog().clone())?;
+        let types = source.prepared.map_or(&[][..], |prepared| &prepared.param_types);
+        let planned = self.bind_on(&catalog, source.parsed, types)?;
+        let mut plan = Arc::new(self.versioned(&catalog, planned));
+        let ctx = self.begin_statement(&plan, params.clone()).await?;
+        if let Some(prepared) = source.prepared {
+            plan = self.fit_to_snapshot(plan, prepared)?;
+        }
+        Ok(BegunDdl { plan, ctx, base: Some(base) })
+    }
+
+    async fn catalog_for_ddl(&mut self, kv: &dyn KvTransaction) -> SqlResult<Arc<Catalog>> {
+        let first_snapshot = match self.txn.snapshot_catalog {
+            None => Some(kv.begin_writing().await?),
+            Some(_) => kv.assign_id().await.map(|_| None)?,
+        };
+        self.go_by(kv.id());
+        self.txn.guards(&self.server, kv.id().0).note_catalog_lock();
+        self.txn.locks_catalog_first |= !self.server.locks_catalog_objects();
+        if self.txn.locks_catalog_first {
+            let wait = WaitPolicy::Wait(self.effective.lock_timeout);
+            return self.server.locked_catalog(catalog_cache::lock(kv, wait).await?).await;
+        }
+        self.newest_catalog(first_snapshot.filter(|_| !self.txn.isolation.keeps_snapshot())).await
+    }
+
+    /// The committed catalog as of now. `now` is a timestamp that has just been allocated, if there is one.
+    async fn newest_catalog(&mut self, now: Option<Timestamp>) -> SqlResult<Arc<Catalog>> {
+        let now = match now {
+            Some(now) => now,
+            None => self.server.kv.now().await?,
+        };
+        self.server.catalog.current().await?;
+        self.server.catalog.catch_up().await?;
+        self.txn.schema_at = now;
+        self.server.catalog.current().await
+    }
+
+    /// Runs a statement, which is planned again while its locks require that. Returns its tag.
+    pub(super) async fn run_ddl(
+        &mut self,
+        mut begun: BegunDdl,
+        source: Source<'_>,
+    ) -> SqlResult<String> {
+        let mut taken = SchemaLocks::default();
+        self.index_job = None;
+        loop {
+            schema::refuse_unless_allowed(self, &begun)?;
+            if let Some(locked) = Box::pin(self.lock_change(&begun, &mut taken)).await? {
+                return Box::pin(schema::execute(self, &begun, locked)).await;
+            }
+            begun = Box::pin(self.plan_ddl(source, &begun.ctx.params)).await?;
+        }
+    }
+
+    /// `None` if the statement must be planned again. `taken` has the key locks of its earlier rounds.
+    async fn lock_change(
+        &mut self,
+        begun: &BegunDdl,
+        taken: &mut SchemaLocks,
+    ) -> SqlResult<Option<LockedChange>> {
+        let (statement, ctx) = (begun.statement()?, &begun.ctx);
+        let tables_held = self.tables_held();
+        let online = self.online_table(statement, ctx)?;
+        let named = match online {
+            Some(table) => vec![(table, TableLockMode::ShareUpdateExclusive)],
+            None => ddl::tables_of(statement, &ctx.catalog),
+        };
+        self.hold_strongly(&named, ctx).await?;
+        let ids = match statement.is_local() && !matches!(statement, DdlPlan::Drop { .. }) {
+            true => Some(self.server.temporary_ids().await?),
+            false => None,
+        };
+        let work_out = |first_oid| match online {
+            Some(_) => SchemaChange::first_step(statement, first_oid, ctx),
+            None => SchemaChange::new(statement, ids.clone(), first_oid, ctx),
+        };
+        let Some(base) = &begun.base else {
+            let change = work_out(ctx.catalog.next_oid())?;
+            return Ok(Some(LockedChange { change, named, keys: SchemaLocks::default() }));
+        };
+        if !self.hold_sources(begun).await? {
+            return Ok(None);
+        }
+        let first_oid = match self.txn.locks_catalog_first {
+            true => base.catalog().next_oid(),
+            false => self.server.expected_oid(base.committed()),
+        };
+        let to_terminate = self.await_sessions_of_dropped(statement, ctx).await?;
+        let mut change = match work_out(first_oid) {
+            Ok(change) => change,
+            Err(_) if self.tables_held() > tables_held && self.has_moved(base).await? => {
+                return Ok(None);
+            }
+            Err(error) => return Err(error),
+        };
+        self.terminate_all(to_terminate).await;
+        if online.is_none() {
+            self.hold_strongly(&change.tables_reached(&named, &ctx.catalog), ctx).await?;
+        }
+        let keys = change.key_locks(base.catalog(), first_oid);
+        let mut is_new = self.tables_held() > tables_held;
+        if !self.txn.locks_catalog_first {
+            let missing = keys.without(base.locks()).without(taken);
+            catalog_commit::acquire(&*ctx.txn, &missing, ctx.wait()).await?;
+            taken.extend(&missing);
+            is_new |= !missing.is_empty();
+        }
+        if is_new && self.has_moved(base).await? || !self.rely_on_tables(&begun.plan, ctx).await? {
+            return Ok(None);
+        }
+        let count = change.catalog().next_oid() - first_oid;
+        if count > 0 && !self.txn.locks_catalog_first {
+            let first =
+                self.server.take_oids(count, base.committed(), &*ctx.txn, ctx.wait()).await?;
+            if first != first_oid {
+                change = work_out(first)?;
+            }
+        }
+        Ok(Some(LockedChange { change, named, keys }))
+    }
+
+    /// Takes the weak locks on the tables that the statement reads. False if one is new, and so later than the snapshot.
+    async fn hold_sources(&mut self, begun: &BegunDdl) -> SqlResult<bool> {
+        let (plan, ctx, before) = (&begun.plan, &begun.ctx, self.tables_held());
+        let statement = begun.statement()?;
+        let mode =
+            statement.query().map_or(TableLockMode::AccessShare, |it| mode_of_reading(&it.plan));
+        let read = plan.read_tables.iter().map(|table| (*table, mode));
+        let others = ddl::sources_of(statement, &plan.planned, &ctx.catalog);
+        for (table, mode) in plan.shared_tables.iter().copied().chain(read).chain(others) {
+            let guards = self.txn.guards(&self.server, ctx.txn.id().0);
+            guards.hold(table, mode, &self.core, ctx.limits).await?;
+        }
+        Ok(self.tables_held() == before)
+    }
+
+    fn tables_held(&self) -> usize {
+        self.txn.guards.as_ref().map_or(0, TableGuards::mark)
+    }
+
+    /// Whether a schema change has committed since the catalog below `base` was the newest.
+    async fn has_moved(&mut self, base: &PrivateCatalog) -> SqlResult<bool> {
+        Ok(!self.txn.locks_catalog_first
+            && self.newest_catalog(None).await?.version() != base.committed().version())
+    }
+}
