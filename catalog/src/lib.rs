@@ -8,7 +8,7 @@
 //! routine.rs      functions, procedures and aggregates      trigger.rs, policy.rs  parts of tables
 //! partition/      partition keys and bounds, and the routing of rows
 //! definitions.rs  the SQL text that descriptors keep
-//! snapshot.rs     Catalog: one immutable version of everything, with its look-ups
+//! snapshot.rs     Catalog: one immutable version of everything, with its look-ups and reverse index
 //! maps.rs         the persistent maps of the look-ups      difference.rs  what differs between two catalogs
 //! bootstrap.rs    what a new cluster contains
 //! persistence.rs  /system/catalog/... keys and their values

@@ -36,7 +36,6 @@ use crate::relation::{SequenceDescriptor, ViewDescriptor};
 use crate::routine::RoutineDescriptor;
 use crate::snapshot::{Catalog, SettingScope};
 use crate::table::TableDescriptor;
-use crate::types::link::link;
 use crate::{Oid, Result};
 use core_domain::key::CATALOG_PATH;
 use core_domain::{Key, Span, Value, record};
@@ -111,8 +110,7 @@ impl Catalog {
             load_one(&mut catalog, &key, &value)?;
         }
         predefined::add_missing(&mut catalog);
-        link(&mut catalog, &|_| true, 0)?;
-        catalog.link_routines(&|_| true, 0);
+        catalog.link_all_types()?;
         Ok((!empty).then_some(catalog))
     }
 }

@@ -405,20 +405,9 @@ impl Catalog {
         found.iter().any(|own| own.oid == routine.oid)
     }
 
-    /// As [`Catalog::relink_routines`], for all objects for which `is_changed` holds.
-    pub(crate) fn link_routines(&mut self, is_changed: &dyn Fn(Oid) -> bool, version_step: u64) {
-        let all = self.tables.keys().chain(self.views.keys()).chain(self.types.keys());
-        let changed = all.chain(self.routines.keys()).copied().filter(|oid| is_changed(*oid));
-        self.relink_routines(&changed.collect(), version_step);
-    }
-
     /// Gives routines the current definitions of their types, after relations and types are linked. `changed` has
     /// routines and types. Returns the routines that it replaced, their versions raised by `version_step`.
-    pub(crate) fn relink_routines(
-        &mut self,
-        changed: &BTreeSet<Oid>,
-        version_step: u64,
-    ) -> Vec<Oid> {
+    pub(crate) fn link_routines(&mut self, changed: &BTreeSet<Oid>, version_step: u64) -> Vec<Oid> {
         let mut replaced = Vec::new();
         let is_changed = |oid| changed.contains(&oid);
         let reached: Vec<_> =

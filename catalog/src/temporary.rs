@@ -198,7 +198,7 @@ impl Catalog {
         }
         other.temporary_routines().for_each(|routine| merged.put_routine(routine.clone()));
         let broken = relink_temporary(&mut merged, other);
-        merged.relink_routines(&other.temporary_routines().map(|own| own.oid).collect(), 1);
+        merged.link_routines(&other.temporary_routines().map(|own| own.oid).collect(), 1);
         let names = broken.iter().filter_map(|oid| merged.relation_by_oid(*oid));
         let names = names.map(|relation| relation.name().to_owned()).collect();
         let SchemaDescriptor { database, owner, .. } = **schema;

@@ -35,22 +35,17 @@ impl Catalog {
         version_step: u64,
     ) -> Result<Vec<ObjectKey>> {
         let mut replaced = link_relations(self, changed, version_step)?;
-        replaced.extend(
-            self.relink_routines(changed, version_step).into_iter().map(ObjectKey::Routine),
-        );
+        replaced
+            .extend(self.link_routines(changed, version_step).into_iter().map(ObjectKey::Routine));
         Ok(replaced)
     }
-}
 
-/// As [`Catalog::link_types`], for all objects for which `is_changed` holds.
-pub(crate) fn link(
-    catalog: &mut Catalog,
-    is_changed: &dyn Fn(Oid) -> bool,
-    version_step: u64,
-) -> Result<Vec<ObjectKey>> {
-    let all = catalog.tables.keys().chain(catalog.views.keys()).chain(catalog.types.keys());
-    let changed = all.copied().filter(|oid| is_changed(*oid)).collect();
-    link_relations(catalog, &changed, version_step)
+    /// For a catalog that has just been loaded. It fails as [`Catalog::link_types`] does.
+    pub(crate) fn link_all_types(&mut self) -> Result<()> {
+        let relations = self.tables.keys().chain(self.views.keys());
+        let all = relations.chain(self.types.keys()).chain(self.routines.keys());
+        self.link_types(&all.copied().collect(), 0).map(drop)
+    }
 }
 
 fn link_relations(
