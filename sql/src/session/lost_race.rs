@@ -109,7 +109,7 @@ pub(super) fn describe(
         Loss::OfItsLock => "was locked, and the lock was lost in a leader change".to_owned(),
     };
     let id = lost.key.table();
-    let Some(table) = catalog.tables().find(|table| Some(table.id) == id) else {
+    let Some(table) = id.and_then(|id| catalog.table_by_storage(id)) else {
         let which = match &lost.key {
             key if key.is_advisory() => "An advisory lock".to_owned(),
             key if key.is_catalog() => "The schema".to_owned(),
