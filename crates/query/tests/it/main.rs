@@ -3,6 +3,7 @@
 mod async_commit;
 mod attraction;
 mod bulk;
+mod commit_checks;
 mod directory;
 mod erasing;
 mod failures;

@@ -24,7 +24,11 @@ const CONFLICTS: [&str; 8] = [
 
 /// Three nodes that know each other, with the tables `t`, `u`, `child` and `heap`.
 fn cluster() -> Vec<NodeProcess> {
-    let mut nodes = NodeProcess::cluster(binary(), 3, &[]);
+    cluster_with(&[])
+}
+
+fn cluster_with(flags: &[&str]) -> Vec<NodeProcess> {
+    let mut nodes = NodeProcess::cluster(binary(), 3, flags);
     nodes.iter_mut().for_each(NodeProcess::wait_ready);
     has_three_replicas(&nodes[0].server());
     psql(
@@ -280,8 +284,52 @@ async fn a_holder_whose_lock_has_lapsed_cannot_commit() {
 
 /// The paused node misses the locks, and its transactions go on when it resumes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn writers_that_a_lock_has_missed_break_no_promise() {
-    let mut nodes = cluster();
+async fn transactions_that_a_lock_has_missed_wait_for_it_or_cannot_commit() {
+    const LOST: &str = "ERROR 40001: could not serialize access because a table lock was lost";
+    let nodes = cluster();
+    lead_all_at_first(&nodes);
+    let mut holder = connect(&nodes[0]).await;
+    run(&mut holder, "CREATE TABLE log (n int)").await;
+    let mut missed = Vec::new();
+    for (statements, outcome) in [
+        ("INSERT INTO heap VALUES (1)", LOST),
+        ("LOCK heap IN ROW EXCLUSIVE MODE", LOST),
+        ("SELECT * FROM u FOR KEY SHARE", LOST),
+        ("SELECT * FROM u; INSERT INTO log VALUES (1)", LOST),
+        ("SELECT * FROM heap; INSERT INTO log VALUES (2)", "COMMIT"),
+        (
+            "SAVEPOINT s; INSERT INTO heap VALUES (2); ROLLBACK TO s; INSERT INTO log VALUES (3)",
+            "COMMIT",
+        ),
+        ("SELECT * FROM u", "COMMIT"),
+    ] {
+        let mut client = connect(&nodes[2]).await;
+        run(&mut client, &format!("BEGIN; {statements}")).await;
+        missed.push((client, statements, outcome));
+    }
+    let mut reader = connect(&nodes[2]).await;
+    run(&mut reader, "BEGIN; SELECT * FROM u").await;
+    nodes[2].pause();
+    run(&mut holder, "BEGIN; LOCK u; UPDATE u SET n = 1 WHERE false; COMMIT").await;
+    run(&mut holder, "BEGIN; LOCK heap IN SHARE MODE").await;
+    nodes[2].resume();
+    until("the node is back", &nodes[2].server(), "SELECT n FROM t", |n| n == "0");
+    let mut late = connect(&nodes[2]).await;
+    fails(&mut late, "SET lock_timeout = 300; INSERT INTO heap VALUES (3)", "55P03").await;
+    run(&mut reader, "SELECT * FROM u").await;
+    missed.push((reader, "two queries", LOST));
+    for (mut client, statements, outcome) in missed {
+        assert_eq!(say(&mut client, "COMMIT").await, outcome, "{statements}");
+    }
+    assert_eq!(rows(&mut holder, "SELECT count(*) FROM heap").await, ["0"]);
+    assert_eq!(say(&mut holder, "COMMIT").await, "COMMIT");
+    assert_eq!(rows(&mut holder, "SELECT n FROM log ORDER BY n").await, ["2", "3"]);
+}
+
+/// The same while nodes of the previous release may be present.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn writers_that_a_lock_has_missed_break_no_promise_before_the_upgrade() {
+    let mut nodes = cluster_with(&["--act-as-previous-release"]);
     lead_all_at_first(&nodes);
     let (mut blind, mut writer) = (connect(&nodes[2]).await, connect(&nodes[2]).await);
     let (mut changer, mut holder) = (connect(&nodes[0]).await, connect(&nodes[1]).await);
