@@ -252,6 +252,7 @@ impl From<KvError> for SqlError {
                 "could not serialize access due to concurrent update".to_owned(),
                 Some(error.to_string()),
             ),
+            KvError::CheckFailed { detail, .. } => (error.to_string(), Some(detail.clone())),
             KvError::Deadlock { .. } => ("deadlock detected".to_owned(), Some(error.to_string())),
             KvError::LockNotAvailable { .. } => ("could not obtain lock on row".to_owned(), None),
             KvError::OutcomeUnknown { txn } => (

@@ -78,6 +78,9 @@ pub enum KvError {
     /// A lock went with the leader that kept it: somebody else may have had it since.
     #[error("the lock on {key} was lost in a leader change")]
     LockLost { key: Key },
+    /// A [`CommitCheck`](crate::CommitCheck) has failed. Never sent between nodes.
+    #[error("could not serialize access {cause}")]
+    CheckFailed { cause: String, detail: String },
 }
 
 impl KvError {
@@ -86,6 +89,7 @@ impl KvError {
         match self {
             KvError::Conflict { .. }
             | KvError::LockLost { .. }
+            | KvError::CheckFailed { .. }
             | KvError::Deadlock { .. }
             | KvError::Aborted { .. } => true,
             KvError::LockNotAvailable { .. }
@@ -110,9 +114,10 @@ impl KvError {
     /// The five characters PostgreSQL uses for this.
     pub fn sqlstate(&self) -> &'static str {
         match self {
-            KvError::Conflict { .. } | KvError::LockLost { .. } | KvError::Aborted { .. } => {
-                "40001"
-            }
+            KvError::Conflict { .. }
+            | KvError::LockLost { .. }
+            | KvError::CheckFailed { .. }
+            | KvError::Aborted { .. } => "40001",
             KvError::Deadlock { .. } => "40P01",
             KvError::LockNotAvailable { .. } | KvError::LockTimeout { .. } => "55P03",
             KvError::Unavailable { .. } | KvError::Behind(_) => "58030",

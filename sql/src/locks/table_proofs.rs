@@ -8,7 +8,7 @@
 //! Both only matter if a node has missed a message. Otherwise the waits in `table_queue.rs` have kept the two apart.
 
 use super::table_records::{self, Grant, GrantId, Grants, TableLock};
-use crate::error::{SqlError, SqlResult};
+use crate::error::SqlResult;
 use crate::exec::limits::Limits;
 use crate::server::Server;
 use crate::session::SessionCore;
@@ -17,7 +17,7 @@ use catalog::temporary::is_temporary;
 use core_domain::{
     CommitCheck, KvError, KvResult, KvTransaction, LockMode, Timestamp, TxnId, WaitPolicy,
 };
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
@@ -61,8 +61,7 @@ impl Proofs {
         let locks = held.iter().copied().zip(self.since.iter().copied());
         let locks = locks.filter(|((table, mode), _)| !mode.is_strong() && !is_temporary(*table));
         let locks: Vec<_> = locks.collect();
-        let lost = OnceLock::new();
-        (!locks.is_empty()).then(|| TableCheck { server: server.clone(), txn, locks, lost })
+        (!locks.is_empty()).then(|| TableCheck { server: server.clone(), txn, locks })
     }
 
     /// The grant for the strong locks that are new, to be [recorded](record). `None` if there are none.
@@ -165,28 +164,32 @@ impl Requester<'_> {
     }
 }
 
+fn lock_lost(detail: String) -> KvError {
+    KvError::CheckFailed { cause: "because a table lock was lost".into(), detail }
+}
+
+/// Says so if a commit has failed for the lock on a holder's key.
+pub(crate) fn explain_lost_grant(error: KvError) -> KvError {
+    match &error {
+        KvError::LockLost { key } | KvError::Conflict { key, .. } if GrantId::is_key(key) => {
+            lock_lost(
+                "The system range has changed its leader, or has not heard from this node in time."
+                    .into(),
+            )
+        }
+        _ => error,
+    }
+}
+
 /// The weak locks of a committing transaction.
 pub(crate) struct TableCheck {
     server: Arc<Server>,
     txn: TxnId,
     /// Each with the time since which the transaction has relied on it.
     locks: Vec<(TableLock, Timestamp)>,
-    /// The table that has failed the check.
-    lost: OnceLock<u32>,
 }
 
 impl TableCheck {
-    /// The commit's error, if this check has failed.
-    pub fn error(&self) -> Option<SqlError> {
-        let table = self.server.describe_table(*self.lost.get()?);
-        let message = "could not serialize access because a table lock was lost";
-        let detail =
-            format!("{table} was locked or changed by a node that could not reach this one.");
-        let mut error = SqlError::new("40001", message).with_detail(detail);
-        error.retryable = true;
-        Some(error)
-    }
-
     /// Whether a lock was relied on before `at`.
     pub fn began_before(&self, at: Timestamp) -> bool {
         self.locks.iter().any(|(_, since)| *since < at)
@@ -197,8 +200,10 @@ impl TableCheck {
         let mut relied_on = self.locks.iter().filter(|(_, since)| *since < at);
         match relied_on.find(|(lock, _)| grants.against(self.txn, *lock).is_some()) {
             Some(((table, _), _)) => {
-                self.lost.get_or_init(|| *table);
-                Err(KvError::Aborted { txn: self.txn })
+                let table = self.server.describe_table(*table);
+                Err(lock_lost(format!(
+                    "{table} was locked or changed by a node that could not reach this one."
+                )))
             }
             None => Ok(()),
         }

@@ -26,6 +26,8 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+const HOLDERS_PATH: &str = "lock_holder/";
+
 /// A table's OID, and a mode.
 pub(crate) type TableLock = (u32, TableLockMode);
 
@@ -65,7 +67,11 @@ pub(crate) struct LockRecords {
 
 impl GrantId {
     pub fn key(self) -> Key {
-        Key::system(&format!("lock_holder/{}/{}", self.holder.0, self.number))
+        Key::system(&format!("{HOLDERS_PATH}{}/{}", self.holder.0, self.number))
+    }
+
+    pub fn is_key(key: &Key) -> bool {
+        Span::prefix(Key::system(HOLDERS_PATH)).contains(key)
     }
 }
 

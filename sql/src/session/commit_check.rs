@@ -1,4 +1,13 @@
-//! A session's part in proving its table locks (`locks/table_proofs.rs`).
+//! A commit proves what its transaction relied on (rule 22). This module gathers the checks:
+//!
+//! ```text
+//! tables, with their indexes, constraints, triggers and policies   `locks/table_proofs.rs`
+//! views, routines and types                                        `used_definitions.rs`
+//! sequences                                                        `sequence_values.rs`
+//! advisory locks                                                   `locks/advisory.rs`
+//! ```
+//!
+//! A table lock counts from the first statement that relies on it:
 //!
 //! ```text
 //! statement   lock its tables ─▶ snapshot, current plan ─▶ no recorded lock in the way? ─▶ rely on the locks
@@ -10,8 +19,9 @@
 use super::Session;
 use crate::error::SqlResult;
 use crate::exec::context::ExecContext;
-use crate::locks::table_proofs::{Requester, TableCheck};
+use crate::locks::table_proofs::Requester;
 use crate::session::prepared::VersionedPlan;
+use catalog::Catalog;
 use core_domain::{CommitCheck, ConsistencyLevel, IsolationLevel, KvTransaction, Timestamp};
 use std::sync::Arc;
 
@@ -25,6 +35,7 @@ impl Session {
         plan: &VersionedPlan,
         ctx: &ExecContext,
     ) -> SqlResult<bool> {
+        self.note_definitions(&plan.planned);
         let Some(guards) = self.txn.guards.as_mut().filter(|guards| guards.has_unused()) else {
             return Ok(true);
         };
@@ -72,26 +83,50 @@ impl Session {
         Ok(waited)
     }
 
-    /// Has the commit verify the weak table locks. The result explains a failure.
+    /// What may wait or fail before the commit. Returns the catalog that the commit will store, if the schema changes.
+    pub(super) async fn prepare_commit(&mut self) -> SqlResult<Option<Arc<Catalog>>> {
+        if self.txn.has_locked_tables {
+            Box::pin(self.confirm_table_locks()).await?;
+        }
+        if self.core.advisory.is_in_use() {
+            Box::pin(self.core.advisory.prove()).await?;
+        }
+        match self.txn.catalog.is_some() {
+            true => Box::pin(self.write_catalog()).await,
+            false => Ok(None),
+        }
+    }
+
+    /// The last step before the commit, when everything is written.
     ///
     /// # Errors
-    /// 40001 if the transaction has only read, and a lock had not held until its last snapshot.
-    pub(super) async fn check_tables_at_commit(&self) -> SqlResult<Option<Arc<TableCheck>>> {
-        let (Some(guards), Some(kv)) = (&self.txn.guards, &self.txn.kv) else { return Ok(None) };
-        let Some(check) = guards.check(kv.id()).map(Arc::new) else { return Ok(None) };
+    /// 40001 from a check that needs no commit timestamp.
+    pub(super) async fn add_commit_checks(&self) -> SqlResult<()> {
+        let Some(kv) = self.txn.kv.as_deref() else { return Ok(()) };
+        self.check_sequences_at_commit(kv);
+        self.check_definitions_at_commit(kv)?;
+        // A standalone query commits at its snapshot, for which the advisory locks are proved already.
+        if self.core.advisory.is_in_use() && (kv.has_writes() || self.txn.is_explicit()) {
+            self.core.advisory.check_at_commit(kv);
+        }
+        self.check_tables_at_commit(kv).await
+    }
+
+    async fn check_tables_at_commit(&self, kv: &dyn KvTransaction) -> SqlResult<()> {
+        let Some(guards) = &self.txn.guards else { return Ok(()) };
+        let Some(check) = guards.check(kv.id()) else { return Ok(()) };
         if kv.has_writes() || self.txn.has_locked_tables || guards.holds_more_than_reads() {
-            kv.check_at_commit(check.clone());
-            return Ok(Some(check));
+            kv.check_at_commit(Arc::new(check));
+            return Ok(());
         }
         // A reader commits at its last snapshot, so it needs no timestamp. With only one, there is nothing to prove.
         if !self.txn.isolation.keeps_snapshot()
             && self.effective.consistency == ConsistencyLevel::Strong
             && let Some(snapshot) = kv.statement().snapshot
             && check.began_before(snapshot)
-            && let Err(error) = check.verify(snapshot).await
         {
-            return Err(check.error().unwrap_or_else(|| error.into()));
+            check.verify(snapshot).await?;
         }
-        Ok(None)
+        Ok(())
     }
 }

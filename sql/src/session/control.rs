@@ -10,6 +10,7 @@ use crate::exec::outcome::Outcome;
 use crate::exec::statistics::uncommitted::Uncommitted;
 use crate::exec::write::deferred::Deferred;
 use crate::locks::table_locks::TableGuards;
+use crate::locks::table_proofs::explain_lost_grant;
 use crate::settings::isolation_level;
 use crate::settings::registry::at;
 use core_domain::{KvError, Timestamp, TxnId};
@@ -391,23 +392,7 @@ impl Session {
             self.abort().await;
             return Err(self.explain_conflict(error));
         }
-        if self.txn.has_locked_tables
-            && let Err(error) = Box::pin(self.confirm_table_locks()).await
-        {
-            self.abort().await;
-            return Err(error);
-        }
-        if self.core.advisory.is_in_use()
-            && let Err(error) = Box::pin(self.core.advisory.prove()).await
-        {
-            self.abort().await;
-            return Err(error);
-        }
-        let catalog = match self.txn.catalog.is_some() {
-            true => Box::pin(self.write_catalog()).await,
-            false => Ok(None),
-        };
-        let catalog = match catalog {
+        let catalog = match self.prepare_commit().await {
             Ok(catalog) => catalog,
             Err(error) => {
                 self.abort().await;
@@ -415,20 +400,9 @@ impl Session {
             }
         };
         let announced = self.announce().await?;
-        let table_check = match self.check_tables_at_commit().await {
-            Ok(check) => check,
-            Err(error) => {
-                self.abort().await;
-                return Err(error);
-            }
-        };
-        let sequence_check = self.check_sequences_at_commit();
-        // A standalone query commits at its snapshot, which the proof above covers.
-        if self.core.advisory.is_in_use()
-            && let Some(kv) = &self.txn.kv
-            && (kv.has_writes() || self.txn.is_explicit())
-        {
-            self.core.advisory.check_at_commit(&**kv);
+        if let Err(error) = self.add_commit_checks().await {
+            self.abort().await;
+            return Err(error);
         }
         let mut txn = std::mem::take(&mut self.txn);
         let guards = txn.guards.take();
@@ -462,11 +436,8 @@ impl Session {
                     }
                     let error = match error {
                         KvError::LockTimeout { .. } => self.core.fence_wait_ended(),
-                        KvError::Aborted { .. } => lost_lock
-                            .or_else(|| table_check?.error())
-                            .or_else(|| self.explain_restart(sequence_check.as_deref()?))
-                            .unwrap_or_else(|| error.into()),
-                        error => error.into(),
+                        KvError::Aborted { .. } => lost_lock.unwrap_or_else(|| error.into()),
+                        error => explain_lost_grant(error).into(),
                     };
                     if let Some(guards) = guards {
                         guards.release().await;

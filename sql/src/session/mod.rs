@@ -93,6 +93,7 @@ mod tables;
 mod temporary;
 pub(crate) mod transaction;
 mod unavailable;
+mod used_definitions;
 mod virtual_context;
 
 pub use core::{Activity, SessionCore};

@@ -7,18 +7,19 @@
 
 use super::facts::Facts;
 use super::{Session, SessionCore};
-use crate::error::{SqlError, SqlResult};
+use crate::error::SqlResult;
 use crate::exec::host::Host;
 use crate::exec::sequence::resets::{self, Reset};
 use crate::exec::sequence::{Origin, Taken};
+use crate::server::Server;
 use async_trait::async_trait;
 use catalog::keys::SequenceState;
 use catalog::{Oid, SequenceDescriptor};
 use core_domain::{
-    CommitCheck, ConsistencyLevel, Feature, KvError, KvResult, KvStore, Timestamp, TxnId,
+    CommitCheck, ConsistencyLevel, Feature, KvError, KvResult, KvTransaction, Timestamp, TxnId,
 };
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// Two commits that each restart a sequence which the other has used would wait for each other.
@@ -103,46 +104,46 @@ impl SessionCore {
 }
 
 impl Session {
-    /// Has the commit verify the sequences whose values it may have written. The result explains a failure.
-    pub(super) fn check_sequences_at_commit(&self) -> Option<Arc<SequenceCheck>> {
+    /// Has the commit of `txn` verify the sequences whose values it may have written.
+    pub(super) fn check_sequences_at_commit(&self, txn: &dyn KvTransaction) {
         let mut origins = std::mem::take(&mut self.core.sequence_use.lock().origins);
         origins.retain(|(oid, _)| !self.txn.at_commit.changed_sequences.contains(oid));
-        let txn = self.txn.kv.as_ref().filter(|kv| !origins.is_empty() && kv.has_writes())?;
-        let (kv, restarted) = (self.server.kv.clone(), OnceLock::new());
-        let check = Arc::new(SequenceCheck { kv, txn: txn.id(), origins, restarted });
-        txn.check_at_commit(check.clone());
-        Some(check)
-    }
-
-    pub(super) fn explain_restart(&self, check: &SequenceCheck) -> Option<SqlError> {
-        let oid = *check.restarted.get()?;
-        let catalog = self.server.catalog.peek();
-        let name = catalog.as_ref().and_then(|catalog| catalog.sequence(oid));
-        let name = name.map_or_else(|| oid.to_string(), |sequence| sequence.name.clone());
-        let mut error = SqlError::from(KvError::Aborted { txn: check.txn });
-        error.message = "could not serialize access due to a concurrent sequence restart".into();
-        Some(error.with_detail(format!(
-            "Sequence \"{name}\" was restarted after this transaction took a value from it."
-        )))
+        if !origins.is_empty() && txn.has_writes() {
+            let server = self.server.clone();
+            txn.check_at_commit(Arc::new(SequenceCheck { server, txn: txn.id(), origins }));
+        }
     }
 }
 
-pub(super) struct SequenceCheck {
-    kv: Arc<dyn KvStore>,
+struct SequenceCheck {
+    server: Arc<Server>,
     txn: TxnId,
     origins: Vec<(Oid, Origin)>,
-    restarted: OnceLock<Oid>,
+}
+
+impl SequenceCheck {
+    fn restarted(&self, oid: Oid) -> KvError {
+        let catalog = self.server.catalog.peek();
+        let name = catalog.as_ref().and_then(|catalog| catalog.sequence(oid));
+        let name = name.map_or_else(|| oid.to_string(), |sequence| sequence.name.clone());
+        KvError::CheckFailed {
+            cause: "due to a concurrent sequence restart".into(),
+            detail: format!(
+                "Sequence \"{name}\" was restarted after this transaction took a value from it."
+            ),
+        }
+    }
 }
 
 #[async_trait]
 impl CommitCheck for SequenceCheck {
     async fn verify(&self, _: Timestamp) -> KvResult<()> {
-        let (epoch, aborted) = (self.kv.catalog_changed(), || KvError::Aborted { txn: self.txn });
+        let (epoch, aborted) =
+            (self.server.kv.catalog_changed(), || KvError::Aborted { txn: self.txn });
         for (oid, origin) in self.origins.iter().filter(|(_, origin)| origin.epoch < epoch) {
-            let read = tokio::time::timeout(CHECK_WAIT_MAX, resets::read(&*self.kv, *oid));
+            let read = tokio::time::timeout(CHECK_WAIT_MAX, resets::read(&*self.server.kv, *oid));
             if read.await.map_err(|_| aborted())??.restarts > origin.resets.restarts {
-                self.restarted.get_or_init(|| *oid);
-                return Err(aborted());
+                return Err(self.restarted(*oid));
             }
         }
         Ok(())

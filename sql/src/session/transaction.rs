@@ -18,11 +18,12 @@ use crate::exec::suspended::SuspendedQueries;
 use crate::exec::write::deferred;
 use crate::locks::table_locks::TableGuards;
 use crate::server::Server;
-use catalog::Catalog;
+use catalog::{Catalog, Oid};
 use core_domain::{
     IsolationLevel, KvResult, KvTransaction, ReplicationMode, SavepointId, Timestamp, TxnOptions,
 };
 use datum::TypeContext;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use tokio::time::Instant;
@@ -77,6 +78,8 @@ pub(crate) struct Transaction {
     /// When LOCK TABLE last got a strong lock. At every consistency level, it reads nothing older and writes
     /// nothing provisionally from then on.
     pub locked_at: Option<Timestamp>,
+    /// What a SERIALIZABLE transaction's statements have named or called.
+    pub definitions: BTreeSet<Oid>,
     /// When the transaction last made sure that the known catalog was current, apart from its snapshots.
     pub schema_at: Timestamp,
     /// The catalog as of the first snapshot. Once there is one, SET TRANSACTION comes too late.

@@ -34,4 +34,5 @@ mod statements;
 mod statistics;
 mod temporary;
 mod transactions;
+mod used_definitions;
 mod wide_rows;

@@ -138,6 +138,7 @@ impl Session {
         origin: Origin<'_>,
     ) -> SqlResult<Vec<Datum>> {
         let routine = find(catalog, bound.oid)?;
+        self.note_definition(routine.oid);
         let arguments = Kept::new();
         arguments.bytes(args.iter().map(own_bytes).sum())?;
         let mut body = Body::enter(self, Some(routine), origin)?;
@@ -157,6 +158,7 @@ impl Session {
         origin: Origin<'_>,
     ) -> SqlResult<Option<Row>> {
         let routine = find(catalog, call.function)?;
+        self.note_definition(routine.oid);
         let mut body = Body::enter(self, Some(routine), origin)?;
         body.become_trigger(&call);
         match body.program(routine, Variant::Trigger(call.relation, call.name.clone()))? {

@@ -1,0 +1,106 @@
+//! A SERIALIZABLE transaction reads the definitions of the views, routines and types that it uses, as it reads rows. So its
+//! commit fails if one has changed since its snapshot. No lock covers these, and weaker isolation levels allow the change.
+
+use super::Session;
+use crate::error::SqlResult;
+use crate::server::Server;
+use async_trait::async_trait;
+use catalog::temporary::is_temporary;
+use catalog::types::TypeKind;
+use catalog::{Catalog, Oid};
+use core_domain::{CommitCheck, IsolationLevel, KvError, KvResult, KvTransaction, Timestamp};
+use planner::Planned;
+use std::sync::Arc;
+
+impl Session {
+    pub(super) fn note_definitions(&mut self, planned: &Planned) {
+        let relations = planned.uses.iter().map(|used| &used.relation);
+        for oid in relations.chain(&planned.routines).chain(&planned.types) {
+            self.note_definition(*oid);
+        }
+    }
+
+    pub(super) fn note_definition(&mut self, oid: Oid) {
+        if self.txn.isolation == IsolationLevel::Serializable && !is_temporary(oid) {
+            self.txn.definitions.insert(oid);
+        }
+    }
+
+    /// # Errors
+    /// 40001 if the transaction changes the schema itself, and a definition has changed.
+    pub(super) fn check_definitions_at_commit(&self, txn: &dyn KvTransaction) -> SqlResult<()> {
+        let Some(then) = self.txn.snapshot_catalog.as_ref().filter(|_| txn.has_writes()) else {
+            return Ok(());
+        };
+        let used = self.txn.definitions.iter().copied();
+        let used: Vec<Oid> = used.filter(|oid| name_of(then, *oid).is_some()).collect();
+        if used.is_empty() {
+            return Ok(());
+        }
+        let check = DefinitionCheck { server: self.server.clone(), then: then.clone(), used };
+        match self.txn.catalog {
+            // It holds the version key, so the known catalog stays the newest. A reload would wait for its own intent.
+            Some(_) => check.compare()?,
+            None => txn.check_at_commit(Arc::new(check)),
+        }
+        Ok(())
+    }
+}
+
+struct DefinitionCheck {
+    server: Arc<Server>,
+    /// The catalog at the snapshot.
+    then: Arc<Catalog>,
+    used: Vec<Oid>,
+}
+
+impl DefinitionCheck {
+    fn compare(&self) -> KvResult<()> {
+        let Some(now) = self.server.catalog.peek() else { return Ok(()) };
+        let changed = self.used.iter().find(|oid| has_changed(&self.then, &now, **oid));
+        match changed.and_then(|oid| name_of(&self.then, *oid)) {
+            None => Ok(()),
+            Some((kind, name)) => Err(KvError::CheckFailed {
+                cause: "due to a concurrent schema change".into(),
+                detail: format!("{kind} \"{name}\" was changed after this transaction's snapshot."),
+            }),
+        }
+    }
+}
+
+#[async_trait]
+impl CommitCheck for DefinitionCheck {
+    async fn verify(&self, _: Timestamp) -> KvResult<()> {
+        let catalog = &self.server.catalog;
+        if catalog.is_outdated() {
+            catalog.refresh().await.map_err(|error| KvError::CheckFailed {
+                cause: "because the schema could not be read".into(),
+                detail: error.message.clone(),
+            })?;
+        }
+        self.compare()
+    }
+}
+
+/// `None` unless `oid` is a view, a routine or a defined type.
+fn name_of(catalog: &Catalog, oid: Oid) -> Option<(&'static str, &str)> {
+    let view = catalog.view(oid).map(|view| ("View", view.name.as_str()));
+    view.or_else(|| Some(("Routine", catalog.routine(oid)?.name.as_str())))
+        .or_else(|| Some(("Type", catalog.defined_type(oid)?.name.as_str())))
+}
+
+fn has_changed(then: &Catalog, now: &Catalog, oid: Oid) -> bool {
+    let [old, new] = [then, now].map(|catalog| {
+        let routine = catalog.routine(oid).map(|routine| (&routine.body, &routine.kind));
+        (catalog.view(oid).map(|view| &view.definition), routine)
+    });
+    old != new
+        || match [then, now].map(|catalog| catalog.defined_type(oid).map(|ty| &ty.kind)) {
+            // A new label changes no result.
+            [Some(TypeKind::Enum(old)), Some(TypeKind::Enum(new))] => {
+                let stays = |oid, name| new.iter().any(|own| own.oid == oid && own.name == name);
+                old != new && !old.iter().all(|label| stays(label.oid, label.name.clone()))
+            }
+            [old, new] => old != new,
+        }
+}
