@@ -204,6 +204,19 @@ impl VirtualTable {
         UNFILLED.contains(&self.name)
     }
 
+    /// Whether it shows only how objects are defined, so that an older catalog may supply its rows. Passwords, values of
+    /// tables and the state of the cluster follow the current privileges.
+    pub fn lists_definitions(&self) -> bool {
+        const LISTINGS: [&str; 6] =
+            ["pg_indexes", "pg_matviews", "pg_policies", "pg_roles", "pg_tables", "pg_views"];
+        match self.schema {
+            SystemSchema::InformationSchema => true,
+            SystemSchema::PgCatalog if self.is_view => LISTINGS.contains(&self.name),
+            SystemSchema::PgCatalog => self.name != "pg_authid",
+            SystemSchema::PgToast | SystemSchema::Shanghai => false,
+        }
+    }
+
     /// Every row, each as wide as `columns`.
     pub fn rows(&self, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
         // A routine may take or return the row type of a table that the role cannot read.

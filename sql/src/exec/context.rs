@@ -62,6 +62,8 @@ pub(crate) struct ExecContext {
     pub current_row: Option<Arc<CurrentRow>>,
     /// If system relations are read.
     pub(crate) named: Option<Arc<Named>>,
+    /// The catalog at a kept snapshot, for the system relations that list definitions.
+    pub(crate) listed_catalog: Option<Arc<Catalog>>,
     /// `txn` again, in a statement whose WITH queries write.
     pub(crate) unseen: Option<Arc<Unseen>>,
     /// If `txn` keeps its snapshot.
@@ -217,6 +219,7 @@ impl ExecContext {
             shared_queries: self.shared_queries.clone(),
             current_row: self.current_row.clone(),
             named: self.named.clone(),
+            listed_catalog: self.listed_catalog.clone(),
             unseen: self.unseen.clone(),
             displaced: self.displaced.clone(),
             profile: self.profile.clone(),

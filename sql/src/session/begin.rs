@@ -85,7 +85,9 @@ impl Session {
                 plan = self.hold_tables(&plan, prepared).await?;
             }
         };
-        if is_first && is_kept {
+        // A schema change that failed after a savepoint may have taken the snapshot.
+        let is_older = || keeps_snapshot && self.server.catalog.last_change() > snapshot;
+        if is_first && (is_kept || is_older()) {
             Box::pin(self.find_snapshot_catalog(&plan, snapshot)).await?;
         }
         self.note_snapshot(&*kv, &plan);
@@ -414,6 +416,7 @@ impl Session {
             shared_queries: None,
             current_row,
             named: reads_system.then(|| Arc::new(self.named())),
+            listed_catalog: reads_system.then(|| self.listed_catalog()).flatten(),
             unseen: None,
             profile: None,
             displaced: self.txn.displaced.clone(),

@@ -61,7 +61,9 @@ impl Operator for Virtual {
         let (Some(VirtualTableRef(table)), exec) = (self.table.take(), &context.exec) else {
             return Ok(None);
         };
-        let rows = table.rows(&exec.catalog, &exec.host.virtual_context(exec, table).await?);
+        let catalog = exec.listed_catalog.as_ref().filter(|_| table.lists_definitions());
+        let rows = table
+            .rows(catalog.unwrap_or(&exec.catalog), &exec.host.virtual_context(exec, table).await?);
         let picked = |row: Row| self.columns.iter().map(|ordinal| row[*ordinal].clone()).collect();
         Ok(Some(rows.into_iter().map(picked).collect()))
     }

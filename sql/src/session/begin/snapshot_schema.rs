@@ -35,8 +35,9 @@ impl Session {
     pub(in crate::session) fn schema_since(&self, plan: &VersionedPlan) -> Timestamp {
         *plan.since.get_or_init(|| {
             let reads_system = plan.planned.uses.iter().any(|own| own.relation < FIRST_NORMAL_OID);
-            // What the bodies of routines depend on is not known before they run.
-            match reads_system || plan.calls_routines {
+            // What the bodies of routines depend on is not known before they run. Functions such as `to_regclass` show the
+            // catalog, and a statement without tables waits for no replica.
+            match reads_system || plan.calls_routines || plan.tables().next().is_none() {
                 true => self.server.catalog.last_change(),
                 false => self.server.catalog.last_change_of(dependencies(plan).into_iter()),
             }
@@ -85,6 +86,22 @@ impl Session {
         }
     }
 
+    /// The catalog that the system tables list in place of the plan's: that of the kept snapshot, unless the transaction has
+    /// changed objects, which it must see.
+    pub(in crate::session) fn listed_catalog(&self) -> Option<Arc<Catalog>> {
+        let has_own_changes = self.txn.catalog.is_some() || self.txn.temporary.is_some();
+        let then = self.kept_catalog().filter(|_| !has_own_changes)?;
+        then.database(self.database.oid).map(|_| then.clone())
+    }
+
+    /// The catalog at the running statement's snapshot, if that is kept.
+    fn kept_catalog(&self) -> Option<&Arc<Catalog>> {
+        match self.txn.as_of.is_some() || self.txn.isolation.keeps_snapshot() {
+            true => self.txn.snapshot_catalog.as_ref(),
+            false => self.fixed_view().map(|(_, catalog)| catalog),
+        }
+    }
+
     /// `now` without what the planner must not rely on at the kept snapshot. `None` if there is no such thing.
     fn reduced_catalog(
         &self,
@@ -96,12 +113,9 @@ impl Session {
         if is_past && planned.uses.iter().any(|own| is_temporary(own.relation)) {
             return Err(SqlError::unsupported("AS OF SYSTEM TIME of a temporary relation"));
         }
-        let then = match is_past || self.txn.isolation.keeps_snapshot() {
-            true => self.txn.snapshot_catalog.as_ref(),
-            false => self.fixed_view().map(|(_, catalog)| catalog),
-        };
         let has_own_changes = self.txn.catalog.is_some();
-        let Some(then) = then.filter(|then| has_own_changes || then.version() != now.version())
+        let Some(then) =
+            self.kept_catalog().filter(|then| has_own_changes || then.version() != now.version())
         else {
             return Ok(None);
         };
@@ -188,7 +202,9 @@ impl<'a> Comparison<'a> {
         let is_renamed_into_place =
             [self.now.schema_name(schema), None].into_iter().any(|schema| {
                 let meaning = |catalog: &'a Catalog| {
-                    Some(catalog.resolve(self.database, self.search_path, schema, name)?.oid())
+                    let relation =
+                        catalog.resolve(self.database, self.search_path, schema, name)?;
+                    Some(relation.oid()).filter(|oid| !is_temporary(*oid))
                 };
                 meaning(self.now) == Some(oid) && self.is_rebound(meaning)
             });
