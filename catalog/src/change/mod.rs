@@ -68,6 +68,8 @@ use std::sync::Arc;
 /// A DDL statement in the making.
 pub struct CatalogChange {
     catalog: Catalog,
+    /// What it began with.
+    before: Catalog,
     /// The database of the session; relations are created in it.
     database: Oid,
     /// Owner of what is created.
@@ -168,6 +170,7 @@ impl Catalog {
     pub fn change(&self, database: Oid, role: Oid, search_path: &[String]) -> CatalogChange {
         CatalogChange {
             catalog: self.clone(),
+            before: self.clone(),
             database,
             role,
             search_path: search_path.to_vec(),

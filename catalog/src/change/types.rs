@@ -439,7 +439,14 @@ impl CatalogChange {
     /// 42P16 for a type that contains itself, 54001 for one that is too complex.
     pub fn link_types(&mut self) -> Result<()> {
         let changed = self.touched.iter().filter_map(|key| key.holder());
-        let replaced = self.catalog.link_types(&changed.collect(), 1)?;
+        // TRUNCATE or a new index leaves the row type as it is. Its users keep their records, so they need no lock.
+        let changes_type = self.touched.iter().any(|key| match *key {
+            ObjectKey::Table(oid) | ObjectKey::View(oid) => {
+                self.before.row_columns(oid) != self.catalog.row_columns(oid)
+            }
+            other => matches!(other, ObjectKey::Type(_)),
+        });
+        let replaced = self.catalog.link_types(&changed.collect(), u64::from(changes_type))?;
         self.touched.extend(replaced);
         Ok(())
     }

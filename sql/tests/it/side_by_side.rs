@@ -57,6 +57,7 @@ async fn unrelated_changes_neither_wait_nor_fail() {
         ("create view x as select n from a", "create index on a (n)"),
         ("create table x (n int default f(1))", "create table y (n int default f(2))"),
         ("drop view v", "create schema t create table x (n int)"),
+        ("create table x (whole b); commit; begin; alter table x add m int", "truncate b"),
         ("grant select on b to me", "grant select on child to me"),
         ("create role x in role team", "create role y in role team"),
         ("set local role me; alter role me set work_mem = '8MB'", "alter role me nologin"),
@@ -154,14 +155,10 @@ async fn a_transaction_with_changes_follows_those_of_others() {
     )
     .await;
     assert!(a.run("insert into b values (1, 0)").await.starts_with("ERROR 23514"));
-    // The error has freed the name.
-    succeeds(&mut b, "set lock_timeout = 1; create table y (t text)").await;
-    succeeds(
-        &mut a,
-        "rollback to s; insert into y values ('theirs'); insert into x values (1); commit",
-    )
-    .await;
-    b.expect(&[("select * from x, y", "1|theirs\nSELECT 1")]).await;
+    succeeds(&mut b, "alter table a add note text default 'theirs'; insert into a values (1)")
+        .await;
+    succeeds(&mut a, "rollback to s; insert into x select length(note) from a; commit").await;
+    b.expect(&[("select n, to_regclass('y') is null from x", "6|t\nSELECT 1")]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -60,6 +60,17 @@ pub(super) fn tables_reached(
             }
         }
     }
+    let rewritten: HashSet<u32> = update.rewrites.iter().map(|rewrite| rewrite.table).collect();
+    // A foreign key is validated again if its columns are converted.
+    for validation in &update.validations {
+        if let Validation::Constraint { table, constraint } = *validation
+            && let Some(old) = before.table(table).and_then(|old| old.constraint(constraint))
+            && let ConstraintKind::ForeignKey(key) = &old.kind
+            && rewritten.contains(&table)
+        {
+            trees.push((key.referenced_table, TableLockMode::AccessExclusive));
+        }
+    }
     trees.sort_unstable();
     trees.dedup();
     for (root, mode) in trees {
