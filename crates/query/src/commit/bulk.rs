@@ -184,7 +184,9 @@ impl Transaction {
             keys().min().zip(keys().max()).is_some_and(|(first, last)| buffer.touches(first, last))
                 && keys().any(|key| buffer.get(key).is_some())
         };
-        if deleted_before || rows.is_empty() {
+        // The first rows have only locks so far, which a leader change during a long load would lose.
+        let flushes = deleted_before || rows.is_empty() || self.bulk.get().is_none();
+        if flushes {
             self.spill().await?;
         }
         let bulk = self.go_bulk();
@@ -192,7 +194,7 @@ impl Transaction {
             self.send_open(&bulk).await?;
         }
         // New rows must not overtake the buffered writes to their keys.
-        if deleted_before || rows.is_empty() {
+        if flushes {
             bulk.drain().await?;
         }
         bulk.check()?;

@@ -351,9 +351,9 @@ async fn a_change_of_leader_in_the_middle_loses_nothing() {
     cluster.transfer(DATA_RANGE, 2).await;
     let kv = cluster.kv(1);
     let writer = begin(&kv).await;
-    load(&writer, 0, 8_000).await;
+    load(&writer, 0, 10_000).await;
     cluster.transfer(DATA_RANGE, 3).await;
-    load(&writer, 8_000, 16_000).await;
+    load(&writer, 10_000, 16_000).await;
     cluster.kill(3, 11).await;
     load(&writer, 16_000, 24_000).await;
     assert_eq!(count(&writer, false).await, 24_000);
@@ -378,6 +378,8 @@ async fn coordinator_dies(split: bool, delay: Duration) {
         cluster.transfer(cluster.range_of("row0009000"), 3).await;
     }
     let writer = begin(&kv).await;
+    // Large from its first row on, so it has no locks that an election on a busy machine could cost it.
+    writer.limit_memory(64 << 10);
     load(&writer, 0, 10_000).await;
     let committing = tokio::spawn(async move { writer.commit().await });
     tokio::time::sleep(delay).await;

@@ -136,6 +136,20 @@ async fn a_new_key_is_not_written_under_a_lost_lock() {
     assert_eq!(get(&cluster.kv(1), "b").await, None);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_first_rows_of_a_load_need_no_locks_once_it_is_large() {
+    let cluster = two_ranges(&[1]).await;
+    let txn = begin(&cluster.kv(1)).await;
+    txn.limit_memory(1000);
+    for (name, size) in [("b", 10), ("c", 1500)] {
+        let row = (key(name), value(&"x".repeat(size)));
+        assert_eq!(txn.insert(vec![row], WAIT).await, Ok(None));
+    }
+    lose_locks(&cluster, DATA_RANGE).await;
+    txn.commit().await.unwrap();
+    assert!(get(&cluster.kv(1), "b").await.is_some());
+}
+
 /// The version that was sent ahead keeps out no new child of the row.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_large_transaction_does_not_delete_its_update_under_a_lost_lock() {

@@ -425,8 +425,7 @@ async fn closing_over_entries_in_flight_tears_a_snapshot() {
             sessions.writes(step, number, 1);
             let value =
                 [1u64, step as u64].iter().flat_map(|n| n.to_be_bytes()).collect::<Vec<u8>>();
-            let seen = Some(Timestamp::ZERO);
-            Write { key: Causal::key(number), value: Some(value.into()), seen }
+            Write { key: Causal::key(number), value: Some(value.into()), seen: None }
         };
         let request = RangeRequest::Commit {
             txn: TxnId(kv.now().await.unwrap().0),

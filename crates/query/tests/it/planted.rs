@@ -113,7 +113,7 @@ fn plant_if(bug: Option<PlantedBug>) {
 }
 
 fn write(number: u64, element: u64) -> Write {
-    Write { key: list(number), value: Some(encode(&[element])), seen: Some(Timestamp::ZERO) }
+    Write { key: list(number), value: Some(encode(&[element])), seen: None }
 }
 
 /// A replica whose proposals wait.
