@@ -316,7 +316,13 @@ impl CatalogCache {
         let snapshot = txn.begin_statement().await?;
         let catalog = match load(&*txn, ReadAt::Snapshot).await? {
             Some(catalog) => catalog,
-            None => self.bootstrap().await?,
+            None => loop {
+                // The founders' elections may cost it its locks.
+                match self.bootstrap().await {
+                    Err(error) if error.retryable => {}
+                    written => break written?,
+                }
+            },
         };
         // Replicas need not have got further than to the change.
         let committed = version.filter(|_| told == Some(catalog.version())).map(|read| read.seen);
