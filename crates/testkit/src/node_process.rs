@@ -61,8 +61,18 @@ impl NodeProcess {
 
     /// A node inside each namespace of `network`, joined to each other; ready.
     pub fn cluster_on(network: &Network, binary: &Path) -> Vec<Self> {
+        Self::cluster_on_with(network, binary, |_| Vec::new())
+    }
+
+    /// The same, with the additional flags that `flags` returns for each namespace.
+    pub fn cluster_on_with(
+        network: &Network,
+        binary: &Path,
+        flags: impl Fn(usize) -> Vec<String>,
+    ) -> Vec<Self> {
         let new = |place| {
             let mut node = Self::new(binary, Vec::new(), &["--insecure"]);
+            node.extra.extend(flags(place));
             node.rpc_host = network::address(place);
             node
         };

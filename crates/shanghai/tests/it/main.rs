@@ -27,6 +27,7 @@ mod health;
 mod heavy_sql;
 mod histories;
 mod hostile;
+mod isolation;
 mod large_cursors;
 mod logins;
 mod lost_writes;

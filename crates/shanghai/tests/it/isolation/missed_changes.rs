@@ -1,0 +1,86 @@
+//! A commit proves what it relied on, also if its node has missed a schema change.
+
+use super::cluster::{A, B, C, Cluster, Fault};
+use super::numbered;
+
+#[test]
+fn a_writers_own_schema_change_does_not_hide_one_that_it_missed() {
+    // A change, and a count of the rows that it must have refused, changed or indexed.
+    let changes = [
+        ("ALTER TABLE t# ADD CHECK (n > 0)", "SELECT count(*) FROM t# WHERE n + 0 <= 0"),
+        (
+            "CREATE TRIGGER g BEFORE INSERT ON t# FOR EACH ROW EXECUTE FUNCTION positive()",
+            "SELECT count(*) FROM t# WHERE n + 0 <= 0",
+        ),
+        (
+            "CREATE INDEX ON t# (n)",
+            "SELECT count(*) - (SELECT count(*) FROM t# WHERE n = -1) FROM t# WHERE n + 0 = -1",
+        ),
+    ];
+
+    let mut setup = String::from(
+        "CREATE FUNCTION positive() RETURNS trigger LANGUAGE plpgsql
+             AS $$ BEGIN NEW.n := abs(NEW.n); RETURN NEW; END $$;",
+    );
+    setup.extend([0, 1, 2].map(|n| numbered("CREATE TABLE t# (id int PRIMARY KEY, n int);", n)));
+    let mut cluster = Cluster::start(&setup);
+    let open =
+        [0, 1, 2].map(|n| cluster.open(&numbered("BEGIN; INSERT INTO t# VALUES (1, -1)", n)));
+    let rivals = cluster.during(Fault::Cut, &[0, 1, 2].map(|n| numbered(changes[n].0, n)));
+    for (n, mut writer) in open.into_iter().enumerate() {
+        writer.finish(&numbered("ALTER TABLE t# ADD COLUMN own int; COMMIT", n));
+    }
+    let mut broken = Vec::new();
+    for (n, rival) in rivals.into_iter().enumerate() {
+        let (change, violations) = changes[n];
+        // A change that waited may come after the row.
+        let overtook = rival.overtook;
+        match rival.answer.join() {
+            Err(failure) => assert_eq!((n, failure.sqlstate.as_str()), (0, "23514")),
+            Ok(_) if change.contains("TRIGGER") && !overtook => {}
+            Ok(_) if cluster.session(B).rows(&numbered(violations, n)) == ["0"] => {}
+            Ok(_) => broken.push(change),
+        }
+    }
+    assert!(broken.is_empty(), "the row has escaped {broken:#?}");
+}
+
+#[test]
+fn serializable_transactions_show_no_write_skew_through_truncate() {
+    let mut cluster = Cluster::start(
+        "CREATE TABLE x (id int PRIMARY KEY); CREATE TABLE y (id int PRIMARY KEY);
+         INSERT INTO x VALUES (1)",
+    );
+    let begin = "BEGIN ISOLATION LEVEL SERIALIZABLE";
+    let mut first = cluster.open(&format!("{begin}; INSERT INTO y SELECT count(*) FROM x"));
+    let truncate = format!("{begin}; SELECT count(*) FROM y; TRUNCATE x; COMMIT");
+    let second = cluster.during(Fault::Cut, &[truncate]).remove(0);
+    let committed = first.finish("COMMIT");
+    let counted = second.committed().remove(1);
+    // The first has seen the row of x, so it can only come before the second.
+    assert_eq!(counted, if committed { "1" } else { "0" });
+}
+
+#[test]
+fn serial_values_are_unique_after_a_restart_that_a_node_has_missed() {
+    let mut cluster = Cluster::start(
+        "CREATE TABLE by_serial (id serial, n int);
+         CREATE TABLE by_identity (id int GENERATED ALWAYS AS IDENTITY, n int)",
+    );
+    let tables = ["by_serial", "by_identity"];
+    let insert = |table, rows| format!("INSERT INTO {table} (n) SELECT generate_series(1, {rows})");
+    for table in tables {
+        cluster.session(A).commit(&insert(table, 1));
+    }
+    let restarts = tables.map(|table| format!("TRUNCATE {table} RESTART IDENTITY"));
+    for restart in cluster.during(Fault::Cut, &restarts) {
+        restart.committed();
+    }
+    for table in tables {
+        for node in [A, B, C] {
+            cluster.session(node).commit(&insert(table, 10));
+        }
+        let counts = format!("SELECT count(*), count(DISTINCT id) FROM {table}");
+        assert_eq!(cluster.session(C).rows(&counts), ["30|30"], "{table}");
+    }
+}
