@@ -21,11 +21,18 @@ impl Session {
         Ok(kv)
     }
 
+    /// Holds the table, and the tables at the other end of its foreign keys in both directions.
     pub(crate) async fn hold_for_writes(
         &mut self,
         code: &TableCode,
     ) -> SqlResult<Arc<ExecContext>> {
-        self.begin_as_owner(code, &format!("DELETE FROM {}", code.quoted_name())).await
+        let name = code.quoted_name();
+        let ctx = self.begin_as_owner(code, &format!("DELETE FROM {name}")).await?;
+        let table = ctx.catalog.table(code.table.oid);
+        match table.is_some_and(|table| table.foreign_keys().next().is_some()) {
+            true => self.begin_as_owner(code, &format!("INSERT INTO {name} DEFAULT VALUES")).await,
+            false => Ok(ctx),
+        }
     }
 
     /// As [`begin_like`](Self::begin_like), for a statement on the table of `code`.

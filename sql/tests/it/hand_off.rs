@@ -166,6 +166,25 @@ async fn two_in_a_row() -> Vec<String> {
     outcome(&mut connect(&first).await, vec![1, 2]).await.violations()
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_merge_holds_the_table_that_a_foreign_key_refers_to() {
+    let (_cluster, first, third) = start().await;
+    let (mut holder, mut writer) = (connect(&first).await, connect(&third).await);
+    let child = "CREATE TABLE child (id int PRIMARY KEY, parent int REFERENCES parent)
+                 WITH (conflict_resolution = 'last_write_wins')";
+    let parent = "CREATE TABLE parent (id int PRIMARY KEY); INSERT INTO parent VALUES (1)";
+    run(&mut writer, &[parent, child, "SET consistency = 'eventual'"]).await;
+    until_near(&mut writer).await;
+    until("the parent is here", &mut writer, "SELECT count(*) FROM parent", "1").await;
+    run(&mut holder, &["BEGIN", "SELECT * FROM parent FOR UPDATE"]).await;
+    run(&mut writer, &["INSERT INTO child VALUES (1, 1)"]).await;
+    // The nodes of this test show only their own locks.
+    let held = "SELECT count(*) FROM pg_locks WHERE relation = 'parent'::regclass AND mode = 'RowShareLock'";
+    until("the merge holds the parent", &mut writer, held, "1").await;
+    run(&mut holder, &["COMMIT"]).await;
+    until("the row is merged", &mut holder, "SELECT count(*) FROM child", "1").await;
+}
+
 /// Half of the nodes is left, so that nothing is drained; the reader's was out of reach when the writer's
 /// copied its hint.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
