@@ -139,6 +139,8 @@ impl Binder<'_> {
                 let table = table.clone();
                 let columns = self.copy_columns(&copy.columns, &table)?;
                 self.need_each(Privileges::SELECT, table.oid, &columns);
+                self.note_use(table.oid, None);
+                columns.iter().for_each(|ordinal| self.note_use(table.oid, Some(*ordinal)));
                 let source = self.stored(&table, name, None, false)?;
                 let exprs: Vec<Expr> = columns
                     .iter()
