@@ -202,6 +202,9 @@ impl Locks {
 }
 
 fn database_of(catalog: &Catalog, table: u32) -> Option<u32> {
+    if let Some(view) = catalog.view(table) {
+        return Some(view.database);
+    }
     let group = catalog.table(table)?.id.group;
     catalog.databases().find(|database| database.group == group).map(|database| database.oid)
 }

@@ -185,6 +185,9 @@ impl Server {
     /// The subject of a sentence.
     pub(super) fn describe_table(&self, table: u32) -> String {
         let catalog = self.catalog.known();
+        if let Some(view) = catalog.as_ref().and_then(|catalog| catalog.view(table)) {
+            return format!("View \"{}\"", view.name);
+        }
         let name = catalog.as_ref().and_then(|catalog| Some(&catalog.table(table)?.name));
         name.map_or("A table".to_owned(), |name| format!("Table \"{name}\""))
     }

@@ -3,7 +3,7 @@
 //! ```text
 //! RowExclusive   what it writes, and children that a foreign key's action may change
 //! RowShare       parents and children in which a foreign key only looks; what FOR UPDATE reads
-//! AccessShare    what else it reads
+//! AccessShare    what else it reads, views included
 //! ```
 //!
 //! All are held before the statement's snapshot, so relatives also where no row turns out to need them. A partitioned
@@ -87,14 +87,15 @@ pub(super) fn shared_tables(plan: &Plan, catalog: &Catalog) -> Box<[Shared]> {
     shared.into()
 }
 
-/// The tables that running `planned` reads, those left out that it has `shared`.
+/// The tables and views that running `planned` reads, those left out that it has `shared`.
 pub(super) fn read_tables(planned: &Planned, shared: &[Shared], catalog: &Catalog) -> Box<[u32]> {
     if matches!(&planned.plan, Plan::Ddl(ddl) if !ddl.is_local() && ddl.query().is_none()) {
         return Box::default();
     }
     let used = planned.uses.iter().flat_map(|used| catalog.partition_tree(used.relation));
     let mut seen: HashSet<u32> = shared.iter().map(|(table, _)| *table).collect();
-    used.map(|table| table.oid).filter(|oid| seen.insert(*oid)).collect()
+    let views = planned.uses.iter().filter_map(|used| Some(catalog.view(used.relation)?.oid));
+    views.chain(used.map(|table| table.oid)).filter(|oid| seen.insert(*oid)).collect()
 }
 
 fn add_written(write: &WritePlan, catalog: &Catalog, shared: &mut Vec<Shared>) {
