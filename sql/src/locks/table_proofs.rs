@@ -69,13 +69,12 @@ impl Proofs {
         let first = std::mem::replace(&mut self.recorded, held.len());
         // No other transaction can know a table that is temporary or not yet committed.
         let catalog = server.catalog.peek();
-        let is_shared = |table| catalog.as_ref().is_none_or(|known| known.table(table).is_some());
-        let new = held[first..].iter().copied();
-        let locks: Vec<_> =
-            new.filter(|(table, mode)| mode.is_strong() && is_shared(*table)).collect();
-        if locks.is_empty() {
-            return None;
-        }
+        let is_shared =
+            |oid| catalog.as_ref().is_none_or(|known| known.relation_by_oid(oid).is_some());
+        let needs_record = |(table, mode): &TableLock| mode.is_strong() && is_shared(*table);
+        // A savepoint may lie between the weak locks before it and this one.
+        let first = first + held[first..].iter().position(needs_record)?;
+        let locks = held[first..].iter().copied().filter(needs_record).collect();
         self.grants_made += 1;
         let id = GrantId { holder: txn, number: self.grants_made };
         self.grants.push((first, id));

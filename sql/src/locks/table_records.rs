@@ -1,11 +1,11 @@
 //! Strong table locks in replicated state (rule 22).
 //!
 //! Messages between nodes make a strong lock wait for other sessions, but a node can miss them. So the lock is also *recorded*
-//! before its holder goes on, by a small transaction that advances the schema epoch. One key holds all recorded locks, and its
-//! versions are their history:
+//! before its holder goes on, by a small transaction that advances the schema epoch.
 //!
 //! ```text
-//! /system/epoch/table_locks             a `Record`
+//! /system/epoch/table_locks             all grants that are held
+//! /system/epoch/table_unlocks           the grants that were removed last; its versions are the history of all
 //! /system/lock_holder/<txn>/<number>    never written: the holder locks this key before it records a grant
 //! ```
 //!
@@ -45,10 +45,9 @@ pub(super) struct Grant {
     pub locks: Vec<TableLock>,
 }
 
-#[derive(Default, Serialize, Deserialize)]
-struct Record {
+/// The new values of the two keys.
+struct Update {
     held: Vec<Grant>,
-    /// The grants that this version has removed.
     released: Vec<Grant>,
 }
 
@@ -124,8 +123,8 @@ impl LockRecords {
             return Ok(held);
         }
         let at = at.max(kv.catalog_changed());
-        let newest = versions(kv, None, at).await?;
-        let held = Arc::new(Grants::of(newest.iter().flat_map(|(_, record)| &record.held)));
+        let newest = versions(kv, held_key(), None, at).await?;
+        let held = Arc::new(Grants::of(newest.iter().flat_map(|(_, held)| held)));
         *self.held.write() = held.clone();
         self.read_at.store(at.0, Ordering::Release);
         Ok(held)
@@ -141,8 +140,8 @@ pub(crate) async fn released_since(
     if epoch <= after {
         return Ok(Vec::new());
     }
-    let versions = Box::pin(versions(kv, Some(after), epoch)).await?;
-    Ok(versions.iter().map(|(at, record)| (*at, Grants::of(&record.released))).collect())
+    let versions = Box::pin(versions(kv, released_key(), Some(after), epoch)).await?;
+    Ok(versions.iter().map(|(at, released)| (*at, Grants::of(released))).collect())
 }
 
 /// Records `grant`, unless another transaction's grant is in the way: then it returns that one. The holder must have
@@ -154,7 +153,7 @@ pub(super) async fn record(kv: &dyn KvStore, grant: &Grant) -> SqlResult<Option<
         blocker = grant.locks.iter().find_map(|lock| others.against(grant.id.holder, *lock));
         let is_new = blocker.is_none() && held.iter().all(|own| own.id != grant.id);
         let held = held.into_iter().chain([grant.clone()]);
-        is_new.then(|| Record { held: held.collect(), released: Vec::new() })
+        is_new.then(|| Update { held: held.collect(), released: Vec::new() })
     })
     .await?;
     Ok(blocker)
@@ -165,16 +164,21 @@ pub(super) async fn remove(kv: &dyn KvStore, grants: &[GrantId]) -> SqlResult<()
     update(kv, grants.iter().map(|grant| grant.key()).collect(), |held| {
         let (released, held): (Vec<Grant>, _) =
             held.into_iter().partition(|grant| grants.contains(&grant.id));
-        (!released.is_empty()).then_some(Record { held, released })
+        (!released.is_empty()).then_some(Update { held, released })
     })
     .await
 }
 
-fn key() -> Key {
+fn held_key() -> Key {
     Key::system(&format!("{EPOCH_PATH}table_locks"))
 }
 
-fn decode(value: &[u8]) -> KvResult<Record> {
+/// Written only under the lock on [`held_key`].
+fn released_key() -> Key {
+    Key::system(&format!("{EPOCH_PATH}table_unlocks"))
+}
+
+fn decode(value: &[u8]) -> KvResult<Vec<Grant>> {
     record::decode("the record of table locks", value)
         .map_err(|error| KvError::Corruption(error.to_string()))
 }
@@ -182,10 +186,11 @@ fn decode(value: &[u8]) -> KvResult<Record> {
 /// Without `after`, only the version that is visible at `upto`.
 async fn versions(
     kv: &dyn KvStore,
+    key: Key,
     after: Option<Timestamp>,
     upto: Timestamp,
-) -> KvResult<Vec<(Timestamp, Record)>> {
-    let (mut rest, mut found) = (Some(Export::new(Span::point(key()), after, upto)), Vec::new());
+) -> KvResult<Vec<(Timestamp, Vec<Grant>)>> {
+    let (mut rest, mut found) = (Some(Export::new(Span::point(key), after, upto)), Vec::new());
     while let Some(export) = rest {
         let page = kv.export(export).await?;
         for version in Versions(page.versions) {
@@ -203,9 +208,9 @@ async fn versions(
 async fn update(
     kv: &dyn KvStore,
     mut keys: Vec<Key>,
-    mut change: impl FnMut(Vec<Grant>) -> Option<Record> + Send,
+    mut change: impl FnMut(Vec<Grant>) -> Option<Update> + Send,
 ) -> SqlResult<()> {
-    keys.push(key());
+    keys.push(held_key());
     loop {
         let txn = kv.begin(TxnOptions::default()).await?;
         let updated = try_update(&*txn, &keys, &mut change).await;
@@ -221,14 +226,17 @@ async fn update(
 async fn try_update(
     txn: &dyn KvTransaction,
     keys: &[Key],
-    change: &mut (impl FnMut(Vec<Grant>) -> Option<Record> + Send),
+    change: &mut (impl FnMut(Vec<Grant>) -> Option<Update> + Send),
 ) -> KvResult<()> {
     let locked = txn.claim(keys, LockMode::Exclusive, WaitPolicy::Wait(None)).await?;
     let held = match locked.last() {
-        Some(LockedValue::Locked { value: Some(value), .. }) => decode(value)?.held,
+        Some(LockedValue::Locked { value: Some(value), .. }) => decode(value)?,
         _ => Vec::new(),
     };
-    let Some(changed) = change(held) else { return Ok(()) };
-    txn.put(key(), record::encode(&changed).into())?;
+    let Some(Update { held, released }) = change(held) else { return Ok(()) };
+    txn.put(held_key(), record::encode(&held).into())?;
+    if !released.is_empty() {
+        txn.put(released_key(), record::encode(&released).into())?;
+    }
     txn.commit().await.map(drop)
 }
