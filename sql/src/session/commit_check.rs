@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! tables, with their indexes, constraints, triggers and policies   `locks/table_proofs.rs`
-//! views, routines and types                                        `used_definitions.rs`
+//! what SERIALIZABLE has used: routines, types, relations           `used_definitions.rs`
 //! sequences                                                        `sequence_values.rs`
 //! advisory locks                                                   `locks/advisory.rs`
 //! ```
@@ -22,7 +22,7 @@ use crate::exec::context::ExecContext;
 use crate::locks::table_proofs::Requester;
 use crate::session::prepared::VersionedPlan;
 use catalog::Catalog;
-use core_domain::{CommitCheck, ConsistencyLevel, IsolationLevel, KvTransaction, Timestamp};
+use core_domain::{CommitCheck, ConsistencyLevel, KvTransaction, Timestamp};
 use std::sync::Arc;
 
 impl Session {
@@ -47,10 +47,7 @@ impl Session {
         if plan.planned.plan.writes() {
             at = at.max(Timestamp(ctx.txn.id().0));
         } else if ctx.txn.guarantee().served != ConsistencyLevel::Strong {
-            // Such a read may be stale anyway, and must not need the system range.
-            if self.txn.isolation == IsolationLevel::Serializable {
-                guards.rely(at);
-            }
+            // Such a read may be stale anyway, and must not need the system range. The lock counts from the first write.
             return Ok(true);
         }
         if guards.try_rely(at) {

@@ -1,5 +1,8 @@
-//! A SERIALIZABLE transaction reads the definitions of the views, routines and types that it uses, as it reads rows. So its
-//! commit fails if one has changed since its snapshot. No lock covers these, and weaker isolation levels allow the change.
+//! A SERIALIZABLE transaction reads the definitions that it uses, as it reads rows. So its commit fails if one has changed
+//! since its snapshot.
+//!
+//! No lock covers routines and types. Tables and views are locked, but a read outlives its lock after ROLLBACK TO, and its
+//! validation would look at storage that a truncated table has left.
 
 use super::Session;
 use crate::error::SqlResult;
@@ -57,6 +60,9 @@ struct DefinitionCheck {
 impl DefinitionCheck {
     fn compare(&self) -> KvResult<()> {
         let Some(now) = self.server.catalog.peek() else { return Ok(()) };
+        if now.version() == self.then.version() {
+            return Ok(());
+        }
         let changed = self.used.iter().find(|oid| has_changed(&self.then, &now, **oid));
         match changed.and_then(|oid| name_of(&self.then, *oid)) {
             None => Ok(()),
@@ -82,17 +88,20 @@ impl CommitCheck for DefinitionCheck {
     }
 }
 
-/// `None` unless `oid` is a view, a routine or a defined type.
+/// `None` unless `oid` is a table, a view, a routine or a defined type.
 fn name_of(catalog: &Catalog, oid: Oid) -> Option<(&'static str, &str)> {
     let view = catalog.view(oid).map(|view| ("View", view.name.as_str()));
-    view.or_else(|| Some(("Routine", catalog.routine(oid)?.name.as_str())))
+    view.or_else(|| Some(("Table", catalog.table(oid)?.name.as_str())))
+        .or_else(|| Some(("Routine", catalog.routine(oid)?.name.as_str())))
         .or_else(|| Some(("Type", catalog.defined_type(oid)?.name.as_str())))
 }
 
 fn has_changed(then: &Catalog, now: &Catalog, oid: Oid) -> bool {
     let [old, new] = [then, now].map(|catalog| {
         let routine = catalog.routine(oid).map(|routine| (&routine.body, &routine.kind));
-        (catalog.view(oid).map(|view| &view.definition), routine)
+        let name = catalog.relation_by_oid(oid).map(|own| (own.schema(), own.name().to_owned()));
+        let storage: Vec<_> = catalog.partition_tree(oid).iter().map(|table| table.id).collect();
+        (name, storage, catalog.view(oid).map(|view| &view.definition), routine)
     });
     old != new
         || match [then, now].map(|catalog| catalog.defined_type(oid).map(|ty| &ty.kind)) {

@@ -1,10 +1,12 @@
-//! A SERIALIZABLE writer cannot commit after a view, routine or type that it used has changed.
+//! A SERIALIZABLE writer cannot commit after a table, view, routine or type that it used has changed.
 
 use crate::harness::Database;
 
 const SETUP: &str = "
     create table y (n int); create table fired (n int);
     create view v as select 1 as n;
+    create table x as select 1 as n;
+    create table p (n int) partition by list (n); create table p1 partition of p for values in (1);
     create function inlined() returns int language sql immutable as 'select 1';
     create function called() returns int language plpgsql as 'begin return 1; end';
     create function outer_call() returns int language plpgsql as 'begin return called(); end';
@@ -16,10 +18,48 @@ const NEW_BODY: &str =
     "create or replace function called() returns int language plpgsql as 'begin return 2; end'";
 
 #[tokio::test(flavor = "multi_thread")]
+async fn copy_of_a_table_locks_it_and_heeds_the_snapshot() {
+    let db = Database::new();
+    let (mut changer, mut client) = (db.connect().await, db.connect().await);
+    changer.run(SETUP).await;
+    client.run("begin; copy x to stdout").await;
+    let locked = changer.run("set lock_timeout = 10; truncate x").await;
+    assert!(locked.contains("ERROR 55P03"), "{locked}");
+    client.run("commit; begin isolation level repeatable read; select 1").await;
+    changer.run("alter table x alter n type text").await;
+    let copied = client.run("copy x to stdout").await;
+    assert!(copied.starts_with("ERROR 40001"), "{copied}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lock_that_has_ended_fails_no_commit() {
+    for begin in [
+        "begin isolation level repeatable read",
+        "set consistency = causal; begin isolation level serializable",
+    ] {
+        let db = Database::new();
+        let (mut locker, mut client, mut other) =
+            (db.connect().await, db.connect().await, db.connect().await);
+        locker.run(SETUP).await;
+        locker.run("begin; table y; savepoint s; lock x; rollback to s").await;
+        client.run(&format!("{begin}; table y")).await;
+        other.run("begin; table x; commit; begin; lock p; commit").await;
+        client.run("table x; table p; insert into y values (1)").await;
+        assert_eq!(client.run("commit").await, "COMMIT", "{begin}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_changed_definition_fails_only_the_serializable_writers_that_used_it() {
     const FAILS: &str = "ERROR 40001";
+    let unlocked = |read| format!("savepoint s; {read}; rollback to s; insert into y values (1)");
     let cases = [
-        ("serializable", "insert into y table v", NEW_VIEW, FAILS),
+        ("serializable", &unlocked("table v")[..], NEW_VIEW, FAILS),
+        ("serializable", &unlocked("table x"), "truncate x", FAILS),
+        ("serializable", &unlocked("copy x to stdout"), "alter table x rename to z", FAILS),
+        ("serializable", &unlocked("table x"), "create index on x (n)", "COMMIT"),
+        ("serializable", &unlocked("table p"), "truncate p1", FAILS),
+        ("serializable", &unlocked("table p"), "alter table p attach partition x default", FAILS),
         ("serializable", "insert into y table v; create table own ()", NEW_BODY, "COMMIT"),
         ("serializable", "select called(); create table own ()", NEW_BODY, FAILS),
         ("serializable", "insert into y select inlined()", "drop function inlined", FAILS),
@@ -60,7 +100,7 @@ async fn a_changed_definition_fails_only_the_serializable_writers_that_used_it()
             "create table other ()",
             "COMMIT",
         ),
-        ("serializable", "table v", NEW_VIEW, "COMMIT"),
+        ("serializable", "select called()", NEW_BODY, "COMMIT"),
         ("repeatable read", "insert into y select called()", NEW_BODY, "COMMIT"),
     ];
     for (isolation, statements, change, outcome) in cases {
