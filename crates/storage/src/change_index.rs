@@ -23,6 +23,8 @@ const PENDING_BYTES_MAX: usize = 16 << 20;
 /// Of all generations together. Beyond it the two oldest are merged.
 const SEALED_BYTES_MAX: usize = 16 << 20;
 const GENERATIONS_MAX: usize = 24;
+/// The newest generations are merged while they are of like size and have no more spans than this together.
+const SMALL_SPANS_MAX: usize = 4096;
 /// A merge joins neighbours until no more spans are left.
 const MERGED_SPANS_MAX: usize = 32_768;
 
@@ -48,6 +50,8 @@ struct Pending {
 struct Spans {
     keys: Vec<u8>,
     entries: Vec<Entry>,
+    /// Of all entries.
+    newest: Timestamp,
 }
 
 /// The first key is `keys[start..middle]`, and the last `keys[middle..end]` unless that is empty.
@@ -89,10 +93,8 @@ impl ChangeIndex {
             drop(pending);
             seal(&mut generations, spans);
         }
-        Some(Changed {
-            after,
-            generations: generations.iter().map(|spans| (spans.clone(), 0)).collect(),
-        })
+        let later = generations.iter().filter(|spans| spans.newest > after);
+        Some(Changed { after, generations: later.map(|spans| (spans.clone(), 0)).collect() })
     }
 
     pub(crate) fn note(&self, ops: &[BatchOp]) {
@@ -123,18 +125,15 @@ impl ChangeIndex {
             }
         }
         if pending.spans.bytes() > PENDING_BYTES_MAX {
-            pending.floor = pending.floor.max(std::mem::take(&mut pending.spans).newest());
+            pending.floor = pending.floor.max(std::mem::take(&mut pending.spans).newest);
         }
     }
 
     /// Seals what is pending if it is much, and forgets the generations that lie below `threshold`.
     pub(crate) fn maintain(&self, threshold: Timestamp) {
         let mut generations = self.generations.lock();
-        let outdated = generations
-            .iter()
-            .take_while(|spans| spans.entries.iter().all(|entry| entry.newest <= threshold))
-            .count();
-        let forgotten = generations.drain(..outdated).map(|spans| spans.newest()).max();
+        let outdated = generations.iter().take_while(|spans| spans.newest <= threshold).count();
+        let forgotten = generations.drain(..outdated).map(|spans| spans.newest).max();
         let mut pending = self.pending.lock();
         pending.floor = pending.floor.max(forgotten.unwrap_or_default());
         if pending.spans.bytes() >= SEAL_BYTES {
@@ -147,6 +146,15 @@ impl ChangeIndex {
 
 fn seal(generations: &mut Vec<Arc<Spans>>, spans: Spans) {
     generations.push(Arc::new(Spans::sorted(spans.iter().collect(), usize::MAX)));
+    // Every reload of the catalog seals a few keys. That must not merge the oldest generations each time.
+    while let [.., older, newer] = generations.as_slice()
+        && older.entries.len() <= 2 * newer.entries.len()
+        && older.entries.len() + newer.entries.len() <= SMALL_SPANS_MAX
+    {
+        let merged = Spans::sorted(older.iter().chain(newer.iter()).collect(), usize::MAX);
+        generations.truncate(generations.len() - 2);
+        generations.push(Arc::new(merged));
+    }
     let is_too_large = |all: &[Arc<Spans>]| {
         all.iter().map(|spans| spans.bytes()).sum::<usize>() > SEALED_BYTES_MAX
     };
@@ -205,6 +213,7 @@ impl Spans {
             self.keys.extend_from_slice(last);
         }
         self.entries.push(Entry { start, middle, end: self.keys.len() as u32, newest });
+        self.newest = self.newest.max(newest);
     }
 
     fn bounds(&self, entry: &Entry) -> (&[u8], &[u8]) {
@@ -218,10 +227,6 @@ impl Spans {
             let (first, last) = self.bounds(entry);
             (first, last, entry.newest)
         })
-    }
-
-    fn newest(&self) -> Timestamp {
-        self.entries.iter().map(|entry| entry.newest).max().unwrap_or_default()
     }
 
     fn bytes(&self) -> usize {
@@ -267,6 +272,23 @@ mod tests {
         index.start(Timestamp(50));
         assert!(index.changed(Timestamp(49), Timestamp(60)).is_none());
         assert!(index.changed(Timestamp(50), Timestamp(60)).is_some());
+    }
+
+    #[test]
+    fn frequent_small_exports_leave_large_generations_alone() {
+        let index = ChangeIndex::default();
+        index.start(Timestamp(0));
+        (0..10_000).for_each(|row| write(&index, 2 * row, 1));
+        index.changed(Timestamp(0), Timestamp(1));
+        let large = index.generations.lock()[0].clone();
+        for at in 2..1000 {
+            let row = 2 * at as u32 + 1;
+            write(&index, row, at);
+            let mut changed = index.changed(Timestamp(at - 1), Timestamp(at)).unwrap();
+            assert_eq!(changed.generations.len(), 1);
+            assert!(!lists(&mut changed, row - 2) && lists(&mut changed, row));
+        }
+        assert!(Arc::ptr_eq(&index.generations.lock()[0], &large));
     }
 
     #[test]
