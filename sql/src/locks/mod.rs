@@ -19,6 +19,7 @@ pub(crate) mod advisory;
 pub(crate) mod lock_view;
 mod table_claims;
 mod table_deadlocks;
+mod table_list;
 pub(crate) mod table_locks;
 pub(crate) mod table_peers;
 pub(crate) mod table_proofs;

@@ -23,6 +23,7 @@
 //! snapshot is enough afterwards.
 
 use super::table_claims::{Mirrors, OwnClaims};
+use super::table_list::LockList;
 use super::table_peers::Peers;
 use super::table_proofs::{Proofs, Requester, TableCheck};
 use super::table_queue::{Blocked, Table, TableWait};
@@ -34,7 +35,7 @@ use crate::server::Server;
 use crate::session::SessionCore;
 use catalog::temporary::is_temporary;
 use core_domain::{ReadSpan, Timestamp, TxnId};
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use parking_lot::Mutex;
 use planner::TableLockMode;
 use std::sync::Arc;
@@ -42,6 +43,8 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 /// Tables whose entries stay when nobody holds them: the next holder needs no memory.
 const IDLE_TABLES_MAX: usize = 4096;
+/// From this many strong locks on, a statement asks the other nodes for all of them at once.
+const BATCH_LOCKS_MIN: usize = 8;
 
 /// The table locks of one node.
 #[derive(Default)]
@@ -109,7 +112,7 @@ impl TableLocks {
 pub(crate) struct TableGuards {
     server: Arc<Server>,
     owner: u64,
-    held: Vec<(u32, TableLockMode)>,
+    held: LockList,
     proofs: Proofs,
     /// Of the strong locks: the place in `held`, and the claim's id.
     claims: Vec<(usize, u64)>,
@@ -132,7 +135,7 @@ impl TableGuards {
             began: server.table_locks.changes(),
             server,
             owner,
-            held: Vec::new(),
+            held: LockList::default(),
             proofs: Proofs::default(),
             claims: Vec::new(),
             has_claimed: false,
@@ -159,7 +162,7 @@ impl TableGuards {
             return;
         }
         let locks = &self.server.table_locks;
-        for (table, mode) in &self.held {
+        for (table, mode) in self.held.iter() {
             locks.with_table(*table, |table| table.rename(self.owner, owner, *mode));
         }
         for (_, claim) in &self.claims {
@@ -184,6 +187,30 @@ impl TableGuards {
             Box::pin(self.request(table, mode, core, limits, true)).await?;
         }
         Ok(())
+    }
+
+    /// If there are many new strong locks among `locks`, takes them with one round of calls, up to the first that it would
+    /// have to wait for. The caller must still [`hold`](Self::hold) each.
+    pub async fn hold_free(&mut self, locks: &[(u32, TableLockMode)]) {
+        if locks.len() < BATCH_LOCKS_MIN || self.server.table_locks.peers.is_learning() {
+            return;
+        }
+        let (server, owner, mut seen) = (self.server.clone(), self.owner, HashSet::new());
+        let mut new = locks.to_vec();
+        new.retain(|lock| {
+            self.needs_claim(lock.0, lock.1) && !self.held.contains(lock) && seen.insert(*lock)
+        });
+        if new.is_empty() {
+            return;
+        }
+        self.has_claimed = true;
+        let request =
+            |&(table, mode)| Request::new(&server, TableWait { table, owner, mode }, true);
+        let requests: Vec<_> = new.iter().map(request).collect();
+        let taken = Request::try_acquire_all(&server, &requests).await;
+        for (request, (table, mode)) in requests.into_iter().zip(new).take(taken) {
+            self.keep(request, table, mode);
+        }
     }
 
     /// NOWAIT: whether `table` is held so from now on. Waits for other nodes, but for no transaction.
@@ -356,7 +383,7 @@ impl TableGuards {
             return;
         }
         let locks = &self.server.table_locks;
-        for (oid, mode) in self.held.drain(mark..) {
+        for (oid, mode) in self.held.drain_from(mark) {
             locks.with_table(oid, |table| {
                 if mode.keeps_writers_out() {
                     locks.note_change(table);
@@ -372,7 +399,14 @@ impl TableGuards {
     }
 
     fn needs_claim(&self, table: u32, mode: TableLockMode) -> bool {
-        mode.is_strong() && !is_temporary(table) && self.server.has_cluster_table_locks()
+        // No other node can know a table that is not yet committed.
+        let is_shared = || {
+            self.server.catalog.peek().is_none_or(|known| known.relation_by_oid(table).is_some())
+        };
+        mode.is_strong()
+            && !is_temporary(table)
+            && self.server.has_cluster_table_locks()
+            && is_shared()
     }
 
     /// Returns false if `may_wait` is false and another transaction is in the way.
@@ -398,10 +432,14 @@ impl TableGuards {
         } else if !request.try_acquire(core, limits).await? {
             return Ok(false);
         }
-        self.claims.extend(request.keep().map(|claim| (self.held.len(), claim)));
-        let changed = server.table_locks.with_table(table, |table| table.changed);
-        self.note_held(table, mode, changed);
+        self.keep(request, table, mode);
         Ok(true)
+    }
+
+    fn keep(&mut self, request: Request<'_>, table: u32, mode: TableLockMode) {
+        self.claims.extend(request.keep().map(|claim| (self.held.len(), claim)));
+        let changed = self.server.table_locks.with_table(table, |table| table.changed);
+        self.note_held(table, mode, changed);
     }
 
     fn note_held(&mut self, table: u32, mode: TableLockMode, changed: u64) {

@@ -124,6 +124,17 @@ impl<'a> Request<'a> {
         }
     }
 
+    /// One attempt for all of `requests`. Returns how many of the first ones have succeeded. The caller must drop the
+    /// others before it waits.
+    pub async fn try_acquire_all(server: &Server, requests: &[Self]) -> usize {
+        let taken = requests.iter().take_while(|request| request.take_here()).count();
+        let answers = server.announce_claims().await;
+        let is_granted = |request: &&Self| {
+            !answers.is_incomplete && request.claim.is_none_or(|claim| !answers.is_blocked(claim))
+        };
+        requests[..taken].iter().take_while(is_granted).count()
+    }
+
     /// The acquired lock stays. Returns the claim that the caller must withdraw in the end.
     pub fn keep(mut self) -> Option<u64> {
         self.is_kept = true;
@@ -133,9 +144,8 @@ impl<'a> Request<'a> {
 
     async fn attempt(&self) -> Attempt {
         let (locks, TableWait { table, owner, mode }) = (&self.server.table_locks, self.wait);
-        if locks.with_table(table, |table| table.take(owner, mode)) {
+        if self.take_here() {
             let Some(claim) = self.claim else { return Attempt::Taken };
-            locks.own.lock().update(claim, |claim| claim.phase = Phase::Taking);
             let answers = self.server.announce_claims().await;
             if !answers.is_blocked(claim) {
                 return if answers.is_incomplete { Attempt::Unanswered } else { Attempt::Taken };
@@ -144,6 +154,16 @@ impl<'a> Request<'a> {
         }
         self.announce(|claim| claim.phase = Phase::Queued);
         Attempt::Blocked
+    }
+
+    /// Takes the table on this node, if it is free. The next announcement then takes it on the others.
+    fn take_here(&self) -> bool {
+        let (locks, TableWait { table, owner, mode }) = (&self.server.table_locks, self.wait);
+        let is_taken = locks.with_table(table, |table| table.take(owner, mode));
+        if let Some(claim) = self.claim.filter(|_| is_taken) {
+            locks.own.lock().update(claim, |claim| claim.phase = Phase::Taking);
+        }
+        is_taken
     }
 
     async fn until_free(&self) {

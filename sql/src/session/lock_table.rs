@@ -114,12 +114,16 @@ impl Session {
         locks: &[(u32, TableLockMode)],
         ctx: &ExecContext,
     ) -> SqlResult<()> {
-        let mut locks = locks.iter().copied().filter(|(table, _)| !is_temporary(*table)).peekable();
-        if locks.peek().is_none() {
+        let locks: Vec<_> =
+            locks.iter().copied().filter(|(table, _)| !is_temporary(*table)).collect();
+        if locks.is_empty() {
             return Ok(());
         }
         let (is_alone, is_recorded) =
             (ctx.txn.is_alone().await?, self.server.records_table_locks());
+        if is_recorded && !is_alone {
+            self.txn.guards(&self.server, ctx.txn.id().0).hold_free(&locks).await;
+        }
         for (table, mode) in locks {
             // A fence also refuses transactions that only lock rows, as foreign-key checks do. Wait for them.
             let is_fenced = !is_alone && !is_recorded && mode.keeps_writers_out();

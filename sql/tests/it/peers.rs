@@ -2,6 +2,8 @@
 
 use crate::harness::Database;
 use crate::locks::waiting;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -29,6 +31,34 @@ async fn who_blocks_whom_is_seen_and_ended_from_any_node() {
     told.expect("the blocker is told");
     blocker.session.close().await;
     assert_eq!(waiter.await.unwrap().1, "DELETE 1");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn locks_on_many_tables_take_few_calls_and_still_wait_for_other_nodes() {
+    const PARTITIONS: usize = 100;
+    let calls = Arc::<AtomicUsize>::default();
+    let nodes = Database::counting_calls(2, 0, &calls);
+    let (mut changer, mut writer) = (nodes[0].connect().await, nodes[1].connect().await);
+    changer.run("begin; create table t (id int, v int) partition by list (id)").await;
+    for id in 0..PARTITIONS {
+        let create = format!("create table p{id} partition of t for values in ({id})");
+        changer
+            .expect(&[
+                (&create, "CREATE TABLE"),
+                (&format!("create index on p{id} (id)"), "CREATE INDEX"),
+            ])
+            .await;
+    }
+    changer.expect(&[("commit", "COMMIT"), ("create index on t (v)", "CREATE INDEX")]).await;
+    let count = calls.load(Ordering::Relaxed);
+    assert!((1..PARTITIONS).contains(&count), "{count} calls");
+
+    writer.expect(&[("begin", "BEGIN"), ("insert into p50 values (50, 0)", "INSERT 0 1")]).await;
+    let check = waiting(&nodes[0], changer, "alter table t add check (v > 0)").await;
+    // The change holds no partition after the one that it waits for.
+    writer.expect(&[("insert into p70 values (70, 1)", "INSERT 0 1"), ("commit", "COMMIT")]).await;
+    let answer = check.await.unwrap().1;
+    assert!(answer.starts_with("ERROR 23514") && answer.contains("p50"), "{answer}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

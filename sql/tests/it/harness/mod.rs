@@ -13,6 +13,7 @@ use sql::{
     ClusterView, ConnectParams, Outcome, Prepared, Row, Server, ServerConfig, Session, SqlError,
 };
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use testkit::memory_kv::MemoryKv;
@@ -45,9 +46,19 @@ impl Database {
 
     /// So many nodes on the same data, which ask each other about their sessions; and as many silent ones.
     pub fn cluster(answering: u64, silent: u64) -> Vec<Self> {
+        Self::counting_calls(answering, silent, &Arc::default())
+    }
+
+    /// The same, with a count of the calls between the nodes.
+    pub fn counting_calls(answering: u64, silent: u64, calls: &Arc<AtomicUsize>) -> Vec<Self> {
         let (kv, servers) = (MemoryKv::new(), Arc::<Servers>::default());
         let start = |node| {
-            let view = Neighbours { node, count: answering + silent, servers: servers.clone() };
+            let view = Neighbours {
+                node,
+                count: answering + silent,
+                servers: servers.clone(),
+                calls: calls.clone(),
+            };
             let config = ServerConfig {
                 node: NodeId(node),
                 cluster_view: Arc::new(view),
@@ -82,6 +93,7 @@ struct Neighbours {
     node: u64,
     count: u64,
     servers: Arc<Servers>,
+    calls: Arc<AtomicUsize>,
 }
 
 #[async_trait]
@@ -103,6 +115,7 @@ impl ClusterView for Neighbours {
     }
 
     async fn ask(&self, node: NodeId, question: Bytes, _: Duration) -> Result<Bytes, String> {
+        self.calls.fetch_add(1, Ordering::Relaxed);
         let server = self.servers.lock().get(&node.0).and_then(Weak::upgrade);
         server.ok_or("it is silent")?.answer(&question)
     }
