@@ -117,6 +117,25 @@ pub struct TypePlace<'a> {
     pub owner: Oid,
 }
 
+/// Identifies the types that stored text was bound to. A table's descriptor does not change with a type that only its text names.
+pub struct BoundTypes {
+    /// Covers row types too.
+    version: u64,
+    /// Uncommitted changes have no version of their own.
+    defined: imbl::OrdMap<Oid, Arc<TypeDescriptor>>,
+}
+
+impl BoundTypes {
+    pub fn of(catalog: &Catalog) -> Self {
+        Self { version: catalog.version, defined: catalog.types.clone() }
+    }
+
+    /// It errs on the side of no.
+    pub fn are_those_of(&self, catalog: &Catalog) -> bool {
+        self.version == catalog.version && self.defined.ptr_eq(&catalog.types)
+    }
+}
+
 impl Catalog {
     /// An enum, domain or composite type, but no row type.
     pub fn defined_type(&self, oid: Oid) -> Option<&Arc<TypeDescriptor>> {

@@ -11,6 +11,7 @@ use crate::exec::write::Bindings;
 use catalog::keys::{IndexEntry, IndexKeys, RowKeys};
 use catalog::routine::Routines;
 use catalog::rows::{RowEncoder, RowView, Slot, decode_missing};
+use catalog::types::BoundTypes;
 use catalog::{Catalog, ConstraintKind, IndexDescriptor, IndexState, TableDescriptor};
 use core_domain::{Key, Value};
 use datum::keywords::quote_identifier;
@@ -38,6 +39,7 @@ pub(crate) struct TableCode {
     pub key_usage: Arc<Counters>,
     /// Those that its expressions were bound to. Some are inlined.
     routines: Arc<Routines>,
+    types: BoundTypes,
     parts: OnceLock<Arc<TableParts>>,
     pub bindings: Bindings,
 }
@@ -105,6 +107,7 @@ impl TableCode {
             usage: Arc::default(),
             key_usage: Arc::default(),
             routines: catalog.all_routines().clone(),
+            types: BoundTypes::of(catalog),
             parts: OnceLock::new(),
             bindings: Bindings::default(),
             table: table.clone(),
@@ -405,6 +408,7 @@ impl TableCodes {
         if let Some(code) = self.codes.read().get(&table.oid)
             && Arc::ptr_eq(&code.table, table)
             && Arc::ptr_eq(&code.routines, catalog.all_routines())
+            && code.types.are_those_of(catalog)
             // Its stored texts are read by that name.
             && catalog.schema_name(table.schema) == Some(code.schema_name.as_str())
         {
