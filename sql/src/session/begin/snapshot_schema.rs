@@ -9,7 +9,7 @@
 //! a new index or NOT NULL constraint                         is planned without it
 //! a table was created, truncated, rewritten or refreshed     fails
 //! a partition was attached, detached or dropped              fails
-//! a name now means another relation, column or enum label    fails
+//! a name now means another relation, column, field or label  fails
 //! a view, routine or policy was replaced                     fails
 //! anything else, such as a new nullable column               runs as planned
 //! ```
@@ -241,18 +241,42 @@ impl<'a> Comparison<'a> {
             && self.has_changed(|catalog| {
                 catalog.table(table).map(|own| own.column(column.id).is_some())
             });
-        let ty = column.ty.defined_oid().unwrap_or_default();
-        let labels = |catalog: &'a Catalog| match catalog.defined_type(ty).map(|own| &own.kind) {
-            Some(TypeKind::Enum(labels)) => labels.as_slice(),
-            Some(TypeKind::Composite(_) | TypeKind::Domain(_)) | None => &[],
+        !is_renamed_into_place && !lacks_values && self.type_fits(&column.ty.ty)
+    }
+
+    /// Whether no label or field name within `ty` has been given to another label or field.
+    fn type_fits(&self, ty: &SqlType) -> bool {
+        let defined = match ty {
+            SqlType::Array(element) => return self.type_fits(element),
+            SqlType::Defined(defined) => defined,
+            _ => return true,
         };
-        let is_label_reused = labels(self.now) != labels(self.then)
-            && labels(self.now).iter().any(|label| {
+        if let Some(composite) = defined.composite() {
+            let is_reused = |name: &Arc<str>| {
+                self.is_rebound(|catalog| {
+                    let ty = catalog.column_type(defined.oid)?.ty;
+                    ty.composite()?.names.iter().position(|own| own == name)
+                })
+            };
+            let then = self.then.column_type(defined.oid);
+            let has_same_names = then
+                .as_ref()
+                .and_then(|own| own.ty.composite())
+                .is_some_and(|own| own.names == composite.names);
+            return (has_same_names || !composite.names.iter().any(is_reused))
+                && composite.fields.iter().all(|field| self.type_fits(&field.ty));
+        }
+        let labels =
+            |catalog: &'a Catalog| match catalog.defined_type(defined.oid).map(|own| &own.kind) {
+                Some(TypeKind::Enum(labels)) => labels.as_slice(),
+                Some(TypeKind::Composite(_) | TypeKind::Domain(_)) | None => &[],
+            };
+        labels(self.now) == labels(self.then)
+            || !labels(self.now).iter().any(|label| {
                 self.is_rebound(|catalog| {
                     Some(labels(catalog).iter().find(|own| own.name == label.name)?.oid)
                 })
-            });
-        !(is_renamed_into_place || lacks_values || is_label_reused)
+            })
     }
 
     fn routine_fits(&self, routine: &RoutineDescriptor) -> bool {
