@@ -40,6 +40,8 @@ impl Session {
         self.txn.guards = None;
         self.txn.catalog = None;
         self.txn.snapshot_catalog = None;
+        // The next key-value transaction must be told again whether it writes provisionally.
+        self.txn.replication = None;
         self.txn.at_commit = Default::default();
         for savepoint in &mut self.txn.savepoints {
             savepoint.kv = None;
