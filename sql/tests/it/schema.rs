@@ -1,5 +1,9 @@
 //! DDL: what it changes, fills and checks; sequences; what other sessions and nodes see of it.
 
+mod catalog_reload;
+mod kept_snapshots;
+mod weak_snapshots;
+
 use crate::harness::Database;
 use catalog::virtual_tables::{NodeInfo, RangeInfo};
 use core_domain::{Key, KvStore, ScanOptions, Span, TxnOptions};
