@@ -144,6 +144,11 @@ impl CatalogChange {
         }
     }
 
+    /// Makes every DROP of this change cascade, which shows the objects that RESTRICT refuses to drop.
+    pub fn always_cascade(&mut self) {
+        self.always_cascades = true;
+    }
+
     /// DROP TABLE | VIEW | SEQUENCE | INDEX, several at a time.
     pub fn drop_relations(&mut self, oids: &[Oid], behavior: DropBehavior) -> Result<()> {
         let mut targets = Vec::new();
@@ -303,7 +308,7 @@ impl CatalogChange {
                 }
                 text.join("\n")
             };
-            if behavior == DropBehavior::Restrict {
+            if behavior == DropBehavior::Restrict && !self.always_cascades {
                 let what = match targets {
                     [one] => format!(
                         "cannot drop {} because other objects depend on it",

@@ -80,6 +80,8 @@ pub struct CatalogChange {
     is_local: bool,
     /// The statement says ONLY.
     is_only: bool,
+    /// RESTRICT is ignored.
+    always_cascades: bool,
     /// A change of a partitioned table is being repeated on its partitions.
     is_recursing: bool,
     call_finder: Option<crate::definitions::CallFinder>,
@@ -177,6 +179,7 @@ impl Catalog {
             touched: BTreeSet::new(),
             is_local: false,
             is_only: false,
+            always_cascades: false,
             is_recursing: false,
             call_finder: None,
             added_columns: Vec::new(),

@@ -173,26 +173,59 @@ pub(crate) fn qualified_calls(sql: &str) -> Vec<(String, String)> {
     calls.filter_map(|four| four[0].identifier().zip(four[2].identifier())).collect()
 }
 
-/// The schema and the name of each `schema.name` in stored text, also within a literal such as `'s.t'::regclass`.
-pub(crate) fn qualified_names(sql: &str) -> Vec<(String, String)> {
-    let mut names = dotted_pairs(sql);
-    for token in (Tokens { rest: sql }) {
-        if let Token::String(literal) = token {
-            names.extend(dotted_pairs(&literal.trim_matches('\'').replace("''", "'")));
+/// A `schema.name` in stored text.
+pub(crate) struct QualifiedName {
+    pub schema: String,
+    pub name: String,
+    /// False if it is a relation in FROM, or else `alias.column`, which looks the same.
+    pub is_certain: bool,
+}
+
+/// Also those in the literals that name objects, such as `'s.t'::regclass`.
+pub(crate) fn qualified_names(sql: &str) -> Vec<QualifiedName> {
+    let tokens = significant_tokens(sql);
+    let mut names = dotted_pairs(&tokens, false);
+    for (at, token) in tokens.iter().enumerate() {
+        let Token::String(literal) = token else { continue };
+        let word = |at: usize| tokens.get(at).and_then(Token::identifier).unwrap_or_default();
+        let is_cast = tokens.get(at + 1).is_some_and(|next| next.text() == ":")
+            && word(at + if word(at + 3) == "pg_catalog" { 5 } else { 3 }).starts_with("reg");
+        if is_cast || at >= 2 && word(at - 2) == "nextval" {
+            let text = literal.trim_matches('\'').replace("''", "'");
+            names.extend(dotted_pairs(&significant_tokens(&text), true));
         }
     }
     names
 }
 
-fn dotted_pairs(text: &str) -> Vec<(String, String)> {
-    // A literal may end within quotes.
-    let is_whole = |token: &Token<'_>| match token {
+fn significant_tokens(text: &str) -> Vec<Token<'_>> {
+    let is_significant = |token: &Token<'_>| match token {
+        // A literal may end within quotes.
         Token::Quoted(quoted) => quoted.len() > 1 && quoted.ends_with('"'),
-        _ => true,
+        Token::Space(_) => false,
+        Token::Word(_) | Token::String(_) | Token::Other(_) => true,
     };
-    let tokens: Vec<Token<'_>> = Tokens { rest: text }.filter(is_whole).collect();
-    let pairs = tokens.windows(3).filter(|three| three[1].text() == ".");
-    pairs.filter_map(|three| three[0].identifier().zip(three[2].identifier())).collect()
+    Tokens { rest: text }.filter(is_significant).collect()
+}
+
+fn dotted_pairs(tokens: &[Token<'_>], are_certain: bool) -> Vec<QualifiedName> {
+    let pair = |(at, three): (usize, &[Token<'_>])| {
+        let before = at.checked_sub(1).map_or("", |before| tokens[before].text());
+        let is_certain = are_certain
+            || [":", "as", "collate"].iter().any(|word| before.eq_ignore_ascii_case(word))
+            || tokens.get(at + 3).is_some_and(|next| next.text() == "(");
+        Some(QualifiedName {
+            schema: three[0].identifier()?,
+            name: three[2].identifier()?,
+            is_certain,
+        })
+    };
+    tokens
+        .windows(3)
+        .enumerate()
+        .filter(|(_, three)| three[1].text() == ".")
+        .filter_map(pair)
+        .collect()
 }
 
 /// Whether stored text has `COLLATE schema.name`.

@@ -6,7 +6,7 @@ use super::dependency::Object;
 use super::{CatalogChange, DropBehavior, TypeChange};
 use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::extension::ExtensionDescriptor;
-use crate::privileges::{DefaultAcl, Securable, SecurableKind, predefined};
+use crate::privileges::{DefaultAcl, Rights, Securable, SecurableKind, predefined};
 use crate::{CatalogError, Oid, Result};
 
 impl CatalogChange {
@@ -39,16 +39,22 @@ impl CatalogChange {
         Ok(())
     }
 
-    /// Drops what `roles` own, except databases, and revokes what was granted to them.
+    /// Drops what `roles` own, except databases, and revokes what was granted to them. In the objects of other roles it changes
+    /// only what `rights` may change: it would otherwise lock them, and could delay a REVOKE by their owners.
     ///
     /// # Errors
     /// 2BP01 for the bootstrap role and predefined roles, and if other objects depend on those that would go.
-    pub fn drop_owned(&mut self, roles: &[Oid], behavior: DropBehavior) -> Result<()> {
+    pub fn drop_owned(
+        &mut self,
+        roles: &[Oid],
+        behavior: DropBehavior,
+        rights: &Rights,
+    ) -> Result<()> {
         let mut owned = Vec::new();
         for &role in roles {
             self.refuse_system_role(role, "drop")?;
-            self.revoke_everything(role)?;
-            self.remove_from_policies(role)?;
+            self.revoke_everything(role, rights)?;
+            self.remove_from_policies(role, rights)?;
             owned
                 .extend(self.owned_by(role).into_iter().filter(|object| self.is_in_reach(*object)));
         }
@@ -106,20 +112,44 @@ impl CatalogChange {
         lines
     }
 
-    fn revoke_everything(&mut self, role: Oid) -> Result<()> {
+    /// Whether DROP OWNED may take a role out of a policy or default privileges of `owner`.
+    pub(super) fn may_clear(&self, owner: Oid, rights: &Rights) -> bool {
+        rights.is_unrestricted()
+            || rights.inherits(owner)
+            || rights.has_attribute(|role| role.create_role, &self.catalog)
+    }
+
+    fn revoke_everything(&mut self, role: Oid, rights: &Rights) -> Result<()> {
         for object in self.acls_that_mention(role) {
-            if self.is_in_reach(object) {
-                let mut acl = self.catalog.acl(object).into_owned();
-                acl.revoke_everything(role, self.catalog.owner(object), &self.catalog)?;
-                self.set_acl(object, Some(acl));
+            if !self.is_in_reach(object) {
+                continue;
             }
+            let (mut acl, owner) =
+                (self.catalog.acl(object).into_owned(), self.catalog.owner(object));
+            if rights.is_unrestricted() || rights.inherits(owner) {
+                acl.revoke_everything(role, owner, &self.catalog)?;
+            }
+            // As in PostgreSQL, other roles can revoke only their own grants.
+            while let Some(item) = acl.items().iter().copied().find(|item| {
+                item.grantor == role || item.grantee == role && rights.inherits(item.grantor)
+            }) {
+                acl.revoke(item, true, owner, &self.catalog)?;
+            }
+            if acl.mentions(role) {
+                let name = self.catalog.describe(object).1;
+                self.notices_push(
+                    "01006",
+                    format!("no privileges could be revoked for \"{name}\""),
+                    None,
+                );
+            }
+            self.set_acl(object, Some(acl));
         }
         let here = self.database;
         self.drop_default_acls(|own| own.database == here && own.role == role);
-        let granted = self
-            .catalog
-            .default_acls()
-            .filter(|own| own.database == here && own.acl.mentions(role));
+        let granted = self.catalog.default_acls().filter(|own| {
+            own.database == here && own.acl.mentions(role) && self.may_clear(own.role, rights)
+        });
         for mut default in granted.cloned().collect::<Vec<_>>() {
             default.acl.revoke_everything(role, default.role, &self.catalog)?;
             self.store_default_acl(default);

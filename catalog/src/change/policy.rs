@@ -68,13 +68,19 @@ impl CatalogChange {
     }
 
     /// For DROP OWNED. A policy that names no other role is dropped.
-    pub(super) fn remove_from_policies(&mut self, role: Oid) -> Result<()> {
+    pub(super) fn remove_from_policies(&mut self, role: Oid, rights: &crate::Rights) -> Result<()> {
         let before = self.catalog.clone();
         for (table, policy) in before.policies() {
             if table.database != self.database || !policy.roles.contains(&role) {
                 continue;
             }
-            if policy.roles.iter().all(|own| *own == role) {
+            if !self.may_clear(table.owner, rights) {
+                let message = format!(
+                    "policy \"{}\" for table \"{}\" was not changed",
+                    policy.name, table.name
+                );
+                self.notices_push("01006", message, None);
+            } else if policy.roles.iter().all(|own| *own == role) {
                 self.remove_policy(table.oid, policy.oid);
             } else {
                 self.alter_policy(table.oid, &policy.name, |own| {

@@ -1,8 +1,9 @@
 //! The objects that a record refers to: by OID, or by a qualified name in stored SQL text.
 //!
-//! These are the edges of `change/dependents.rs` in the other direction, and those to roles. Too many are harmless.
+//! These are the edges of `change/dependents.rs` in the other direction, and those to roles. A role must not come to lock
+//! an object that it has only spelled in a string or an alias.
 
-use crate::change::name::qualified_names;
+use crate::change::name::{QualifiedName, qualified_names};
 use crate::definitions::Definition;
 use crate::extension::Extension;
 use crate::persistence::ObjectKey;
@@ -35,14 +36,20 @@ pub(super) fn new_references(
     open.extend(
         new.owning_column.filter(|_| new.owning_column != old.owning_column).map(|it| it.0),
     );
-    for text in new.texts.difference(&old.texts) {
-        for (schema, name) in qualified_names(text) {
+    // With other types, the same text may call other overloads.
+    let is_retyped = object.holder().is_some_and(|oid| is_retyped(oid, before, after));
+    for text in new.texts.iter().filter(|text| is_retyped || !old.texts.contains(*text)) {
+        for QualifiedName { schema, name, is_certain } in qualified_names(text) {
             let Some(schema) = after.schema_named(new.database, &schema) else { continue };
             open.push(schema.oid);
-            open.extend(after.relation(schema.oid, &name).map(|own| match own {
+            let relation = after.relation(schema.oid, &name).map(|own| match own {
                 crate::Relation::Index(table, _) => table.oid,
                 own => own.oid(),
-            }));
+            });
+            open.extend(relation.filter(|oid| is_certain || new.oids.contains(oid)));
+            if !is_certain {
+                continue;
+            }
             open.extend(after.type_in(schema.oid, &name));
             open.extend(after.collation_in(schema.oid, &name).map(|own| own.oid));
             let extension = Extension::with_type(&name).or(Extension::with_function(&name));
@@ -62,6 +69,16 @@ pub(super) fn new_references(
         }
     }
     references
+}
+
+/// Whether a column, attribute or parameter that stays has another type or collation.
+fn is_retyped(oid: Oid, before: &Catalog, after: &Catalog) -> bool {
+    match before.table(oid).zip(after.table(oid)) {
+        Some((old, new)) => old.columns.iter().any(|was| {
+            new.column(was.id).is_some_and(|own| own.ty != was.ty || own.collation != was.collation)
+        }),
+        None => types_of(before, oid).zip(types_of(after, oid)).any(|(old, new)| old != new),
+    }
 }
 
 /// The column, attribute or parameter types of the relation, type or routine `oid`.

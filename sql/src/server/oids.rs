@@ -71,8 +71,13 @@ impl Server {
                 return Ok(first);
             }
             match self.lease_oids(count).await {
-                // DDL from before the cluster version rose has the key. Deadlock detection must see that `txn` waits for it.
-                Err(error) if error.retryable || error.sqlstate == "55P03" => {
+                // A lease whose outcome is unknown only leaves a gap.
+                Err(error)
+                    if error.retryable
+                        || error.sqlstate == "55P03"
+                        || error.sqlstate == "40003" =>
+                {
+                    // DDL from before the cluster version rose may have the key. Deadlock detection must see this wait.
                     txn.claim(&[persistence::version_key()], LockMode::Unchanged, wait).await?;
                 }
                 leased => return leased,

@@ -58,16 +58,16 @@ pub(super) async fn execute(
     refuse_pending_events(planned.tag.0, &changed, ctx)?;
     let truncated = truncated_tables(plan, &named, &changed, ctx);
     let (created_routine, job_index) = (change.created_routine(), change.job_index());
+    if session.txn.locks_catalog_first && !keys.is_empty() {
+        // Its fences stand only while this key is written, also if a routine rolls back to a savepoint. The commit raises the value.
+        let version = ctx.catalog.version().to_be_bytes();
+        ctx.txn.put(persistence::version_key(), Value::copy_from_slice(&version))?;
+    }
     let work = session.carry_out(change, &truncated, ctx).await?;
     ctx.warn_of_ignored(planned);
     session.txn.at_commit.append(work);
     let shared = session.note_change(&ctx.catalog, &changed);
     if let Some(base) = begun.base.as_ref().filter(|_| !keys.is_empty()) {
-        if session.txn.locks_catalog_first {
-            // Its fences stand as long as this key is written. The commit raises the value.
-            let version = base.committed().version().to_be_bytes();
-            ctx.txn.put(persistence::version_key(), Value::copy_from_slice(&version))?;
-        }
         session.txn.catalog = Some(OwnCatalog::new(base.with_change(shared, &keys)));
     }
     if let Some(index) = job_index {

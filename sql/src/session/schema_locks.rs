@@ -20,7 +20,7 @@ use crate::locks::table_locks::TableGuards;
 use crate::server::{catalog_cache, catalog_commit};
 use catalog::Catalog;
 use catalog::private::{PrivateCatalog, SchemaLocks};
-use core_domain::{KvTransaction, Timestamp, WaitPolicy};
+use core_domain::{KvTransaction, LockMode, Timestamp, WaitPolicy};
 use datum::Datum;
 use planner::{DdlPlan, Plan, TableLockMode};
 use std::sync::Arc;
@@ -48,6 +48,14 @@ pub(super) struct LockedChange {
     pub named: Vec<(u32, TableLockMode)>,
     /// Empty if no record of the shared catalog changes.
     pub keys: SchemaLocks,
+}
+
+/// What a statement has done before it was planned again.
+#[derive(Default)]
+struct EarlierRounds {
+    /// The key locks that it has taken.
+    keys: SchemaLocks,
+    awaited_dependents: bool,
 }
 
 impl<'a> Source<'a> {
@@ -157,22 +165,22 @@ impl Session {
         mut begun: BegunDdl,
         source: Source<'_>,
     ) -> SqlResult<String> {
-        let mut taken = SchemaLocks::default();
+        let mut earlier = EarlierRounds::default();
         self.index_job = None;
         loop {
             schema::refuse_unless_allowed(self, &begun)?;
-            if let Some(locked) = Box::pin(self.lock_change(&begun, &mut taken)).await? {
+            if let Some(locked) = Box::pin(self.lock_change(&begun, &mut earlier)).await? {
                 return Box::pin(schema::execute(self, &begun, locked)).await;
             }
             begun = Box::pin(self.plan_ddl(source, &begun.ctx.params)).await?;
         }
     }
 
-    /// `None` if the statement must be planned again. `taken` has the key locks of its earlier rounds.
+    /// `None` if the statement must be planned again.
     async fn lock_change(
         &mut self,
         begun: &BegunDdl,
-        taken: &mut SchemaLocks,
+        earlier: &mut EarlierRounds,
     ) -> SqlResult<Option<LockedChange>> {
         let (statement, ctx) = (begun.statement()?, &begun.ctx);
         let tables_held = self.tables_held();
@@ -204,10 +212,19 @@ impl Session {
         let to_terminate = self.await_sessions_of_dropped(statement, ctx).await?;
         let mut change = match work_out(first_oid) {
             Ok(change) => change,
-            Err(_) if self.tables_held() > tables_held && self.has_moved(base).await? => {
-                return Ok(None);
+            Err(error) => {
+                let is_refused_drop = error.sqlstate == "2BP01" && !earlier.awaited_dependents;
+                if is_refused_drop {
+                    earlier.awaited_dependents = true;
+                    await_dependents(statement, base, first_oid, ctx).await?;
+                }
+                let has_waited = is_refused_drop || self.tables_held() > tables_held;
+                return if has_waited && self.has_moved(base).await? {
+                    Ok(None)
+                } else {
+                    Err(error)
+                };
             }
-            Err(error) => return Err(error),
         };
         self.terminate_all(to_terminate).await;
         if online.is_none() {
@@ -216,9 +233,9 @@ impl Session {
         let keys = change.key_locks(base.catalog(), first_oid);
         let mut is_new = self.tables_held() > tables_held;
         if !self.txn.locks_catalog_first {
-            let missing = keys.without(base.locks()).without(taken);
+            let missing = keys.without(base.locks()).without(&earlier.keys);
             catalog_commit::acquire(&*ctx.txn, &missing, ctx.wait()).await?;
-            taken.extend(&missing);
+            earlier.keys.extend(&missing);
             is_new |= !missing.is_empty();
         }
         if is_new && self.has_moved(base).await? || !self.rely_on_tables(&begun.plan, ctx).await? {
@@ -259,4 +276,20 @@ impl Session {
         Ok(!self.txn.locks_catalog_first
             && self.newest_catalog(None).await?.version() != base.committed().version())
     }
+}
+
+/// Waits for the transactions that change the objects for which a DROP was refused: they may be dropping those. It locks nothing.
+async fn await_dependents(
+    statement: &DdlPlan,
+    base: &PrivateCatalog,
+    first_oid: u32,
+    ctx: &ExecContext,
+) -> SqlResult<()> {
+    // If CASCADE would not help either, the refusal stands.
+    if let Ok(locks) = SchemaChange::locks_of_cascade(statement, base.catalog(), first_oid, ctx) {
+        let requests = locks.without(base.locks()).requests();
+        let keys: Vec<_> = requests.into_iter().flat_map(|(_, keys)| keys).collect();
+        ctx.txn.claim(&keys, LockMode::Unchanged, ctx.wait()).await?;
+    }
+    Ok(())
 }

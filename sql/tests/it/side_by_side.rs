@@ -21,7 +21,7 @@ const SETUP: &str = "
     create table p (k int) partition by list (k);
     create table p1 partition of p for values in (1); create table p2 partition of p for values in (2);
     create view v as select id from a; create view w as select id from b;
-    grant select on a to me";
+    create policy mine on b to me using (true); grant select on a to me";
 
 async fn prepared(db: &Database) -> (Client, Client) {
     let mut client = db.connect().await;
@@ -58,6 +58,15 @@ async fn unrelated_changes_neither_wait_nor_fail() {
         ("create table x (n int default f(1))", "create table y (n int default f(2))"),
         ("drop view v", "create schema t create table x (n int)"),
         ("create table x (whole b); commit; begin; alter table x add m int", "truncate b"),
+        ("set local role me; drop owned by me", "revoke select on a from me; truncate b"),
+        (
+            "set local role me; create table x (t text default 'public.w public.q')",
+            "drop view w; drop sequence q",
+        ),
+        (
+            "set local role me; create view x as select public.w from (select 1 as w) public",
+            "drop view w",
+        ),
         ("grant select on b to me", "grant select on child to me"),
         ("create role x in role team", "create role y in role team"),
         ("set local role me; alter role me set work_mem = '8MB'", "alter role me nologin"),
@@ -127,6 +136,17 @@ async fn a_related_change_waits_and_is_planned_again() {
         ("drop role other", "alter table b owner to other", "ERROR 42704"),
         ("drop view w", "grant select on w to me", "ERROR 42P01"),
         ("drop view w", "comment on view w is 'gone'", "ERROR 42P01"),
+        ("drop view w", "drop table b", "DROP TABLE"),
+        (
+            "create view x as select 'q'::regclass::oid",
+            "alter sequence q rename to r",
+            "ALTER SEQUENCE",
+        ),
+        (
+            "create table x (n int check (f(n) > 0)); commit; begin; alter table x alter n type int2",
+            "create function f(int2) returns int language sql as 'select 2'",
+            "CREATE FUNCTION",
+        ),
         ("grant staff to other", "grant other to staff", "ERROR 0LP01"),
         ("grant select on b to other", "grant select on b to me", "GRANT"),
     ];

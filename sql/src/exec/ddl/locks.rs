@@ -1,5 +1,6 @@
 //! The table locks of a schema change: those of the tables that it names, reads, or reaches without naming them.
 
+use catalog::persistence::ObjectKey;
 use catalog::{Catalog, CatalogUpdate, ConstraintKind, Relation, TableDescriptor, Validation};
 use planner::{AlterTable, DdlPlan, NewConstraint, Planned, TableLockMode, TriggerChange};
 use std::cmp::Reverse;
@@ -31,7 +32,7 @@ pub(crate) fn sources_of(plan: &DdlPlan, planned: &Planned, catalog: &Catalog) -
     }
 }
 
-/// The strong locks that `update` needs on tables of `before`, besides the `named` ones. They follow from the descriptors
+/// The strong locks that `update` needs on tables and views of `before`, besides the `named` ones. They follow from the descriptors
 /// that differ, so they cover CASCADE, partitions and the users of a type alike.
 pub(super) fn tables_reached(
     named: &[TableLock],
@@ -86,6 +87,13 @@ pub(super) fn tables_reached(
         }
     }
     locks.retain(|(table, _)| before.table(*table).is_some());
+    for object in before.changed_objects(after) {
+        if let ObjectKey::View(view) = object
+            && before.view(view).is_some()
+        {
+            locks.push((view, TableLockMode::AccessExclusive));
+        }
+    }
     // Each of the strong modes here conflicts with all that a lower one does.
     locks.sort_unstable_by_key(|(table, mode)| (*table, Reverse(*mode)));
     locks.dedup_by_key(|(table, _)| *table);

@@ -114,6 +114,20 @@ impl SchemaChange {
         Ok(Self { update, more, job_index: step.map(|(index, _)| index) })
     }
 
+    /// The key locks that `plan` would need with CASCADE. `before` is its catalog without temporary objects.
+    pub fn locks_of_cascade(
+        plan: &DdlPlan,
+        before: &Catalog,
+        first_oid: u32,
+        ctx: &ExecContext,
+    ) -> SqlResult<SchemaLocks> {
+        let mut change = begin(first_oid, ctx);
+        change.find_calls_with(planner::routines_called);
+        change.always_cascade();
+        change::apply(plan, &mut change, ctx)?;
+        Ok(SchemaLocks::of_change(before, &change.finish().catalog.without_temporary(), first_oid))
+    }
+
     /// The index that a job goes on with after a first step. `None` also if IF EXISTS or IF NOT EXISTS has skipped it.
     pub fn job_index(&self) -> Option<u32> {
         self.job_index
