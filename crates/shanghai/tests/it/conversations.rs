@@ -45,7 +45,7 @@ async fn run_all(server: &Server, side: Side, scripts: Vec<PathBuf>) {
     for script in scripts {
         let (server, turns) = (server.with_database(&name(&script)), turns.clone());
         running.spawn(async move {
-            let is_alone = changes_schema(&script) || locks_before_a_snapshot(&script);
+            let is_alone = locks_before_a_snapshot(&script);
             let turns_needed = if is_alone { AT_ONCE } else { 1 };
             let _turn = turns.acquire_many(turns_needed as u32).await.unwrap();
             let result = run(&server, side, &script, bless).await;
@@ -57,7 +57,6 @@ async fn run_all(server: &Server, side: Side, scripts: Vec<PathBuf>) {
     assert!(failures.is_empty(), "{} scripts:\n{}", failures.len(), failures.join("\n"));
 }
 
-/// One schema change at a time is made in a cluster: another script's would be waited for.
 fn changes_schema(script: &Path) -> bool {
     let text = std::fs::read_to_string(script).unwrap();
     let mut steps =
