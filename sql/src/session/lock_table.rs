@@ -121,7 +121,7 @@ impl Session {
         }
         let (is_alone, is_recorded) =
             (ctx.txn.is_alone().await?, self.server.records_table_locks());
-        if is_recorded && !is_alone {
+        if is_recorded && self.server.shares_table_locks() {
             self.txn.guards(&self.server, ctx.txn.id().0).hold_free(&locks).await;
         }
         for (table, mode) in locks {

@@ -33,7 +33,8 @@ async fn who_blocks_whom_is_seen_and_ended_from_any_node() {
     assert_eq!(waiter.await.unwrap().1, "DELETE 1");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+/// On one thread, so that the background task announces a run of changed claims once.
+#[tokio::test]
 async fn locks_on_many_tables_take_few_calls_and_still_wait_for_other_nodes() {
     const PARTITIONS: usize = 100;
     let calls = Arc::<AtomicUsize>::default();
