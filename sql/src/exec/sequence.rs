@@ -92,9 +92,15 @@ impl Sequences {
         self.filling.lock().entry(sequence).or_default().clone()
     }
 
-    /// A value from memory, if there is one and its block needs no check.
+    /// A value from memory, if there is one and its block can be checked without waiting.
     pub fn take(&self, sequence: &Arc<SequenceDescriptor>) -> Option<Taken> {
-        self.take_in(sequence, self.kv.catalog_changed())
+        let (oid, epoch) = (sequence.oid, self.kv.catalog_changed());
+        self.take_in(sequence, epoch).or_else(|| {
+            let resets =
+                self.needs_check(oid, epoch).then(|| resets::try_read(&*self.kv, oid))??;
+            self.renew_block(oid, resets, epoch);
+            self.take_in(sequence, epoch)
+        })
     }
 
     fn take_in(&self, sequence: &Arc<SequenceDescriptor>, epoch: Timestamp) -> Option<Taken> {
@@ -121,19 +127,25 @@ impl Sequences {
         })
     }
 
-    /// Brings a sequence's block up to `epoch`, or drops it if the sequence was reset.
+    fn needs_check(&self, oid: u32, epoch: Timestamp) -> bool {
+        let blocks = self.blocks.lock();
+        blocks.get(&oid).is_some_and(|block| block.origin.epoch < epoch && !block.values.is_empty())
+    }
+
     async fn check_block(&self, oid: u32, epoch: Timestamp) -> KvResult<()> {
-        let is_outdated = |block: &Block| block.origin.epoch < epoch && !block.values.is_empty();
-        if !self.blocks.lock().get(&oid).is_some_and(is_outdated) {
-            return Ok(());
+        if self.needs_check(oid, epoch) {
+            self.renew_block(oid, resets::read(&*self.kv, oid).await?, epoch);
         }
-        let resets = resets::read(&*self.kv, oid).await?;
+        Ok(())
+    }
+
+    /// Brings a sequence's block up to `epoch`, or drops it. `resets` were read in that epoch or later.
+    fn renew_block(&self, oid: u32, resets: Resets, epoch: Timestamp) {
         let mut blocks = self.blocks.lock();
         match blocks.get_mut(&oid).filter(|block| block.origin.resets == resets) {
             Some(block) => block.origin.epoch = block.origin.epoch.max(epoch),
             None => drop(blocks.remove(&oid)),
         }
-        Ok(())
     }
 
     /// A provisional write must not need a leader: on a node that is cut off, it uses the block unchecked.

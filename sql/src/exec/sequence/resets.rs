@@ -98,6 +98,11 @@ pub(crate) async fn read(kv: &dyn KvStore, oid: u32) -> KvResult<Resets> {
     decode(txn.get(&key, ReadAt::Latest).await?)
 }
 
+/// As [`read`], if that takes no waiting and succeeds.
+pub(crate) fn try_read(kv: &dyn KvStore, oid: u32) -> Option<Resets> {
+    decode(kv.try_get(&resets_key(oid), &ReadWish::default())?.value).ok()
+}
+
 fn resets_key(oid: u32) -> Key {
     Key::system(&format!("{EPOCH_PATH}sequence/{oid:010}"))
 }
