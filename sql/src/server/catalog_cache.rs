@@ -442,14 +442,16 @@ async fn read_version(txn: &dyn KvTransaction) -> SqlResult<Option<u64>> {
     Ok(stored.map(|stored| persistence::decode_version(&stored)).transpose()?)
 }
 
-/// The catalog at `upto`, from `known` and the records written after `after`. `None` if their history has been collected.
+/// The catalog at `upto`, from `known` and the records written after `after`. `None` if their history has been collected, or
+/// does not lead from `known` one version at a time: after a recovery, `known` may have changes that the store has lost.
 async fn load_changes(
     kv: &dyn KvStore,
     known: &Catalog,
     after: Timestamp,
     upto: Timestamp,
 ) -> SqlResult<Option<Catalog>> {
-    let mut records = BTreeMap::new();
+    let (mut records, mut steps) = (BTreeMap::new(), 0);
+    let version_key = persistence::version_key();
     let mut rest = Some(Export::new(persistence::span(), Some(after), upto));
     while let Some(export) = rest {
         let page = match kv.export(export).await {
@@ -459,11 +461,18 @@ async fn load_changes(
         for version in Versions(page.versions) {
             // The newest version of a key comes first.
             let version = version?;
+            if let Some(stored) = version.value.as_ref().filter(|_| version.key == version_key) {
+                steps += u64::from(persistence::decode_version(stored)? > known.version());
+            }
             records.entry(version.key).or_insert(version.value);
         }
         rest = page.rest;
     }
-    Ok(Some(known.with_records(records)?))
+    let newest = records.get(&version_key).and_then(Option::as_deref);
+    match newest.map(persistence::decode_version).transpose()? == Some(known.version() + steps) {
+        true => Ok(Some(known.with_records(records)?)),
+        false => Ok(None),
+    }
 }
 
 #[cfg(test)]
