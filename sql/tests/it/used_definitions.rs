@@ -1,11 +1,14 @@
 //! A SERIALIZABLE writer cannot commit after a table, view, routine or type that it used has changed.
 
-use crate::harness::Database;
+use crate::harness::{Client, Database, TOKEN_KEY};
+use crate::in_process_cluster::Cluster;
+use core_domain::ClusterId;
+use sql::{ConnectParams, Server, ServerConfig};
 
 const SETUP: &str = "
     create table y (n int); create table fired (n int);
     create view v as select 1 as n;
-    create table x as select 1 as n;
+    create table x as select 2 as n;
     create table p (n int) partition by list (n); create table p1 partition of p for values in (1);
     create function inlined() returns int language sql immutable as 'select 1';
     create function called() returns int language plpgsql as 'begin return 1; end';
@@ -37,9 +40,15 @@ async fn a_lock_that_has_ended_fails_no_commit() {
         "begin isolation level repeatable read",
         "set consistency = causal; begin isolation level serializable",
     ] {
-        let db = Database::new();
+        // The store in memory keeps key locks after ROLLBACK TO.
+        let cluster = Cluster::start(&[1]).await;
+        let server = Server::new(cluster.kv(1), ServerConfig::single(ClusterId(42), TOKEN_KEY));
+        let connect = || async {
+            let params = ConnectParams { user: "shanghai".to_owned(), ..ConnectParams::default() };
+            Client { session: server.connect(params).await.unwrap(), executed: 0 }
+        };
         let (mut locker, mut client, mut other) =
-            (db.connect().await, db.connect().await, db.connect().await);
+            (connect().await, connect().await, connect().await);
         locker.run(SETUP).await;
         locker.run("begin; table y; savepoint s; lock x; rollback to s").await;
         client.run(&format!("{begin}; table y")).await;

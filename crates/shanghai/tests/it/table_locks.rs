@@ -212,10 +212,11 @@ async fn a_deadlock_across_nodes_fails_one_transaction() {
     }
 }
 
-/// The index waits behind the LOCK, which waits for the reader, which waits for the catalog.
+/// The index waits behind the LOCK, which waits for the reader, which waits for the catalog. Only before the upgrade
+/// does a schema change lock the whole catalog.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_schema_change_goes_ahead_of_a_waiter_that_waits_for_its_catalog_lock() {
-    let nodes = cluster();
+    let nodes = cluster_with(&["--act-as-previous-release"]);
     let (mut reader, mut observer) = (connect(&nodes[0]).await, connect(&nodes[0]).await);
     run(&mut reader, "BEGIN; SELECT * FROM t").await;
     let locking = start(connect(&nodes[1]).await, "BEGIN; LOCK t");

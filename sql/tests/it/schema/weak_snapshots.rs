@@ -129,6 +129,10 @@ async fn a_new_definition_never_meets_an_older_snapshot() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_isolated_node_serves_what_it_has_and_refuses_a_token_that_has_seen_more() {
     let (cluster, servers) = start().await;
+    // A leader on the third node would serve snapshots above what its replicas have closed.
+    for range in [replication::SYSTEM_RANGE, crate::in_process_cluster::DATA_RANGE] {
+        cluster.transfer(range, 1).await;
+    }
     let removals = [
         ("truncate t0", "SELECT 0"),
         (
@@ -160,9 +164,6 @@ async fn an_isolated_node_serves_what_it_has_and_refuses_a_token_that_has_seen_m
     let mut witnesses = Vec::new();
     for _ in removals {
         witnesses.push(connect(&servers[0], "set consistency = strong").await);
-    }
-    for range in [replication::SYSTEM_RANGE, crate::in_process_cluster::DATA_RANGE] {
-        cluster.transfer(range, 1).await;
     }
     cluster.net_cut(3);
     for (number, ((removal, seen), mut witness)) in removals.into_iter().zip(witnesses).enumerate()

@@ -261,7 +261,6 @@ pub const INDIRECT: &[Change] = &[
         .after("CREATE TABLE note (s serial, t_id int REFERENCES t)")
         .against("INSERT INTO note (t_id) VALUES (NULL), (NULL)")
         .forbids("SELECT s FROM note GROUP BY s HAVING count(*) > 1"),
-    
 ];
 
 const fn change(name: &'static str, shapes: &'static [Shape], sql: &'static str) -> Change {
