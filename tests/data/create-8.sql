@@ -12,3 +12,8 @@ ALTER TABLE job ADD who text DEFAULT 'bob';
 CREATE FUNCTION pick(a int, b int DEFAULT 2) RETURNS int IMMUTABLE RETURN a - b;
 CREATE VIEW picked AS SELECT pick(9);
 CREATE FUNCTION pick(a int) RETURNS int IMMUTABLE RETURN -1;
+CREATE SEQUENCE counter;
+SELECT nextval('counter'), setval('counter', 500), pg_advisory_lock(1);
+BEGIN;
+LOCK job;
+COMMIT;
