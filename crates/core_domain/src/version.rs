@@ -39,6 +39,14 @@ pub enum Feature {
     NotifyReaders,
     /// Requests carry the schema epoch, and commits prove what they relied on. Strong table locks are recorded instead of fenced.
     CommitChecks,
+    /// Connections name the node that they are meant for.
+    NodeIdentity,
+    /// The registry records the nodes that were replaced, and lost ranges can be given up.
+    Replacements,
+    /// Nodes measure the offsets of their clocks, and the oracle follows the majority's.
+    ClockOffsets,
+    /// Continuous backups record the checks of their chains.
+    CheckedChains,
 }
 
 impl Feature {
@@ -51,7 +59,13 @@ impl Feature {
             | Self::OnlineIndexes
             | Self::RangeDirectory => 6,
             Self::Applications => 7,
-            Self::CompositeHashes | Self::NotifyReaders | Self::CommitChecks => 8,
+            Self::CompositeHashes
+            | Self::NotifyReaders
+            | Self::CommitChecks
+            | Self::NodeIdentity
+            | Self::Replacements
+            | Self::ClockOffsets
+            | Self::CheckedChains => 8,
         }
     }
 }
@@ -70,6 +84,10 @@ impl fmt::Display for Feature {
             Self::CompositeHashes => "hash partitions on composite values",
             Self::NotifyReaders => "records of the nodes that read notifications",
             Self::CommitChecks => "checks of locks and schemas at commit",
+            Self::NodeIdentity => "checks of node ids",
+            Self::Replacements => "replacements of lost nodes and ranges",
+            Self::ClockOffsets => "measurements of clock offsets",
+            Self::CheckedChains => "checks of backup chains",
         })
     }
 }

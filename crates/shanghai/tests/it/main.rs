@@ -48,6 +48,7 @@ mod random_conversations;
 mod recover;
 mod remote_reads;
 mod repair;
+mod repairs;
 mod resources;
 mod routines;
 mod saved_files;

@@ -1,0 +1,1 @@
+//! Nodes that return without their disks or at other addresses.

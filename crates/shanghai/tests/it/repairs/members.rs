@@ -1,0 +1,1 @@
+//! Nodes that leave, die for good, or run out of space.

@@ -1,0 +1,8 @@
+//! Routine accidents and the operator's answers to them, on real processes.
+
+mod backups;
+mod clocks;
+mod identity;
+mod members;
+mod overload;
+mod restarts;

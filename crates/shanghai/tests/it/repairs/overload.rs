@@ -1,0 +1,1 @@
+//! A busy cluster is slow, but it does not fail.
