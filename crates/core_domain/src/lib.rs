@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! key.rs          Key, Span, the keyspace's top-level layout
-//! time.rs         Timestamp (oracle time), Clock
+//! time.rs         Timestamp (oracle time), Clock, cluster time
+//! timeline.rs     Timeline: which timestamp belongs to which time, pure
 //! id.rs           NodeId, RangeId, ReplicaId, TxnId, LogSequenceNumber, ...
 //! consistency.rs  ConsistencyLevel, IsolationLevel, Guarantee (the receipt)
 //! token.rs        CausalToken: authenticated, versioned
@@ -23,7 +24,7 @@
 //! planted.rs      bugs that tests put in to try their checkers
 //! ```
 //!
-//! Invariants, as absences: nothing here touches a disk or a network; only `SystemClock` reads the wall
+//! Invariants, as absences: nothing here touches a disk or a network; only `time.rs` reads the wall
 //! clock; nothing here knows SQL, Raft or RocksDB; there is no second definition of any of these words
 //! elsewhere.
 
@@ -44,6 +45,7 @@ pub mod read_set;
 pub mod record;
 pub mod scan;
 pub mod time;
+pub mod timeline;
 pub mod token;
 pub mod version;
 pub mod write_buffer;
@@ -66,6 +68,7 @@ pub use node::{Locality, NodeState, ReplicationMode, next_node_key};
 pub use read_set::{ReadSet, ReadSpan};
 pub use scan::{PackedRows, PageBuilder, Pushdown, PushdownDecoder, SpansPage};
 pub use time::{Clock, SystemClock, Timestamp};
+pub use timeline::{CLOCK_OFFSET_MAX, Moment, Timeline};
 pub use token::{CausalToken, TokenError, TokenKey};
 pub use version::{ClusterVersion, Feature};
 pub use write_buffer::WriteBuffer;

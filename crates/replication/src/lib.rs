@@ -4,6 +4,7 @@
 //! range/     descriptors, replicas, the store that holds them
 //! raft/      the log, the state machine, snapshots, the network
 //! evaluate/  requests become commands, at the leader
+//! clock/     cluster time, which the timestamp oracle follows
 //! hints.rs   provisional writes on this node's disk
 //! ```
 //!
@@ -18,6 +19,7 @@
 //! outside `evaluate`; no entry is acknowledged before the fsync that covers it; no replica id is ever
 //! used twice.
 
+pub mod clock;
 pub mod error;
 pub mod evaluate;
 mod hints;

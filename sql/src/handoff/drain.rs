@@ -34,7 +34,7 @@ use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::token::Dot;
 use core_domain::{
     DomainEvent, HandOff, Hint, HintChange, Key, KvTransaction, LockMode, LockedValue, NodeId,
-    ReadAt, Timestamp, Value, WaitPolicy,
+    ReadAt, Timeline, Timestamp, Value, WaitPolicy,
 };
 use expr::{Expr, Volatility};
 use std::collections::btree_map::Entry;
@@ -264,12 +264,13 @@ impl Session {
         let mut written = HashMap::new();
         let mut records = Vec::new();
         let mut new = Vec::new();
+        let timeline = self.server.timeline();
         for hint in hints {
             if !is_next(&*kv, hint, &mut progress).await? {
                 continue;
             }
             let (mut met, decisions) =
-                decide_all(&*kv, ctx.as_ref(), hint, &mut ahead, &written).await?;
+                decide_all(&*kv, ctx.as_ref(), hint, &mut ahead, &written, &timeline).await?;
             if let Some(ctx) = &ctx {
                 let runs_user_code = runs_user_code(&decisions, ctx);
                 let attempt = Attempt { dot: hint.dot, runs_user_code, is_alone: hints.len() == 1 };
@@ -417,6 +418,7 @@ async fn decide_all(
     hint: &Hint,
     ahead: &mut Ahead,
     written: &HashMap<Key, Mark>,
+    timeline: &Timeline,
 ) -> SqlResult<(Met, Vec<Decision>)> {
     let mut met = Met::new();
     let mut decisions = Vec::new();
@@ -426,7 +428,7 @@ async fn decide_all(
         match ctx.zip(table) {
             Some((ctx, table)) => {
                 let code = ctx.code(table)?;
-                let meeting = meet(kv, &code, hint, change, ahead, written).await?;
+                let meeting = meet(kv, &code, hint, change, ahead, written, timeline).await?;
                 decisions.push(decide(code, hint, &change.key, meeting)?);
             }
             None => met.push((ConflictRecord::of_no_table(hint, change), Sides::default())),
@@ -473,6 +475,7 @@ async fn meet(
     change: &HintChange,
     ahead: &mut Ahead,
     written: &HashMap<Key, Mark>,
+    timeline: &Timeline,
 ) -> SqlResult<Meeting> {
     let decode = |value: &Option<Value>| value.as_ref().map(|v| code.decode_all(v)).transpose();
     let (stored, committed_at) = ahead.take(kv, &change.key).await?;
@@ -491,7 +494,8 @@ async fn meet(
     let is_conflict =
         !same(code, theirs.as_ref(), before.as_ref()) || (is_newer && theirs.is_some());
     // What was drained was written earlier than it was committed.
-    let theirs_ms = mark.as_ref().map_or_else(|| committed_at.physical_ms(), |m| m.written_ms);
+    let committed_ms = timeline.time_of(committed_at).max(0).cast_unsigned() / 1000;
+    let theirs_ms = mark.as_ref().map_or(committed_ms, |mark| mark.written_ms);
     let is_undated = theirs.is_none() && committed_at == Timestamp::ZERO;
     Ok(Meeting { sides, before, ours, theirs, mark, theirs_ms, is_undated, is_conflict })
 }

@@ -20,6 +20,7 @@ mod resolve;
 
 use crate::error::{SqlError, SqlResult};
 use catalog::table::ROWS_INDEX;
+use core_domain::time::cluster_micros;
 use core_domain::token::Dot;
 use core_domain::{
     IsolationLevel, Key, KvStore, LockMode, ScanOptions, Span, TxnOptions, Value, WaitPolicy,
@@ -105,7 +106,8 @@ async fn forget(
     age_max: Duration,
     written_ms: impl Fn(&Value) -> SqlResult<Option<u64>>,
 ) -> SqlResult<()> {
-    let before = kv.now().await?.minus(age_max).physical_ms();
+    let before =
+        (cluster_micros().cast_unsigned() / 1000).saturating_sub(age_max.as_millis() as u64);
     let mut rest = Some(Span::prefix(Key::system(prefix)));
     while let Some(span) = rest {
         // What is written again meanwhile is refused, and looked at the next time.

@@ -39,6 +39,7 @@ pub mod sizes;
 mod statistics;
 mod temporary;
 mod throttle;
+mod timeline;
 
 use crate::error::{SqlError, SqlResult};
 use crate::exec::host::Shared;
@@ -145,6 +146,14 @@ pub trait ClusterView: Send + Sync {
     async fn versions(&self) -> Vec<catalog::virtual_tables::VersionInfo> {
         Vec::new()
     }
+
+    /// This node's copy of the oracle's timeline. It is empty if none is recorded.
+    fn timeline(&self) -> Arc<core_domain::Timeline> {
+        Arc::default()
+    }
+
+    /// Asks the other nodes for a newer timeline.
+    async fn refresh_timeline(&self) {}
 
     /// Changes with each `shanghai recover`.
     fn recovery(&self) -> u64 {

@@ -118,6 +118,10 @@ impl Facts {
 }
 
 impl SessionFacts for Facts {
+    fn clock_timestamp(&self) -> i64 {
+        super::now_micros()
+    }
+
     fn current_user(&self) -> String {
         let identity = &self.core.effective().identity;
         role_name(self.actor(), &identity.user, &self.catalog).to_owned()

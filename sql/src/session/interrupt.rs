@@ -58,6 +58,10 @@ pub(super) struct ShortWorkOnly {
 }
 
 impl SessionFacts for ShortWorkOnly {
+    fn clock_timestamp(&self) -> i64 {
+        super::now_micros()
+    }
+
     fn expect_long_computation(&self) {
         self.has_checked.store(true, Ordering::Relaxed);
     }

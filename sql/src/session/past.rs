@@ -4,10 +4,12 @@
 //! SELECT … FROM t AS OF SYSTEM TIME '-10s'       one statement
 //! BEGIN AS OF SYSTEM TIME '2026-11-23 12:00+00'  a transaction
 //!
-//! '-10s'                    an interval before now, which is the oracle's
+//! '-10s'                    an interval before now
 //! '2026-11-23 12:00:00+00'  a timestamp, with the session's time zone if it names none
 //! 465898567680000000        an oracle timestamp, as a decimal number
 //! ```
+//!
+//! The timeline (`core_domain::timeline`) turns times into oracle timestamps.
 //!
 //! Such a transaction only reads. Below the garbage collection's threshold it is refused (72000), in
 //! the future too (22023), and where a table has changed since then (0A000): its rows of then are not
@@ -17,10 +19,29 @@ use super::control::begin_conflict;
 use super::transaction::Block;
 use super::{Session, now_micros};
 use crate::error::{SqlError, SqlResult};
-use core_domain::Timestamp;
+use core_domain::{CLOCK_OFFSET_MAX, Moment, Timeline, Timestamp};
 use datum::blanks::TrimBlanks;
 use datum::datetime::{parse_interval, parse_timestamptz};
 use planner::TxnModes;
+
+/// A point in the past, as a statement names it. Times are in microseconds.
+#[derive(Clone, Copy)]
+pub(super) enum Named {
+    Timestamp(Timestamp),
+    Time(i64),
+    Ago(i64),
+}
+
+impl Named {
+    /// What it means by `timeline`, while the clock shows `present`.
+    pub(super) fn on(self, timeline: &Timeline, present: i64) -> Moment {
+        match self {
+            Self::Timestamp(at) => Moment::Exact(at),
+            Self::Time(time) => timeline.moment(time, present),
+            Self::Ago(micros) => timeline.moment_ago(micros, present),
+        }
+    }
+}
 
 impl Session {
     /// Lets the transaction that is about to be opened read the past.
@@ -99,47 +120,102 @@ impl Session {
 
     /// The oracle timestamp that `text` means now.
     async fn moment(&self, text: &str) -> SqlResult<Timestamp> {
-        // What replicas here can answer must not need the oracle: its milliseconds go on as this node's do.
-        if let Some((drawn, ago)) = self.server.kv.last_drawn()
-            && let Ok(at) = self.parse_moment(text.trim_blanks(), drawn.plus(ago))
-            && at <= drawn
-        {
-            return Ok(at);
+        let named = self.parse_past(text.trim_blanks())?;
+        // What replicas here can answer must not need the oracle.
+        if let Some((drawn, ago)) = self.server.kv.last_drawn() {
+            let present = now_micros();
+            let asked = present - ago.as_micros() as i64;
+            let timeline = self.server.timeline_through(drawn, asked, present);
+            let moment = named.on(&timeline, present);
+            if matches!(moment, Moment::Exact(at) | Moment::Assumed(at) if at <= drawn) {
+                return self.accept_moment(text, moment, is_doubtful(&timeline));
+            }
         }
-        let now = self.server.kv.now().await?;
-        let at = self.parse_moment(text.trim_blanks(), now)?;
-        match at <= now {
-            true => Ok(at),
+        let (now, timeline) = self.server.now_on_timeline().await?;
+        let present = now_micros();
+        let at = self.accept_moment(text, named.on(&timeline, present), is_doubtful(&timeline))?;
+        let is_past = match named {
+            Named::Timestamp(at) => at <= now,
+            // Another node may have shown it already.
+            Named::Time(time) => time <= present + CLOCK_OFFSET_MAX.as_micros() as i64,
+            Named::Ago(_) => true,
+        };
+        match is_past || at <= now {
+            true => Ok(at.min(now)),
             false => Err(invalid(text, "it lies in the future")),
         }
     }
 
+    /// The timestamp of `moment`, which is what `text` means. With `warns`, the client is told if that is only assumed.
+    pub(super) fn accept_moment(
+        &self,
+        text: &str,
+        moment: Moment,
+        warns: bool,
+    ) -> SqlResult<Timestamp> {
+        match moment {
+            Moment::Exact(at) => Ok(at),
+            Moment::Assumed(at) => {
+                if warns {
+                    self.core.warn_once(
+                        "the cluster has no record of its clock for that time: if a clock was wrong then, the rows are those of another time",
+                    );
+                }
+                Ok(at)
+            }
+            Moment::Unknown { assumed } => Err(invalid(
+                text,
+                "it cannot be found, because a wrong clock had moved the cluster's timestamps",
+            )
+            .with_hint(format!(
+                "Name a timestamp by its number. If the clocks were still right at that time, it is {}.",
+                assumed.0
+            ))),
+            Moment::Repeated { first, last } => Err(invalid(
+                text,
+                "it is ambiguous, because the cluster's clock was set back and has shown it twice",
+            )
+            .with_hint(format!(
+                "Name a timestamp by its number: {} for the first time, or {} for the last.",
+                first.0, last.0
+            ))),
+        }
+    }
+
     pub(super) fn parse_moment(&self, text: &str, now: Timestamp) -> SqlResult<Timestamp> {
+        let present = now_micros();
+        let timeline = self.server.timeline_through(now, present, present);
+        self.accept_moment(text, self.parse_past(text)?.on(&timeline, present), false)
+    }
+
+    pub(super) fn parse_past(&self, text: &str) -> SqlResult<Named> {
         if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
             let raw = text.parse().map_err(|_| invalid(text, "the number is too large"))?;
-            return Ok(Timestamp(raw));
+            return Ok(Named::Timestamp(Timestamp(raw)));
         }
         let mut types = self.effective.types.clone();
         types.now = now_micros();
         // A date would do as an interval, too.
-        let micros = match parse_timestamptz(text, &types) {
-            Ok(micros) => micros,
-            Err(no_time) => {
-                let interval = parse_interval(text, -1).map_err(|_| no_time)?;
-                let micros = interval.span_micros();
-                if micros >= 0 {
-                    return Err(invalid(text, "an interval must be negative"));
-                }
-                let back = u64::try_from(-micros).unwrap_or(u64::MAX).div_ceil(1000);
-                return Ok(Timestamp::new(now.physical_ms().saturating_sub(back), 0));
+        match parse_timestamptz(text, &types) {
+            Ok(..0) => Err(invalid(text, "it is too long ago")),
+            Ok(time) if time > Timestamp::MAX.micros() => {
+                Err(invalid(text, "it lies in the future"))
             }
-        };
-        let ms = u64::try_from(micros / 1000).map_err(|_| invalid(text, "it is too long ago"))?;
-        match ms <= Timestamp::MAX.physical_ms() {
-            true => Ok(Timestamp::new(ms, 0)),
-            false => Err(invalid(text, "it lies in the future")),
+            Ok(time) => Ok(Named::Time(time)),
+            Err(no_time) => {
+                let micros = parse_interval(text, -1).map_err(|_| no_time)?.span_micros();
+                match micros < 0 {
+                    true => Ok(Named::Ago(i64::try_from(-micros).unwrap_or(i64::MAX))),
+                    false => Err(invalid(text, "an interval must be negative")),
+                }
+            }
         }
     }
+}
+
+/// Whether the timestamps did not follow the clock when the timeline began.
+fn is_doubtful(timeline: &Timeline) -> bool {
+    timeline.initial_error() > CLOCK_OFFSET_MAX
 }
 
 fn invalid(text: &str, why: &str) -> SqlError {

@@ -54,6 +54,10 @@ impl Drop for TentativeValues<'_> {
 }
 
 impl SessionFacts for TentativeValues<'_> {
+    fn clock_timestamp(&self) -> i64 {
+        super::now_micros()
+    }
+
     fn expect_long_computation(&self) {
         self.work.expect_long_computation();
     }

@@ -51,7 +51,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 const HANDOFF_SERVICE: &str = "handoff";
 const DRAIN_CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -145,8 +145,8 @@ impl HandOffLog {
                     false => state.last_counter + 1,
                 };
                 let dot = Dot { node: self.sender.node(), incarnation: self.incarnation, counter };
-                let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-                let written_ms = (now.as_millis() as u64).max(state.clock_ms + 1);
+                let now_ms = core_domain::time::cluster_micros().cast_unsigned() / 1000;
+                let written_ms = now_ms.max(state.clock_ms + 1);
                 Arc::new(Hint { dot, written_ms, after, changes })
             };
             self.disk.save(vec![hint.clone()]).await?;

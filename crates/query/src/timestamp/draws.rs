@@ -49,15 +49,21 @@ impl Draws {
     }
 
     /// How long ago, at most, something was acknowledged that a snapshot at `at` lacks. Beyond what is
-    /// remembered, as the oracle's own clock has it. `None`: nothing was ever drawn.
-    pub fn staleness(&self, at: Timestamp, now: Instant) -> Option<Duration> {
+    /// remembered, `time_of` tells in microseconds when the oracle was there. `None`: nothing was ever drawn.
+    pub fn staleness(
+        &self,
+        at: Timestamp,
+        now: Instant,
+        time_of: impl Fn(Timestamp) -> i64,
+    ) -> Option<Duration> {
         let below = self.known.partition_point(|(_, drawn)| *drawn <= at);
         if let Some((asked, _)) = below.checked_sub(1).and_then(|last| self.known.get(last)) {
             return Some(now.saturating_duration_since(*asked));
         }
         let (asked, drawn) = self.known.front()?;
-        let before = drawn.physical_ms().saturating_sub(at.physical_ms());
-        Some(now.saturating_duration_since(*asked) + Duration::from_millis(before))
+        // Timestamps that lead advance more slowly than the time, and a clock may have been set back.
+        let before = (time_of(*drawn) - time_of(at)).max(drawn.micros() - at.micros()).max(0);
+        Some(now.saturating_duration_since(*asked) + Duration::from_micros(before.cast_unsigned()))
     }
 
     /// A timestamp whose snapshot has everything that was acknowledged longer than `staleness` ago; `None`:
@@ -80,14 +86,18 @@ mod tests {
         let ms = Duration::from_millis;
         let mut draws = Draws::default();
         assert_eq!(draws.within(ms(1000), start), None);
-        assert_eq!(draws.staleness(Timestamp(150), start), None, "after a restart");
+        assert_eq!(
+            draws.staleness(Timestamp(150), start, Timestamp::micros),
+            None,
+            "after a restart"
+        );
         assert!(draws.seek() && !draws.seek());
         draws.note(at(0), Timestamp(100));
         draws.note(at(200), Timestamp(200));
         draws.note(at(100), Timestamp(300)); // An answer that was overtaken.
-        assert_eq!(draws.staleness(Timestamp(150), at(500)), Some(ms(500)));
-        assert_eq!(draws.staleness(Timestamp(200), at(500)), Some(ms(300)));
-        assert_eq!(draws.staleness(Timestamp(999), at(500)), Some(ms(300)));
+        assert_eq!(draws.staleness(Timestamp(150), at(500), Timestamp::micros), Some(ms(500)));
+        assert_eq!(draws.staleness(Timestamp(200), at(500), Timestamp::micros), Some(ms(300)));
+        assert_eq!(draws.staleness(Timestamp(999), at(500), Timestamp::micros), Some(ms(300)));
         assert_eq!(draws.within(ms(300), at(500)), Some(Timestamp(200)));
         assert_eq!(draws.within(ms(301), at(500)), Some(Timestamp(200)));
         assert_eq!(draws.within(ms(500), at(500)), Some(Timestamp(100)));
@@ -96,6 +106,7 @@ mod tests {
         let old = Timestamp::new(1_000, 0);
         let mut draws = Draws::default();
         draws.note(at(0), Timestamp::new(1_700, 0));
-        assert_eq!(draws.staleness(old, at(10)), Some(ms(710)));
+        assert_eq!(draws.staleness(old, at(10), Timestamp::micros), Some(ms(710)));
+        assert_eq!(draws.staleness(old, at(10), |at| 2 * at.micros()), Some(ms(1410)));
     }
 }

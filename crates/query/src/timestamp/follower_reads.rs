@@ -50,7 +50,8 @@ impl Shared {
 
     /// `Duration::MAX`: this node has not heard of the oracle since its start, and has no other clock.
     pub(crate) fn staleness(&self, at: Timestamp) -> Duration {
-        self.draws.lock().staleness(at, Instant::now()).unwrap_or(Duration::MAX)
+        let time_of = |at| self.sender.evaluator().timeline().time_of(at);
+        self.draws.lock().staleness(at, Instant::now(), time_of).unwrap_or(Duration::MAX)
     }
 
     /// The newest snapshot of `spans` that the replicas here serve together, no older than wished, and its

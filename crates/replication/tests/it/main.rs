@@ -1,6 +1,7 @@
 //! Raft groups on a network in memory, and on disks that lose what was not synced.
 
 mod allocator;
+mod clock;
 mod cluster;
 mod durability;
 mod membership;

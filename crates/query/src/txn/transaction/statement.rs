@@ -7,12 +7,13 @@
 //! ```
 
 use super::{Transaction, TxnState};
+use core_domain::time::cluster_micros;
 use core_domain::{
     ConsistencyLevel, Guarantee, IsolationLevel, KvError, KvResult, KvTransaction, ReadAt,
     ReadWish, Span, StatementState, Timestamp, TxnId, WriteBuffer,
 };
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 impl Transaction {
     pub(super) async fn start_reading(
@@ -166,10 +167,9 @@ impl Transaction {
         // What is closed is the same at every replica.
         let is_near = self.options.as_of.is_some() && !by_quorum;
         state.near = is_near.then(ReadWish::default);
-        // The oracle's milliseconds follow the clocks of its leaders.
         let age = |past: Timestamp| {
-            let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-            now.saturating_sub(Duration::from_millis(past.physical_ms()))
+            let then = self.shared.sender.evaluator().timeline().time_of(past);
+            Duration::from_micros((cluster_micros() - then).max(0).cast_unsigned())
         };
         state.guarantee = Guarantee {
             asked: ConsistencyLevel::Strong,
