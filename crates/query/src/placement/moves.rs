@@ -71,7 +71,9 @@ impl RangeSender {
         let Some(replica) = self.store.group(range) else {
             return Err(RangeError::NotLeader { range, leader: None });
         };
-        if replica.leadership() == Leadership::Follower {
+        let _turn = self.evaluator.transfer_turn(range).await;
+        let has_successor = replica.leader().is_some_and(|place| place.replica != replica.id());
+        if has_successor || replica.leadership() == Leadership::Follower {
             return Err(replica.not_leader().into());
         }
         let descriptor = replica.descriptor();
@@ -84,7 +86,11 @@ impl RangeSender {
         let group: Arc<dyn Group> = replica.clone();
         let held = self.evaluator.hand_over(&group).await?;
         let handing = async {
-            let payload = encode(&Envelope::TakeOver { range, held });
+            let serial = self.evaluator.copy_serial(range);
+            let payload = encode(&match self.sends_epoch() {
+                true => Envelope::TakeOverInOrder { range, held, serial },
+                false => Envelope::TakeOver { range, held },
+            });
             let address = self.where_now(heir).address;
             match self.call(&address, payload, self.tuning.call_timeout).await {
                 Ok(Reply::TakenOver) => Ok(replica.transfer_to(node).await?),

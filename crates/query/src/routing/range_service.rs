@@ -84,6 +84,12 @@ pub(crate) enum Envelope {
         request: RangeRequest,
         epoch: Timestamp,
     },
+    /// As `TakeOver`, with a number that orders the copies of one term. Needs cluster version 8.
+    TakeOverInOrder {
+        range: RangeId,
+        held: HeldLocks,
+        serial: u64,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -150,12 +156,9 @@ impl Handler for RangeService {
             Envelope::Relay { address, has_rows, payload, timeout } => {
                 Reply::Relayed(sender.pass_on(&address, has_rows, payload.into(), timeout).await)
             }
-            Envelope::TakeOver { range, held } => {
-                // The keys of a frozen range may be its left neighbor's by now.
-                if let Some(replica) = sender.store.group(range).filter(|own| !own.is_frozen()) {
-                    sender.evaluator.take_over(&replica.descriptor(), held);
-                }
-                Reply::TakenOver
+            Envelope::TakeOver { range, held } => sender.take_over(range, held, 0),
+            Envelope::TakeOverInOrder { range, held, serial } => {
+                sender.take_over(range, held, serial)
             }
             Envelope::Runs { txn } => Reply::Runs(sender.runs.get().is_none_or(|runs| runs(txn))),
         };
@@ -176,6 +179,14 @@ impl RangeSender {
             true => Envelope::ExecuteInEpoch { range, from, request, epoch },
             false => Envelope::Execute { range, from, request },
         }
+    }
+
+    fn take_over(&self, range: RangeId, held: HeldLocks, serial: u64) -> Reply {
+        // The keys of a frozen range may be its left neighbor's by now.
+        if let Some(replica) = self.store.group(range).filter(|own| !own.is_frozen()) {
+            self.evaluator.take_over(&replica.descriptor(), held, serial);
+        }
+        Reply::TakenOver
     }
 
     async fn execute_for(

@@ -513,6 +513,10 @@ impl Observer for Evaluator {
         self.changes.fetch_add(1, Ordering::AcqRel);
     }
 
+    fn transfer_received(&self, range: RangeId, term: u64) {
+        self.gate(range).accept_offer(term);
+    }
+
     fn leadership_lost(&self, range: RangeId) {
         self.changes.fetch_add(1, Ordering::AcqRel);
         if let Some(gate) = self.gates.read().get(&range) {

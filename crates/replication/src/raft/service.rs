@@ -126,6 +126,9 @@ pub(crate) async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
             Err(error) => Reply::Failed(error.to_string()),
         },
         Message::Transfer(request) => {
+            if *request.to_node_id() == to {
+                replica.observer().transfer_received(range, request.from_leader().leader_id.term);
+            }
             match replica.running().raft.handle_transfer_leader(request).await {
                 Ok(response) => Reply::Transfer(response),
                 Err(error) => Reply::Failed(error.to_string()),

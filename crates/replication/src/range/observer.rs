@@ -18,6 +18,11 @@ pub trait Observer: Send + Sync + 'static {
         let _ = range;
     }
 
+    /// The leader of `term` has stopped serving, and asks the replica here to campaign.
+    fn transfer_received(&self, range: RangeId, term: u64) {
+        let _ = (range, term);
+    }
+
     /// The replica here rested at entry `index`, and has everything up to `closed`. If it leads, nothing may commit at or below
     /// `drawn` any more: others may come to hear that so much is closed.
     fn rest_ended(

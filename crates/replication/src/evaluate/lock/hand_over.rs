@@ -3,14 +3,18 @@
 //! ```text
 //! old leader                                              new leader
 //! nothing is evaluated any more; what is in flight lands
-//! what is locked ────────────────────────────────────────▶ taken over, before it leads
-//! Raft's transfer ───────────────────────────────────────▶ leads, starts, keeps the locks
+//! what is locked ────────────────────────────────────────▶ keeps the copy
+//! Raft's transfer ───────────────────────────────────────▶ the copy counts; leads, starts
 //! waiters are told to ask there
 //! ```
 //!
 //! Locks are only memory: where any of this fails, transactions that had some are refused at COMMIT. They count in the
 //! term after the old leader's: in a later one somebody else may have led, and granted them to others.
+//!
+//! If the copy gets no answer, the old leader serves on, and the copy goes stale. After Raft's transfer message it never
+//! serves in that term again. So a copy counts only once that message has followed it.
 
+use crate::evaluate::state::gate::Offer;
 use crate::evaluate::{Evaluator, Group, RangeError};
 use crate::range::descriptor::RangeDescriptor;
 use crate::range::replica::Leadership;
@@ -40,6 +44,11 @@ pub struct Holder {
 }
 
 impl Evaluator {
+    /// To be held for a whole transfer. Otherwise one that fails would resume the range while another's copy is under way.
+    pub async fn transfer_turn(&self, range: RangeId) -> tokio::sync::OwnedMutexGuard<()> {
+        self.gate(range).transferring.clone().lock_owned().await
+    }
+
     /// Stops evaluating for a range that is led here, and answers its locks.
     ///
     /// # Errors
@@ -76,11 +85,17 @@ impl Evaluator {
         self.gate(range).resume();
     }
 
+    /// Orders the copies that [`hand_over`](Self::hand_over) makes in one term. To be called right after it.
+    pub fn copy_serial(&self, range: RangeId) -> u64 {
+        self.gate(range).copy_serial()
+    }
+
     /// At the node that is to lead `descriptor`'s range: takes the locks that come along.
-    pub fn take_over(&self, descriptor: &RangeDescriptor, held: HeldLocks) {
+    pub fn take_over(&self, descriptor: &RangeDescriptor, held: HeldLocks, serial: u64) {
         let HeldLocks { term, holders } = held;
+        let (offer, is_empty) = (Offer { term, serial }, holders.is_empty());
         let take =
             || self.locks.lock().take_over(&descriptor.span, holders, self.clock.monotonic());
-        self.gate(descriptor.range).expect_leadership(term, &descriptor.span, take);
+        self.gate(descriptor.range).keep_offer(offer, is_empty, &descriptor.span, take);
     }
 }

@@ -46,6 +46,8 @@ pub(in crate::evaluate) struct Gate {
     /// Also where the range is not led.
     pub closed: Mutex<Closed>,
     pub sampler: Sampler,
+    /// Held during a leader transfer.
+    pub transferring: Arc<tokio::sync::Mutex<()>>,
     /// One initialisation at a time.
     starting: tokio::sync::Mutex<()>,
 }
@@ -81,12 +83,23 @@ pub(in crate::evaluate) struct GateState {
     /// The last term that may begin with the locks that are here; in a later one somebody else may have led, and granted
     /// them to others. Zero: none may.
     inherited: u64,
+    /// The copy of a leader's locks that is here, but does not count until that leader gives up its term.
+    offered: Option<Offer>,
+    /// The serial number of the last copy that this node has made.
+    copied: u64,
     /// Where this node has locks for the range.
     locked: Option<Span>,
     /// The term in which nothing is evaluated any more: its leader hands over.
     handed_over: u64,
     /// The term in which nothing is evaluated for now: the range rests. Everything here stays as it is.
     shut_in: u64,
+}
+
+/// Names one copy of a leader's locks. Later copies compare greater.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::evaluate) struct Offer {
+    pub term: u64,
+    pub serial: u64,
 }
 
 /// Under what a request is evaluated.
@@ -116,6 +129,8 @@ impl Gate {
                 load: Load::default(),
                 requests_before: 0,
                 inherited: 0,
+                offered: None,
+                copied: 0,
                 locked: None,
                 handed_over: 0,
                 shut_in: 0,
@@ -123,6 +138,7 @@ impl Gate {
             pipeline: Pipeline::default(),
             closed: Mutex::new(Closed::new(recalled)),
             sampler: Sampler::default(),
+            transferring: Arc::default(),
             starting: tokio::sync::Mutex::new(()),
         })
     }
@@ -133,6 +149,7 @@ impl Gate {
         let mut state = self.state.lock();
         state.term = 0;
         state.inherited = 0;
+        state.offered = None;
         state.handed_over = 0;
         state.shut_in = 0;
         state.flights.clear();
@@ -153,7 +170,14 @@ impl Gate {
         state.term = 0;
         state.shut_in = 0;
         state.handed_over = term;
+        // A leader that has restarted within its term has served above all its earlier serial numbers.
+        state.copied = state.max_ts.0.max(state.copied + 1);
         (state.flights.all(), counts)
+    }
+
+    /// Of the copy that the last `give_way` allows.
+    pub fn copy_serial(&self) -> u64 {
+        self.state.lock().copied
     }
 
     /// This node leads on.
@@ -175,15 +199,29 @@ impl Gate {
         Ok(RangeResponse::Done)
     }
 
-    /// Takes the locks of the leader of `term`, should this node be the next. Not if it leads already: the
-    /// message may be late, and what is held here counts.
-    pub fn expect_leadership(&self, term: u64, span: &Span, take: impl FnOnce()) {
+    /// Takes a copy of the leader's locks, unless the message is late: this node leads already, or has a later copy. An
+    /// empty copy proves no lock, so it may replace any of its term.
+    pub fn keep_offer(&self, offer: Offer, is_empty: bool, span: &Span, take: impl FnOnce()) {
         let mut state = self.state.lock();
-        if state.term == 0 && state.shut_in == 0 && state.handed_over == 0 && !state.is_interrupted
-        {
+        let leads = state.term != 0
+            || state.shut_in != 0
+            || state.handed_over != 0
+            || state.is_interrupted
+            || state.inherited == offer.term + 1;
+        let is_outdated = |kept: Offer| offer < kept && !(is_empty && offer.term == kept.term);
+        if !leads && !state.offered.is_some_and(is_outdated) {
             take();
-            state.inherited = term + 1;
+            state.inherited = 0;
+            state.offered = state.offered.max(Some(offer));
             state.locked = Some(span.clone());
+        }
+    }
+
+    /// The leader of `term` has stopped serving for good, so its last copy counts in the next term.
+    pub fn accept_offer(&self, term: u64) {
+        let mut state = self.state.lock();
+        if state.offered.take_if(|offer| offer.term == term).is_some() && state.term == 0 {
+            state.inherited = term + 1;
         }
     }
 
@@ -389,6 +427,7 @@ impl Place<'_> {
         state.pushes.start_above(drawn);
         state.since = self.now();
         state.locked = Some(span);
+        state.offered = None;
         state.term = term;
         tracing::debug!(range = %self.gate.range, term, max_ts = %state.max_ts, "serving");
         Ok(())

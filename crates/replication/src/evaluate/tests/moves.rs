@@ -200,11 +200,16 @@ async fn what_is_handed_over_is_what_is_held() {
 
     let heir = Leader::new(RANGE);
     heir.group.term.store(held.term + 1, Ordering::SeqCst);
-    heir.evaluator.take_over(&heir.group.descriptor(), held.clone());
+    heir.evaluator.take_over(&heir.group.descriptor(), held.clone(), 1);
+    heir.evaluator.transfer_received(RANGE, held.term);
     assert!(busy(&heir.ask(try_lock(3, "b")).await));
     assert!(heir.ask(try_lock(3, "a")).await.is_ok());
     // The same message, late: nothing of what is held now is forgotten.
-    heir.evaluator.take_over(&heir.group.descriptor(), HeldLocks { holders: Vec::new(), ..held });
+    heir.evaluator.take_over(
+        &heir.group.descriptor(),
+        HeldLocks { holders: Vec::new(), ..held },
+        1,
+    );
     assert!(busy(&heir.ask(try_lock(4, "b")).await) && busy(&heir.ask(try_lock(4, "a")).await));
     // The one that did not get rid of it goes on with what it had.
     leader.evaluator.resume(RANGE);
@@ -220,12 +225,52 @@ async fn an_heir_that_leads_too_late_forgets_what_it_took_over() {
     let holder = Holder { txn: TxnId(1), left: Duration::from_secs(5), locks };
     heir.group.term.store(6, Ordering::SeqCst);
     let descriptor = heir.group.descriptor();
-    heir.evaluator.take_over(&descriptor, HeldLocks { term: 4, holders: vec![holder] });
+    heir.evaluator.take_over(&descriptor, HeldLocks { term: 4, holders: vec![holder] }, 1);
+    heir.evaluator.transfer_received(RANGE, 4);
     // Nor do they go along to the next one.
     let group: Arc<dyn Group> = heir.group.clone();
     assert_eq!(heir.evaluator.hand_over(&group).await.unwrap().holders, []);
     heir.evaluator.resume(RANGE);
     assert!(heir.ask(try_lock(2, "a")).await.is_ok());
+}
+
+/// A copy of the locks of term 4, in which `txn` holds `a`.
+fn copy_with(txn: u64) -> HeldLocks {
+    let locks = vec![(key("a"), LockMode::Exclusive)];
+    let holder = Holder { txn: TxnId(txn), left: Duration::from_secs(5), locks };
+    HeldLocks { term: 4, holders: vec![holder] }
+}
+
+async fn proves_lock(leader: &Leader, txn: u64) -> bool {
+    let locks = vec![(key("a"), LockMode::Exclusive)];
+    leader.ask(RangeRequest::CheckLocks { txn: TxnId(txn), locks, release: None }).await.is_ok()
+}
+
+/// The old leader served on after it had sent the copy, and may have granted the lock to another transaction.
+#[tokio::test]
+async fn the_copy_of_a_failed_transfer_proves_no_lock() {
+    for is_transferred in [false, true] {
+        let heir = Leader::new(RANGE);
+        heir.group.term.store(5, Ordering::SeqCst);
+        heir.evaluator.take_over(&heir.group.descriptor(), copy_with(1), 1);
+        if is_transferred {
+            heir.evaluator.transfer_received(RANGE, 4);
+        }
+        assert_eq!(proves_lock(&heir, 1).await, is_transferred);
+    }
+}
+
+#[tokio::test]
+async fn a_late_copy_does_not_replace_a_newer_one() {
+    let heir = Leader::new(RANGE);
+    heir.group.term.store(5, Ordering::SeqCst);
+    let descriptor = heir.group.descriptor();
+    heir.evaluator.take_over(&descriptor, copy_with(2), 2);
+    heir.evaluator.take_over(&descriptor, copy_with(1), 1);
+    heir.evaluator.transfer_received(RANGE, 4);
+    heir.evaluator.take_over(&descriptor, copy_with(1), 1);
+    assert!(!proves_lock(&heir, 1).await);
+    assert!(proves_lock(&heir, 2).await);
 }
 
 /// A hand-over that fails leaves its leader in the same term, and with what is in flight in it.
