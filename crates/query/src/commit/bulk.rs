@@ -243,6 +243,7 @@ impl Transaction {
         if !writes.is_sorted_by(|a, b| a.key <= b.key) {
             writes.sort_by(|a, b| a.key.cmp(&b.key));
         }
+        self.mark_held(&mut writes);
         let mut writes = writes.into_iter().peekable();
         while writes.peek().is_some() {
             let part = next_part(&mut writes);
@@ -258,6 +259,16 @@ impl Transaction {
             .await?;
         }
         Ok(())
+    }
+
+    /// Marks the new rows whose keys are locked already. A leader that waits for such a key must not restore a lost lock.
+    fn mark_held(&self, writes: &mut [Write]) {
+        let state = self.state.lock();
+        if !state.locked.is_empty() && self.shared.sender.sends_epoch() {
+            for write in writes.iter_mut().filter(|write| state.locked.contains_key(&write.key)) {
+                write.seen = Some(Timestamp::ZERO);
+            }
+        }
     }
 
     /// Sends everything that is buffered; its locks stand for themselves from then on.

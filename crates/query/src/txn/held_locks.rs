@@ -8,6 +8,7 @@
 
 use crate::commit::phases::PART_BYTES_MAX;
 use crate::txn::coordinator::Shared;
+use crate::txn::duplicate_locks::LockRequest;
 use crate::txn::transaction::{Transaction, TxnState, UNKNOWN, surprise};
 use core_domain::{
     Generation, Key, KvError, KvResult, LockMode, LockedValue, SavepointId, Timestamp, TxnId,
@@ -267,6 +268,7 @@ impl Transaction {
         Ok(answers)
     }
 
+    /// `None` if the keys must be located and asked for again.
     async fn lock_in_range(
         &self,
         descriptor: &RangeDescriptor,
@@ -277,10 +279,20 @@ impl Transaction {
     ) -> KvResult<Option<Vec<LockedValue>>> {
         self.touch(descriptor, &keys[0]);
         let held = self.state.lock().held_among(keys);
-        let request =
-            RangeRequest::Lock { txn: self.id(), keys: keys.to_vec(), held, mode, wait, snapshot };
-        match self.ask(descriptor, request).await? {
-            Some(RangeResponse::Locked(values)) => Ok(Some(values)),
+        let sending = LockRequest::new(self, keys, mode);
+        let witnesses = sending.witnesses(&descriptor.span)?;
+        self.note_steps(&witnesses, mode);
+        let all = [keys, &witnesses].concat();
+        let request = RangeRequest::Lock { txn: self.id(), keys: all, held, mode, wait, snapshot };
+        let answer = self.ask_noting(descriptor, request, &sending.is_repeated).await;
+        let counts = sending.finish();
+        match answer?.filter(|_| counts) {
+            Some(RangeResponse::Locked(mut values)) => {
+                for (witness, locked) in witnesses.iter().zip(values.drain(keys.len()..)) {
+                    self.note_lock(witness, mode, locked)?;
+                }
+                Ok(Some(values))
+            }
             Some(other) => Err(surprise("a lock", &other)),
             None => Ok(None),
         }

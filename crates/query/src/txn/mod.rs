@@ -7,6 +7,7 @@
 //! point_read.rs     one key read without a transaction
 //! export.rs         committed versions, for backups
 //! held_locks.rs     the locks that a transaction holds at leaders
+//! duplicate_locks.rs  lock requests that may arrive again
 //! advisory.rs       renewing advisory locks, and proving that they are held
 //! intents.rs        resolving other transactions' intents
 //! orphans.rs        transactions whose node has died
@@ -18,6 +19,7 @@
 
 pub(crate) mod advisory;
 pub(crate) mod coordinator;
+pub(crate) mod duplicate_locks;
 pub(crate) mod export;
 pub(crate) mod held_locks;
 pub(crate) mod intents;

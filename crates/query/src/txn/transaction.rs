@@ -16,6 +16,7 @@ use crate::gc::snapshots::Epoch;
 use crate::handoff::log::HINT_BYTES_MAX;
 use crate::routing::sender::{Served, kv_error};
 use crate::txn::coordinator::{MEMORY_BYTES_MAX, Shared, VALUE_BYTES_MAX};
+use crate::txn::duplicate_locks::Duplicates;
 use crate::txn::held_locks::{HeldLock, Leftover, LockStep, Touched};
 use crate::txn::schema_change::Fenced;
 use async_trait::async_trait;
@@ -78,6 +79,7 @@ pub(crate) struct TxnState {
     pub lock_steps: Vec<LockStep>,
     /// How often locks were asked for.
     pub lock_calls: u64,
+    pub duplicates: Option<Box<Duplicates>>,
     /// Requests that other nodes have answered.
     remote_calls: u64,
     /// The newest version that they met.
@@ -140,6 +142,7 @@ impl Transaction {
                 locked: HashMap::new(),
                 lock_steps: Vec::new(),
                 lock_calls: 0,
+                duplicates: None,
                 remote_calls: 0,
                 newest_met: Timestamp::ZERO,
                 touched: HashMap::new(),
@@ -282,10 +285,20 @@ impl Transaction {
         descriptor: &RangeDescriptor,
         request: RangeRequest,
     ) -> KvResult<Option<RangeResponse>> {
+        self.ask_noting(descriptor, request, &AtomicBool::new(false)).await
+    }
+
+    /// As `ask`. `is_repeated` is set if an attempt got no answer.
+    pub(crate) async fn ask_noting(
+        &self,
+        descriptor: &RangeDescriptor,
+        request: RangeRequest,
+        is_repeated: &AtomicBool,
+    ) -> KvResult<Option<RangeResponse>> {
         let request = self.to_confirm(request);
         let (asked, mut attempt) = (Instant::now(), 0);
         loop {
-            match self.shared.sender.send(descriptor, request.clone()).await {
+            match self.shared.sender.send_noting(descriptor, request.clone(), is_repeated).await {
                 Ok((response, served)) => {
                     self.served(served);
                     return Ok(Some(response));

@@ -225,6 +225,85 @@ async fn a_commit_without_writes_checks_and_releases_its_locks_in_one_request() 
     assert_eq!(least, 1);
 }
 
+/// The first attempt is lost on a cut link, and arrives only after the lock has lapsed.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_late_duplicate_of_a_request_does_not_restore_a_lost_lock() {
+    let cluster = two_ranges(&[1, 2, 3]).await;
+    cluster.transfer(DATA_RANGE, 1).await;
+    cluster.agree().await;
+    let (keys, mode) = (vec![key("b")], LockMode::Exclusive);
+    for is_lost in [false, true] {
+        let (first, txn) = (begin(&cluster.kv(1)).await, begin(&cluster.kv(3)).await);
+        first.lock(&keys, mode, WAIT).await.unwrap();
+        txn.lock(&[key("z")], mode, WAIT).await.unwrap();
+        let lose_the_answer = async {
+            while cluster.nodes[&1].evaluator.waits(false).is_empty() {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+            cluster.net.cut_link(&address(1), &address(3));
+            first.rollback().await;
+            tokio::time::sleep(Duration::from_millis(200)).await;
+            cluster.net.heal_link(&address(1), &address(3));
+        };
+        tokio::join!(txn.lock(&keys, mode, WAIT), lose_the_answer).0.unwrap();
+        txn.put(key("y"), value("1")).unwrap();
+        if !is_lost {
+            txn.commit().await.unwrap();
+            continue;
+        }
+        lose_locks(&cluster, DATA_RANGE).await;
+        let (held, keys) = (Vec::new(), keys.clone());
+        let duplicate =
+            RangeRequest::Lock { txn: txn.id(), keys, held, mode, wait: WAIT, snapshot: None };
+        execute(&cluster, &key("b"), duplicate).await.unwrap();
+        assert_lost(&txn.commit().await, "duplicate");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_large_insert_that_waits_does_not_restore_a_lost_lock() {
+    let cluster = two_ranges(&[1]).await;
+    for (name, is_lost) in [("b", true), ("c", false)] {
+        let (txn, rival) = (begin(&cluster.kv(1)).await, begin(&cluster.kv(1)).await);
+        txn.put(key("x"), value("1")).unwrap();
+        make_large(&*txn).await;
+        txn.insert(Vec::new(), WAIT).await.unwrap();
+        txn.lock(&[key(name)], LockMode::Share, WAIT).await.unwrap();
+        if is_lost {
+            lose_locks(&cluster, DATA_RANGE).await;
+        }
+        rival.lock(&[key(name)], LockMode::Share, WAIT).await.unwrap();
+        let insert = async {
+            txn.insert(vec![(key(name), value("1"))], WAIT).await?;
+            txn.commit().await
+        };
+        let end_rival = async {
+            tokio::time::sleep(Duration::from_millis(200)).await;
+            rival.rollback().await;
+        };
+        match (tokio::join!(insert, end_rival).0, is_lost) {
+            (committed, true) => assert_lost(&committed, name),
+            (committed, false) => drop(committed.unwrap()),
+        }
+        txn.rollback().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_late_duplicate_does_not_restore_an_advisory_lock() {
+    let cluster = two_ranges(&[1]).await;
+    let (kv, lock, mode) = (cluster.kv(1), Key::advisory(1, 0, 7), LockMode::Exclusive);
+    let (holder, rival) = (begin(&kv).await, begin(&kv).await);
+    holder.lock(from_ref(&lock), mode, WAIT).await.unwrap();
+    lose_locks(&cluster, SYSTEM_RANGE).await;
+    rival.lock(from_ref(&lock), mode, WAIT).await.unwrap();
+    rival.rollback().await;
+    let (txn, keys, held) = (holder.id(), vec![lock.clone()], Vec::new());
+    let duplicate = RangeRequest::Lock { txn, keys, held, mode, wait: WAIT, snapshot: None };
+    execute(&cluster, &lock, duplicate).await.unwrap();
+    assert_eq!(holder.prove_advisory_locks().await, Err(KvError::Aborted { txn }));
+}
+
 struct StillHeld(Arc<dyn KvTransaction>);
 
 #[async_trait]

@@ -150,8 +150,11 @@ impl Place<'_> {
                 }
                 Step::Locked(key) => {
                     let mode = LockMode::Exclusive;
+                    let is_held = part.writes.iter().any(|w| w.key == key && w.seen.is_some());
+                    let acquired = self.request(part.txn, &key, mode, part.wait, is_held)?;
+                    let wish = (None, part.wait);
                     let held =
-                        self.acquire(part.txn, &key, mode, (None, part.wait), deadline).await?;
+                        self.await_grant(acquired, part.txn, &key, mode, wish, deadline).await?;
                     if let Held::Skipped = held {
                         return Err(KvError::LockNotAvailable { key }.into());
                     }
@@ -289,7 +292,7 @@ impl Place<'_> {
             let collected = newest.is_none();
             let (commit, start) = newest.map_or_else(Default::default, |v| (v.commit, v.start));
             let lost = |seen| seen != commit && !(collected && self.was_collected(txn, seen));
-            if write.seen.is_some_and(lost) {
+            if !part.absent && write.seen.is_some_and(lost) {
                 return Err(KvError::Conflict { key: write.key.clone(), other: start }.into());
             }
             at = at.max(commit.next());

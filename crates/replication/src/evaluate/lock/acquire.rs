@@ -151,7 +151,7 @@ impl Place<'_> {
 
     /// Asks the lock table for `key`. If the transaction takes it for held, it must be: a new grant would hide the gap
     /// from the commit.
-    fn request(
+    pub(in crate::evaluate) fn request(
         &self,
         txn: TxnId,
         key: &Key,
@@ -163,6 +163,9 @@ impl Place<'_> {
         let mut locks = self.evaluator.locks.lock();
         if is_held && !locks.holds(txn, key, LockMode::KeyShare) {
             return Err(KvError::LockLost { key: key.clone() });
+        }
+        if key.is_advisory() {
+            locks.note_epoch(txn, self.evaluator.catalog_changed(), expires);
         }
         Ok(locks.acquire(txn, key, mode, matches!(wait, WaitPolicy::Wait(_)), expires))
     }
@@ -225,7 +228,7 @@ impl Place<'_> {
     }
 
     /// A transaction that keeps a `snapshot` does not wait for a row that has changed since.
-    async fn await_grant(
+    pub(in crate::evaluate) async fn await_grant(
         &self,
         acquired: Acquired,
         txn: TxnId,

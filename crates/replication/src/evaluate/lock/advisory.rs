@@ -117,15 +117,17 @@ impl Place<'_> {
                 let mut locks = self.evaluator.locks.lock();
                 // Under the table's lock: a rival is in the table until after this has risen.
                 let newest = Timestamp(self.evaluator.horizon.newest.load(Ordering::Acquire));
-                let kept = renewed.iter().all(|(key, mode)| {
-                    locks.holds(txn, key, *mode)
-                        || may_restore
-                            && newest <= held_in
-                            && matches!(
-                                locks.acquire(txn, key, *mode, false, expires),
-                                Acquired::Granted
-                            )
-                });
+                // Otherwise the locks have lapsed, and a late duplicate of a request has taken them again.
+                let kept = !locks.began_after(txn, held_in)
+                    && renewed.iter().all(|(key, mode)| {
+                        locks.holds(txn, key, *mode)
+                            || may_restore
+                                && newest <= held_in
+                                && matches!(
+                                    locks.acquire(txn, key, *mode, false, expires),
+                                    Acquired::Granted
+                                )
+                    });
                 if kept {
                     locks.touch(txn, expires);
                 }

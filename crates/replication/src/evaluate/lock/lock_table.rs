@@ -22,7 +22,7 @@ mod golden;
 mod hand_over;
 
 use super::deadlock::{Victim, WaitEdge};
-use core_domain::{Key, LockMode, Span, TxnId};
+use core_domain::{Key, LockMode, Span, Timestamp, TxnId};
 use hashbrown::{HashMap, HashSet};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -103,6 +103,8 @@ struct Holdings {
     waits: Vec<(Key, Ticket)>,
     /// Monotonic time at which the transaction counts as dead unless it is heard of.
     expires: Duration,
+    /// For a holder of advisory locks, the schema epoch in which it asked for the first of `keys`.
+    first_epoch: Timestamp,
 }
 
 impl KeyLocks {
@@ -321,7 +323,25 @@ impl LockTable {
         self.txns
             .entry(txn)
             .and_modify(|holdings| holdings.expires = holdings.expires.max(expires))
-            .or_insert_with(|| Holdings { keys: HashSet::new(), waits: Vec::new(), expires });
+            .or_insert_with(|| Holdings {
+                keys: HashSet::new(),
+                waits: Vec::new(),
+                expires,
+                first_epoch: Timestamp::ZERO,
+            });
+    }
+
+    /// `txn` is about to ask for an advisory lock in `epoch`.
+    pub fn note_epoch(&mut self, txn: TxnId, epoch: Timestamp, expires: Duration) {
+        self.touch(txn, expires);
+        if let Some(holdings) = self.txns.get_mut(&txn).filter(|held| held.keys.is_empty()) {
+            holdings.first_epoch = epoch;
+        }
+    }
+
+    /// Whether all advisory locks of `txn` were asked for after `epoch`.
+    pub fn began_after(&self, txn: TxnId, epoch: Timestamp) -> bool {
+        self.txns.get(&txn).is_some_and(|holdings| holdings.first_epoch > epoch)
     }
 
     pub fn is_alive(&self, txn: TxnId, now: Duration) -> bool {
