@@ -3,7 +3,7 @@
 //! Nodes started with the same `--join` list greet every address on it. The listed addresses are
 //! the founders: the system range's Raft group starts with all of them as voters, each knowing its
 //! position in the sorted list. Raft elects a leader only with a majority of those voters, so two
-//! clusters cannot come from one list, whoever starts first.
+//! clusters come from one list only if a majority loses its disks (`rivals.rs`).
 //!
 //! ```text
 //!           empty ──greets a majority of empty or founding listed nodes──▶ founding ──▶ member
@@ -28,7 +28,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The service that greetings go to.
 pub const HELLO_SERVICE: &str = "hello";
@@ -59,6 +59,9 @@ pub struct Hello {
     /// It was given an initial password.
     #[serde(default)]
     pub has_password: bool,
+    /// How long the process has run. A node of format 7 does not say.
+    #[serde(default)]
+    pub uptime: Option<Duration>,
 }
 
 impl Hello {
@@ -125,12 +128,15 @@ pub fn decide(nonce: u64, join: &[String], heard: &BTreeMap<String, Hello>) -> S
 /// Greets others and answers greetings.
 pub struct Greeter {
     nonce: u64,
+    started: Instant,
     join: RwLock<Vec<String>>,
     identity: RwLock<Option<Identity>>,
     /// The entry of `join` at which this node has heard itself. It may differ from the address that it advertises.
     listed_as: RwLock<Option<String>>,
     /// A loopback entry of the list, and the address that the same name has on other machines.
     alias: RwLock<Option<(String, String)>>,
+    /// The entries of `join` that did not answer in the last round.
+    silent: RwLock<Vec<String>>,
     has_password: AtomicBool,
 }
 
@@ -138,10 +144,12 @@ impl Greeter {
     pub fn new(join: Vec<String>, identity: Option<Identity>) -> Arc<Self> {
         Arc::new(Self {
             nonce: rand::random(),
+            started: Instant::now(),
             join: join.into(),
             identity: identity.into(),
             listed_as: RwLock::default(),
             alias: RwLock::default(),
+            silent: RwLock::default(),
             has_password: AtomicBool::default(),
         })
     }
@@ -171,6 +179,21 @@ impl Greeter {
         self.listed_as.read().clone()
     }
 
+    pub fn silent(&self) -> Vec<String> {
+        self.silent.read().clone()
+    }
+
+    /// What this node answers to a greeting.
+    pub fn hello(&self) -> Hello {
+        Hello {
+            nonce: self.nonce,
+            join: self.join.read().clone(),
+            identity: self.identity.read().clone(),
+            has_password: self.has_password.load(Ordering::Relaxed),
+            uptime: Some(self.started.elapsed()),
+        }
+    }
+
     /// One round of greetings to every listed address, then the decision.
     pub async fn step(&self, transport: &dyn Transport) -> Step {
         let mut join = self.join.read().clone();
@@ -197,6 +220,7 @@ impl Greeter {
             follow_founders(own, &mut join, &mut heard);
         }
         *self.listed_as.write() = listed_as;
+        *self.silent.write() = join.iter().filter(|it| !heard.contains_key(*it)).cloned().collect();
         match decide(self.nonce, &join, &heard) {
             Step::Found(_) | Step::Wait(_) if !refusals.is_empty() => {
                 Step::Wait(refusals.join("; "))
@@ -252,7 +276,7 @@ fn follow_founders(own: &String, join: &mut Vec<String>, heard: &mut BTreeMap<St
 }
 
 /// `None` if the node does not answer; an error if it refuses or its answer is unreadable.
-async fn greet(transport: &dyn Transport, address: &str) -> Result<Option<Hello>, String> {
+pub async fn greet(transport: &dyn Transport, address: &str) -> Result<Option<Hello>, String> {
     match transport.call(address, HELLO_SERVICE, Bytes::new(), HELLO_TIMEOUT).await {
         Ok(answer) => record::decode(format_args!("the greeting of {address}"), &answer)
             .map(Some)
@@ -265,13 +289,7 @@ async fn greet(transport: &dyn Transport, address: &str) -> Result<Option<Hello>
 #[async_trait]
 impl Handler for Greeter {
     async fn handle(&self, _: Bytes) -> Result<Bytes, String> {
-        let hello = Hello {
-            nonce: self.nonce,
-            join: self.join.read().clone(),
-            identity: self.identity.read().clone(),
-            has_password: self.has_password.load(Ordering::Relaxed),
-        };
-        Ok(record::encode(&hello).into())
+        Ok(record::encode(&self.hello()).into())
     }
 }
 
@@ -284,7 +302,7 @@ mod tests {
     }
 
     fn empty(nonce: u64) -> Hello {
-        Hello { nonce, join: list(), identity: None, has_password: false }
+        Hello { nonce, join: list(), identity: None, has_password: false, uptime: None }
     }
 
     fn with_identity(nonce: u64, node: u64, cluster: Option<u128>) -> Hello {

@@ -7,7 +7,9 @@
 //! A call that is part of a trace brings the other node's spans back (`traced.rs`).
 //!
 //! Each cluster numbers its nodes and ranges from one, and a node may listen where another cluster's did: calls from
-//! one cluster to another are refused. So are calls between nodes whose versions are too far apart (`method.rs`).
+//! one cluster to another are refused. So are calls that reach another node than the one that they were meant for
+//! (`identities.rs`), and calls between nodes whose versions are too far apart (`method.rs`). A connection to the wrong node
+//! is dialed again, which resolves its name again.
 //!
 //! With a cluster secret or certificates, connections use mutual TLS, and calls in clear text are refused (`admission.rs`).
 //!
@@ -16,39 +18,38 @@
 mod admission;
 mod calls;
 mod codec;
+mod identities;
 mod method;
 mod parts;
+mod service;
 mod traced;
 
-use crate::formation::Identity;
-use crate::handshake::Accepted;
+pub use identities::ForeignContact;
+
+use crate::formation::{HELLO_SERVICE, Identity};
 use crate::listener::BoundedListener;
 use crate::transport::{Handler, Transport, TransportError};
 use admission::{Admission, Connector, NEEDS_CREDENTIALS};
 use async_trait::async_trait;
 use bytes::Bytes;
-use calls::{CallStream, Kin, SERVICE_HEADER, answer_calls};
-use codec::{Frame, FrameCodec};
-use core_domain::ClusterVersion;
+use calls::CallStream;
+use core_domain::{ClusterVersion, NodeId};
 use futures::StreamExt;
-use futures::stream::BoxStream;
+use identities::{Identities, Introduction};
 use method::Versions;
 use parking_lot::RwLock;
 use parts::Window;
-use std::collections::HashMap;
+use service::NodeService;
+use std::collections::{BTreeSet, HashMap};
 use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use telemetry::metrics::{self, HistogramVec, IntCounterVec, MetricFamily};
 use telemetry::trace;
 use tokio_util::sync::CancellationToken;
-use tonic::body::Body;
-use tonic::codegen::http;
-use tonic::transport::server::Connected;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Code, Request, Response, Status, Streaming};
+use tonic::{Code, Status};
 use traced::{TRACED_SERVICE, TracedService};
 
 /// The largest message between nodes: a snapshot chunk or a log batch stays well below.
@@ -58,15 +59,18 @@ const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Calls that a server hears of together with their end. Above it, it breaks the connection, and every
 /// call on it; a network that was cut for a second brings more than the 20 that are the default.
 const GIVEN_UP_CALLS_MAX: usize = 10_000;
+/// A connection to the wrong node is kept so long, or each refused call would cost a handshake.
+const REDIAL_INTERVAL: Duration = Duration::from_millis(500);
+const MISDIRECTED: &str = "another node answers at this address";
 const FOREIGN: &str = "the called node belongs to another cluster";
 const PARTED: &str = "`shanghai recover` gave one of the two nodes up for lost. That node can only join with an empty data directory";
 
 type HandlerMap = RwLock<HashMap<&'static str, Arc<dyn Handler>>>;
 type Handlers = Arc<HandlerMap>;
 
-/// Whether a call was refused for `reason` because the node that answered is no member of the caller's cluster.
+/// Whether a call was refused for `reason` because the node that answered is not the member that the caller meant.
 pub fn is_refusal_by_stranger(reason: &str) -> bool {
-    [FOREIGN, PARTED].contains(&reason)
+    [FOREIGN, PARTED, MISDIRECTED].contains(&reason)
 }
 
 /// A node's end of the cluster's network.
@@ -75,7 +79,7 @@ pub struct GrpcTransport {
     admission: Arc<Admission>,
     handlers: Handlers,
     peers: RwLock<HashMap<String, Arc<PeerConnection>>>,
-    kin: Arc<RwLock<Kin>>,
+    identities: Arc<Identities>,
     version: ClusterVersion,
     call_seconds: HistogramVec,
     call_failures: IntCounterVec,
@@ -87,6 +91,9 @@ struct PeerConnection {
     window: Arc<Window>,
     /// By service; opened again after they have ended.
     streams: RwLock<HashMap<&'static str, Arc<CallStream>>>,
+    created: Instant,
+    /// It has reached the wrong node, and is to be replaced.
+    is_wrong: AtomicBool,
 }
 
 impl GrpcTransport {
@@ -101,7 +108,7 @@ impl GrpcTransport {
         tls: Option<Arc<tls::NodeTls>>,
         version: ClusterVersion,
     ) -> Arc<Self> {
-        let (handlers, peers, kin) = Default::default();
+        let (handlers, peers, identities) = Default::default();
         let call_seconds = metrics::latency_by(
             "shanghai_peer_call_duration_seconds",
             "Time until another node answered a call, by service.",
@@ -117,7 +124,7 @@ impl GrpcTransport {
             admission: Admission::new(tls),
             handlers,
             peers,
-            kin,
+            identities,
             version,
             call_seconds,
             call_failures,
@@ -137,10 +144,27 @@ impl GrpcTransport {
 
     /// From now on calls between this node and those of other clusters are refused, as far as its own is known.
     pub fn belongs_to(&self, identity: &Identity) {
-        *self.kin.write() = Kin::of(identity);
+        self.identities.own.write().assume(identity);
+        self.identities.remember(&self.local_address, Some(identity.node));
         self.serve_traced_calls(identity.node.0);
         // Streams that are open do not say so.
         self.peers.read().values().for_each(|peer| peer.streams.write().clear());
+    }
+
+    /// Tells who was at an address when this node last ran, until [`Transport::expect`] has newer knowledge. `node` is
+    /// `None` for a member whose id is not known.
+    pub fn remember(&self, address: &str, node: Option<NodeId>) {
+        self.identities.remember(address, node);
+    }
+
+    /// These founders have been members. A node that founds a cluster under one of their ids is refused.
+    pub fn set_joined_founders(&self, founders: BTreeSet<NodeId>) {
+        self.identities.own.write().joined = founders;
+    }
+
+    /// The contacts of the last seconds that were calls of `service`.
+    pub fn foreign_contacts(&self, service: &str) -> Vec<ForeignContact> {
+        self.identities.contacts(service)
     }
 
     /// Answers calls until `shutdown` completes.
@@ -176,7 +200,8 @@ impl GrpcTransport {
             .add_service(NodeService {
                 admission: self.admission.clone(),
                 handlers: self.handlers.clone(),
-                kin: self.kin.clone(),
+                identities: self.identities.clone(),
+                local_address: self.local_address.as_str().into(),
                 version: self.version.clone(),
                 stopping,
             })
@@ -185,7 +210,7 @@ impl GrpcTransport {
     }
 
     fn peer(&self, address: &str) -> Result<Arc<PeerConnection>, TransportError> {
-        if let Some(peer) = self.peers.read().get(address) {
+        if let Some(peer) = self.peers.read().get(address).filter(|peer| peer.is_usable()) {
             return Ok(peer.clone());
         }
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
@@ -201,18 +226,71 @@ impl GrpcTransport {
             channel: endpoint.connect_with_connector_lazy(connector),
             window,
             streams,
+            created: Instant::now(),
+            is_wrong: AtomicBool::new(false),
         };
-        Ok(self.peers.write().entry(address.to_owned()).or_insert(Arc::new(peer)).clone())
+        let mut peers = self.peers.write();
+        if let Some(peer) = peers.get(address).filter(|peer| peer.is_usable()) {
+            return Ok(peer.clone());
+        }
+        // Calls under way keep the replaced connection open until they end.
+        let peer = Arc::new(peer);
+        peers.insert(address.to_owned(), peer.clone());
+        Ok(peer)
+    }
+
+    async fn exchange(
+        &self,
+        address: &str,
+        service: &'static str,
+        payload: Bytes,
+        timeout: Duration,
+        keep_waiting: &(dyn Fn() -> bool + Sync),
+    ) -> Result<Bytes, TransportError> {
+        let (span, began) = (trace::span("call").with("rpc.service", service), Instant::now());
+        let (carrier, payload) = match span.is_recorded() {
+            true => (TRACED_SERVICE, traced::wrap_call(service, &payload)),
+            false => (service, payload),
+        };
+        let peer = self.peer(address)?;
+        let stream = peer.stream(address, carrier, &self.identities, Versions::of(&self.version));
+        let answer = stream.call(payload, timeout, keep_waiting).await;
+        if let Err(TransportError::Refused { reason, .. }) = &answer {
+            self.note_refusal(&peer, address, service, reason);
+        }
+        let answer =
+            answer.inspect_err(|_| self.call_failures.with_label_values(&[service]).inc())?;
+        self.call_seconds.with_label_values(&[service]).observe(began.elapsed().as_secs_f64());
+        match span.is_recorded() {
+            true => traced::unwrap_answer(&span, &answer).ok_or_else(|| lost(address)),
+            false => Ok(answer),
+        }
+    }
+
+    fn note_refusal(&self, peer: &PeerConnection, address: &str, service: &str, reason: &str) {
+        match reason {
+            NEEDS_CREDENTIALS | PARTED => self.admission.warn_of_refusal(address, reason),
+            FOREIGN | MISDIRECTED => self.admission.warn_of_wrong_node(address, reason),
+            _ => return,
+        }
+        if reason == FOREIGN {
+            self.identities.note(service, ForeignContact::Refusal { address: address.to_owned() });
+        }
+        peer.is_wrong.store(true, Ordering::Relaxed);
     }
 }
 
 impl PeerConnection {
+    fn is_usable(&self) -> bool {
+        !self.is_wrong.load(Ordering::Relaxed) || self.created.elapsed() < REDIAL_INTERVAL
+    }
+
     /// The stream that a service's calls share. A new cluster version needs a new one.
     fn stream(
         &self,
         address: &str,
         service: &'static str,
-        kin: &RwLock<Kin>,
+        identities: &Identities,
         versions: Versions,
     ) -> Arc<CallStream> {
         let open = |stream: &&Arc<CallStream>| {
@@ -226,8 +304,12 @@ impl PeerConnection {
             return stream.clone();
         }
         let (channel, window) = (self.channel.clone(), self.window.clone());
-        let stream =
-            CallStream::open(channel, window, address, service, kin.read().clone(), versions);
+        let introduction = match service {
+            // Without a cluster id, a greeting is answered by the nodes of other clusters too.
+            HELLO_SERVICE => Introduction::default(),
+            _ => identities.introduction(address),
+        };
+        let stream = CallStream::open(channel, window, address, service, introduction, versions);
         streams.insert(service, stream.clone());
         stream
     }
@@ -250,30 +332,39 @@ impl Transport for GrpcTransport {
         payload: Bytes,
         timeout: Duration,
     ) -> Result<Bytes, TransportError> {
-        let (span, began) = (trace::span("call").with("rpc.service", service), Instant::now());
-        let (carrier, payload) = match span.is_recorded() {
-            true => (TRACED_SERVICE, traced::wrap_call(service, &payload)),
-            false => (service, payload),
-        };
-        let stream =
-            self.peer(address)?.stream(address, carrier, &self.kin, Versions::of(&self.version));
-        let answer = stream.call(payload, timeout).await;
-        if let Err(TransportError::Refused { reason, .. }) = &answer
-            && (reason == NEEDS_CREDENTIALS || reason == PARTED)
-        {
-            self.admission.warn_of_refusal(address, reason);
-        }
-        let answer =
-            answer.inspect_err(|_| self.call_failures.with_label_values(&[service]).inc())?;
-        self.call_seconds.with_label_values(&[service]).observe(began.elapsed().as_secs_f64());
-        match span.is_recorded() {
-            true => traced::unwrap_answer(&span, &answer).ok_or_else(|| lost(address)),
-            false => Ok(answer),
-        }
+        self.exchange(address, service, payload, timeout, &|| false).await
+    }
+
+    async fn call_while(
+        &self,
+        address: &str,
+        service: &'static str,
+        payload: Bytes,
+        timeout: Duration,
+        keep_waiting: &(dyn Fn() -> bool + Sync),
+    ) -> Result<Bytes, TransportError> {
+        self.exchange(address, service, payload, timeout, keep_waiting).await
     }
 
     fn register(&self, service: &'static str, handler: Arc<dyn Handler>) {
         self.handlers.write().insert(service, handler);
+    }
+
+    fn expect(&self, node: NodeId, address: &str) {
+        if self.identities.expect(node, address)
+            && let Some(peer) = self.peers.read().get(address)
+        {
+            // Streams that are open name the node that was expected before.
+            peer.streams.write().clear();
+        }
+    }
+
+    fn answered(&self, dialed: &str, node: NodeId, advertised: &str) {
+        if self.identities.should_redial(dialed, node, advertised)
+            && let Some(peer) = self.peers.read().get(dialed)
+        {
+            peer.is_wrong.store(true, Ordering::Relaxed);
+        }
     }
 }
 
@@ -306,120 +397,12 @@ fn lost(address: &str) -> TransportError {
     TransportError::TimedOut { address: address.into(), after: Duration::ZERO }
 }
 
-/// What all streams of an accepted connection share.
-#[derive(Clone)]
-pub struct Caller {
-    peer: std::net::SocketAddr,
-    is_authenticated: bool,
-    window: Arc<Window>,
-}
-
-impl Connected for Accepted {
-    type ConnectInfo = Caller;
-
-    fn connect_info(&self) -> Caller {
-        Caller { peer: self.peer, is_authenticated: self.is_tls(), window: Arc::default() }
-    }
-}
-
-/// The receiving end of the one method.
-#[derive(Clone)]
-struct NodeService {
-    admission: Arc<Admission>,
-    handlers: Handlers,
-    kin: Arc<RwLock<Kin>>,
-    version: ClusterVersion,
-    stopping: CancellationToken,
-}
-
-impl tonic::server::NamedService for NodeService {
-    const NAME: &'static str = "shanghai.Node";
-}
-
-impl tonic::codegen::Service<http::Request<Body>> for NodeService {
-    type Response = http::Response<Body>;
-    type Error = std::convert::Infallible;
-    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Self::Error>> + Send>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        let service = self.clone();
-        Box::pin(async move {
-            let is_admitted = |caller: &Caller| {
-                caller.is_authenticated || service.admission.admits_clear_text(caller.peer)
-            };
-            if !request.extensions().get().is_some_and(is_admitted) {
-                return Ok(Status::unauthenticated(NEEDS_CREDENTIALS).into_http());
-            }
-            let Some(versions) = Versions::read(request.uri(), request.headers()) else {
-                return Ok(Status::unimplemented("no such method").into_http());
-            };
-            let method = CallsMethod { service, versions };
-            let mut grpc = tonic::server::Grpc::new(FrameCodec)
-                .max_decoding_message_size(MESSAGE_BYTES_MAX)
-                .max_encoding_message_size(MESSAGE_BYTES_MAX);
-            Ok(grpc.streaming(method, request).await)
-        })
-    }
-}
-
-struct CallsMethod {
-    service: NodeService,
-    /// The caller's.
-    versions: Versions,
-}
-
-impl tonic::server::StreamingService<Frame> for CallsMethod {
-    type Response = Frame;
-    type ResponseStream = BoxStream<'static, Result<Frame, Status>>;
-    type Future = std::future::Ready<Result<Response<Self::ResponseStream>, Status>>;
-
-    fn call(&mut self, request: Request<Streaming<Frame>>) -> Self::Future {
-        let service = request.metadata().get(SERVICE_HEADER).and_then(|name| name.to_str().ok());
-        let Some(service) = service.map(Arc::from) else {
-            return std::future::ready(Err(Status::invalid_argument("calls of no service")));
-        };
-        let caller = Kin::read(request.metadata());
-        let NodeService { handlers, kin, version, stopping, .. } = self.service.clone();
-        let versions = self.versions;
-        if let Some(reason) = Versions::of(&version).refusal(versions) {
-            tracing::warn!(%service, "refusing calls: {reason}");
-        }
-        let refusal = move || {
-            let own = kin.read();
-            if let Some(reason) = Versions::of(&version).refusal(versions) {
-                Some(reason)
-            } else if caller.is_foreign_to(&own) {
-                Some(FOREIGN.to_owned())
-            } else if caller.is_parted_from(&own) {
-                Some(PARTED.to_owned())
-            } else if versions.active > version.active() && caller.is_member_with(&own) {
-                // Before the call is handled: it may bring records that an earlier binary cannot read.
-                version.raise(versions.active).err()
-            } else {
-                None
-            }
-        };
-        let window = request
-            .extensions()
-            .get::<Caller>()
-            .map(|caller| caller.window.clone())
-            .unwrap_or_default();
-        let calls = request.into_inner();
-        let answers = answer_calls(service, handlers, refusal, calls, window, stopping);
-        std::future::ready(Ok(Response::new(Box::pin(answers))))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::admission::CONNECT_TIMEOUT;
     use super::*;
+    use core_domain::ClusterId;
     use core_domain::version::PREVIOUS;
-    use core_domain::{ClusterId, NodeId};
     use tokio::net::TcpListener;
 
     struct Echo;

@@ -1,6 +1,6 @@
 //! One port for TLS and for clear text, told apart by the first byte that a client sends.
 
-use crate::listener::{BoundedListener, Connection};
+use crate::listener::{BoundedListener, Closer, Connection};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use std::io;
@@ -54,6 +54,13 @@ impl BoundedListener {
 impl Accepted {
     pub fn is_tls(&self) -> bool {
         matches!(self.stream, Either::Right(_))
+    }
+
+    pub(crate) fn closer(&self) -> Closer {
+        match &self.stream {
+            Either::Left(connection) => connection.closer(),
+            Either::Right(stream) => stream.get_ref().0.closer(),
+        }
     }
 }
 

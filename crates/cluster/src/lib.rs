@@ -9,6 +9,7 @@
 //! discovery.rs   --join to addresses
 //! formation.rs   empty nodes become exactly one cluster
 //! membership.rs  SWIM gossip
+//! rivals.rs      a second cluster among the same nodes
 //! phi.rs         how suspicious a silence is
 //! health.rs      whether this node is well itself
 //! events.rs      publish and subscribe
@@ -27,6 +28,7 @@ pub mod listener;
 pub mod membership;
 pub mod memory;
 pub mod phi;
+pub mod rivals;
 pub mod transport;
 
 pub use events::Events;

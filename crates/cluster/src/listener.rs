@@ -38,6 +38,10 @@ pub struct Connection {
     _place: OwnedSemaphorePermit,
 }
 
+/// Ends a [`Connection`] from another task.
+#[derive(Clone)]
+pub(crate) struct Closer(Arc<Activity>);
+
 #[derive(Default)]
 struct Activity {
     /// Microseconds since the listener began; zero before the first byte.
@@ -97,9 +101,15 @@ impl BoundedListener {
                 activity.last_read.load(Ordering::Relaxed),
             )
         }) {
-            idle.is_displaced.store(true, Ordering::Release);
-            idle.task.wake();
+            Closer(idle).close();
         }
+    }
+}
+
+impl Closer {
+    pub fn close(&self) {
+        self.0.is_displaced.store(true, Ordering::Release);
+        self.0.task.wake();
     }
 }
 
@@ -123,6 +133,10 @@ impl Connection {
             self.stream(context)?.poll_peek(context, &mut ReadBuf::new(&mut byte))
         };
         (std::future::poll_fn(peek).await.ok()? == 1).then_some(byte[0])
+    }
+
+    pub(crate) fn closer(&self) -> Closer {
+        Closer(self.activity.clone())
     }
 
     pub(crate) fn mark_authenticated(&self) {

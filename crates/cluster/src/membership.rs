@@ -12,15 +12,20 @@
 //!
 //! Not here: any decision about ranges or leaders.
 
+mod incarnation;
+
+pub(crate) use incarnation::INCARNATION_SERVICE;
+
 use crate::phi::PhiEstimator;
 use crate::transport::{Handler, Transport};
 use async_trait::async_trait;
 use bytes::{Buf, BufMut, Bytes};
 use core_domain::{Clock, Live, Locality, NodeId, NodeState};
 use foca::{
-    Config, Foca, Identity, NoCustomBroadcast, Notification, PostcardCodec, Runtime, Timer,
+    Config, Foca, Identity, NoCustomBroadcast, Notification, PostcardCodec, Runtime, State, Timer,
 };
-use parking_lot::RwLock;
+use incarnation::{IncarnationService, Question};
+use parking_lot::{Mutex, RwLock};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use serde::{Deserialize, Serialize};
@@ -29,9 +34,9 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc, oneshot};
 
-const GOSSIP_SERVICE: &str = "gossip";
+pub(crate) const GOSSIP_SERVICE: &str = "gossip";
 const PACKET_TIMEOUT: Duration = Duration::from_millis(500);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(2);
@@ -55,14 +60,21 @@ pub struct Member {
     pub incarnation: u64,
 }
 
+impl Member {
+    /// The same node at the first start that comes after `incarnation`.
+    fn started_after(&self, incarnation: u64) -> Option<Self> {
+        let starts = incarnation / INCARNATIONS_PER_START + 1;
+        Some(Self { incarnation: starts.checked_mul(INCARNATIONS_PER_START)?, ..self.clone() })
+    }
+}
+
 impl Identity for Member {
     /// The address: an announcement to a seed knows nothing else of it.
     type Addr = String;
 
     /// As if it had been started once more: another node may have been started often at this address.
     fn renew(&self) -> Option<Self> {
-        let starts = self.incarnation / INCARNATIONS_PER_START;
-        Some(Self { incarnation: (starts + 1) * INCARNATIONS_PER_START, ..self.clone() })
+        self.started_after(self.incarnation)
     }
 
     fn addr(&self) -> String {
@@ -128,6 +140,14 @@ pub struct Membership {
     known: RwLock<BTreeMap<NodeId, Known>>,
     /// Addresses that should be members: announced to while none is up there.
     missed: RwLock<Vec<String>>,
+    /// Addresses that seeds have answered with: announced to once.
+    referred: Mutex<BTreeSet<String>>,
+    /// The other addresses at which gossip has this node's id as up.
+    namesakes: RwLock<BTreeSet<String>>,
+    /// The nodes that the registry records as replaced.
+    removed: RwLock<BTreeSet<NodeId>>,
+    /// Notified when a peer may have a higher incarnation for this node's address or id.
+    may_be_outranked: Notify,
     /// Higher than at the start once others have taken this node for dead.
     incarnation: AtomicU64,
     events: mpsc::UnboundedSender<Event>,
@@ -140,7 +160,10 @@ enum Event {
     Timer(Timer<Member>),
     Announce(Vec<String>),
     Declare(NodeState),
-    Leave(tokio::sync::oneshot::Sender<()>),
+    Highest(Question, oneshot::Sender<u64>),
+    /// A peer has this incarnation on record for this node's address or id.
+    Outrank(u64),
+    Leave(oneshot::Sender<()>),
 }
 
 impl Membership {
@@ -155,8 +178,23 @@ impl Membership {
         let (events, inbox) = mpsc::unbounded_channel();
         let (state, known) = (RwLock::new(me.state), RwLock::default());
         let (missed, incarnation) = (RwLock::default(), AtomicU64::new(me.incarnation));
-        let membership =
-            Arc::new(Self { me, state, clock, known, missed, incarnation, events, phi_threshold });
+        let (referred, namesakes, removed, may_be_outranked) = Default::default();
+        let membership = Arc::new(Self {
+            me,
+            state,
+            clock,
+            known,
+            missed,
+            referred,
+            namesakes,
+            removed,
+            may_be_outranked,
+            incarnation,
+            events,
+            phi_threshold,
+        });
+        transport.register(INCARNATION_SERVICE, Arc::new(IncarnationService(membership.clone())));
+        tokio::spawn(incarnation::stay_ahead(membership.clone(), transport.clone()));
         transport.register(GOSSIP_SERVICE, membership.clone());
         tokio::spawn(membership.clone().gossip(inbox, transport));
         tokio::spawn(membership.clone().announce(seeds));
@@ -170,6 +208,11 @@ impl Membership {
             .known
             .read()
             .values()
+            .filter(|known| {
+                known.up
+                    || known.member.state == NodeState::Decommissioned
+                    || !self.removed.read().contains(&known.member.node)
+            })
             .map(|known| {
                 let phi = known.phi.phi(now);
                 let state = seems(known.member.state, known.up, phi > self.phi_threshold.get());
@@ -216,7 +259,7 @@ impl Membership {
 
     /// Tells the others that this node goes, so that they need not find out.
     pub async fn leave(&self) {
-        let (done, wait) = tokio::sync::oneshot::channel();
+        let (done, wait) = oneshot::channel();
         if self.events.send(Event::Leave(done)).is_ok() {
             let _ = tokio::time::timeout(PACKET_TIMEOUT, wait).await;
         }
@@ -233,6 +276,32 @@ impl Membership {
         self.known.write().retain(|node, _| survivors.contains(node));
     }
 
+    /// From now on these nodes are left out of the members while they are down.
+    pub fn note_removed(&self, nodes: BTreeSet<NodeId>) {
+        *self.removed.write() = nodes;
+    }
+
+    /// As last noted.
+    pub fn removed(&self) -> BTreeSet<NodeId> {
+        self.removed.read().clone()
+    }
+
+    /// Whether gossip has heard of `node`, and has not declared it down since.
+    pub fn is_up(&self, node: NodeId) -> bool {
+        node == self.me.node || self.known.read().get(&node).is_some_and(|known| known.up)
+    }
+
+    /// The other addresses at which a node with this node's id seems to run. Its own former address is among them for a
+    /// few seconds after a move.
+    pub fn namesakes(&self) -> Vec<String> {
+        self.namesakes.read().iter().cloned().collect()
+    }
+
+    fn addresses_up(&self) -> BTreeSet<String> {
+        let known = self.known.read();
+        known.values().filter(|known| known.up).map(|known| known.member.address.clone()).collect()
+    }
+
     /// Looks for members at these addresses, besides the seeds.
     pub fn look_for(&self, addresses: Vec<String>) {
         *self.missed.write() = addresses;
@@ -241,14 +310,13 @@ impl Membership {
     /// Announces to the seeds, more rarely once others are known: a seed may come back later.
     async fn announce(self: Arc<Self>, seeds: Vec<String>) {
         loop {
-            let up: BTreeSet<String> = {
-                let known = self.known.read();
-                known.values().filter(|known| known.up).map(|k| k.member.address.clone()).collect()
-            };
+            let up = self.addresses_up();
             let alone = up.is_empty();
             let mut addresses = seeds.clone();
-            let missed = self.missed.read().clone().into_iter();
-            addresses.extend(missed.filter(|one| !up.contains(one) && !seeds.contains(one)));
+            let mut missed = std::mem::take(&mut *self.referred.lock());
+            missed.extend(self.missed.read().iter().cloned());
+            addresses
+                .extend(missed.into_iter().filter(|one| !up.contains(one) && !seeds.contains(one)));
             if self.events.send(Event::Announce(addresses)).is_err() {
                 return;
             }
@@ -271,8 +339,10 @@ impl Membership {
         config.max_packet_size = 16_384.try_into().expect("not zero");
         let mut foca: Foca<Member, _, _, NoCustomBroadcast> =
             Foca::new(self.me.clone(), config, StdRng::from_rng(&mut rand::rng()), PostcardCodec);
+        let mut has_left = false;
         while let Some(event) = inbox.recv().await {
-            let mut driver = Driver { membership: &self, transport: &transport };
+            let mut driver =
+                Driver { membership: &self, transport: &transport, renamed: Vec::new() };
             let outcome = match event {
                 Event::Packet(packet) => foca.handle_data(&packet, &mut driver),
                 Event::Timer(timer) => foca.handle_timer(timer, &mut driver),
@@ -300,7 +370,23 @@ impl Membership {
                     let now = Member { state, incarnation, ..before.clone() };
                     foca.change_identity(now, &mut driver)
                 }
+                Event::Highest(Question { node, address }, answer) => {
+                    let known = self.known.read().get(&node).map(|known| known.member.incarnation);
+                    let members = foca.iter_membership_state().map(foca::Member::id);
+                    let same = members.filter(|it| it.node == node || it.address == address);
+                    let highest = same.map(|member| member.incarnation).chain(known).max();
+                    let _ = answer.send(highest.unwrap_or(0)); // The caller may be gone.
+                    Ok(())
+                }
+                Event::Outrank(highest) => match foca.identity().started_after(highest) {
+                    Some(now) if highest > foca.identity().incarnation && !has_left => {
+                        self.incarnation.fetch_max(now.incarnation, Ordering::Relaxed);
+                        foca.change_identity(now, &mut driver)
+                    }
+                    _ => Ok(()),
+                },
                 Event::Leave(done) => {
+                    has_left = true;
                     let left = foca.leave_cluster(&mut driver);
                     let _ = done.send(());
                     left
@@ -308,6 +394,12 @@ impl Membership {
             };
             if let Err(error) = outcome {
                 tracing::debug!(%error, "gossip event ignored");
+            }
+            // foca does not say whether a renamed member is up, unless that differs from its predecessor.
+            for member in std::mem::take(&mut driver.renamed) {
+                if let Some(now) = foca.iter_membership_state().find(|now| *now.id() == member) {
+                    driver.set(&member, now.state() != State::Down);
+                }
             }
         }
     }
@@ -328,10 +420,16 @@ impl Membership {
         }
     }
 
-    fn set(&self, member: &Member, up: bool) {
+    /// Returns false if `member` is this node, or is out of date.
+    fn set(&self, member: &Member, up: bool) -> bool {
         if member.node == self.me.node {
-            // Others still know it by its former address.
-            return;
+            // Others still know it by its former address, or a copy of its directory runs there.
+            if up {
+                self.namesakes.write().insert(member.address.clone());
+            } else if self.namesakes.write().remove(&member.address) {
+                self.may_be_outranked.notify_one();
+            }
+            return false;
         }
         let now = self.clock.monotonic();
         let mut known = self.known.write();
@@ -342,7 +440,7 @@ impl Membership {
         });
         if member.incarnation < entry.member.incarnation {
             // It is back at another address, and the silence at its old one is noticed only now.
-            return;
+            return false;
         }
         if up && !entry.up {
             // Its silence while it was down says nothing about its rhythm.
@@ -353,6 +451,7 @@ impl Membership {
         if up {
             entry.phi.heartbeat(now);
         }
+        true
     }
 }
 
@@ -387,6 +486,16 @@ impl Handler for Membership {
 struct Driver<'a> {
     membership: &'a Arc<Membership>,
     transport: &'a Arc<dyn Transport>,
+    /// The members that have replaced another at their address during this event.
+    renamed: Vec<Member>,
+}
+
+impl Driver<'_> {
+    fn set(&self, member: &Member, up: bool) {
+        if self.membership.set(member, up) && up {
+            self.transport.expect(member.node, &member.address);
+        }
+    }
 }
 
 impl Runtime<Member> for Driver<'_> {
@@ -394,22 +503,25 @@ impl Runtime<Member> for Driver<'_> {
         match notification {
             Notification::MemberUp(member) => {
                 tracing::info!(node = %member.node, address = %member.address, "a node is up");
-                self.membership.set(member, true);
+                self.set(member, true);
+                if member.node != self.membership.me.node {
+                    self.membership.may_be_outranked.notify_one();
+                }
             }
             Notification::MemberDown(member) => {
                 tracing::warn!(node = %member.node, address = %member.address, "a node is down: check its process and the network");
-                self.membership.set(member, false);
+                self.set(member, false);
             }
             Notification::Rename(former, member) => {
-                let was_up = self.membership.known.read().get(&former.node).is_none_or(|k| k.up);
                 if former.node != member.node {
                     tracing::warn!(node = %former.node, by = %member.node, "a new node has taken over another node's address");
-                    self.membership.set(former, false);
+                    self.set(former, false);
                 }
-                self.membership.set(member, was_up);
+                self.renamed.push(member.clone());
             }
             Notification::Rejoin(me) => {
                 self.membership.incarnation.fetch_max(me.incarnation, Ordering::Relaxed);
+                self.membership.may_be_outranked.notify_one();
             }
             Notification::Active | Notification::Idle | Notification::Defunct => {}
         }
@@ -428,13 +540,14 @@ impl Runtime<Member> for Driver<'_> {
             if let Ok(mut answer) = sent
                 && answer.len() >= size_of::<u64>()
             {
-                membership.heard_from(NodeId(answer.get_u64()));
-                // foca ignores an announcement to any address but the advertised one, which a seed need not be.
-                if to.node == NodeId(0)
-                    && answer != to.address.as_bytes()
-                    && let Ok(advertised) = String::from_utf8(answer.into())
-                {
-                    let _ = membership.events.send(Event::Announce(vec![advertised]));
+                let node = NodeId(answer.get_u64());
+                let advertised = String::from_utf8_lossy(&answer);
+                membership.heard_from(node);
+                transport.answered(&to.address, node, &advertised);
+                // foca ignores an announcement to any address but the advertised one, which a seed need not be. It waits
+                // for the next round, because names that lead to each other's nodes refer in a circle.
+                if to.node == NodeId(0) && advertised != to.address {
+                    membership.referred.lock().insert(advertised.into_owned());
                 }
             }
         });

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use core_domain::ClusterVersion;
+use core_domain::{ClusterVersion, NodeId};
 use std::sync::Arc;
 use std::time::Duration;
 use thiserror::Error;
@@ -48,6 +48,26 @@ pub trait Transport: Send + Sync + 'static {
         timeout: Duration,
     ) -> Result<Bytes, TransportError>;
 
+    /// As `call`, but after `timeout` the call stays open for as long as `keep_waiting` returns true.
+    async fn call_while(
+        &self,
+        address: &str,
+        service: &'static str,
+        payload: Bytes,
+        timeout: Duration,
+        _keep_waiting: &(dyn Fn() -> bool + Sync),
+    ) -> Result<Bytes, TransportError> {
+        self.call(address, service, payload, timeout).await
+    }
+
     /// Serves `service` from now on. A second registration replaces the first.
     fn register(&self, service: &'static str, handler: Arc<dyn Handler>);
+
+    /// `node` advertises `address` now. Any other node that gets a call for that address refuses it. The default is for a
+    /// network in which an address always leads to its node.
+    fn expect(&self, _node: NodeId, _address: &str) {}
+
+    /// A call to `dialed` was answered by `node`, which advertises `advertised`. A connection that may have reached the
+    /// wrong node is dialed again.
+    fn answered(&self, _dialed: &str, _node: NodeId, _advertised: &str) {}
 }

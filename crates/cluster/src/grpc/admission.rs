@@ -67,6 +67,14 @@ impl Admission {
         self.warn("failed to authenticate with a node", address.to_owned(), reason);
     }
 
+    pub fn warn_of_wrong_node(&self, address: &str, reason: &str) {
+        self.warn(
+            "a connection has reached the wrong node: dialing again",
+            address.to_owned(),
+            reason,
+        );
+    }
+
     fn warn_of_caller(&self, peer: SocketAddr, reason: &str) {
         self.warn("refused a connection to the RPC port", peer.ip().to_string(), reason);
     }

@@ -9,13 +9,12 @@
 //! A call that is given up is not sent any more, or ends its handler, as does the end of the stream.
 
 use super::codec::{Frame, FrameCodec, HEAD_BYTES, Kind};
+use super::identities::Introduction;
 use super::method::Versions;
 use super::parts::{Incoming, Outgoing, Window};
 use super::{Handlers, MESSAGE_BYTES_MAX, classify, lost, unreachable};
-use crate::formation::Identity;
 use crate::transport::TransportError;
 use bytes::Bytes;
-use core_domain::ClusterId;
 use futures::{FutureExt, Stream, StreamExt};
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -26,87 +25,19 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
-use tonic::metadata::{MetadataMap, MetadataValue};
+use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
 /// The header that names the service that a stream's calls are for.
 pub(super) const SERVICE_HEADER: &str = "service";
-/// What the caller knows of its cluster: its number in hexadecimal digits, and the addresses that founded it.
-const CLUSTER_HEADER: &str = "cluster";
-const FOUNDERS_HEADER: &str = "founders";
-const RECOVERY_HEADER: &str = "recovery";
 /// Tasks of answered calls that are remembered at least before they are forgotten.
 const FORGET_EVERY: usize = 64;
+/// How often a call that has timed out asks whether to keep waiting.
+const OVERDUE_INTERVAL: Duration = Duration::from_millis(100);
 const PAYLOAD_BYTES_MAX: usize = MESSAGE_BYTES_MAX - HEAD_BYTES;
 
 type Answer = Result<Bytes, TransportError>;
-
-/// A node's cluster, as far as it is known: its founders are before its number is, and may have founded another one
-/// before.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Kin {
-    cluster: Option<ClusterId>,
-    founders: Option<String>,
-    recovery: Option<u64>,
-}
-
-impl Kin {
-    pub fn of(identity: &Identity) -> Self {
-        Self {
-            cluster: identity.cluster,
-            founders: Some(identity.founders.join(",")),
-            recovery: Some(identity.recovery),
-        }
-    }
-
-    /// Whether the two are certainly of different clusters.
-    pub fn is_foreign_to(&self, other: &Self) -> bool {
-        self.cluster.is_some_and(|id| other.cluster.is_some_and(|theirs| theirs != id))
-            || self.founders.is_some()
-                && other.founders.is_some()
-                && self.founders != other.founders
-    }
-
-    /// Whether both are nodes, and neither foreign nor parted. An operator's command is no node.
-    pub fn is_member_with(&self, other: &Self) -> bool {
-        self.founders.is_some()
-            && other.founders.is_some()
-            && !self.is_foreign_to(other)
-            && !self.is_parted_from(other)
-    }
-
-    /// Whether one of the two was given up for lost when the other was recovered.
-    pub fn is_parted_from(&self, other: &Self) -> bool {
-        self.recovery.zip(other.recovery).is_some_and(|(own, theirs)| own != theirs)
-    }
-
-    fn write(&self, headers: &mut MetadataMap) {
-        let cluster = self.cluster.map(|ClusterId(id)| format!("{id:x}"));
-        let recovery = self.recovery.map(|recovery| recovery.to_string());
-        for (name, value) in [
-            (CLUSTER_HEADER, &cluster),
-            (FOUNDERS_HEADER, &self.founders),
-            (RECOVERY_HEADER, &recovery),
-        ] {
-            // Addresses are ASCII.
-            if let Some(value) = value.as_ref().and_then(|value| value.parse().ok()) {
-                headers.insert(name, value);
-            }
-        }
-    }
-
-    pub fn read(headers: &MetadataMap) -> Self {
-        let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
-        let cluster = text(CLUSTER_HEADER).and_then(|id| u128::from_str_radix(id, 16).ok());
-        let founders = text(FOUNDERS_HEADER).map(str::to_owned);
-        Self {
-            cluster: cluster.map(ClusterId),
-            founders,
-            recovery: text(RECOVERY_HEADER).and_then(|number| number.parse().ok()),
-        }
-    }
-}
 
 /// The calling end.
 pub(super) struct CallStream {
@@ -139,7 +70,7 @@ impl CallStream {
         window: Arc<Window>,
         address: &str,
         service: &'static str,
-        kin: Kin,
+        introduction: Introduction,
         versions: Versions,
     ) -> Arc<Self> {
         let (outgoing, queued) = Outgoing::new(window);
@@ -156,7 +87,7 @@ impl CallStream {
         tokio::spawn(async move {
             let calls = still_wanted(queued, waiting.clone());
             let answers = tokio::select! {
-                answers = open(channel, &address, (service, kin, versions), calls) => answers,
+                answers = open(channel, &address, (service, introduction, versions), calls) => answers,
                 // Or those that nobody waits for would queue up for a node that is out of reach.
                 () = unwanted.cancelled() => return,
             };
@@ -185,7 +116,12 @@ impl CallStream {
     }
 
     /// Dropping the future gives the call up. `timeout` counts from the last progress.
-    pub async fn call(&self, payload: Bytes, timeout: Duration) -> Answer {
+    pub async fn call(
+        &self,
+        payload: Bytes,
+        timeout: Duration,
+        keep_waiting: &(dyn Fn() -> bool + Sync),
+    ) -> Answer {
         let address = || self.address.to_string();
         if payload.len() > PAYLOAD_BYTES_MAX {
             let reason = format!("a call of {} bytes is too large", payload.len());
@@ -214,7 +150,7 @@ impl CallStream {
             tokio::select! {
                 biased;
                 () = sending => {}
-                () = self.stalls(call, timeout) => {}
+                () = self.stalls(call, timeout, keep_waiting) => {}
             }
         };
         tokio::select! {
@@ -224,14 +160,17 @@ impl CallStream {
         }
     }
 
-    /// Ends when `call` has made no progress for `timeout`.
-    async fn stalls(&self, call: u64, timeout: Duration) {
+    /// Ends when `call` has made no progress for `timeout`, and `keep_waiting` returns false.
+    async fn stalls(&self, call: u64, timeout: Duration, keep_waiting: &(dyn Fn() -> bool + Sync)) {
         let mut left = timeout;
         while !left.is_zero() {
             tokio::time::sleep(left).await;
             let progressed = self.waiting.lock().calls.get(&call).map(|caller| caller.progressed);
             // Without an entry, its answer is being handed over.
             left = progressed.map_or(timeout, |at| timeout.saturating_sub(at.elapsed()));
+            if left.is_zero() && keep_waiting() {
+                left = OVERDUE_INTERVAL;
+            }
         }
     }
 }
@@ -268,7 +207,7 @@ fn still_wanted(
 async fn open(
     channel: Channel,
     address: &str,
-    (service, kin, versions): (&'static str, Kin, Versions),
+    (service, introduction, versions): (&'static str, Introduction, Versions),
     calls: impl Stream<Item = Frame> + Send + 'static,
 ) -> Result<Streaming<Frame>, TransportError> {
     let mut grpc = tonic::client::Grpc::new(channel)
@@ -277,7 +216,7 @@ async fn open(
     grpc.ready().await.map_err(|error| unreachable(address, error))?;
     let mut request = Request::new(calls);
     request.metadata_mut().insert(SERVICE_HEADER, MetadataValue::from_static(service));
-    kin.write(request.metadata_mut());
+    introduction.write(request.metadata_mut());
     let path = versions.write(request.metadata_mut());
     let response = grpc.streaming(request, path, FrameCodec).await;
     response.map(Response::into_inner).map_err(|status| classify(address, &status, versions))

@@ -60,8 +60,13 @@ fn the_pinned_greeting_decodes() {
         \xa3\x64node\x02\x67cluster\xc2\x49\x01\0\0\0\0\0\0\0\0\x68founders\x81\x63b:1";
     let cluster = Some(ClusterId(1 << 64));
     let identity = Identity { node: NodeId(2), cluster, founders: vec!["b:1".into()], recovery: 0 };
-    let hello =
-        Hello { nonce: 7, join: vec!["a:1".into()], identity: Some(identity), has_password: false };
+    let hello = Hello {
+        nonce: 7,
+        join: vec!["a:1".into()],
+        identity: Some(identity),
+        has_password: false,
+        uptime: None,
+    };
     assert_eq!(record::decode("greeting", bytes), Ok(hello));
 }
 

@@ -1,3 +1,4 @@
 //! The cluster crate through its public interface.
 
 mod handshake;
+mod takeover;
