@@ -23,7 +23,9 @@ use crate::locks::table_proofs::Requester;
 use crate::session::prepared::VersionedPlan;
 use catalog::Catalog;
 use core_domain::{CommitCheck, ConsistencyLevel, KvTransaction, Timestamp};
+use planner::Plan;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 impl Session {
     /// For a statement that has begun with a current plan. Returns false if it has waited for a lock, and must begin again.
@@ -36,6 +38,8 @@ impl Session {
         ctx: &ExecContext,
     ) -> SqlResult<bool> {
         self.note_definitions(&plan.planned);
+        let writes = matches!(plan.planned.plan, Plan::Write(_));
+        self.core.statement_writes.store(writes, Ordering::Release);
         let Some(guards) = self.txn.guards.as_mut().filter(|guards| guards.has_unused()) else {
             return Ok(true);
         };

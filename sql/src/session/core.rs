@@ -60,6 +60,8 @@ pub struct SessionCore {
     pub(crate) sequence_use: Mutex<super::sequence_values::SequenceUse>,
     /// This node is known to have got a timestamp since the client's statement began.
     pub(super) knows_epoch: AtomicBool,
+    /// The client's statement is an INSERT, UPDATE or DELETE.
+    pub(super) statement_writes: AtomicBool,
     /// What `setseed` has begun.
     pub(crate) random_state: Mutex<Option<u64>>,
     /// What `set_config` has left for the session to do.
@@ -171,6 +173,7 @@ impl SessionCore {
             sequences: Mutex::default(),
             sequence_use: Mutex::default(),
             knows_epoch: AtomicBool::new(false),
+            statement_writes: AtomicBool::new(false),
             random_state: Mutex::default(),
             setting_requests: Mutex::default(),
             advisory: Advisory::default(),

@@ -1,7 +1,8 @@
 //! `nextval` and `setval` in a session, and the proof at commit that no sequence has restarted under its transaction.
 //!
 //! A block of values is good up to a schema epoch (`exec/sequence.rs`). Most statements learn the current epoch with their
-//! snapshot. One that keeps an earlier snapshot, or reads at a replica, allocates a timestamp before its first value.
+//! snapshot. A query that keeps an earlier snapshot, or reads at a replica, allocates a timestamp before its first value.
+//! A write under a kept snapshot leaves that to its commit, which then fails after another session's `setval` too.
 //!
 //! In PostgreSQL a restart waits for the transactions that have taken a value. Here it does not, and their commits fail.
 
@@ -51,7 +52,9 @@ impl Facts {
     /// `None` if the sequence exists only in this transaction.
     fn take_from_block(&self, sequence: &Arc<SequenceDescriptor>) -> SqlResult<Option<Taken>> {
         let is_provisional = self.core.sequence_use.lock().is_provisional;
-        if !is_provisional && sequence.storage.is_none() {
+        let is_proved_at_commit = self.core.statement_writes.load(Ordering::Acquire)
+            && self.txn.options().isolation.keeps_snapshot();
+        if !is_provisional && !is_proved_at_commit && sequence.storage.is_none() {
             self.learn_epoch()?;
         }
         let sequences = &self.server.sequences;
@@ -87,6 +90,7 @@ impl Facts {
         self.wait_for(async {
             self.server.sequences.set(&*self.txn, sequence, state, is_own, counted).await?;
             if !is_own {
+                self.core.note_own_setval(sequence.oid);
                 self.server.forget_numbers(&[sequence.oid]).await;
             }
             Ok(())
@@ -101,6 +105,13 @@ impl SessionCore {
             origins.push((sequence, taken.origin));
         }
     }
+
+    fn note_own_setval(&self, sequence: Oid) {
+        let origins = &mut self.sequence_use.lock().origins;
+        if let Some((_, origin)) = origins.iter_mut().find(|(known, _)| *known == sequence) {
+            origin.resets.all += 1;
+        }
+    }
 }
 
 impl Session {
@@ -110,7 +121,9 @@ impl Session {
         origins.retain(|(oid, _)| !self.txn.at_commit.changed_sequences.contains(oid));
         if !origins.is_empty() && txn.has_writes() {
             let server = self.server.clone();
-            txn.check_at_commit(Arc::new(SequenceCheck { server, txn: txn.id(), origins }));
+            let counts_setval = txn.options().isolation.keeps_snapshot();
+            let check = SequenceCheck { server, txn: txn.id(), origins, counts_setval };
+            txn.check_at_commit(Arc::new(check));
         }
     }
 }
@@ -119,6 +132,8 @@ struct SequenceCheck {
     server: Arc<Server>,
     txn: TxnId,
     origins: Vec<(Oid, Origin)>,
+    /// The values may have been taken after a `setval` of which this node had not heard.
+    counts_setval: bool,
 }
 
 impl SequenceCheck {
@@ -142,7 +157,8 @@ impl CommitCheck for SequenceCheck {
             (self.server.kv.catalog_changed(), || KvError::Aborted { txn: self.txn });
         for (oid, origin) in self.origins.iter().filter(|(_, origin)| origin.epoch < epoch) {
             let read = tokio::time::timeout(CHECK_WAIT_MAX, resets::read(&*self.server.kv, *oid));
-            if read.await.map_err(|_| aborted())??.restarts > origin.resets.restarts {
+            let (now, then) = (read.await.map_err(|_| aborted())??, origin.resets);
+            if now.restarts > then.restarts || self.counts_setval && now.all > then.all {
                 return Err(self.restarted(*oid));
             }
         }

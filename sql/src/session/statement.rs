@@ -172,6 +172,7 @@ impl Session {
         self.refuse_if_failed(prepared)?;
         self.refuse_if_shut_down()?;
         self.core.knows_epoch.store(false, std::sync::atomic::Ordering::Release);
+        self.core.statement_writes.store(false, std::sync::atomic::Ordering::Release);
         if self.core.advisory.is_in_use() {
             Box::pin(self.core.advisory.check()).await?;
         }

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Resets {
     /// Restarts, and calls of `setval`.
-    all: u64,
+    pub all: u64,
     pub restarts: u64,
 }
 

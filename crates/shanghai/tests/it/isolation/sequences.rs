@@ -47,6 +47,18 @@ fn a_node_that_misses_the_message_drops_its_block() {
         cluster.session(B).commit(&format!("SELECT setval('t0_id_seq', {value}, false)"));
         assert_eq!(next_value(&mut session, 0), value, "{begin}");
     }
+    // A write under a kept snapshot leaves the proof to its commit.
+    let insert = "INSERT INTO t0 (n) VALUES (2)";
+    let mut session = cluster.open(beginnings[0]);
+    cluster.session(B).commit("SELECT setval('t0_id_seq', 50000, false)");
+    session.run(insert);
+    match session.ask("COMMIT") {
+        Ok(_) => assert_eq!(session.rows("SELECT id FROM t0 WHERE n = 2"), ["50000"]),
+        Err(failure) => assert_eq!(failure.sqlstate, "40001"),
+    }
+    let mut session = cluster.open(beginnings[0]);
+    session.run(&format!("{insert}; SELECT setval('t0_id_seq', 60000); {insert}; COMMIT"));
+    assert_eq!(session.rows("SELECT max(id) FROM t0"), ["60001"]);
 }
 
 #[test]
