@@ -1,5 +1,7 @@
 //! The running components of one node.
 
+use crate::status::{Cause, RosterReader};
+use cluster::rivals::Rivals;
 use cluster::{GrpcTransport, Membership};
 use query::TxnCoordinator;
 use replication::Store;
@@ -16,6 +18,10 @@ pub struct Node {
     pub transport: Arc<GrpcTransport>,
     pub server: Arc<sql::Server>,
     pub data_dir: PathBuf,
+    pub rivals: Arc<Rivals>,
+    pub roster: RosterReader,
+    /// What this node has to add to the cluster's health. It is called for every survey, and must not block.
+    pub causes: fn(&Node) -> Vec<Cause>,
 }
 
 impl Node {

@@ -13,10 +13,11 @@ use crate::registry::ClusterRecord;
 use crate::version1;
 use anyhow::Result;
 use cluster::Identity;
-use core_domain::record;
+use core_domain::{NodeId, record};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sql::settings::system::ClusterSettings;
+use std::collections::{BTreeMap, BTreeSet};
 use storage::{Cf, Engine, EngineReader, WriteBatch};
 
 const KEY: &str = "identity";
@@ -44,6 +45,12 @@ pub struct Others {
     pub addresses: Vec<String>,
     /// How often this node was started, as they have it.
     pub starts: u64,
+    /// Which node had which of the addresses. Only a hint: a binary of format 7 drops it, and the next field too.
+    #[serde(default)]
+    pub nodes: BTreeMap<NodeId, String>,
+    /// The founders that this node has seen serving.
+    #[serde(default)]
+    pub joined_founders: BTreeSet<NodeId>,
 }
 
 pub fn load_others(engine: &dyn EngineReader) -> Result<Others> {

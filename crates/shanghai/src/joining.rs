@@ -6,16 +6,20 @@ use crate::registry;
 use anyhow::Result;
 use cluster::discovery::{self, Resolved};
 use cluster::formation::HELLO_SERVICE;
+use cluster::grpc::ForeignContact;
 use cluster::{Greeter, GrpcTransport, Identity, Step, Transport};
 use core_domain::{ClusterId, NodeId};
+use replication::RAFT_SERVICE;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use storage::Engine;
 
 const GREETING_INTERVAL: Duration = Duration::from_millis(300);
+/// How long a majority of the founders waits for the others. A running member of an earlier cluster calls within this time.
+const ABSENT_FOUNDER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns the node's identity, and the addresses that `--join` stands for. An empty node resolves the names again and
-/// again, until it has found its cluster.
+/// again, until it has found its cluster. `greeter` answers other nodes from now on.
 ///
 /// # Errors
 /// Of the disk.
@@ -23,16 +27,17 @@ pub async fn take_identity(
     config: &Config,
     engine: &dyn Engine,
     transport: &GrpcTransport,
+    greeter: &Arc<Greeter>,
 ) -> Result<(Saved, Vec<String>)> {
+    greeter.set_has_password(config.initial_password.is_some());
     if let Some(saved) = identity::load(engine)? {
         let Resolved { addresses, failure } = discovery::resolve(&config.join).await;
         if let Some(failure) = failure {
             tracing::warn!("--join: {failure}; using the addresses that this node has saved");
         }
-        transport.register(
-            HELLO_SERVICE,
-            greeter(config, addresses.clone(), Some(saved.identity.clone())),
-        );
+        greeter.set_join(addresses.clone());
+        greeter.set_identity(saved.identity.clone());
+        transport.register(HELLO_SERVICE, greeter.clone());
         return Ok((saved, addresses));
     }
     if config.join.is_empty() {
@@ -45,9 +50,8 @@ pub async fn take_identity(
         };
         return Ok((remember(engine, identity, true)?, Vec::new()));
     }
-    let greeter = greeter(config, Vec::new(), None);
     transport.register(HELLO_SERVICE, greeter.clone());
-    let mut told = String::new();
+    let (mut told, mut majority_since) = (String::new(), None);
     loop {
         let resolved = discovery::resolve(&config.join).await;
         greeter.set_join(resolved.addresses.clone());
@@ -64,7 +68,20 @@ pub async fn take_identity(
                 }
             }
             (_, Some(reason)) | (Step::Wait(reason), None) => reason,
-            (Step::Found(identity), None) => {
+            (Step::Found(identity), None) => 'found: {
+                let silent = greeter.silent().join(", ");
+                let waited = majority_since.get_or_insert_with(Instant::now).elapsed();
+                if let Some(reason) = earlier_cluster(transport, &identity) {
+                    break 'found reason;
+                }
+                if !silent.is_empty() {
+                    if waited < ABSENT_FOUNDER_TIMEOUT {
+                        break 'found format!("no answer from {silent} yet");
+                    }
+                    tracing::warn!(
+                        "founding a new, empty cluster without {silent}. If data is left there, see \"Two clusters\" in the runbook"
+                    );
+                }
                 tracing::info!(node = %identity.node, founders = ?identity.founders, "bootstrapping a new cluster");
                 let saved = remember(engine, identity, true)?;
                 greeter.set_identity(saved.identity.clone());
@@ -79,10 +96,14 @@ pub async fn take_identity(
     }
 }
 
-fn greeter(config: &Config, join: Vec<String>, identity: Option<Identity>) -> Arc<Greeter> {
-    let greeter = Greeter::new(join, identity);
-    greeter.set_has_password(config.initial_password.is_some());
-    greeter
+/// Why the cluster of `founder` must not be founded: it exists already, and one of its members has called.
+fn earlier_cluster(transport: &GrpcTransport, founder: &Identity) -> Option<String> {
+    transport.foreign_contacts(RAFT_SERVICE).into_iter().find_map(|contact| match contact {
+        ForeignContact::Call { from, cluster, founders, .. } if founders == founder.founders.join(",") => Some(format!(
+            "these addresses have founded cluster {cluster} before, and its member at {from} is running. Add that member to --join"
+        )),
+        ForeignContact::Call { .. } | ForeignContact::Refusal { .. } => None,
+    })
 }
 
 /// Why no cluster may be founded from this list yet. Joining an existing one is safe with any part of it.

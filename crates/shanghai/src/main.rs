@@ -10,6 +10,9 @@
 //! format.rs     the directory's format number
 //! identity.rs   who this node is, on disk
 //! joining.rs    how an empty node founds or joins a cluster
+//! others.rs     what this node remembers of the others between starts
+//! twins.rs      only one copy of a data directory runs
+//! health_sources.rs  the registry and this crate's causes, for the cluster's health
 //! decommission.rs  a node leaves for good
 //! recover/      the survivors of a lost majority become a cluster
 //! operator.rs   what those two commands share
@@ -33,10 +36,12 @@ mod data_dir;
 mod decommission;
 mod demo;
 mod format;
+mod health_sources;
 mod identity;
 mod joining;
 mod node;
 mod operator;
+mod others;
 mod placement;
 mod range_checks;
 mod recover;
@@ -44,6 +49,7 @@ mod registry;
 mod settings;
 mod spill;
 mod status;
+mod twins;
 mod upgrade;
 mod version1;
 mod view;

@@ -12,12 +12,15 @@ use crate::config::Config;
 use crate::credentials::{self, Credentials};
 use crate::data_dir;
 use crate::decommission::{DECOMMISSION_SERVICE, DecommissionService};
-use crate::identity::{self, Others, Saved};
+use crate::health_sources;
+use crate::identity::{self, Saved};
 use crate::joining::take_identity;
+use crate::others;
 use crate::range_checks::{CHECK_SERVICE, RangeChecker};
 use crate::recover::{RECOVERY_SERVICE, RecoveryService};
 use crate::registry::{self, Founding, JOIN_SERVICE, JoinService, NodeRecord};
 use crate::settings::{self, Knobs};
+use crate::twins;
 use crate::upgrade::{Upgrade, VERSION_SERVICE, VersionService};
 use crate::view::{SQL_SERVICE, SqlService, View};
 use crate::watch::watch;
@@ -47,7 +50,6 @@ use wire::{Authentication, CancellationToken};
 
 /// Everything that is no system key, until databases split it.
 const TABLES_RANGE: RangeId = RangeId(2);
-const ADDRESS_INTERVAL: Duration = Duration::from_millis(250);
 const REGISTERING_INTERVAL: Duration = Duration::from_secs(1);
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 const PLAN_CACHE_ENTRIES_MAX: usize = 4096;
@@ -122,6 +124,18 @@ async fn serve(
             evaluator: started.evaluator.clone(),
             coordinator: started.coordinator.clone(),
             membership: started.membership.clone(),
+            rivals: health_sources::rivals(
+                transport.clone(),
+                engine.clone(),
+                started.identity.clone(),
+                config.join.clone(),
+            ),
+            roster: health_sources::roster_reader(
+                started.coordinator.clone(),
+                engine.clone(),
+                transport.cluster_version().clone(),
+            ),
+            causes: health_sources::causes,
             transport,
             server: started.server.clone(),
             data_dir: config.data_dir.clone(),
@@ -163,7 +177,7 @@ async fn serve(
     // It may have won an election meanwhile.
     hand_over(&started.coordinator).await;
     started.membership.leave().await;
-    identity::save_others(&*engine, &others_known(&started.membership))?;
+    others::save(&*engine, &started.membership, &started.identity)?;
     started.store.shutdown().await;
     stop.cancel();
     // Peers keep their connections open: they are not waited for.
@@ -223,12 +237,15 @@ impl Started {
         let password = config.initial_password.as_ref().map(credentials::initial_password);
         let password =
             if is_known { password.and_then(Result::ok) } else { password.transpose()? };
-        let (mut saved, mut join) = take_identity(config, &*engine, &transport).await?;
+        let greeter = Greeter::new(Vec::new(), None);
+        let (mut saved, mut join) = take_identity(config, &*engine, &transport, &greeter).await?;
         let own = discovery::resolve(std::slice::from_ref(&config.advertise_addr)).await.addresses;
         join.retain(|address| !own.contains(address));
+        let others = identity::load_others(&*engine)?;
+        others::recall(&transport, &saved.identity, &others);
         // Before anything is served: where this node listens, one of another cluster may have listened.
         transport.belongs_to(&saved.identity);
-        let others = identity::load_others(&*engine)?;
+        twins::refuse_second(&*transport, &greeter, &saved.identity, &others).await?;
         saved.incarnation = next_incarnation(saved.incarnation.max(others.starts));
         identity::save(&*engine, &saved)?;
         let node = saved.identity.node;
@@ -283,7 +300,8 @@ impl Started {
             http_address: me.http_address.clone(),
             locality: config.locality.clone(),
             state: NodeState::Joining,
-            incarnation: saved.incarnation * INCARNATIONS_PER_START,
+            // Also at the first start: the node that had this address before counted by the clock.
+            incarnation: saved.incarnation.max(unix_seconds()) * INCARNATIONS_PER_START,
         };
         let mut seeds =
             [&saved.identity.founders[..], &join, &config.join, &others.addresses].concat();
@@ -296,7 +314,15 @@ impl Started {
             clock.clone(),
             knobs.phi_threshold.clone(),
         );
-        tokio::spawn(follow_others(store.clone(), gossip.clone(), engine.clone(), others));
+        let founders = saved.identity.founders.len();
+        tokio::spawn(others::follow(
+            store.clone(),
+            gossip.clone(),
+            transport.clone(),
+            founders,
+            others,
+        ));
+        tokio::spawn(twins::watch(transport.clone(), greeter.clone(), gossip.clone()));
         // Set once, here.
         let _ = known_members.set(gossip.clone());
         found_ranges(&store, &*engine, &mut saved).await?;
@@ -325,7 +351,7 @@ impl Started {
         saved.identity.cluster = Some(record.cluster);
         transport.belongs_to(&saved.identity);
         identity::save(&*engine, &saved)?;
-        let greeter = Greeter::new(join.clone(), Some(saved.identity.clone()));
+        greeter.set_identity(saved.identity.clone());
         transport.register(HELLO_SERVICE, greeter);
         let Founding { has_credentials, has_password } = record.founding;
         if has_credentials || has_password {
@@ -482,12 +508,15 @@ async fn settle_in(server: &Arc<sql::Server>, password: Option<&str>) -> Result<
 /// Provisional writes are numbered by incarnation, so none may be used twice. A directory that is an
 /// older copy has forgotten the latest ones; the clock, if it is right, keeps above them.
 fn next_incarnation(last: u64) -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
-    if last == 0 { 1 } else { now.max(last + 1) }
+    if last == 0 { 1 } else { unix_seconds().max(last + 1) }
+}
+
+fn unix_seconds() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }
 
 /// A node that has lost its write-ahead log must still know its identity, and that it is not alone.
-async fn flush_identity(engine: &Arc<dyn Engine>) {
+pub async fn flush_identity(engine: &Arc<dyn Engine>) {
     let engine = engine.clone();
     if let Ok(Err(error)) = tokio::task::spawn_blocking(move || engine.flush()).await {
         tracing::warn!(%error, "failed to flush this node's identity");
@@ -575,40 +604,6 @@ async fn take_part(
         ),
     }
     registered.store(true, Ordering::Release);
-}
-
-fn others_known(membership: &Membership) -> Others {
-    let mut peers = membership.peers();
-    peers.retain(|peer| peer.state != NodeState::Decommissioned);
-    let addresses = peers.into_iter().map(|peer| peer.address).collect();
-    Others { addresses, starts: membership.starts() }
-}
-
-/// Tells the groups here where the others listen, also while there is no quorum to register with, and writes it down.
-async fn follow_others(
-    store: Arc<Store>,
-    membership: Arc<Membership>,
-    engine: Arc<dyn Engine>,
-    mut saved: Others,
-) {
-    loop {
-        tokio::time::sleep(ADDRESS_INTERVAL).await;
-        store.hear_of(&membership.peers());
-        let others = others_known(&membership);
-        if others != saved {
-            match identity::save_others(&*engine, &others) {
-                Ok(()) => {
-                    if saved.addresses.len() <= 1 && others.addresses.len() > 1 {
-                        flush_identity(&engine).await;
-                    }
-                    saved = others;
-                }
-                Err(error) => {
-                    tracing::warn!("failed to persist the other nodes' addresses: {error:#}")
-                }
-            }
-        }
-    }
 }
 
 async fn bind(flag: &str, address: SocketAddr) -> Result<TcpListener> {

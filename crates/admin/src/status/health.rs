@@ -2,6 +2,9 @@
 //!
 //! The cluster is *unavailable* if some range has no quorum among the nodes that answered, *degraded* if there is any other
 //! cause, and *healthy* otherwise. It is the asker's view: a cut-off node says "unavailable" while the others work.
+//!
+//! What is expected comes from the registry and the placement rules, and only what is found from the reports. "Healthy"
+//! therefore means that the ranges cover the keyspace, and that each has its full number of voters, all caught up.
 
 use super::placement::Expectations;
 use super::survey::{Survey, SurveyedNode, SurveyedRange};
@@ -105,7 +108,8 @@ impl Disk {
 }
 
 impl Cause {
-    fn new(kind: &str, message: String, advice: &str) -> Self {
+    /// A cause that degrades the cluster. `message` is shown without a login.
+    pub fn new(kind: &str, message: String, advice: &str) -> Self {
         let (kind, advice) = (kind.to_owned(), advice.to_owned());
         Self { kind, status: Status::Degraded, message, advice, node: None, ranges: Vec::new() }
     }
@@ -142,7 +146,16 @@ pub(super) fn judge(
     let members: Vec<&SurveyedNode> = survey.members().collect();
     let mut causes: Vec<Cause> =
         members.iter().flat_map(|node| node_causes(node, limits)).collect();
-    causes.extend(range_causes(survey, &Expectations::new(&members, limits.rules.as_deref())));
+    let size = survey.roster.as_ref().map_or(0, |roster| roster.size);
+    causes
+        .extend(range_causes(survey, &Expectations::new(&members, size, limits.rules.as_deref())));
+    causes.extend(registry_causes(survey, limits));
+    let reports = members.iter().filter(|node| node.is_heard).flat_map(|node| &node.report);
+    for cause in reports.flat_map(|report| &report.supplement.causes) {
+        if !causes.iter().any(|known| known.kind == cause.kind && known.message == cause.message) {
+            causes.push(cause.clone());
+        }
+    }
     if let Some(count @ 1..) = open_conflicts {
         let message = format!("{} open", counted(count, "conflict is", "conflicts are"));
         let advice = "Choose a side on the dashboard, or with resolve_conflict().";
@@ -160,6 +173,25 @@ pub(super) fn judge(
         open_conflicts,
         backup_age_ms: backups.age().map(|age| age.as_millis() as u64),
     }
+}
+
+fn registry_causes(survey: &Survey, limits: &Limits) -> Vec<Cause> {
+    let Some(roster) = survey.roster.as_ref().filter(|_| limits.rules.is_some()) else {
+        let message = format!(
+            "node {} has not read the registry of nodes and the placement rules since it started",
+            survey.asker
+        );
+        let advice = "It needs a quorum of the system range for that. Ask another node meanwhile.";
+        return vec![Cause::new("registry_unread", message, advice)];
+    };
+    let is_absent =
+        |node: &&SurveyedNode| !node.is_heard && roster.absent_founders.contains(&node.id);
+    let cause = |node: &SurveyedNode| {
+        let message = format!("the founder at {} has never joined this cluster", node.rpc_address);
+        let advice = "Start it. If it has data, this cluster is a new and empty one: see \"Two clusters\" in the runbook.";
+        Cause { node: Some(node.id), ..Cause::new("founder_absent", message, advice) }
+    };
+    survey.members().filter(is_absent).map(cause).collect()
 }
 
 /// `/health/cluster` needs no login, so these name neither the destination nor its error.
@@ -234,6 +266,14 @@ fn node_causes(node: &SurveyedNode, limits: &Limits) -> Vec<Cause> {
         add(&format!("node_{state}"), format!("at {} is {state}", node.rpc_address), advice);
     }
     let Some(report) = node.report.as_deref().filter(|_| node.is_heard) else { return causes };
+    if matches!(node.state, None | Some(NodeState::Dead)) {
+        let advice = "It gets no replicas until gossip has it. If this lasts, check that it reaches the other nodes.";
+        add(
+            "node_joining",
+            format!("at {} answers, but is no member yet", node.rpc_address),
+            advice,
+        );
+    }
     if let Some(probe) = &report.failing_probe {
         let advice = "It transfers its leaderships to other nodes. Check its disk, memory and CPU.";
         add("probe_failing", format!("is slow: its probe \"{probe}\" fails"), advice);
@@ -307,6 +347,12 @@ fn range_causes(survey: &Survey, expected: &Expectations<'_>) -> Vec<Cause> {
         "Stop no other node. Bring the missing node back, or add one to take its replicas.",
         &|range| range.has_quorum() && range.available_voters() < expected.voters(range),
     );
+    let behind = cause(
+        "replicas_behind",
+        "a replica that has not caught up with its leader",
+        "Stop no other node until it has. If this lasts, check the follower's disk and its link to the leader.",
+        &|range| range.leader.is_some() && range.current_voters() < range.available_voters(),
+    );
     let too_few_nodes = cause(
         "replication_factor_unmet",
         "a replication factor that there are too few nodes for",
@@ -335,7 +381,15 @@ fn range_causes(survey: &Survey, expected: &Expectations<'_>) -> Vec<Cause> {
     });
     let no_quorum =
         no_quorum.or(no_replica).map(|cause| Cause { status: Status::Unavailable, ..cause });
-    [no_quorum, no_leader, short, too_few_nodes, misplaced, led_elsewhere]
+    let unreported = (survey.has_unreported_keys && no_quorum.is_none()).then(|| {
+        let message = "some keys are in a range that no node has reported".to_owned();
+        Cause::new(
+            "no_leader",
+            message,
+            "A split takes a moment. If this lasts, bring the missing nodes back.",
+        )
+    });
+    [no_quorum, no_leader.or(unreported), short, behind, too_few_nodes, misplaced, led_elsewhere]
         .into_iter()
         .flatten()
         .collect()
@@ -349,6 +403,7 @@ fn counted(count: usize, one: &str, many: &str) -> String {
 mod tests {
     use super::*;
     use crate::status::report::{RangeReport, ReplicaDetail, Report};
+    use crate::status::roster::Roster;
     use core_domain::{Key, Span};
 
     /// One range on nodes 1 to 3, led by node 1.
@@ -379,9 +434,15 @@ mod tests {
     }
 
     fn verdict(nodes: Vec<SurveyedNode>, conflicts: usize) -> String {
-        let limits = Limits { disk_free_min: 0.1, lag_max: Duration::from_secs(10), rules: None };
-        let health =
-            judge(&Survey::new(1, nodes), Some(conflicts), &BackupStatus::default(), &limits);
+        let members = nodes.iter().map(|node| (node.id, node.rpc_address.clone())).collect();
+        verdict_with(nodes, Some(Roster { members, ..Roster::default() }), conflicts)
+    }
+
+    fn verdict_with(nodes: Vec<SurveyedNode>, roster: Option<Roster>, conflicts: usize) -> String {
+        let rules = Some(Arc::new(Rules::new(3)));
+        let limits = Limits { disk_free_min: 0.1, lag_max: Duration::from_secs(10), rules };
+        let survey = Survey::new(1, nodes, roster.map(Arc::new), &[]);
+        let health = judge(&survey, Some(conflicts), &BackupStatus::default(), &limits);
         let kinds = health.causes.iter().map(|cause| cause.kind.as_str());
         [health.status.as_str()].into_iter().chain(kinds).collect::<Vec<_>>().join(" ")
     }
@@ -452,6 +513,35 @@ mod tests {
         assert_eq!(with_end(Key::MIN, true), "healthy");
         assert!(with_end(Key::from(vec![9]), true).starts_with("unavailable no_quorum"));
         assert_eq!(with_end(Key::from(vec![9]), false), "unavailable no_quorum");
+    }
+
+    #[test]
+    fn the_registry_says_how_many_replicas_are_enough() {
+        assert_eq!(verdict_with(cluster(3), None, 0), "degraded registry_unread");
+        let recovered = Roster { size: 3, ..Roster::default() };
+        assert_eq!(
+            verdict_with(cluster(1), Some(recovered), 0),
+            "degraded replication_factor_unmet"
+        );
+    }
+
+    #[test]
+    fn a_replica_that_is_behind_is_not_enough() {
+        let mut nodes = cluster(3);
+        Arc::make_mut(nodes[0].report.as_mut().unwrap()).supplement.behind.insert(7, vec![3]);
+        assert_eq!(verdict(nodes, 0), "degraded replicas_behind");
+    }
+
+    #[test]
+    fn a_replica_that_missed_a_split_does_not_stand_for_the_right_half() {
+        let mut nodes = cluster(3);
+        for (node, end) in nodes.iter_mut().zip([vec![9], vec![9], vec![]]) {
+            let range = &mut Arc::make_mut(node.report.as_mut().unwrap()).ranges[0];
+            range.generation = end.len() as u64;
+            let span = Span::new(Key::MIN, Key::from(end));
+            range.detail = Some(ReplicaDetail { span, ..ReplicaDetail::default() });
+        }
+        assert_eq!(verdict(nodes, 0), "degraded no_leader replicas_behind");
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! report.rs   what one node says of itself
+//! roster.rs   the nodes that the registry expects
 //! survey.rs   the reports of all nodes, and which nodes gave none
 //! health.rs   a survey ─▶ healthy, degraded or unavailable, and why (pure)
 //! placement.rs  whether a range meets its placement rule (pure)
@@ -15,20 +16,24 @@ mod health;
 mod history;
 mod placement;
 mod report;
+mod roster;
 mod survey;
 
 pub use health::{Cause, Disk, Health, NodeHealth, Status};
 pub(crate) use history::Series;
 pub(crate) use report::{RangeReport, ReplicaDetail};
+pub use roster::{Roster, RosterReader};
 pub(crate) use survey::Survey;
 
 use crate::node::{Node, now_ms};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{Handler, Transport};
+use core_domain::record;
 use history::{History, SAMPLE_INTERVAL_MS, Sample};
 use parking_lot::Mutex;
 use report::{Report, Reporter};
+use roster::RosterCopy;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,6 +44,7 @@ const FORMAT: u8 = 2;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Requests within this time share one survey, however many there are.
 const SURVEY_AGE_MAX: Duration = Duration::from_millis(250);
+const RULES_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Counting them reads every conflict record.
 const CONFLICTS_AGE_MAX: Duration = Duration::from_secs(2);
 /// The other nodes are asked at every so many samples, also while no dashboard is open.
@@ -55,6 +61,7 @@ struct Question {
 pub(crate) struct ClusterStatus {
     pub node: Node,
     reporter: Reporter,
+    roster: Arc<RosterCopy>,
     history: Mutex<History>,
     /// The last report of each node that has ever given one.
     reports: Mutex<BTreeMap<u64, Arc<Report>>>,
@@ -89,6 +96,7 @@ impl ClusterStatus {
     /// Answers other nodes and takes samples from now on.
     pub fn start(node: Node) -> Arc<Self> {
         let status = Arc::new(Self {
+            roster: RosterCopy::start(node.roster.clone()),
             node,
             reporter: Reporter::new(),
             history: Mutex::default(),
@@ -105,9 +113,12 @@ impl ClusterStatus {
         let conflicts = async { self.node.server.open_conflicts().await.ok() };
         let conflicts = self.open_conflicts.get(CONFLICTS_AGE_MAX, conflicts);
         // Only the details tell a range's span, and so its rule.
-        let (mut survey, open_conflicts) = tokio::join!(self.survey(true), conflicts);
-        if survey.has_gap && survey.unheard().is_empty() {
-            // For a moment, the right half of a split has no replica that could report it.
+        let survey = async {
+            self.read_expectations().await;
+            self.survey(true).await
+        };
+        let (mut survey, open_conflicts) = tokio::join!(survey, conflicts);
+        if survey.is_in_flux() && survey.unheard().is_empty() {
             tokio::time::sleep(SURVEY_AGE_MAX).await;
             survey = self.survey(true).await;
         }
@@ -118,6 +129,18 @@ impl ClusterStatus {
             rules: self.node.coordinator.placement_rules(),
         };
         health::judge(&survey, open_conflicts, &self.node.server.backup_status(), &limits)
+    }
+
+    /// Renews the roster. A node that has just started is about to read the placement rules too.
+    async fn read_expectations(&self) {
+        self.roster.refresh().await;
+        let deadline = Instant::now() + ANSWER_TIMEOUT;
+        while self.roster.last().is_some()
+            && self.node.coordinator.placement_rules().is_none()
+            && Instant::now() < deadline
+        {
+            tokio::time::sleep(RULES_POLL_INTERVAL).await;
+        }
     }
 
     /// Also returns the nodes whose latest samples are missing.
@@ -133,7 +156,8 @@ impl ClusterStatus {
     }
 
     async fn ask_all(&self, wants_detail: bool) -> Survey {
-        let mut nodes = survey::known_nodes(&self.node);
+        let roster = self.roster.last();
+        let mut nodes = survey::known_nodes(&self.node, roster.as_deref());
         let asked = nodes.iter().map(|node| self.ask(node.id, &node.rpc_address, wants_detail));
         let answers = futures::future::join_all(asked).await;
         let mut reports = self.reports.lock();
@@ -142,7 +166,7 @@ impl ClusterStatus {
             reports.extend(answer.map(|report| (node.id, Arc::new(report))));
             node.report = reports.get(&node.id).cloned();
         }
-        Survey::new(self.node.id(), nodes)
+        Survey::new(self.node.id(), nodes, roster, &[])
     }
 
     async fn ask(&self, node: u64, address: &str, wants_detail: bool) -> Option<Report> {
@@ -152,7 +176,11 @@ impl ClusterStatus {
         let question = Question { wants_detail, samples_after: self.history.lock().newest(node) };
         let answer =
             self.node.transport.call(address, STATUS_SERVICE, encode(&question), ANSWER_TIMEOUT);
-        let (report, samples): (Report, Vec<Sample>) = decode(&answer.await.ok()?).ok()?;
+        let answer = answer.await.ok()?;
+        let ((mut report, samples), rest): ((Report, Vec<Sample>), _) = decode(&answer).ok()?;
+        if !rest.is_empty() {
+            report.supplement = record::decode("a report's supplement", rest).ok()?;
+        }
         // Another node may listen at its address by now.
         (report.node == node).then(|| {
             self.history.lock().add(node, samples, now_ms());
@@ -189,9 +217,12 @@ impl ClusterStatus {
 #[async_trait]
 impl Handler for ClusterStatus {
     async fn handle(&self, payload: Bytes) -> Result<Bytes, String> {
-        let question: Question = decode(&payload)?;
+        let (question, _): (Question, _) = decode(&payload)?;
         let samples = self.history.lock().after(self.node.id(), question.samples_after);
-        Ok(encode(&(self.report(question.wants_detail), samples)))
+        let report = self.report(question.wants_detail);
+        let mut answer = Vec::from(encode(&(&report, samples)));
+        answer.extend(record::encode(&report.supplement));
+        Ok(answer.into())
     }
 }
 
@@ -199,9 +230,10 @@ fn encode(message: &impl Serialize) -> Bytes {
     postcard::to_extend(message, vec![FORMAT]).expect("plain data encodes into memory").into()
 }
 
-fn decode<'a, T: Deserialize<'a>>(message: &'a [u8]) -> Result<T, String> {
+/// Also returns the bytes that follow.
+fn decode<'a, T: Deserialize<'a>>(message: &'a [u8]) -> Result<(T, &'a [u8]), String> {
     match message.split_first() {
-        Some((&FORMAT, rest)) => postcard::from_bytes(rest).map_err(|error| error.to_string()),
+        Some((&FORMAT, rest)) => postcard::take_from_bytes(rest).map_err(|error| error.to_string()),
         _ => Err("a message of an unknown version: run the same release on all nodes".into()),
     }
 }

@@ -2,7 +2,7 @@
 
 use super::survey::{SurveyedNode, SurveyedRange};
 use core_domain::placement::{Localities, REPLICAS_DEFAULT, Rule, Rules};
-use core_domain::{Key, Locality, NodeState};
+use core_domain::{Key, Locality, NodeState, Span};
 use replication::SYSTEM_RANGE;
 use std::collections::BTreeMap;
 
@@ -11,22 +11,25 @@ pub(super) struct Expectations<'a> {
     rules: Option<&'a Rules>,
     /// The members that are not decommissioned.
     staying: BTreeMap<u64, Locality>,
+    /// How many nodes the cluster is meant to have.
+    size: usize,
     system: Rule,
     /// For a range whose rule is not known.
     default: Rule,
 }
 
 impl<'a> Expectations<'a> {
-    pub fn new(members: &[&SurveyedNode], rules: Option<&'a Rules>) -> Self {
+    pub fn new(members: &[&SurveyedNode], size: usize, rules: Option<&'a Rules>) -> Self {
         let staying = members.iter().filter(|node| node.state != Some(NodeState::Decommissioned));
-        let heard = staying.clone().filter(|node| node.is_heard).count();
+        let count = staying.clone().count();
         let default = Rule::anywhere(REPLICAS_DEFAULT);
         Self {
             rules,
             staying: staying
                 .map(|node| (node.id, node.locality.parse().unwrap_or_default()))
                 .collect(),
-            system: rules.map_or_else(|| default.clone(), |rules| rules.system(heard)),
+            system: rules.map_or_else(|| default.clone(), |rules| rules.system(count)),
+            size: size.max(count),
             default,
         }
     }
@@ -34,14 +37,17 @@ impl<'a> Expectations<'a> {
     /// How many of its voters should answer.
     pub fn voters(&self, range: &SurveyedRange) -> usize {
         let (rule, present) = (self.rule(range), range.report.voters.len());
-        if self.nodes_for(rule) >= rule.replicas { rule.replicas.max(present) } else { present }
+        let wanted = self.replicas(range);
+        if self.nodes_for(rule) >= wanted { wanted.max(present) } else { present }
     }
 
-    /// One or two nodes without a rule are a small cluster, and not a faulty one.
+    /// A cluster that is meant to have one or two nodes, and has no rule, is small and not faulty.
     pub fn lacks_nodes(&self, range: &SurveyedRange) -> bool {
-        let rule = self.rule(range);
-        (rule.replicas > REPLICAS_DEFAULT || !rule.localities.is_empty())
-            && self.nodes_for(rule) < rule.replicas
+        let (rule, wanted) = (self.rule(range), self.replicas(range));
+        let is_small = self.size < REPLICAS_DEFAULT
+            && wanted <= REPLICAS_DEFAULT
+            && rule.localities.is_empty();
+        !is_small && self.nodes_for(rule) < wanted
     }
 
     pub fn has_misplaced_replica(&self, range: &SurveyedRange) -> bool {
@@ -50,6 +56,19 @@ impl<'a> Expectations<'a> {
 
     pub fn has_misplaced_leader(&self, range: &SurveyedRange) -> bool {
         range.leader.is_some_and(|node| self.is_outside(node, &self.rule(range).leader_localities))
+    }
+
+    /// The highest replication factor of its keys: until it is split, a range may have keys of several rules.
+    fn replicas(&self, range: &SurveyedRange) -> usize {
+        let mut replicas = self.rule(range).replicas;
+        if let (Some(rules), Some(detail)) = (self.rules, &range.report.detail) {
+            let mut rest = detail.span.clone();
+            while let Some(boundary) = rules.boundary_within(&rest) {
+                replicas = replicas.max(rules.at(boundary).replicas);
+                rest = Span::new(boundary.clone(), rest.end);
+            }
+        }
+        replicas
     }
 
     fn rule(&self, range: &SurveyedRange) -> &Rule {

@@ -1,12 +1,12 @@
 //! What one node says of itself.
 
-use super::health::Disk;
+use super::health::{Cause, Disk};
 use crate::node::{Node, now_ms};
 use core_domain::{RangeId, Span};
 use parking_lot::Mutex;
 use replication::{Leadership, Replica, ReplicaRole};
 use serde::{Deserialize, Serialize};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -28,6 +28,18 @@ pub(crate) struct Report {
     pub repair_obstacle: Option<String>,
     pub rebuilding: usize,
     pub ranges: Vec<RangeReport>,
+    #[serde(skip)]
+    pub supplement: Supplement,
+}
+
+/// The part of a report that can gain fields. It is a CBOR record after the end of the postcard message, where a node of
+/// format 7 neither sends nor reads anything.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Supplement {
+    pub causes: Vec<Cause>,
+    /// By each range that is led here, the voters that have not caught up with its log. No entry if all have.
+    pub behind: BTreeMap<u64, Vec<u64>>,
 }
 
 /// A range, as one of its replicas knows it.
@@ -98,6 +110,10 @@ impl Reporter {
             rebuilding: node.store.rebuild_status().pending,
             // A replica that waits for its first snapshot knows nothing of its range.
             ranges: ranges.filter(|range| !range.voters.is_empty()).collect(),
+            supplement: Supplement {
+                causes: (node.causes)(node),
+                behind: node.store.groups().iter().filter_map(|it| voters_behind(it)).collect(),
+            },
         }
     }
 
@@ -126,4 +142,13 @@ impl Reporter {
             detail,
         }
     }
+}
+
+fn voters_behind(leader: &Replica) -> Option<(u64, Vec<u64>)> {
+    leader.leadership().term()?;
+    let descriptor = leader.descriptor();
+    let voters = descriptor.voters().map(|place| place.node);
+    let behind = voters.filter(|node| *node != leader.node() && !leader.has_caught_up(*node));
+    let behind: Vec<u64> = behind.map(|node| node.0).collect();
+    (!behind.is_empty()).then_some((descriptor.range.0, behind))
 }

@@ -1,6 +1,7 @@
 //! The reports of all nodes at one moment, put together.
 
 use super::report::{RangeReport, Report};
+use super::roster::Roster;
 use crate::node::Node;
 use core_domain::{Key, NodeState, Span};
 use std::collections::BTreeMap;
@@ -16,12 +17,17 @@ pub(crate) struct Survey {
     pub ranges: Vec<SurveyedRange>,
     /// No node that is heard has a replica of some keys. Only a survey with details can tell.
     pub has_gap: bool,
+    /// Some keys are in no range, if each range has the span that its best-informed replica reports. Replicas that have
+    /// missed a split may still hold them.
+    pub has_unreported_keys: bool,
+    /// `None` if the asker has not read the registry since it started.
+    pub roster: Option<Arc<Roster>>,
 }
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SurveyedNode {
     pub id: u64,
-    /// As gossip has it. `None`: the asker knows the node only from its ranges.
+    /// As gossip has it. `None`: the asker knows the node only from its ranges or from the registry.
     pub state: Option<NodeState>,
     pub locality: String,
     pub rpc_address: String,
@@ -41,11 +47,17 @@ pub(crate) struct SurveyedRange {
     pub leader: Option<u64>,
     /// The nodes that are heard and have a replica.
     pub present: Vec<u64>,
+    /// The nodes whose replica has not caught up with the leader's log, or has missed a change of the range.
+    pub behind: Vec<u64>,
 }
 
-/// The members of the cluster, and the nodes that the replicas here name. None is heard yet.
-pub(super) fn known_nodes(node: &Node) -> Vec<SurveyedNode> {
-    let mut nodes = BTreeMap::new();
+/// The nodes that the registry, the replicas here or gossip name. None is heard yet.
+pub(super) fn known_nodes(node: &Node, roster: Option<&Roster>) -> Vec<SurveyedNode> {
+    let registered = |(id, address): (&u64, &String)| {
+        (*id, SurveyedNode { id: *id, rpc_address: address.clone(), ..SurveyedNode::default() })
+    };
+    let mut nodes: BTreeMap<u64, SurveyedNode> =
+        roster.iter().flat_map(|roster| &roster.members).map(registered).collect();
     for descriptor in node.store.descriptors() {
         for place in &descriptor.replicas {
             let (id, rpc_address) = (place.node.0, &place.address);
@@ -73,7 +85,13 @@ pub(super) fn known_nodes(node: &Node) -> Vec<SurveyedNode> {
 }
 
 impl Survey {
-    pub fn new(asker: u64, nodes: Vec<SurveyedNode>) -> Self {
+    /// The keys in `dropped` need no replica.
+    pub fn new(
+        asker: u64,
+        nodes: Vec<SurveyedNode>,
+        roster: Option<Arc<Roster>>,
+        dropped: &[Span],
+    ) -> Self {
         let mut replicas: BTreeMap<u64, Vec<(&SurveyedNode, &RangeReport)>> = BTreeMap::new();
         for node in &nodes {
             for range in node.report.iter().flat_map(|report| &report.ranges) {
@@ -86,7 +104,12 @@ impl Survey {
             };
             let (node, best) = replicas.iter().max_by_key(knowledge)?;
             let heard = replicas.iter().filter(|(node, _)| node.is_heard);
+            let slow = node.report.as_ref().and_then(|own| own.supplement.behind.get(&best.id));
+            let outdated = heard.clone().filter(|(_, range)| range.generation < best.generation);
+            let behind =
+                outdated.map(|(node, _)| node.id).chain(slow.into_iter().flatten().copied());
             Some(SurveyedRange {
+                behind: behind.collect(),
                 report: (*best).clone(),
                 leader: (node.is_heard && best.leads_in.is_some()).then_some(node.id),
                 present: heard.map(|(node, _)| node.id).collect(),
@@ -94,9 +117,10 @@ impl Survey {
         });
         let mut ranges: Vec<SurveyedRange> = ranges.collect();
         let heard = nodes.iter().filter(|node| node.is_heard).flat_map(|node| &node.report);
-        let spans =
-            heard.flat_map(|report| &report.ranges).map(|range| Some(&range.detail.as_ref()?.span));
-        let gaps = spans.collect::<Option<Vec<&Span>>>().map(gaps);
+        let has_any = |gaps: &Option<Vec<Span>>| gaps.as_ref().is_some_and(|gaps| !gaps.is_empty());
+        let has_gap = has_any(&uncovered(heard.flat_map(|report| &report.ranges), dropped));
+        let reported = ranges.iter().filter(|range| !range.present.is_empty());
+        let gaps = uncovered(reported.map(|range| &range.report), dropped);
         if let Some(gaps) = &gaps {
             // The last report of a silent node may name ranges that have been merged since.
             ranges.retain(|range| {
@@ -106,7 +130,13 @@ impl Survey {
                 !range.present.is_empty() || gaps.iter().any(may_fill)
             });
         }
-        Self { asker, ranges, nodes, has_gap: gaps.is_some_and(|gaps| !gaps.is_empty()) }
+        Self { asker, ranges, nodes, has_gap, has_unreported_keys: has_any(&gaps), roster }
+    }
+
+    /// Whether the reports disagree as they do for a moment after a split, an election or a change of replicas.
+    pub fn is_in_flux(&self) -> bool {
+        let is_behind = |range: &SurveyedRange| range.current_voters() < range.available_voters();
+        self.has_gap || self.has_unreported_keys || self.ranges.iter().any(is_behind)
     }
 
     pub fn is_heard(&self, id: u64) -> bool {
@@ -119,13 +149,17 @@ impl Survey {
     }
 
     /// The nodes that the cluster counts on. A node that is not heard and has no replicas left is gone if it was
-    /// decommissioned, if a newer node has its address, or after an hour.
+    /// decommissioned, if a newer node has its address, if the registry says so, or after an hour of silence.
     pub fn members(&self) -> impl Iterator<Item = &SurveyedNode> {
         const FORGOTTEN_AFTER: Duration = Duration::from_secs(3600);
         self.nodes.iter().filter(|node| {
             let has_replaced =
                 |other: &SurveyedNode| other.id > node.id && other.rpc_address == node.rpc_address;
-            let is_expected = node.state != Some(NodeState::Decommissioned)
+            let is_registered = self.roster.as_ref().is_none_or(|roster| {
+                roster.members.contains_key(&node.id) && (roster.is_exact || node.state.is_some())
+            });
+            let is_expected = is_registered
+                && node.state != Some(NodeState::Decommissioned)
                 && !self.nodes.iter().any(has_replaced)
                 && node.silence.is_none_or(|silence| silence < FORGOTTEN_AFTER);
             node.is_heard || is_expected || self.replicas_on(node.id) > 0
@@ -138,6 +172,15 @@ impl Survey {
         };
         self.ranges.iter().filter(has).count()
     }
+}
+
+/// The keys that are neither in `ranges` nor `dropped`. `None` if a range was reported without its span.
+fn uncovered<'a>(
+    ranges: impl Iterator<Item = &'a RangeReport>,
+    dropped: &'a [Span],
+) -> Option<Vec<Span>> {
+    let spans = ranges.map(|range| Some(&range.detail.as_ref()?.span));
+    spans.chain(dropped.iter().map(Some)).collect::<Option<Vec<&Span>>>().map(gaps)
 }
 
 /// The parts of the keyspace that none of `spans` has.
@@ -160,6 +203,12 @@ fn gaps(mut spans: Vec<&Span>) -> Vec<Span> {
 impl SurveyedRange {
     pub fn available_voters(&self) -> usize {
         self.report.voters.iter().filter(|node| self.present.contains(node)).count()
+    }
+
+    /// The available voters that are not behind.
+    pub fn current_voters(&self) -> usize {
+        let is_current = |node: &&u64| self.present.contains(node) && !self.behind.contains(node);
+        self.report.voters.iter().filter(is_current).count()
     }
 
     pub fn has_quorum(&self) -> bool {

@@ -23,7 +23,7 @@ const REFUSED_BY_NODE: &str = "failed to authenticate with a node";
 const PATIENCE: &str = "--unavailable-timeout=20s";
 
 /// The machines, and a directory that stands for `/etc/shanghai` on all of them.
-struct Site {
+pub struct Site {
     network: Network,
     dir: TempDir,
 }
@@ -37,7 +37,7 @@ fn manual(heading: &str, language: &str) -> String {
 }
 
 impl Site {
-    fn new(machines: usize) -> Self {
+    pub fn new(machines: usize) -> Self {
         let site = Self { network: Network::new(machines), dir: tempfile::tempdir().unwrap() };
         site.name(&[("db1", 0), ("db2", 1), ("db3", 2)]);
         site.shell(0, &manual("1. Make the secret", "sh")).unwrap();
@@ -49,7 +49,7 @@ impl Site {
     }
 
     /// Changes what the names stand for, also for running nodes.
-    fn name(&self, names: &[(&str, usize)]) {
+    pub fn name(&self, names: &[(&str, usize)]) {
         let lines = names.iter().map(|(name, place)| format!("{} {name}\n", address(*place)));
         let hosts = String::from_iter(lines);
         for place in 0..MACHINES_MAX {
@@ -78,13 +78,13 @@ impl Site {
     }
 
     /// Runs `sql` with the manual's psql command, from another machine than `host`.
-    fn psql(&self, host: &str, sql: &str) -> Result<String, String> {
+    pub fn psql(&self, host: &str, sql: &str) -> Result<String, String> {
         let place = if host == "db2" { 2 } else { 1 };
         let psql = manual("5. Connect", "sh").trim().replace("db1", host);
         self.shell(place, &format!("PGPASSWORD=$(cat password) {psql} -XAtqc \"{sql}\""))
     }
 
-    fn until(&self, host: &str, sql: &str, expected: &str) {
+    pub fn until(&self, host: &str, sql: &str, expected: &str) {
         let deadline = Instant::now() + overtime::LIMIT;
         while self.psql(host, sql).as_deref() != Ok(expected) {
             assert!(Instant::now() < deadline, "{sql}: {:?}", self.psql(host, sql));
@@ -105,7 +105,7 @@ impl Site {
         NodeProcess::configured(binary(), &path)
     }
 
-    fn start(&self, node: &mut NodeProcess, place: usize, flags: &[&str]) {
+    pub fn start(&self, node: &mut NodeProcess, place: usize, flags: &[&str]) {
         let (launcher, flags) = (self.launcher(place), [flags, &[PATIENCE]].concat());
         let launcher = launcher.each_ref().map(String::as_str);
         self.network.inside(place, || node.start_with(&launcher, &flags));
@@ -115,12 +115,12 @@ impl Site {
         self.network.inside(place, || node.wait_ready());
     }
 
-    fn wait_for_cluster(&self, nodes: &mut [NodeProcess]) {
+    pub fn wait_for_cluster(&self, nodes: &mut [NodeProcess]) {
         nodes.iter_mut().zip(0..).for_each(|(node, place)| self.wait_ready(node, place));
         self.until("db1", "SELECT bool_and(cardinality(voters) = 3) FROM shanghai.ranges", "t");
     }
 
-    fn cluster(&self) -> [NodeProcess; 3] {
+    pub fn cluster(&self) -> [NodeProcess; 3] {
         let mut nodes = ["db1", "db2", "db3"].map(|name| self.node(name, |config| config));
         nodes.iter_mut().zip(0..).for_each(|(node, place)| self.start(node, place, &[]));
         self.wait_for_cluster(&mut nodes);

@@ -1,0 +1,75 @@
+//! What the cluster's health is told by the components of this crate.
+
+use crate::registry;
+use admin::status::{Cause, Roster, RosterReader, Status};
+use anyhow::{Context, Result};
+use cluster::rivals::{Clash, Criteria, Rivals};
+use cluster::{GrpcTransport, Identity};
+use core_domain::{ClusterVersion, Feature, KvStore, NodeId};
+use replication::RAFT_SERVICE;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use storage::Engine;
+
+/// What this node has to report beyond its ranges and its load. It runs for every survey, and does no I/O.
+pub fn causes(node: &admin::Node) -> Vec<Cause> {
+    let mut causes = Vec::new();
+    causes.extend(node.rivals.clashes().iter().map(clash_cause));
+    causes
+}
+
+fn clash_cause(clash: &Clash) -> Cause {
+    let advice = "Send no client to the new cluster, and follow \"Two clusters\" in the runbook.";
+    let status = if clash.is_original { Status::Degraded } else { Status::Unavailable };
+    Cause { status, ..Cause::new("cluster_id_clash", clash.to_string(), advice) }
+}
+
+/// Starts to watch for a second cluster among the nodes of `join`.
+pub fn rivals(
+    transport: Arc<GrpcTransport>,
+    engine: Arc<dyn Engine>,
+    identity: Identity,
+    join: Vec<String>,
+) -> Arc<Rivals> {
+    let members = move || crate::identity::load_others(&*engine).unwrap_or_default().addresses;
+    Rivals::watch(
+        transport,
+        Criteria { identity, service: RAFT_SERVICE, join, members: Box::new(members) },
+    )
+}
+
+pub fn roster_reader(
+    kv: Arc<dyn KvStore>,
+    engine: Arc<dyn Engine>,
+    version: ClusterVersion,
+) -> RosterReader {
+    Arc::new(move || {
+        let (kv, engine, version) = (kv.clone(), engine.clone(), version.clone());
+        Box::pin(async move {
+            let roster = read_roster(&*kv, &*engine, &version).await;
+            roster
+                .inspect_err(|error| tracing::debug!("failed to read the registry: {error:#}"))
+                .ok()
+        })
+    })
+}
+
+async fn read_roster(
+    kv: &dyn KvStore,
+    engine: &dyn Engine,
+    version: &ClusterVersion,
+) -> Result<Roster> {
+    let registered = registry::addresses(kv).await?;
+    let members = registered.clone();
+    let identity = crate::identity::load(engine)?.context("this node has no identity")?.identity;
+    // A node that takes over an address is not one more.
+    let counted = if identity.recovery > 0 { &registered } else { &members };
+    let size = counted.values().collect::<BTreeSet<_>>().len();
+    let founders = 1..=identity.founders.len() as u64;
+    Ok(Roster {
+        members: members.into_iter().map(|(node, address)| (node.0, address)).collect(),
+        is_exact: version.allows(Feature::Replacements),
+        absent_founders: founders.filter(|id| !registered.contains_key(&NodeId(*id))).collect(),
+        size,
+    })
+}
