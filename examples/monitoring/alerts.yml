@@ -99,6 +99,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} holds provisional writes that are not merged."
           runbook: docs/runbook.md#quorum-is-lost
+      - alert: ShanghaiClockOffset
+        expr: abs(shanghai_clock_offset_seconds) > 0.5
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The clock of {{ $labels.instance }} differs from cluster time."
+          runbook: docs/runbook.md#a-clock-is-wrong
       - alert: ShanghaiBackupOld
         expr: topk(1, shanghai_backup_age_seconds) > 25 * 3600
         for: 10m

@@ -36,6 +36,8 @@ tests:
       - { series: 'shanghai_sessions_max{instance="well"}', values: 100x20 }
       - { series: 'shanghai_provisional_writes_waiting{instance="sick"}', values: 3x20 }
       - { series: 'shanghai_provisional_writes_waiting{instance="well"}', values: 0x15 3x4 }
+      - { series: 'shanghai_clock_offset_seconds{instance="sick"}', values: -3600x20 }
+      - { series: 'shanghai_clock_offset_seconds{instance="well"}', values: 0.01x20 }
       - { series: 'shanghai_backup_age_seconds{instance="sick"}', values: 100000x20 }
       - { series: 'shanghai_backup_age_seconds{instance="well"}', values: 60x20 }
       - { series: 'shanghai_replicas_replaced_total{instance="sick"}', values: 0x10 2x9 }
@@ -44,7 +46,7 @@ tests:
       - expr: count by (instance) (ALERTS{alertstate="firing"})
         eval_time: 19m
         exp_samples:
-          - { labels: '{instance="sick"}', value: 14 }
+          - { labels: '{instance="sick"}', value: 15 }
     alert_rule_test:
       - alertname: ShanghaiPeerMissing
         eval_time: 3m

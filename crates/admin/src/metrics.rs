@@ -237,6 +237,13 @@ fn machine(node: &Node) -> Vec<Metric> {
         let help = "Bytes available on the data directory's file system.";
         metrics.push(Metric::gauge("shanghai_disk_available_bytes", help, space.available as f64));
     }
+    if let Some(clock) = node.evaluator.cluster_clock() {
+        let help =
+            "How far this machine's clock is ahead of cluster time; negative if it is behind.";
+        metrics.push(Metric::gauge("shanghai_clock_offset_seconds", help, clock.offset_seconds()));
+        let help = "How far new timestamps are ahead of cluster time.";
+        metrics.push(Metric::gauge("shanghai_timestamp_lead_seconds", help, clock.lead_seconds()));
+    }
     let members = node.membership.members();
     let states = {
         use NodeState::{Dead, Decommissioned, Draining, Joining, Live, Suspect};
