@@ -9,12 +9,17 @@
 //! thread 2                                    └──▶ worker: Raft, HTTP, other sessions ...
 //! ```
 //!
+//! While the node is overloaded, a supervised task also takes a turn from [`admission`] for each slice that it uses. Threads that
+//! compute on their own sleep at checkpoints if there are too many of them.
+//!
 //! Short statements pay one reading of the clock per poll. Checkpoints come with every check for cancellation (see
 //! `expr::work`); code that is about to run long without any calls [`release_worker`] first.
 
+use admission::Meter;
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::pin;
+use std::task::ready;
 use std::time::{Duration, Instant};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
@@ -30,8 +35,14 @@ const TAKE_OVER_TIMEOUT: Duration = Duration::from_millis(20);
 #[derive(Clone, Copy)]
 enum Running {
     Unsupervised,
-    OnWorker { since: Instant },
-    Released { at: Instant },
+    OnWorker {
+        since: Instant,
+    },
+    /// `charged`: until when admission control knows of its time.
+    Released {
+        at: Instant,
+        charged: Instant,
+    },
 }
 
 thread_local! {
@@ -53,22 +64,34 @@ pub async fn supervised<F: Future>(future: F) -> F::Output {
     if Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
         return future.await;
     }
+    let mut meter = Meter::new(admission::controller());
     poll_fn(|context| {
-        let _polling = Polling(RUNNING.replace(Running::OnWorker { since: Instant::now() }));
-        future.as_mut().poll(context)
+        let since = Instant::now();
+        ready!(meter.poll_ready(since, context));
+        let _polling = Polling(RUNNING.replace(Running::OnWorker { since }));
+        let polled = future.as_mut().poll(context);
+        meter.charge(since);
+        polled
     })
     .await
 }
 
 /// Releases the worker if the running poll has used up its slice by `now`.
 pub(crate) fn checkpoint(now: Instant) {
-    let is_due = match RUNNING.get() {
-        Running::Unsupervised => false,
-        Running::OnWorker { since } => now >= since + SLICE,
-        Running::Released { at } => now >= at + REPEAT_AFTER,
-    };
-    if is_due {
-        hand_off();
+    match RUNNING.get() {
+        Running::OnWorker { since } if now >= since + SLICE => hand_off(),
+        Running::Released { at, charged } if now >= charged + SLICE => {
+            let pause = admission::controller().charge_thread(now - charged, now);
+            if !pause.is_zero() {
+                // This thread may have got its worker back.
+                tokio::task::block_in_place(|| std::thread::sleep(pause));
+            }
+            RUNNING.set(Running::Released { at, charged: now + pause });
+            if now >= at + REPEAT_AFTER {
+                hand_off();
+            }
+        }
+        Running::Unsupervised | Running::OnWorker { .. } | Running::Released { .. } => {}
     }
 }
 
@@ -88,5 +111,6 @@ fn hand_off() {
         // On a time-out this thread keeps the worker, and a later checkpoint tries again.
         let _ = wait.recv_timeout(TAKE_OVER_TIMEOUT);
     });
-    RUNNING.set(Running::Released { at: Instant::now() });
+    let now = Instant::now();
+    RUNNING.set(Running::Released { at: now, charged: now });
 }

@@ -1,6 +1,7 @@
 //! What a session answers when it cannot do what was asked, in the fields of PostgreSQL's
 //! ErrorResponse and NoticeResponse.
 
+use admission::wait_limit::Interrupt;
 use catalog::{ColumnId, Oid, TableDescriptor};
 use core_domain::{Key, KvError, RangeId, TableId, TxnId};
 use std::fmt;
@@ -246,6 +247,15 @@ impl std::error::Error for SqlError {}
 
 impl From<KvError> for SqlError {
     fn from(error: KvError) -> Self {
+        if let KvError::Unavailable { reason, .. } = &error
+            && let Some(interrupt) = Interrupt::from_reason(reason)
+        {
+            let message = match interrupt {
+                Interrupt::Cancelled => "canceling statement due to user request",
+                Interrupt::TimedOut => "canceling statement due to statement timeout",
+            };
+            return Self::new("57014", message);
+        }
         // The texts that drivers and people look for; what happened below is their detail.
         let (message, detail) = match &error {
             KvError::Conflict { .. } | KvError::LockLost { .. } | KvError::Aborted { .. } => (

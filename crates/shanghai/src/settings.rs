@@ -26,6 +26,7 @@ pub struct Knobs {
     pub apply_backlog_max: Live<u64>,
     pub memory_free_min: Live<f64>,
     pub stalled_share_max: Live<f64>,
+    pub write_throttle_threshold: Live<f64>,
     log_filter: LogFilter,
 }
 
@@ -67,6 +68,7 @@ impl Knobs {
             apply_backlog_max: Live::default(),
             memory_free_min: Live::default(),
             stalled_share_max: Live::default(),
+            write_throttle_threshold: Live::default(),
             log_filter,
         };
         knobs.set(&SystemSettings::new(node, node.saved.clone()));
@@ -105,6 +107,7 @@ impl Knobs {
         self.placement.rebalances.set(settings.text("rebalance_replicas") == "on");
         self.placement.disk_free_min.set(settings.number("health_disk_free_min"));
         self.snapshot_bytes_per_second.set(settings.number("snapshot_bytes_per_second"));
+        self.write_throttle_threshold.set(settings.number("write_throttle_threshold"));
         self.phi_threshold.set(settings.number("phi_threshold"));
         self.log_delay_max.set(settings.duration("probe_log_delay_max"));
         self.apply_backlog_max.set(settings.number("probe_apply_backlog_max"));

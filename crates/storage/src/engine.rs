@@ -254,6 +254,11 @@ pub trait Engine: EngineReader + 'static {
         false
     }
 
+    /// How far compactions are behind. From 1.0 on, the engine itself slows every write.
+    fn compaction_backlog(&self) -> f64 {
+        0.0
+    }
+
     /// Changes how much memory the cache of files' blocks may take, if there is one.
     fn resize_block_cache(&self, _bytes: usize) {}
 

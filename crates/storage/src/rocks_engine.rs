@@ -12,6 +12,7 @@
 //! Memory is bounded by `RocksOptions`: one cache for all blocks, indexes and filters, one budget
 //! for all memory tables.
 
+mod backlog;
 mod damage;
 mod metrics;
 mod writes;
@@ -403,12 +404,12 @@ fn family_options(cf: Cf, cache: &Cache, options: &RocksOptions) -> Options {
             // to compact or compress the others is mostly work for nothing. Also those of a COPY are gone
             // by the time that so many files are there.
             family.set_level_zero_file_num_compaction_trigger(16);
-            family.set_level_zero_slowdown_writes_trigger(32);
             family.set_level_zero_stop_writes_trigger(48);
             family.set_compression_type(DBCompressionType::None);
         }
         Cf::Local => {}
     }
+    family.set_level_zero_slowdown_writes_trigger(backlog::level_zero_files_max(cf));
     // Of one size: whichever is full has all of them flushed.
     family.set_write_buffer_size(options.memtable_bytes_max / 4);
     family.set_block_based_table_factory(&table);
@@ -643,6 +644,10 @@ impl Engine for RocksEngine {
         let db = self.db();
         db.delete_file_in_range_cf(handle(&db, cf), start, end).or_stop(TABLE_FILES);
         Ok(())
+    }
+
+    fn compaction_backlog(&self) -> f64 {
+        backlog::of(self)
     }
 
     fn resize_block_cache(&self, bytes: usize) {

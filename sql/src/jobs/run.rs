@@ -150,6 +150,7 @@ impl Run {
     /// Call it after each piece of work, which began at `began`.
     pub async fn pace(&self, began: Instant, bytes: usize) {
         self.pacer.pause(&self.server.settings.current(), began.elapsed(), bytes).await;
+        admission::controller().admit(admission::Priority::Job).await;
     }
 
     async fn fail(&self, error: &SqlError) -> SqlResult<()> {

@@ -146,7 +146,7 @@ impl Metrics {
     }
 
     pub fn collect(&self) -> Vec<MetricFamily> {
-        metrics::collect(&[
+        let mut families = metrics::collect(&[
             &self.statement_seconds,
             &self.errors,
             &self.commit_seconds,
@@ -156,7 +156,9 @@ impl Metrics {
             &self.rows_changed,
             &self.bytes_received,
             &self.bytes_sent,
-        ])
+        ]);
+        families.extend(admission::controller().metrics());
+        families
     }
 
     pub fn totals(&self) -> Totals {

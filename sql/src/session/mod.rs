@@ -6,6 +6,7 @@
 //! planning.rs     text to plan: plan cache, re-planning when the catalog has moved
 //! prepared.rs     a planned statement
 //! literals.rs     texts that differ only in integers share a plan
+//! admit.rs        waits for admission while the node is overloaded
 //! begin.rs        where a statement begins: transaction, tables, snapshot
 //! internal.rs     the same for work that no statement names
 //! point.rs        one row by its key, the shortest way
@@ -44,6 +45,7 @@
 //!
 //! May import every other part of this crate.
 
+mod admit;
 mod alter_system;
 mod begin;
 mod command;
@@ -96,6 +98,7 @@ mod unavailable;
 mod used_definitions;
 mod virtual_context;
 
+pub(crate) use admit::shown_state;
 pub use core::{Activity, SessionCore};
 pub use measure::{Measurement, Start};
 pub use point::Answer;
@@ -404,8 +407,7 @@ impl Drop for Session {
     }
 }
 
-/// Microseconds since 1970 UTC.
+/// Cluster time, in microseconds since 1970 UTC.
 pub(crate) fn now_micros() -> i64 {
-    use std::time::{SystemTime, UNIX_EPOCH};
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |elapsed| elapsed.as_micros() as i64)
+    core_domain::time::cluster_micros()
 }

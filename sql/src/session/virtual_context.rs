@@ -160,6 +160,7 @@ impl Facts {
         let known = |micros: i64| (micros != 0).then_some(micros);
         let infos = locks.sessions().iter().map(|session| {
             let idle = session.state.starts_with("idle").then_some(("Client", "ClientRead"));
+            let (state, queued) = super::shown_state(&session.state);
             // A statement on its own began its transaction.
             let begun = match (session.transaction_start, session.state.as_str()) {
                 (0, "active") => session.query_start,
@@ -177,9 +178,9 @@ impl Facts {
                 transaction_started: known(begun),
                 query_started: known(session.query_start),
                 state_changed: known(session.state_change),
-                state: session.state.clone(),
+                state: state.to_owned(),
                 query: session.query.clone(),
-                wait_event: locks.wait_event(session.pid).or(idle),
+                wait_event: locks.wait_event(session.pid).or(queued).or(idle),
                 transaction: locks.written_by(session),
             }
         });

@@ -30,14 +30,15 @@ pub const SERVER_VERSION_NUM: &str = "150008";
 /// What `version()` answers.
 pub const VERSION_TEXT: &str = "PostgreSQL 15.8 (Shanghai 0.1.0), a distributed SQL database";
 
-/// Whether only superusers may change it for a session, because it decides what is logged, traced or checked.
+/// Whether only superusers may change it for a session, because it decides what is logged, traced, checked or queued.
 pub fn is_for_superusers(setting: usize) -> bool {
     let name = SPECS[setting].name;
     SPECS[setting].scope == Scope::Session
         && (name.starts_with("log_")
             || matches!(
                 name,
-                "deadlock_timeout"
+                "admission_control"
+                    | "deadlock_timeout"
                     | "session_replication_role"
                     | "plpgsql.variable_conflict"
                     | "trace_sample_rate"
@@ -602,6 +603,18 @@ pub static SPECS: &[Spec] = &[
         "2000",
         Domain::Int { min: 100, max: i32::MAX as i64, unit: Unit::Milliseconds },
         "Sets how long a statement waits for a range to have a leader.",
+    ),
+    user(
+        "admission_control",
+        "on",
+        Domain::Bool,
+        "Makes the session's new transactions wait for their turn while the node is overloaded.",
+    ),
+    node(
+        "write_throttle_threshold",
+        "0.75",
+        Domain::Real { min: 0.01, max: 100.0 },
+        "A leader slows writes above this compaction backlog. At 1, RocksDB itself begins to stall all writes.",
     ),
     node(
         "query_memory",

@@ -18,10 +18,12 @@
 use crate::commit::bulk::BULK_BYTES_MIN;
 use crate::commit::checks::Checks;
 use crate::commit::validate::REDRAWS_MAX;
+use crate::routing::request_kinds::row_bytes;
 use crate::routing::sender::kv_error;
 use crate::txn::coordinator::Shared;
 use crate::txn::schema_change::FenceWait;
 use crate::txn::transaction::{Transaction, surprise, tracks_reads};
+use admission::wait_limit;
 use core_domain::{
     CommitReceipt, Key, KvError, KvResult, KvTransaction, RangeId, ReadSpan, Timestamp, TxnId,
     TxnStatus, WaitLimit,
@@ -32,6 +34,7 @@ use replication::evaluate::{
     LockedKey, Outcome, RangeError, RangeRequest, RangeResponse, Share, Write,
 };
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -398,6 +401,10 @@ impl Commit {
             share.writes.extend_from_slice(&part.writes);
             share.locked.extend_from_slice(&part.locked);
         }
+        let rows = || parts.iter().map(|part| row_bytes(&part.writes)).sum();
+        if let Err(error) = self.shared.sender.throttle(parts[0].descriptor.range, rows).await {
+            return Some(self.give_up(error).await);
+        }
         let floor = match self.verified_floor().await {
             Ok(floor) => floor,
             Err(error) => return Some(self.give_up(error).await),
@@ -406,7 +413,14 @@ impl Commit {
         let mut attempt = 0;
         loop {
             let evaluator = self.shared.sender.evaluator();
-            match evaluator.commit_in_one_log(self.txn, &self.primary, floor, &shares).await {
+            let committed =
+                pin!(evaluator.commit_in_one_log(self.txn, &self.primary, floor, &shares));
+            let wait_min = self.shared.sender.tuning.outcome_timeout;
+            let Ok(committed) = wait_limit::within(wait_min, committed).await else {
+                self.sent.store(true, Ordering::Relaxed);
+                return Some(Err(Failure::Unknown));
+            };
+            match committed {
                 Ok(committed) => return committed.map(Ok),
                 Err(RangeError::WrongRange { .. }) => {
                     for part in parts {

@@ -12,6 +12,9 @@ use std::time::{Duration, Instant};
 /// A node that was heard of, but not for so long, counts as missing.
 pub(crate) const SILENCE: Duration = Duration::from_secs(1);
 
+/// A heartbeat is late if it takes this much longer than two usual round trips.
+const LATE_AFTER: Duration = Duration::from_millis(200);
+
 /// When and where a node last answered a closing, how long that takes as a rule, and what it said of itself.
 #[derive(Clone, Debug)]
 pub(crate) struct Heard {
@@ -23,7 +26,12 @@ pub(crate) struct Heard {
 
 impl Heard {
     pub fn is_silent(&self) -> bool {
-        self.at.elapsed() > SILENCE
+        self.at.elapsed() > SILENCE && self.silence() > SILENCE
+    }
+
+    /// Without the time in which this node stood still.
+    fn silence(&self) -> Duration {
+        admission::controller().running_time_since(self.at)
     }
 }
 
@@ -34,6 +42,10 @@ impl RangeSender {
             tell(node, vitals.is_slow);
         }
         let mut heard = self.heard.lock();
+        let is_late = |known: &Heard| took > 2 * known.round_trip + LATE_AFTER || known.is_silent();
+        if vitals.is_slow || heard.get(&node).is_some_and(is_late) {
+            *self.starved_at.lock() = Some(Instant::now());
+        }
         // One late answer says little.
         let round_trip = heard.get(&node).map_or(took, |known| (known.round_trip * 7 + took) / 8);
         heard.insert(node, Heard { at: Instant::now(), address, round_trip, vitals });
@@ -50,6 +62,11 @@ impl RangeSender {
         self.heard.lock().get(&node).map_or_else(is_new, |heard| !heard.is_silent())
     }
 
+    /// Whether the node at `address` has answered lately.
+    pub(crate) fn hears_from(&self, address: &str) -> bool {
+        self.heard.lock().values().any(|heard| heard.address == address && !heard.is_silent())
+    }
+
     /// A node may listen elsewhere since its replica was added. Asked for every request that leaves this
     /// node: the list of peers would take too long.
     pub(crate) fn where_now(&self, place: ReplicaPlace) -> ReplicaPlace {
@@ -64,7 +81,7 @@ impl RangeSender {
         let unheard = self.others().into_iter().map(|(node, _)| (node, self.started.elapsed()));
         let mut quiet: HashMap<NodeId, Duration> = unheard.collect();
         let heard = self.heard.lock();
-        quiet.extend(heard.iter().map(|(node, heard)| (*node, heard.at.elapsed())));
+        quiet.extend(heard.iter().map(|(node, heard)| (*node, heard.silence())));
         quiet
     }
 

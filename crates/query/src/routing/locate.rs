@@ -49,7 +49,7 @@ impl RangeSender {
             if self.look_up(key, before, is_wanted).await {
                 continue;
             }
-            if started.elapsed() >= self.tuning.unavailable_timeout.get() {
+            if self.time_left(started).is_zero() {
                 let reason = format!("no reachable node knows the range of {key}");
                 return Err(KvError::Unavailable { range: RangeId(0), reason });
             }
@@ -152,7 +152,12 @@ impl RangeSender {
         question: &Bytes,
     ) -> Option<(RangeDescriptor, Option<ReplicaPlace>)> {
         let timeout = self.tuning.call_timeout;
-        let answer = self.transport.call(&address, RANGE_SERVICE, question.clone(), timeout).await;
+        let asked = Instant::now();
+        let keeps_waiting = || self.keeps_waiting(&address, asked);
+        let answer = self
+            .transport
+            .call_while(&address, RANGE_SERVICE, question.clone(), timeout, &keeps_waiting)
+            .await;
         match decode(&answer.ok()?) {
             Ok(Reply::Located(found)) => found,
             _ => None,

@@ -2,6 +2,8 @@
 //!
 //! ```text
 //! sender.rs         sends a request to the leader, with retries
+//! patience.rs       how long a request waits for a leader
+//! local.rs          admits and runs a request at a leader on this node
 //! request_kinds.rs  which requests are quick, wait, or have effects
 //! range_service.rs  the messages between nodes, and their handlers
 //! range_cache.rs    the last known range and leader of a key
@@ -18,8 +20,10 @@
 pub(crate) mod damage;
 pub(crate) mod directory;
 pub(crate) mod heard;
+pub(crate) mod local;
 pub(crate) mod locate;
 pub(crate) mod nearest;
+pub(crate) mod patience;
 pub(crate) mod range_cache;
 pub(crate) mod range_service;
 pub(crate) mod relay;

@@ -38,6 +38,7 @@ impl RangeSender {
         service: &'static str,
         payload: Bytes,
         timeout: Duration,
+        keeps_waiting: &(dyn Fn() -> bool + Sync),
     ) -> Result<Reply, Miss> {
         let payload = payload.to_vec();
         let has_rows = service == ROWS_SERVICE;
@@ -45,7 +46,11 @@ impl RangeSender {
             encode(&Envelope::Relay { address: address.into(), has_rows, payload, timeout });
         // The second leg shows no progress here.
         let timeout = timeout + replication::transfer_time(question.len());
-        let answer = match self.transport.call(between, service, question, timeout).await {
+        let answer = match self
+            .transport
+            .call_while(between, service, question, timeout, keeps_waiting)
+            .await
+        {
             Ok(bytes) => decode(&bytes).map_err(Miss::Maybe)?,
             Err(error @ TransportError::TimedOut { .. }) => {
                 return Err(Miss::Maybe(format!("on the way to {address}: {error}")));
@@ -75,7 +80,8 @@ impl RangeSender {
             return Err(Unanswered { reason, may_be_done: false });
         }
         let service = if has_rows { ROWS_SERVICE } else { RANGE_SERVICE };
-        let answer = self.transport.call(address, service, payload, timeout).await;
+        let is_alive = || self.hears_from(address);
+        let answer = self.transport.call_while(address, service, payload, timeout, &is_alive).await;
         answer.map(|reply| reply.to_vec()).map_err(|error| Unanswered {
             may_be_done: matches!(error, TransportError::TimedOut { .. }),
             reason: error.to_string(),

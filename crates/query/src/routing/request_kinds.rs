@@ -1,7 +1,8 @@
 //! What routing needs to know of a request: its weight, its timeout, and whether it may be sent twice.
 
+use admission::Priority;
 use core_domain::WaitPolicy;
-use replication::evaluate::{BulkPart, RangeRequest};
+use replication::evaluate::{BulkPart, RangeRequest, Write};
 use std::time::{Duration, Instant};
 
 /// How many requests it counts as, when leaders follow the workload.
@@ -39,6 +40,38 @@ pub(crate) fn has_rows(request: &RangeRequest) -> bool {
         RangeRequest::Get { keys, .. } | RangeRequest::OwnGet { keys, .. } => keys.len() > 1,
         _ => false,
     }
+}
+
+/// Its priority at an overloaded leader; `None`: it is too cheap to wait. A session or job on the leader's own node takes its turns
+/// itself, so most requests wait only if `is_remote`.
+pub(crate) fn priority(request: &RangeRequest, is_remote: bool) -> Option<Priority> {
+    match request {
+        RangeRequest::Erase { .. } => Some(Priority::Job),
+        _ if !is_remote => None,
+        RangeRequest::Export(_) => Some(Priority::Job),
+        RangeRequest::BulkWrite(_) => Some(Priority::Running),
+        _ => has_rows(request).then_some(Priority::Running),
+    }
+}
+
+/// The size of the rows that it writes.
+pub(crate) fn written_bytes(request: &RangeRequest) -> usize {
+    match request {
+        RangeRequest::Confirmed(inner) => written_bytes(inner),
+        RangeRequest::Commit { writes, .. } | RangeRequest::Prewrite { writes, .. } => {
+            row_bytes(writes)
+        }
+        RangeRequest::CommitValidated(commit) => row_bytes(&commit.writes),
+        RangeRequest::PrewriteAsync(prewrite) => row_bytes(&prewrite.writes),
+        RangeRequest::BulkWrite(part) => row_bytes(&part.writes),
+        _ => 0,
+    }
+}
+
+/// Without system keys: settings, the catalog and jobs are never slowed.
+pub(crate) fn row_bytes(writes: &[Write]) -> usize {
+    let rows = writes.iter().filter(|write| !write.key.is_system());
+    rows.map(|write| write.key.len() + write.value.as_ref().map_or(0, |value| value.len())).sum()
 }
 
 /// What is left of a wait for a lock that began at `since`; `None` if nothing is, or it is no wait.

@@ -4,7 +4,7 @@
 //! key ─▶ replica here? ─yes, leads─▶ evaluate, no bytes encoded
 //!   └──▶ cache, else ask the nodes ─▶ leader's address ─▶ call
 //!            NotLeader(hint) ─▶ there      WrongRange ─▶ learn, look up again
-//!            silence ─▶ the next replica   until `unavailable_timeout`
+//!            silence ─▶ the next replica   until the range counts as unavailable (patience.rs)
 //! ```
 //!
 //! What it does not do: decide what a failed commit means.
@@ -14,11 +14,13 @@ use crate::placement::pins::{PLACEMENT_SERVICE, PlacementService};
 use crate::placement::replicas::Placement;
 use crate::routing::directory::{self, DIRECTORY_SERVICE, Directory, DirectoryService};
 use crate::routing::heard::{Heard, SILENCE};
+use crate::routing::patience::ATTEMPT_MIN;
 use crate::routing::range_cache::RangeCache;
 use crate::routing::range_service::{
     RANGE_SERVICE, ROWS_SERVICE, RangeService, Reply, decode, encode,
 };
-use crate::routing::request_kinds::{has_effects, has_rows, is_quick, wait_left, weight};
+use crate::routing::request_kinds::{has_effects, has_rows, is_quick, wait_left};
+use admission::wait_limit::Interrupt;
 use bytes::Bytes;
 use cluster::{Peer, Transport, TransportError};
 use core_domain::{
@@ -42,9 +44,6 @@ const LOCK_WAIT_MAX: Duration = Duration::from_secs(5);
 /// After so many attempts in vain, a request asks where its range is now.
 const RELOCATE_EVERY: u32 = 3;
 
-/// What an attempt gets that begins when the time is nearly over.
-const PATIENCE_MIN: Duration = Duration::from_millis(100);
-
 /// While a call is unanswered, how often to look whether its range has another leader.
 pub(crate) const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -56,7 +55,7 @@ pub type PeerList = Arc<dyn Fn() -> Vec<Peer> + Send + Sync>;
 pub struct SendTuning {
     /// How long a range may have no leader before its requests are refused.
     pub unavailable_timeout: Live<Duration>,
-    /// How long one call may take.
+    /// How long one call may take, unless its node is known to be alive.
     pub call_timeout: Duration,
     /// How long a commit whose outcome is unknown is asked for again.
     pub outcome_timeout: Duration,
@@ -108,6 +107,8 @@ pub struct RangeSender {
     pub(crate) tuning: SendTuning,
     /// Of the other nodes that have answered a closing.
     pub(crate) heard: Mutex<HashMap<NodeId, Heard>>,
+    /// The last sign that a node is short of processor time or has a slow disk.
+    pub(crate) starved_at: Mutex<Option<Instant>>,
     /// What they hear of this one.
     pub(crate) vitals: Mutex<Vitals>,
     /// The probe that makes this node slow, if it is.
@@ -130,6 +131,9 @@ pub(crate) enum Target {
     Here(Arc<dyn Group>),
     There(ReplicaPlace),
 }
+
+/// The answer to one attempt, or why there is none.
+pub(crate) type Attempt = Result<Result<RangeResponse, RangeError>, Miss>;
 
 /// What one attempt brought, besides an answer.
 pub(crate) enum Miss {
@@ -163,6 +167,7 @@ impl RangeSender {
             placement: Placement::default(),
             tuning,
             heard: Mutex::default(),
+            starved_at: Mutex::default(),
             vitals: Mutex::default(),
             failing_probe: Mutex::default(),
             heartbeats: OnceLock::new(),
@@ -343,7 +348,7 @@ impl RangeSender {
         let asked = Instant::now();
         let mut started = asked;
         let (mut redirects, mut waited) = (0, Duration::ZERO);
-        let mut maybe = None;
+        let mut may_be_done = false;
         let mut hint = None;
         // The leader that was asked last had lost its majority.
         let mut was_lost = false;
@@ -355,18 +360,23 @@ impl RangeSender {
             let miss = match target {
                 Some(target) => {
                     let node = self.node_of(&target);
-                    let answer = self.attempt(range, target, &request, (asked, started)).await;
-                    let is_lost = matches!(answer, Ok(Err(RangeError::NoQuorum { .. })));
-                    let in_queue = wait_left(&request, asked).is_some() && !(was_lost && is_lost);
-                    was_lost = is_lost;
-                    if in_queue && begun.elapsed() > SILENCE {
-                        // So long it stood in a leader's queue.
-                        let until = match &answer {
-                            Ok(_) => Some(Instant::now()),
-                            Err(_) => self.heard.lock().get(&node).map(|heard| heard.at),
-                        };
-                        started = started.max(until.unwrap_or(begun));
+                    let answer = match target {
+                        Target::Here(group) => {
+                            self.attempt_here(group, &request, (asked, started)).await
+                        }
+                        // Boxed, since the local way is copied with the room that this one takes.
+                        Target::There(place) => {
+                            Box::pin(self.attempt_there(range, place, &request, (asked, started)))
+                                .await
+                        }
+                    };
+                    if !matches!(answer, Ok(Ok(_))) {
+                        let (what, whom) = ((&request, asked), (node, begun));
+                        let led =
+                            self.last_sign_of_leader(descriptor, what, whom, &answer, was_lost);
+                        started = started.max(led.unwrap_or(started));
                     }
+                    was_lost = matches!(answer, Ok(Err(RangeError::NoQuorum { .. })));
                     match answer {
                         Ok(Ok(response)) => {
                             return Ok((response, Served { node, redirects, waited }));
@@ -403,31 +413,26 @@ impl RangeSender {
             redirects += 1;
             if !matches!(miss, Miss::Not(_)) {
                 sent.store(true, Ordering::Relaxed);
+                may_be_done = true;
             }
-            let reason = match miss {
-                Miss::Not(reason) => reason,
-                Miss::Maybe(reason) => {
-                    maybe = Some(reason.clone());
-                    reason
-                }
-                Miss::Moved(reason) => {
-                    // The new leader gets its time, however long the old one was waited for.
-                    started = Instant::now();
-                    maybe = Some(reason.clone());
-                    reason
-                }
-            };
-            if started.elapsed() >= self.tuning.unavailable_timeout.get() {
+            if matches!(miss, Miss::Moved(_)) {
+                // The new leader gets its time, however long the old one was waited for.
+                started = Instant::now();
+            }
+            let (Miss::Not(reason) | Miss::Maybe(reason) | Miss::Moved(reason)) = miss;
+            let given_up = if self.is_unavailable(descriptor, started) {
                 // Where it is now is asked next time, if there is anybody to ask.
                 if !self.reachable().is_empty() {
                     self.cache.forget(range);
                 }
-                return Err(match maybe {
-                    Some(reason) if has_effects(&request) => {
-                        RangeError::OutcomeUnknown { range, reason }
-                    }
-                    _ => KvError::Unavailable { range, reason: self.explain(descriptor, &reason) }
-                        .into(),
+                Some(self.explain(descriptor, &reason))
+            } else {
+                self.interrupt(asked).map(|interrupt| interrupt.reason().to_owned())
+            };
+            if let Some(reason) = given_up {
+                return Err(match may_be_done && has_effects(&request) {
+                    true => RangeError::OutcomeUnknown { range, reason },
+                    false => KvError::Unavailable { range, reason }.into(),
                 });
             }
             // Its replicas may have moved to other nodes, or it may have been merged.
@@ -495,60 +500,21 @@ impl RangeSender {
     }
 
     /// `asked` is when the request was made; `started`, since when a leader is looked for.
-    async fn attempt(
-        &self,
-        range: RangeId,
-        target: Target,
-        request: &RangeRequest,
-        (asked, started): (Instant, Instant),
-    ) -> Result<Result<RangeResponse, RangeError>, Miss> {
-        match target {
-            Target::Here(group) => {
-                self.evaluator.count_request(range, None, weight(request));
-                let asks_others = matches!(request, RangeRequest::Confirmed(_))
-                    || !matches!(group.leadership(), Leadership::Serving { .. });
-                if asks_others && let Some(left) = self.patience(request, started) {
-                    // It waits for a quorum first.
-                    let answer = Box::pin(self.evaluator.execute(&group, request.clone()));
-                    let answer = tokio::time::timeout(left, answer).await;
-                    let answer = answer.map_err(|_| Miss::Not("no quorum answers".into()))?;
-                    return Ok(self.unless_damaged(range, answer).await);
-                }
-                let answer = self.evaluator.execute(&group, request.clone()).await;
-                Ok(self.unless_damaged(range, answer).await)
-            }
-            // Boxed, since the local way is copied with the room that this one takes.
-            Target::There(place) => {
-                Box::pin(self.attempt_there(range, place, request, (asked, started))).await
-            }
-        }
-    }
-
-    /// How long the answer to a question that costs a leader nothing is waited for; `None`: others take
-    /// their time.
-    fn patience(&self, request: &RangeRequest, started: Instant) -> Option<Duration> {
-        is_quick(request).then(|| self.left(started))
-    }
-
-    fn left(&self, started: Instant) -> Duration {
-        let left = self.tuning.unavailable_timeout.get().saturating_sub(started.elapsed());
-        left.max(PATIENCE_MIN)
-    }
-
     async fn attempt_there(
         &self,
         range: RangeId,
         place: ReplicaPlace,
         request: &RangeRequest,
         (asked, started): (Instant, Instant),
-    ) -> Result<Result<RangeResponse, RangeError>, Miss> {
-        let patience = self.patience(request, started).unwrap_or(Duration::MAX);
+    ) -> Attempt {
+        let left = || self.time_left(started).max(ATTEMPT_MIN);
+        let patience = if is_quick(request) { left() } else { Duration::MAX };
         let is_in_queue = wait_left(request, asked).is_some() && !has_effects(request);
         let (request, timeout) = self.for_the_road(request, asked);
         let mut timeout = timeout.min(patience);
         let is_lost = || self.is_silent(place.node) && self.detour(&place.address).is_none();
         if is_in_queue && is_lost() {
-            timeout = timeout.min(self.left(started));
+            timeout = timeout.min(left());
         }
         let service = if has_rows(&request) { ROWS_SERVICE } else { RANGE_SERVICE };
         let is_replicated = has_effects(&request);
@@ -557,10 +523,15 @@ impl RangeSender {
             // The leader sends as much to its followers before it answers.
             timeout += replication::transfer_time(payload.len());
         }
+        let is_overdue = AtomicBool::new(false);
+        let keeps_waiting = |address: &str| {
+            is_overdue.store(true, Ordering::Relaxed);
+            self.keeps_waiting(address, asked)
+        };
         let reply = tokio::select! {
             biased;
-            reply = self.call_service(&place.address, service, payload, timeout) => reply?,
-            miss = self.another_leader(range, place.node) => return Err(miss),
+            reply = self.call_service(&place.address, service, payload, timeout, &keeps_waiting) => reply?,
+            miss = self.another_leader(range, place.node, &is_overdue) => return Err(miss),
             () = self.falls_silent(place.node), if is_in_queue => {
                 return Err(Miss::Maybe(format!("{} has stopped answering", place.node)));
             }
@@ -573,17 +544,22 @@ impl RangeSender {
 
     /// Ends once the replica here, or another node if there is none, hears of a new leader that is not on `node`. A
     /// node that hangs keeps its connections: without this, its calls would be waited for until they time out.
-    async fn another_leader(&self, range: RangeId, node: NodeId) -> Miss {
+    async fn another_leader(&self, range: RangeId, node: NodeId, is_overdue: &AtomicBool) -> Miss {
+        // A node whose disk hangs may still answer heartbeats.
+        let is_doubted = || self.is_silent(node) || is_overdue.load(Ordering::Relaxed);
         let led_by = || match self.store.group(range) {
             Some(replica) => replica.leader(),
-            // Hearsay: not while the node itself is heard.
-            None => self.cache.leader(range).filter(|_| self.is_silent(node)),
+            // Hearsay: not while the node itself answers.
+            None => self.cache.leader(range).filter(|_| is_doubted()),
         };
         let before = led_by().map(|place| place.node);
+        let mut looked_up = Instant::now();
         loop {
             tokio::time::sleep(LEADER_CHECK_INTERVAL).await;
-            if self.store.group(range).is_none() && self.is_silent(node) {
+            let is_due = self.is_silent(node) || is_doubted() && looked_up.elapsed() >= SILENCE;
+            if is_due && self.store.group(range).is_none() {
                 self.look_up_range(range).await;
+                looked_up = Instant::now();
             }
             let now = led_by().map(|place| place.node);
             let Some(leader) = now.filter(|leader| *leader != node) else { continue };
@@ -604,20 +580,33 @@ impl RangeSender {
         payload: Bytes,
         timeout: Duration,
     ) -> Result<Reply, Miss> {
-        self.call_service(address, RANGE_SERVICE, payload, timeout).await
+        self.call_service(address, RANGE_SERVICE, payload, timeout, &|_| false).await
     }
 
+    /// After `timeout`, `keeps_waiting` is asked with the address that was called, which may be a relay's.
     async fn call_service(
         &self,
         address: &str,
         service: &'static str,
         payload: Bytes,
         timeout: Duration,
+        keeps_waiting: &(dyn Fn(&str) -> bool + Sync),
     ) -> Result<Reply, Miss> {
         if let Some(between) = self.detour(address) {
-            return Box::pin(self.relay(&between, address, service, payload, timeout)).await;
+            let keeps_waiting = || keeps_waiting(&between);
+            return Box::pin(self.relay(
+                &between,
+                address,
+                service,
+                payload,
+                timeout,
+                &keeps_waiting,
+            ))
+            .await;
         }
-        let answer = self.transport.call(address, service, payload, timeout).await;
+        let keeps_waiting = || keeps_waiting(address);
+        let answer =
+            self.transport.call_while(address, service, payload, timeout, &keeps_waiting).await;
         match answer {
             Ok(bytes) => decode(&bytes).map_err(Miss::Maybe),
             Err(error @ (TransportError::Unreachable { .. } | TransportError::Refused { .. })) => {
@@ -724,6 +713,9 @@ impl RangeSender {
 pub(crate) fn kv_error(range: RangeId, error: RangeError) -> KvError {
     match error {
         RangeError::Kv(error) => error,
+        RangeError::OutcomeUnknown { reason, .. } if Interrupt::from_reason(&reason).is_some() => {
+            KvError::Unavailable { range, reason }
+        }
         RangeError::NotLeader { .. }
         | RangeError::WrongRange { .. }
         | RangeError::Intents(_)

@@ -6,8 +6,10 @@
 //! but not for long: over a distance, calls overlap. Draws that a majority confirms have batches of their
 //! own.
 
+use crate::routing::local::interrupted;
 use crate::routing::sender::RangeSender;
 use crate::txn::transaction::surprise;
+use admission::wait_limit;
 use async_trait::async_trait;
 use core_domain::{KvError, KvResult, Timestamp};
 use parking_lot::Mutex;
@@ -133,7 +135,10 @@ impl OracleClient {
                         shared.lock().besides -= 1;
                     });
                 }
-                answered.await
+                // Without an oracle, the call before this one and its own have failed by then.
+                let wait_min = 2 * self.sender.tuning.unavailable_timeout.get();
+                let answer = Box::pin(wait_limit::within(wait_min, answered)).await;
+                answer.map_err(|interrupt| interrupted(SYSTEM_RANGE, interrupt))?
             }
         };
         answer.unwrap_or(Err(KvError::ShuttingDown))

@@ -32,6 +32,13 @@ impl Probe for LogDelay {
     }
 }
 
+impl Store {
+    /// For how long the log write that is under way has taken.
+    pub fn present_log_delay(&self) -> Duration {
+        self.writer().present_delay()
+    }
+}
+
 /// How far the replicas here are behind what is committed.
 pub struct ApplyBacklog {
     pub store: Arc<Store>,

@@ -116,6 +116,7 @@ impl Server {
         let age_ms = |since: i64| (now - since).max(0) / 1000;
         let sessions = locks.sessions().iter().map(|session| {
             let is_shown = viewer.rights.sees_activity_of(session.role);
+            let (state, queued) = crate::session::shown_state(&session.state);
             SessionRow {
                 pid: session.pid,
                 node: session.node,
@@ -123,11 +124,11 @@ impl Server {
                 database: session.database.clone(),
                 application: session.application_name.clone(),
                 client: session.peer.filter(|_| is_shown).map(|peer| peer.to_string()),
-                state: session.state.clone(),
+                state: state.to_owned(),
                 state_ms: age_ms(session.state_change),
                 transaction_ms: Some(session.transaction_start).filter(|at| *at != 0).map(age_ms),
                 query: if is_shown { session.query.clone() } else { HIDDEN_TEXT.to_owned() },
-                waits_for: locks.wait_event(session.pid).map(|(_, event)| event),
+                waits_for: locks.wait_event(session.pid).or(queued).map(|(_, event)| event),
                 blocked_by: locks.blocking(session.pid),
             }
         });

@@ -1,0 +1,54 @@
+//! Limits how many threads compute outside the runtime at the same time.
+//!
+//! The operating system shares the processors evenly between threads. Hundreds of long statements, each on a thread of its own,
+//! would leave almost nothing to the workers that serve Raft. So these threads pay for their time from a token bucket, and sleep
+//! while it is in debt. A thread that blocks holds nothing, as it would with a semaphore.
+
+use parking_lot::Mutex;
+use std::time::{Duration, Instant};
+
+/// The most that one payment counts. A thread that took longer has mostly waited, as in `pg_sleep`.
+const PAYMENT_MAX: Duration = Duration::from_millis(20);
+
+pub(crate) struct ComputeBudget {
+    threads_max: u32,
+    /// When the time that was used so far will have been earned.
+    paid_until: Mutex<Instant>,
+}
+
+impl ComputeBudget {
+    pub fn new(threads_max: u32) -> Self {
+        Self { threads_max, paid_until: Mutex::new(Instant::now()) }
+    }
+
+    /// Charges `used`, which ended `now`. Returns how long the thread must sleep.
+    pub fn pay(&self, used: Duration, now: Instant) -> Duration {
+        let mut paid_until = self.paid_until.lock();
+        *paid_until = (*paid_until).max(now) + used.min(PAYMENT_MAX) / self.threads_max;
+        paid_until.duration_since(now).saturating_sub(PAYMENT_MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The seconds that `threads` compute in one second, where four may.
+    fn computed(threads: usize) -> f64 {
+        let (budget, slice) = (ComputeBudget::new(4), Duration::from_millis(10));
+        let start = Instant::now();
+        let mut ends = vec![start + slice; threads];
+        let mut slices = 0;
+        while let Some(end) = ends.iter_mut().min().filter(|end| **end <= start + slice * 100) {
+            *end += budget.pay(slice, *end) + slice;
+            slices += 1;
+        }
+        f64::from(slices) / 100.0
+    }
+
+    #[test]
+    fn only_threads_beyond_the_limit_sleep() {
+        assert_eq!([computed(1), computed(4)], [1.0, 4.0]);
+        assert!((4.0..4.6).contains(&computed(50)), "{}", computed(50));
+    }
+}

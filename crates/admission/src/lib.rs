@@ -1,0 +1,35 @@
+//! Admission control: which work waits when a node has more than it can do (docs/design/admission.md).
+//!
+//! ```text
+//! controller.rs  measures the runtime's scheduling delay, and hands out turns while it is too long
+//! queue.rs       the order of the turns
+//! meter.rs       makes a running task take a turn for each slice of processor time
+//! compute.rs     limits the threads that compute outside the runtime
+//! writes.rs      slows writes while compactions are behind
+//! stalls.rs      the recent periods in which the runtime stood still
+//! wait_limit.rs  lets a session end a wait for a slow leader
+//! ```
+//!
+//! Work that has been admitted holds nothing that other work waits for, so admission cannot deadlock. Nothing is refused, and no
+//! guarantee depends on this crate. It knows nothing of SQL, ranges or other nodes.
+
+mod compute;
+mod controller;
+mod meter;
+mod queue;
+mod stalls;
+pub mod wait_limit;
+mod writes;
+
+pub use controller::{Controller, Turn};
+pub use meter::Meter;
+pub use queue::Priority;
+pub use writes::WriteThrottle;
+
+use std::sync::LazyLock;
+
+/// The controller of this process, whose layers all share its processors. It admits everything until [`Controller::run`] runs.
+pub fn controller() -> &'static Controller {
+    static CONTROLLER: LazyLock<Controller> = LazyLock::new(Controller::default);
+    &CONTROLLER
+}

@@ -1,0 +1,100 @@
+//! Requests for a leader on this node: their admission, and how long a caller on the same node waits for them.
+
+use crate::routing::patience::ATTEMPT_MIN;
+use crate::routing::request_kinds::{has_effects, is_quick, priority, weight, written_bytes};
+use crate::routing::sender::{Attempt, Miss, RangeSender};
+use admission::wait_limit;
+use core_domain::{KvError, KvResult, RangeId};
+use replication::Leadership;
+use replication::evaluate::{Group, RangeRequest};
+use std::sync::Arc;
+use std::time::Instant;
+
+impl RangeSender {
+    /// `asked` is when the request was made; `started`, since when a leader is looked for.
+    pub(crate) async fn attempt_here(
+        &self,
+        group: Arc<dyn Group>,
+        request: &RangeRequest,
+        (asked, started): (Instant, Instant),
+    ) -> Attempt {
+        let range = group.range();
+        self.evaluator.count_request(range, None, weight(request));
+        if let Err(error) = self.admit(range, request, false).await {
+            return Ok(Err(error.into()));
+        }
+        let needs_quorum = || {
+            matches!(request, RangeRequest::Confirmed(_))
+                || !matches!(group.leadership(), Leadership::Serving { .. })
+        };
+        let answer = if is_quick(request) && needs_quorum() {
+            let mut answer = Box::pin(self.evaluator.execute(&group, request.clone()));
+            loop {
+                let left = self.time_left(started).max(ATTEMPT_MIN);
+                if let Ok(answer) = tokio::time::timeout(left, &mut answer).await {
+                    break answer;
+                }
+                let is_only_slow = matches!(group.leadership(), Leadership::Serving { .. })
+                    && self.hears_majority(&group.descriptor());
+                if !is_only_slow {
+                    return Err(Miss::Not("no quorum answers".into()));
+                }
+                if let Some(interrupt) = self.interrupt(asked) {
+                    return Ok(Err(interrupted(range, interrupt).into()));
+                }
+            }
+        } else {
+            let answer = std::pin::pin!(self.evaluator.execute(&group, request.clone()));
+            match has_effects(request) {
+                true => match wait_limit::within(self.tuning.outcome_timeout, answer).await {
+                    Ok(answer) => answer,
+                    Err(interrupt) => return Err(Miss::Maybe(interrupt.reason().into())),
+                },
+                false => answer.await,
+            }
+        };
+        Ok(self.unless_damaged(range, answer).await)
+    }
+
+    /// Waits until `request` may be evaluated. `is_remote`: it comes from another node.
+    ///
+    /// # Errors
+    /// The session has given up.
+    pub(crate) async fn admit(
+        &self,
+        range: RangeId,
+        request: &RangeRequest,
+        is_remote: bool,
+    ) -> KvResult<()> {
+        if let Some(priority) = priority(request, is_remote) {
+            admission::controller().admit(priority).await;
+        }
+        self.throttle(range, || written_bytes(request)).await
+    }
+
+    /// Delays a write of so many `bytes` to `range` while compactions are behind.
+    ///
+    /// # Errors
+    /// The session has given up.
+    pub(crate) async fn throttle(
+        &self,
+        range: RangeId,
+        bytes: impl FnOnce() -> usize,
+    ) -> KvResult<()> {
+        let writes = admission::controller().writes();
+        if writes.bytes_per_second().is_none() || self.leadership(range) == Leadership::Follower {
+            return Ok(());
+        }
+        match bytes() {
+            0 => Ok(()),
+            bytes => Box::pin(wait_limit::within(ATTEMPT_MIN, writes.admit(bytes)))
+                .await
+                .map_err(|interrupt| interrupted(range, interrupt)),
+        }
+    }
+}
+
+/// The error of a request that its session has given up, and that has had no effect.
+pub(crate) fn interrupted(range: RangeId, interrupt: wait_limit::Interrupt) -> KvError {
+    KvError::Unavailable { range, reason: interrupt.reason().to_owned() }
+}
