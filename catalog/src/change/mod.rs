@@ -66,6 +66,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A DDL statement in the making.
+#[derive(Clone)]
 pub struct CatalogChange {
     catalog: Catalog,
     /// What it began with.

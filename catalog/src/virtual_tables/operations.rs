@@ -24,6 +24,8 @@ pub struct JobInfo {
     /// The moment that it has saved or restored.
     pub as_of: Option<i64>,
     pub error: Option<String>,
+    /// One on each line.
+    pub warning: Option<String>,
 }
 
 /// One node's versions, or why they are not known.
@@ -75,6 +77,7 @@ pub(super) fn jobs(table: &VirtualTable, _: &Catalog, context: &VirtualContext) 
             .put("finished_at", time(job.finished))
             .put("as_of", time(job.as_of))
             .put("error", job.error.as_deref())
+            .put("warning", job.warning.as_deref())
             .done()
     });
     rows.collect()

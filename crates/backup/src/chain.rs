@@ -109,7 +109,7 @@ impl Chain {
     /// Of the destination.
     pub async fn all(destination: &Destination) -> Result<Vec<Self>> {
         let mut chains = Vec::new();
-        for start in starts(destination).await? {
+        for start in Self::starts(destination).await? {
             chains.extend(Self::list(destination, start).await?);
         }
         Ok(chains)
@@ -118,7 +118,7 @@ impl Chain {
     /// # Errors
     /// Of the destination.
     pub async fn newest(destination: &Destination) -> Result<Option<Self>> {
-        for start in starts(destination).await?.into_iter().rev() {
+        for start in Self::starts(destination).await?.into_iter().rev() {
             if let Some(chain) = Self::list(destination, start).await? {
                 return Ok(Some(chain));
             }
@@ -151,26 +151,23 @@ impl Chain {
         Err(gap.unwrap_or(BackupError::NotCovered { url, at, spans }))
     }
 
-    /// Deletes the chains that are not needed to restore `oldest` or any later moment. Returns how many.
-    ///
-    /// # Errors
-    /// Of the destination, or of the manifest that would replace them.
-    pub async fn expire(destination: &Destination, oldest: Timestamp) -> Result<usize> {
-        let mut starts = starts(destination).await?;
-        starts.retain(|start| *start <= oldest);
-        while let Some(kept) = starts.pop().filter(|_| !starts.is_empty()) {
-            match Manifest::read(destination, Link::full(kept)).await {
-                Err(BackupError::Missing(_)) => continue,
-                found => found?,
-            };
-            for start in &starts {
-                // The manifests first, so that what is left after an interruption is not taken for a backup.
-                destination.remove(&format!("{}/manifests", number(*start))).await?;
-                destination.remove(&number(*start)).await?;
-            }
-            return Ok(starts.len());
-        }
-        Ok(0)
+    /// Deletes the chain whose full backup is of `start`.
+    pub(crate) async fn remove(destination: &Destination, start: Timestamp) -> Result<()> {
+        // The manifests first, so that what is left after an interruption is not taken for a backup.
+        destination.remove(&format!("{}/manifests", number(start))).await?;
+        destination.remove(&number(start)).await
+    }
+
+    /// Of all chains, oldest first. Some may have no manifest.
+    pub(crate) async fn starts(destination: &Destination) -> Result<Vec<Timestamp>> {
+        let mut starts: Vec<Timestamp> =
+            destination.folders().await?.iter().filter_map(|name| timestamp(name)).collect();
+        starts.sort();
+        Ok(starts)
+    }
+
+    pub(crate) fn folder(&self) -> String {
+        number(self.start)
     }
 
     /// The chain whose full backup is of `start`.
@@ -223,7 +220,7 @@ impl Chain {
     /// # Errors
     /// Of the destination.
     pub async fn bytes(&self, destination: &Destination) -> Result<u64> {
-        destination.bytes(&number(self.start)).await
+        Ok(destination.inventory(&self.folder()).await?.iter().map(|(_, file)| file.bytes).sum())
     }
 
     /// The files that restore `at`, in the order in which they are applied.
@@ -243,13 +240,6 @@ impl Chain {
         });
         reads.buffered(MANIFESTS_AT_ONCE).try_concat().await
     }
-}
-
-async fn starts(destination: &Destination) -> Result<Vec<Timestamp>> {
-    let mut starts: Vec<Timestamp> =
-        destination.folders().await?.iter().filter_map(|name| timestamp(name)).collect();
-    starts.sort();
-    Ok(starts)
 }
 
 fn number(at: Timestamp) -> String {

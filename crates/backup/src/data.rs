@@ -111,16 +111,7 @@ impl Rows {
     /// `Missing`, `Damaged`, or of the destination.
     pub async fn read(destination: &Destination, part: &Part, at: Timestamp) -> Result<Self> {
         let name = part.link.data_name(part.number);
-        let frames = destination.get(&name).await?;
-        if frames.len() as u64 != part.file.bytes {
-            return Err(destination.damaged(
-                &name,
-                format!("it has {} bytes instead of {}", frames.len(), part.file.bytes),
-            ));
-        }
-        if crc32fast::hash(&frames) != part.file.crc32 {
-            return Err(destination.damaged(&name, "its checksum is wrong"));
-        }
+        let frames = load(destination, &name, part.file.bytes, part.file.crc32).await?;
         let decided = part.follows.clone().filter(|(_, commit)| *commit <= at).map(|(key, _)| key);
         Ok(Self { url: destination.url_of(&name), frames, at, decided })
     }
@@ -163,4 +154,31 @@ impl Iterator for Rows {
             }
         }))
     }
+}
+
+/// The content of a data file, if it has this size and checksum.
+pub(crate) async fn load(
+    destination: &Destination,
+    name: &str,
+    bytes: u64,
+    crc32: u32,
+) -> Result<Bytes> {
+    let frames = destination.get(name).await?;
+    check_size(destination, name, frames.len() as u64, bytes)?;
+    if crc32fast::hash(&frames) != crc32 {
+        return Err(destination.damaged(name, "its checksum is wrong"));
+    }
+    Ok(frames)
+}
+
+pub(crate) fn check_size(
+    destination: &Destination,
+    name: &str,
+    found: u64,
+    expected: u64,
+) -> Result<()> {
+    if found == expected {
+        return Ok(());
+    }
+    Err(destination.damaged(name, format!("it has {found} bytes instead of {expected}")))
 }

@@ -9,7 +9,9 @@ use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore};
-use std::os::unix::fs::DirBuilderExt;
+use std::fs::Metadata;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -32,6 +34,22 @@ pub struct Destination {
     /// Of a `file:` URL.
     folder: Option<PathBuf>,
     patience: Duration,
+}
+
+/// What a listing says of a file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Stored {
+    pub bytes: u64,
+    /// Changes when the file is written.
+    version: u64,
+}
+
+impl Stored {
+    fn new(bytes: u64, version: impl Hash) -> Self {
+        let mut hasher = DefaultHasher::new();
+        version.hash(&mut hasher);
+        Self { bytes, version: hasher.finish() }
+    }
 }
 
 impl Destination {
@@ -68,6 +86,17 @@ impl Destination {
 
     pub fn url(&self) -> &str {
         &self.url
+    }
+
+    /// # Errors
+    /// `Location` if what this process writes there would be deleted when it stops.
+    pub async fn check_is_lasting(&self) -> Result<()> {
+        if self.in_folder(|path| Ok(folder::is_transient(&path))).await? {
+            return Err(BackupError::Location(
+                "systemd deletes this folder when the service stops (PrivateTmp= or RuntimeDirectory=)",
+            ));
+        }
+        Ok(())
     }
 
     pub(crate) fn url_of(&self, name: &str) -> String {
@@ -118,13 +147,20 @@ impl Destination {
         Ok(self.list(folder).await?.1)
     }
 
-    /// The size of all files in and below `folder`.
-    pub(crate) async fn bytes(&self, folder: &str) -> Result<u64> {
+    /// All files in and below `folder`, by their names.
+    pub(crate) async fn inventory(&self, folder: &str) -> Result<Vec<(String, Stored)>> {
         if self.folder.is_none() {
-            return Ok(self.objects(folder).await?.iter().map(|object| object.size).sum());
+            let file = |object: &ObjectMeta| {
+                let name: Path = object.location.prefix_match(&self.root)?.collect();
+                let stored = Stored::new(object.size, (&object.e_tag, object.last_modified));
+                Some((name.to_string(), stored))
+            };
+            return Ok(self.objects(folder).await?.iter().filter_map(file).collect());
         }
         let name = folder.to_owned();
-        self.in_folder(move |root| folder::bytes(&root.join(name), LEVELS_MAX)).await
+        let files = self.in_folder(move |root| folder::files(&root, &name, LEVELS_MAX)).await?;
+        let stored = |file: Metadata| Stored::new(file.len(), (file.ctime(), file.ctime_nsec()));
+        Ok(files.into_iter().map(|(name, file)| (name, stored(file))).collect())
     }
 
     /// The names of the folders, and of the files, directly in `folder`.

@@ -6,10 +6,11 @@
 //!
 //! destination.rs  S3 or a local folder
 //! bucket/         the settings of an S3 client
-//! folder.rs       lists a local folder
+//! folder.rs       lists a local folder, and tells whether it outlasts the process
 //! data.rs         writes and reads data files
 //! manifest.rs     what one backup consists of
-//! chain.rs        a full backup and its increments; retention
+//! chain.rs        a full backup and its increments
+//! check.rs        checks a chain a little at a time; retention
 //! verify.rs       checks every file
 //! ```
 //!
@@ -17,6 +18,7 @@
 
 mod bucket;
 mod chain;
+mod check;
 mod data;
 mod destination;
 mod error;
@@ -25,6 +27,7 @@ mod manifest;
 mod verify;
 
 pub use chain::{Chain, Link, Part};
+pub use check::{Checker, Finding};
 pub use data::{DataWriter, Rows};
 pub use destination::Destination;
 pub use error::{BackupError, Result};

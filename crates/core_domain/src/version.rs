@@ -47,6 +47,8 @@ pub enum Feature {
     ClockOffsets,
     /// Continuous backups record the checks of their chains.
     CheckedChains,
+    /// Restore jobs that bring back a schema, or the dependents of tables.
+    RestoredDependents,
 }
 
 impl Feature {
@@ -65,7 +67,8 @@ impl Feature {
             | Self::NodeIdentity
             | Self::Replacements
             | Self::ClockOffsets
-            | Self::CheckedChains => 8,
+            | Self::CheckedChains
+            | Self::RestoredDependents => 8,
         }
     }
 }
@@ -88,6 +91,7 @@ impl fmt::Display for Feature {
             Self::Replacements => "replacements of lost nodes and ranges",
             Self::ClockOffsets => "measurements of clock offsets",
             Self::CheckedChains => "checks of backup chains",
+            Self::RestoredDependents => "restores of schemas and of dependent objects",
         })
     }
 }

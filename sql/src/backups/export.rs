@@ -1,17 +1,18 @@
 //! The backup job.
 //!
 //! ```text
-//! place the hold ─▶ pick a timestamp ─▶ export to data files ─▶ check the claim and the hold ─▶ manifest ─▶ move the hold
+//! place the hold ─▶ check the chain ─▶ pick a timestamp ─▶ export to data files ─▶ check the claim and the hold ─▶ manifest ─▶ move the hold
 //! ```
 //!
 //! Each destination has a hold (`core_domain::history`) at the end of its newest backup. A chain goes on only from there, so
 //! an increment never lacks a version that garbage collection has taken. A full backup in a living chain is preceded by an
 //! increment to the same timestamp, which leaves no moment between the two chains uncovered.
 
-use super::{schedule, snapshot};
+use super::{chains, schedule, snapshot};
 use crate::error::{SqlError, SqlResult};
 use crate::jobs::{Run, Task, persistently, store};
-use backup::{BackupError, Chain, DataWriter, Destination, Link, Manifest};
+use crate::server::Server;
+use backup::{BackupError, Chain, DataWriter, Destination, Link, Manifest, format_time};
 use core_domain::dropped::{dropped_rows, dropped_span};
 use core_domain::history::{Export, encode_hold, hold_key};
 use core_domain::key::TABLE_PREFIX;
@@ -20,6 +21,8 @@ use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 
 const ESTIMATE_INTERVAL: Duration = Duration::from_secs(1);
+/// Continuous backups begin a new chain after so many, which bounds the listing that each one checks.
+const CHAIN_BACKUPS_MAX: usize = 20_000;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct BackupTask {
@@ -38,6 +41,8 @@ struct Backup<'a> {
     run: &'a Run,
     destination: Destination,
     hold: Timestamp,
+    /// The hold is at the end of an earlier backup, which should therefore be there.
+    is_continued: bool,
 }
 
 impl BackupTask {
@@ -60,15 +65,16 @@ impl BackupTask {
     pub async fn carry_out(self, run: &Run) -> SqlResult<()> {
         let (server, destination) =
             (&run.server, Destination::open(&self.url)?.with_patience(Run::PATIENCE));
+        destination.check_is_lasting().await?;
         if let Some(link) = self.writing {
             link.remove_unfinished(&destination).await?;
         }
-        let mut backup = Backup { run, hold: place_hold(run, &self.url).await?, destination };
+        let (hold, is_new) = place_hold(run, &self.url).await?;
+        let mut backup = Backup { run, hold, destination, is_continued: !is_new };
         let newest = Chain::newest(&backup.destination).await?;
-        let last = match &newest {
-            Some(chain) => backup.continuation(chain, self.is_full).await?,
-            None => None,
-        };
+        let last = backup.continuation(newest.as_ref(), self.is_full).await?;
+        let is_long = newest.as_ref().is_some_and(|chain| chain.links.len() >= CHAIN_BACKUPS_MAX);
+        let old_chain = newest.as_ref().map(|chain| chain.start);
         // A whole millisecond, so that the time which SHOW BACKUPS prints means exactly this timestamp.
         let now =
             server.kv.now().await?.max(newest.and_then(|chain| chain.end()).unwrap_or_default());
@@ -83,12 +89,14 @@ impl BackupTask {
                     backup.report_end_of_chain(&error.message).await?
                 }
                 written => {
-                    needs_full = written.map(|()| self.is_full || (self.is_scheduled && is_due))?
+                    needs_full = written
+                        .map(|()| self.is_full || (self.is_scheduled && (is_due || is_long)))?
                 }
             }
         }
         if needs_full {
             backup.write(Link::full(end)).await?;
+            server.jobs.chains.forget(&self.url, old_chain);
         }
         if self.is_scheduled {
             backup.apply_retention(end).await;
@@ -115,19 +123,25 @@ impl BackupTask {
     }
 }
 
-/// Returns the destination's hold, after placing one if there is none.
-async fn place_hold(run: &Run, url: &str) -> SqlResult<Timestamp> {
+/// Returns the destination's hold, after placing one if there is none, and whether this job has placed it.
+async fn place_hold(run: &Run, url: &str) -> SqlResult<(Timestamp, bool)> {
     let txn = store::begin(&*run.server.kv).await?;
     let mut job = run.lock(&*txn).await?;
     if let Some(hold) = store::lock_record(&*txn, &hold_key(url)).await? {
-        return Ok(hold);
+        let is_new = matches!(&job.task, Task::Backup(task) if task.new_hold == Some(hold));
+        return Ok((hold, is_new));
     }
     let hold = run.server.kv.now().await?;
     txn.put(hold_key(url), encode_hold(hold))?;
     edit(&mut job.task, |task| task.new_hold = Some(hold));
     run.save(&*txn, job)?;
     txn.commit().await?;
-    Ok(hold)
+    Ok((hold, true))
+}
+
+/// As manifests have it.
+pub(super) fn cluster_name(server: &Server) -> String {
+    format!("{:032x}", server.config.cluster.0)
 }
 
 /// Has the end of the backup whose manifest this cluster is about to write, until the hold is moved there.
@@ -142,26 +156,34 @@ fn edit(task: &mut Task, change: impl FnOnce(&mut BackupTask)) {
 }
 
 impl Backup<'_> {
-    fn cluster(&self) -> String {
-        format!("{:032x}", self.run.server.config.cluster.0)
-    }
-
-    /// The last backup of `chain`, if an increment can follow it.
+    /// The last backup of `newest`, if an increment can follow it.
     ///
     /// # Errors
     /// 55000 if the chain is another cluster's, unless the backup `is_full`.
-    async fn continuation(&mut self, chain: &Chain, is_full: bool) -> SqlResult<Option<Link>> {
+    async fn continuation(
+        &mut self,
+        newest: Option<&Chain>,
+        is_full: bool,
+    ) -> SqlResult<Option<Link>> {
+        let Some(chain) = newest else {
+            if self.is_continued {
+                self.report_broken_chain("its files are gone").await?;
+            }
+            return Ok(None);
+        };
         let read = match (chain.gap(&self.destination), chain.links.last()) {
             (None, Some(last)) => Manifest::read(&self.destination, *last).await,
             (gap, _) => {
                 Err(gap.unwrap_or_else(|| BackupError::Empty(self.destination.url().to_owned())))
             }
         };
+        let cluster = cluster_name(&self.run.server);
         let reason = match read {
             Err(error @ BackupError::Access { .. }) => return Err(error.into()),
-            Err(error) => error.to_string(),
-            Ok(last) if last.cluster != self.cluster() && is_full => return Ok(None),
-            Ok(last) if last.cluster != self.cluster() => {
+            Err(error @ BackupError::Newer(_)) => error.to_string(),
+            Err(error) => return self.report_broken_chain(&error.to_string()).await.map(|()| None),
+            Ok(last) if last.cluster != cluster && is_full => return Ok(None),
+            Ok(last) if last.cluster != cluster => {
                 let error = SqlError::new(
                     "55000",
                     format!("{} has the backups of another cluster", self.destination.url()),
@@ -173,15 +195,34 @@ impl Backup<'_> {
             Ok(last) if last.recovery != self.run.recovery => {
                 "the cluster was recovered from a lost majority".to_owned()
             }
-            Ok(last) if last.end == self.hold => return Ok(chain.links.last().copied()),
+            Ok(last) if last.end == self.hold => return self.last_if_sound(chain).await,
             // A job was stopped between writing this manifest and moving the hold.
             Ok(last) if self.hold < last.end && self.sealed().await? == Some(last.end) => {
-                let link = Link { chain: chain.start, start: last.start, end: last.end };
-                return self.move_hold(link).await.map(|()| Some(link));
+                let sound = self.last_if_sound(chain).await?;
+                if let Some(link) = sound {
+                    self.move_hold(link).await?;
+                }
+                return Ok(sound);
+            }
+            Ok(last) if self.is_continued && last.end < self.hold => {
+                let reason = format!("the backup of {} is missing", format_time(self.hold));
+                return self.report_broken_chain(&reason).await.map(|()| None);
             }
             Ok(_) => "the versions since its last backup were not kept".to_owned(),
         };
         self.report_end_of_chain(&reason).await.map(|()| None)
+    }
+
+    async fn last_if_sound(&self, chain: &Chain) -> SqlResult<Option<Link>> {
+        match chains::fault_of(&self.run.server, &self.destination, chain).await? {
+            Some(fault) => self.report_broken_chain(&fault).await.map(|()| None),
+            None => Ok(chain.links.last().copied()),
+        }
+    }
+
+    async fn report_broken_chain(&self, reason: &str) -> SqlResult<()> {
+        chains::note_broken(&self.run.server, self.destination.url(), reason).await?;
+        self.report_end_of_chain(reason).await
     }
 
     async fn sealed(&self) -> SqlResult<Option<Timestamp>> {
@@ -242,7 +283,7 @@ impl Backup<'_> {
             Ok(txn.commit().await?)
         };
         persistently(seal).await?;
-        let (cluster, recovery) = (self.cluster(), run.recovery);
+        let (cluster, recovery) = (cluster_name(&run.server), run.recovery);
         let manifest = Manifest {
             cluster,
             recovery,
@@ -298,7 +339,7 @@ impl Backup<'_> {
         }
         store::lock_value(&*txn, &sealed_key(url)).await?;
         txn.delete(sealed_key(url))?;
-        schedule::note_backup(&*txn, url, link.end).await?;
+        schedule::note_backup(&self.run.server, &*txn, url, link.end).await?;
         edit(&mut job.task, |task| task.finished = Some(link));
         self.run.save(&*txn, job)?;
         txn.commit().await?;
@@ -317,7 +358,7 @@ impl Backup<'_> {
             if is_read || retention.is_zero() {
                 return Ok(0);
             }
-            Ok::<usize, SqlError>(Chain::expire(&self.destination, now.minus(retention)).await?)
+            chains::expire(server, &self.destination, now.minus(retention)).await
         };
         match expire.await {
             Ok(0) => {}

@@ -2,16 +2,22 @@
 //!
 //! ```text
 //! export.rs    the backup job: full or incremental, and the hold on garbage collection
+//! chains.rs    what this node has checked of each chain, and what it does about a broken one
 //! schedule.rs  continuous backups, and what is known of the last one
 //! restore.rs   the restore job: reserve, load, publish
+//! publish.rs   its last transaction
+//! sequences.rs the values of sequences after it
 //! snapshot.rs  the system keys of a backup at one moment
 //! ```
 //!
-//! May import `server`, `jobs`, `exec` and `handoff`.
+//! May import `server`, `jobs`, `exec`, `session` and `handoff`.
 
+pub(crate) mod chains;
 mod export;
+mod publish;
 mod restore;
 pub(crate) mod schedule;
+mod sequences;
 mod snapshot;
 
 pub(crate) use export::BackupTask;
@@ -20,17 +26,23 @@ pub(crate) use restore::RestoreTask;
 use crate::error::SqlError;
 use backup::{BackupError, format_time};
 
+const VERIFY: &str = "\"shanghai backup verify\" tells up to which time the backups are sound.";
+
+/// Whether `error` says that a file of a backup is missing or damaged.
+fn is_about_a_file(error: &SqlError) -> bool {
+    error.hint.as_deref() == Some(VERIFY)
+}
+
 impl From<BackupError> for SqlError {
     fn from(error: BackupError) -> Self {
         let with = |sqlstate| Self::new(sqlstate, error.to_string());
-        let verify = "\"shanghai backup verify\" tells up to which time the backups are sound.";
         match &error {
             BackupError::Location(_) | BackupError::Variable { .. } => with("22023"),
             BackupError::NoCredentials { .. } => with("55000"),
             BackupError::Access { .. } => with("58030"),
             BackupError::Empty(_) => with("58P01"),
-            BackupError::Missing(_) => with("58P01").with_hint(verify),
-            BackupError::Damaged { .. } => with("XX001").with_hint(verify),
+            BackupError::Missing(_) => with("58P01").with_hint(VERIFY),
+            BackupError::Damaged { .. } => with("XX001").with_hint(VERIFY),
             BackupError::Newer(_) => with("0A000"),
             BackupError::NotCovered { at, spans, .. } => {
                 let (Some((first, _)), Some(last)) =

@@ -3,24 +3,21 @@
 //! ```text
 //! reserve   one transaction     storage ids that no table has
 //! load      many transactions   the files in order, each batch together with the job's checkpoint
-//! publish   one transaction     the catalog, the sequences, and the job's success
+//! publish   one transaction     the catalog, the sequences, and the job's success (`publish.rs`)
 //! ```
 //!
 //! Until the last commit no descriptor refers to the loaded rows. After a failure they are erased like a dropped table.
 
+use super::publish::Publication;
 use super::snapshot::Snapshot;
+use super::{chains, export};
 use crate::error::{SqlError, SqlResult};
-use crate::exec::{ddl, number_blocks};
-use crate::handoff::record;
 use crate::jobs::store::{self, write};
 use crate::jobs::{Run, Task};
-use crate::server::{catalog_commit, cluster_settings};
 use backup::{BackupError, Chain, Destination, Part, Rows};
 use bytes::{BufMut, BytesMut};
 use catalog::change::restore::{Reservation, Selection, Source};
-use catalog::keys::sequence_key;
 use catalog::partition::HashVersion;
-use catalog::private::SchemaLocks;
 use catalog::{Catalog, CatalogChange, CatalogUpdate, Oid};
 use core_domain::key::TABLE_PREFIX;
 use core_domain::{Key, KvTransaction, Span, TableId, Timestamp, Value, WaitPolicy};
@@ -57,24 +54,38 @@ pub(crate) struct RestoreTask {
 impl RestoreTask {
     pub async fn carry_out(mut self, run: &Run) -> SqlResult<()> {
         let destination = Destination::open(&self.url)?.with_patience(Run::PATIENCE);
-        let chain = Chain::list(&destination, self.chain)
+        let restored = self.restore(run, &destination).await;
+        if let Err(error) = &restored {
+            chains::note_bad_file(&run.server, &destination, Some(self.chain), error).await;
+        }
+        restored
+    }
+
+    async fn restore(&mut self, run: &Run, destination: &Destination) -> SqlResult<()> {
+        let chain = Chain::list(destination, self.chain)
             .await?
             .filter(|chain| chain.end() >= Some(self.at));
         let chain = chain
             .ok_or_else(|| BackupError::Empty(format!("{} for that time any more", self.url)))?;
-        let parts = chain.parts(&destination, self.at).await?;
-        let snapshot = Snapshot::read(&destination, &chain, &parts, self.at).await?;
+        let parts = chain.parts(destination, self.at).await?;
+        let snapshot = &Snapshot::read(destination, &chain, &parts, self.at).await?;
         let (selection, search_path) = (self.selection.clone(), self.search_path.clone());
-        let source = Source::new(&snapshot.catalog, &selection, &search_path)?;
-        let reservation = match self.reservation.clone() {
+        let is_own = snapshot.cluster == export::cluster_name(&run.server);
+        let source = &Source::new(&snapshot.catalog, &selection, &search_path, is_own)?;
+        let reservation = &match self.reservation.clone() {
             Some(reservation) => reservation,
-            None => self.reserve(run, &source).await?,
+            None => self.reserve(run, snapshot, source).await?,
         };
         for group in reservation.groups() {
             run.server.kv.split_at(&Key::group_start(group)).await?;
         }
-        self.load(run, &destination, parts, &source.storage(&reservation)).await?;
-        self.publish(run, &snapshot, &source, &reservation).await
+        self.load(run, destination, parts, &source.storage(reservation)).await?;
+        run.server.kv.advance_oracle(self.at).await?;
+        let publication = Publication { task: self, run, snapshot, source, reservation };
+        match selection {
+            Selection::Cluster => publication.publish_cluster().await,
+            _ => publication.publish_copies().await,
+        }
     }
 
     pub fn clean_up(&self, txn: &dyn KvTransaction) -> SqlResult<()> {
@@ -85,16 +96,21 @@ impl RestoreTask {
             .try_for_each(|span| txn.drop_span(&span))?)
     }
 
-    fn begin_change(&self, catalog: &Catalog) -> SqlResult<CatalogChange> {
+    pub(super) fn begin_change(&self, catalog: &Catalog) -> SqlResult<CatalogChange> {
         if catalog.role(self.role).is_none() {
             return Err(SqlError::new("42704", "the role that started the restore was dropped"));
         }
         Ok(catalog.change(self.database, self.role, &self.search_path))
     }
 
-    async fn reserve(&mut self, run: &Run, source: &Source<'_>) -> SqlResult<Reservation> {
+    async fn reserve(
+        &mut self,
+        run: &Run,
+        snapshot: &Snapshot,
+        source: &Source<'_>,
+    ) -> SqlResult<Reservation> {
         let txn = store::begin(&*run.server.kv).await?;
-        let make = |newest: &Catalog| self.reserve_in(newest, run, source);
+        let make = |newest: &Catalog| self.reserve_in(newest, run, snapshot, source);
         let (_, reservation) = run.server.change_catalog(&*txn, make).await?;
         self.reservation = Some(reservation.clone());
         self.commit(run, &*txn).await.map(|()| reservation)
@@ -104,21 +120,20 @@ impl RestoreTask {
         &self,
         catalog: &Catalog,
         run: &Run,
+        snapshot: &Snapshot,
         source: &Source<'_>,
     ) -> SqlResult<(CatalogUpdate, Reservation)> {
         let mut change = self.begin_change(catalog)?;
         let reservation = change.reserve(source)?;
         // What would fail at the end fails now, before any row is read.
-        let mut trial = change.catalog().change(self.database, self.role, &self.search_path);
-        trial.restore(source, &reservation, 0, false)?;
-        let trial = trial.finish();
+        let trial = Publication { task: self, run, snapshot, source, reservation: &reservation };
+        let (trial, _) = trial.change(change.catalog())?;
         if trial.needs_format_7() {
             run.server.require_feature(core_domain::Feature::Applications)?;
         }
         if trial.catalog.tables().any(|table| table.hash_version() == HashVersion::Composites) {
             run.server.require_feature(core_domain::Feature::CompositeHashes)?;
         }
-        check(&trial, &source.storage(&reservation))?;
         Ok((change.finish(), reservation))
     }
 
@@ -174,61 +189,6 @@ impl RestoreTask {
         }
         Ok(())
     }
-
-    async fn publish(
-        &self,
-        run: &Run,
-        snapshot: &Snapshot,
-        source: &Source<'_>,
-        reservation: &Reservation,
-    ) -> SqlResult<()> {
-        let (server, storage) = (&run.server, source.storage(reservation));
-        server.kv.advance_oracle(self.at).await?;
-        let txn = store::begin(&*server.kv).await?;
-        if self.selection == Selection::Cluster {
-            let mut locks = SchemaLocks::default();
-            locks.add_whole_catalog();
-            catalog_commit::acquire(&*txn, &locks, WaitPolicy::Wait(None)).await?;
-        }
-        let next_row_id = snapshot.next_row_id()?;
-        let is_enforced = snapshot.are_privileges_enforced
-            || server.settings.current().text("privileges") == "enforced";
-        let make = |newest: &Catalog| {
-            let mut change = self.begin_change(newest)?;
-            let sequences = change.restore(source, reservation, next_row_id, is_enforced)?;
-            Ok((change.finish(), sequences))
-        };
-        let (update, sequences) = server.change_catalog(&*txn, make).await?;
-        for (old, new) in sequences {
-            let state = snapshot.rows.get(&sequence_key(old));
-            let state = state.ok_or_else(|| {
-                SqlError::new("XX001", format!("the backup has no value for sequence {old}"))
-            })?;
-            txn.put(sequence_key(new), state.clone())?;
-        }
-        number_blocks::advance(&*txn, |next| next.max(next_row_id)).await?;
-        if self.selection == Selection::Cluster {
-            cluster_settings::restore(
-                &*txn,
-                snapshot.rows.get(&cluster_settings::key()),
-                snapshot.are_privileges_enforced,
-            )
-            .await?;
-            let moved =
-                |key: Key| relocate(vec![(key, None)], &storage).0.pop().map(|(key, _)| key);
-            snapshot
-                .rows
-                .iter()
-                .try_for_each(|(key, value)| record::restore(&*txn, key, value, moved))?;
-        }
-        let mut job = run.lock(&*txn).await?;
-        job.warnings = update.notices.into_iter().map(|notice| notice.message).collect();
-        run.succeed(&*txn, job).await?;
-        let committed = txn.commit().await?.timestamp;
-        server.catalog.install(update.catalog, committed);
-        server.statistics.schema_changed();
-        Ok(())
-    }
 }
 
 /// How many of `parts` the next transaction loads: files of the full backup or of increments, never both.
@@ -243,7 +203,7 @@ fn batch_length(parts: &[Part]) -> usize {
 }
 
 /// The rows of the selected tables under their new keys, in one fresh buffer, and the size of that.
-fn relocate(
+pub(super) fn relocate(
     mut page: Vec<(Key, Option<Value>)>,
     storage: &Storage,
 ) -> (Vec<(Key, Option<Value>)>, usize) {
@@ -288,10 +248,4 @@ async fn insert(txn: &dyn KvTransaction, rows: Vec<(Key, Value)>) -> SqlResult<(
         Some(key) => Err(SqlError::new("40001", format!("{key} has been restored already"))),
         None => Ok(()),
     }
-}
-
-/// Defaults and checks are kept as text, which must still bind where the tables are now.
-fn check(update: &CatalogUpdate, storage: &Storage) -> SqlResult<()> {
-    let mut restored = storage.values().filter_map(|id| update.catalog.table_by_storage(*id));
-    restored.try_for_each(|table| ddl::check_texts(table, &update.catalog))
 }

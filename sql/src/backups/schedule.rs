@@ -9,7 +9,7 @@ use crate::jobs::{Job, TAKEOVER_TIMEOUT, Task, micros, store};
 use crate::server::Server;
 use crate::session::now_micros;
 use core_domain::history::hold_key;
-use core_domain::{Key, KvTransaction, NodeId, Timestamp};
+use core_domain::{Feature, Key, KvTransaction, NodeId, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -18,6 +18,16 @@ struct State {
     /// Of the newest backup to any destination.
     last: Option<Timestamp>,
     schedule: Option<Schedule>,
+    /// From cluster version 8 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    broken: Option<BrokenChain>,
+}
+
+/// The newest chain of a destination does not restore, and no backup has replaced it yet.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct BrokenChain {
+    url: String,
+    reason: String,
 }
 
 /// Times are microseconds since 1970.
@@ -44,6 +54,8 @@ pub struct BackupStatus {
     pub error: Option<String>,
     /// The next continuous backup cannot be an increment, so some moments will not be restorable.
     pub has_chain_ended: bool,
+    /// The last backup is known not to restore.
+    pub is_chain_broken: bool,
 }
 
 impl BackupStatus {
@@ -79,7 +91,11 @@ pub(crate) async fn follow(
         (settings.text("backup_destination"), settings.duration("backup_interval"));
     let state: State = store::read_record(reading, &key()).await?.unwrap_or_default();
     let schedule = state.schedule.clone().filter(|schedule| schedule.url == url);
-    let mut status = BackupStatus { last: state.last.map(micros), ..BackupStatus::default() };
+    let mut status = BackupStatus {
+        last: state.last.map(micros),
+        is_chain_broken: state.broken.is_some(),
+        ..BackupStatus::default()
+    };
     if let Some(schedule) = &schedule {
         let allowed = interval + settings.duration("backup_alert_delay");
         status.overdue_at =
@@ -121,16 +137,50 @@ pub(crate) async fn follow(
 }
 
 pub(super) async fn note_backup(
+    server: &Server,
     txn: &dyn KvTransaction,
     url: &str,
     end: Timestamp,
 ) -> SqlResult<()> {
     let mut state: State = store::lock_record(txn, &key()).await?.unwrap_or_default();
     state.last = state.last.max(Some(end));
+    // A backup to another place does not make up for the chain of continuous backups.
+    let scheduled = server.settings.current();
+    state
+        .broken
+        .take_if(|broken| broken.url == url || broken.url != scheduled.text("backup_destination"));
     if let Some(schedule) = state.schedule.as_mut().filter(|schedule| schedule.url == url) {
         (schedule.end, schedule.error) = (Some(end), None);
     }
     store::put_record(txn, key(), &state)
+}
+
+/// Why the newest chain in `url` is known not to restore.
+pub(super) async fn known_fault(server: &Server, url: &str) -> SqlResult<Option<String>> {
+    let reading = store::begin_reading(&*server.kv).await?;
+    let state: State = store::read_record(&*reading, &key()).await?.unwrap_or_default();
+    Ok(state.broken.filter(|broken| broken.url == url).map(|broken| broken.reason))
+}
+
+/// The cluster is degraded from now until the next backup has succeeded.
+pub(super) async fn note_broken(server: &Server, url: &str, reason: &str) -> SqlResult<()> {
+    let txn = store::begin(&*server.kv).await?;
+    let mut state: State = store::lock_record(&*txn, &key()).await?.unwrap_or_default();
+    if !server.config.cluster_view.cluster_version().allows(Feature::CheckedChains) {
+        // Nodes of format 7 would drop the new field. They report this one.
+        let schedule = state.schedule.iter_mut().filter(|schedule| schedule.url == url);
+        schedule.for_each(|schedule| schedule.error = Some(reason.to_owned()));
+    } else {
+        let settings = server.settings.current();
+        let scheduled = settings.text("backup_destination");
+        state.broken.take_if(|broken| broken.url != scheduled);
+        let (url, reason) = (url.to_owned(), reason.to_owned());
+        state.broken.get_or_insert(BrokenChain { url, reason });
+    }
+    store::put_record(&*txn, key(), &state)?;
+    txn.commit().await?;
+    server.jobs.backups.lock().is_chain_broken = true;
+    Ok(())
 }
 
 pub(super) async fn note_failure(

@@ -31,6 +31,8 @@ pub(super) struct Snapshot {
     /// All but the catalog's.
     pub rows: BTreeMap<Key, Value>,
     pub are_privileges_enforced: bool,
+    /// As the manifest has it.
+    pub cluster: String,
 }
 
 impl Snapshot {
@@ -70,9 +72,9 @@ impl Snapshot {
             .copied()
             .find(|link| link.end >= at)
             .unwrap_or(Link::full(chain.start));
-        let are_privileges_enforced =
-            Manifest::read(destination, last).await?.are_privileges_enforced;
-        Ok(Self { catalog, rows, are_privileges_enforced })
+        let Manifest { are_privileges_enforced, cluster, .. } =
+            Manifest::read(destination, last).await?;
+        Ok(Self { catalog, rows, are_privileges_enforced, cluster })
     }
 
     pub fn next_row_id(&self) -> SqlResult<i64> {

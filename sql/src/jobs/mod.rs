@@ -53,7 +53,7 @@ pub(crate) struct Job {
     /// Microseconds since 1970.
     pub created: i64,
     pub finished: Option<i64>,
-    /// For the client that waits.
+    /// For the client that waits, and for `shanghai.jobs`.
     pub warnings: Vec<String>,
 }
 
@@ -178,6 +178,7 @@ impl Job {
             finished: self.finished,
             as_of: self.task.as_of().map(micros),
             error,
+            warning: Some(self.warnings.join("\n")).filter(|text| !text.is_empty()),
         }
     }
 }

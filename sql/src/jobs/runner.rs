@@ -3,6 +3,7 @@
 //! Silence is measured by this node's monotonic clock, so no two clocks are compared.
 
 use super::{Job, Run, Status, Task, store};
+use crate::backups::chains::Chains;
 use crate::backups::schedule::{self, BackupStatus};
 use crate::error::{SqlError, SqlResult};
 use crate::server::Server;
@@ -29,6 +30,7 @@ pub(crate) struct Jobs {
     /// A job on this node has ended.
     pub ended: Notify,
     pub backups: Mutex<BackupStatus>,
+    pub chains: Chains,
     /// For deadlock detection, by the index of each job here: the first transaction goes on when the second does.
     pub waits: Mutex<HashMap<catalog::Oid, Vec<(TxnId, TxnId)>>>,
 }

@@ -2,14 +2,15 @@
 
 use super::Session;
 use super::transaction::Block;
-use crate::backups::{BackupTask, RestoreTask};
+use crate::backups::{BackupTask, RestoreTask, chains};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::{ColumnDesc, Outcome, Row, RowStream};
 use crate::jobs::{Job, Task, micros, persistently, store};
-use backup::{Chain, Destination, format_time};
+use crate::server::Server;
+use backup::{BackupError, Chain, Checker, Destination, Finding, format_time};
 use catalog::bootstrap::BOOTSTRAP_ROLE;
 use catalog::change::restore::Selection;
-use core_domain::AuditKind;
+use core_domain::{AuditKind, Feature};
 use datum::Datum;
 use datum::blanks::TrimBlanks;
 use planner::{JobPlan, Tag};
@@ -47,7 +48,9 @@ impl Session {
             ));
         }
         let rows = match plan {
-            JobPlan::ShowBackups { url } => self.within_limits(show_backups(url)).await?,
+            JobPlan::ShowBackups { url } => {
+                self.within_limits(show_backups(&self.server, url)).await?
+            }
             JobPlan::Cancel { job } => {
                 let id = u64::try_from(*job)
                     .map_err(|_| SqlError::new("42704", format!("job {job} does not exist")))?;
@@ -108,9 +111,16 @@ impl Session {
         url: &str,
         as_of: Option<&str>,
     ) -> SqlResult<RestoreTask> {
+        if selection.cascades() {
+            self.server.require_feature(Feature::RestoredDependents)?;
+        }
         let (destination, now) = (Destination::open(url)?, self.server.kv.now().await?);
         let at = as_of.map(|text| self.parse_moment(text.trim_blanks(), now)).transpose()?;
-        let (chain, at) = Chain::covering(&destination, at).await?;
+        let covering = Chain::covering(&destination, at).await.map_err(SqlError::from);
+        if let (Err(error), None) = (&covering, at) {
+            chains::note_bad_file(&self.server, &destination, None, error).await;
+        }
+        let (chain, at) = covering?;
         Ok(RestoreTask {
             url: destination.url().to_owned(),
             chain: chain.start,
@@ -205,24 +215,38 @@ fn describe(selection: &Selection) -> String {
     let (what, new_name) = match selection {
         Selection::Cluster => ("cluster".to_owned(), None),
         Selection::Database { name, new_name } => (format!("database {name}"), new_name.as_ref()),
-        Selection::Tables { names, new_name } => {
+        Selection::Schema { name, .. } => (format!("schema {name}"), None),
+        Selection::Tables { names, new_name, cascade } => {
             let names: Vec<&str> = names.iter().map(|table| table.name.as_str()).collect();
-            (format!("table {}", names.join(", ")), new_name.as_ref().map(|table| &table.name))
+            let with = if *cascade { " with dependents" } else { "" };
+            (
+                format!("table {}{with}", names.join(", ")),
+                new_name.as_ref().map(|table| &table.name),
+            )
         }
     };
     new_name.map_or_else(|| what.clone(), |name| format!("{what} as {name}"))
 }
 
-async fn show_backups(url: &str) -> SqlResult<Vec<Row>> {
+async fn show_backups(server: &Server, url: &str) -> SqlResult<Vec<Row>> {
     let (destination, mut rows) = (Destination::open(url)?, Vec::new());
     for chain in Chain::all(&destination).await? {
         let time = |at: Option<_>| at.map_or(Datum::Null, |at| Datum::Timestamptz(micros(at)));
+        let (end, problem) = match Checker::default().check(&destination, &chain).await {
+            Ok(Finding::Sound { .. }) => (chain.end(), None),
+            Ok(Finding::Broken { fault, sound_to }) => (sound_to, Some(fault)),
+            Err(fault @ BackupError::Newer(_)) => (None, Some(fault)),
+            Err(error) => return Err(error.into()),
+        };
+        if let Some(problem) = problem.clone() {
+            chains::note_bad_file(server, &destination, Some(chain.start), &problem.into()).await;
+        }
         rows.push(vec![
-            time(chain.end().map(|_| chain.start)),
-            time(chain.end()),
+            time(end.map(|_| chain.start)),
+            time(end),
             Datum::Int8(chain.links.len().saturating_sub(1) as i64),
             Datum::Int8(chain.bytes(&destination).await?.cast_signed()),
-            chain.gap(&destination).map_or(Datum::Null, |gap| Datum::text(gap.to_string())),
+            problem.map_or(Datum::Null, |problem| Datum::text(problem.to_string())),
         ]);
     }
     Ok(rows)

@@ -9,6 +9,8 @@
 //! The binder checks privileges, so a role locks only what it may change or use. A statement goes on once it has held all of
 //! its locks since before its catalog was the newest. That takes a second round at most, unless a wait changes what it needs.
 
+mod job;
+
 use super::prepared::{Prepared, VersionedPlan};
 use super::tables::mode_of_reading;
 use super::transaction::Block;

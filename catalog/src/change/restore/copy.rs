@@ -1,12 +1,13 @@
 //! Copies a database or some tables from the catalog of a backup, under new OIDs. Roles are matched by name.
 
-use super::TableName;
+use super::counterparts::Counterparts;
+use super::{Identifiers, NumberedColumn, Object, Restored, Selection, Source, TableName};
 use crate::change::CatalogChange;
-use crate::change::name::{free_name, quoted_qualified, rename_table, requalified};
+use crate::change::name::{free_name, rename_table, requalified};
 use crate::privileges::{DefaultAcl, PUBLIC, is_initial_schema};
 use crate::virtual_tables::class;
 use crate::{
-    Catalog, CatalogError, CommentKey, ConstraintKind, DatabaseDescriptor, Oid, Relation, Result,
+    Catalog, CatalogError, CommentKey, ConstraintKind, DatabaseDescriptor, Oid, Result,
     RoleDescriptor, SchemaDescriptor, Securable, SequenceDescriptor, TableDescriptor,
     ViewDescriptor,
 };
@@ -19,33 +20,52 @@ const NAME_BYTES_MAX: usize = 63;
 pub(super) struct Copier<'a> {
     pub(super) change: &'a mut CatalogChange,
     pub(super) source: &'a Catalog,
+    pub(super) is_same_cluster: bool,
     /// The OID of each copy, by that of its original.
     pub(super) copies: BTreeMap<Oid, Oid>,
-    /// Sequences of the backup whose place an existing one takes.
+    /// Objects of the backup whose place an existing one takes.
     pub(super) substitutes: BTreeMap<Oid, Oid>,
+    /// The schemas and names of the relations that are being copied.
+    pub(super) taken: BTreeSet<(Oid, String)>,
+    pub(super) wanted_sequences: Vec<Oid>,
+    pub(super) numbered: BTreeSet<NumberedColumn>,
+    /// Objects of the backup that are restored after the tables.
+    pub(super) postponed: Vec<Object>,
+    /// Those are being restored.
+    pub(super) distrusts_namesakes: bool,
     missing_roles: BTreeSet<String>,
-    /// Objects of a missing role go to a role without privileges, and not to the restoring one.
-    uses_stand_ins: bool,
+    /// Objects of a missing role then go to a role without privileges, and not to the restoring one.
+    pub(super) are_privileges_enforced: bool,
 }
 
 impl<'a> Copier<'a> {
-    pub fn new(change: &'a mut CatalogChange, source: &'a Catalog, uses_stand_ins: bool) -> Self {
+    pub fn new(
+        change: &'a mut CatalogChange,
+        source: &'a Source<'a>,
+        are_privileges_enforced: bool,
+    ) -> Self {
         Self {
             change,
-            source,
+            source: source.catalog,
+            is_same_cluster: source.is_same_cluster,
             copies: BTreeMap::new(),
             substitutes: BTreeMap::new(),
+            taken: BTreeSet::new(),
+            wanted_sequences: Vec::new(),
+            numbered: BTreeSet::new(),
+            postponed: Vec::new(),
+            distrusts_namesakes: false,
             missing_roles: BTreeSet::new(),
-            uses_stand_ins,
+            are_privileges_enforced,
         }
     }
 
-    /// The arguments still have the OIDs of the backup. Returns the sequences' old and new OIDs.
+    /// The arguments still have the OIDs of the backup.
     pub fn database(
         mut self,
         database: DatabaseDescriptor,
         tables: Vec<TableDescriptor>,
-    ) -> Result<Vec<(Oid, Oid)>> {
+    ) -> Result<Restored> {
         let (source, old) = (self.source, database.oid);
         self.change
             .expect_free_database(&database.name)
@@ -85,20 +105,46 @@ impl<'a> Copier<'a> {
             let schema = self.copies[&table.schema];
             self.table(TableDescriptor { database: oid, schema, ..table })?;
         }
-        source.views_of(old).for_each(|view| self.view(view));
-        self.database_defaults(old, oid);
-        Ok(self.finish())
+        source.views_of(old).try_for_each(|view| self.view(view, self.current(view.schema)))?;
+        self.database_settings(old, oid);
+        self.default_acls(oid, |default| default.database == old);
+        Ok(self.finish(oid))
     }
 
-    /// Into the database of the change, with the sequences that the tables own or that their defaults would lack.
-    pub fn tables(
-        mut self,
+    /// Into the database of the change, with what the tables need, and with their dependents if `source` cascades.
+    pub fn tables(mut self, source: &Source<'_>, tables: Vec<TableDescriptor>) -> Result<Restored> {
+        let new_name = match source.selection {
+            Selection::Tables { new_name, .. } => new_name.as_ref(),
+            _ => None,
+        };
+        let (materialized, mut tables): (Vec<_>, Vec<_>) =
+            tables.into_iter().partition(|table| table.materialized.is_some());
+        if source.selection.cascades() {
+            self.postponed.clone_from(&source.dependents);
+            tables.iter_mut().for_each(|table| self.postpone_policies(table));
+        }
+        self.place_tables(tables, new_name)?;
+        self.dependents(source, &materialized)?;
+        if !source.selection.cascades() && new_name.is_none() {
+            self.mention_dependents(source);
+        }
+        let database = self.change.database;
+        if let [Object::Schema(old)] = source.named[..]
+            && self.copies.contains_key(&old)
+        {
+            self.default_acls(database, |default| default.schema == old);
+        }
+        Ok(self.finish(database))
+    }
+
+    /// With the sequences that the tables own or that their defaults would lack.
+    pub(super) fn place_tables(
+        &mut self,
         mut tables: Vec<TableDescriptor>,
         new_name: Option<&TableName>,
-    ) -> Result<Vec<(Oid, Oid)>> {
+    ) -> Result<()> {
         let database = self.change.own_database()?.oid;
         self.allocate_tables(&tables);
-        let mut taken = BTreeSet::new();
         for table in &mut tables {
             self.collations_for(table)?;
             self.types_for(table)?;
@@ -118,20 +164,39 @@ impl<'a> Copier<'a> {
                 .expect_free_name(table.schema, &table.name)
                 .map_err(|error| error.hint("Add AS and another name."))?;
             self.change.expect_free_type_name(table.schema, &table.name)?;
-            if !taken.insert((table.schema, table.name.clone())) {
+            if !self.taken.insert((table.schema, table.name.clone())) {
                 return Err(CatalogError::duplicate_relation(&table.name));
             }
         }
         for table in &mut tables {
-            self.name_dependents(table, &mut taken);
+            self.name_dependents(table);
+            let used = table.columns.iter().flat_map(|column| &column.default_sequences);
+            self.wanted_sequences.extend(used);
         }
-        for table in tables {
-            for used in table.columns.iter().flat_map(|column| &column.default_sequences) {
-                self.provide_sequence(*used, &mut taken)?;
-            }
+        self.provide_sequences()?;
+        let mut columns = Vec::new();
+        for mut table in tables {
+            self.postpone_foreign_keys(&mut table);
+            let numbered = table
+                .columns
+                .iter()
+                .filter(|column| column.default.is_some() || column.identity.is_some());
+            columns.extend(numbered.map(|column| (self.current(table.oid), column.name.clone())));
             self.table(table)?;
         }
-        Ok(self.finish())
+        self.change.link_types()?;
+        columns.iter().for_each(|(table, name)| self.note_numbered(*table, name));
+        Ok(())
+    }
+
+    pub(super) fn counterparts(&self) -> Counterparts<'_> {
+        Counterparts {
+            source: self.source,
+            target: &self.change.catalog,
+            database: self.change.database,
+            is_same_cluster: self.is_same_cluster,
+            copies: &self.copies,
+        }
     }
 
     /// Applies `AS name`. If `events` becomes `old`, its partition `events_1` becomes `old_1`, and `rest` `old_rest`.
@@ -157,11 +222,7 @@ impl<'a> Copier<'a> {
     }
 
     /// Names the indexes after the table, and copies the sequences that it owns.
-    fn name_dependents(
-        &mut self,
-        table: &mut TableDescriptor,
-        taken: &mut BTreeSet<(Oid, String)>,
-    ) {
+    fn name_dependents(&mut self, table: &mut TableDescriptor) {
         let source = self.source;
         let old_name = source.table(table.oid).map_or("", |old| &old.name);
         let (schema, new_name) = (table.schema, table.name.clone());
@@ -170,7 +231,7 @@ impl<'a> Copier<'a> {
                 .map_or_else(|| name.to_owned(), |rest| format!("{new_name}{rest}"))
         };
         for index in &mut table.indexes {
-            index.name = self.take_name(schema, &follow(&index.name), taken);
+            index.name = self.take_name(schema, &follow(&index.name));
             let constraint = table
                 .constraints
                 .iter_mut()
@@ -178,37 +239,19 @@ impl<'a> Copier<'a> {
             constraint.into_iter().for_each(|constraint| constraint.name.clone_from(&index.name));
         }
         for sequence in source.sequences_owned_by(table.oid) {
-            let name = self.take_name(schema, &follow(&sequence.name), taken);
+            let name = self.take_name(schema, &follow(&sequence.name));
             self.sequence(sequence, schema, name);
         }
     }
 
-    fn take_name(&self, schema: Oid, wanted: &str, taken: &mut BTreeSet<(Oid, String)>) -> String {
+    pub(super) fn take_name(&mut self, schema: Oid, wanted: &str) -> String {
         let is_taken = |name: &str| {
             self.change.catalog.relation(schema, name).is_some()
-                || taken.contains(&(schema, name.to_owned()))
+                || self.taken.contains(&(schema, name.to_owned()))
         };
         let name = free_name(wanted, "", "", is_taken);
-        taken.insert((schema, name.clone()));
+        self.taken.insert((schema, name.clone()));
         name
-    }
-
-    /// A default uses `old`, which none of the restored tables may own.
-    fn provide_sequence(&mut self, old: Oid, taken: &mut BTreeSet<(Oid, String)>) -> Result<()> {
-        let Some(sequence) = self.source.sequence(old).filter(|_| !self.copies.contains_key(&old))
-        else {
-            return Ok(());
-        };
-        let schema = self.schema_like(sequence.schema)?;
-        if let Some(Relation::Sequence(existing)) =
-            self.change.catalog.relation(schema, &sequence.name)
-        {
-            self.substitutes.insert(old, existing.oid);
-            return Ok(());
-        }
-        let name = self.take_name(schema, &sequence.name, taken);
-        self.sequence(sequence, schema, name);
-        Ok(())
     }
 
     /// The schema with the name that `old` has in the backup. It is created if need be.
@@ -266,8 +309,8 @@ impl<'a> Copier<'a> {
     }
 
     /// The role that owns the objects of a `missing` one. Views, cascades and index builds use their owner's privileges.
-    fn heir(&self, missing: &str) -> String {
-        if !self.uses_stand_ins {
+    pub(super) fn heir(&self, missing: &str) -> String {
+        if !self.are_privileges_enforced {
             return self.change.catalog.role_name(self.change.role);
         }
         let mut name = format!("restored_{missing}");
@@ -275,7 +318,7 @@ impl<'a> Copier<'a> {
         name
     }
 
-    fn sequence(&mut self, old: &Arc<SequenceDescriptor>, schema: Oid, name: String) {
+    pub(super) fn sequence(&mut self, old: &Arc<SequenceDescriptor>, schema: Oid, name: String) {
         let database = self
             .change
             .catalog
@@ -307,37 +350,28 @@ impl<'a> Copier<'a> {
         let keys = table.indexes.iter_mut().flat_map(|index| &mut index.collations);
         keys.for_each(|key| self.recollate(&mut key.collation));
         for dependency in table.materialized.iter_mut().flat_map(|view| &mut view.dependencies) {
-            dependency.relation = self.current(dependency.relation);
+            self.relocate(dependency)?;
         }
         for column in &mut table.columns {
             column
                 .identity
                 .iter_mut()
                 .for_each(|identity| identity.sequence = self.current(identity.sequence));
-            for sequence in &mut column.default_sequences {
-                let spelled = quoted_qualified(self.source, *sequence);
-                *sequence = self.current(*sequence);
-                let respelled = quoted_qualified(&self.change.catalog, *sequence);
-                column.default =
-                    column.default.as_ref().map(|default| default.replace(&spelled, &respelled));
-            }
+            self.redirect_default(column);
         }
-        table.constraints.retain_mut(|constraint| {
+        for constraint in &mut table.constraints {
             match &mut constraint.kind {
-                ConstraintKind::PrimaryKey { index } | ConstraintKind::Unique { index } | ConstraintKind::Exclusion { index } => *index = self.current(*index),
+                ConstraintKind::PrimaryKey { index }
+                | ConstraintKind::Unique { index }
+                | ConstraintKind::Exclusion { index } => *index = self.current(*index),
                 ConstraintKind::Check(_) => {}
-                ConstraintKind::ForeignKey(key) if self.copies.contains_key(&key.referenced_table) => {
-                    (key.referenced_table, key.referenced_index) = (self.current(key.referenced_table), self.current(key.referenced_index));
-                }
-                ConstraintKind::ForeignKey(_) => {
-                    let (key, holder) = (&constraint.name, &table.name);
-                    self.change.notice(format!("foreign key \"{key}\" of table \"{holder}\" is left out, because the table that it references is not restored with it"));
-                    return false;
+                ConstraintKind::ForeignKey(key) => {
+                    key.referenced_table = self.current(key.referenced_table);
+                    key.referenced_index = self.current(key.referenced_index);
                 }
             }
             constraint.oid = self.allocate(constraint.oid);
-            true
-        });
+        }
         self.change.put_table(table);
         Ok(())
     }
@@ -355,22 +389,20 @@ impl<'a> Copier<'a> {
         }
     }
 
-    fn view(&mut self, old: &Arc<ViewDescriptor>) {
-        let mut view = ViewDescriptor::clone(old);
-        [view.oid, view.database, view.schema] =
-            [view.oid, view.database, view.schema].map(|oid| self.current(oid));
-        view.owner = self.owner(view.owner);
+    pub(super) fn view(&mut self, old: &ViewDescriptor, schema: Oid) -> Result<()> {
+        let (oid, database) = (self.allocate(old.oid), self.database_of(schema));
+        let owner = self.owner(old.owner);
+        let mut view = ViewDescriptor { oid, database, schema, owner, ..old.clone() };
         view.columns.iter_mut().for_each(|column| column.ty = self.retyped(&column.ty));
         view.columns.iter_mut().for_each(|column| self.recollate(&mut column.collation));
-        view.dependencies
-            .iter_mut()
-            .for_each(|dependency| dependency.relation = self.current(dependency.relation));
+        view.dependencies.iter_mut().try_for_each(|used| self.relocate(used))?;
         self.triggers(&mut view.triggers, false);
         self.change.put_view(view);
+        Ok(())
     }
 
-    /// What ALTER DATABASE ... SET and ALTER DEFAULT PRIVILEGES have stored.
-    fn database_defaults(&mut self, old: Oid, database: Oid) {
+    /// What ALTER DATABASE ... SET has stored.
+    fn database_settings(&mut self, old: Oid, database: Oid) {
         let source = self.source;
         for ((_, role), settings) in source.settings().filter(|(scope, _)| scope.0 == old) {
             let Some(role) = self.role(*role) else { continue };
@@ -378,7 +410,12 @@ impl<'a> Copier<'a> {
                 self.change.set_setting(database, role, name, Some(value.clone()))
             });
         }
-        for default in source.default_acls().filter(|default| default.database == old) {
+    }
+
+    /// What ALTER DEFAULT PRIVILEGES has stored.
+    fn default_acls(&mut self, database: Oid, is_meant: impl Fn(&DefaultAcl) -> bool) {
+        let source = self.source;
+        for default in source.default_acls().filter(|default| is_meant(default)) {
             let Some(role) = self.role(default.role) else { continue };
             let acl = default.acl.with_roles(role, |old| self.role(old));
             let (oid, schema) = (self.change.allocate_oid(), self.current(default.schema));
@@ -393,8 +430,8 @@ impl<'a> Copier<'a> {
         }
     }
 
-    /// Adds privileges and comments.
-    fn finish(mut self) -> Vec<(Oid, Oid)> {
+    /// Adds privileges and comments to the copies, which are in `database`.
+    fn finish(mut self, database: Oid) -> Restored {
         let source = self.source;
         for (old, acl) in source.acls.iter() {
             let (class, oid, column) = old.address();
@@ -419,6 +456,17 @@ impl<'a> Copier<'a> {
             let heir = self.heir(&role);
             self.change.notice(format!("role \"{role}\" does not exist here: its privileges are left out, and \"{heir}\" owns its objects"));
         }
-        self.copies.into_iter().filter(|(old, _)| source.sequence(*old).is_some()).collect()
+        let sequences = |all: &BTreeMap<Oid, Oid>| {
+            let pairs = all.iter().map(|(old, new)| (*old, *new));
+            pairs.filter(|(old, _)| source.sequence(*old).is_some()).collect()
+        };
+        Restored {
+            database,
+            sequences: sequences(&self.copies),
+            substituted_sequences: sequences(&self.substitutes),
+            numbered: self.numbered.iter().copied().collect(),
+            identifiers: Identifiers::new(&Counterparts { database, ..self.counterparts() }),
+            ..Restored::default()
+        }
     }
 }

@@ -6,13 +6,28 @@
 //! ```
 //!
 //! A cluster keeps its OIDs. A database or a table is copied under new ones (`copy.rs`), since its original may still exist.
+//!
+//! ```text
+//! collations.rs, types.rs, routines.rs, sequences.rs   what the copies need
+//! constraints.rs, dependents.rs                        what ties them to other objects, and what CASCADE brings back
+//! counterparts.rs, identifiers.rs                      which object here stands for one of the backup
+//! ```
 
 mod collations;
+mod constraints;
 mod copy;
+mod counterparts;
+mod dependents;
+mod identifiers;
 mod routines;
+mod sequences;
 mod types;
 
+pub use identifiers::{Conversion, Identifiers};
+pub use sequences::NumberedColumn;
+
 use super::CatalogChange;
+use super::dependency::Object;
 use crate::bootstrap::BOOTSTRAP_ROLE;
 use crate::{
     Catalog, CatalogError, DatabaseDescriptor, FIRST_NORMAL_OID, Oid, Relation, Result,
@@ -35,7 +50,30 @@ pub enum Selection {
     Tables {
         names: Vec<TableName>,
         new_name: Option<TableName>,
+        /// With all that depends on them. The names may then also be those of views and sequences.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        cascade: bool,
     },
+    /// Its objects, and all that depends on them, go into the database of the change.
+    Schema {
+        database: String,
+        name: String,
+    },
+}
+
+/// What remains to be done with data before the change commits.
+#[derive(Default)]
+pub struct Restored {
+    /// The database that has got the objects. Zero for a cluster.
+    pub database: Oid,
+    pub tables: Vec<Oid>,
+    /// The OID in the backup and the OID here of each sequence that was copied.
+    pub sequences: Vec<(Oid, Oid)>,
+    /// The same for the existing sequences that take the place of others.
+    pub substituted_sequences: Vec<(Oid, Oid)>,
+    pub numbered: Vec<NumberedColumn>,
+    pub conversions: Vec<Conversion>,
+    pub identifiers: Identifiers,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,15 +99,29 @@ pub struct Source<'a> {
     databases: Vec<&'a Arc<DatabaseDescriptor>>,
     /// In the order of their OIDs.
     tables: Vec<&'a Arc<TableDescriptor>>,
+    /// The relations or the schema that the statement names.
+    named: Vec<Object>,
+    /// Those, and all that depends on them.
+    dependents: Vec<Object>,
+    /// The backup is of the cluster that restores it.
+    is_same_cluster: bool,
+}
+
+impl Selection {
+    /// Whether dependent objects are restored too.
+    pub fn cascades(&self) -> bool {
+        matches!(self, Self::Schema { .. } | Self::Tables { cascade: true, .. })
+    }
 }
 
 impl<'a> Source<'a> {
     /// # Errors
-    /// 3D000, 42P01 or 42809 for a name that the backup lacks.
+    /// 3D000, 3F000, 42P01 or 42809 for a name that the backup lacks.
     pub fn new(
         catalog: &'a Catalog,
         selection: &'a Selection,
         search_path: &[String],
+        is_same_cluster: bool,
     ) -> Result<Self> {
         let database = |name: &str| {
             let missing = || {
@@ -80,7 +132,7 @@ impl<'a> Source<'a> {
             };
             catalog.database_named(name).ok_or_else(missing)
         };
-        let (mut databases, mut tables) = (Vec::new(), Vec::new());
+        let (mut databases, mut tables, mut named) = (Vec::new(), Vec::new(), Vec::new());
         match selection {
             Selection::Cluster => {
                 (databases, tables) = (catalog.databases().collect(), catalog.tables().collect())
@@ -89,35 +141,37 @@ impl<'a> Source<'a> {
                 databases.push(database(name)?);
                 tables.extend(catalog.tables_of(databases[0].oid));
             }
-            Selection::Tables { names, .. } => {
+            Selection::Tables { names, cascade, .. } => {
                 for TableName { database: within, schema, name } in names {
                     let within = database(within)?;
-                    match catalog.resolve(within.oid, search_path, schema.as_deref(), name) {
-                        Some(Relation::Table(table)) if table.materialized.is_none() => {
-                            tables.extend(catalog.partition_tree(table.oid))
-                        }
-                        Some(_) => {
-                            return Err(CatalogError::new(
-                                "42809",
-                                format!("\"{name}\" is not a table in the backup"),
-                            ));
-                        }
-                        None => {
-                            return Err(CatalogError::new(
-                                "42P01",
-                                format!(
-                                    "table \"{name}\" does not exist in the backup at that time"
-                                ),
-                            ));
-                        }
-                    }
+                    let found = catalog.resolve(within.oid, search_path, schema.as_deref(), name);
+                    let oid = selected(found, name, *cascade)?;
+                    tables.extend(catalog.partition_tree(oid));
+                    named.push(Object::Relation(oid));
                     databases.push(within);
                 }
-                tables.sort_by_key(|table| table.oid);
-                tables.dedup_by_key(|table| table.oid);
+            }
+            Selection::Schema { database: within, name } => {
+                databases.push(database(within)?);
+                let schema = catalog.schema_named(databases[0].oid, name).ok_or_else(|| {
+                    let message =
+                        format!("schema \"{name}\" does not exist in the backup at that time");
+                    CatalogError::new("3F000", message)
+                })?;
+                named.push(Object::Schema(schema.oid));
             }
         }
-        Ok(Self { catalog, selection, databases, tables })
+        let dependents = dependents::closure(catalog, &named);
+        for object in dependents.iter().filter(|_| selection.cascades()) {
+            if let Object::Relation(oid) = object {
+                tables.extend(catalog.table(*oid));
+            }
+        }
+        if !named.is_empty() {
+            tables.sort_by_key(|table| table.oid);
+            tables.dedup_by_key(|table| table.oid);
+        }
+        Ok(Self { catalog, selection, databases, tables, named, dependents, is_same_cluster })
     }
 
     /// Where the rows of each selected table go, by its storage id in the backup.
@@ -168,7 +222,7 @@ impl CatalogChange {
             let existing = match source.selection {
                 Selection::Cluster => self.catalog.database(database.oid),
                 Selection::Database { .. } => None,
-                Selection::Tables { .. } => Some(self.own_database()?),
+                Selection::Tables { .. } | Selection::Schema { .. } => Some(self.own_database()?),
             };
             let group = existing.map(|existing| existing.group);
             groups.insert(database.group, group.unwrap_or_else(|| self.allocate_oid()));
@@ -178,7 +232,7 @@ impl CatalogChange {
         Ok(Reservation { first, count, groups })
     }
 
-    /// Returns the OID of each restored sequence, by its OID in the backup. Hidden row ids in the backup are below `next_row_id`.
+    /// Hidden row ids in the backup are below `next_row_id`.
     ///
     /// # Errors
     /// 42P04 or 42P07 for a name that exists, 55000 for a cluster that is not empty.
@@ -188,7 +242,7 @@ impl CatalogChange {
         reservation: &Reservation,
         next_row_id: i64,
         are_privileges_enforced: bool,
-    ) -> Result<Vec<(Oid, Oid)>> {
+    ) -> Result<Restored> {
         let storage = source.storage(reservation);
         let placed = |table: &&Arc<TableDescriptor>| TableDescriptor {
             id: storage[&table.id],
@@ -196,7 +250,7 @@ impl CatalogChange {
             ..TableDescriptor::clone(table)
         };
         let tables: Vec<TableDescriptor> = source.tables.iter().map(placed).collect();
-        let sequences = match source.selection {
+        let mut restored = match source.selection {
             Selection::Cluster => self.restore_cluster(source, reservation, tables),
             Selection::Database { name, new_name } => {
                 let old = source.databases[0];
@@ -206,17 +260,25 @@ impl CatalogChange {
                     group: reservation.groups[&old.group],
                     ..DatabaseDescriptor::clone(old)
                 };
-                copy::Copier::new(self, source.catalog, are_privileges_enforced)
-                    .database(database, tables)
+                copy::Copier::new(self, source, are_privileges_enforced).database(database, tables)
             }
-            Selection::Tables { new_name, .. } => {
-                copy::Copier::new(self, source.catalog, are_privileges_enforced)
-                    .tables(tables, new_name.as_ref())
+            Selection::Tables { .. } | Selection::Schema { .. } => {
+                copy::Copier::new(self, source, are_privileges_enforced).tables(source, tables)
             }
         }?;
         self.link_types()?;
-        storage.values().try_for_each(|id| self.leave_out_invalid_indexes(*id))?;
-        Ok(sequences)
+        for id in storage.into_values() {
+            self.leave_out_invalid_indexes(id)?;
+            match self.catalog.table_by_storage(id) {
+                Some(table) => restored.tables.push(table.oid),
+                // A materialized view that exists, or is left out.
+                None => self.update.dropped_spans.push(Span::prefix(Key::table_prefix(id))),
+            }
+        }
+        for table in restored.tables.iter().filter(|_| *source.selection != Selection::Cluster) {
+            restored.conversions.extend(self.convert_table(*table, &mut restored.identifiers)?);
+        }
+        Ok(restored)
     }
 
     fn restore_cluster(
@@ -224,7 +286,7 @@ impl CatalogChange {
         source: &Source<'_>,
         reservation: &Reservation,
         tables: Vec<TableDescriptor>,
-    ) -> Result<Vec<(Oid, Oid)>> {
+    ) -> Result<Restored> {
         if let Some(object) = first_user_object(&self.catalog) {
             let error = CatalogError::new("55000", "RESTORE CLUSTER needs an empty cluster")
                 .detail(format!("This one has {object}."));
@@ -246,13 +308,30 @@ impl CatalogChange {
         }
         self.touched
             .extend(persistence::objects(&before).chain(persistence::objects(&self.catalog)));
-        Ok(self.catalog.sequences.keys().map(|oid| (*oid, *oid)).collect())
+        let sequences = self.catalog.sequences.keys().map(|oid| (*oid, *oid)).collect();
+        Ok(Restored { sequences, ..Restored::default() })
     }
 
     fn own_database(&self) -> Result<&Arc<DatabaseDescriptor>> {
         self.catalog
             .database(self.database)
             .ok_or_else(|| CatalogError::new("3D000", "the database to restore into was dropped"))
+    }
+}
+
+/// The relation that RESTORE TABLE means by a name. Only with CASCADE may it be a view or a sequence.
+fn selected(found: Option<Relation<'_>>, name: &str, cascade: bool) -> Result<Oid> {
+    let no_table =
+        || CatalogError::new("42809", format!("\"{name}\" is not a table in the backup"));
+    match found {
+        Some(Relation::Table(table)) if table.materialized.is_none() => Ok(table.oid),
+        Some(Relation::Index(..) | Relation::Virtual(_)) => Err(no_table()),
+        Some(other) if cascade => Ok(other.oid()),
+        Some(_) => Err(no_table().hint("Add CASCADE to restore a view or a sequence.")),
+        None => {
+            let message = format!("table \"{name}\" does not exist in the backup at that time");
+            Err(CatalogError::new("42P01", message))
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Restores routines, and the triggers and policies of restored relations.
 
 use super::copy::Copier;
-use crate::definitions::Definition;
+use crate::definitions::{Definition, Place};
 use crate::policy::PolicyDescriptor;
 use crate::routine::{FunctionRef, RoutineDescriptor, RoutineKind};
 use crate::trigger::TriggerDescriptor;
@@ -18,16 +18,26 @@ impl Copier<'_> {
     }
 
     /// For a single table, after its types: the routines of its triggers and of its and its domains' definitions.
-    /// Existing routines with the same signature are used, missing ones are copied.
     pub(super) fn routines_for(&mut self, table: &TableDescriptor) -> Result<()> {
-        let source = self.source;
+        let texts = table.definitions().into_iter();
         let called =
-            |(_, text): (_, Definition<'_>)| source.routines_called(table.database, text, None);
-        let domains =
-            source.types_of(table.database).filter(|ty| self.copies.contains_key(&ty.oid));
-        let texts = domains.flat_map(|ty| ty.definitions()).chain(table.definitions());
-        let mut wanted: Vec<Oid> = texts.flat_map(called).collect();
-        wanted.extend(table.triggers.iter().filter_map(|trigger| trigger.function.routine()));
+            texts.flat_map(|(_, own)| self.source.routines_called(table.database, own, None));
+        let functions = table.triggers.iter().filter_map(|trigger| trigger.function.routine());
+        let wanted = called.chain(functions).collect();
+        self.provide_routines(wanted)
+    }
+
+    /// Those `wanted`, and those of the domains that are copied. Existing routines with the same signature are used,
+    /// missing ones are copied.
+    pub(super) fn provide_routines(&mut self, mut wanted: Vec<Oid>) -> Result<()> {
+        let source = self.source;
+        let called = |database: Oid, texts: Vec<(Place, Definition<'_>)>| {
+            let each =
+                texts.into_iter().map(|(_, own)| source.routines_called(database, own, None));
+            each.flatten().collect::<Vec<Oid>>()
+        };
+        let domains = self.copies.keys().filter_map(|old| source.defined_type(*old));
+        wanted.extend(domains.flat_map(|ty| called(ty.database, ty.definitions())));
         let mut missing = Vec::new();
         while let Some(oid) = wanted.pop() {
             let Some(old) = source.routine(oid).filter(|_| !self.copies.contains_key(&oid)) else {
@@ -35,16 +45,17 @@ impl Copier<'_> {
             };
             let texts: Vec<_> = old.definitions().into_iter().map(|(_, text)| text.sql).collect();
             self.provide(old.database, &old.types().collect::<Vec<_>>(), &texts)?;
+            self.want_sequences_of(old.database, &old.body);
             let schema = self.schema_like(old.schema)?;
             let routine = self.moved(old, schema);
             if let Some(existing) = self.change.with_same_signature(&routine) {
                 check_substitute(existing, &routine)?;
+                self.check_owner([oid, existing.oid], [old.owner, existing.owner], &old.name)?;
                 self.substitutes.insert(oid, existing.oid);
                 continue;
             }
             self.allocate(oid);
-            wanted
-                .extend(old.routines_used().chain(old.definitions().into_iter().flat_map(called)));
+            wanted.extend(old.routines_used().chain(called(old.database, old.definitions())));
             missing.push(routine);
         }
         missing.into_iter().try_for_each(|routine| self.copy_routine(routine))
@@ -85,7 +96,7 @@ impl Copier<'_> {
     }
 
     /// Points a dependency at the copy of its relation, or else at the existing relation of that name.
-    fn relocate(&self, used: &mut Dependency) -> Result<()> {
+    pub(super) fn relocate(&self, used: &mut Dependency) -> Result<()> {
         let is_outside =
             used.relation >= FIRST_NORMAL_OID && !self.copies.contains_key(&used.relation);
         let Some(old) = self.source.relation_by_oid(used.relation).filter(|_| is_outside) else {
@@ -96,7 +107,13 @@ impl Copier<'_> {
         let new =
             self.change.catalog.expect_relation(self.change.database, &[], schema, old.name());
         let new = new.map_err(|error| error.detail("A restored policy or function reads it."))?;
+        self.check_owner([old.oid(), new.oid()], [old.owner(), new.owner()], new.name())?;
         let find = |(_, name)| {
+            if self.distrusts_namesakes && self.has_other_type(old.oid(), new.oid(), name) {
+                let message =
+                    format!("column \"{name}\" of \"{}\" has another type now", new.name());
+                return Err(CatalogError::new("42804", message));
+            }
             let found = new.columns().into_iter().find(|(_, own)| *own == name);
             found.map(|(id, _)| id).ok_or_else(|| CatalogError::no_column(name, new.name()))
         };
@@ -104,6 +121,21 @@ impl Copier<'_> {
         *used =
             Dependency { relation: new.oid(), columns: columns.map(find).collect::<Result<_>>()? };
         Ok(())
+    }
+
+    fn has_other_type(&self, old: Oid, new: Oid, column: &str) -> bool {
+        let [was, is] = [(self.source, old), (&self.change.catalog, new)].map(|(catalog, oid)| {
+            catalog.row_columns(oid)?.1.into_iter().find(|(name, _)| *name == column)
+        });
+        was.zip(is).is_some_and(|(was, is)| !self.counterparts().is_same_type(was.1, is.1))
+    }
+
+    /// For an existing object that a dependent is to read or call in the place of one of the backup.
+    fn check_owner(&self, objects: [Oid; 2], owners: [Oid; 2], name: &str) -> Result<()> {
+        if self.is_trusted(objects, owners) || self.is_superuser(owners[1]) {
+            return Ok(());
+        }
+        Err(self.another_owner(name, owners[1]))
     }
 
     /// The routine with the schema and the types that it has here.

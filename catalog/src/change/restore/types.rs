@@ -1,6 +1,7 @@
 //! The types and extensions that restored tables need.
 
 use super::copy::Copier;
+use super::counterparts::Kind;
 use crate::change::name::mentions;
 use crate::extension::{Extension, ExtensionDescriptor};
 use crate::types::link::unlinked;
@@ -37,7 +38,7 @@ impl Copier<'_> {
         self.provide(table.database, &types, &texts)
     }
 
-    fn provide_extension(&mut self, old: &ExtensionDescriptor) -> Result<()> {
+    pub(super) fn provide_extension(&mut self, old: &ExtensionDescriptor) -> Result<()> {
         if self.change.catalog.extension_named(self.change.database, &old.name).is_none() {
             let schema = self.schema_like(old.schema)?;
             self.copy_extension(old, schema);
@@ -52,6 +53,7 @@ impl Copier<'_> {
         texts: &[&str],
     ) -> Result<()> {
         let source = self.source;
+        texts.iter().for_each(|sql| self.want_sequences_of(database, sql));
         let is_named = |schema: Oid, name: &str| {
             let schema = source.schema_name(schema).unwrap_or_default();
             texts.iter().any(|sql| mentions(sql, schema, name))
@@ -70,15 +72,11 @@ impl Copier<'_> {
         used.chain(named.map(|ty| ty.oid)).try_for_each(|old| self.provide_type(old))
     }
 
-    fn provide_type(&mut self, old: Oid) -> Result<()> {
+    pub(super) fn provide_type(&mut self, old: Oid) -> Result<()> {
         if self.copies.contains_key(&old) || self.substitutes.contains_key(&old) {
             return Ok(());
         }
-        let Some(ty) = self.source.defined_type(old) else {
-            return Err(CatalogError::unsupported(
-                "restoring a column of another table's row type",
-            ));
-        };
+        let Some(ty) = self.source.defined_type(old) else { return self.provide_row_type(old) };
         let schema = self.schema_like(ty.schema)?;
         let existing = self.change.catalog.type_in(schema, &ty.name);
         match existing {
@@ -101,6 +99,26 @@ impl Copier<'_> {
                 );
             }
         }
+        Ok(())
+    }
+
+    /// That of a relation which is not restored: an existing one with the same columns is used.
+    fn provide_row_type(&mut self, old: Oid) -> Result<()> {
+        let counterparts = self.counterparts();
+        let (name, was) = self.source.row_columns(old).unwrap_or_default();
+        let fits = |new: &Oid| {
+            self.change.catalog.row_columns(*new).is_some_and(|(_, is)| {
+                let mut pairs = was.iter().zip(&is);
+                was.len() == is.len()
+                    && pairs.all(|(a, b)| a.0 == b.0 && counterparts.is_same_type(a.1, b.1))
+            })
+        };
+        let Some(new) = counterparts.find(Kind::Relation, old).filter(fits) else {
+            return Err(CatalogError::unsupported(format_args!(
+                "restoring a use of the row type of \"{name}\", which is missing or has changed,"
+            )));
+        };
+        self.substitutes.insert(old, new);
         Ok(())
     }
 

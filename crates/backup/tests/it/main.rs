@@ -1,6 +1,8 @@
 //! Chains in a local folder: what they restore, and what is said about missing and damaged files.
 
-use backup::{BackupError, Chain, DataWriter, Destination, Link, Manifest, Rows, verify};
+use backup::{
+    BackupError, Chain, Checker, DataWriter, Destination, Finding, Link, Manifest, Rows, verify,
+};
 use core_domain::history::pack;
 use core_domain::{Timestamp, record};
 use std::collections::BTreeMap;
@@ -81,6 +83,11 @@ impl Folder {
         Ok(String::from_utf8(texts.collect::<Vec<_>>().join(&b' ')).unwrap())
     }
 
+    async fn check(&self, checker: &mut Checker) -> Finding {
+        let chain = Chain::newest(&self.destination).await.unwrap().unwrap();
+        checker.check(&self.destination, &chain).await.unwrap()
+    }
+
     fn manifest(&self, start: u64, end: u64) -> PathBuf {
         self.directory.path().join(format!("{:020}/manifests/{start:020}-{end:020}.manifest", 10))
     }
@@ -124,7 +131,7 @@ async fn data_without_a_manifest_is_no_backup() {
     folder.write_data(link(10, 30, 40), &[("a", 35, "9")]).await;
     folder.write_data(link(50, 50, 50), &[("a", 35, "9")]).await;
     assert_eq!(folder.restore(None).await.unwrap(), "a4 c1");
-    assert_eq!(Chain::expire(&folder.destination, Timestamp(99)).await, Ok(0));
+    assert_eq!(Checker::default().expire(&folder.destination, Timestamp(99)).await, Ok(0));
     for link in [link(10, 30, 40), link(10, 20, 30)] {
         link.remove_unfinished(&folder.destination).await.unwrap();
     }
@@ -167,8 +174,8 @@ async fn every_changed_byte_is_noticed() {
 async fn retention_keeps_the_chain_that_covers_the_oldest_moment() {
     let folder = Folder::with_chain().await;
     folder.write(link(30, 30, 30), &[("a", 18, "4")]).await;
-    assert_eq!(Chain::expire(&folder.destination, Timestamp(29)).await, Ok(0));
-    assert_eq!(Chain::expire(&folder.destination, Timestamp(30)).await, Ok(1));
+    assert_eq!(Checker::default().expire(&folder.destination, Timestamp(29)).await, Ok(0));
+    assert_eq!(Checker::default().expire(&folder.destination, Timestamp(30)).await, Ok(1));
     assert_eq!(std::fs::read_dir(folder.directory.path()).unwrap().count(), 1);
     assert_eq!(folder.restore(None).await.unwrap(), "a4");
 }
@@ -189,4 +196,36 @@ async fn files_that_are_not_a_backups_are_ignored() {
     }
     assert_eq!(Chain::all(&folder.destination).await.unwrap(), before);
     assert!(before[0].bytes(&folder.destination).await.unwrap() > 0);
+}
+
+#[tokio::test]
+async fn retention_keeps_a_sound_chain_while_its_successor_is_damaged() {
+    let folder = Folder::with_chain().await;
+    folder.write(link(5, 5, 5), &[("a", 3, "1")]).await;
+    let sound = std::fs::read(folder.data(10)).unwrap();
+    let mut checker = Checker::default();
+    std::fs::write(folder.data(10), vec![0; sound.len()]).unwrap();
+    assert_eq!(checker.expire(&folder.destination, Timestamp(99)).await, Ok(0));
+    assert_eq!(folder.restore(Some(5)).await.unwrap(), "a1");
+    std::fs::write(folder.data(10), sound).unwrap();
+    assert_eq!(checker.expire(&folder.destination, Timestamp(99)).await, Ok(1));
+}
+
+#[tokio::test]
+async fn checks_read_a_large_chain_in_turns_and_see_all_sizes_each_time() {
+    let folder = Folder::with_chain().await;
+    folder.write(link(10, 30, 40), &[("d", 35, "1"); 100]).await;
+    let mut checker = Checker::default();
+    assert_eq!(folder.check(&mut checker).await, Finding::Sound { unread: 43 });
+    assert_eq!(folder.check(&mut checker).await, Finding::Sound { unread: 0 });
+
+    let last = folder.data(40).with_file_name("000099.zst");
+    std::fs::write(&last, "short").unwrap();
+    for checker in [&mut checker, &mut Checker::default()] {
+        let Finding::Broken { fault, sound_to } = folder.check(checker).await else {
+            panic!("a truncated file was not noticed");
+        };
+        assert!(fault.to_string().contains("000099.zst is damaged: it has 5 bytes"), "{fault}");
+        assert_eq!(sound_to, Some(Timestamp(30)));
+    }
 }

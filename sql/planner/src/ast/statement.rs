@@ -382,6 +382,7 @@ pub struct RestoreStmt {
     pub target: RestoreTarget,
     pub url: String,
     pub as_of: Option<std::sync::Arc<str>>,
+    pub cascade: bool,
     pub is_detached: bool,
 }
 
@@ -390,5 +391,6 @@ pub struct RestoreStmt {
 pub enum RestoreTarget {
     Cluster,
     Database(Ident, Option<Ident>),
+    Schema(Ident),
     Tables(Vec<ObjectName>, Option<ObjectName>),
 }

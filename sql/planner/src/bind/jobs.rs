@@ -54,11 +54,15 @@ impl Binder<'_> {
                 name: name.name.clone(),
                 new_name: new_name.as_ref().map(|name| name.name.clone()),
             },
+            RestoreTarget::Schema(name) => {
+                Selection::Schema { database: own.to_owned(), name: name.name.clone() }
+            }
             RestoreTarget::Tables(names, new_name) => {
                 new_name.iter().try_for_each(|name| self.check_database(name))?;
                 Selection::Tables {
                     names: names.iter().map(table_name).collect(),
                     new_name: new_name.as_ref().map(table_name),
+                    cascade: statement.cascade,
                 }
             }
         };

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! BACKUP [FULL] INTO 'url' [WITH] [FULL] [DETACHED]
-//! RESTORE { CLUSTER | DATABASE name | TABLE name [, ...] } FROM 'url' [AS OF SYSTEM TIME time] [AS name] [[WITH] DETACHED]
+//! RESTORE { CLUSTER | DATABASE name | SCHEMA name | TABLE name [, ...] } FROM 'url' [AS OF SYSTEM TIME time]
+//!     [AS name | CASCADE] [[WITH] DETACHED]
 //! ```
 
 use super::cursor::Parser;
@@ -32,9 +33,10 @@ impl Parser<'_> {
 
     pub(super) fn restore(&mut self) -> Result<Stmt> {
         self.expect_word("restore")?;
-        let mut target = match self.accept_one_of(&["cluster", "database", "table"]) {
+        let mut target = match self.accept_one_of(&["cluster", "database", "schema", "table"]) {
             Some(0) => RestoreTarget::Cluster,
             Some(1) => RestoreTarget::Database(self.name()?, None),
+            Some(2) => RestoreTarget::Schema(self.name()?),
             Some(_) => RestoreTarget::Tables(self.object_names()?, None),
             None => return Err(self.unexpected()),
         };
@@ -55,11 +57,14 @@ impl Parser<'_> {
         if as_of.is_none() {
             as_of = self.as_of_system_time()?;
         }
+        let cascade = matches!(target, RestoreTarget::Schema(_) | RestoreTarget::Tables(_, None))
+            && self.accept_word("cascade");
         let is_detached = self.accept_word("detached") || self.accept_words(&["with", "detached"]);
         Ok(Stmt::Restore(Box::new(RestoreStmt {
             target,
             url,
             as_of: as_of.map(|(time, _)| time),
+            cascade,
             is_detached,
         })))
     }

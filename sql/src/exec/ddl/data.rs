@@ -148,7 +148,7 @@ fn contains_nulls(code: &TableCode, ordinal: usize) -> SqlError {
 }
 
 /// Checks what a new constraint says about rows that are there.
-pub(super) async fn validate(validation: &Validation, ctx: &Arc<ExecContext>) -> SqlResult<()> {
+pub(crate) async fn validate(validation: &Validation, ctx: &Arc<ExecContext>) -> SqlResult<()> {
     match *validation {
         Validation::NotNull { table, column } => {
             let code = code_of(table, ctx)?;

@@ -34,7 +34,7 @@ pub(crate) fn sources_of(plan: &DdlPlan, planned: &Planned, catalog: &Catalog) -
 
 /// The strong locks that `update` needs on tables and views of `before`, besides the `named` ones. They follow from the descriptors
 /// that differ, so they cover CASCADE, partitions and the users of a type alike.
-pub(super) fn tables_reached(
+pub(crate) fn tables_reached(
     named: &[TableLock],
     before: &Catalog,
     update: &CatalogUpdate,

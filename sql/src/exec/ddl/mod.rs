@@ -5,6 +5,7 @@
 //! change.rs     plan ─▶ CatalogChange ─▶ new catalog, work to do
 //! index_build.rs  fills new indexes
 //! data.rs       copy rewritten tables, check constraints: in the same transaction
+//! converted.rs  copy restored tables whose values name objects by OID
 //! programs.rs   routines, triggers and policies
 //! role.rs       roles: passwords as SCRAM verifiers
 //! at commit     the changed records are written; what was dropped is on record with it, and the store
@@ -14,13 +15,16 @@
 //! Of CREATE and DROP INDEX CONCURRENTLY, only the first step is here. A job does the rest (`online_index`).
 
 mod change;
+mod converted;
 mod data;
 mod index_build;
 mod locks;
 mod programs;
 pub(crate) mod role;
 
-pub(crate) use locks::{sources_of, tables_of};
+pub(crate) use converted::convert_rows;
+pub(crate) use data::validate;
+pub(crate) use locks::{sources_of, tables_of, tables_reached};
 
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;

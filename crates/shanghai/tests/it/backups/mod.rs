@@ -4,7 +4,7 @@ mod bank;
 mod jobs;
 mod room;
 mod routines;
-mod s3;
+pub mod s3;
 mod schedule;
 mod statements;
 
@@ -27,7 +27,7 @@ impl Folder {
     }
 
     /// Those whose names end in `ending`, oldest backup first.
-    fn files(&self, ending: &str) -> Vec<PathBuf> {
+    pub fn files(&self, ending: &str) -> Vec<PathBuf> {
         let found = Command::new("find")
             .arg(self.directory.path())
             .args(["-name", &format!("*{ending}")])
@@ -43,7 +43,21 @@ impl Folder {
         run(server, &sql.replace("$url", &format!("'{}'", self.url)))
     }
 
-    fn refusal(&self, server: &Server, sql: &str) -> String {
+    /// Returns what psql prints, and its messages.
+    pub fn run_with_warnings(&self, server: &Server, sql: &str) -> (String, String) {
+        self.run_script(server, &sql.replace("$url", &format!("'{}'", self.url)))
+    }
+
+    pub fn run_script(&self, server: &Server, script: &str) -> (String, String) {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, script).unwrap();
+        let (output, messages) =
+            testkit::psql_file(server, file.path(), &["-v", "ON_ERROR_STOP=1"]);
+        assert!(!messages.contains("ERROR"), "{script}: {messages}");
+        (output, messages)
+    }
+
+    pub fn refusal(&self, server: &Server, sql: &str) -> String {
         ask(server, &sql.replace("$url", &format!("'{}'", self.url))).0.expect_err(sql)
     }
 
@@ -57,7 +71,7 @@ pub fn run(server: &Server, sql: &str) -> String {
     psql(server, sql).trim().to_owned()
 }
 
-fn node_with(flags: &[&str]) -> NodeProcess {
+pub fn node_with(flags: &[&str]) -> NodeProcess {
     let mut node = NodeProcess::new(binary(), Vec::new(), flags);
     node.start();
     node.wait_ready();

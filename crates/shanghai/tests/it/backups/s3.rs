@@ -20,16 +20,16 @@ const SIGSTOP: i32 = 19;
 const BROKEN_CONNECTIONS: usize = 7;
 
 /// moto keeps its objects in memory, so it cannot be restarted. Nodes reach it through a relay, which breaks connections for it.
-struct S3 {
+pub struct S3 {
     server: Child,
-    relay_port: u16,
+    pub relay_port: u16,
     /// Counts down to the next outage with each request, unless it is zero.
     requests_left: Arc<AtomicU32>,
     to_break: Arc<AtomicUsize>,
 }
 
 impl S3 {
-    fn start() -> Self {
+    pub fn start() -> Self {
         let [port] = free_ports();
         let program = Path::new(&std::env::var_os("HOME").unwrap())
             .join(".cache/shanghai/s3/bin/moto_server");

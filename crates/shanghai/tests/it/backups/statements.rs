@@ -76,10 +76,10 @@ fn the_manuals_story_works_as_written() {
     let (node, folder) = (node(), Folder::new());
     let page = fs::read_to_string(file("docs/backup.md")).unwrap();
     let story = page.split("```sql\n").nth(1).and_then(|rest| rest.split("```").next()).unwrap();
-    let script = tempfile::NamedTempFile::new().unwrap();
-    fs::write(&script, story.replace("file:///tmp/shanghai-backups", &folder.url)).unwrap();
-    let (_, errors) = testkit::psql_file(&node.server(), script.path(), &["-v", "ON_ERROR_STOP=1"]);
-    assert!(!errors.contains("ERROR"), "{errors}");
+    folder.run_script(
+        &node.server(),
+        &story.replace("file:///var/lib/shanghai-backups", &folder.url),
+    );
     assert_eq!(run(&node.server(), "SELECT count(*) FROM orders_before"), "1000");
     assert_eq!(
         run(&node.server(), &digest("orders")),
@@ -160,10 +160,11 @@ fn tables_come_back_beside_the_live_ones_or_in_another_database() {
     assert_eq!(
         run(
             &shop,
-            "INSERT INTO orders (customer) VALUES (77) RETURNING ticket = currval('tickets')"
+            "INSERT INTO orders (customer) VALUES (2) RETURNING ticket = currval('tickets')"
         ),
         "t"
     );
+    assert_has(&ask(&shop, "INSERT INTO orders (customer) VALUES (77)").0.unwrap_err(), &["23503"]);
 
     folder.run(
         &server,

@@ -1,0 +1,129 @@
+//! Constraints that involve a table which is not restored. They are added as by ALTER TABLE, and so are validated.
+
+use super::copy::Copier;
+use super::counterparts::Kind;
+use super::dependents::exists_without_it;
+use crate::change::{CatalogChange, NewCheck, NewForeignKey};
+use crate::definitions::{Context, Definition};
+use crate::{
+    CatalogError, ColumnId, ConstraintDescriptor, ConstraintKind, ForeignKey, Oid, Privileges,
+    Result, Rights, TableDescriptor,
+};
+
+impl CatalogChange {
+    /// Some rows violate a restored `constraint`: marks it NOT VALID, with those that it is cloned from, and says so.
+    ///
+    /// # Errors
+    /// 42P01 if its table is gone.
+    pub fn keep_as_not_valid(&mut self, constraint: Oid) -> Result<()> {
+        let Some((table, own)) = self.catalog.constraint(constraint) else { return Ok(()) };
+        let (mut table, own) = (self.edit_table(table.oid)?, own.clone());
+        let edited = table.constraints.iter_mut().filter(|other| other.oid == constraint);
+        edited.for_each(|own| own.validated = false);
+        let (name, holder) = (&own.name, self.shown(table.schema, &table.name));
+        self.put_table(table);
+        match own.parent {
+            Some(parent) => return self.keep_as_not_valid(parent),
+            None if own.validated => self.notice(format!(
+                "constraint \"{name}\" on table {holder} is restored as NOT VALID, because some rows violate it: ALTER TABLE ... VALIDATE CONSTRAINT names one"
+            )),
+            None => {}
+        }
+        Ok(())
+    }
+}
+
+impl Copier<'_> {
+    /// Removes the foreign keys to tables that are not restored, and notes them for later.
+    pub(super) fn postpone_foreign_keys(&mut self, table: &mut TableDescriptor) {
+        let is_outside = |own: &mut ConstraintDescriptor| match &own.kind {
+            ConstraintKind::ForeignKey(key) => !self.copies.contains_key(&key.referenced_table),
+            _ => false,
+        };
+        let outside: Vec<_> = table.constraints.extract_if(.., is_outside).collect();
+        let holder = table.oid;
+        self.postponed.extend(outside.iter().map(|own| super::Object::Constraint(holder, own.oid)));
+    }
+
+    pub(super) fn dependent_constraint(&mut self, old: &TableDescriptor, oid: Oid) -> Result<()> {
+        let Some(constraint) = old.constraint(oid).filter(|_| !self.copies.contains_key(&oid))
+        else {
+            return Ok(());
+        };
+        let holder = self.holder(old.oid)?;
+        let holder = self.change.table(holder)?;
+        let is_clone = constraint.parent.is_some() && holder.parent().is_some();
+        let has_survived = self.is_same_cluster && holder.constraint(oid).is_some();
+        if is_clone || has_survived || holder.constraint_named(&constraint.name).is_some() {
+            return Ok(());
+        }
+        let name = Some(constraint.name.clone());
+        let not_valid = !constraint.validated && !holder.is_partitioned();
+        let new = match &constraint.kind {
+            ConstraintKind::ForeignKey(key) => {
+                let (referenced_table, referenced_columns) = self.referenced(key, holder.owner)?;
+                let new = NewForeignKey {
+                    name,
+                    columns: self.column_names(old, holder.oid, &key.columns),
+                    referenced_table,
+                    referenced_columns,
+                    on_delete: key.on_delete,
+                    on_update: key.on_update,
+                    match_type: key.match_type,
+                    deferrable: constraint.deferrable,
+                    initially_deferred: constraint.initially_deferred,
+                    not_valid,
+                };
+                self.change.add_foreign_key(holder.oid, new)?
+            }
+            ConstraintKind::Check(check) => {
+                let text = Definition { sql: &check.sql, context: Context::Row(Some(old)) };
+                self.provide_for(old.database, &[text], Vec::new())?;
+                let columns = self.column_names(old, holder.oid, &check.columns);
+                let new = NewCheck { name, sql: check.sql.clone(), columns, not_valid };
+                let new = self.change.add_check(holder.oid, new)?;
+                self.check_definitions(holder.oid)?;
+                new
+            }
+            _ => return Err(exists_without_it()),
+        };
+        self.copies.insert(oid, new);
+        Ok(())
+    }
+
+    /// The table and the columns that a foreign key references here. `owner` is that of the table that gets the key.
+    fn referenced(&self, key: &ForeignKey, owner: Oid) -> Result<(Oid, Vec<String>)> {
+        let (source, catalog) = (self.source, &self.change.catalog);
+        let gone = || CatalogError::new("42P01", "the table that it references does not exist");
+        let old = source.table(key.referenced_table).ok_or_else(gone)?;
+        let found = self.copies.get(&old.oid).copied();
+        let found = found.or_else(|| self.counterparts().find(Kind::Relation, old.oid));
+        let parent = found.and_then(|oid| catalog.table(oid));
+        let parent = parent.filter(|table| table.materialized.is_none()).ok_or_else(gone)?;
+        let names = self.column_names(old, parent.oid, &key.referenced_columns);
+        if !self.is_trusted([old.oid, parent.oid], [old.owner, parent.owner]) {
+            // The parent's owner can delete rows through the key, and the holder's owner can probe for values.
+            let ids = names.iter().filter_map(|name| Some(parent.column_named(name)?.1.id));
+            let (ids, rights) = (Vec::from_iter(ids), Rights::of(owner, parent.database, catalog));
+            if !self.is_superuser(parent.owner)
+                || !rights.has_on_columns(Privileges::REFERENCES, parent.oid, &ids, catalog)
+            {
+                return Err(self.another_owner(&parent.name, parent.owner));
+            }
+        }
+        Ok((parent.oid, names))
+    }
+
+    /// What some columns of `old` are called in `new`, which stands for it.
+    pub(super) fn column_names(
+        &self,
+        old: &TableDescriptor,
+        new: Oid,
+        ids: &[ColumnId],
+    ) -> Vec<String> {
+        let itself =
+            self.change.catalog.table(new).filter(|_| self.is_same_cluster && new == old.oid);
+        let column = |id: &ColumnId| itself.and_then(|own| own.column(*id)).or(old.column(*id));
+        ids.iter().filter_map(column).map(|column| column.name.clone()).collect()
+    }
+}

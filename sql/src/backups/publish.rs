@@ -1,0 +1,169 @@
+//! The last transaction of a restore, which makes the loaded rows visible.
+//!
+//! A database, a schema or tables are a schema change like any other: it locks the existing tables that it ties the new
+//! ones to, converts `reg*` values, validates constraints and sets sequences. A cluster replaces the whole catalog.
+
+use super::restore::{RestoreTask, relocate};
+use super::sequences;
+use super::snapshot::Snapshot;
+use crate::error::{SqlError, SqlResult};
+use crate::exec::context::ExecContext;
+use crate::exec::{ddl, number_blocks};
+use crate::handoff::record;
+use crate::jobs::{Run, store};
+use crate::server::{ConnectParams, catalog_commit, cluster_settings};
+use crate::session::Session;
+use catalog::change::restore::{Reservation, Restored, Source};
+use catalog::keys::sequence_key;
+use catalog::private::SchemaLocks;
+use catalog::{Catalog, CatalogUpdate, Oid, Validation};
+use core_domain::{Key, KvTransaction, WaitPolicy};
+use std::sync::Arc;
+
+/// Whatever the role and the database were given.
+const SESSION_OPTIONS: &str = "-c consistency=strong -c default_transaction_read_only=off \
+    -c lock_timeout=0 -c statement_timeout=0 -c transaction_timeout=0 -c transaction_memory=256MB";
+
+pub(super) struct Publication<'a> {
+    pub task: &'a RestoreTask,
+    pub run: &'a Run,
+    pub snapshot: &'a Snapshot,
+    pub source: &'a Source<'a>,
+    pub reservation: &'a Reservation,
+}
+
+impl Publication<'_> {
+    pub async fn publish_cluster(&self) -> SqlResult<()> {
+        let (server, snapshot) = (&self.run.server, self.snapshot);
+        let txn = store::begin(&*server.kv).await?;
+        let mut locks = SchemaLocks::default();
+        locks.add_whole_catalog();
+        catalog_commit::acquire(&*txn, &locks, WaitPolicy::Wait(None)).await?;
+        let (update, restored) = server.change_catalog(&*txn, |newest| self.change(newest)).await?;
+        for (old, new) in restored.sequences {
+            txn.put(sequence_key(new), sequences::state_in(snapshot, old)?.encode())?;
+        }
+        let settings = snapshot.rows.get(&cluster_settings::key());
+        cluster_settings::restore(&*txn, settings, snapshot.are_privileges_enforced).await?;
+        let storage = self.source.storage(self.reservation);
+        let moved = |key: Key| relocate(vec![(key, None)], &storage).0.pop().map(|(key, _)| key);
+        snapshot
+            .rows
+            .iter()
+            .try_for_each(|(key, value)| record::restore(&*txn, key, value, moved))?;
+        self.succeed(&*txn, messages(&update)).await?;
+        let committed = txn.commit().await?.timestamp;
+        server.catalog.install(update.catalog, committed);
+        server.statistics.schema_changed();
+        Ok(())
+    }
+
+    pub async fn publish_copies(&self) -> SqlResult<()> {
+        let published = async {
+            let mut session = self.connect().await?;
+            let published = Box::pin(self.publish_in(&mut session)).await;
+            session.close().await;
+            published
+        };
+        match published.await {
+            // The session was ended, perhaps with its node. The job is not.
+            Err(error) if error.sqlstate.starts_with("57P") => {
+                Err(SqlError::new("40001", &error.message))
+            }
+            published => published,
+        }
+    }
+
+    /// What the restore makes of `catalog`.
+    pub fn change(&self, catalog: &Catalog) -> SqlResult<(CatalogUpdate, Restored)> {
+        let is_enforced = self.snapshot.are_privileges_enforced
+            || self.run.server.settings.current().text("privileges") == "enforced";
+        let mut change = self.task.begin_change(catalog)?;
+        change.find_calls_with(planner::routines_called);
+        let next_row_id = self.snapshot.next_row_id()?;
+        let restored = change.restore(self.source, self.reservation, next_row_id, is_enforced)?;
+        let update = change.finish();
+        // Defaults and checks are kept as text, which must still bind where the tables are now.
+        for table in restored.tables.iter().filter_map(|oid| update.catalog.table(*oid)) {
+            ddl::check_texts(table, &update.catalog)?;
+        }
+        Ok((update, restored))
+    }
+
+    async fn connect(&self) -> SqlResult<Session> {
+        let (server, task) = (&self.run.server, self.task);
+        let catalog = server.catalog.refresh().await?;
+        // RESTORE DATABASE does not need the database that it was started in.
+        let database = catalog.database(task.database).or_else(|| catalog.databases().next());
+        let params = ConnectParams {
+            user: catalog.role_name(task.role),
+            database: database.map(|database| database.name.clone()).unwrap_or_default(),
+            options: SESSION_OPTIONS.to_owned(),
+            settings: vec![
+                ("application_name".to_owned(), format!("restore job {}", self.run.id)),
+                ("default_transaction_isolation".to_owned(), "read committed".to_owned()),
+            ],
+            ..ConnectParams::default()
+        };
+        server.connect_as(params, true).await
+    }
+
+    async fn publish_in(&self, session: &mut Session) -> SqlResult<()> {
+        let txn = session.begin_internal().await?;
+        let (update, mut restored) = session.change_schema(|newest| self.change(newest)).await?;
+        let mut warnings = messages(&update);
+        update.dropped_spans.iter().try_for_each(|span| txn.drop_span(span))?;
+        let ctx = session.begin_in(restored.database).await?;
+        for conversion in &restored.conversions {
+            let converting = ddl::convert_rows(conversion, &mut restored.identifiers, &ctx);
+            session.lending(converting).await?;
+        }
+        warnings.extend(restored.identifiers.warning());
+        let violated = session.lending(violated_constraints(&update, &ctx)).await?;
+        if !violated.is_empty() {
+            let invalidate = |catalog: &Catalog| {
+                let mut change = self.task.begin_change(catalog)?;
+                violated.iter().try_for_each(|constraint| change.keep_as_not_valid(*constraint))?;
+                Ok((change.finish(), ()))
+            };
+            warnings.extend(messages(&session.change_schema(invalidate).await?.0));
+        }
+        let advanced = sequences::restore(self.snapshot, &restored, &ctx).await?;
+        warnings.extend(advanced.warnings);
+        session.txn.at_commit.changed_sequences.extend(advanced.reset);
+        // Before the job's row, as every job takes them.
+        self.run.server.lock_catalog(&*txn, WaitPolicy::Wait(None)).await?;
+        self.succeed(&*txn, warnings).await?;
+        session.commit().await
+    }
+
+    async fn succeed(&self, txn: &dyn KvTransaction, warnings: Vec<String>) -> SqlResult<()> {
+        let next_row_id = self.snapshot.next_row_id()?;
+        number_blocks::advance(txn, |next| next.max(next_row_id)).await?;
+        let mut job = self.run.lock(txn).await?;
+        job.warnings = warnings;
+        self.run.succeed(txn, job).await
+    }
+}
+
+fn messages(update: &CatalogUpdate) -> Vec<String> {
+    update.notices.iter().map(|notice| notice.message.clone()).collect()
+}
+
+/// Of the foreign keys and checks that `update` adds.
+async fn violated_constraints(
+    update: &CatalogUpdate,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<Vec<Oid>> {
+    let mut violated = Vec::new();
+    for validation in &update.validations {
+        let Validation::Constraint { table, constraint } = *validation else { continue };
+        match ddl::validate(validation, &ctx.maintaining(table)).await {
+            Err(error) if ["23503", "23514"].contains(&error.sqlstate.as_str()) => {
+                violated.push(constraint)
+            }
+            validated => validated?,
+        }
+    }
+    Ok(violated)
+}

@@ -1,0 +1,150 @@
+//! The values of sequences after a restore.
+//!
+//! A copy starts where its original stood. An existing sequence that takes the place of another goes on after that one.
+//! Either then skips the numbers that the unique columns it fills already have. No sequence ever moves back.
+
+use super::snapshot::Snapshot;
+use crate::error::{SqlError, SqlResult};
+use crate::exec::context::ExecContext;
+use crate::exec::sequence::resets::{LockedSequence, Reset};
+use catalog::change::restore::{NumberedColumn, Restored};
+use catalog::keys::{SequenceState, sequence_key};
+use catalog::{Oid, RowKey, SequenceDescriptor};
+use core_domain::{Feature, ReadAt, ScanOptions};
+use datum::Datum;
+use std::collections::BTreeSet;
+
+/// What [`restore`] has done.
+#[derive(Default)]
+pub(super) struct Advanced {
+    /// The existing sequences whose blocks of values are void.
+    pub reset: Vec<Oid>,
+    pub warnings: Vec<String>,
+}
+
+pub(super) fn state_in(snapshot: &Snapshot, sequence: Oid) -> SqlResult<SequenceState> {
+    let state = snapshot.rows.get(&sequence_key(sequence)).ok_or_else(|| {
+        SqlError::new("XX001", format!("the backup has no value for sequence {sequence}"))
+    })?;
+    Ok(SequenceState::decode(state)?)
+}
+
+/// Writes the values in the transaction of `ctx`, whose catalog has the restored objects.
+pub(super) async fn restore(
+    snapshot: &Snapshot,
+    restored: &Restored,
+    ctx: &ExecContext,
+) -> SqlResult<Advanced> {
+    let mut advanced = Advanced::default();
+    let pairs = restored.sequences.iter().chain(&restored.substituted_sequences);
+    let all: BTreeSet<Oid> = pairs.map(|(_, new)| *new).collect();
+    let mut wanted = Vec::new();
+    for sequence in all.iter().filter_map(|oid| ctx.catalog.sequence(*oid)) {
+        let mut used = Vec::new();
+        for column in restored.numbered.iter().filter(|own| own.sequence == sequence.oid) {
+            used.extend(last_number(column, sequence, ctx).await?);
+        }
+        wanted.push((sequence, used));
+    }
+    // After all scans, because `nextval` waits for these locks.
+    for (sequence, mut used) in wanted {
+        let original = |pairs: &[(Oid, Oid)]| {
+            pairs.iter().find(|(_, new)| *new == sequence.oid).map(|(old, _)| *old)
+        };
+        if let Some(old) = original(&restored.sequences) {
+            let state = advanced.after(state_in(snapshot, old)?, &used, sequence);
+            ctx.txn.put(sequence.key(), state.encode())?;
+        } else if let Some(old) = original(&restored.substituted_sequences) {
+            let then = state_in(snapshot, old)?;
+            let ascended = snapshot.catalog.sequence(old).is_some_and(|old| old.increment > 0);
+            if then.is_called && ascended == (sequence.increment > 0) {
+                used.push(then.last_value);
+            }
+            let locked =
+                LockedSequence::lock(&*ctx.txn, sequence.oid, sequence.key(), ctx.wait()).await?;
+            let Some(state) = locked.state else { continue };
+            // Even if the stored value is ahead, a node may hold a block of lower ones.
+            let counted = ctx.host.has_feature(Feature::CommitChecks).then_some(Reset::Setval);
+            locked.reset(advanced.after(state, &used, sequence), counted)?;
+            advanced.reset.push(sequence.oid);
+        }
+    }
+    Ok(advanced)
+}
+
+impl Advanced {
+    /// The state from which `sequence` gives out none of the `used` numbers, nor any before them.
+    fn after(
+        &mut self,
+        state: SequenceState,
+        used: &[i64],
+        sequence: &SequenceDescriptor,
+    ) -> SequenceState {
+        let (step, value) = (i128::from(sequence.increment), i128::from(state.last_value));
+        let given = if state.is_called { value } else { value - step };
+        let steps = used.iter().map(|used| (i128::from(*used) - given) / step).max().unwrap_or(0);
+        if steps <= 0 || sequence.cycle {
+            return state;
+        }
+        let (last, name) = (given + steps * step, &sequence.name);
+        let bounds = i128::from(sequence.min)..=i128::from(sequence.max);
+        match i64::try_from(last) {
+            Ok(last_value) if bounds.contains(&(last + step)) => {
+                self.warnings.push(format!(
+                    "sequence \"{name}\" is advanced to {last}, because the numbers up to there are in use"
+                ));
+                SequenceState { last_value, is_called: true }
+            }
+            _ => {
+                self.warnings.push(format!(
+                    "sequence \"{name}\" may repeat restored numbers, because its limit keeps it from going on after {last}"
+                ));
+                state
+            }
+        }
+    }
+}
+
+/// The number in `column` that `sequence` would give out last. Its very limit is taken for a placeholder, and ignored.
+async fn last_number(
+    column: &NumberedColumn,
+    sequence: &SequenceDescriptor,
+    ctx: &ExecContext,
+) -> SqlResult<Option<i64>> {
+    let Some(table) = ctx.catalog.table(column.table) else { return Ok(None) };
+    let (code, ordinal) = (ctx.code(table)?, table.ordinals([column.column])[0]);
+    let ascends = sequence.increment > 0;
+    let order = match table.row_key() {
+        RowKey::PrimaryKey(index) => {
+            index.columns.first().filter(|key| key.column == column.column)
+        }
+        RowKey::Hidden => None,
+    };
+    let options = ScanOptions {
+        read_at: ReadAt::Latest,
+        reverse: order.is_some_and(|key| key.descending != ascends),
+        rows_max: if order.is_some() { 64 } else { usize::MAX },
+        ..ScanOptions::default()
+    };
+    let (mut last, mut rest) = (None, Some(code.row_keys.span()));
+    while let Some(span) = rest.filter(|_| order.is_none() || last.is_none()) {
+        let page = ctx.txn.scan(&span, options).await?;
+        for (_, row) in &page.rows {
+            let number = match code.column(&code.view(row)?, ordinal)? {
+                Datum::Int2(number) => i64::from(number),
+                Datum::Int4(number) => i64::from(number),
+                Datum::Int8(number) => number,
+                _ => continue,
+            };
+            let is_later = match ascends {
+                true => number < sequence.max && last.is_none_or(|last| number > last),
+                false => number > sequence.min && last.is_none_or(|last| number < last),
+            };
+            if is_later {
+                last = Some(number);
+            }
+        }
+        rest = page.rest;
+    }
+    Ok(last)
+}

@@ -1,0 +1,55 @@
+//! Copies the rows of a restored table to its final storage, with the OIDs that their `reg*` values have here.
+
+use super::data::insert;
+use super::{code_of, index_build};
+use crate::error::SqlResult;
+use crate::exec::access::Cursor;
+use crate::exec::context::ExecContext;
+use crate::exec::table_code::TableCode;
+use catalog::TableDescriptor;
+use catalog::change::restore::{Conversion, Identifiers};
+use core_domain::{Key, ReadAt};
+use std::sync::Arc;
+
+/// Its generated columns and its indexes are computed anew, as its owner.
+pub(crate) async fn convert_rows(
+    conversion: &Conversion,
+    identifiers: &mut Identifiers,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<()> {
+    let ctx = &ctx.maintaining(conversion.table);
+    let code = code_of(conversion.table, ctx)?;
+    let (table, parts) = (&code.table, code.parts(&ctx.catalog)?);
+    let loaded = TableDescriptor { id: conversion.from, ..TableDescriptor::clone(table) };
+    let loaded = Arc::new(TableCode::new(&Arc::new(loaded), &ctx.catalog)?);
+    let (prefix, all) = (Key::table_prefix(table.id), Vec::from_iter(0..code.width()));
+    let mut cursor = Cursor::by_key_prefix(&loaded, &[], ReadAt::Latest)?;
+    while let Some(page) = cursor.next(ctx, &all, usize::MAX).await? {
+        ctx.check_cancel()?;
+        let mut rows = Vec::with_capacity(page.len());
+        for mut found in page {
+            let row = &mut found.row;
+            for &at in &conversion.ordinals {
+                identifiers.convert(&table.columns[at].ty.ty, &mut row[at]);
+            }
+            for (at, expr) in &parts.generated {
+                row[*at] = expr.eval(row, &ctx.eval())?;
+            }
+            let key = match code.row_keys.is_hidden() {
+                true => {
+                    Key::from([prefix.as_slice(), &found.key.as_slice()[prefix.len()..]].concat())
+                }
+                false => code.row_keys.of_row(row)?,
+            };
+            rows.push((key, code.encoder.encode(row)));
+        }
+        if !rows.is_empty() {
+            insert(&code, rows, ctx).await?;
+        }
+    }
+    insert(&code, Vec::new(), ctx).await?;
+    for index in table.secondary_indexes() {
+        index_build::fill_index(table.oid, index.id, ctx).await?;
+    }
+    Ok(())
+}

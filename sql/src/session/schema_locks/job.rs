@@ -1,0 +1,83 @@
+//! A schema change that a job works out itself. It takes the locks of a DDL statement, in a session of the job's own.
+
+use super::{BegunDdl, Source};
+use crate::error::SqlResult;
+use crate::exec::context::ExecContext;
+use crate::exec::ddl;
+use crate::server::catalog_commit;
+use crate::session::Session;
+use crate::session::own_catalog::OwnCatalog;
+use catalog::private::SchemaLocks;
+use catalog::{Catalog, CatalogUpdate, Oid, persistence};
+use core_domain::Value;
+use std::sync::Arc;
+
+/// Bound and never run: it makes the session begin a statement as for a schema change.
+const PLACEHOLDER: &str = "CREATE SCHEMA IF NOT EXISTS public";
+
+impl Session {
+    /// Makes the change that `work_out` derives from the newest catalog a part of the transaction. It may be called several
+    /// times, and its last result counts. The caller does the work on data.
+    ///
+    /// # Errors
+    /// Those of `work_out`, and what ends a lock wait.
+    pub(crate) async fn change_schema<T>(
+        &mut self,
+        work_out: impl Fn(&Catalog) -> SqlResult<(CatalogUpdate, T)>,
+    ) -> SqlResult<(CatalogUpdate, T)> {
+        let mut held = SchemaLocks::default();
+        loop {
+            let BegunDdl { ctx, base: Some(base), .. } = self.begin_placeholder().await? else {
+                unreachable!("plan_ddl always has a base");
+            };
+            let (before, locks_catalog) = (base.catalog(), self.txn.locks_catalog_first);
+            let first_oid = match locks_catalog {
+                true => before.next_oid(),
+                false => self.server.expected_oid(base.committed()),
+            };
+            let (mut update, mut result) = work_out(&before.numbering_from(first_oid))?;
+            let tables_held = self.tables_held();
+            self.hold_strongly(&ddl::tables_reached(&[], before, &update), &ctx).await?;
+            let keys = SchemaLocks::of_change(before, &update.catalog, first_oid);
+            let missing = keys.without(base.locks()).without(&held);
+            if !locks_catalog {
+                catalog_commit::acquire(&*ctx.txn, &missing, ctx.wait()).await?;
+                held.extend(&missing);
+            }
+            let is_new = self.tables_held() > tables_held || !missing.is_empty();
+            if is_new && self.has_moved(&base).await? {
+                continue;
+            }
+            let count = update.catalog.next_oid() - first_oid;
+            if locks_catalog {
+                // Its fences stand only while this key is written. The commit raises the value.
+                let version = before.version().to_be_bytes();
+                ctx.txn.put(persistence::version_key(), Value::copy_from_slice(&version))?;
+            } else if count > 0 {
+                let first =
+                    self.server.take_oids(count, base.committed(), &*ctx.txn, ctx.wait()).await?;
+                (update, result) = work_out(&before.numbering_from(first))?;
+            }
+            let update = update.uncommitted(before);
+            let own = base.with_change(update.catalog.clone(), &keys);
+            self.txn.catalog = Some(OwnCatalog::new(own));
+            return Ok((update, result));
+        }
+    }
+
+    /// Begins a statement on the changed catalog. The session moves to `database`, which the change may have created.
+    ///
+    /// # Errors
+    /// 40001 if the change conflicts with a committed one.
+    pub(crate) async fn begin_in(&mut self, database: Oid) -> SqlResult<Arc<ExecContext>> {
+        if let Some(database) = self.catalog().await?.database(database) {
+            self.database = database.clone();
+        }
+        Ok(self.begin_placeholder().await?.ctx)
+    }
+
+    async fn begin_placeholder(&mut self) -> SqlResult<BegunDdl> {
+        let parsed = planner::parse_one(PLACEHOLDER)?;
+        self.plan_ddl(Source { parsed: &parsed, prepared: None }, &Arc::from([])).await
+    }
+}
