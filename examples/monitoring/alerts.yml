@@ -115,6 +115,13 @@ groups:
         annotations:
           summary: "The cluster has no backup from the last day."
           runbook: docs/runbook.md#backups-fail-or-are-late
+      - alert: ShanghaiBackupChainBroken
+        expr: increase(shanghai_backup_chains_broken_total[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has found a missing or damaged backup file."
+          runbook: docs/runbook.md#a-backup-chain-is-broken
       - alert: ShanghaiReplicasReplaced
         expr: increase(shanghai_replicas_replaced_total[1h]) > 0
         labels:
