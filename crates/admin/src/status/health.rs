@@ -215,6 +215,13 @@ fn backup_causes(backups: &BackupStatus) -> impl Iterator<Item = Cause> {
             "the backup chain has ended: garbage collection could not wait for it".to_owned(),
             "The next backup will be full. The time between the two chains cannot be restored.",
         ),
+        (
+            backups.is_chain_broken,
+            "backup_chain_broken",
+            "the last backup cannot be restored: a file of its chain is missing or damaged"
+                .to_owned(),
+            "SHOW BACKUPS names the file. The next backup begins a new chain.",
+        ),
     ];
     causes
         .into_iter()
