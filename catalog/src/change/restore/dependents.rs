@@ -90,7 +90,9 @@ impl Copier<'_> {
             Object::Constraint(table, oid) if !self.copies.contains_key(&table) => {
                 let holder = find(table).and_then(|table| catalog.table(table));
                 let both = holder.zip(self.source.constraint(oid));
-                both.is_some_and(|(holder, (_, old))| holder.constraint_named(&old.name).is_none())
+                both.is_some_and(|(holder, (_, old))| {
+                    old.parent.is_none() && holder.constraint_named(&old.name).is_none()
+                })
             }
             _ => false,
         };

@@ -6,7 +6,7 @@
 use super::counterparts::{Counterparts, Kind, Place};
 use crate::change::CatalogChange;
 use crate::partition::{KeyPart, PartitionBound, PartitionStrategy};
-use crate::{Catalog, Oid, Result, TableDescriptor};
+use crate::{Catalog, IndexDescriptor, Oid, Result, TableDescriptor};
 use core_domain::{Key, Span, TableId};
 use datum::{Datum, SqlType, codec};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -122,15 +122,9 @@ impl CatalogChange {
         let mut table = self.edit_table(oid)?;
         let mut ordinals: Vec<usize> =
             (0..table.columns.len()).filter(|at| has_oids(&table.columns[*at].ty.ty)).collect();
-        // A constant such as 't'::regclass has decided which entries there are.
-        let mut texts = table
-            .indexes
-            .iter()
-            .flat_map(|index| index.expressions.iter().map(|key| &key.sql).chain(&index.predicate));
-        if ordinals.is_empty() && !texts.any(|sql| sql.contains("::reg")) {
+        if ordinals.is_empty() && !table.indexes.iter().any(has_oid_constant) {
             return Ok(None);
         }
-        drop(texts);
         let pinned = pinned_columns(&self.catalog, oid);
         for at in std::mem::take(&mut ordinals) {
             let (column, name) = (&table.columns[at].name, &table.name);
@@ -205,6 +199,12 @@ fn pinned_columns(catalog: &Catalog, table: Oid) -> BTreeSet<String> {
 
 fn names<'t>(table: &'t TableDescriptor, part: &'t KeyPart) -> impl Iterator<Item = &'t String> {
     part.columns().iter().filter_map(|id| Some(&table.column(*id)?.name))
+}
+
+/// A constant such as `'t'::regclass` has decided which entries the index has.
+fn has_oid_constant(index: &IndexDescriptor) -> bool {
+    let mut texts = index.expressions.iter().map(|key| &key.sql).chain(&index.predicate);
+    texts.any(|sql| sql.contains("::reg"))
 }
 
 fn has_oids(ty: &SqlType) -> bool {
