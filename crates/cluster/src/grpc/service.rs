@@ -111,10 +111,12 @@ impl CallsMethod {
     /// Why a call on `stream` reaches no handler. This node's identity may become known while the stream is open.
     fn refusal(&self, stream: &Introduction, service: &str) -> Option<String> {
         let NodeService { identities, version, .. } = &self.service;
+        // First, so that a second cluster is noticed even if it was founded by a later release.
+        let mistake = self.mistake(stream, service);
         if let Some(reason) = Versions::of(version).refusal(self.versions) {
             return Some(reason);
         }
-        if let Some(reason) = self.mistake(stream, service) {
+        if let Some(reason) = mistake {
             if stream.caller.keeps_wrong_connections()
                 && self.caller.accepted.elapsed() >= REDIAL_INTERVAL
             {
