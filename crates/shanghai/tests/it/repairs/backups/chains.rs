@@ -3,6 +3,7 @@
 use super::manual_block;
 use crate::backups::s3::S3;
 use crate::backups::{Folder, assert_has, digest, fill, node_with, run};
+use crate::consistency::{ask, until};
 use crate::{binary, node};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -88,7 +89,7 @@ fn the_cluster_is_degraded_until_a_continuous_backup_has_replaced_a_broken_chain
     folder.run(&server, "ALTER SYSTEM SET backup_destination = $url");
     overtime::blocking_until(|| folder.files(".manifest").len() > 1);
     // Increments have no rows, so only the next full backup is held up.
-    run(&server, "ALTER SYSTEM SET job_bytes_per_second = 1");
+    run(&server, "ALTER SYSTEM SET job_bytes_per_second = 200");
     remove(&folder.files("000001.zst")[0]);
     overtime::blocking_until(|| has_cause(&node, "backup_chain_broken"));
     assert_has(&node.http("/health/cluster").unwrap().1, &["degraded", "backup_chain_broken"]);
@@ -97,7 +98,9 @@ fn the_cluster_is_degraded_until_a_continuous_backup_has_replaced_a_broken_chain
 
     let job = run(&server, "SELECT job_id FROM shanghai.jobs LIMIT 1");
     run(&server, "ALTER SYSTEM RESET job_bytes_per_second");
-    run(&server, &format!("CANCEL JOB {job}"));
+    // It is in a long pause, unless it has just ended.
+    let cancelled = ask(&server, &format!("CANCEL JOB {job}")).0;
+    assert!(cancelled.as_ref().err().is_none_or(|error| error.contains("55000")), "{cancelled:?}");
     overtime::blocking_until(|| !has_cause(&node, "\"kind\":\"backup_"));
     assert!(!has_cause(&node, "\"kind\":\"backup_"));
     folder.run(&server, "RESTORE TABLE t FROM $url AS u");
@@ -121,9 +124,9 @@ fn a_restore_that_meets_a_damaged_file_degrades_the_cluster_until_the_next_backu
 
 #[test]
 fn retention_deletes_no_chain_in_favor_of_a_broken_one() {
-    let flags = ["-c", "backup_interval=1h", "-c", "backup_retention=1ms"];
-    let (node, folder) = (node_with(&flags), Folder::new());
+    let (node, folder) = (node_with(&["-c", "backup_retention=1ms"]), Folder::new());
     let server = node.server();
+    run(&server, "ALTER SYSTEM SET backup_interval = '1h'");
     fill(&server, "t", 100);
     folder.back_up(&server);
     let sound = folder.files("000001.zst").remove(0);
@@ -132,7 +135,7 @@ fn retention_deletes_no_chain_in_favor_of_a_broken_one() {
     // One continuous backup runs. The chain that it begins is too young for retention to rely on.
     folder.run(&server, "ALTER SYSTEM SET backup_destination = $url");
     let status = "SELECT status FROM shanghai.jobs WHERE role_name IS NULL";
-    crate::consistency::until("a continuous backup", &server, status, |is| is == "succeeded");
+    until("a continuous backup", &server, status, |is| is == "succeeded");
     assert!(sound.exists());
     run(&server, "ALTER SYSTEM SET backup_interval = '1s'");
     node.wait_for_log("deleted backups beyond backup_retention");
@@ -152,7 +155,9 @@ fn a_chain_at_the_manuals_endpoint_without_tls_is_checked() {
     let server = node.server();
     let back_up = || run(&server, "BACKUP INTO 's3://backups/prod'");
     let send = |request: &str, body: &str| {
-        let headers = [("Content-Type", "application/octet-stream")];
+        // The mock wants a user for changes of an object, and checks no signature.
+        let user = "AWS4-HMAC-SHA256 Credential=minio-user/20260101/us-east-1/s3/aws4_request";
+        let headers = [("Content-Type", "application/octet-stream"), ("Authorization", user)];
         http::send(port, request, &headers, body, overtime::LIMIT).unwrap()
     };
     fill(&server, "t", 100);
