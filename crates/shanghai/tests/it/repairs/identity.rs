@@ -114,7 +114,8 @@ fn a_recovered_cluster_is_healthy_only_with_three_copies() {
     until_answer(&nodes[2], "/health/cluster", HEALTHY);
     nodes[..2].iter_mut().for_each(lose_disk);
     recover(&nodes[2]);
-    until_answer(&nodes[2], "/health/cluster", "replication_factor_unmet");
+    // The cause is `replication_factor_unmet` once gossip has forgotten the lost nodes.
+    until_answer(&nodes[2], "/health/cluster", r#"{"status":"degraded""#);
 
     nodes[..2].iter_mut().for_each(NodeProcess::start);
     let survivor =
@@ -138,18 +139,22 @@ fn a_second_cluster_of_two_empty_founders_is_named_on_both_sides() {
     for node in &nodes {
         node.wait_for_log(CLASH);
         until_answer(node, "/health/cluster", "cluster_id_clash");
-        assert_eq!(until_answer(node, "/ready", CLASH), 503);
     }
-    until_answer(&nodes[0], "/ready", "may be the original");
-    until_answer(&nodes[2], "/ready", "after that node lost its data");
+    for node in &nodes[..2] {
+        assert_eq!(until_answer(node, "/ready", "may be the original"), 503);
+    }
+    until_answer(&nodes[2], "/health/cluster", "after that node lost its data");
+    // It waits for a quorum first.
+    assert_has(&nodes[2].request("GET /ready", &[], "").text(), &["not ready", CLASH]);
 
     // As the runbook says.
     nodes[..2].iter_mut().for_each(lose_disk);
     recover(&nodes[2]);
     // A node that has just started knows from the registry that it is not meant to be alone.
     restart(&mut nodes[2]);
-    let (_, health) = nodes[2].http("/health/cluster").unwrap();
+    let health = nodes[2].request("GET /health/cluster", &[], "").text();
     assert!(!health.contains(HEALTHY), "{health}");
+    until_answer(&nodes[2], "/health/cluster", "replication_factor_unmet");
     nodes[..2].iter_mut().for_each(NodeProcess::start);
     until_answer(&nodes[2], "/health/cluster", HEALTHY);
     has_three_replicas(&nodes[2].server());
