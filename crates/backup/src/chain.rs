@@ -10,7 +10,7 @@
 use crate::destination::Destination;
 use crate::error::{BackupError, Result};
 use crate::manifest::{DataFile, Manifest};
-use core_domain::{Key, Span, Timestamp};
+use core_domain::{Key, Span, Timeline, Timestamp};
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::{Deserialize, Serialize};
 
@@ -202,6 +202,24 @@ impl Chain {
 
     fn claimed_end(&self) -> Timestamp {
         self.stranded.last().or(self.links.last()).map_or(self.start, |link| link.end)
+    }
+
+    /// The timeline of its newest manifest that can be read. Without one, all that is known is whether the chain ends after
+    /// `present`, the time in microseconds.
+    ///
+    /// # Errors
+    /// The destination cannot be read.
+    pub async fn timeline(&self, destination: &Destination, present: i64) -> Result<Timeline> {
+        for link in self.links.iter().rev() {
+            match Manifest::read(destination, *link).await {
+                Ok(manifest) if manifest.timeline.last().is_some() => return Ok(manifest.timeline),
+                Ok(_) => break,
+                Err(error @ BackupError::Access { .. }) => return Err(error),
+                Err(_) => {}
+            }
+        }
+        let end = self.claimed_end();
+        Ok(Timeline::observed(end, end.micros().min(present), present))
     }
 
     /// Names the first manifest that is missing.

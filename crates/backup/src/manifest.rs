@@ -3,7 +3,7 @@
 use crate::chain::Link;
 use crate::destination::Destination;
 use crate::error::{BackupError, Result};
-use core_domain::{Timestamp, record};
+use core_domain::{Timeline, Timestamp, record};
 use serde::{Deserialize, Serialize};
 
 const MAGIC: &str = "shanghai-backup";
@@ -24,6 +24,9 @@ pub struct Manifest {
     /// the same `start`.
     pub start: Timestamp,
     pub end: Timestamp,
+    /// Which timestamp belongs to which time, up to `end`. Empty in the backups of earlier releases.
+    #[serde(default)]
+    pub timeline: Timeline,
     /// In key order.
     pub files: Vec<DataFile>,
 }

@@ -16,7 +16,7 @@ use backup::{BackupError, Chain, DataWriter, Destination, Link, Manifest, format
 use core_domain::dropped::{dropped_rows, dropped_span};
 use core_domain::history::{Export, encode_hold, hold_key};
 use core_domain::key::TABLE_PREFIX;
-use core_domain::{DomainEvent, Key, KvTransaction, Span, Timestamp, TxnOptions};
+use core_domain::{DomainEvent, Key, KvTransaction, Span, Timeline, Timestamp, TxnOptions};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 
@@ -82,8 +82,10 @@ impl BackupTask {
         server.kv.advance_oracle(end).await?;
         let mut needs_full = true;
         if let Some(last) = last {
-            let is_due =
-                last.chain.plus(server.settings.current().duration("backup_full_interval")) <= end;
+            let (timeline, interval) =
+                (server.timeline(), server.settings.current().duration("backup_full_interval"));
+            let age = timeline.time_of(end).abs_diff(timeline.time_of(last.chain));
+            let is_due = Duration::from_micros(age) >= interval;
             match backup.write(Link { start: last.end, end, ..last }).await {
                 Err(error) if error.sqlstate == "72000" => {
                     backup.report_end_of_chain(&error.message).await?
@@ -282,6 +284,7 @@ impl Backup<'_> {
             run.save(&*txn, job)?;
             Ok(txn.commit().await?)
         };
+        let (_, timeline) = persistently(|| run.server.now_on_timeline()).await?;
         persistently(seal).await?;
         let (cluster, recovery) = (cluster_name(&run.server), run.recovery);
         let manifest = Manifest {
@@ -292,6 +295,7 @@ impl Backup<'_> {
             data_format: run.server.config.cluster_view.cluster_version().active(),
             start: link.start,
             end: link.end,
+            timeline: Timeline::clone(&timeline),
             files,
         };
         manifest.write(&self.destination, link.chain).await?;
@@ -358,7 +362,8 @@ impl Backup<'_> {
             if is_read || retention.is_zero() {
                 return Ok(0);
             }
-            chains::expire(server, &self.destination, now.minus(retention)).await
+            let (_, timeline) = server.now_on_timeline().await?;
+            chains::expire(server, &self.destination, timeline.rewind(now, retention)).await
         };
         match expire.await {
             Ok(0) => {}

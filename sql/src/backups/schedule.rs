@@ -5,7 +5,7 @@
 
 use super::BackupTask;
 use crate::error::{SqlError, SqlResult};
-use crate::jobs::{Job, TAKEOVER_TIMEOUT, Task, micros, store};
+use crate::jobs::{Job, TAKEOVER_TIMEOUT, Task, store};
 use crate::server::Server;
 use crate::session::now_micros;
 use core_domain::history::hold_key;
@@ -91,6 +91,8 @@ pub(crate) async fn follow(
         (settings.text("backup_destination"), settings.duration("backup_interval"));
     let state: State = store::read_record(reading, &key()).await?.unwrap_or_default();
     let schedule = state.schedule.clone().filter(|schedule| schedule.url == url);
+    let timeline = server.timeline();
+    let micros = |at| timeline.time_of(at);
     let mut status = BackupStatus {
         last: state.last.map(micros),
         is_chain_broken: state.broken.is_some(),

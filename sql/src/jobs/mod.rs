@@ -31,7 +31,7 @@ use crate::server::Server;
 use catalog::Rights;
 use catalog::privileges::predefined::READ_ALL_STATS;
 use catalog::virtual_tables::JobInfo;
-use core_domain::{KvTransaction, NodeId, Timestamp};
+use core_domain::{KvTransaction, NodeId, Timeline, Timestamp};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -156,7 +156,7 @@ impl Job {
         }
     }
 
-    pub fn info(&self) -> JobInfo {
+    pub fn info(&self, timeline: &Timeline) -> JobInfo {
         let (status, error) = match &self.status {
             Status::Pending => ("pending", None),
             Status::Running => ("running", None),
@@ -176,7 +176,7 @@ impl Job {
             bytes: self.progress.bytes,
             created: self.created,
             finished: self.finished,
-            as_of: self.task.as_of().map(micros),
+            as_of: self.task.as_of().map(|at| timeline.time_of(at)),
             error,
             warning: Some(self.warnings.join("\n")).filter(|text| !text.is_empty()),
         }
@@ -184,14 +184,13 @@ impl Job {
 }
 
 /// The rows of `shanghai.jobs`. They name the objects of all databases, so only monitoring roles see them.
-pub(crate) async fn infos(txn: &dyn KvTransaction, rights: &Rights) -> SqlResult<Vec<JobInfo>> {
+pub(crate) async fn infos(
+    txn: &dyn KvTransaction,
+    rights: &Rights,
+    timeline: &Timeline,
+) -> SqlResult<Vec<JobInfo>> {
     let jobs = if rights.inherits(READ_ALL_STATS) { store::all(txn).await? } else { Vec::new() };
-    Ok(jobs.iter().map(Job::info).collect())
-}
-
-/// Since 1970.
-pub(crate) fn micros(at: Timestamp) -> i64 {
-    at.physical_ms().cast_signed() * 1000
+    Ok(jobs.iter().map(|job| job.info(timeline)).collect())
 }
 
 fn cancelled(job: u64) -> SqlError {

@@ -96,7 +96,8 @@ impl Server {
     /// # Errors
     /// The system range is unavailable.
     pub async fn console_jobs(&self, viewer: &Viewer) -> SqlResult<Vec<JobInfo>> {
-        super::infos(&*store::begin_reading(&*self.kv).await?, &viewer.rights).await
+        super::infos(&*store::begin_reading(&*self.kv).await?, &viewer.rights, &self.timeline())
+            .await
     }
 }
 

@@ -1,18 +1,17 @@
 //! BACKUP, RESTORE, SHOW BACKUPS and CANCEL JOB.
 
-use super::Session;
 use super::transaction::Block;
+use super::{Session, now_micros};
 use crate::backups::{BackupTask, RestoreTask, chains};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::{ColumnDesc, Outcome, Row, RowStream};
-use crate::jobs::{Job, Task, micros, persistently, store};
+use crate::jobs::{Job, Task, persistently, store};
 use crate::server::Server;
 use backup::{BackupError, Chain, Checker, Destination, Finding, format_time};
 use catalog::bootstrap::BOOTSTRAP_ROLE;
 use catalog::change::restore::Selection;
-use core_domain::{AuditKind, Feature};
+use core_domain::{AuditKind, Feature, Timestamp};
 use datum::Datum;
-use datum::blanks::TrimBlanks;
 use planner::{JobPlan, Tag};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -75,7 +74,7 @@ impl Session {
                     "restore {} from {} as of {}",
                     describe(selection),
                     task.url,
-                    format_time(task.at)
+                    format_time(Timestamp::from_micros(self.server.timeline().time_of(task.at)))
                 );
                 let row = self.run_job(Task::Restore(task), description, *is_detached).await?;
                 // The next statement goes by what was restored. If these fail, the node catches up by itself.
@@ -114,13 +113,17 @@ impl Session {
         if selection.cascades() {
             self.server.require_feature(Feature::RestoredDependents)?;
         }
-        let (destination, now) = (Destination::open(url)?, self.server.kv.now().await?);
-        let at = as_of.map(|text| self.parse_moment(text.trim_blanks(), now)).transpose()?;
-        let covering = Chain::covering(&destination, at).await.map_err(SqlError::from);
-        if let (Err(error), None) = (&covering, at) {
-            chains::note_bad_file(&self.server, &destination, None, error).await;
-        }
-        let (chain, at) = covering?;
+        let destination = Destination::open(url)?;
+        let (chain, at) = match as_of {
+            Some(text) => self.chain_at(&destination, text).await?,
+            None => {
+                let newest = Chain::covering(&destination, None).await.map_err(SqlError::from);
+                if let Err(error) = &newest {
+                    chains::note_bad_file(&self.server, &destination, None, error).await;
+                }
+                newest?
+            }
+        };
         Ok(RestoreTask {
             url: destination.url().to_owned(),
             chain: chain.start,
@@ -154,7 +157,7 @@ impl Session {
         };
         job.warnings.iter().for_each(|warning| self.core.warn_once(warning));
         job.outcome().transpose()?;
-        let as_of = job.task.as_of().map_or(Datum::Null, |at| Datum::Timestamptz(micros(at)));
+        let as_of = job.info(&self.server.timeline()).as_of.map_or(Datum::Null, Datum::Timestamptz);
         Ok(vec![
             job_id,
             Datum::text(job.task.kind()),
@@ -179,8 +182,10 @@ impl Session {
                 return Ok(job);
             }
             if reports && told.elapsed() >= NOTICE_INTERVAL {
-                let (info, megabytes) =
-                    (job.info(), job.progress.bytes as f64 / f64::from(1 << 20));
+                let (info, megabytes) = (
+                    job.info(&self.server.timeline()),
+                    job.progress.bytes as f64 / f64::from(1 << 20),
+                );
                 let percent = 100.0 * info.progress;
                 self.core.notice_now(SqlError::notice(format!(
                     "job {id} is {} on node {}: {percent:.0}%, {megabytes:.1} MB",
@@ -231,7 +236,9 @@ fn describe(selection: &Selection) -> String {
 async fn show_backups(server: &Server, url: &str) -> SqlResult<Vec<Row>> {
     let (destination, mut rows) = (Destination::open(url)?, Vec::new());
     for chain in Chain::all(&destination).await? {
-        let time = |at: Option<_>| at.map_or(Datum::Null, |at| Datum::Timestamptz(micros(at)));
+        let timeline = chain.timeline(&destination, now_micros()).await?;
+        let time =
+            |at: Option<_>| at.map_or(Datum::Null, |at| Datum::Timestamptz(timeline.time_of(at)));
         let (end, problem) = match Checker::default().check(&destination, &chain).await {
             Ok(Finding::Sound { .. }) => (chain.end(), None),
             Ok(Finding::Broken { fault, sound_to }) => (sound_to, Some(fault)),

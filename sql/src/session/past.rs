@@ -19,6 +19,7 @@ use super::control::begin_conflict;
 use super::transaction::Block;
 use super::{Session, now_micros};
 use crate::error::{SqlError, SqlResult};
+use backup::{BackupError, Chain, Destination};
 use core_domain::{CLOCK_OFFSET_MAX, Moment, Timeline, Timestamp};
 use datum::blanks::TrimBlanks;
 use datum::datetime::{parse_interval, parse_timestamptz};
@@ -26,7 +27,7 @@ use planner::TxnModes;
 
 /// A point in the past, as a statement names it. Times are in microseconds.
 #[derive(Clone, Copy)]
-pub(super) enum Named {
+enum Named {
     Timestamp(Timestamp),
     Time(i64),
     Ago(i64),
@@ -34,7 +35,7 @@ pub(super) enum Named {
 
 impl Named {
     /// What it means by `timeline`, while the clock shows `present`.
-    pub(super) fn on(self, timeline: &Timeline, present: i64) -> Moment {
+    fn on(self, timeline: &Timeline, present: i64) -> Moment {
         match self {
             Self::Timestamp(at) => Moment::Exact(at),
             Self::Time(time) => timeline.moment(time, present),
@@ -146,13 +147,41 @@ impl Session {
         }
     }
 
-    /// The timestamp of `moment`, which is what `text` means. With `warns`, the client is told if that is only assumed.
-    pub(super) fn accept_moment(
+    /// The chain in `destination` that covers the time `text`, and the timestamp that this was in the cluster that wrote it.
+    pub(super) async fn chain_at(
         &self,
+        destination: &Destination,
         text: &str,
-        moment: Moment,
-        warns: bool,
-    ) -> SqlResult<Timestamp> {
+    ) -> SqlResult<(Chain, Timestamp)> {
+        let (named, now) = (self.parse_past(text.trim_blanks())?, now_micros());
+        let mut timeline = Timeline::default();
+        let mut moment = named.on(&timeline, now);
+        for chain in Chain::all(destination).await?.iter().rev() {
+            timeline = chain.timeline(destination, now).await?;
+            // The clock that wrote the backups may have been ahead of this one.
+            let present = match (named, chain.end()) {
+                (Named::Time(_), Some(end)) => now.max(timeline.time_of(end)),
+                _ => now,
+            };
+            moment = named.on(&timeline, present);
+            // An older chain may be of another cluster, with a timeline that begins earlier.
+            if !matches!(moment, Moment::Assumed(at) if at < chain.start) {
+                break;
+            }
+        }
+        let at = self.accept_moment(text, moment, true)?;
+        let shown = |at| Timestamp::from_micros(timeline.time_of(at));
+        match Chain::covering(destination, Some(at)).await {
+            Err(BackupError::NotCovered { url, at, spans }) => {
+                let spans = spans.into_iter().map(|(start, end)| (shown(start), shown(end)));
+                Err(BackupError::NotCovered { url, at: shown(at), spans: spans.collect() }.into())
+            }
+            found => Ok(found?),
+        }
+    }
+
+    /// The timestamp of `moment`, which is what `text` means. With `warns`, the client is told if that is only assumed.
+    fn accept_moment(&self, text: &str, moment: Moment, warns: bool) -> SqlResult<Timestamp> {
         match moment {
             Moment::Exact(at) => Ok(at),
             Moment::Assumed(at) => {
@@ -182,13 +211,7 @@ impl Session {
         }
     }
 
-    pub(super) fn parse_moment(&self, text: &str, now: Timestamp) -> SqlResult<Timestamp> {
-        let present = now_micros();
-        let timeline = self.server.timeline_through(now, present, present);
-        self.accept_moment(text, self.parse_past(text)?.on(&timeline, present), false)
-    }
-
-    pub(super) fn parse_past(&self, text: &str) -> SqlResult<Named> {
+    fn parse_past(&self, text: &str) -> SqlResult<Named> {
         if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
             let raw = text.parse().map_err(|_| invalid(text, "the number is too large"))?;
             return Ok(Named::Timestamp(Timestamp(raw)));

@@ -51,7 +51,10 @@ impl Facts {
             _ => Vec::new(),
         };
         let jobs = match table.name {
-            "jobs" => crate::jobs::infos(&*ctx.txn, &self.authority.rights).await?,
+            "jobs" => {
+                crate::jobs::infos(&*ctx.txn, &self.authority.rights, &self.server.timeline())
+                    .await?
+            }
             _ => Vec::new(),
         };
         let range_checks = match table.name {

@@ -43,6 +43,7 @@ impl Folder {
         let files = self.write_data(link, versions).await;
         let (start, end) = (link.start, link.end);
         let manifest = Manifest {
+            timeline: core_domain::Timeline::in_step(),
             cluster: "1".into(),
             recovery: 0,
             job: 1,
