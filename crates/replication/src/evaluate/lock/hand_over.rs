@@ -76,6 +76,7 @@ impl Evaluator {
         if tokio::time::timeout(LANDING_TIMEOUT, landed).await.is_err() {
             tracing::info!(range = %group.range(), "transferring leadership with proposals in flight");
         }
+        self.release_window(group).await;
         let held = || self.locks.lock().held_in(&group.descriptor().span, self.clock.monotonic());
         Ok(HeldLocks { term, holders: if locks_count { held() } else { Vec::new() } })
     }
