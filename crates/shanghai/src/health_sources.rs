@@ -5,7 +5,7 @@ use admin::status::{Cause, Roster, RosterReader, Status};
 use anyhow::{Context, Result};
 use cluster::rivals::{Clash, Criteria, Rivals};
 use cluster::{GrpcTransport, Identity};
-use core_domain::{ClusterVersion, Feature, KvStore, NodeId};
+use core_domain::{CLOCK_OFFSET_MAX, ClusterVersion, Feature, KvStore, NodeId};
 use replication::RAFT_SERVICE;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,7 +15,21 @@ use storage::Engine;
 pub fn causes(node: &admin::Node) -> Vec<Cause> {
     let mut causes = Vec::new();
     causes.extend(node.rivals.clashes().iter().map(clash_cause));
+    causes.extend(clock_cause(node));
     causes
+}
+
+/// `clock_offset`, if the machine's clock is too far from cluster time.
+fn clock_cause(node: &admin::Node) -> Option<Cause> {
+    let offset = node.evaluator.cluster_clock()?.offset_seconds();
+    if offset.abs() <= CLOCK_OFFSET_MAX.as_secs_f64() {
+        return None;
+    }
+    let side = if offset > 0.0 { "ahead of" } else { "behind" };
+    let message =
+        format!("node {} has a clock that is {:.1} s {side} cluster time", node.id(), offset.abs());
+    let advice = "Check the time synchronization of its machine, and compare now() with a clock that you trust.";
+    Some(Cause { node: Some(node.id()), ..Cause::new("clock_offset", message, advice) })
 }
 
 fn clash_cause(clash: &Clash) -> Cause {
