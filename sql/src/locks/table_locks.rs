@@ -262,6 +262,11 @@ impl TableGuards {
         self.proofs.has_new(&self.held)
     }
 
+    /// Whether a statement has relied on a lock before `at`.
+    pub fn relies_before(&self, at: Timestamp) -> bool {
+        self.proofs.relies_before(at)
+    }
+
     /// The running statement relies on the locks, with a catalog that was current at `at`.
     pub fn rely(&mut self, at: Timestamp) {
         self.proofs.rely(&self.held, at);

@@ -41,6 +41,10 @@ impl Proofs {
         self.since.len() < held.len()
     }
 
+    pub fn relies_before(&self, at: Timestamp) -> bool {
+        self.since.first().is_some_and(|since| *since < at)
+    }
+
     /// Another transaction's grant against a lock that `txn` has not relied on yet.
     pub fn blocker(&self, txn: TxnId, held: &[TableLock], grants: &Grants) -> Option<GrantId> {
         held[self.since.len()..].iter().find_map(|lock| grants.against(txn, *lock))

@@ -40,6 +40,9 @@ impl Session {
         self.note_definitions(&plan.planned);
         let writes = matches!(plan.planned.plan, Plan::Write(_));
         self.core.statement_writes.store(writes, Ordering::Release);
+        if self.has_unproved_locks(self.server.catalog.last_change()) {
+            Box::pin(self.prove_tables(&*ctx.txn, self.schema_since(plan))).await?;
+        }
         let Some(guards) = self.txn.guards.as_mut().filter(|guards| guards.has_unused()) else {
             return Ok(true);
         };
@@ -58,6 +61,23 @@ impl Session {
             return Ok(true);
         }
         Ok(Box::pin(self.rely_after_waiting(&*ctx.txn, at, true)).await?.is_none())
+    }
+
+    /// A statement is about to use a schema that changed at `changed`, after earlier statements. If that change missed
+    /// one of their locks, the transaction must not see both schemas, even if it never writes.
+    async fn prove_tables(&mut self, txn: &dyn KvTransaction, changed: Timestamp) -> SqlResult<()> {
+        if self.has_unproved_locks(changed)
+            && let Some(check) = self.txn.guards.as_ref().and_then(|guards| guards.check(txn.id()))
+        {
+            check.verify(changed).await?;
+            self.txn.tables_proved_at = changed;
+        }
+        Ok(())
+    }
+
+    fn has_unproved_locks(&self, at: Timestamp) -> bool {
+        at > self.txn.tables_proved_at
+            && self.txn.guards.as_ref().is_some_and(|guards| guards.relies_before(at))
     }
 
     /// `None` if no recorded lock is in the way, so that the transaction relies on its locks from `at` on. Otherwise whether

@@ -82,6 +82,8 @@ pub(crate) struct Transaction {
     pub definitions: BTreeSet<Oid>,
     /// When the transaction last made sure that the known catalog was current, apart from its snapshots.
     pub schema_at: Timestamp,
+    /// Up to where its table locks are known to have held.
+    pub tables_proved_at: Timestamp,
     /// The catalog as of the first snapshot. Once there is one, SET TRANSACTION comes too late.
     pub snapshot_catalog: Option<Arc<Catalog>>,
 }

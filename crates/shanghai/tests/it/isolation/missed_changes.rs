@@ -46,6 +46,27 @@ fn a_writers_own_schema_change_does_not_hide_one_that_it_missed() {
 }
 
 #[test]
+fn a_reader_with_one_snapshot_does_not_see_two_schemas() {
+    let changes = ["ALTER TABLE t0 ADD c int DEFAULT 7", "ALTER TABLE t1 DROP n"];
+    let setup = [0, 1].map(|n| numbered("CREATE TABLE t# AS SELECT 1 AS id, 2 AS n;", n));
+    let mut cluster = Cluster::start(&setup.concat());
+    let read = |n| numbered("SELECT to_jsonb(x) FROM t# x", n);
+    let open = [(0, "SERIALIZABLE"), (1, "REPEATABLE READ")]
+        .map(|(n, level)| cluster.open(&format!("BEGIN ISOLATION LEVEL {level}; {}", read(n))));
+    let rivals = cluster.during(Fault::Cut, &changes);
+    for (n, mut reader) in open.into_iter().enumerate() {
+        if rivals[n].overtook {
+            cluster.session(A).rows(&read(n));
+        }
+        match reader.ask(&read(n)) {
+            Ok(answer) => assert_eq!(answer[0], r#"{"n": 2, "id": 1}"#),
+            Err(failure) => assert_eq!(failure.sqlstate, "40001"),
+        }
+    }
+    rivals.into_iter().for_each(|rival| drop(rival.committed()));
+}
+
+#[test]
 fn serializable_transactions_show_no_write_skew_through_truncate() {
     let mut cluster = Cluster::start(
         "CREATE TABLE x (id int PRIMARY KEY); CREATE TABLE y (id int PRIMARY KEY);
