@@ -198,6 +198,7 @@ impl RangeSender {
         let group: Arc<dyn Group> =
             self.store.group(range).ok_or(RangeError::NotLeader { range, leader: None })?;
         self.evaluator.count_request(range, Some(from), weight(&request));
+        self.admit(range, &request, true).await?;
         let answer = self.evaluator.execute(&group, request).await;
         self.unless_damaged(range, answer).await
     }

@@ -477,6 +477,7 @@ impl Evaluator {
 async fn collect_garbage(evaluator: Weak<Evaluator>) {
     loop {
         tokio::time::sleep(COLLECTION_INTERVAL).await;
+        admission::controller().admit(admission::Priority::Job).await;
         let Some(evaluator) = evaluator.upgrade() else { return };
         match evaluator.collect_garbage().await {
             Ok(0) => {}
