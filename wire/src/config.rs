@@ -35,8 +35,6 @@ pub struct WireConfig {
     /// The longest message that carries data; longer ones end the session with 08P01. Other
     /// messages, and all before authentication, have at most 10,000 bytes.
     pub message_bytes_max: usize,
-    /// How long a drain waits for running statements.
-    pub drain_timeout: Duration,
 }
 
 impl Default for WireConfig {
@@ -48,7 +46,6 @@ impl Default for WireConfig {
             connections_max: 1000,
             startup_timeout: Duration::from_secs(60),
             message_bytes_max: 256 * 1024 * 1024,
-            drain_timeout: Duration::from_secs(30),
         }
     }
 }

@@ -17,6 +17,7 @@
 //! be copied for every message. The extended protocol is in `extended.rs`, COPY in `copy.rs`.
 
 use crate::channel::{Channel, Frame};
+use crate::drain::{Drain, Stage};
 use crate::encoding::convert_texts;
 use crate::extended::Extended;
 use crate::failure::Failure;
@@ -35,7 +36,6 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Instant;
 use telemetry::{TraceParent, trace};
-use tokio_util::sync::CancellationToken;
 
 /// Rows asked for at a time; between two batches the buffer is relieved and a cancel can strike.
 const ROWS_PER_BATCH: usize = 512;
@@ -48,7 +48,7 @@ pub struct Connection {
     pub(crate) session: Box<Session>,
     pub(crate) extended: Extended,
     pub(crate) limits: Limits,
-    pub(crate) drain: CancellationToken,
+    pub(crate) drain: Drain,
 }
 
 /// How a statement ended, before the client is told.
@@ -76,7 +76,7 @@ enum Next {
 }
 
 impl Connection {
-    pub fn new(channel: Channel, session: Box<Session>, drain: CancellationToken) -> Connection {
+    pub fn new(channel: Channel, session: Box<Session>, drain: Drain) -> Connection {
         let (extended, limits) = Default::default();
         Connection { channel, session, extended, limits, drain }
     }
@@ -111,24 +111,26 @@ impl Connection {
 
     async fn converse(&mut self) -> Result<(), Failure> {
         let drain = self.drain.clone();
-        let drained = drain.cancelled();
-        tokio::pin!(drained);
+        let drain_begins = drain.reached(Stage::AwaitPools);
+        tokio::pin!(drain_begins);
         self.ready().await?;
         let mut idle_since = None;
         loop {
-            // Also a client that never pauses between its statements hears of a drain.
-            if self.drain.is_cancelled() {
-                return Err(shutting_down().into());
-            }
             // Not into a pipeline's unfinished answers.
             let in_pipeline = self.extended.in_pipeline || self.extended.skipping;
             let may_speak = self.is_idle() && !in_pipeline;
+            let is_draining = drain.has_reached(Stage::AwaitPools);
+            // Also a client that never pauses between its statements hears of a drain.
+            if is_draining && drain.has_reached(Drain::closing_stage(!may_speak)) {
+                return Err(shutting_down().into());
+            }
             let mut frame = match self.channel.take_frame()? {
                 Some(frame) => frame,
                 None => tokio::select! {
                     biased;
                     frame = self.channel.read_frame() => frame?,
-                    () = &mut drained => return Err(shutting_down().into()),
+                    () = &mut drain_begins, if !is_draining => continue,
+                    () = drain.ends_wait(!may_speak), if is_draining => return Err(shutting_down().into()),
                     since = idle(&self.session, idle_since, may_speak) => {
                         let since = since?;
                         self.send_notifications(Some(since)).await?;
@@ -138,6 +140,9 @@ impl Connection {
                     }
                 },
             };
+            if is_draining && may_speak && self.is_pool_check(&frame) {
+                return Err(shutting_down().into());
+            }
             idle_since = None;
             if frame.tag != b'S' {
                 self.release_held();
@@ -146,7 +151,16 @@ impl Connection {
                 sql::release_worker();
             }
             let encoding = self.follow_encoding();
-            let handled = if encoding.needs_conversion()
+            let begins_transaction = may_speak && matches!(frame.tag, b'Q' | b'P' | b'B' | b'E');
+            let handled = if begins_transaction
+                && self.session.needs_admission()
+                && let Err(error) = Box::pin(self.session.await_admission()).await
+            {
+                match is_fatal(&error) {
+                    true => Err(error.into()),
+                    false => Box::pin(self.undecodable(frame.tag, error.into())).await,
+                }
+            } else if encoding.needs_conversion()
                 && !self.extended.skipping
                 && let Err(error) = convert_texts(&mut frame, encoding)
             {
@@ -234,7 +248,7 @@ impl Connection {
         Ok(Next::Continue)
     }
 
-    /// The frame was whole and its body was not: an ordinary error of that message's protocol.
+    /// The frame was whole, but its body was not, or it was not admitted: an ordinary error of that message's protocol.
     async fn undecodable(&mut self, tag: u8, failure: Failure) -> Result<Next, Failure> {
         match tag {
             b'P' | b'B' | b'D' | b'E' | b'C' | b'H' => {

@@ -161,7 +161,7 @@ impl Connection {
         Ok(())
     }
 
-    fn statement(&self, name: &str) -> Result<Arc<Prepared>, SqlError> {
+    pub(crate) fn statement(&self, name: &str) -> Result<Arc<Prepared>, SqlError> {
         if !name.is_empty() {
             return self.session.prepared(name);
         }

@@ -1,7 +1,8 @@
 //! PostgreSQL's wire protocol, versions 3.0 and 3.2, on the sessions of `sql`.
 //!
 //! ```text
-//! serve.rs        the listener: a task per client, limits, drain
+//! serve.rs        the listener: a task per client, limits
+//! drain.rs        the stages in which a stopping node closes its connections
 //! listeners.rs    the TCP port and the Unix socket
 //! startup.rs      a fresh socket → TLS, version, authentication, session
 //! connection.rs   the conversation: simple queries, errors, ReadyForQuery
@@ -27,6 +28,7 @@ mod channel;
 pub mod config;
 mod connection;
 mod copy;
+mod drain;
 mod encoding;
 mod extended;
 mod failure;
@@ -41,7 +43,7 @@ mod serve;
 mod startup;
 
 pub use config::{Authentication, SOCKETS_BEYOND_LIMIT, WireConfig};
+pub use drain::{Drain, Stage};
 pub use listeners::Listeners;
 pub use serve::{serve, turn_everybody_away};
-/// What [`serve`] listens to for its end.
 pub use tokio_util::sync::CancellationToken;

@@ -4,12 +4,12 @@
 //! `Session::execute` minds its own limits; the rows that a statement streams afterwards are asked
 //! for here, and so is everything about a client that says nothing.
 
+use crate::drain::{Drain, Stage};
 use sql::{Session, SqlError, SqlResult, TransactionStatus};
 use std::future::pending;
 use std::time::Duration;
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, sleep, sleep_until};
-use tokio_util::sync::CancellationToken;
 
 /// How long a drain waits for a client that neither reads its answers nor sends its COPY data.
 const STALL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -109,8 +109,8 @@ pub async fn idle(
 }
 
 /// Returns when a drain has waited long enough for a client that makes no progress.
-pub async fn stalled_in_drain(drain: &CancellationToken) {
-    drain.cancelled().await;
+pub async fn stalled_in_drain(drain: &Drain) {
+    drain.reached(Stage::AwaitTransactions).await;
     sleep(STALL_TIMEOUT).await;
 }
 

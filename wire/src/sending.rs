@@ -13,13 +13,13 @@
 
 use crate::channel::Channel;
 use crate::connection::Connection;
+use crate::drain::Drain;
 use crate::failure::Failure;
 use crate::limits::{idle, stalled_in_drain};
 use futures::FutureExt as _;
 use sql::TransactionStatus;
 use std::io;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 
 impl Connection {
     /// Between two rows: makes the statement wait while the client is behind.
@@ -75,7 +75,7 @@ impl Connection {
 }
 
 /// A drain waits for a client that reads slowly, but not for one that has stopped.
-async fn flush_until_stalled(channel: &mut Channel, drain: &CancellationToken) -> io::Result<()> {
+async fn flush_until_stalled(channel: &mut Channel, drain: &Drain) -> io::Result<()> {
     loop {
         let unsent = channel.unsent_bytes();
         tokio::select! {

@@ -3,6 +3,7 @@
 use crate::channel::{Channel, Stream};
 use crate::config::{SOCKETS_BEYOND_LIMIT, WireConfig};
 use crate::connection::Connection;
+use crate::drain::{Drain, Stage};
 use crate::listeners::{Listeners, Peer};
 use crate::startup::{self, Door, Entry};
 use sql::SqlError;
@@ -15,7 +16,6 @@ use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use tokio_util::sync::CancellationToken;
 
 /// Sockets beyond `connections_max` that are heard out, to be told so or to cancel a statement.
 /// The listener holds one more while it waits for a place.
@@ -25,17 +25,18 @@ const REFUSAL_TIMEOUT: Duration = Duration::from_secs(5);
 const CROWDED_SILENCE: Duration = Duration::from_millis(100);
 /// How long a client may take to read the last words of its session.
 const GOODBYE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long terminated sessions get to release their locks and tell their clients.
+const TERMINATION_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Serves SQL on `listener` until `shutdown` is cancelled and the sessions have ended: running
-/// statements finish (for at most `drain_timeout`), then each client hears FATAL 57P01.
+/// Serves SQL on `listener` until `drain` begins, and returns once the sessions have ended. A client whose connection is closed
+/// gets FATAL 57P01.
 pub async fn serve(
     listener: impl Into<Listeners>,
     sql: Arc<sql::Server>,
     config: WireConfig,
-    shutdown: CancellationToken,
+    drain: Drain,
 ) -> io::Result<()> {
     let listener = listener.into();
-    let drain_timeout = config.drain_timeout;
     let places = config.connections_max.min(Semaphore::MAX_PERMITS);
     let sessions = Arc::new(Semaphore::new(places));
     let refusals = Arc::new(Semaphore::new(REFUSALS_MAX));
@@ -57,33 +58,37 @@ pub async fn serve(
             tokio::select! {
                 admitted = &mut admitted => break Some(admitted),
                 Some(ended) = clients.join_next() => note(ended),
-                () = shutdown.cancelled() => break None,
+                () = drain.reached(Stage::AwaitPools) => break None,
             }
         };
         let Some((stream, peer, place)) = admitted else { break };
-        // Each has a token of its own: waiting on a shared one would be a lock that all contend for.
-        let drain = shutdown.child_token();
+        let drain = drain.for_connection();
         match place {
             Ok(permit) => clients.spawn(client(door.clone(), stream, peer, drain, permit)),
             Err(permit) => clients.spawn(refusal(door.clone(), stream, peer, permit)),
         };
     }
     drop(listener);
-    door.sql.shut_down();
-    let drained = timeout(drain_timeout, async {
+    let stages = async {
+        drain.reached(Stage::AwaitTransactions).await;
+        door.sql.shut_down();
+        drain.reached(Stage::Terminate).await;
+        tracing::warn!(sessions = door.sql.session_count(), "terminating the remaining sessions");
+        door.sql.terminate_all();
+        tokio::time::sleep(TERMINATION_TIMEOUT).await;
+    };
+    let all_ended = async {
         while let Some(ended) = clients.join_next().await {
             note(ended);
         }
-    });
-    if drained.await.is_err() {
-        tracing::warn!(
-            sessions = clients.len(),
-            "the drain timed out: terminating the remaining sessions"
-        );
-        // A task that is computing ends only when its statement does.
-        door.sql.terminate_all();
-        clients.shutdown().await;
+    };
+    tokio::select! {
+        biased;
+        () = all_ended => door.sql.shut_down(),
+        () = stages => {}
     }
+    // A task that is computing ends only when its statement does.
+    clients.shutdown().await;
     Ok(())
 }
 
@@ -124,7 +129,7 @@ async fn client(
     door: Arc<Door>,
     stream: Stream,
     peer: Peer,
-    drain: CancellationToken,
+    drain: Drain,
     _permit: OwnedSemaphorePermit,
 ) {
     if let Stream::Plain(stream) = &stream
@@ -135,13 +140,15 @@ async fn client(
     let startup = timeout(door.config.startup_timeout, door.enter(stream, peer, false));
     let entry = tokio::select! {
         entry = startup => entry,
-        () = drain.cancelled() => return,
+        () = drain.ends_wait(false) => return,
     };
     match entry {
         Ok(Entry::Ready(mut channel, session)) => {
             channel.count_in(door.sql.metrics());
             tracing::debug!(%peer, "session begins");
-            sql::supervised(Box::pin(Connection::new(channel, session, drain).run())).await;
+            let core = session.core().clone();
+            let conversation = Box::pin(Connection::new(channel, session, drain).run());
+            sql::supervised(core.limit_waits(conversation)).await;
             tracing::debug!(%peer, "session ended");
         }
         Ok(Entry::Nobody) => {}

@@ -3,10 +3,12 @@
 use std::fmt::{self, Write};
 use std::io::IsTerminal;
 use std::str::FromStr;
+use tracing::field::Field;
+use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::FormatFields;
 use tracing_subscriber::fmt::format::{DefaultFields, Writer};
-use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::layer::{Context, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry, reload};
 
@@ -59,8 +61,47 @@ pub fn start(filter: &str, format: LogFormat) -> Result<LogFilter, String> {
         LogFormat::Text => lines.fmt_fields(EscapedFields).boxed(),
         LogFormat::Json => lines.json().boxed(),
     };
-    Registry::default().with(filter).with(lines).try_init().map_err(|error| error.to_string())?;
+    let subscriber = Registry::default().with(filter).with(lines).with(StoppedRaftFilter);
+    subscriber.try_init().map_err(|error| error.to_string())?;
     Ok(LogFilter(handle))
+}
+
+/// Drops the errors that openraft logs for each call that finds its Raft group stopped.
+///
+/// Groups stop in normal operation: with their node, and when a replica is moved or merged. A group that stops because it has
+/// failed logs the cause itself, and the errors of calls to it end with that cause; those are kept.
+struct StoppedRaftFilter;
+
+impl StoppedRaftFilter {
+    /// Parts of the messages that say only that the receiver of a channel is gone.
+    const CLOSED_CHANNELS: [&str; 7] = [
+        "failed to receive from RaftCore",
+        "to RaftCore; when:",
+        "to-Raft tx send error",
+        "rx recv error",
+        "failed to send response to user tx",
+        "failed to send apply complete event",
+        "sm::Worker may have shutdown",
+    ];
+
+    fn drops(message: &str) -> bool {
+        message.ends_with(": raft stopped")
+            || Self::CLOSED_CHANNELS.iter().any(|part| message.contains(part))
+    }
+}
+
+impl<S: Subscriber> Layer<S> for StoppedRaftFilter {
+    fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
+        let metadata = event.metadata();
+        if *metadata.level() != Level::ERROR || !metadata.target().starts_with("openraft::") {
+            return true;
+        }
+        let mut is_kept = true;
+        event.record(&mut |field: &Field, value: &dyn fmt::Debug| {
+            is_kept &= field.name() != "message" || !Self::drops(&format!("{value:?}"));
+        });
+        is_kept
+    }
 }
 
 /// The default format, with control characters escaped.
@@ -82,5 +123,23 @@ impl<W: Write> Write for Escaping<W> {
                 false => self.0.write_char(c),
             }
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::StoppedRaftFilter;
+
+    #[test]
+    fn errors_of_a_failed_raft_group_are_kept() {
+        let call = "failed to send RaftMsg to RaftCore: GetLinearizer, error:";
+        assert!(StoppedRaftFilter::drops(&format!("{call} raft stopped")));
+        for kept in [
+            &format!("{call} panicked"),
+            "RaftCore::main error: when Write Logs: No space left on device",
+            "recv_msg: response dropped without a reply while RaftCore is running",
+        ] {
+            assert!(!StoppedRaftFilter::drops(kept), "{kept}");
+        }
     }
 }

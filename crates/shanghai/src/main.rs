@@ -19,7 +19,9 @@
 //! backups.rs    checks backups without a cluster
 //! range_checks.rs  replicas compare their contents
 //! registry.rs   the cluster's register of nodes, and how empty nodes get an identity
+//! overload.rs   starts admission control
 //! settings.rs   brings live settings to the components that obey them
+//! shutdown.rs   the drain after SIGTERM or SIGINT
 //! spill.rs      the directory for queries' temporary files
 //! status.rs     prints the cluster's health
 //! version1.rs   how format 1 stored the identity and the registry
@@ -42,11 +44,13 @@ mod joining;
 mod node;
 mod operator;
 mod others;
+mod overload;
 mod placement;
 mod range_checks;
 mod recover;
 mod registry;
 mod settings;
+mod shutdown;
 mod spill;
 mod status;
 mod twins;
@@ -140,6 +144,7 @@ fn start(options: config::Options) -> anyhow::Result<()> {
         .thread_stack_size(32 << 20)
         // A session that waits within an expression, for an advisory lock or asleep, keeps one.
         .max_blocking_threads(4096)
+        .on_thread_park(|| admission::controller().worker_is_idle())
         .build()?;
     watch_sockets(&runtime)?;
     runtime.block_on(node::run(config, log_filter))

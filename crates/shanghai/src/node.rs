@@ -20,6 +20,7 @@ use crate::range_checks::{CHECK_SERVICE, RangeChecker};
 use crate::recover::{RECOVERY_SERVICE, RecoveryService};
 use crate::registry::{self, Founding, JOIN_SERVICE, JoinService, NodeRecord};
 use crate::settings::{self, Knobs};
+use crate::shutdown::{self, Signals};
 use crate::twins;
 use crate::upgrade::{Upgrade, VERSION_SERVICE, VersionService};
 use crate::view::{SQL_SERVICE, SqlService, View};
@@ -37,6 +38,7 @@ use core_domain::{
     SystemClock,
 };
 use query::{Attraction, CLOSE_INTERVAL, TxnCoordinator};
+use replication::clock::ClusterClock;
 use replication::evaluate::Evaluator;
 use replication::{ApplyBacklog, LogDelay, NoTrace, SYSTEM_RANGE, Store, Tuning};
 use std::net::SocketAddr;
@@ -45,13 +47,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use storage::Engine;
 use tokio::net::TcpListener;
-use tokio::signal::unix::{SignalKind, signal};
-use wire::{Authentication, CancellationToken};
+use wire::{Authentication, CancellationToken, Drain};
 
 /// Everything that is no system key, until databases split it.
 const TABLES_RANGE: RangeId = RangeId(2);
 const REGISTERING_INTERVAL: Duration = Duration::from_secs(1);
-const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 const PLAN_CACHE_ENTRIES_MAX: usize = 4096;
 
 /// Runs a node until it is told to stop.
@@ -100,20 +100,18 @@ async fn serve(
     let watched = admin::http::Watched::new(config.require_tls);
     let exporter = admin::otlp::Exporter::from_environment().map_err(anyhow::Error::msg)?;
     let traces = exporter.as_ref().map(admin::otlp::Exporter::sink);
-    let drain = CancellationToken::new();
+    let drain = Drain::default();
     let http = tokio::spawn(admin::http::serve(
         http_listener,
         credentials.server.clone(),
         watched.clone(),
         stop.clone().cancelled_owned(),
     ));
-    let stopped = wait_for_signal();
-    tokio::pin!(stopped);
+    let mut signals = Signals::listen()?;
     let started = tokio::select! {
         started = Started::new(config, budget, engine.clone(), transport.clone(), log_filter, traces) => started?,
         never = wire::turn_everybody_away(&sql_listener, &credentials.server) => match never {},
-        signalled = &mut stopped => {
-            signalled?;
+        _ = signals.next() => {
             tracing::info!("stopped while waiting for a cluster");
             return Ok(());
         }
@@ -142,10 +140,9 @@ async fn serve(
         },
         started.authentication == Authentication::Scram,
     );
-    let server = started.server.clone();
     let sql = tokio::spawn(wire::serve(
         sql_listener,
-        server.clone(),
+        started.server.clone(),
         wire::WireConfig {
             authentication: started.authentication,
             tls: Some(credentials.server),
@@ -161,37 +158,30 @@ async fn serve(
     });
     announce(config, &started);
 
-    stopped.await?;
+    let mode = signals.next().await;
+    watched.begin_drain();
     if !identity::is_decommissioned(&*engine)? {
         started.membership.declare(NodeState::Draining);
     }
-    tracing::info!("draining: running statements finish, new ones are refused");
-    server.shut_down();
-    drain.cancel();
-    let (drained, ()) = tokio::join!(sql, hand_over(&started.coordinator));
-    drained??;
-    started.coordinator.finish_commits().await;
-    if let Some(exporter) = exporter {
-        exporter.flush().await;
-    }
-    // It may have won an election meanwhile.
-    hand_over(&started.coordinator).await;
+    let draining = shutdown::Node {
+        id: started.identity.node,
+        server: &started.server,
+        coordinator: &started.coordinator,
+        evaluator: &started.evaluator,
+        membership: &started.membership,
+    };
+    shutdown::drain_node(&draining, mode, signals, &drain, sql).await?;
     started.membership.leave().await;
     others::save(&*engine, &started.membership, &started.identity)?;
     started.store.shutdown().await;
+    if let Some(exporter) = exporter {
+        exporter.flush().await;
+    }
     stop.cancel();
     // Peers keep their connections open: they are not waited for.
     rpc.abort();
     http.abort();
     Ok(())
-}
-
-async fn hand_over(coordinator: &TxnCoordinator) {
-    if tokio::time::timeout(HAND_OVER_TIMEOUT, coordinator.give_leaders_away()).await.is_err() {
-        tracing::info!(
-            "failed to transfer every leadership before stopping: the other nodes will hold elections"
-        );
-    }
 }
 
 /// Asks again for as long as the cluster has no majority: the others may come much later.
@@ -231,6 +221,7 @@ impl Started {
     ) -> Result<Self> {
         let mut settings = settings::at_start(config, budget, &*engine)?;
         let knobs = Knobs::new(&settings, log_filter, config.data_dir.clone());
+        crate::overload::start(&engine, knobs.write_throttle_threshold.clone());
         let known = identity::load_cluster(&*engine)?;
         let is_known = known.is_some();
         // A member needs it no more, so its file may be gone.
@@ -266,11 +257,14 @@ impl Started {
         )
         .await?;
         let (known_members, registered) = (Arc::new(OnceLock::new()), Arc::<AtomicBool>::default());
+        let peers = peers(known_members.clone(), registered.clone(), &saved.identity, &join);
+        let cluster_clock =
+            ClusterClock::start(&store, &evaluator, transport.clone(), peers.clone());
         let coordinator = TxnCoordinator::start(
             store.clone(),
             evaluator.clone(),
             transport.clone(),
-            peers(known_members.clone(), registered.clone(), &saved.identity, &join),
+            peers,
             knobs.sending.clone(),
         );
         coordinator.collect_garbage(knobs.garbage.clone());
@@ -393,16 +387,16 @@ impl Started {
         tokio::spawn(watch(node, gossip.clone(), store.clone(), evaluator.clone(), events.clone()));
 
         let checker = Arc::new(RangeChecker { store: store.clone(), kv: kv.clone() });
+        cluster_clock.settle().await;
         let view = View {
+            clock: cluster_clock,
             recovery: recovery.clone(),
             checker: checker.clone(),
             node,
             membership: gossip.clone(),
             transport: transport.clone(),
             store: store.clone(),
-            started: SystemTime::now()
-                .duration_since(UNIX_EPOCH)
-                .map_or(0, |since| since.as_micros() as i64),
+            started: core_domain::time::cluster_micros(),
         };
         let server = sql::Server::new(
             kv.clone(),
@@ -636,14 +630,4 @@ fn announce(config: &Config, started: &Started) {
             admin::http::local_address(config.http_addr)
         ),
     }
-}
-
-async fn wait_for_signal() -> Result<()> {
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    tokio::select! {
-        _ = terminate.recv() => {}
-        _ = interrupt.recv() => {}
-    }
-    Ok(())
 }

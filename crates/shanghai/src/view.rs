@@ -6,7 +6,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::virtual_tables::{NodeInfo, RangeCheckInfo, RangeInfo, VersionInfo};
 use cluster::{Handler, Membership, Transport};
-use core_domain::{ClusterVersion, NodeId, RangeId, record};
+use core_domain::{ClusterVersion, NodeId, RangeId, Timeline, record};
+use replication::clock::ClusterClock;
 use replication::{Replica, ReplicaRole, Store};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,6 +32,7 @@ pub struct View {
     pub membership: Arc<Membership>,
     pub transport: Arc<dyn Transport>,
     pub store: Arc<Store>,
+    pub clock: Arc<ClusterClock>,
     /// Microseconds since 1970.
     pub started: i64,
     pub recovery: Arc<AtomicU64>,
@@ -106,6 +108,14 @@ impl sql::ClusterView for View {
 
     async fn versions(&self) -> Vec<VersionInfo> {
         crate::upgrade::versions(&*self.transport, &self.membership).await
+    }
+
+    fn timeline(&self) -> Arc<Timeline> {
+        self.clock.timeline()
+    }
+
+    async fn refresh_timeline(&self) {
+        self.clock.refresh().await;
     }
 
     fn recovery(&self) -> u64 {

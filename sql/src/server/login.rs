@@ -1,4 +1,4 @@
-//! Which clients get a session: password verifiers, LOGIN, CONNECT, CONNECTION LIMIT.
+//! Which clients get a session: password verifiers, LOGIN, CONNECT, CONNECTION LIMIT, reserved connections.
 //!
 //! A connection limit counts the client sessions of this node. Counting those of the cluster would
 //! keep a node that is cut off from admitting anybody.
@@ -7,6 +7,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::ddl::role::{is_password_of, mac, verifier};
 use crate::server::{ConnectParams, Server};
 use crate::settings::Actor;
+use crate::settings::system::SystemSettings;
 use catalog::bootstrap::{self, BOOTSTRAP_ROLE};
 use catalog::{Catalog, DatabaseDescriptor, Oid, Privileges, RoleDescriptor, Securable};
 use datum::keywords::quote_identifier;
@@ -30,12 +31,14 @@ impl Logins {
     /// Counts a new session until [`Logins::leave`]. As in PostgreSQL, superusers have no limits.
     ///
     /// # Errors
-    /// 28000 for a role without LOGIN, 53300 beyond the role's or the database's limit.
+    /// 28000 for a role without LOGIN, 53300 beyond the role's or the database's limit, or if only reserved
+    /// connections are left.
     pub fn enter(
         &self,
         pid: i32,
         role: Option<&RoleDescriptor>,
         database: &DatabaseDescriptor,
+        settings: &SystemSettings,
     ) -> SqlResult<()> {
         if let Some(role) = role.filter(|role| !role.login) {
             let message = format!("role \"{}\" is not permitted to log in", role.name);
@@ -52,6 +55,13 @@ impl Logins {
             }
         };
         if !role.is_some_and(|role| role.superuser) {
+            let reserved: usize = settings.number("superuser_reserved_connections");
+            if reserved > 0 && logins.len() + reserved >= settings.number("max_connections") {
+                return Err(SqlError::fatal(
+                    "53300",
+                    "remaining connection slots are reserved for non-replication superuser connections",
+                ));
+            }
             if let Some(role) = role {
                 check(role.connection_limit, "role", &role.name, &|l| l.role == Some(role.oid))?;
             }

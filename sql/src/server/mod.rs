@@ -412,7 +412,7 @@ impl Server {
                 .map_err(fatal)?;
         }
         if params.is_client() {
-            self.logins.enter(core.pid, role, &database)?;
+            self.logins.enter(core.pid, role, &database, &self.settings.current())?;
         }
         self.sessions.lock().insert(core.pid, core.clone());
         Session::open(self.clone(), core, database).await

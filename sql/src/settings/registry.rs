@@ -635,6 +635,30 @@ pub static SPECS: &[Spec] = &[
         "Sets the maximum number of concurrent connections to a node.",
     ),
     node(
+        "superuser_reserved_connections",
+        "3",
+        Domain::Int { min: 0, max: 262_143, unit: Unit::None },
+        "Sets how many of max_connections are reserved for superusers. The default is lower if max_connections is below 9.",
+    ),
+    node(
+        "shutdown_grace_period",
+        "5000",
+        MS,
+        "Sets how long a node still accepts connections after SIGTERM, while /ready fails.",
+    ),
+    node(
+        "shutdown_connection_timeout",
+        "30000",
+        MS,
+        "Sets how long a stopping node waits for pools to give up their connections.",
+    ),
+    node(
+        "shutdown_transaction_timeout",
+        "30000",
+        MS,
+        "Sets how long a stopping node waits for open transactions.",
+    ),
+    node(
         "privileges",
         "open",
         Domain::Enum(&["open", "enforced"]),

@@ -130,7 +130,25 @@ impl SystemSettings {
                 own.values[known(name)].0 = limit.to_string().into();
             }
         }
+        own.fit_reserved_connections();
         Self { cluster, ..own }
+    }
+
+    /// Ordinary roles keep at least one connection. By default they lose no more than a quarter, rounded up.
+    fn fit_reserved_connections(&mut self) {
+        const NAME: &str = "superuser_reserved_connections";
+        let all: usize = self.number("max_connections");
+        let most = if self.is_set(NAME) { all } else { all.div_ceil(4) };
+        let reserved = self.number::<usize>(NAME).min(most).min(all.saturating_sub(1));
+        self.values[known(NAME)].0 = reserved.to_string().into();
+    }
+
+    /// Whether a flag or ALTER SYSTEM gives the setting its value.
+    ///
+    /// # Panics
+    /// If the registry has no such setting.
+    pub fn is_set(&self, name: &str) -> bool {
+        self.source(known(name)) != Source::Default
     }
 
     /// What these were made from.

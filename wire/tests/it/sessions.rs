@@ -141,7 +141,7 @@ async fn a_drain_lets_the_running_statement_finish() {
     let mut busy = server.raw().await;
     busy.send(&query("select pg_sleep(1)")).await;
     tokio::time::sleep(Duration::from_millis(200)).await;
-    server.shutdown.cancel();
+    server.drain.enter(wire::Stage::AwaitStatements);
 
     let end = idle.until(b'Z').await;
     assert_eq!(end[0].error(), ("FATAL".into(), "57P01".into()));

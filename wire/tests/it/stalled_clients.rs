@@ -1,12 +1,10 @@
 //! A client that stops reading or sending does not keep its locks against the operator's will.
 
-use crate::harness::{
-    PATIENCE, Raw, Running, bind, execute, parse, query, start, start_with, sync, tags,
-};
+use crate::harness::{PATIENCE, Raw, Running, bind, execute, parse, query, start, sync, tags};
 use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
-use wire::WireConfig;
+use wire::Stage;
 
 /// Far more than the sockets' buffers hold.
 const LARGE: &str = "select repeat('x', 100000) from generate_series(1, 400)";
@@ -149,15 +147,14 @@ async fn pg_terminate_backend_ends_a_client_that_stalls_on_notifications_at_comm
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_drain_ends_stalled_clients_and_waits_for_a_slow_reader() {
-    let config = WireConfig { drain_timeout: Duration::from_secs(600), ..WireConfig::default() };
-    let server = start_with(config).await;
+    let server = start().await;
     server.client().await.batch_execute("create table t (n int)").await.expect("created");
     let mut stalled = Vec::new();
     for (messages, tag) in activities() {
         stalled.push(stall(&server, "begin", &messages, tag).await);
     }
     let mut slow = stall(&server, "begin", &query(LARGE), b'D').await;
-    server.shutdown.cancel();
+    server.drain.enter(Stage::AwaitStatements);
     // For longer than a stalled client is given.
     for _ in 1..400 {
         assert_eq!(slow.next().await.expect("a row").tag, b'D');

@@ -1,7 +1,9 @@
 //! The HTTP port. It speaks HTTPS too.
 //!
 //! ```text
-//! mod.rs     /health (the process lives), /ready (it can serve SQL now), /metrics, /health/cluster
+//! mod.rs     /health (the process lives), /metrics, /health/cluster
+//! readiness.rs  /ready (it can serve SQL now), /safe-to-stop
+//! safe_to_stop.rs  whether any one node can stop (pure)
 //! api.rs     /api/v1
 //! ranges.rs  /api/v1/ranges
 //! assets.rs  the dashboard's files
@@ -14,6 +16,8 @@ mod assets;
 mod guard;
 mod login;
 mod ranges;
+mod readiness;
+mod safe_to_stop;
 
 use crate::node::Node;
 use crate::status::{ClusterStatus, Health, Status};
@@ -26,12 +30,12 @@ use axum::serve::{IncomingStream, Listener};
 use axum::{Json, Router, middleware};
 use cluster::BoundedListener;
 use cluster::handshake::Accepted;
-use core_domain::KvStore;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use guard::Client;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use tls::{Requirement, ServerTls};
 
@@ -42,18 +46,24 @@ pub struct Watched {
     needs_login: OnceLock<bool>,
     require_tls: Requirement,
     logins: login::Logins,
+    is_draining: AtomicBool,
 }
 
 impl Watched {
     pub fn new(require_tls: Requirement) -> Arc<Self> {
-        let (status, needs_login, logins) = Default::default();
-        Arc::new(Self { status, needs_login, require_tls, logins })
+        let (status, needs_login, logins, is_draining) = Default::default();
+        Arc::new(Self { status, needs_login, require_tls, logins, is_draining })
     }
 
     /// Call it once, when the node serves SQL.
     pub fn start(&self, node: Node, needs_login: bool) {
         self.needs_login.get_or_init(|| needs_login);
         self.status.get_or_init(|| ClusterStatus::start(node));
+    }
+
+    /// `/ready` fails from now on.
+    pub fn begin_drain(&self) {
+        self.is_draining.store(true, Ordering::Release);
     }
 
     fn needs_login(&self) -> bool {
@@ -87,7 +97,8 @@ pub async fn serve(
         .route_layer(middleware::from_fn_with_state(watched.clone(), guard::refuse_foreign));
     let app = Router::new()
         .route("/health", get(|| async { "ok\n" }))
-        .route("/ready", get(ready))
+        .route("/ready", get(readiness::ready))
+        .route("/safe-to-stop", get(readiness::safe_to_stop))
         .route("/metrics", get(metrics))
         .merge(guarded)
         .with_state(watched);
@@ -99,28 +110,6 @@ pub async fn serve(
     axum::serve(Incoming(listener.accepting(handshake)), service)
         .with_graceful_shutdown(shutdown)
         .await
-}
-
-async fn ready(State(watched): State<Arc<Watched>>) -> (StatusCode, String) {
-    match readiness(&watched).await {
-        Ok(()) => (StatusCode::OK, "ready\n".to_owned()),
-        Err(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {why}\n")),
-    }
-}
-
-/// Whether the node has found its cluster, means to stay, is whole, and reaches the oracle.
-async fn readiness(watched: &Watched) -> Result<(), String> {
-    let node = &watched.status.get().ok_or("waiting for a cluster")?.node;
-    if node.server.is_shutting_down() {
-        return Err("draining".to_owned());
-    }
-    // Stopping another node now could cost a range its majority.
-    let rebuilds = node.store.rebuild_status();
-    if rebuilds.pending > 0 {
-        let progress = || format!("rebuilding {} replicas", rebuilds.pending);
-        return Err(rebuilds.obstacle.unwrap_or_else(progress));
-    }
-    node.coordinator.now().await.map(drop).map_err(|error| error.to_string())
 }
 
 async fn metrics(State(watched): State<Arc<Watched>>) -> Response {

@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
-use wire::{CancellationToken, WireConfig};
+use wire::{Drain, WireConfig};
 
 /// Nothing here may take longer.
 pub const PATIENCE: Duration = Duration::from_secs(20);
@@ -26,7 +26,7 @@ pub struct Running {
     pub is_fragmented: bool,
     pub address: SocketAddr,
     pub sql: Arc<sql::Server>,
-    pub shutdown: CancellationToken,
+    pub drain: Drain,
     pub task: JoinHandle<std::io::Result<()>>,
 }
 
@@ -38,9 +38,9 @@ pub async fn start_with(config: WireConfig) -> Running {
     let sql = server::server().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("bound");
-    let shutdown = CancellationToken::new();
-    let task = tokio::spawn(wire::serve(listener, sql.clone(), config, shutdown.clone()));
-    Running { is_fragmented: false, address, sql, shutdown, task }
+    let drain = Drain::default();
+    let task = tokio::spawn(wire::serve(listener, sql.clone(), config, drain.clone()));
+    Running { is_fragmented: false, address, sql, drain, task }
 }
 
 impl Running {

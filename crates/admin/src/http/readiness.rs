@@ -1,0 +1,59 @@
+//! The probes for load balancers and for rolling restarts.
+//!
+//! They are separate because a balancer must go on using the nodes that are up while another one is down or behind.
+
+use super::Watched;
+use crate::status::ClusterStatus;
+use axum::extract::State;
+use axum::http::StatusCode;
+use core_domain::KvStore;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+/// `/ready`: whether this node should get new clients.
+pub(super) async fn ready(State(watched): State<Arc<Watched>>) -> (StatusCode, String) {
+    answer("ready", readiness(&watched).await)
+}
+
+/// `/safe-to-stop`: whether every range keeps an up-to-date majority if any one node stops.
+pub(super) async fn safe_to_stop(State(watched): State<Arc<Watched>>) -> (StatusCode, String) {
+    let verdict = async {
+        readiness(&watched).await?;
+        let survey = running(&watched)?.survey(true).await;
+        super::safe_to_stop::check(&survey)
+    };
+    answer("safe to stop a node", verdict.await)
+}
+
+fn answer(claim: &str, verdict: Result<(), String>) -> (StatusCode, String) {
+    match verdict {
+        Ok(()) => (StatusCode::OK, format!("{claim}\n")),
+        Err(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("not {claim}: {why}\n")),
+    }
+}
+
+fn running(watched: &Watched) -> Result<&Arc<ClusterStatus>, String> {
+    watched.status.get().ok_or_else(|| "waiting for a cluster".to_owned())
+}
+
+/// Whether the node is in the right cluster, is not stopping or rebuilding, and reaches the oracle.
+async fn readiness(watched: &Watched) -> Result<(), String> {
+    let node = &running(watched)?.node;
+    if watched.is_draining.load(Ordering::Acquire) {
+        return Err("draining".to_owned());
+    }
+    let clashes = node.rivals.clashes();
+    if let Some(clash) = clashes.iter().find(|clash| !clash.is_original) {
+        return Err(clash.to_string());
+    }
+    let rebuilds = node.store.rebuild_status();
+    if rebuilds.pending > 0 {
+        let progress = || format!("rebuilding {} replicas", rebuilds.pending);
+        return Err(rebuilds.obstacle.unwrap_or_else(progress));
+    }
+    // The original cluster serves on beside a rival, unless that has cost it its majority.
+    node.coordinator.now().await.map(drop).map_err(|error| match clashes.first() {
+        Some(clash) => format!("{error}; {clash}"),
+        None => error.to_string(),
+    })
+}
