@@ -20,6 +20,8 @@ pub struct Change {
     pub write: &'static str,
     /// A query that has no rows once the change has committed.
     pub violations: &'static str,
+    /// Where it changes nothing that a writer relies on, so that neither has to wait for the other.
+    pub independent: &'static [Shape],
 }
 
 const ALL: &[Shape] = &[Plain, Referenced, Partitioned, PartitionUsed, PartitionChanged];
@@ -157,7 +159,7 @@ pub const DIRECT: &[Change] = &[
     )
     .after("CREATE TABLE whole (LIKE t) PARTITION BY RANGE (id)")
     .forbids("SELECT id FROM t WHERE id + 0 >= 50"),
-    change("partition_of", PARENTS, PARTITION_OF),
+    change("partition_of", PARENTS, PARTITION_OF).independent_of(&[PartitionUsed]),
     change("partition_of_with_default", PARENTS, PARTITION_OF).after(DEFAULT),
     change("detach", PARENTS, "ALTER TABLE t DETACH PARTITION t_low"),
     change("detach_with_default", PARENTS, "ALTER TABLE t DETACH PARTITION t_low").after(DEFAULT),
@@ -180,7 +182,8 @@ pub const DIRECT: &[Change] = &[
         "lock_share_update_exclusive",
         ALL,
         "LOCK {t} IN SHARE UPDATE EXCLUSIVE MODE; TABLE {t}",
-    ),
+    )
+    .independent_of(ALL),
     change("lock_share", ALL, "LOCK {t} IN SHARE MODE; TABLE {t}"),
     change("lock_share_row_exclusive", ALL, "LOCK {t} IN SHARE ROW EXCLUSIVE MODE; TABLE {t}"),
     change("lock_exclusive", ALL, "LOCK {t} IN EXCLUSIVE MODE; TABLE {t}"),
@@ -264,7 +267,7 @@ pub const INDIRECT: &[Change] = &[
 ];
 
 const fn change(name: &'static str, shapes: &'static [Shape], sql: &'static str) -> Change {
-    Change { name, sql, shapes, setup: "", read: "", write: "", violations: "" }
+    Change { name, sql, shapes, setup: "", read: "", write: "", violations: "", independent: &[] }
 }
 
 impl Change {
@@ -283,6 +286,10 @@ impl Change {
 
     const fn against(self, write: &'static str) -> Self {
         Self { write, ..self }
+    }
+
+    const fn independent_of(self, independent: &'static [Shape]) -> Self {
+        Self { independent, ..self }
     }
 
     const fn forbids(self, violations: &'static str) -> Self {

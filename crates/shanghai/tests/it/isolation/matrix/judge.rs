@@ -2,7 +2,8 @@
 //!
 //! The answers of both transactions and the final state must be those of a serial order. Transactions that
 //! were aborted are left out, and one that got another error must get the same in that order. If the second
-//! had committed before the first sent its COMMIT, it must also come first, unless the first only read.
+//! had committed before the first sent its COMMIT, it must also come first, unless the first only read
+//! or the two are independent.
 //!
 //! Below SERIALIZABLE there is one more correct result. If PostgreSQL lets the second commit while the first
 //! is open, their locks do not conflict, and each may also see what it sees there.
@@ -57,7 +58,10 @@ impl Reference {
     pub fn explain(&mut self, case: &Case, run: &Run, overtook: bool) -> Result<(), String> {
         let mut report = String::new();
         let mut replays = Vec::new();
-        let is_ordered = overtook && case.role != Role::Reader && run.second.failure.is_none();
+        let is_ordered = overtook
+            && case.role != Role::Reader
+            && !case.change.independent.contains(&case.shape)
+            && run.second.failure.is_none();
         for order in serial_orders(run) {
             let mut replay = self.replay(case, order);
             if order == Order::FirstSecond && is_ordered {
