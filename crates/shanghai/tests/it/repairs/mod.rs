@@ -4,5 +4,6 @@ mod backups;
 mod clocks;
 mod identity;
 mod members;
+mod operator;
 mod overload;
 mod restarts;

@@ -1,0 +1,361 @@
+//! An operator's actions, composed by a seed, under load.
+//!
+//! Whenever a node says "healthy", the test compares that with what it knows of the machines: every range must have three
+//! equal replicas on running nodes, and the last backup must restore. After the last action the cluster must become
+//! healthy without help. `SHANGHAI_SEED` repeats a run; the soak tries 50 seeds.
+
+use super::clocks::SkewedClock;
+use crate::backups::Folder;
+use crate::consistency::{ask, until};
+use crate::{binary, soak};
+use std::collections::BTreeSet;
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Mutex, RwLock};
+use std::time::{Duration, Instant};
+use testkit::disk::Disk;
+use testkit::random::Random;
+use testkit::simple_client::BlockingClient;
+use testkit::{NodeProcess, Server, output_of, overtime};
+
+const SOAK_SEEDS: u64 = 50;
+/// This machine's load is not the subject.
+const FLAGS: [&str; 2] = ["--set", "probe_stalled_share_max=1"];
+const PAUSE: Duration = Duration::from_millis(200);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Action {
+    Restart,
+    Wipe,
+    NewAddress,
+    Add,
+    Decommission,
+    Recover,
+    FillDisk,
+    SkewClock,
+}
+
+#[test]
+fn healthy_is_true_whatever_the_operator_does() {
+    let seeds = match std::env::var("SHANGHAI_SEED").map(|seed| seed.parse().unwrap()) {
+        Ok(seed) => seed..=seed,
+        Err(_) => 1..=if soak() { SOAK_SEEDS } else { 1 },
+    };
+    seeds.for_each(operate);
+}
+
+fn operate(seed: u64) {
+    use Action::*;
+    println!("SHANGHAI_SEED={seed}");
+    let mut random = Random::new(seed);
+    let mut actions = [Restart, Wipe, NewAddress, Add, Decommission, Recover, FillDisk, SkewClock];
+    actions.sort_by_cached_key(|_| random.draw());
+    let load = Load::default();
+    let mut site = Site::start(&load, random);
+    std::thread::scope(|scope| {
+        // Also after a panic, so that the scope ends.
+        let _stop = Stop(&load);
+        scope.spawn(|| load.write());
+        scope.spawn(|| load.back_up());
+        for action in actions {
+            println!("{action:?}");
+            site.perform(action);
+            site.audit_if_healthy();
+        }
+        site.settle();
+    });
+    let acknowledged = load.acknowledged.lock().unwrap();
+    assert!(!load.backed_up.lock().unwrap().is_empty(), "no backup had a row");
+    for machine in &site.machines {
+        let lost: Vec<u64> =
+            (&*acknowledged - &ids(&machine.node.server(), "ledger")).into_iter().collect();
+        assert!(lost.is_empty(), "acknowledged rows are lost: {lost:?}");
+    }
+}
+
+/// One client that inserts rows, and one that takes backups.
+struct Load {
+    /// Where they connect. Its write lock stops both.
+    servers: RwLock<Vec<Server>>,
+    turn: AtomicU64,
+    is_over: AtomicBool,
+    folder: Folder,
+    acknowledged: Mutex<BTreeSet<u64>>,
+    /// The rows that were acknowledged before the last backup began.
+    backed_up: Mutex<BTreeSet<u64>>,
+}
+
+impl Default for Load {
+    fn default() -> Self {
+        Self {
+            servers: RwLock::default(),
+            turn: AtomicU64::new(0),
+            is_over: AtomicBool::new(false),
+            folder: Folder::new(),
+            acknowledged: Mutex::default(),
+            backed_up: Mutex::default(),
+        }
+    }
+}
+
+struct Stop<'a>(&'a Load);
+
+impl Drop for Stop<'_> {
+    fn drop(&mut self) {
+        self.0.is_over.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Load {
+    /// Whether the next node has acknowledged `sql`.
+    fn attempt(&self, sql: &str) -> bool {
+        let Ok(servers) = self.servers.read() else { return false };
+        let turn = self.turn.fetch_add(1, Ordering::Relaxed) as usize;
+        BlockingClient::connect(&servers[turn % servers.len()], Duration::from_secs(10))
+            .is_ok_and(|mut client| client.query(sql).is_ok())
+    }
+
+    fn write(&self) {
+        for id in (0..).take_while(|_| !self.is_over.load(Ordering::Relaxed)) {
+            if self.attempt(&format!("INSERT INTO ledger VALUES ({}, {id})", id % 2)) {
+                self.acknowledged.lock().unwrap().insert(id);
+            }
+            std::thread::sleep(Duration::from_millis(20));
+        }
+    }
+
+    fn back_up(&self) {
+        while !self.is_over.load(Ordering::Relaxed) {
+            let before = self.acknowledged.lock().unwrap().clone();
+            if self.attempt(&format!("BACKUP INTO '{}'", self.folder.url)) {
+                *self.backed_up.lock().unwrap() = before;
+            }
+            std::thread::sleep(Duration::from_secs(2));
+        }
+    }
+}
+
+fn ids(server: &Server, table: &str) -> BTreeSet<u64> {
+    let list = answer(server, &format!("SELECT string_agg(id::text, ',') FROM {table}"));
+    list.split_terminator(',').map(|id| id.parse().unwrap()).collect()
+}
+
+/// Repeats a statement that may meet an election.
+fn answer(server: &Server, sql: &str) -> String {
+    let last = Mutex::new(String::new());
+    until(sql, server, sql, |answer| {
+        answer.clone_into(&mut last.lock().unwrap());
+        true
+    });
+    last.into_inner().unwrap()
+}
+
+/// A node with a disk and a clock of its own.
+struct Machine {
+    _disk: Disk,
+    node: NodeProcess,
+    clock: SkewedClock,
+}
+
+impl Machine {
+    fn new(join: Vec<u16>) -> Self {
+        let node = NodeProcess::new(binary(), join, &FLAGS);
+        Self { _disk: Disk::mount(&node.data_dir(), 1 << 30), node, clock: SkewedClock::new() }
+    }
+
+    fn start(&mut self) {
+        self.clock.start(&mut self.node);
+    }
+
+    /// Runs a subcommand against this node until it succeeds.
+    fn order(&self, words: &[&str]) {
+        let address = format!("127.0.0.1:{}", self.node.rpc_port);
+        let mut said = Err(String::new());
+        overtime::blocking_until(|| {
+            let mut command = Command::new("timeout");
+            command.arg("120").arg(binary()).args(words).args(["--rpc-addr", &address]);
+            said = output_of(&mut command);
+            said.is_ok()
+        });
+        said.unwrap_or_else(|error| panic!("{words:?}: {error}"));
+    }
+}
+
+impl Drop for Machine {
+    fn drop(&mut self) {
+        if self.node.is_running() {
+            self.node.kill9();
+        }
+    }
+}
+
+struct Site<'a> {
+    /// All that run.
+    machines: Vec<Machine>,
+    load: &'a Load,
+    random: Random,
+    audits: u32,
+}
+
+impl<'a> Site<'a> {
+    fn start(load: &'a Load, random: Random) -> Self {
+        let mut machines = vec![Machine::new(Vec::new())];
+        machines[0].start();
+        machines[0].node.wait_ready();
+        let mut site = Self { machines, load, random, audits: 0 };
+        let server = site.machines[0].node.server();
+        answer(&server, "CREATE TABLE ledger (half int, id bigint, PRIMARY KEY (half, id))");
+        answer(&server, "ALTER TABLE ledger SPLIT AT VALUES (1)");
+        load.folder.back_up(&server);
+        (0..2).for_each(|_| site.add(None));
+        site.settle();
+        site
+    }
+
+    /// A full disk and a wrong clock stay for the next actions, up to one that needs a healthy cluster.
+    fn perform(&mut self, action: Action) {
+        if matches!(action, Action::Wipe | Action::Decommission | Action::Recover) {
+            self.settle();
+        }
+        let at = self.random.below(self.machines.len() as u64) as usize;
+        match action {
+            Action::Restart | Action::NewAddress => self.restart(at, action == Action::NewAddress),
+            Action::Wipe => {
+                let port = self.machines.remove(at).node.rpc_port;
+                self.audit_if_healthy();
+                self.add(Some(port));
+            }
+            Action::Add => self.add(None),
+            Action::Decommission => {
+                if self.machines.len() == 3 {
+                    self.add(None);
+                    self.settle();
+                }
+                self.decommission(at);
+            }
+            Action::Recover => self.recover(),
+            Action::FillDisk => {
+                let node = &self.machines[at].node;
+                let available = node.metric("shanghai_disk_available_bytes") as u64;
+                let mut fill = Command::new("fallocate");
+                fill.args(["-l", &available.to_string()]).arg(node.data_dir().join("filler"));
+                output_of(&mut fill).unwrap();
+                node.wait_for_log("the disk is nearly full");
+            }
+            Action::SkewClock => {
+                self.machines[at].clock.set_seconds(*self.random.choose(&[-3600, -5, 5, 3600]));
+            }
+        }
+        std::thread::sleep(Duration::from_millis(self.random.below(2000)));
+    }
+
+    fn restart(&mut self, at: usize, is_moved: bool) {
+        let mut machine = self.machines.remove(at);
+        match self.random.below(2) {
+            0 => machine.node.kill9(),
+            _ => assert!(machine.node.terminate(overtime::LIMIT).success()),
+        }
+        self.audit_if_healthy();
+        if is_moved {
+            machine.node.listen_elsewhere();
+        }
+        // As the runbook says, a full disk gets room before its node starts.
+        drop(std::fs::remove_file(machine.node.data_dir().join("filler")));
+        machine.start();
+        machine.node.wait_ready();
+        self.machines.insert(at, machine);
+    }
+
+    /// Starts an empty node, at the address of a lost one or at a new one.
+    fn add(&mut self, rpc_port: Option<u16>) {
+        let mut machine = Machine::new(self.machines.iter().map(|m| m.node.rpc_port).collect());
+        machine.node.rpc_port = rpc_port.unwrap_or(machine.node.rpc_port);
+        machine.start();
+        machine.node.wait_ready();
+        self.machines.push(machine);
+        *self.load.servers.write().unwrap() = self.servers();
+    }
+
+    fn decommission(&mut self, at: usize) {
+        self.machines[at].order(&["decommission"]);
+        self.machines.remove(at);
+        *self.load.servers.write().unwrap() = self.servers();
+    }
+
+    /// All machines but one lose their disks, and two return empty.
+    fn recover(&mut self) {
+        while self.machines.len() > 3 {
+            self.decommission(0);
+            self.settle();
+        }
+        // A recovery may lose the latest writes, so the survivor gets all of them first.
+        let load = self.load;
+        let stopped = load.servers.write().unwrap();
+        self.until_consistent();
+        let survivor = self.machines.swap_remove(self.random.below(3) as usize);
+        let ports: Vec<u16> = self.machines.drain(..).map(|lost| lost.node.rpc_port).collect();
+        self.machines.push(survivor);
+        self.audit_if_healthy();
+        self.machines[0].order(&["recover", "--yes"]);
+        drop(stopped);
+        for port in ports {
+            self.audit_if_healthy();
+            self.add(Some(port));
+        }
+    }
+
+    fn servers(&self) -> Vec<Server> {
+        self.machines.iter().map(|machine| machine.node.server()).collect()
+    }
+
+    /// Ends the faults of disks and clocks, and waits for "healthy".
+    fn settle(&mut self) {
+        for machine in &self.machines {
+            drop(std::fs::remove_file(machine.node.data_dir().join("filler")));
+            machine.clock.set_seconds(0);
+        }
+        let deadline = Instant::now() + 2 * overtime::LIMIT;
+        while let Some(health) = self.audit_if_healthy() {
+            assert!(Instant::now() < deadline, "the cluster does not become healthy: {health}");
+            std::thread::sleep(PAUSE);
+        }
+    }
+
+    /// Asks one node. Returns its answer unless that is "healthy".
+    fn audit_if_healthy(&mut self) -> Option<String> {
+        let node = &self.machines[self.audits as usize % self.machines.len()].node;
+        let health = node.http("/health/cluster").map(|(_, body)| body).unwrap_or_default();
+        if !health.starts_with(r#"{"status":"healthy""#) {
+            return Some(health);
+        }
+        let server = node.server();
+        let own_id = "SELECT node_id FROM shanghai.nodes WHERE is_local";
+        let running: Vec<String> = self.servers().iter().map(|s| answer(s, own_id)).collect();
+        let short = format!(
+            "SELECT string_agg(range_id || ' on ' || voters::text, '; ') FROM shanghai.ranges \
+             WHERE cardinality(voters) < 3 OR NOT voters <@ '{{{}}}'",
+            running.join(",")
+        );
+        assert!(running.len() >= 3, "healthy with the nodes {running:?}: {health}");
+        assert_eq!(answer(&server, &short), "", "healthy with the nodes {running:?}: {health}");
+        self.until_consistent();
+
+        self.audits += 1;
+        let (copy, url) = (format!("copy{}", self.audits), &self.load.folder.url);
+        let expected = self.load.backed_up.lock().unwrap().clone();
+        let restored = ask(&server, &format!("RESTORE TABLE ledger FROM '{url}' AS {copy}")).0;
+        restored
+            .unwrap_or_else(|error| panic!("healthy, but the backup does not restore: {error}"));
+        assert!(ids(&server, &copy).is_superset(&expected), "the last backup lacks rows");
+        answer(&server, &format!("DROP TABLE IF EXISTS {copy}"));
+        None
+    }
+
+    /// A replica that is being moved cannot be compared for a moment.
+    fn until_consistent(&self) {
+        let consistent = "SELECT bool_and(status = 'consistent') FROM shanghai.check_ranges()";
+        until("all replicas are equal", &self.machines[0].node.server(), consistent, |all| {
+            all == "t"
+        });
+    }
+}
