@@ -140,7 +140,7 @@ impl Transaction {
             self.remember_end(TxnStatus::Committed(timestamp));
             return Ok(CommitReceipt { timestamp });
         };
-        let commit = Commit {
+        let mut commit = Commit {
             shared: self.shared.clone(),
             txn: self.id(),
             primary,
@@ -156,7 +156,10 @@ impl Transaction {
         };
         let started = Instant::now();
         loop {
-            let parts = commit.parts().await;
+            let mut parts = commit.parts().await;
+            if let Ok(parts) = &mut parts {
+                commit.place_primary(parts);
+            }
             let outcome = match parts.as_deref() {
                 Err(error) => Err(commit.failure(error.clone())),
                 Ok(parts)
@@ -281,10 +284,11 @@ impl Transaction {
 }
 
 impl Commit {
-    /// The writes and locked keys, cut by range and size; the primary is in the first part.
+    /// The writes and locked keys, cut by range and size.
     async fn parts(&self) -> KvResult<Vec<Part>> {
         let mut parts: Vec<Part> = Vec::new();
-        let mut open = Part::new(self.shared.sender.locate(&self.primary).await?);
+        let first = self.writes.first().map_or(&self.primary, |write| &write.key);
+        let mut open = Part::new(self.shared.sender.locate(first).await?);
         for write in self.writes.iter() {
             let bytes = write.key.len() + write.value.as_ref().map_or(0, |value| value.len());
             self.make_room(&mut parts, &mut open, &write.key, bytes).await?;
