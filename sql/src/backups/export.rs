@@ -8,15 +8,16 @@
 //! an increment never lacks a version that garbage collection has taken. A full backup in a living chain is preceded by an
 //! increment to the same timestamp, which leaves no moment between the two chains uncovered.
 
-use super::{chains, schedule, snapshot};
+use super::{chains, schedule, snapshot, unreadable};
 use crate::error::{SqlError, SqlResult};
 use crate::jobs::{Run, Task, persistently, store};
 use crate::server::Server;
 use backup::{BackupError, Chain, DataWriter, Destination, Link, Manifest, format_time};
-use core_domain::dropped::{dropped_rows, dropped_span};
 use core_domain::history::{Export, encode_hold, hold_key};
 use core_domain::key::TABLE_PREFIX;
-use core_domain::{DomainEvent, Key, KvTransaction, Span, Timeline, Timestamp, TxnOptions};
+use core_domain::{
+    DomainEvent, Key, KvStore, KvTransaction, Span, Timeline, Timestamp, TxnOptions,
+};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 
@@ -263,7 +264,7 @@ impl Backup<'_> {
         }
         // A restore reads the system keys first, without the rows.
         writer.end_file().await?;
-        for span in table_spans(&*reading, link).await? {
+        for span in table_spans(kv, link).await? {
             self.export(&mut writer, link, span).await?;
         }
         let files = writer.finish().await?;
@@ -316,8 +317,7 @@ impl Backup<'_> {
         let mut estimated = Instant::now();
         while let Some(export) = rest {
             let (began, written) = (Instant::now(), writer.bytes());
-            let page =
-                persistently(|| async { Ok(server.kv.export(export.clone()).await?) }).await?;
+            let page = unreadable::export_page(self.run, &export).await?;
             let bytes = page.versions.len();
             writer.add(page.versions).await?;
             self.run.progress.lock().bytes += writer.bytes() - written;
@@ -373,14 +373,13 @@ impl Backup<'_> {
     }
 }
 
-/// The keys of all permanent tables. A full backup leaves out what was dropped before it; an increment needs those tables' last versions.
-async fn table_spans(reading: &dyn KvTransaction, link: Link) -> SqlResult<Vec<Span>> {
+/// The keys of all permanent tables. An increment needs the last versions of those that were dropped since its start.
+async fn table_spans(kv: &dyn KvStore, link: Link) -> SqlResult<Vec<Span>> {
     let (mut spans, mut start) = (Vec::new(), Key::from(vec![TABLE_PREFIX]));
     let end = Key::group_start(catalog::temporary::FIRST_TEMPORARY_GROUP);
-    let dropped =
-        if link.is_full() { store::scan(reading, dropped_rows()).await? } else { Vec::new() };
-    for (key, value) in dropped {
-        let dropped = dropped_span(&key, &value)?;
+    for dropped in
+        unreadable::dropped_at(kv, if link.is_full() { link.end } else { link.start }).await?
+    {
         if dropped.start >= end {
             break;
         }

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! export.rs    the backup job: full or incremental, and the hold on garbage collection
+//! unreadable.rs what it does about ranges that are unavailable
 //! chains.rs    what this node has checked of each chain, and what it does about a broken one
 //! schedule.rs  continuous backups, and what is known of the last one
 //! restore.rs   the restore job: reserve, load, publish
@@ -19,6 +20,7 @@ mod restore;
 pub(crate) mod schedule;
 mod sequences;
 mod snapshot;
+mod unreadable;
 
 pub(crate) use export::BackupTask;
 pub(crate) use restore::RestoreTask;

@@ -41,13 +41,14 @@ impl Server {
         let Some(catalog) = self.catalog.refresh_or_recall(CATALOG_PATIENCE).await else {
             return Vec::new();
         };
+        Self::table_spans_in(&catalog)
+    }
+
+    pub(crate) fn table_spans_in(catalog: &catalog::Catalog) -> Vec<(Span, String)> {
         let spans = catalog.tables().map(|table| {
             let database = catalog.database(table.database).map_or("", |database| &database.name);
-            let name = format!(
-                "{database}.{}.{}",
-                catalog.schema_name(table.schema).unwrap_or_default(),
-                table.name
-            );
+            let schema = catalog.schema_name(table.schema).unwrap_or_default();
+            let name = format!("{database}.{schema}.{}", table.name);
             (Span::prefix(Key::table_prefix(table.id)), name)
         });
         spans.collect()
