@@ -23,6 +23,8 @@ mod txn;
 
 pub use gc::collector::{GC_RETENTION, GcTuning};
 pub use placement::attraction::Attraction;
+pub use placement::census::Census;
+pub use placement::departures::Shortage;
 pub use placement::replicas::PlacementTuning;
 pub use routing::directory::DIRECTORY_SERVICE;
 pub use routing::range_service::{RANGE_SERVICE, ROWS_SERVICE};

@@ -16,6 +16,7 @@ pub fn causes(node: &admin::Node) -> Vec<Cause> {
     let mut causes = Vec::new();
     causes.extend(node.rivals.clashes().iter().map(clash_cause));
     causes.extend(clock_cause(node));
+    causes.extend(crate::decommission::causes(node));
     causes
 }
 
@@ -74,7 +75,7 @@ async fn read_roster(
     version: &ClusterVersion,
 ) -> Result<Roster> {
     let registered = registry::addresses(kv).await?;
-    let members = registered.clone();
+    let members = registry::departures::members(kv).await?;
     let identity = crate::identity::load(engine)?.context("this node has no identity")?.identity;
     // A node that takes over an address is not one more.
     let counted = if identity.recovery > 0 { &registered } else { &members };

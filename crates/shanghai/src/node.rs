@@ -11,7 +11,7 @@ use crate::budget::Budget;
 use crate::config::Config;
 use crate::credentials::{self, Credentials};
 use crate::data_dir;
-use crate::decommission::{DECOMMISSION_SERVICE, DecommissionService};
+use crate::decommission::Decommissions;
 use crate::health_sources;
 use crate::identity::{self, Saved};
 use crate::joining::take_identity;
@@ -279,6 +279,10 @@ impl Started {
         ];
         coordinator.place_leaders(Attraction::default(), probes);
         coordinator.place_replicas(knobs.placement.clone());
+        tokio::spawn(crate::placement::full_disk::watch(
+            coordinator.clone(),
+            config.data_dir.clone(),
+        ));
         coordinator.close_timestamps(CLOSE_INTERVAL);
         coordinator.take_provisional_writes(saved.incarnation)?;
         let kv: Arc<dyn KvStore> = coordinator.clone();
@@ -372,14 +376,12 @@ impl Started {
         } else {
             taking_part.await;
         }
-        let leaving = DecommissionService {
-            engine: engine.clone(),
-            store: store.clone(),
-            coordinator: coordinator.clone(),
-            membership: gossip.clone(),
-            acknowledged: Default::default(),
-        };
-        transport.register(DECOMMISSION_SERVICE, Arc::new(leaving));
+        let decommissions = Decommissions::start(
+            store.clone(),
+            coordinator.clone(),
+            gossip.clone(),
+            transport.clone(),
+        );
         let local = LocalEvents::new(node, clock);
         let own = transport.local_address().to_owned();
         let events: Arc<dyn EventBus> =
@@ -439,6 +441,7 @@ impl Started {
         server.start_reclaiming();
         server.forget_earlier_listeners();
         store.start_repairs();
+        tokio::spawn(registry::replacements::follow(decommissions, server.clone()));
         transport.register(CHECK_SERVICE, checker.clone());
         tokio::spawn(checker.check_in_turn(server.system_settings()));
         let recovering = RecoveryService {

@@ -1,5 +1,7 @@
 //! Brings the placement rules from the catalog to the leaders of this node.
 
+pub mod full_disk;
+
 use core_domain::Live;
 use core_domain::placement::Rules;
 use std::sync::atomic::{AtomicBool, Ordering};

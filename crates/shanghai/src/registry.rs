@@ -4,6 +4,7 @@
 //! /system/cluster          ClusterRecord: drawn once, by whoever comes first
 //! /system/nodes/next       the next node id to give
 //! /system/nodes/<id>       NodeRecord: where the node is reached
+//! /system/departures       the nodes that leave, or were replaced (departures.rs)
 //! ```
 //!
 //! An empty node asks any member for an identity (service `join`). A founder that comes late is
@@ -12,6 +13,9 @@
 //!
 //! The two records, the join request and its answer are encoded as a [`record`]. The counter is a
 //! bare postcard `u64`, which the transaction coordinator also reads.
+
+pub mod departures;
+pub mod replacements;
 
 use crate::version1;
 use anyhow::{Result, anyhow};

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! A node that is down may be between two binaries, so the leader waits for it until `dead_node_timeout`
-//! has passed. Such a node loses nothing: the others refuse it until it has the new binary.
+//! has passed, or a newer node has its address. Such a node loses nothing: the others refuse it until it has the new binary.
 
 use crate::registry;
 use anyhow::{Result, anyhow};
@@ -15,7 +15,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::virtual_tables::VersionInfo;
 use cluster::grpc::is_refusal_by_stranger;
-use cluster::{Handler, Membership, Transport, TransportError};
+use cluster::{Handler, Membership, Peer, Transport, TransportError};
 use core_domain::{ClusterVersion, KvStore, NodeId, NodeState, record};
 use futures::future::join_all;
 use replication::{Leadership, SYSTEM_RANGE, Store};
@@ -128,7 +128,10 @@ impl Upgrade {
             return version.raise(recorded).map_err(anyhow::Error::msg);
         }
         let nodes = registry::addresses(&*self.kv).await?;
-        if !self.are_upgraded(&nodes, silent_since).await {
+        let (mut expected, departures) =
+            (nodes.clone(), registry::departures::read(&*self.kv).await?);
+        expected.retain(|node, _| !departures.removed.contains(node));
+        if !self.are_upgraded(&expected, silent_since).await {
             return Ok(());
         }
         self.server.reload_settings().await.map_err(|error| anyhow!("{error}"))?;
@@ -150,9 +153,9 @@ impl Upgrade {
         let peers: HashMap<_, _> =
             self.membership.peers().into_iter().map(|peer| (peer.node, peer)).collect();
         let others = nodes.iter().filter(|(node, _)| **node != self.store.node());
-        let asked = others.map(|(node, registered)| {
-            let address = peers.get(node).map_or(registered, |peer| &peer.address);
-            async move { (*node, ask(&*self.transport, *node, address).await) }
+        let address_of = |node: &NodeId| peers.get(node).map_or(&nodes[node], |peer| &peer.address);
+        let asked = others.map(|(node, _)| async move {
+            (*node, ask(&*self.transport, *node, address_of(node)).await)
         });
         let answers = join_all(asked).await;
         let timeout = self.server.system_settings().borrow().duration("dead_node_timeout");
@@ -166,7 +169,13 @@ impl Upgrade {
                 Answer::Versions(info) => info.binary >= Some(binary),
                 Answer::Refusal(_) => false,
                 Answer::Silence(_) => {
+                    let has_replaced = |other: &Peer| {
+                        other.node > node
+                            && other.state == NodeState::Live
+                            && other.address == *address_of(&node)
+                    };
                     peers.get(&node).is_some_and(|peer| peer.state == NodeState::Decommissioned)
+                        || peers.values().any(has_replaced)
                         || silent_since.entry(node).or_insert_with(Instant::now).elapsed()
                             >= timeout
                 }

@@ -21,8 +21,16 @@ pub struct Space {
 impl Space {
     /// Whether no more may be taken: `unwritten` bytes have yet to find room.
     pub fn is_nearly_full(self, unwritten: u64) -> bool {
-        let reserve = (self.total / 64).clamp(RESERVE_BYTES_MIN, RESERVE_BYTES_MAX);
-        self.available < reserve + unwritten
+        self.available < self.reserve() + unwritten
+    }
+
+    /// Whether half of the reserve is gone too.
+    pub fn is_exhausted(self) -> bool {
+        self.available < self.reserve() / 2
+    }
+
+    fn reserve(self) -> u64 {
+        (self.total / 64).clamp(RESERVE_BYTES_MIN, RESERVE_BYTES_MAX)
     }
 }
 

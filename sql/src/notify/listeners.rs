@@ -14,7 +14,7 @@ use super::readers::{RENEWAL_INTERVAL, Readers};
 use super::{Message, Notification};
 use crate::error::{SqlError, SqlResult};
 use crate::session::SessionCore;
-use core_domain::{KvStore, KvTransaction, Timestamp};
+use core_domain::{KvStore, KvTransaction, NodeId, Timestamp};
 use parking_lot::Mutex;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -141,6 +141,12 @@ impl Listeners {
             tracing::debug!(%error, "failed to delete earlier readers of the notification queue");
             tokio::time::sleep(LOOK_INTERVAL).await;
         }
+    }
+
+    /// # Errors
+    /// Of the store.
+    pub async fn forget_node(&self, node: NodeId) -> SqlResult<()> {
+        self.queue.readers.forget_processes_of(node).await
     }
 
     /// The node is shutting down: it stops reading as soon as its last listener has left.

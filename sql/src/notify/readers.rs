@@ -78,10 +78,18 @@ impl Readers {
     /// # Errors
     /// Of the store.
     pub(super) async fn forget_earlier_processes(&self) -> SqlResult<()> {
+        self.forget_processes_of(self.node).await
+    }
+
+    /// Deletes the records of `node`, except that of this process.
+    ///
+    /// # Errors
+    /// Of the store.
+    pub(super) async fn forget_processes_of(&self, node: NodeId) -> SqlResult<()> {
         let txn = self.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
         txn.begin_statement().await?;
         for (key, reader) in all(&*txn).await? {
-            if reader.node == self.node && key != self.own {
+            if reader.node == node && key != self.own {
                 self.write(&key, None).await?;
             }
         }

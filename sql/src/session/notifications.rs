@@ -220,6 +220,14 @@ impl Server {
         self.background_tasks.lock().spawn(self.listeners.clone().forget_earlier_processes());
     }
 
+    /// Keeps no more notifications for `node`, which has been replaced.
+    ///
+    /// # Errors
+    /// The system range is unavailable.
+    pub async fn forget_listeners_of(&self, node: core_domain::NodeId) -> SqlResult<()> {
+        self.listeners.forget_node(node).await
+    }
+
     /// Hears of events from now on.
     pub(crate) fn follow_events(self: &Arc<Self>) {
         let server = Arc::downgrade(self);

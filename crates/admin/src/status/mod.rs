@@ -29,7 +29,7 @@ use crate::node::{Node, now_ms};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{Handler, Transport};
-use core_domain::record;
+use core_domain::{Span, record};
 use history::{History, SAMPLE_INTERVAL_MS, Sample};
 use parking_lot::Mutex;
 use report::{Report, Reporter};
@@ -68,6 +68,8 @@ pub(crate) struct ClusterStatus {
     /// Without and with detail.
     surveys: [Cached<Arc<Survey>>; 2],
     open_conflicts: Cached<Option<usize>>,
+    /// The dropped spans, as last read. They are read only while some keys have no replica.
+    dropped: Mutex<Vec<Span>>,
 }
 
 /// A value that one caller at a time renews.
@@ -103,6 +105,7 @@ impl ClusterStatus {
             reports: Mutex::default(),
             surveys: Default::default(),
             open_conflicts: Cached::default(),
+            dropped: Mutex::default(),
         });
         status.node.transport.register(STATUS_SERVICE, status.clone());
         tokio::spawn(status.clone().take_samples());
@@ -160,13 +163,21 @@ impl ClusterStatus {
         let mut nodes = survey::known_nodes(&self.node, roster.as_deref());
         let asked = nodes.iter().map(|node| self.ask(node.id, &node.rpc_address, wants_detail));
         let answers = futures::future::join_all(asked).await;
-        let mut reports = self.reports.lock();
         for (node, answer) in nodes.iter_mut().zip(answers) {
+            let mut reports = self.reports.lock();
             node.is_heard = answer.is_some();
             reports.extend(answer.map(|report| (node.id, Arc::new(report))));
             node.report = reports.get(&node.id).cloned();
         }
-        Survey::new(self.node.id(), nodes, roster, &[])
+        let survey = Survey::new(self.node.id(), nodes, roster, &self.dropped.lock());
+        if !survey.has_gap && !survey.has_unreported_keys {
+            return survey;
+        }
+        let dropped = tokio::time::timeout(ANSWER_TIMEOUT, self.node.coordinator.dropped_spans());
+        if let Ok(Ok(dropped)) = dropped.await {
+            *self.dropped.lock() = dropped;
+        }
+        Survey::new(survey.asker, survey.nodes, survey.roster, &self.dropped.lock())
     }
 
     async fn ask(&self, node: u64, address: &str, wants_detail: bool) -> Option<Report> {

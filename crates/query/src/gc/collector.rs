@@ -15,6 +15,7 @@
 //! finished first. One that shows up later is a straggler whose transaction has long been finished
 //! elsewhere, or never was committed: rolling it back is right.
 
+use crate::gc::abandoned::Abandoned;
 use crate::gc::erasing;
 use crate::txn::coordinator::{Shared, TxnCoordinator};
 use core_domain::{Key, KvError, KvResult, Live, Timestamp, TxnId};
@@ -73,7 +74,7 @@ impl TxnCoordinator {
         self.shared.report().await?;
         self.shared.move_marks(tuning, true).await?;
         let marks = self.shared.report().await?;
-        self.shared.erase_dropped(tuning.silence_max).await?;
+        self.shared.erase_dropped(tuning.silence_max, &erasing::Remnants::default()).await?;
         Ok(marks)
     }
 }
@@ -152,7 +153,8 @@ impl Shared {
             (tuning.retention.get(), tuning.hold_max.get())
         };
         let now = self.oracle.draw().await?;
-        let threshold = now.minus(retention).min(self.expire_holds(now.minus(hold_max)).await?);
+        let rewind = |age| self.sender.evaluator().rewind(now, age);
+        let threshold = rewind(retention).min(self.expire_holds(rewind(hold_max)).await?);
         let silence_max = tuning.silence_max;
         let wanted = Marks { threshold, records: Timestamp::ZERO };
         let moved = self.marks(RangeRequest::MoveMarks { wanted, silence_max }).await?;
@@ -174,11 +176,19 @@ impl Shared {
     }
 
     /// Finishes what transactions that began before `before` left anywhere.
-    async fn finish_before(&self, before: Timestamp) -> KvResult<()> {
+    async fn finish_before(self: &Arc<Self>, before: Timestamp) -> KvResult<()> {
         let mut next = Some(Key::MIN);
         let mut attempt = 0;
-        while let Some(key) = next {
-            let descriptor = self.sender.locate(&key).await?;
+        let mut abandoned = Abandoned::default();
+        while let Some(key) = next.and_then(|key| abandoned.skip(key)) {
+            let descriptor = match self.sender.locate(&key).await {
+                Ok(descriptor) => descriptor,
+                Err(error) => {
+                    abandoned.excuse(self, &key, error).await?;
+                    next = Some(key);
+                    continue;
+                }
+            };
             match self.sender.search(&descriptor, RangeRequest::FindIntents { before }).await {
                 Ok(_) => {
                     attempt = 0;
@@ -191,7 +201,9 @@ impl Shared {
                     next = Some(key);
                 }
                 Err(error) => {
-                    return Err(crate::routing::sender::kv_error(descriptor.range, error));
+                    let error = crate::routing::sender::kv_error(descriptor.range, error);
+                    abandoned.excuse(self, &key, error).await?;
+                    next = Some(key);
                 }
             }
         }

@@ -9,6 +9,8 @@
 //!
 //! Nothing is erased before the next incremental backup has exported it (`holds.rs`).
 //!
+//! If some ranges of a span are lost, the others are erased and the row stays (`abandoned.rs`).
+//!
 //! A node alone knows all readers, and need not wait for the retention: no snapshot of the past shows what was
 //! dropped, since whoever asks for one follows the schema of now. In a cluster, a node may be silent and read on all
 //! the same. So there the threshold of garbage collection decides: readers below it are refused, and the
@@ -16,27 +18,35 @@
 
 use crate::gc::collector::GcTuning;
 use crate::gc::holds::oldest_hold;
+use crate::placement::census::uncovered;
+use crate::routing::sender::kv_error;
 use crate::txn::coordinator::{Shared, TxnCoordinator};
 use core_domain::dropped::{dropped_rows, dropped_span};
 use core_domain::{
-    Key, KvResult, KvStore, LockMode, LockedValue, ScanOptions, Timestamp, TxnOptions, Value,
-    WaitPolicy,
+    Key, KvError, KvResult, KvStore, LockMode, LockedValue, ScanOptions, Span, Timestamp,
+    TxnOptions, Value, WaitPolicy,
 };
+use parking_lot::Mutex;
 use replication::evaluate::RangeRequest;
-use replication::{Leadership, SYSTEM_RANGE};
+use replication::{Leadership, OwnerChange, SYSTEM_RANGE};
+use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// Spans that are erased side by side: a range without a leader holds up the others only once.
 const ERASED_AT_ONCE: usize = 256;
 
+/// The dropped spans that could not be erased whole, each with its parts that are left.
+pub(crate) type Remnants = Mutex<HashMap<Span, Vec<Span>>>;
+
 pub(crate) async fn run(shared: Weak<Shared>, tuning: GcTuning) {
+    let remnants = Remnants::default();
     // Until then a node may not know all others.
     tokio::time::sleep(tuning.silence_max).await;
     loop {
         tokio::time::sleep(tuning.report_interval).await;
         let Some(shared) = shared.upgrade() else { return };
-        if let Err(error) = shared.erase_dropped(tuning.silence_max).await {
+        if let Err(error) = shared.erase_dropped(tuning.silence_max, &remnants).await {
             tracing::debug!(%error, "what was dropped stays for now");
         }
     }
@@ -44,7 +54,11 @@ pub(crate) async fn run(shared: Weak<Shared>, tuning: GcTuning) {
 
 impl Shared {
     /// One round, where the system range is led.
-    pub(crate) async fn erase_dropped(self: &Arc<Self>, silence_max: Duration) -> KvResult<()> {
+    pub(crate) async fn erase_dropped(
+        self: &Arc<Self>,
+        silence_max: Duration,
+        remnants: &Remnants,
+    ) -> KvResult<()> {
         if self.sender.leadership(SYSTEM_RANGE) == Leadership::Follower {
             return Ok(());
         }
@@ -76,7 +90,7 @@ impl Shared {
                 }
                 LockedValue::Locked { value: None, .. } | LockedValue::Skipped => None,
             });
-            let erased = due.map(|(key, value)| self.erase(key, value, threshold));
+            let erased = due.map(|(key, value)| self.erase(key, value, threshold, remnants));
             for key in futures::future::join_all(erased).await.into_iter().flatten() {
                 txn.delete(key)?;
             }
@@ -86,23 +100,68 @@ impl Shared {
     }
 
     /// Answers the key of the span's row if that may go now.
-    async fn erase(&self, key: Key, value: Value, threshold: Timestamp) -> Option<Key> {
-        let erased = match dropped_span(&key, &value) {
-            Ok(span) => {
-                match self.ask_along(&span, |span| RangeRequest::Erase { span, threshold }).await {
-                    // Its boundaries go with it, so that the empty ranges merge.
-                    Ok(()) => self.release_boundaries(&span).await,
-                    failed => failed,
+    async fn erase(
+        &self,
+        key: Key,
+        value: Value,
+        threshold: Timestamp,
+        remnants: &Remnants,
+    ) -> Option<Key> {
+        let erased = async {
+            let span = dropped_span(&key, &value)?;
+            if !remnants.lock().contains_key(&span) {
+                match self.erase_whole(&span, threshold).await {
+                    Ok(()) => return Ok(true),
+                    Err(error @ KvError::Unavailable { .. }) => {
+                        tracing::info!(%key, %error, "a range of dropped data is unavailable: will retry");
+                    }
+                    Err(error) => return Err(error),
                 }
             }
-            Err(error) => Err(error),
+            self.erase_available(span, threshold, remnants).await.map(|()| false)
         };
-        match erased {
-            Ok(()) => Some(key),
+        match erased.await {
+            Ok(is_erased) => is_erased.then_some(key),
             Err(error) => {
                 tracing::info!(%key, %error, "failed to erase dropped data: will retry");
                 None
             }
         }
+    }
+
+    async fn erase_whole(&self, span: &Span, threshold: Timestamp) -> KvResult<()> {
+        self.ask_along(span, |span| RangeRequest::Erase { span, threshold }).await?;
+        // Its boundaries go with it, so that the empty ranges merge.
+        self.release_boundaries(span).await
+    }
+
+    /// Erases the parts of `span` that are available, unless that was done while the same parts were not.
+    async fn erase_available(
+        &self,
+        span: Span,
+        threshold: Timestamp,
+        remnants: &Remnants,
+    ) -> KvResult<()> {
+        // With the range after it, whose boundary the span may own.
+        let end = if span.end.is_empty() { Key::MIN } else { span.end.next() };
+        let census = self.sender.census(&Span::new(span.start.clone(), end)).await;
+        let Some(census) = census.filter(|census| !census.unavailable.is_empty()) else {
+            remnants.lock().remove(&span);
+            return Ok(());
+        };
+        if remnants.lock().get(&span) == Some(&census.unavailable) {
+            return Ok(());
+        }
+        for part in uncovered(&span, census.unavailable.iter()) {
+            self.ask_along(&part, |span| RangeRequest::Erase { span, threshold }).await?;
+        }
+        for range in &census.ranges {
+            if !census.unavailable.iter().any(|part| part.overlaps(&range.span)) {
+                let released = self.change_owners(range, OwnerChange::RemoveWithin(span.clone()));
+                released.await.map_err(|error| kv_error(range.range, error))?;
+            }
+        }
+        remnants.lock().insert(span, census.unavailable);
+        Ok(())
     }
 }

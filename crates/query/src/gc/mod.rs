@@ -5,10 +5,12 @@
 //! collector.rs  reports it, and advances the thresholds
 //! holds.rs      what the next incremental backups need
 //! erasing.rs    erases dropped tables and indexes
+//! abandoned.rs  dropped keys whose ranges are lost
 //! ```
 //!
-//! Imports `routing` and `txn`.
+//! Imports `placement`, `routing` and `txn`.
 
+pub(crate) mod abandoned;
 pub(crate) mod collector;
 pub(crate) mod erasing;
 pub(crate) mod holds;

@@ -98,7 +98,7 @@ impl Shared {
         Ok(())
     }
 
-    async fn change_owners(
+    pub(crate) async fn change_owners(
         &self,
         descriptor: &RangeDescriptor,
         change: OwnerChange,

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! this node is slow, drains or is decommissioned ─▶ all go to nodes that are well
+//! this node's disk is nearly full                ─▶ they go to nodes with room         (full_disks.rs)
 //! the range's rule names other localities        ─▶ it goes there                     (leader_choice.rs)
 //! another node asks for most of a range          ─▶ that one goes there               (attraction.rs)
 //! this node leads more than others               ─▶ some that nobody attracts go      (spreading.rs)
@@ -88,10 +89,10 @@ async fn watch(shared: Weak<Shared>, attraction: Attraction, mut health: Health)
         *sender.failing_probe.lock() = health.failing_probe();
         let is_damaged = sender.store.engine().is_damaged();
         let gives_all = is_slow || is_damaged || sender.is_leaving();
+        let is_full = sender.evaluator().is_disk_nearly_full();
         {
             let mut vitals = sender.vitals.lock();
-            let gives = vitals.gives && !gives_all;
-            let is_full = sender.evaluator().is_disk_nearly_full();
+            let gives = vitals.gives && !gives_all && !is_full;
             *vitals = Vitals { led: led.len() as u32, gives, is_slow, is_full, is_damaged };
         }
         let unsound: Vec<_> = led
@@ -102,6 +103,12 @@ async fn watch(shared: Weak<Shared>, attraction: Attraction, mut health: Health)
         futures::stream::iter(unsound).buffer_unordered(GIVEN_AT_ONCE_MAX).count().await;
         if gives_all {
             sender.give_all_away().await;
+            continue;
+        }
+        if is_full {
+            let mut led = led;
+            led.retain(|replica| sender.has_room_elsewhere(&replica.descriptor()));
+            sender.give_away(&led, "this node's disk is nearly full").await;
             continue;
         }
         let load = |replica: &Arc<Replica>| {
@@ -143,12 +150,15 @@ impl RangeSender {
         let live = |peer: &cluster::Peer| peer.node != here && peer.state == NodeState::Live;
         let others: Vec<NodeId> =
             self.peers().into_iter().filter(live).map(|peer| peer.node).collect();
+        let is_leaving = self.is_leaving();
         let heard = self.heard.lock();
         let heir = |node| match heard.get(&node) {
             None => Some((node, u32::MAX)),
             Some(heard) if heard.is_silent() || heard.vitals.is_slow || heard.vitals.is_damaged => {
                 None
             }
+            // The last choice, and better than an election.
+            Some(heard) if heard.vitals.is_full => is_leaving.then_some((node, u32::MAX)),
             Some(heard) => Some((node, heard.vitals.led)),
         };
         others.into_iter().filter_map(heir).collect()
@@ -163,13 +173,16 @@ impl RangeSender {
     }
 
     async fn give_all_away(self: &Arc<Self>) {
-        let heirs = self.heirs();
-        let (led, choice) = (self.led_here(), self.leader_choice());
+        self.give_away(&self.led_here(), "this node is slow or leaving").await;
+    }
+
+    async fn give_away(self: &Arc<Self>, led: &[Arc<Replica>], why: &str) {
+        let (heirs, choice) = (self.heirs(), self.leader_choice());
         let led: Vec<_> = led
             .iter()
             .map(|replica| (replica.range(), choice.best_of(replica, takers(replica, &heirs))))
             .collect();
-        self.give_each(share_out(&led, heirs), "this node is slow or leaving").await;
+        self.give_each(share_out(&led, heirs), why).await;
     }
 
     /// Gives away the ranges whose rules want their leaders elsewhere.

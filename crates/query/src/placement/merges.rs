@@ -38,6 +38,7 @@ const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(200);
 const MERGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A range beside a large or hot neighbor is offered again after this, or after the merge delay if that is shorter.
 const OFFER_INTERVAL_MAX: Duration = Duration::from_secs(60);
+const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 const LINE_UP_INTERVAL: Duration = Duration::from_secs(3);
 const STEP_INTERVAL: Duration = Duration::from_millis(20);
 /// A range may be busy for a moment with its placement.
@@ -69,6 +70,8 @@ struct RecentLoad {
     cold_for: Duration,
     /// When its left neighbor last declined it.
     declined: Option<Instant>,
+    /// When its left neighbor could last not be found. Looking for a lost range delays the other merges.
+    failed: Option<Instant>,
 }
 
 impl RecentLoad {
@@ -82,7 +85,8 @@ impl RecentLoad {
                 false => Duration::ZERO,
             }
         });
-        Self { requests, at, cold_for, declined: before.and_then(|before| before.declined) }
+        let (declined, failed) = before.map_or((None, None), |load| (load.declined, load.failed));
+        Self { requests, at, cold_for, declined, failed }
     }
 }
 
@@ -108,6 +112,15 @@ impl Merges {
     fn was_declined_within(&self, range: RangeId, interval: Duration) -> bool {
         let declined = self.loads.lock().get(&range).and_then(|load| load.declined);
         declined.is_some_and(|at| at.elapsed() < interval)
+    }
+
+    fn note_failure(&self, range: RangeId) {
+        self.loads.lock().entry(range).and_modify(|load| load.failed = Some(Instant::now()));
+    }
+
+    fn has_failed_lately(&self, range: RangeId) -> bool {
+        let failed = self.loads.lock().get(&range).and_then(|load| load.failed);
+        failed.is_some_and(|at| at.elapsed() < RETRY_INTERVAL)
     }
 
     fn cold_for(&self, range: RangeId) -> Duration {
@@ -157,6 +170,7 @@ pub(crate) async fn watch(shared: Weak<Shared>) {
                     Ok(true) => {}
                     Ok(false) => shared.merges.note_declined(right.range),
                     Err(error) => {
+                        shared.merges.note_failure(right.range);
                         tracing::info!(range = %right.range, %error, "failed to merge a range: will retry")
                     }
                 }
@@ -190,6 +204,7 @@ impl Shared {
                 (replica.descriptor(), self.merges.cold_for(replica.range()));
             if descriptor.range == SYSTEM_RANGE
                 || cold_for.is_zero()
+                || self.merges.has_failed_lately(descriptor.range)
                 || replica.is_sticky() != Ok(false)
             {
                 continue;

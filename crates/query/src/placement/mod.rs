@@ -4,6 +4,9 @@
 //! replicas.rs     repairs ranges, and splits them where rules change
 //! rebalancing.rs  moves replicas for locality, disks and balance
 //! pins.rs         carries a range to chosen nodes, and keeps it there
+//! census.rs       lists the ranges of all nodes
+//! departures.rs   whether decommissioned nodes can be replaced
+//! full_disks.rs   ranges do without a node whose disk is full
 //! usage.rs        what each node holds and does
 //! leader_choice.rs  which nodes suit a leader, by rule and by load
 //! leaders.rs      decides once a second which leaders to transfer
@@ -22,6 +25,9 @@
 
 pub(crate) mod attraction;
 pub(crate) mod boundaries;
+pub(crate) mod census;
+pub(crate) mod departures;
+mod full_disks;
 mod leader_choice;
 pub(crate) mod leaders;
 pub(crate) mod load_splits;

@@ -7,6 +7,7 @@
 //! A repair needs nothing but the range's own majority and the rules as last read. Moves that are not repairs are in
 //! `rebalancing.rs`.
 
+use crate::placement::census::{CENSUS_SERVICE, CensusService};
 use crate::placement::pins::Pins;
 use crate::placement::usage::{Report, Sample};
 use crate::placement::{rebalancing, usage};
@@ -56,6 +57,8 @@ pub(crate) struct Placement {
     /// Of the other nodes, with their arrival.
     pub(super) reports: Mutex<HashMap<NodeId, (Instant, Report)>>,
     pub(super) is_repairing: AtomicBool,
+    /// The nodes that the registry records as decommissioned.
+    pub(super) leaving: Mutex<BTreeSet<NodeId>>,
     /// The nodes that are down, and when this one noticed.
     down_since: Mutex<HashMap<NodeId, Instant>>,
     /// The same for those that are silent or suspect.
@@ -67,6 +70,8 @@ impl TxnCoordinator {
     pub fn place_replicas(&self, tuning: PlacementTuning) {
         let sender = &self.shared.sender;
         if sender.placement.tuning.set(tuning).is_ok() {
+            let census = Arc::new(CensusService(Arc::downgrade(sender)));
+            sender.transport.register(CENSUS_SERVICE, census);
             tokio::spawn(usage::survey(Arc::downgrade(sender)));
             tokio::spawn(repair(Arc::downgrade(&self.shared)));
             tokio::spawn(rebalancing::run(Arc::downgrade(sender)));
@@ -76,26 +81,6 @@ impl TxnCoordinator {
     /// `None` until this node has read them, and while the cluster version has none.
     pub fn placement_rules(&self) -> Option<Arc<Rules>> {
         self.shared.sender.rules()
-    }
-
-    /// A range whose rule leaves no node to take over its replica here, with that rule.
-    pub fn irreplaceable_replica(&self) -> Option<(RangeId, Rule)> {
-        let sender = &self.shared.sender;
-        let rules = sender.rules()?;
-        let mut others = sender.peers();
-        // A suspect node may only be late.
-        others.retain(|peer| {
-            peer.node != sender.node() && matches!(peer.state, NodeState::Live | NodeState::Suspect)
-        });
-        sender.store.descriptors().into_iter().find_map(|descriptor| {
-            let rule = rule_of(&rules, &descriptor, others.len());
-            let is_voter = |node: NodeId| descriptor.voters().any(|place| place.node == node);
-            let has_spare = others
-                .iter()
-                .any(|peer| !is_voter(peer.node) && rule.localities.admit(&peer.locality));
-            let is_needed = is_voter(sender.node()) && descriptor.voters().count() <= rule.replicas;
-            (is_needed && !has_spare).then_some((descriptor.range, rule))
-        })
     }
 }
 
@@ -287,7 +272,8 @@ impl RangeSender {
                 && other.address == peer.address
                 && other.state == NodeState::Live
         };
-        if is_overdue || peers.iter().any(has_replaced) {
+        let is_leaving = self.placement.leaving.lock().contains(&peer.node);
+        if is_overdue || is_leaving || peers.iter().any(has_replaced) {
             Status::Dead
         } else {
             Status::Unavailable

@@ -1,6 +1,7 @@
 //! Requests that meet a damaged block at their leader are answered by another replica (rule 21).
 //!
 //! The leader transfers the range, locks included, and tells the sender to ask there. The store then replaces the replica.
+//! A leader that refuses rows because its disk is full does the same, if the range has room elsewhere.
 
 use crate::routing::sender::RangeSender;
 use core_domain::{KvError, NodeId, RangeId};
@@ -14,7 +15,7 @@ impl RangeSender {
     /// `answer` is what the replica of `range` here has said.
     #[inline]
     pub(crate) async fn unless_damaged(&self, range: RangeId, answer: Answer) -> Answer {
-        if let Err(RangeError::Kv(KvError::Corruption(_))) = &answer
+        if let Err(RangeError::Kv(KvError::Corruption(_) | KvError::DiskFull(_))) = &answer
             && let Some(sender) = self.this.upgrade()
             // A task of its own: a caller that goes away must not leave the transfer half done.
             && tokio::spawn(sender.evacuate(range)).await.unwrap_or(false)
@@ -29,10 +30,13 @@ impl RangeSender {
         answer
     }
 
-    /// Transfers `range` if its replica here is unsound. Returns whether another replica answers for it, now or soon.
+    /// Transfers `range` if its replica here is unsound or has no room. Returns whether another replica answers for it, now or soon.
     pub(crate) async fn evacuate(self: Arc<Self>, range: RangeId) -> bool {
         let Some(replica) = self.store.group(range) else { return true };
-        if !replica.is_unsound() {
+        let is_full = self.evaluator.is_disk_nearly_full();
+        self.vitals.lock().is_full = is_full;
+        let is_unsound = replica.is_unsound();
+        if !(is_unsound || is_full && self.has_room_elsewhere(&replica.descriptor())) {
             return false;
         }
         self.vitals.lock().is_damaged = self.store.engine().is_damaged();
@@ -42,7 +46,8 @@ impl RangeSender {
                 let heard = heard
                     .get(&place.node)
                     .filter(|heard| !heard.is_silent() && !heard.vitals.is_damaged)?;
-                Some((heard.vitals.is_slow, place.node))
+                let is_poor = heard.vitals.is_slow || heard.vitals.is_full;
+                (is_unsound || !heard.vitals.is_full).then_some((is_poor, place.node))
             });
             sound.collect()
         };
@@ -54,7 +59,7 @@ impl RangeSender {
         {
             let transferred = self.transfer_here(range, *heir).await;
             self.evacuating.lock().remove(&range);
-            tracing::warn!(%range, %heir, ?transferred, "a damaged replica transfers its leadership");
+            tracing::warn!(%range, %heir, ?transferred, is_full, "a replica that is damaged or has no room transfers its leadership");
         }
         !heirs.is_empty()
     }

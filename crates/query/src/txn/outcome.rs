@@ -8,6 +8,7 @@
 //!                  else nobody knows
 //! ```
 
+use crate::gc::abandoned::Abandoned;
 use crate::routing::range_service::{decode, encode};
 use crate::routing::sender::kv_error;
 use crate::txn::coordinator::{Shared, TxnCoordinator};
@@ -161,12 +162,20 @@ impl Shared {
         Ok(if lost { TxnStatus::Unknown } else { status })
     }
 
-    /// Searches every range.
-    async fn recorded_outcome(&self, txn: TxnId) -> KvResult<TxnStatus> {
+    /// Searches every range that is not abandoned.
+    async fn recorded_outcome(self: &Arc<Self>, txn: TxnId) -> KvResult<TxnStatus> {
         let (mut in_progress, mut rolled_back) = (false, false);
         let mut next = Some(Key::MIN);
-        while let Some(key) = next {
-            let descriptor = self.sender.locate(&key).await?;
+        let mut abandoned = Abandoned::default();
+        while let Some(key) = next.and_then(|key| abandoned.skip(key)) {
+            let descriptor = match self.sender.locate(&key).await {
+                Ok(descriptor) => descriptor,
+                Err(error) => {
+                    abandoned.excuse(self, &key, error).await?;
+                    next = Some(key);
+                    continue;
+                }
+            };
             match self.sender.search(&descriptor, RangeRequest::FindTxn { txn }).await {
                 Ok((RangeResponse::Status(found), _)) => match found {
                     TxnStatus::Committed(_) => return Ok(found),
@@ -188,7 +197,11 @@ impl Shared {
                     next = Some(key);
                     continue;
                 }
-                Err(error) => return Err(kv_error(descriptor.range, error)),
+                Err(error) => {
+                    abandoned.excuse(self, &key, kv_error(descriptor.range, error)).await?;
+                    next = Some(key);
+                    continue;
+                }
             }
             next = Some(descriptor.span.end.clone()).filter(|end| !end.is_empty());
         }

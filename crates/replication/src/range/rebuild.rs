@@ -381,8 +381,15 @@ impl Replica {
         self.standing.read().may_lead()
     }
 
-    /// Whether Raft may hear `message`, given what this replica may have forgotten.
+    /// Whether Raft may hear `message`, given what this replica may have forgotten, and whether it is paused.
     pub(crate) fn admits(&self, message: &Message) -> bool {
+        let takes_room = match message {
+            Message::Append(request) => !request.entries.is_empty(),
+            other => matches!(other, Message::SnapshotChunk { .. }),
+        };
+        if takes_room && self.is_paused.load(Ordering::Relaxed) {
+            return false;
+        }
         match (*self.standing.read(), message) {
             (Standing::Intact | Standing::Applying { .. }, _) | (_, Message::Destroy { .. }) => {
                 true

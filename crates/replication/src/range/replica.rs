@@ -94,6 +94,8 @@ pub struct Replica {
     stopping: AtomicBool,
     /// Its checksum differs from the majority's.
     has_diverged: AtomicBool,
+    /// It takes neither entries nor snapshots, because the disk has no room for them.
+    pub(crate) is_paused: AtomicBool,
     /// Whether it remembers all that it has promised.
     pub(crate) standing: RwLock<Standing>,
 }
@@ -146,6 +148,11 @@ impl Replica {
     /// Whether it should not lead: it differs from the majority, or this node has a damaged file (`repair.rs`).
     pub fn is_unsound(&self) -> bool {
         self.has_diverged() || self.engine().is_damaged()
+    }
+
+    /// A paused follower falls behind. It still votes, and answers its leader's heartbeats.
+    pub fn set_paused(&self, is_paused: bool) {
+        self.is_paused.store(is_paused, Ordering::Relaxed);
     }
 
     pub(crate) fn has_diverged(&self) -> bool {
@@ -242,13 +249,25 @@ impl Replica {
             )));
         }
         self.rouse();
-        let timeout = self.tuning.propose_timeout + transfer_time(bytes.len());
+        let mut timeout = self.tuning.propose_timeout + transfer_time(bytes.len());
         let _round = self.writer.round_seconds.start_timer();
-        let proposed = self.propose_encoded(Proposal(bytes));
-        match tokio::time::timeout(timeout, proposed).await {
-            Ok(outcome) => outcome,
-            Err(_) => Err(self.unknown("no quorum answered in time")),
+        let mut proposed = std::pin::pin!(self.propose_encoded(Proposal(bytes)));
+        loop {
+            match tokio::time::timeout(timeout, &mut proposed).await {
+                Ok(outcome) => return outcome,
+                Err(_) if self.has_majority() => timeout = self.tuning.heartbeat_interval,
+                Err(_) => return Err(self.unknown("no quorum answered in time")),
+            }
         }
+    }
+
+    /// Whether it leads and a majority has answered lately. A busy leader's lease may lapse for a moment.
+    fn has_majority(&self) -> bool {
+        let mirror = &self.mirror;
+        let lapsed = mirror.now().saturating_sub(mirror.lease_until.load(Ordering::Acquire));
+        self.leadership() != Leadership::Follower
+            && (mirror.sole_voter.load(Ordering::Acquire)
+                || Duration::from_nanos(lapsed) < 2 * self.tuning.election_timeout_max)
     }
 
     async fn propose_encoded(&self, proposal: Proposal) -> Result<Applied> {
@@ -519,6 +538,7 @@ impl Replica {
             deaf_to_votes_until: RwLock::new(None),
             stopping: AtomicBool::new(false),
             has_diverged: AtomicBool::new(false),
+            is_paused: AtomicBool::new(false),
             standing: RwLock::new(standing),
         });
         replica.begin(is_new).await?;

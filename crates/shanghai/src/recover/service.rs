@@ -5,7 +5,7 @@ use anyhow::{Context, Result};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{GrpcTransport, Handler, Membership, Transport};
-use core_domain::{ClusterId, KvStore, NodeId, RangeId, Span, record};
+use core_domain::{ClusterId, Feature, KvStore, NodeId, RangeId, Span, record};
 use query::TxnCoordinator;
 use replication::Store;
 use replication::range::recovery::Survivor;
@@ -102,6 +102,9 @@ impl RecoveryService {
     async fn skip_ids(&self, last_node: NodeId, last_range: RangeId) -> Result<()> {
         let kv = &*self.coordinator;
         registry::skip_node_ids(kv, last_node).await?;
+        if self.transport.cluster_version().allows(Feature::Replacements) {
+            registry::departures::give_up_all_but(kv, |node| self.membership.is_up(node)).await?;
+        }
         kv.advance_oracle(kv.now().await?.plus(SKIPPED_TIME)).await?;
         kv.draw_range_id(last_range).await?;
         Ok(self.server.skip_ids().await?)

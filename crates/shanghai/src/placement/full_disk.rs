@@ -1,0 +1,28 @@
+//! Watches the data directory's file system, so that the replicas here do not write its last bytes.
+
+use query::TxnCoordinator;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+const INTERVAL: Duration = Duration::from_millis(250);
+
+/// Runs for as long as the node does.
+pub async fn watch(coordinator: Arc<TxnCoordinator>, data_dir: PathBuf) {
+    let mut was_exhausted = false;
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        let is_exhausted = storage::space_of(&data_dir).is_some_and(|space| space.is_exhausted());
+        if is_exhausted || was_exhausted {
+            coordinator.spare_disk(is_exhausted);
+        }
+        match (was_exhausted, is_exhausted) {
+            (false, true) => tracing::warn!(
+                "the disk is full: pausing the replicas whose ranges have a majority on other nodes"
+            ),
+            (true, false) => tracing::info!("the disk has space again: resuming paused replicas"),
+            (true, true) | (false, false) => {}
+        }
+        was_exhausted = is_exhausted;
+    }
+}
