@@ -22,13 +22,15 @@ impl<'a> Expectations<'a> {
     pub fn new(members: &[&SurveyedNode], size: usize, rules: Option<&'a Rules>) -> Self {
         let staying = members.iter().filter(|node| node.state != Some(NodeState::Decommissioned));
         let count = staying.clone().count();
+        // The allocator does not give the system range more replicas for nodes that are gone. Each is a cause by itself.
+        let heard = staying.clone().filter(|node| node.is_heard).count();
         let default = Rule::anywhere(REPLICAS_DEFAULT);
         Self {
             rules,
             staying: staying
                 .map(|node| (node.id, node.locality.parse().unwrap_or_default()))
                 .collect(),
-            system: rules.map_or_else(|| default.clone(), |rules| rules.system(count)),
+            system: rules.map_or_else(|| default.clone(), |rules| rules.system(heard)),
             size: size.max(count),
             default,
         }

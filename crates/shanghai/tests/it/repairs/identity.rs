@@ -114,7 +114,6 @@ fn a_recovered_cluster_is_healthy_only_with_three_copies() {
     until_answer(&nodes[2], "/health/cluster", HEALTHY);
     nodes[..2].iter_mut().for_each(lose_disk);
     recover(&nodes[2]);
-    // The cause is `replication_factor_unmet` once gossip has forgotten the lost nodes.
     until_answer(&nodes[2], "/health/cluster", r#"{"status":"degraded""#);
 
     nodes[..2].iter_mut().for_each(NodeProcess::start);
@@ -154,7 +153,6 @@ fn a_second_cluster_of_two_empty_founders_is_named_on_both_sides() {
     restart(&mut nodes[2]);
     let health = nodes[2].request("GET /health/cluster", &[], "").text();
     assert!(!health.contains(HEALTHY), "{health}");
-    until_answer(&nodes[2], "/health/cluster", "replication_factor_unmet");
     nodes[..2].iter_mut().for_each(NodeProcess::start);
     until_answer(&nodes[2], "/health/cluster", HEALTHY);
     has_three_replicas(&nodes[2].server());
