@@ -12,6 +12,7 @@ import sys
 
 import applications
 import calls
+import overload
 import shop
 import sysbench
 import tpcc
@@ -26,6 +27,7 @@ WORKLOADS = {
     "growth": shop.run_growth,
     "applications": applications.run,
     "calls": calls.run,
+    "overload": overload.run,
 }
 
 

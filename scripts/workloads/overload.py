@@ -1,0 +1,105 @@
+"""Three nodes with ten times the clients that saturate them, beside a backup and an index build."""
+
+import itertools
+import re
+import subprocess
+import time
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from tempfile import TemporaryDirectory
+from threading import Event
+
+import report
+import settings
+from psycopg import conninfo  # type: ignore[import-not-found, unused-ignore]
+from servers import Pair, Server, Session, StatementError
+
+# For each node. Ten times the last one fits into max_connections.
+CLIENTS = (4, 8, 16, 32, 64)
+# The fewest clients that reach this share of the best throughput saturate the cluster.
+SATURATED = 0.9
+OVERLOAD = 10
+RATIO_MIN = 0.8
+
+
+def run(servers: Pair[Server]) -> bool:
+    """`servers.shanghai` is one node of three."""
+    first = servers.shanghai
+    addresses = Session(first).query("SELECT sql_address, http_address FROM shanghai.nodes")
+    nodes = [at_address(first, str(sql)) for sql, _ in addresses]
+    metrics = [f"http://{http}/metrics" for _, http in addresses]
+    pgbench(first, "-i", "-q", "-s", str(settings.OVERLOAD_SCALE))
+    # Lets the leaders spread and the caches fill.
+    throughput(nodes, CLIENTS[0])
+    rates = {clients: throughput(nodes, clients) for clients in CLIENTS}
+    best = max(rates.values())
+    saturating = min(clients for clients, rate in rates.items() if rate >= SATURATED * best)
+    report.line("overload: tps by clients of each node", "   ".join(f"{n}: {rate:.0f}" for n, rate in rates.items()))
+
+    before = elections(metrics)
+    overloaded, jobs = throughput_beside_jobs(nodes, OVERLOAD * saturating)
+    held = elections(metrics) - before
+    ratio = overloaded / best
+    report.line(
+        f"overload: {OVERLOAD * saturating} clients of each node, and jobs",
+        f"{overloaded:.0f} tps   ratio {ratio:.2f}   {report.bar(f'at least {RATIO_MIN}', ratio >= RATIO_MIN)}",
+    )
+    report.line("overload: elections and leader transfers", f"{held}   {report.bar('none', held == 0)}")
+    report.line("overload: seconds until the jobs had ended", f"{jobs:.0f}")
+    return True
+
+
+def at_address(server: Server, address: str) -> Server:
+    host, port = address.rsplit(":", 1)
+    return replace(server, connection_string=conninfo.make_conninfo(server.connection_string, host=host, port=port))
+
+
+def pgbench(server: Server, *arguments: str) -> str:
+    """Any error but a serialization failure ends pgbench, 58030 included."""
+    done = subprocess.run(["pgbench", *arguments, server.connection_string], capture_output=True, text=True, check=False)
+    if done.returncode != 0:
+        raise StatementError(server.name, done.stderr[:2000])
+    return done.stdout
+
+
+def throughput(nodes: list[Server], clients: int, seconds: int = settings.SECONDS_EACH) -> float:
+    """Transactions a second of all nodes together. The script has no hot rows, which would be the limit otherwise."""
+
+    def of_node(node: Server) -> float:
+        output = pgbench(node, "-n", "-Mprepared", "-bsimple-update", "--max-tries=100", f"-c{clients}", f"-T{seconds}")
+        return float(re.findall(r"^tps = ([\d.]+)", output, re.MULTILINE)[0])
+
+    with ThreadPoolExecutor(len(nodes)) as pool:
+        return sum(pool.map(of_node, nodes))
+
+
+def throughput_beside_jobs(nodes: list[Server], clients: int) -> tuple[float, float]:
+    """The throughput while backups and index builds follow each other, and the seconds until the last of them had ended."""
+    is_over = Event()
+
+    def repeat(node: Server, statement: str) -> None:
+        for number in itertools.takewhile(lambda _: not is_over.is_set(), itertools.count()):
+            node.psql("-c", statement.format(number))
+
+    began = time.monotonic()
+    with TemporaryDirectory() as directory, ThreadPoolExecutor(2) as pool:
+        jobs = [
+            pool.submit(repeat, nodes[1], f"BACKUP INTO 'file://{directory}/{{}}'"),
+            pool.submit(repeat, nodes[2], "CREATE INDEX CONCURRENTLY overload_{} ON pgbench_accounts (bid)"),
+        ]
+        try:
+            rate = throughput(nodes, clients, settings.SECONDS_EACH * settings.ROUNDS)
+        finally:
+            is_over.set()
+        for job in jobs:
+            job.result()
+    return rate, time.monotonic() - began
+
+
+def elections(metrics: list[str]) -> int:
+    def of_node(url: str) -> int:
+        with urllib.request.urlopen(url) as response:
+            return int(re.findall(r"^shanghai_elections_total (\d+)", response.read().decode(), re.MULTILINE)[0])
+
+    return sum(map(of_node, metrics))
