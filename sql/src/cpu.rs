@@ -95,6 +95,13 @@ pub(crate) fn checkpoint(now: Instant) {
     }
 }
 
+/// This thread has waited until now, as in `pg_sleep`. That time was no computation, and is not charged.
+pub(crate) fn end_wait() {
+    if let Running::Released { at, .. } = RUNNING.get() {
+        RUNNING.set(Running::Released { at, charged: Instant::now() });
+    }
+}
+
 /// Releases the worker now, if the running poll still has it.
 pub fn release_worker() {
     if matches!(RUNNING.get(), Running::OnWorker { .. }) {

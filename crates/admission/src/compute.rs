@@ -7,8 +7,10 @@
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
-/// The most that one payment counts. A thread that took longer has mostly waited, as in `pg_sleep`.
-const PAYMENT_MAX: Duration = Duration::from_millis(20);
+/// The most that one payment counts. For a longer time, the whole process has probably stood still.
+const PAYMENT_MAX: Duration = Duration::from_millis(250);
+/// A smaller debt is not slept off.
+const DEBT_MIN: Duration = Duration::from_millis(20);
 
 pub(crate) struct ComputeBudget {
     threads_max: u32,
@@ -23,9 +25,9 @@ impl ComputeBudget {
 
     /// Charges `used`, which ended `now`. Returns how long the thread must sleep.
     pub fn pay(&self, used: Duration, now: Instant) -> Duration {
-        let mut paid_until = self.paid_until.lock();
-        *paid_until = (*paid_until).max(now) + used.min(PAYMENT_MAX) / self.threads_max;
-        paid_until.duration_since(now).saturating_sub(PAYMENT_MAX)
+        let (used, mut paid_until) = (used.min(PAYMENT_MAX), self.paid_until.lock());
+        *paid_until = (*paid_until).max(now) + used / self.threads_max;
+        paid_until.duration_since(now).saturating_sub(used.max(DEBT_MIN))
     }
 }
 
