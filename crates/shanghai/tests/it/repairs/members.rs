@@ -172,7 +172,7 @@ fn a_table_whose_only_replica_is_lost_can_be_dropped_and_backups_go_on() {
     );
     until("the tables have one replica", &server, &placed, |placed| placed == "t");
     until_healthy(&nodes[0]);
-    assert_eq!(folder.back_up(&server), "full");
+    assert_eq!(folder.back_up(&server), "full backup");
 
     // It dies in the middle of commits that also write to a replicated table.
     std::thread::scope(|scope| {
@@ -198,9 +198,9 @@ fn a_table_whose_only_replica_is_lost_can_be_dropped_and_backups_go_on() {
     run(&server, "ALTER TABLE emptied RESET (replication_factor, replica_localities)");
     run(&server, "TRUNCATE emptied");
     run(&server, "INSERT INTO emptied VALUES (1) ON CONFLICT DO NOTHING");
-    assert_eq!(folder.back_up(&server), "full");
+    assert_eq!(folder.back_up(&server), "full backup");
     run(&server, "CREATE TABLE IF NOT EXISTS later AS SELECT 7 AS n");
-    assert_eq!(folder.back_up(&server), "incremental");
+    assert_eq!(folder.back_up(&server), "incremental backup");
     folder.run(&server, "RESTORE TABLE kept FROM $url AS copy");
     let is_same = "SELECT (SELECT count(*) FROM kept) = (SELECT count(*) FROM copy)";
     assert_eq!(ask(&server, is_same).0.as_deref(), Ok("t"));
