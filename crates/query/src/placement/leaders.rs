@@ -154,11 +154,11 @@ impl RangeSender {
         let heard = self.heard.lock();
         let heir = |node| match heard.get(&node) {
             None => Some((node, u32::MAX)),
-            Some(heard) if heard.is_silent() || heard.vitals.is_slow || heard.vitals.is_damaged => {
-                None
+            Some(heard) if heard.is_silent() || heard.vitals.is_damaged => None,
+            // The last choice, and better than an election. A node that has just caught up counts as slow for a while.
+            Some(heard) if heard.vitals.is_full || heard.vitals.is_slow => {
+                is_leaving.then_some((node, u32::MAX))
             }
-            // The last choice, and better than an election.
-            Some(heard) if heard.vitals.is_full => is_leaving.then_some((node, u32::MAX)),
             Some(heard) => Some((node, heard.vitals.led)),
         };
         others.into_iter().filter_map(heir).collect()

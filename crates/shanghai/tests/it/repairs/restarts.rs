@@ -10,7 +10,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use testkit::node_process::{free_ports, send_signal};
 use testkit::simple_client::BlockingClient;
-use testkit::{NodeProcess, Server, overtime, psql};
+use testkit::{Link, Network, NodeProcess, Server, overtime, psql};
 
 const CLOSED: &str = "FATAL 57P01";
 /// An election can outlast the default on a busy machine.
@@ -92,7 +92,24 @@ fn an_abandoned_transaction_ends_at_the_timeout_and_at_once_after_ctrl_c() {
 
 #[test]
 fn transactions_on_all_nodes_keep_their_locks_when_their_leader_drains() {
-    let mut nodes = cluster();
+    drain_the_leader_of_open_transactions(cluster());
+}
+
+#[test]
+fn a_draining_node_prefers_a_slow_successor_to_an_election() {
+    let slow = [PATIENCE, &["--set", "probe_memory_free_min=1"]].concat();
+    let mut nodes = Vec::from(
+        [PATIENCE, &slow, &slow].map(|flags| NodeProcess::new(binary(), Vec::new(), flags)),
+    );
+    NodeProcess::start_together(&mut nodes);
+    await_cluster(&mut nodes);
+    for node in &nodes[1..] {
+        await_answer(&nodes[0], "/api/v1/health", 200, &format!("node {} is slow", node_id(node)));
+    }
+    drain_the_leader_of_open_transactions(nodes);
+}
+
+fn drain_the_leader_of_open_transactions(mut nodes: Vec<NodeProcess>) {
     let staying = nodes[1].server();
     psql(&staying, "ALTER SYSTEM SET shutdown_grace_period = 0");
     psql(&staying, "CREATE TABLE t AS SELECT id, 0 AS n FROM generate_series(0, 2) id");
@@ -121,32 +138,36 @@ fn transactions_on_all_nodes_keep_their_locks_when_their_leader_drains() {
 
 #[test]
 fn no_node_is_safe_to_stop_while_one_is_down_or_behind() {
-    let mut nodes = cluster();
-    let server = nodes[0].server();
-    psql(&server, "CREATE TABLE t (body text)");
-    psql(&server, "ALTER SYSTEM SET snapshot_bytes_per_second = '64kB'");
-    let id = node_id(&nodes[2]);
-    await_answer(&nodes[0], "/safe-to-stop", 200, "safe");
-    assert!(nodes[2].terminate(overtime::LIMIT).success());
-    await_answer(&nodes[0], "/safe-to-stop", 503, &format!("node {id} does not answer"));
+    let network = Network::new(3);
+    let patience = |_| Vec::from_iter(PATIENCE.iter().map(ToString::to_string));
+    let mut nodes = NodeProcess::cluster_on_with(&network, binary(), patience);
+    let [leader, _, late] = [0, 1, 2].map(|at| network.inside(at, || node_id(&nodes[at])));
+    let server = nodes[1].server();
+    network.inside(1, || {
+        await_answer(&nodes[1], "/safe-to-stop", 200, "safe");
+        psql(&server, &format!("ALTER RANGE 1 TRANSFER LEADER TO {leader}"));
+    });
 
-    // More than a Raft log keeps, so that the node needs a snapshot.
-    let mut client = connect(&server);
-    for _ in 0..80 {
-        assert_eq!(say(&mut client, "INSERT INTO t VALUES (repeat('x', 1 << 20))"), "INSERT 0 1");
-    }
-    nodes[2].start();
-    nodes[2].wait_ready();
-    for node in &nodes {
-        await_answer(node, "/safe-to-stop", 503, "behind");
-        await_answer(node, "/ready", 200, "ready");
-    }
-    assert_eq!(nodes[2].http("/safe-to-stop").map(|(status, _)| status), Some(503));
+    // Node 2 gets timestamps by way of node 1, but no log entries.
+    network.set(0, 2, Link::Cut);
+    network.set(2, 0, Link::Cut);
+    network.inside(1, || {
+        psql(&server, "CREATE TABLE t (n int)");
+        await_answer(&nodes[1], "/safe-to-stop", 503, " s behind");
+    });
+    network.inside(2, || {
+        await_answer(&nodes[2], "/ready", 200, "ready");
+        assert_eq!(nodes[2].http("/safe-to-stop").map(|(status, _)| status), Some(503));
+    });
 
-    psql(&server, "ALTER SYSTEM RESET snapshot_bytes_per_second");
-    await_answer(&nodes[2], "/safe-to-stop", 200, "safe");
-    nodes[1].kill9();
-    assert_eq!(say(&mut client, "INSERT INTO t VALUES ('')"), "INSERT 0 1");
+    network.everywhere(Link::Open);
+    network.inside(1, || await_answer(&nodes[1], "/safe-to-stop", 200, "safe"));
+    nodes[2].kill9();
+    network.inside(1, || {
+        await_answer(&nodes[1], "/safe-to-stop", 503, &format!("node {late} does not answer"));
+        await_answer(&nodes[1], "/ready", 200, "ready");
+        psql(&server, "INSERT INTO t VALUES (1)");
+    });
 }
 
 #[test]
@@ -308,13 +329,17 @@ fn node_with(settings: &[&str]) -> NodeProcess {
 
 fn cluster() -> Vec<NodeProcess> {
     let mut nodes = NodeProcess::cluster(binary(), 3, PATIENCE);
+    await_cluster(&mut nodes);
+    nodes
+}
+
+fn await_cluster(nodes: &mut [NodeProcess]) {
     nodes.iter_mut().for_each(NodeProcess::wait_ready);
     has_three_replicas(&nodes[0].server());
     let live = "SELECT count(*) FROM shanghai.nodes WHERE state = 'live'";
-    for node in &nodes {
+    for node in nodes {
         until("it sees all nodes", &node.server(), live, |count| count == "3");
     }
-    nodes
 }
 
 fn node_id(node: &NodeProcess) -> String {
