@@ -147,7 +147,10 @@ fn start(options: config::Options) -> anyhow::Result<()> {
         .on_thread_park(|| admission::controller().worker_is_idle())
         .build()?;
     watch_sockets(&runtime)?;
-    runtime.block_on(node::run(config, log_filter))
+    let outcome = runtime.block_on(node::run(config, log_filter.clone()));
+    // Dropping the runtime cancels background work, and the tasks that await it would log that as a failure.
+    log_filter.set("off").map_err(anyhow::Error::msg)?;
+    outcome
 }
 
 /// A worker that computes for seconds may be the one that would have looked at the sockets and clocks, while the
