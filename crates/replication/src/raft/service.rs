@@ -85,6 +85,12 @@ pub(crate) async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
     if let Message::PreVote(request) = &message {
         dismiss_a_removed_candidate(store, &replica, request);
     }
+    // Also if this replica cannot campaign at once: it may still win the next term.
+    if let Message::Transfer(request) = &message
+        && *request.to_node_id() == to
+    {
+        replica.observer().transfer_received(range, request.from_leader().leader_id.term);
+    }
     if !replica.admits(&message) {
         return Reply::Absent;
     }
@@ -126,9 +132,6 @@ pub(crate) async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
             Err(error) => Reply::Failed(error.to_string()),
         },
         Message::Transfer(request) => {
-            if *request.to_node_id() == to {
-                replica.observer().transfer_received(range, request.from_leader().leader_id.term);
-            }
             match replica.running().raft.handle_transfer_leader(request).await {
                 Ok(response) => Reply::Transfer(response),
                 Err(error) => Reply::Failed(error.to_string()),
