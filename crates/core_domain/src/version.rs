@@ -39,8 +39,6 @@ pub enum Feature {
     NotifyReaders,
     /// Requests carry the schema epoch, and commits prove what they relied on. Strong table locks are recorded instead of fenced.
     CommitChecks,
-    /// Connections name the node that they are meant for.
-    NodeIdentity,
     /// The registry records the nodes that were replaced, and lost ranges can be given up.
     Replacements,
     /// Nodes measure the offsets of their clocks, and the oracle follows the majority's.
@@ -64,7 +62,6 @@ impl Feature {
             Self::CompositeHashes
             | Self::NotifyReaders
             | Self::CommitChecks
-            | Self::NodeIdentity
             | Self::Replacements
             | Self::ClockOffsets
             | Self::CheckedChains
@@ -87,7 +84,6 @@ impl fmt::Display for Feature {
             Self::CompositeHashes => "hash partitions on composite values",
             Self::NotifyReaders => "records of the nodes that read notifications",
             Self::CommitChecks => "checks of locks and schemas at commit",
-            Self::NodeIdentity => "checks of node ids",
             Self::Replacements => "replacements of lost nodes and ranges",
             Self::ClockOffsets => "measurements of clock offsets",
             Self::CheckedChains => "checks of backup chains",
