@@ -56,6 +56,11 @@ impl Copier<'_> {
             match self.change.catalog.collation_in(schema, &old.name) {
                 None => self.copy_collation(old, schema),
                 Some(existing) if existing.locale == old.locale => {
+                    self.check_owner(
+                        [old.oid, existing.oid],
+                        [old.owner, existing.owner],
+                        &old.name,
+                    )?;
                     self.substitutes.insert(old.oid, existing.oid);
                 }
                 Some(_) => {

@@ -34,13 +34,23 @@ impl CatalogChange {
 }
 
 impl Copier<'_> {
-    /// Removes the foreign keys to tables that are not restored, and notes them for later.
+    /// Removes the foreign keys to tables that are not restored, and notes them for later. A copy with a new name
+    /// loses them: they would block changes of the live tables, or pass those on to its rows.
     pub(super) fn postpone_foreign_keys(&mut self, table: &mut TableDescriptor) {
         let is_outside = |own: &mut ConstraintDescriptor| match &own.kind {
             ConstraintKind::ForeignKey(key) => !self.copies.contains_key(&key.referenced_table),
             _ => false,
         };
         let outside: Vec<_> = table.constraints.extract_if(.., is_outside).collect();
+        if self.has_new_name {
+            for own in outside {
+                let (key, holder) = (&own.name, &table.name);
+                self.change.notice(format!(
+                    "foreign key \"{key}\" of table \"{holder}\" is left out, because the table that it references is not restored with it"
+                ));
+            }
+            return;
+        }
         let holder = table.oid;
         self.postponed.extend(outside.iter().map(|own| super::Object::Constraint(holder, own.oid)));
     }

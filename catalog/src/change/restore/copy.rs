@@ -4,6 +4,7 @@ use super::counterparts::Counterparts;
 use super::{Identifiers, NumberedColumn, Object, Restored, Selection, Source, TableName};
 use crate::change::CatalogChange;
 use crate::change::name::{free_name, rename_table, requalified};
+use crate::privileges::predefined::DATABASE_OWNER;
 use crate::privileges::{DefaultAcl, PUBLIC, is_initial_schema};
 use crate::virtual_tables::class;
 use crate::{
@@ -32,7 +33,9 @@ pub(super) struct Copier<'a> {
     /// Objects of the backup that are restored after the tables.
     pub(super) postponed: Vec<Object>,
     /// Those are being restored.
-    pub(super) distrusts_namesakes: bool,
+    pub(super) restores_dependents: bool,
+    /// The statement has `AS`, so the original table may still be in use.
+    pub(super) has_new_name: bool,
     missing_roles: BTreeSet<String>,
     /// Objects of a missing role then go to a role without privileges, and not to the restoring one.
     pub(super) are_privileges_enforced: bool,
@@ -54,7 +57,8 @@ impl<'a> Copier<'a> {
             wanted_sequences: Vec::new(),
             numbered: BTreeSet::new(),
             postponed: Vec::new(),
-            distrusts_namesakes: false,
+            restores_dependents: false,
+            has_new_name: false,
             missing_roles: BTreeSet::new(),
             are_privileges_enforced,
         }
@@ -117,6 +121,7 @@ impl<'a> Copier<'a> {
             Selection::Tables { new_name, .. } => new_name.as_ref(),
             _ => None,
         };
+        self.has_new_name = new_name.is_some();
         let (materialized, mut tables): (Vec<_>, Vec<_>) =
             tables.into_iter().partition(|table| table.materialized.is_some());
         if source.selection.cascades() {
@@ -255,11 +260,22 @@ impl<'a> Copier<'a> {
     }
 
     /// The schema with the name that `old` has in the backup. It is created if need be.
+    ///
+    /// # Errors
+    /// 42501 if another role's schema has the name. That role could drop and replace the restored objects.
     pub(super) fn schema_like(&mut self, old: Oid) -> Result<Oid> {
         let schema =
             self.source.schema(old).ok_or_else(|| CatalogError::no_schema(&old.to_string()))?;
         if let Some(existing) = self.change.catalog.schema_named(self.change.database, &schema.name)
         {
+            // The database's owner has `public`, and can drop the whole database anyway.
+            if existing.owner != DATABASE_OWNER {
+                self.check_owner(
+                    [old, existing.oid],
+                    [schema.owner, existing.owner],
+                    &schema.name,
+                )?;
+            }
             return Ok(existing.oid);
         }
         let owner = self.owner(schema.owner);
@@ -460,11 +476,15 @@ impl<'a> Copier<'a> {
             let pairs = all.iter().map(|(old, new)| (*old, *new));
             pairs.filter(|(old, _)| source.sequence(*old).is_some()).collect()
         };
+        let (numbered, numbered_without_advance) =
+            self.numbered.iter().copied().partition(|column| self.may_advance(column));
         Restored {
             database,
+            has_new_name: self.has_new_name,
             sequences: sequences(&self.copies),
             substituted_sequences: sequences(&self.substitutes),
-            numbered: self.numbered.iter().copied().collect(),
+            numbered,
+            numbered_without_advance,
             identifiers: Identifiers::new(&Counterparts { database, ..self.counterparts() }),
             ..Restored::default()
         }

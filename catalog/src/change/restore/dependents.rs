@@ -54,7 +54,7 @@ impl Copier<'_> {
         source: &Source<'_>,
         materialized: &[TableDescriptor],
     ) -> Result<()> {
-        self.distrusts_namesakes = true;
+        self.restores_dependents = true;
         self.change.link_types()?;
         let mut pending = std::mem::take(&mut self.postponed);
         let failures = loop {
@@ -334,10 +334,26 @@ impl Copier<'_> {
     /// Whether the object `new` here may be treated like `old` of the backup.
     pub(super) fn is_trusted(&self, [old, new]: [Oid; 2], [old_owner, owner]: [Oid; 2]) -> bool {
         let (was, is) = (self.source.role_name(old_owner), self.change.catalog.role_name(owner));
-        !(self.distrusts_namesakes && self.are_privileges_enforced)
+        !self.are_privileges_enforced
             || self.copies.get(&old) == Some(&new)
             || self.is_same_cluster && (old == new || old_owner == owner)
             || [self.heir(&was), was].contains(&is)
+    }
+
+    /// For an existing object that the restored ones are to use in the place of one of the backup.
+    ///
+    /// # Errors
+    /// 42501 if it belongs to another role, which is no superuser.
+    pub(super) fn check_owner(
+        &self,
+        objects: [Oid; 2],
+        owners: [Oid; 2],
+        name: &str,
+    ) -> Result<()> {
+        if self.is_trusted(objects, owners) || self.is_superuser(owners[1]) {
+            return Ok(());
+        }
+        Err(self.another_owner(name, owners[1]).hint("Drop or rename it, or change its owner."))
     }
 
     pub(super) fn is_superuser(&self, role: Oid) -> bool {

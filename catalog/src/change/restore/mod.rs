@@ -71,7 +71,12 @@ pub struct Restored {
     pub sequences: Vec<(Oid, Oid)>,
     /// The same for the existing sequences that take the place of others.
     pub substituted_sequences: Vec<(Oid, Oid)>,
+    /// The columns whose numbers their sequences skip.
     pub numbered: Vec<NumberedColumn>,
+    /// The columns that must not move their sequences, and only cause a warning.
+    pub numbered_without_advance: Vec<NumberedColumn>,
+    /// A table is restored with `AS`.
+    pub has_new_name: bool,
     pub conversions: Vec<Conversion>,
     pub identifiers: Identifiers,
 }

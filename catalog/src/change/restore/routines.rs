@@ -109,7 +109,7 @@ impl Copier<'_> {
         let new = new.map_err(|error| error.detail("A restored policy or function reads it."))?;
         self.check_owner([old.oid(), new.oid()], [old.owner(), new.owner()], new.name())?;
         let find = |(_, name)| {
-            if self.distrusts_namesakes && self.has_other_type(old.oid(), new.oid(), name) {
+            if self.restores_dependents && self.has_other_type(old.oid(), new.oid(), name) {
                 let message =
                     format!("column \"{name}\" of \"{}\" has another type now", new.name());
                 return Err(CatalogError::new("42804", message));
@@ -128,14 +128,6 @@ impl Copier<'_> {
             catalog.row_columns(oid)?.1.into_iter().find(|(name, _)| *name == column)
         });
         was.zip(is).is_some_and(|(was, is)| !self.counterparts().is_same_type(was.1, is.1))
-    }
-
-    /// For an existing object that a dependent is to read or call in the place of one of the backup.
-    fn check_owner(&self, objects: [Oid; 2], owners: [Oid; 2], name: &str) -> Result<()> {
-        if self.is_trusted(objects, owners) || self.is_superuser(owners[1]) {
-            return Ok(());
-        }
-        Err(self.another_owner(name, owners[1]))
     }
 
     /// The routine with the schema and the types that it has here.

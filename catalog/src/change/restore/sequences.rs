@@ -2,7 +2,9 @@
 
 use super::copy::Copier;
 use crate::change::name::{bind_sequences, quoted_qualified};
-use crate::{Catalog, ColumnDescriptor, ColumnId, Oid, Relation, Result};
+use crate::{
+    Catalog, ColumnDescriptor, ColumnId, Oid, Privileges, Relation, Result, Rights, Securable,
+};
 use datum::SqlType;
 
 /// A column of a unique index that gets the values of a sequence. Its table holds rows.
@@ -32,6 +34,8 @@ impl Copier<'_> {
             if let Some(Relation::Sequence(existing)) =
                 self.change.catalog.relation(schema, &sequence.name)
             {
+                let owners = [sequence.owner, existing.owner];
+                self.check_owner([old, existing.oid], owners, &sequence.name)?;
                 self.substitutes.insert(old, existing.oid);
                 continue;
             }
@@ -50,6 +54,20 @@ impl Copier<'_> {
             column.default =
                 column.default.as_ref().map(|default| default.replace(&spelled, &respelled));
         }
+    }
+
+    /// Whether the rows of `column` may move its sequence. Call it when the copies have their privileges.
+    pub(super) fn may_advance(&self, column: &NumberedColumn) -> bool {
+        let catalog = &self.change.catalog;
+        if self.has_new_name && !self.copies.values().any(|copy| *copy == column.sequence) {
+            return false;
+        }
+        // The table's owner has chosen the rows, and `setval` needs this privilege.
+        !self.are_privileges_enforced
+            || catalog.table(column.table).is_some_and(|table| {
+                let rights = Rights::of(table.owner, table.database, catalog);
+                rights.has(Privileges::UPDATE, Securable::Relation(column.sequence), catalog)
+            })
     }
 
     /// Call it for a column of the changed catalog that has got its default or identity.

@@ -79,6 +79,9 @@ impl Copier<'_> {
         let Some(ty) = self.source.defined_type(old) else { return self.provide_row_type(old) };
         let schema = self.schema_like(ty.schema)?;
         let existing = self.change.catalog.type_in(schema, &ty.name);
+        if let Some(own) = existing.and_then(|oid| self.change.catalog.defined_type(oid)) {
+            self.check_owner([old, own.oid], [ty.owner, own.owner], &ty.name)?;
+        }
         match existing {
             Some(existing) => _ = self.substitutes.insert(old, existing),
             None => _ = self.allocate(old),
@@ -118,6 +121,10 @@ impl Copier<'_> {
                 "restoring a use of the row type of \"{name}\", which is missing or has changed,"
             )));
         };
+        let both = self.source.relation_by_oid(old).zip(self.change.catalog.relation_by_oid(new));
+        if let Some((was, is)) = both {
+            self.check_owner([old, new], [was.owner(), is.owner()], is.name())?;
+        }
         self.substitutes.insert(old, new);
         Ok(())
     }

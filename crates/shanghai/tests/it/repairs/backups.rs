@@ -1,6 +1,8 @@
 //! Backups that notice a broken chain, and restores that bring back all that a table needs.
 
 mod chains;
+mod live_objects;
+mod namesakes;
 mod restores;
 mod service;
 
