@@ -14,6 +14,7 @@ use crate::destination::{Destination, Stored};
 use crate::error::{BackupError, Result};
 use crate::manifest::Manifest;
 use core_domain::Timestamp;
+use futures::future::{BoxFuture, join_all};
 use futures::{StreamExt, stream};
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -37,6 +38,23 @@ const FILES_AT_ONCE: usize = 3;
 #[derive(Default)]
 pub struct Checker {
     chains: HashMap<Timestamp, Seen>,
+    /// The chain that retention is reading. It stays with that one, since newer ones may arrive faster than they are read.
+    candidate: Option<Timestamp>,
+}
+
+/// Slows the reads of a check down.
+pub trait Pace: Sync {
+    /// Called after each read of `bytes`, which began at `began`.
+    fn pause(&self, began: Instant, bytes: usize) -> BoxFuture<'_, ()>;
+}
+
+/// Never pauses.
+pub struct Unpaced;
+
+impl Pace for Unpaced {
+    fn pause(&self, _: Instant, _: usize) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::ready(()))
+    }
 }
 
 /// The result of one check.
@@ -54,6 +72,7 @@ struct Seen {
     /// The size and checksum of each data file of a manifest.
     manifests: HashMap<String, Vec<(u64, u32)>>,
     files: HashMap<String, (Stored, Reading)>,
+    /// The end of the last check, so that a slow one does not make the next one read more.
     checked: Option<Instant>,
 }
 
@@ -81,8 +100,13 @@ type Fault = (Link, BackupError);
 impl Checker {
     /// # Errors
     /// The destination cannot be listed; `Newer`.
-    pub async fn check(&mut self, destination: &Destination, chain: &Chain) -> Result<Finding> {
-        self.check_within(destination, chain, Some(PERIOD)).await
+    pub async fn check(
+        &mut self,
+        destination: &Destination,
+        chain: &Chain,
+        pace: &dyn Pace,
+    ) -> Result<Finding> {
+        self.check_within(destination, chain, PERIOD, pace).await
     }
 
     /// Call it for a chain that is no longer extended.
@@ -90,20 +114,30 @@ impl Checker {
         self.chains.remove(&chain);
     }
 
-    /// Deletes the chains before the newest sound one that restores `oldest`, once all of that has been read. Returns how many.
+    /// Deletes the chains before a sound one that begins by `oldest`, once several calls have read all of that. Returns how many.
     ///
     /// # Errors
     /// Those of [`check`](Self::check), or of the destination.
-    pub async fn expire(&mut self, destination: &Destination, oldest: Timestamp) -> Result<usize> {
+    pub async fn expire(
+        &mut self,
+        destination: &Destination,
+        oldest: Timestamp,
+        pace: &dyn Pace,
+    ) -> Result<usize> {
         let mut starts = Chain::starts(destination).await?;
         starts.retain(|start| *start <= oldest);
+        let candidate = self.candidate.take();
+        if let Some(at) = starts.iter().position(|start| Some(*start) == candidate) {
+            starts.truncate(at + 1);
+        }
         while let Some(kept) = starts.pop().filter(|_| !starts.is_empty()) {
             let Some(chain) = Chain::list(destination, kept).await? else { continue };
-            // With a backlog, newer chains could keep arriving faster than they are read.
-            let period = (starts.len() == 1).then_some(RETENTION_PERIOD);
-            match self.check_within(destination, &chain, period).await? {
+            match self.check_within(destination, &chain, RETENTION_PERIOD, pace).await? {
                 Finding::Sound { unread: 0 } => {}
-                Finding::Sound { .. } => return Ok(0),
+                Finding::Sound { .. } => {
+                    self.candidate = Some(kept);
+                    return Ok(0);
+                }
                 Finding::Broken { .. } => continue,
             }
             for start in &starts {
@@ -115,17 +149,18 @@ impl Checker {
         Ok(0)
     }
 
-    /// Without a `period`, it reads all files that are due.
+    /// Reads so much that all files are read within about `period`.
     async fn check_within(
         &mut self,
         destination: &Destination,
         chain: &Chain,
-        period: Option<Duration>,
+        period: Duration,
+        pace: &dyn Pace,
     ) -> Result<Finding> {
         let seen = self.chains.entry(chain.start).or_default();
         seen.update(destination.inventory(&chain.folder()).await?);
         let checked = match seen.present_files(destination, chain).await {
-            Ok(files) => seen.read_some(destination, files, period).await,
+            Ok(files) => seen.read_some(destination, files, period, pace).await,
             Err(fault) => Err(fault),
         };
         let (link, fault) = match (checked, chain.gap(destination)) {
@@ -208,11 +243,12 @@ impl Seen {
         &mut self,
         destination: &Destination,
         mut files: Vec<File>,
-        period: Option<Duration>,
+        period: Duration,
+        pace: &dyn Pace,
     ) -> std::result::Result<usize, Fault> {
         let now = Instant::now();
         let pause = self.checked.replace(now).map_or(Duration::ZERO, |last| now - last);
-        let share = period.map_or(1.0, |period| pause.min(PAUSE_MAX).div_duration_f64(period));
+        let share = pause.min(PAUSE_MAX).div_duration_f64(period);
         let all: u64 = files.iter().map(File::cost).sum();
         let (budget, mut spent) = (BUDGET_BYTES_MIN.max((all as f64 * share) as u64), 0);
         files.retain(|file| !matches!(file.reading, Reading::At(at) if now - at < REREAD_INTERVAL));
@@ -224,11 +260,19 @@ impl Seen {
         };
         let count = files.iter().take_while(fits).count();
         let rest = files.split_off(count);
-        let mut reads =
-            stream::iter(files).map(|file| file.read(destination)).buffered(FILES_AT_ONCE);
-        while let Some(read) = reads.next().await {
-            self.note_read(&read?);
+        // No request stays open during a pause: its timeout would pass for an unreadable file.
+        while !files.is_empty() {
+            let (began, mut bytes, mut reads) = (Instant::now(), 0, Vec::new());
+            for file in files.drain(..FILES_AT_ONCE.min(files.len())) {
+                bytes += file.bytes as usize;
+                reads.push(file.read(destination));
+            }
+            for read in join_all(reads).await {
+                self.note_read(&read?);
+            }
+            pace.pause(began, bytes).await;
         }
+        self.checked = Some(Instant::now());
         Ok(rest.iter().filter(|file| !matches!(file.reading, Reading::At(_))).count())
     }
 }

@@ -27,7 +27,7 @@ mod manifest;
 mod verify;
 
 pub use chain::{Chain, Link, Part};
-pub use check::{Checker, Finding};
+pub use check::{Checker, Finding, Pace, Unpaced};
 pub use data::{DataWriter, Rows};
 pub use destination::Destination;
 pub use error::{BackupError, Result};

@@ -5,14 +5,16 @@
 
 use super::{is_about_a_file, schedule};
 use crate::error::{SqlError, SqlResult};
-use crate::jobs::store;
+use crate::jobs::{Run, store};
 use crate::server::Server;
-use backup::{Chain, Checker, Destination, Finding};
+use backup::{Chain, Checker, Destination, Finding, Pace};
 use core_domain::Timestamp;
 use core_domain::history::hold_key;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
 
 /// A node remembers its checks for so many destinations.
 const DESTINATIONS_MAX: usize = 8;
@@ -32,8 +34,14 @@ impl Server {
     }
 }
 
+impl Pace for Run {
+    fn pause(&self, began: Instant, bytes: usize) -> BoxFuture<'_, ()> {
+        Box::pin(self.pace(began, bytes))
+    }
+}
+
 impl Chains {
-    /// Call it when a full backup has replaced `chain`.
+    /// Call it when a full backup has replaced `chain`, or when its files must be read again.
     pub(super) fn forget(&self, url: &str, chain: Option<Timestamp>) {
         for (_, checker) in self.checkers.lock().iter_mut().filter(|(own, _)| own == url) {
             chain.into_iter().for_each(|chain| checker.forget(chain));
@@ -57,16 +65,16 @@ impl Chains {
 
 /// Why `chain`, the newest one of `destination`, does not restore.
 pub(super) async fn fault_of(
-    server: &Server,
+    run: &Run,
     destination: &Destination,
     chain: &Chain,
 ) -> SqlResult<Option<String>> {
-    let url = destination.url();
+    let (server, url) = (&run.server, destination.url());
     if let Some(fault) = schedule::known_fault(server, url).await? {
         return Ok(Some(fault));
     }
     let mut checker = server.jobs.chains.take(url);
-    let finding = checker.check(destination, chain).await;
+    let finding = checker.check(destination, chain, run).await;
     server.jobs.chains.put_back(url, checker);
     Ok(match finding? {
         Finding::Sound { .. } => None,
@@ -76,12 +84,13 @@ pub(super) async fn fault_of(
 
 /// Deletes the chains that are not needed to restore `oldest` or any later moment. Returns how many.
 pub(super) async fn expire(
-    server: &Server,
+    run: &Run,
     destination: &Destination,
     oldest: Timestamp,
 ) -> SqlResult<usize> {
+    let server = &run.server;
     let mut checker = server.jobs.chains.take(destination.url());
-    let expired = checker.expire(destination, oldest).await;
+    let expired = checker.expire(destination, oldest, run).await;
     server.jobs.chains.put_back(destination.url(), checker);
     Ok(expired?)
 }
@@ -108,6 +117,7 @@ pub(crate) async fn note_bad_file(
         let hold: Option<Timestamp> = store::read_record(&*reading, &hold_key(url)).await?;
         let newest = Chain::newest(destination).await?.map(|newest| newest.start);
         if newest.is_some_and(|start| chain.is_none_or(|own| own == start) && Some(start) <= hold) {
+            server.jobs.chains.forget(url, newest);
             note_broken(server, url, &error.message).await?;
         }
         Ok::<(), SqlError>(())

@@ -217,7 +217,7 @@ impl Backup<'_> {
     }
 
     async fn last_if_sound(&self, chain: &Chain) -> SqlResult<Option<Link>> {
-        match chains::fault_of(&self.run.server, &self.destination, chain).await? {
+        match chains::fault_of(self.run, &self.destination, chain).await? {
             Some(fault) => self.report_broken_chain(&fault).await.map(|()| None),
             None => Ok(chain.links.last().copied()),
         }
@@ -343,7 +343,7 @@ impl Backup<'_> {
         }
         store::lock_value(&*txn, &sealed_key(url)).await?;
         txn.delete(sealed_key(url))?;
-        schedule::note_backup(&self.run.server, &*txn, url, link.end).await?;
+        schedule::note_backup(&self.run.server, &*txn, url, link).await?;
         edit(&mut job.task, |task| task.finished = Some(link));
         self.run.save(&*txn, job)?;
         txn.commit().await?;
@@ -363,7 +363,7 @@ impl Backup<'_> {
                 return Ok(0);
             }
             let (_, timeline) = server.now_on_timeline().await?;
-            chains::expire(server, &self.destination, timeline.rewind(now, retention)).await
+            chains::expire(self.run, &self.destination, timeline.rewind(now, retention)).await
         };
         match expire.await {
             Ok(0) => {}

@@ -8,10 +8,14 @@ use crate::error::{SqlError, SqlResult};
 use crate::jobs::{Job, TAKEOVER_TIMEOUT, Task, store};
 use crate::server::Server;
 use crate::session::now_micros;
+use backup::Link;
 use core_domain::history::hold_key;
 use core_domain::{Feature, Key, KvTransaction, NodeId, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
+
+/// Below cluster version 8, the error of a schedule ends with this and the reason while its chain is broken.
+const BROKEN: &str = "the backup chain is broken: ";
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct State {
@@ -41,6 +45,12 @@ struct Schedule {
     end: Option<Timestamp>,
     /// Why the last one has failed.
     error: Option<String>,
+}
+
+impl Schedule {
+    fn fault(&self) -> Option<&str> {
+        Some(self.error.as_ref()?.split_once(BROKEN)?.1)
+    }
 }
 
 /// For metrics, health and the dashboard. Times are microseconds since 1970.
@@ -138,21 +148,25 @@ pub(crate) async fn follow(
     Ok(Some(Duration::ZERO))
 }
 
+/// Only a full backup replaces a broken chain. An increment may have passed its check before the fault was found.
 pub(super) async fn note_backup(
     server: &Server,
     txn: &dyn KvTransaction,
     url: &str,
-    end: Timestamp,
+    link: Link,
 ) -> SqlResult<()> {
     let mut state: State = store::lock_record(txn, &key()).await?.unwrap_or_default();
-    state.last = state.last.max(Some(end));
+    state.last = state.last.max(Some(link.end));
     // A backup to another place does not make up for the chain of continuous backups.
     let scheduled = server.settings.current();
-    state
-        .broken
-        .take_if(|broken| broken.url == url || broken.url != scheduled.text("backup_destination"));
+    state.broken.take_if(|broken| match broken.url == url {
+        true => link.is_full(),
+        false => broken.url != scheduled.text("backup_destination"),
+    });
     if let Some(schedule) = state.schedule.as_mut().filter(|schedule| schedule.url == url) {
-        (schedule.end, schedule.error) = (Some(end), None);
+        let fault = schedule.fault().filter(|_| !link.is_full());
+        let error = fault.map(|reason| format!("{BROKEN}{reason}"));
+        (schedule.end, schedule.error) = (Some(link.end), error);
     }
     store::put_record(txn, key(), &state)
 }
@@ -161,17 +175,19 @@ pub(super) async fn note_backup(
 pub(super) async fn known_fault(server: &Server, url: &str) -> SqlResult<Option<String>> {
     let reading = store::begin_reading(&*server.kv).await?;
     let state: State = store::read_record(&*reading, &key()).await?.unwrap_or_default();
-    Ok(state.broken.filter(|broken| broken.url == url).map(|broken| broken.reason))
+    let recorded = state.broken.filter(|broken| broken.url == url).map(|broken| broken.reason);
+    let schedule = state.schedule.filter(|schedule| schedule.url == url);
+    Ok(recorded.or_else(|| schedule?.fault().map(str::to_owned)))
 }
 
-/// The cluster is degraded from now until the next backup has succeeded.
+/// The cluster is degraded from now until a full backup has succeeded.
 pub(super) async fn note_broken(server: &Server, url: &str, reason: &str) -> SqlResult<()> {
     let txn = store::begin(&*server.kv).await?;
     let mut state: State = store::lock_record(&*txn, &key()).await?.unwrap_or_default();
     if !server.config.cluster_view.cluster_version().allows(Feature::CheckedChains) {
         // Nodes of format 7 would drop the new field. They report this one.
         let schedule = state.schedule.iter_mut().filter(|schedule| schedule.url == url);
-        schedule.for_each(|schedule| schedule.error = Some(reason.to_owned()));
+        schedule.for_each(|schedule| schedule.error = Some(format!("{BROKEN}{reason}")));
     } else {
         let settings = server.settings.current();
         let scheduled = settings.text("backup_destination");
@@ -192,7 +208,8 @@ pub(super) async fn note_failure(
 ) -> SqlResult<()> {
     let mut state: State = store::lock_record(txn, &key()).await?.unwrap_or_default();
     if let Some(schedule) = state.schedule.as_mut().filter(|schedule| schedule.url == url) {
-        schedule.error = Some(error.message.clone());
+        let fault = schedule.fault().map(|reason| format!("; {BROKEN}{reason}"));
+        schedule.error = Some(error.message.clone() + &fault.unwrap_or_default());
     }
     store::put_record(txn, key(), &state)
 }

@@ -7,7 +7,7 @@ use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::{ColumnDesc, Outcome, Row, RowStream};
 use crate::jobs::{Job, Task, persistently, store};
 use crate::server::Server;
-use backup::{BackupError, Chain, Checker, Destination, Finding, format_time};
+use backup::{BackupError, Chain, Checker, Destination, Finding, Unpaced, format_time};
 use catalog::bootstrap::BOOTSTRAP_ROLE;
 use catalog::change::restore::Selection;
 use core_domain::{AuditKind, Feature, Timestamp};
@@ -239,7 +239,7 @@ async fn show_backups(server: &Server, url: &str) -> SqlResult<Vec<Row>> {
         let timeline = chain.timeline(&destination, now_micros()).await?;
         let time =
             |at: Option<_>| at.map_or(Datum::Null, |at| Datum::Timestamptz(timeline.time_of(at)));
-        let (end, problem) = match Checker::default().check(&destination, &chain).await {
+        let (end, problem) = match Checker::default().check(&destination, &chain, &Unpaced).await {
             Ok(Finding::Sound { .. }) => (chain.end(), None),
             Ok(Finding::Broken { fault, sound_to }) => (sound_to, Some(fault)),
             Err(fault @ BackupError::Newer(_)) => (None, Some(fault)),

@@ -1,12 +1,16 @@
 //! Chains in a local folder: what they restore, and what is said about missing and damaged files.
 
 use backup::{
-    BackupError, Chain, Checker, DataWriter, Destination, Finding, Link, Manifest, Rows, verify,
+    BackupError, Chain, Checker, DataWriter, Destination, Finding, Link, Manifest, Pace, Rows,
+    Unpaced, verify,
 };
 use core_domain::history::pack;
 use core_domain::{Timestamp, record};
+use futures::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Instant;
 
 /// Key, commit timestamp, and value; an empty value is a deletion.
 type Version = (&'static str, u64, &'static str);
@@ -86,7 +90,7 @@ impl Folder {
 
     async fn check(&self, checker: &mut Checker) -> Finding {
         let chain = Chain::newest(&self.destination).await.unwrap().unwrap();
-        checker.check(&self.destination, &chain).await.unwrap()
+        checker.check(&self.destination, &chain, &Unpaced).await.unwrap()
     }
 
     fn manifest(&self, start: u64, end: u64) -> PathBuf {
@@ -132,7 +136,10 @@ async fn data_without_a_manifest_is_no_backup() {
     folder.write_data(link(10, 30, 40), &[("a", 35, "9")]).await;
     folder.write_data(link(50, 50, 50), &[("a", 35, "9")]).await;
     assert_eq!(folder.restore(None).await.unwrap(), "a4 c1");
-    assert_eq!(Checker::default().expire(&folder.destination, Timestamp(99)).await, Ok(0));
+    assert_eq!(
+        Checker::default().expire(&folder.destination, Timestamp(99), &Unpaced).await,
+        Ok(0)
+    );
     for link in [link(10, 30, 40), link(10, 20, 30)] {
         link.remove_unfinished(&folder.destination).await.unwrap();
     }
@@ -175,8 +182,14 @@ async fn every_changed_byte_is_noticed() {
 async fn retention_keeps_the_chain_that_covers_the_oldest_moment() {
     let folder = Folder::with_chain().await;
     folder.write(link(30, 30, 30), &[("a", 18, "4")]).await;
-    assert_eq!(Checker::default().expire(&folder.destination, Timestamp(29)).await, Ok(0));
-    assert_eq!(Checker::default().expire(&folder.destination, Timestamp(30)).await, Ok(1));
+    assert_eq!(
+        Checker::default().expire(&folder.destination, Timestamp(29), &Unpaced).await,
+        Ok(0)
+    );
+    assert_eq!(
+        Checker::default().expire(&folder.destination, Timestamp(30), &Unpaced).await,
+        Ok(1)
+    );
     assert_eq!(std::fs::read_dir(folder.directory.path()).unwrap().count(), 1);
     assert_eq!(folder.restore(None).await.unwrap(), "a4");
 }
@@ -206,10 +219,10 @@ async fn retention_keeps_a_sound_chain_while_its_successor_is_damaged() {
     let sound = std::fs::read(folder.data(10)).unwrap();
     let mut checker = Checker::default();
     std::fs::write(folder.data(10), vec![0; sound.len()]).unwrap();
-    assert_eq!(checker.expire(&folder.destination, Timestamp(99)).await, Ok(0));
+    assert_eq!(checker.expire(&folder.destination, Timestamp(99), &Unpaced).await, Ok(0));
     assert_eq!(folder.restore(Some(5)).await.unwrap(), "a1");
     std::fs::write(folder.data(10), sound).unwrap();
-    assert_eq!(checker.expire(&folder.destination, Timestamp(99)).await, Ok(1));
+    assert_eq!(checker.expire(&folder.destination, Timestamp(99), &Unpaced).await, Ok(1));
 }
 
 #[tokio::test]
@@ -228,5 +241,32 @@ async fn checks_read_a_large_chain_in_turns_and_see_all_sizes_each_time() {
         };
         assert!(fault.to_string().contains("000099.zst is damaged: it has 5 bytes"), "{fault}");
         assert_eq!(sound_to, Some(Timestamp(30)));
+    }
+}
+
+/// Counts the bytes that checks have read.
+#[derive(Default)]
+struct Meter(AtomicUsize);
+
+impl Pace for Meter {
+    fn pause(&self, _: Instant, bytes: usize) -> BoxFuture<'_, ()> {
+        self.0.fetch_add(bytes, Ordering::Relaxed);
+        Box::pin(std::future::ready(()))
+    }
+}
+
+#[tokio::test]
+async fn retention_with_a_backlog_reads_one_chain_at_a_time_in_paced_turns() {
+    let folder = Folder::with_chain().await;
+    folder.write(link(10, 30, 40), &[("d", 35, "1"); 100]).await;
+    for start in [4, 5] {
+        folder.write(link(start, start, start), &[("a", 3, "1")]).await;
+    }
+    let (mut checker, meter) = (Checker::default(), Meter::default());
+    assert_eq!(checker.expire(&folder.destination, Timestamp(99), &meter).await, Ok(0));
+    folder.write(link(50, 50, 50), &[("d", 35, "1"); 100]).await;
+    for deleted in [2, 0, 1] {
+        assert!(meter.0.swap(0, Ordering::Relaxed) > 0);
+        assert_eq!(checker.expire(&folder.destination, Timestamp(99), &meter).await, Ok(deleted));
     }
 }

@@ -123,6 +123,28 @@ fn a_restore_that_meets_a_damaged_file_degrades_the_cluster_until_the_next_backu
 }
 
 #[test]
+fn an_increment_that_was_under_way_does_not_clear_a_fault() {
+    let (node, folder) = (node(), Folder::new());
+    let server = node.server();
+    fill(&server, "t", 100);
+    folder.back_up(&server);
+    let file = folder.files("000001.zst").remove(0);
+    fill(&server, "later", 300);
+    run(&server, "ALTER SYSTEM SET job_bytes_per_second = 15000");
+    let job = folder.run(&server, "BACKUP INTO $url DETACHED");
+    let column = |name: &str| format!("SELECT {name} FROM shanghai.jobs WHERE job_id = {job}");
+    until("the check has passed", &server, &column("kind"), |is| is == "incremental backup");
+    flip_a_bit(&file);
+    assert_has(&folder.run(&server, "SHOW BACKUPS IN $url"), &["its checksum is wrong"]);
+    until("the increment has ended", &server, &column("status"), |is| is == "succeeded");
+    run(&server, "ALTER SYSTEM RESET job_bytes_per_second");
+    // Now only the record tells of the fault.
+    flip_a_bit(&file);
+    assert_eq!(folder.back_up(&server), "full backup");
+    assert_eq!(folder.back_up(&server), "incremental backup");
+}
+
+#[test]
 fn retention_deletes_no_chain_in_favor_of_a_broken_one() {
     let (node, folder) = (node_with(&["-c", "backup_retention=1ms"]), Folder::new());
     let server = node.server();
