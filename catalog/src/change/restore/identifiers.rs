@@ -16,6 +16,9 @@ use std::sync::Arc;
 const NAMES_NOTHING: Oid = 1 << 31;
 /// A warning names so many objects.
 const NAMED_MAX: usize = 20;
+/// The types that [`kind_of`] knows.
+const OID_TYPES: [&str; 6] =
+    ["regclass", "regtype", "regproc", "regprocedure", "regnamespace", "regrole"];
 
 /// A restored table whose rows must be converted.
 #[derive(Clone, Debug)]
@@ -204,7 +207,15 @@ fn names<'t>(table: &'t TableDescriptor, part: &'t KeyPart) -> impl Iterator<Ite
 /// A constant such as `'t'::regclass` has decided which entries the index has.
 fn has_oid_constant(index: &IndexDescriptor) -> bool {
     let mut texts = index.expressions.iter().map(|key| &key.sql).chain(&index.predicate);
-    texts.any(|sql| sql.contains("::reg"))
+    texts.any(|sql| casts_to_oid(sql))
+}
+
+fn casts_to_oid(sql: &str) -> bool {
+    sql.split("::").skip(1).any(|rest| {
+        let rest = rest.strip_prefix("pg_catalog.").unwrap_or(rest);
+        let mut words = rest.split(|c: char| !c.is_alphanumeric() && c != '_' && c != '$');
+        words.next().is_some_and(|word| OID_TYPES.contains(&word))
+    })
 }
 
 fn has_oids(ty: &SqlType) -> bool {
@@ -222,5 +233,20 @@ fn kind_of(ty: &SqlType) -> Option<Kind> {
         SqlType::Regnamespace => Some(Kind::Schema),
         SqlType::Regrole => Some(Kind::Role),
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::casts_to_oid;
+
+    #[test]
+    fn only_casts_to_types_whose_values_change_rebuild_an_index() {
+        for sql in ["r = 'a'::regclass", "(t = ANY ('{a}'::regtype[]))", "'f()'::regprocedure"] {
+            assert!(casts_to_oid(sql), "{sql}");
+        }
+        for sql in ["to_tsvector('simple'::regconfig, t)", "'eu'::region", "a::regclass_name"] {
+            assert!(!casts_to_oid(sql), "{sql}");
+        }
     }
 }
