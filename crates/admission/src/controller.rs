@@ -226,7 +226,10 @@ impl Controller {
     fn grant(&self, turns_max: usize) -> usize {
         let (now, mut granted) = (Instant::now(), 0);
         while granted < turns_max {
-            let Some(waiter) = self.queue.lock().pop(now) else { break };
+            let mut queue = self.queue.lock();
+            queue.skip(oneshot::Sender::is_closed);
+            let Some(waiter) = queue.pop(now) else { break };
+            drop(queue);
             let waited = now.duration_since(waiter.since);
             self.waits[waiter.priority as usize].observe(waited.as_secs_f64());
             granted += usize::from(waiter.item.send(()).is_ok());

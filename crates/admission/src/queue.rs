@@ -55,6 +55,15 @@ impl<T> Queue<T> {
         self.by_priority[waiter.priority as usize].push_back(waiter);
     }
 
+    /// Removes the waiters at the front of each priority that have given up. They must not use up its turns.
+    pub fn skip(&mut self, has_given_up: impl Fn(&T) -> bool) {
+        for waiters in &mut self.by_priority {
+            while waiters.front().is_some_and(|waiter| has_given_up(&waiter.item)) {
+                waiters.pop_front();
+            }
+        }
+    }
+
     pub fn pop(&mut self, now: Instant) -> Option<Waiter<T>> {
         let [running, new, jobs] = &mut self.by_priority;
         let turn = self.turns.wrapping_add(1);
@@ -96,6 +105,21 @@ mod tests {
         let order = turns(Duration::ZERO, 400);
         assert!(order.starts_with("rrrnrrrnrrrn"), "{order}");
         assert_eq!((order.find('j'), order.len()), (Some(200), 300));
+    }
+
+    #[test]
+    fn waiters_that_have_given_up_use_no_turns() {
+        let (mut queue, since) = (Queue::default(), Instant::now());
+        for (priority, item) in
+            [(Priority::Running, 'r'), (Priority::New, '-'), (Priority::New, 'n')]
+        {
+            (0..100).for_each(|_| queue.push(Waiter { priority, since, item }));
+        }
+        let next = || {
+            queue.skip(|item| *item == '-');
+            queue.pop(since).map(|one| one.item)
+        };
+        assert_eq!(std::iter::from_fn(next).take(8).collect::<String>(), "rrrnrrrn");
     }
 
     #[test]
