@@ -48,6 +48,8 @@ pub(crate) fn priority(request: &RangeRequest, is_remote: bool) -> Option<Priori
     match request {
         RangeRequest::Erase { .. } => Some(Priority::Job),
         _ if !is_remote => None,
+        // Commits and catalog reloads read the versions of system keys.
+        RangeRequest::Export(export) if export.span.start.is_system() => None,
         RangeRequest::Export(_) => Some(Priority::Job),
         RangeRequest::BulkWrite(_) => Some(Priority::Running),
         _ => has_rows(request).then_some(Priority::Running),
