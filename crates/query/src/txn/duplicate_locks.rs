@@ -19,6 +19,12 @@ pub(crate) struct Duplicates {
     witnesses: u64,
 }
 
+impl Duplicates {
+    pub fn contains(&self, key: &Key) -> bool {
+        self.keys.contains(key)
+    }
+}
+
 /// A lock request that is being sent. Dropping it before its answer leaves a possible duplicate.
 pub(crate) struct LockRequest<'a> {
     txn: &'a Transaction,

@@ -84,6 +84,10 @@ impl Transaction {
         }
         let held = {
             let mut state = self.state.lock();
+            // Its lock needs a witness, which only a request takes.
+            if state.duplicates.as_ref().is_some_and(|duplicates| duplicates.contains(key)) {
+                return None;
+            }
             state.lock_calls += 1;
             state.locked.get(key).map(|held| held.mode)
         };
