@@ -13,6 +13,10 @@
 
 use core_domain::NodeId;
 
+/// How far a good clock may be below the stored timestamps. They lead by some seconds after changes of the oracle's leader,
+/// and before cluster version 8 no timeline records that.
+const LEAD_MAX_MICROS: i64 = 10_000_000;
+
 /// Where another node's clock is. It was read at some moment between the call and its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
@@ -72,8 +76,9 @@ pub fn agree(own: &Reading, peers: &[Reading]) -> i64 {
         None => {
             // No node remembers the time. A clock that is behind does less harm, since timestamps can still move forward.
             let passed = all().map(|reading| reading.passed).max().unwrap_or(i64::MIN);
+            let earliest = passed.saturating_sub(LEAD_MAX_MICROS);
             let clocks = all().map(|reading| reading.machine.nearest_to(machine));
-            clocks.filter(|clock| *clock >= passed).min().unwrap_or(median.high)
+            clocks.filter(|clock| *clock >= earliest).min().unwrap_or(median.high)
         }
     };
     median.nearest_to(preferred)

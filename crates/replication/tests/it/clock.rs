@@ -55,6 +55,16 @@ fn one_wrong_clock_does_not_move_cluster_time() {
     assert_eq!(agreed(&[(HOUR, Some(0)), (HOUR, Some(0)), kept], 0), HOUR, "a majority moves it");
 }
 
+#[test]
+fn a_good_clock_just_below_the_stored_timestamps_beats_a_wrong_one() {
+    for wrong in [HOUR, -HOUR] {
+        for clocks in [[(0, None), (wrong, None)], [(wrong, None), (0, None)]] {
+            let base = agreed(&clocks, 3 * SECOND);
+            assert!(base.abs() <= 1000, "{base} of {clocks:?}");
+        }
+    }
+}
+
 /// Each anchor is a time, the lowest timestamp from then on, and the end of the segment before; all relative to `START`.
 fn timeline(anchors: &[(i64, i64, i64)]) -> Timeline {
     let mut timeline = Timeline::default();
