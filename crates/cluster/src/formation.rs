@@ -18,6 +18,7 @@
 //! The answer to a greeting is a [`record`]. A listed node that refuses the greeting, as one of
 //! another format does, may already belong to a cluster, so no cluster is founded while it refuses.
 
+use crate::rivals::{History, HistoryReader};
 use crate::transport::{Handler, Transport, TransportError};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -62,6 +63,9 @@ pub struct Hello {
     /// How long the process has run. A node of format 7 does not say.
     #[serde(default)]
     pub uptime: Option<Duration>,
+    /// The members that the node has known. A node of format 7 does not say.
+    #[serde(default)]
+    pub history: Option<History>,
 }
 
 impl Hello {
@@ -138,6 +142,7 @@ pub struct Greeter {
     /// The entries of `join` that did not answer in the last round.
     silent: RwLock<Vec<String>>,
     has_password: AtomicBool,
+    history: RwLock<Option<HistoryReader>>,
 }
 
 impl Greeter {
@@ -151,6 +156,7 @@ impl Greeter {
             alias: RwLock::default(),
             silent: RwLock::default(),
             has_password: AtomicBool::default(),
+            history: RwLock::default(),
         })
     }
 
@@ -175,6 +181,10 @@ impl Greeter {
         self.has_password.store(has_password, Ordering::Relaxed);
     }
 
+    pub fn set_history(&self, history: HistoryReader) {
+        *self.history.write() = Some(history);
+    }
+
     pub fn listed_as(&self) -> Option<String> {
         self.listed_as.read().clone()
     }
@@ -191,6 +201,7 @@ impl Greeter {
             identity: self.identity.read().clone(),
             has_password: self.has_password.load(Ordering::Relaxed),
             uptime: Some(self.started.elapsed()),
+            history: self.history.read().as_ref().and_then(|read| read()),
         }
     }
 
@@ -302,7 +313,14 @@ mod tests {
     }
 
     fn empty(nonce: u64) -> Hello {
-        Hello { nonce, join: list(), identity: None, has_password: false, uptime: None }
+        Hello {
+            nonce,
+            join: list(),
+            identity: None,
+            has_password: false,
+            uptime: None,
+            history: None,
+        }
     }
 
     fn with_identity(nonce: u64, node: u64, cluster: Option<u128>) -> Hello {

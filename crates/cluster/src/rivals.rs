@@ -5,15 +5,18 @@
 //! as this one, or if one of its nodes and this node have each other on their `--join` lists. An unrelated cluster that has
 //! inherited an address is no rival.
 //!
-//! If a node of the rival answers where this cluster once had a member, the rival was founded on that member's empty disk,
-//! and this cluster is the original. Otherwise this cluster may be the one without the data.
+//! That a node of the rival answers where this cluster once had a member proves nothing: the new cluster sees the same when one
+//! of its nodes gets its old directory back. This cluster is the original only if the rival's own [`History`] agrees. Otherwise it
+//! may be the one without the data, and both sides may have to say so.
 
 use crate::formation::{Hello, Identity, greet};
 use crate::grpc::{ForeignContact, GrpcTransport};
 use crate::{Transport, discovery};
-use core_domain::ClusterId;
+use core_domain::{ClusterId, NodeId};
 use futures::future::join_all;
 use parking_lot::RwLock;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -43,8 +46,41 @@ pub struct Criteria {
     pub service: &'static str,
     /// The entries of `--join`, unresolved.
     pub join: Vec<String>,
-    /// The addresses at which this node has known members.
-    pub members: Box<dyn Fn() -> Vec<String> + Send + Sync>,
+    pub history: HistoryReader,
+    /// Clusters that the operator has given up. They are no rivals.
+    pub ignored: Vec<ClusterId>,
+}
+
+/// What a node remembers of its cluster's members.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct History {
+    /// The addresses at which it has known members.
+    pub addresses: Vec<String>,
+    /// The founders that it has seen serving.
+    pub joined_founders: BTreeSet<NodeId>,
+}
+
+/// Reads this node's history. `None` if that fails.
+pub type HistoryReader = Box<dyn Fn() -> Option<History> + Send + Sync>;
+
+impl History {
+    /// Whether the node at `own`, which has this history, is of an older cluster than the node at `other`, which has `theirs`
+    /// and a cluster of so many `founders`. It is never true in both directions.
+    pub fn precedes(&self, own: &str, other: &str, theirs: &Self, founders: usize) -> bool {
+        self.has_known(other)
+            && !theirs.has_known(own)
+            && lacks_a_founder(&theirs.joined_founders, founders)
+    }
+
+    fn has_known(&self, address: &str) -> bool {
+        self.addresses.iter().any(|known| known == address)
+    }
+}
+
+/// Whether a cluster was founded while one of its `founders` was down. A majority took part, so a node that has seen fewer has
+/// an incomplete record, as after an upgrade from format 7.
+pub(crate) fn lacks_a_founder(joined: &BTreeSet<NodeId>, founders: usize) -> bool {
+    (founders / 2 + 1..founders).contains(&joined.len())
 }
 
 impl fmt::Display for Clash {
@@ -88,7 +124,7 @@ impl Rivals {
             let contacts = transport.foreign_contacts(criteria.service).into_iter();
             let judged = contacts.map(|contact| criteria.judge(&transport, own, contact));
             let mut clashes: Vec<Clash> = join_all(judged).await.into_iter().flatten().collect();
-            clashes.retain(|clash| clash.rival != own);
+            clashes.retain(|clash| clash.rival != own && !criteria.ignored.contains(&clash.rival));
             // The first of each rival is the most telling: the longer text has a port.
             clashes.sort_by_key(|clash| {
                 (clash.rival.0, !clash.is_original, usize::MAX - clash.at.len(), clash.at.clone())
@@ -124,7 +160,15 @@ impl Criteria {
                 let is_rival = theirs.founders == self.identity.founders
                     || self.list_each_other(transport.local_address(), &address, &hello).await;
                 let rival = theirs.cluster.filter(|_| is_rival)?;
-                let is_original = (self.members)().contains(&address);
+                let histories = (self.history)().zip(hello.history.as_ref());
+                let is_original = histories.is_some_and(|(history, other)| {
+                    history.precedes(
+                        transport.local_address(),
+                        &address,
+                        other,
+                        theirs.founders.len(),
+                    )
+                });
                 Some(Clash { own, rival, at: address, is_original })
             }
         }

@@ -7,7 +7,7 @@ pub use security::{INITIAL_PASSWORD, InitialPassword, NodeCredentials};
 
 use anyhow::{Context, Result, anyhow, bail};
 use clap::Args;
-use core_domain::Locality;
+use core_domain::{ClusterId, Locality};
 use serde::Deserialize;
 use sql::settings::system::{Flag, NodeSettings, Source, SystemSettings};
 use std::collections::BTreeMap;
@@ -50,6 +50,9 @@ pub struct Options {
     /// Found no cluster until --join resolves to so many addresses
     #[arg(long, env = "SHANGHAI_EXPECT_NODES", value_name = "N")]
     pub expect_nodes: Option<usize>,
+    /// Report no clash with the cluster of this id, which is given up but still has a node running
+    #[arg(long, env = "SHANGHAI_IGNORE_CLUSTER", value_name = "ID", value_delimiter = ',')]
+    pub ignore_cluster: Vec<String>,
     /// File with the secret that all nodes share, from `shanghai secret new`; two while it is replaced
     #[arg(long, env = "SHANGHAI_CLUSTER_SECRET_FILE", value_name = "FILE")]
     pub cluster_secret_file: Option<PathBuf>,
@@ -135,6 +138,7 @@ pub struct Config {
     pub socket_dir: Option<PathBuf>,
     pub join: Vec<String>,
     pub expect_nodes: usize,
+    pub ignored_clusters: Vec<ClusterId>,
     pub locality: Locality,
     pub auth: Option<Authentication>,
     pub initial_password: Option<InitialPassword>,
@@ -210,6 +214,11 @@ impl Config {
             socket_dir: options.socket_dir,
             join: options.join,
             expect_nodes: options.expect_nodes.unwrap_or(1),
+            ignored_clusters: options
+                .ignore_cluster
+                .iter()
+                .map(|id| cluster_id(id))
+                .collect::<Result<_>>()?,
             locality: match options.locality.as_deref().unwrap_or_default() {
                 "" => Locality::default(),
                 text => text.parse().map_err(|error| anyhow!("--locality {text:?}: {error}"))?,
@@ -332,6 +341,11 @@ impl Options {
             advertise_addr: self.advertise_addr.or(other.advertise_addr),
             socket_dir: self.socket_dir.or(other.socket_dir),
             expect_nodes: self.expect_nodes.or(other.expect_nodes),
+            ignore_cluster: if self.ignore_cluster.is_empty() {
+                other.ignore_cluster
+            } else {
+                self.ignore_cluster
+            },
             cluster_secret_file: self.cluster_secret_file.or(other.cluster_secret_file),
             rpc_ca: self.rpc_ca.or(other.rpc_ca),
             rpc_cert: self.rpc_cert.or(other.rpc_cert),
@@ -348,6 +362,12 @@ impl Options {
             ..self
         }
     }
+}
+
+fn cluster_id(text: &str) -> Result<ClusterId> {
+    let id = u128::from_str_radix(text, 16).ok().filter(|_| text.len() == 32);
+    id.map(ClusterId)
+        .with_context(|| format!("--ignore-cluster {text:?} is not 32 hexadecimal digits"))
 }
 
 fn address(flag: &str, text: &str) -> Result<SocketAddr> {

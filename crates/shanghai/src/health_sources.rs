@@ -1,9 +1,10 @@
 //! What the cluster's health is told by the components of this crate.
 
+use crate::config::Config;
 use crate::registry;
 use admin::status::{Cause, Roster, RosterReader, Status};
 use anyhow::{Context, Result};
-use cluster::rivals::{Clash, Criteria, Rivals};
+use cluster::rivals::{Clash, Criteria, History, HistoryReader, Rivals};
 use cluster::{GrpcTransport, Identity};
 use core_domain::{CLOCK_OFFSET_MAX, ClusterVersion, Feature, KvStore, NodeId};
 use replication::RAFT_SERVICE;
@@ -39,18 +40,33 @@ fn clash_cause(clash: &Clash) -> Cause {
     Cause { status, ..Cause::new("cluster_id_clash", clash.to_string(), advice) }
 }
 
-/// Starts to watch for a second cluster among the nodes of `join`.
+/// Starts to watch for a second cluster among the nodes of `--join`.
 pub fn rivals(
     transport: Arc<GrpcTransport>,
     engine: Arc<dyn Engine>,
     identity: Identity,
-    join: Vec<String>,
+    config: &Config,
 ) -> Arc<Rivals> {
-    let members = move || crate::identity::load_others(&*engine).unwrap_or_default().addresses;
+    let (join, ignored) = (config.join.clone(), config.ignored_clusters.clone());
     Rivals::watch(
         transport,
-        Criteria { identity, service: RAFT_SERVICE, join, members: Box::new(members) },
+        Criteria {
+            identity,
+            service: RAFT_SERVICE,
+            join,
+            history: history_reader(&engine),
+            ignored,
+        },
     )
+}
+
+/// The reader does not keep the engine open.
+pub fn history_reader(engine: &Arc<dyn Engine>) -> HistoryReader {
+    let engine = Arc::downgrade(engine);
+    Box::new(move || {
+        let others = crate::identity::load_others(&*engine.upgrade()?).ok()?;
+        Some(History { addresses: others.addresses, joined_founders: others.joined_founders })
+    })
 }
 
 pub fn roster_reader(

@@ -126,7 +126,7 @@ async fn serve(
                 transport.clone(),
                 engine.clone(),
                 started.identity.clone(),
-                config.join.clone(),
+                config,
             ),
             roster: health_sources::roster_reader(
                 started.coordinator.clone(),
@@ -350,6 +350,7 @@ impl Started {
         transport.belongs_to(&saved.identity);
         identity::save(&*engine, &saved)?;
         greeter.set_identity(saved.identity.clone());
+        greeter.set_history(health_sources::history_reader(&engine));
         transport.register(HELLO_SERVICE, greeter);
         let Founding { has_credentials, has_password } = record.founding;
         if has_credentials || has_password {

@@ -16,6 +16,7 @@
 //! dialed address itself, which HTTP/2 carries as `:authority`.
 
 use crate::formation::Identity;
+use crate::rivals::lacks_a_founder;
 use core_domain::{ClusterId, NodeId};
 use parking_lot::{Mutex, RwLock};
 use std::collections::{BTreeSet, HashMap};
@@ -38,7 +39,7 @@ pub enum ForeignContact {
     /// The node at `address` has refused a call as coming from another cluster.
     Refusal { address: String },
     /// One of its members has called. `founders` are joined by commas. `is_newer`: the caller has the id of a founder that
-    /// has served in this node's cluster, and has never seen this node serve in its own.
+    /// has served in this node's cluster, has never seen this node serve in its own, and its cluster lacks a founder.
     Call { from: IpAddr, cluster: ClusterId, founders: String, is_newer: bool },
 }
 
@@ -112,7 +113,9 @@ impl Identities {
         if let (Some(cluster), Some(founders)) = (caller.cluster, &caller.founders) {
             let is_newer = {
                 let own = self.own.read();
-                own.has_seen(caller) && !caller.has_seen(&own)
+                own.has_seen(caller)
+                    && !caller.has_seen(&own)
+                    && lacks_a_founder(&caller.joined, founders.split(',').count())
             };
             self.note(
                 service,

@@ -66,6 +66,7 @@ fn the_pinned_greeting_decodes() {
         identity: Some(identity),
         has_password: false,
         uptime: None,
+        history: None,
     };
     assert_eq!(record::decode("greeting", bytes), Ok(hello));
 }

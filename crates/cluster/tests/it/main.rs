@@ -1,4 +1,5 @@
 //! The cluster crate through its public interface.
 
 mod handshake;
+mod rivals;
 mod takeover;

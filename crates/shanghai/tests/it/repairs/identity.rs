@@ -146,6 +146,17 @@ fn a_second_cluster_of_two_empty_founders_is_named_on_both_sides() {
     // It waits for a quorum first.
     assert_has(&nodes[2].request("GET /ready", &[], "").text(), &["not ready", CLASH]);
 
+    // An operator who keeps the new cluster can have it ignore the other one.
+    let log = nodes[0].log();
+    let (_, rival) = log.split_once("another cluster, with id ").expect("the other cluster's id");
+    nodes[0].kill9();
+    let logged = nodes[0].log().matches(CLASH).count();
+    nodes[0].start_with(&[], &["--ignore-cluster", &rival[..32]]);
+    nodes[0].wait_ready();
+    std::thread::sleep(Duration::from_secs(3));
+    nodes[0].wait_ready();
+    assert_eq!(nodes[0].log().matches(CLASH).count(), logged);
+
     // As the runbook says.
     nodes[..2].iter_mut().for_each(lose_disk);
     recover(&nodes[2]);
