@@ -6,13 +6,25 @@ use super::Watched;
 use crate::status::ClusterStatus;
 use axum::extract::State;
 use axum::http::StatusCode;
+use cluster::rivals::Clash;
 use core_domain::KvStore;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// `/ready`: whether this node should get new clients.
 pub(super) async fn ready(State(watched): State<Arc<Watched>>) -> (StatusCode, String) {
-    answer("ready", readiness(&watched).await)
+    let verdict = readiness(&watched).await;
+    let clashes = running(&watched).map(|status| status.node.rivals.clashes());
+    ready_answer(verdict, &clashes.unwrap_or_default())
+}
+
+/// The original cluster stays ready beside a rival, and names it on a further line.
+fn ready_answer(verdict: Result<(), String>, clashes: &[Clash]) -> (StatusCode, String) {
+    let (status, mut body) = answer("ready", verdict);
+    if status == StatusCode::OK {
+        body.extend(clashes.iter().map(|clash| format!("{clash}\n")));
+    }
+    (status, body)
 }
 
 /// `/safe-to-stop`: whether every range keeps an up-to-date majority if any one node stops.
@@ -56,4 +68,19 @@ async fn readiness(watched: &Watched) -> Result<(), String> {
         Some(clash) => format!("{error}; {clash}"),
         None => error.to_string(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use core_domain::ClusterId;
+
+    #[test]
+    fn a_ready_node_names_a_clash() {
+        assert_eq!(ready_answer(Ok(()), &[]), (StatusCode::OK, "ready\n".to_owned()));
+        let clash =
+            Clash { own: ClusterId(1), rival: ClusterId(2), at: "a:1".into(), is_original: true };
+        let body = format!("ready\n{clash}\n");
+        assert_eq!(ready_answer(Ok(()), &[clash]), (StatusCode::OK, body));
+    }
 }
