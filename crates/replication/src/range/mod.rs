@@ -27,6 +27,7 @@ pub mod command;
 pub mod descriptor;
 pub(crate) mod merge;
 pub mod observer;
+pub(crate) mod pause;
 pub mod placement;
 pub(crate) mod probes;
 pub mod rebuild;

@@ -383,11 +383,7 @@ impl Replica {
 
     /// Whether Raft may hear `message`, given what this replica may have forgotten, and whether it is paused.
     pub(crate) fn admits(&self, message: &Message) -> bool {
-        let takes_room = match message {
-            Message::Append(request) => !request.entries.is_empty(),
-            other => matches!(other, Message::SnapshotChunk { .. }),
-        };
-        if takes_room && self.is_paused.load(Ordering::Relaxed) {
+        if self.pause.is_wanted() && self.has_no_room_for(message) {
             return false;
         }
         match (*self.standing.read(), message) {
@@ -400,6 +396,21 @@ impl Replica {
             }
             (Standing::Copying { .. }, _) => true,
         }
+    }
+
+    /// Whether a paused replica refuses `message`.
+    fn has_no_room_for(&self, message: &Message) -> bool {
+        let now = Instant::now();
+        match message {
+            Message::Append(request) => {
+                let Some(last) = request.entries.last() else { return false };
+                let committed = request.leader_commit.as_ref().map(|id| id.index);
+                self.pause.note_append(last.log_id.index, committed, now);
+            }
+            Message::SnapshotChunk { .. } => {}
+            _ => return false,
+        }
+        !self.pause.is_needed(now)
     }
 
     /// Why this replica must not follow a leader whose log has `ids`: the leader has replaced entries that

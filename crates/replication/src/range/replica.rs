@@ -17,6 +17,7 @@ use crate::raft::types::{Metrics, MetricsWatch, Proposal, Raft, TypeConfig};
 use crate::range::boundary::BoundaryCommand;
 use crate::range::command::{Applied, Body, COMMAND_BYTES_MAX, Command};
 use crate::range::descriptor::{RangeDescriptor, ReplicaPlace, ReplicaRole};
+use crate::range::pause::Pause;
 use crate::range::rebuild::{self, Standing};
 use crate::range::store::Tuning;
 use core_domain::planted::{PlantedBug, is_planted};
@@ -33,6 +34,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use storage::Cf;
 use tokio::sync::{Notify, watch};
+
+/// An overdue proposal waits no longer for a log that stands still: a paused follower answers heartbeats too.
+const STANDSTILL_MAX: Duration = Duration::from_secs(60);
 
 /// Entries that a replica may be behind and still count as caught up: what is under way under load.
 const HEIR_LAG_MAX: u64 = 256;
@@ -95,7 +99,7 @@ pub struct Replica {
     /// Its checksum differs from the majority's.
     has_diverged: AtomicBool,
     /// It takes neither entries nor snapshots, because the disk has no room for them.
-    pub(crate) is_paused: AtomicBool,
+    pub(crate) pause: Pause,
     /// Whether it remembers all that it has promised.
     pub(crate) standing: RwLock<Standing>,
 }
@@ -152,7 +156,7 @@ impl Replica {
 
     /// A paused follower falls behind. It still votes, and answers its leader's heartbeats.
     pub fn set_paused(&self, is_paused: bool) {
-        self.is_paused.store(is_paused, Ordering::Relaxed);
+        self.pause.set(is_paused);
     }
 
     pub(crate) fn has_diverged(&self) -> bool {
@@ -252,11 +256,19 @@ impl Replica {
         let mut timeout = self.tuning.propose_timeout + transfer_time(bytes.len());
         let _round = self.writer.round_seconds.start_timer();
         let mut proposed = std::pin::pin!(self.propose_encoded(Proposal(bytes)));
+        // The applied index, and when it was first seen.
+        let mut progress = None;
         loop {
             match tokio::time::timeout(timeout, &mut proposed).await {
                 Ok(outcome) => return outcome,
                 Err(_) if self.has_majority() => timeout = self.tuning.heartbeat_interval,
                 Err(_) => return Err(self.unknown("no quorum answered in time")),
+            }
+            let applied = self.applied_index().0;
+            progress = progress.filter(|(index, _)| *index == applied);
+            let (_, since) = *progress.get_or_insert((applied, tokio::time::Instant::now()));
+            if since.elapsed() >= STANDSTILL_MAX {
+                return Err(self.unknown("a quorum answers, but stores no entries"));
             }
         }
     }
@@ -538,7 +550,7 @@ impl Replica {
             deaf_to_votes_until: RwLock::new(None),
             stopping: AtomicBool::new(false),
             has_diverged: AtomicBool::new(false),
-            is_paused: AtomicBool::new(false),
+            pause: Pause::default(),
             standing: RwLock::new(standing),
         });
         replica.begin(is_new).await?;

@@ -1,0 +1,84 @@
+//! A paused replica refuses entries, unless its range commits nothing without it.
+//!
+//! Its node knows only that the other voters' nodes answer. Their replicas may be far behind, or cut off from the leader.
+//! The leader's appends show that: they bring uncommitted entries again and again, and the commit index stands still.
+
+use parking_lot::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Long enough for a voter that is merely busy to acknowledge an entry.
+const STALL_MAX: Duration = Duration::from_secs(3);
+/// A replica that was needed takes entries for so long. Then it tries whether the others can commit by now.
+const RESUME_PERIOD: Duration = Duration::from_secs(30);
+
+#[derive(Default)]
+pub(crate) struct Pause {
+    is_wanted: AtomicBool,
+    evidence: Mutex<Evidence>,
+}
+
+#[derive(Default)]
+struct Evidence {
+    /// The leader's commit index, and when an append first had entries beyond it.
+    stalled: Option<(Option<u64>, Instant)>,
+    resumed_until: Option<Instant>,
+}
+
+impl Pause {
+    pub fn set(&self, is_wanted: bool) {
+        self.is_wanted.store(is_wanted, Ordering::Relaxed);
+    }
+
+    pub fn is_wanted(&self) -> bool {
+        self.is_wanted.load(Ordering::Relaxed)
+    }
+
+    /// Whether the range has needed this replica lately.
+    pub fn is_needed(&self, now: Instant) -> bool {
+        self.evidence.lock().resumed_until.is_some_and(|until| now < until)
+    }
+
+    /// Notes an append whose entries end at `last`, from a leader that has committed up to `committed`.
+    pub fn note_append(&self, last: u64, committed: Option<u64>, now: Instant) {
+        if Some(last) <= committed {
+            return;
+        }
+        let mut evidence = self.evidence.lock();
+        match evidence.stalled {
+            Some((index, since)) if index == committed => {
+                if now.duration_since(since) >= STALL_MAX {
+                    evidence.resumed_until = Some(now + RESUME_PERIOD);
+                }
+            }
+            Some(_) | None => evidence.stalled = Some((committed, now)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_paused_replica_is_needed_only_while_entries_stay_uncommitted() {
+        let (pause, start) = (Pause::default(), Instant::now());
+        let is_needed = |last: u64, committed: u64, seconds: u64| {
+            let now = start + Duration::from_secs(seconds);
+            pause.note_append(last, Some(committed), now);
+            pause.is_needed(now)
+        };
+        // The others commit, and then the range is idle.
+        assert!(!is_needed(11, 10, 0));
+        assert!(!is_needed(12, 11, 10));
+        assert!(!is_needed(12, 12, 20));
+        assert!(!is_needed(12, 12, 30));
+        // They do not commit entry 13.
+        assert!(!is_needed(13, 12, 40));
+        assert!(!is_needed(13, 12, 42));
+        assert!(is_needed(13, 12, 43));
+        assert!(is_needed(14, 13, 44));
+        assert!(!is_needed(15, 14, 80));
+    }
+}
