@@ -61,9 +61,12 @@ impl Watched {
         self.status.get_or_init(|| ClusterStatus::start(node));
     }
 
-    /// `/ready` fails from now on.
+    /// `/ready` fails from now on, and no node's `/safe-to-stop` counts on this one.
     pub fn begin_drain(&self) {
         self.is_draining.store(true, Ordering::Release);
+        if let Some(status) = self.status.get() {
+            status.begin_drain();
+        }
     }
 
     fn needs_login(&self) -> bool {

@@ -21,7 +21,7 @@ mod survey;
 
 pub use health::{Cause, Disk, Health, NodeHealth, Status};
 pub(crate) use history::Series;
-pub(crate) use report::{RangeReport, ReplicaDetail};
+pub(crate) use report::{RangeReport, ReplicaDetail, Report};
 pub use roster::{Roster, RosterReader};
 pub(crate) use survey::Survey;
 
@@ -32,7 +32,7 @@ use cluster::{Handler, Transport};
 use core_domain::{Span, record};
 use history::{History, SAMPLE_INTERVAL_MS, Sample};
 use parking_lot::Mutex;
-use report::{Report, Reporter};
+use report::Reporter;
 use roster::RosterCopy;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -110,6 +110,11 @@ impl ClusterStatus {
         status.node.transport.register(STATUS_SERVICE, status.clone());
         tokio::spawn(status.clone().take_samples());
         status
+    }
+
+    /// This node's reports say from now on that it is about to stop.
+    pub fn begin_drain(&self) {
+        self.reporter.begin_drain();
     }
 
     pub async fn health(&self) -> Health {

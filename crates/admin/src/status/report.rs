@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use replication::{Leadership, Replica, ReplicaRole};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -40,6 +41,8 @@ pub(crate) struct Supplement {
     pub causes: Vec<Cause>,
     /// By each range that is led here, the voters that have not caught up with its log. No entry if all have.
     pub behind: BTreeMap<u64, Vec<u64>>,
+    /// The node has been told to stop. Gossip says so later, and never of a decommissioned node.
+    pub is_draining: bool,
 }
 
 /// A range, as one of its replicas knows it.
@@ -64,6 +67,7 @@ pub(crate) struct ReplicaDetail {
 pub(super) struct Reporter {
     started: u64,
     load: Mutex<Load>,
+    is_draining: AtomicBool,
 }
 
 struct Load {
@@ -75,7 +79,11 @@ struct Load {
 impl Reporter {
     pub fn new() -> Self {
         let load = Load { measured: Instant::now(), by_range: HashMap::new() };
-        Self { started: now_ms(), load: Mutex::new(load) }
+        Self { started: now_ms(), load: Mutex::new(load), is_draining: AtomicBool::new(false) }
+    }
+
+    pub fn begin_drain(&self) {
+        self.is_draining.store(true, Ordering::Release);
     }
 
     /// Notes each range's rate of requests since the last call.
@@ -113,6 +121,7 @@ impl Reporter {
             supplement: Supplement {
                 causes: (node.causes)(node),
                 behind: node.store.groups().iter().filter_map(|it| voters_behind(it)).collect(),
+                is_draining: self.is_draining.load(Ordering::Acquire),
             },
         }
     }
