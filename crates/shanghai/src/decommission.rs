@@ -36,6 +36,9 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 const NEWS_TIME: Duration = Duration::from_secs(3);
 /// After so long without progress, the command says where to look.
 const STALL_NOTICE_INTERVAL: Duration = Duration::from_secs(30);
+/// A node that seems down may only be cut off, and go on acknowledging provisional writes.
+const ADVICE_IF_DOWN: &str = "it does not answer, and may hold the only copy of provisional writes. \
+    If its disk still exists, start or reconnect the node and run this command again before you erase it";
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Request {
@@ -115,16 +118,18 @@ pub async fn run(order: Order) -> Result<()> {
         let Held { replicas, writes } = progress.held;
         let is_done = (replicas, writes) == (0, 0) && progress.obstacle.is_none();
         if is_done && began.elapsed() >= NEWS_TIME {
-            let next = if progress.is_down { "it is not needed any more" } else { "stop it" };
+            let next = if progress.is_down { ADVICE_IF_DOWN } else { "stop it" };
             println!("the node has no replicas left: {next}");
             return Ok(());
         }
         total = replicas.max(total);
         if told.as_ref() != Some(&progress) {
             let moved = total - replicas;
-            println!(
-                "{moved} of {total} replicas moved to other nodes, {writes} provisional writes to merge"
-            );
+            let writes = match progress.is_down {
+                true => "provisional writes unknown".to_owned(),
+                false => format!("{writes} provisional writes to merge"),
+            };
+            println!("{moved} of {total} replicas moved to other nodes, {writes}");
             progress.obstacle.iter().for_each(|obstacle| println!("waiting: {obstacle}"));
             (told, told_at) = (Some(progress), Instant::now());
         } else if told_at.elapsed() >= STALL_NOTICE_INTERVAL {

@@ -113,7 +113,8 @@ fn a_replaced_node_holds_nothing_back_and_may_return() {
     let live = "SELECT count(*) FROM shanghai.nodes WHERE state = 'live'";
     until("the new node is live", &server, live, |count| count == "3");
     run(&server, "DROP TABLE IF EXISTS gone");
-    outcome(order(&nodes[0], &["--node", &first])).unwrap();
+    let advice = outcome(order(&nodes[0], &["--node", &first])).unwrap();
+    assert!(advice.contains("may hold the only copy of provisional writes"), "{advice}");
     [0, 1, 3].into_iter().for_each(|at| until_dead_nodes(&nodes[at], 0));
 
     // An empty node has its address.
