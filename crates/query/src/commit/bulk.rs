@@ -409,12 +409,16 @@ impl Transaction {
     }
 
     /// Beside which key it is decided, now that everything is sent: the one that fences name, if it was written.
-    fn primary_of_bulk(&self, bulk: &Bulk) -> Key {
+    async fn primary_of_bulk(&self, bulk: &Bulk) -> KvResult<Key> {
         let told = self.state.lock().fenced.as_ref().map(|fenced| fenced.primary.clone());
-        let state = bulk.state.lock();
-        let told = told.filter(|key| state.spans.iter().any(|span| span.contains(key)));
-        // Each begins with a key that was written.
-        told.or_else(|| state.spans.iter().map(|span| span.start.clone()).min()).unwrap_or_default()
+        let spans = bulk.state.lock().spans.clone();
+        if let Some(told) = told.filter(|key| spans.iter().any(|span| span.contains(key))) {
+            return Ok(told);
+        }
+        let ranges = ranges_of(&self.shared, &spans).await?;
+        Ok(super::primary::first_replicated(&spans, |key| {
+            ranges.iter().any(|range| range.span.contains(key) && range.voters().nth(1).is_some())
+        }))
     }
 
     async fn decide_bulk(&self, bulk: &Arc<Bulk>, primary: &mut Key) -> Result<Timestamp, Failure> {
@@ -425,7 +429,7 @@ impl Transaction {
         if let Some(key) = bulk.state.lock().present.take() {
             return Err(Failure::No(KvError::Conflict { key, other: TxnId::default() }));
         }
-        *primary = self.primary_of_bulk(bulk);
+        *primary = self.primary_of_bulk(bulk).await.map_err(Failure::No)?;
         let locked: Vec<LockedKey> = {
             let mut state = self.state.lock();
             if std::mem::replace(&mut state.ended, true) {

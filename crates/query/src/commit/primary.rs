@@ -5,6 +5,7 @@
 //! asynchronous one depends on every range.
 
 use crate::commit::phases::{Commit, Part};
+use core_domain::{Key, Span};
 use std::sync::atomic::Ordering;
 
 impl Part {
@@ -16,6 +17,13 @@ impl Part {
 /// Whether some of the ranges have one voter, and others more.
 pub(crate) fn is_partly_replicated(parts: &[Part]) -> bool {
     parts.windows(2).any(|pair| pair[0].is_replicated() != pair[1].is_replicated())
+}
+
+/// The primary of a large transaction that has written `spans`, each of which begins with a written key.
+pub(super) fn first_replicated(spans: &[Span], is_replicated: impl Fn(&Key) -> bool) -> Key {
+    let starts = || spans.iter().map(|span| &span.start);
+    let preferred = starts().filter(|key| key.is_system() || is_replicated(key)).min();
+    preferred.or_else(|| starts().min()).cloned().unwrap_or_default()
 }
 
 impl Commit {
@@ -33,5 +41,19 @@ impl Commit {
         if let Some(at) = parts.iter().position(has_primary) {
             parts[..=at].rotate_right(1);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_transaction_is_decided_in_a_replicated_range_if_it_wrote_to_one() {
+        let key = |last: u8| Key::from([0x80, last].as_slice());
+        let spans = [3, 1, 2].map(|last| Span::new(key(last), key(last).next()));
+        assert_eq!(first_replicated(&spans, |start| *start != key(1)), key(2));
+        assert_eq!(first_replicated(&spans, |_| true), key(1));
+        assert_eq!(first_replicated(&spans, |_| false), key(1));
     }
 }
