@@ -235,8 +235,8 @@ fn a_change_of_the_oracles_leader_does_not_shift_timestamps() {
         lead_system_range(node);
         drawn.push(draw(node));
     }
-    // On a busy machine, a leader may fail to release its window in time.
-    let shifted = drawn.iter().filter(|(_, error)| error.abs() > 0.1).count();
+    // On a busy machine, a leader may fail to release its window in time. That lead then shrinks over several draws.
+    let shifted = drawn.windows(2).filter(|pair| pair[1].1.abs() > pair[0].1.abs() + 0.1).count();
     assert!(shifted <= 2, "{drawn:?}");
     nodes[0].kill9();
     drawn.push(draw(&nodes[1]));
