@@ -8,6 +8,7 @@ use crate::placement::census::{Census, uncovered};
 use crate::txn::coordinator::{Shared, TxnCoordinator};
 use core_domain::dropped::{dropped_rows, dropped_span};
 use core_domain::{Key, KvError, KvResult, KvStore, ScanOptions, Span, TxnOptions};
+use replication::RangeDescriptor;
 use std::sync::Arc;
 
 impl TxnCoordinator {
@@ -55,6 +56,25 @@ impl Abandoned {
             }
         }
         Some(key)
+    }
+
+    /// The first key from `next` on that is not abandoned, with its range.
+    ///
+    /// # Errors
+    /// That key's range cannot be found.
+    pub async fn locate_next(
+        &mut self,
+        shared: &Arc<Shared>,
+        mut next: Option<Key>,
+    ) -> KvResult<Option<(Key, Arc<RangeDescriptor>)>> {
+        while let Some(key) = next.and_then(|key| self.skip(key)) {
+            match shared.sender.locate(&key).await {
+                Ok(descriptor) => return Ok(Some((key, descriptor))),
+                Err(error) => self.excuse(shared, &key, error).await?,
+            }
+            next = Some(key);
+        }
+        Ok(None)
     }
 
     /// Call it when the range of `key` has failed with `error`.

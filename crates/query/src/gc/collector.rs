@@ -180,15 +180,7 @@ impl Shared {
         let mut next = Some(Key::MIN);
         let mut attempt = 0;
         let mut abandoned = Abandoned::default();
-        while let Some(key) = next.and_then(|key| abandoned.skip(key)) {
-            let descriptor = match self.sender.locate(&key).await {
-                Ok(descriptor) => descriptor,
-                Err(error) => {
-                    abandoned.excuse(self, &key, error).await?;
-                    next = Some(key);
-                    continue;
-                }
-            };
+        while let Some((key, descriptor)) = abandoned.locate_next(self, next).await? {
             match self.sender.search(&descriptor, RangeRequest::FindIntents { before }).await {
                 Ok(_) => {
                     attempt = 0;

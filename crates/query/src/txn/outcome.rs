@@ -167,15 +167,7 @@ impl Shared {
         let (mut in_progress, mut rolled_back) = (false, false);
         let mut next = Some(Key::MIN);
         let mut abandoned = Abandoned::default();
-        while let Some(key) = next.and_then(|key| abandoned.skip(key)) {
-            let descriptor = match self.sender.locate(&key).await {
-                Ok(descriptor) => descriptor,
-                Err(error) => {
-                    abandoned.excuse(self, &key, error).await?;
-                    next = Some(key);
-                    continue;
-                }
-            };
+        while let Some((key, descriptor)) = abandoned.locate_next(self, next).await? {
             match self.sender.search(&descriptor, RangeRequest::FindTxn { txn }).await {
                 Ok((RangeResponse::Status(found), _)) => match found {
                     TxnStatus::Committed(_) => return Ok(found),
