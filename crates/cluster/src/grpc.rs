@@ -151,7 +151,7 @@ impl GrpcTransport {
         self.peers.read().values().for_each(|peer| peer.streams.write().clear());
     }
 
-    /// Tells who was at an address when this node last ran, until [`Transport::expect`] has newer knowledge. `node` is
+    /// Names the node that was at an address when this node last ran, until [`Transport::expect`] has newer knowledge. `node` is
     /// `None` for a member whose id is not known.
     pub fn remember(&self, address: &str, node: Option<NodeId>) {
         self.identities.remember(address, node);

@@ -1,4 +1,4 @@
-//! Who is at each end of a stream.
+//! The cluster and node ids at both ends of a stream.
 //!
 //! A name may lead to the wrong machine for a while, and a connection outlives the answer of DNS. So each stream begins
 //! with these headers, and the called node compares them with its own identity:

@@ -23,7 +23,7 @@ use tonic::codegen::http;
 use tonic::transport::server::Connected;
 use tonic::{Request, Response, Status, Streaming};
 
-/// By these a node finds out who is at an address, so any member answers them.
+/// By these a node finds out which node is at an address, so any member answers them.
 const DISCOVERY_SERVICES: [&str; 3] = [HELLO_SERVICE, GOSSIP_SERVICE, INCARNATION_SERVICE];
 
 /// What all streams of an accepted connection share.
