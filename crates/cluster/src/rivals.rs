@@ -67,9 +67,11 @@ impl History {
     /// Whether the node at `own`, which has this history, is of an older cluster than the node at `other`, which has `theirs`
     /// and a cluster of so many `founders`. It is never true in both directions.
     pub fn precedes(&self, own: &str, other: &str, theirs: &Self, founders: usize) -> bool {
+        // A sole founder that has lost its disk lacks no founder. It lacks most of the members.
+        let is_minority = 2 * theirs.addresses.len() < self.addresses.len();
         self.has_known(other)
             && !theirs.has_known(own)
-            && lacks_a_founder(&theirs.joined_founders, founders)
+            && (is_minority || lacks_a_founder(&theirs.joined_founders, founders))
     }
 
     fn has_known(&self, address: &str) -> bool {

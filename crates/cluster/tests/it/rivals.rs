@@ -20,6 +20,13 @@ fn a_cluster_precedes_one_that_was_founded_without_it() {
 }
 
 #[test]
+fn a_cluster_precedes_the_one_that_its_sole_founder_began_on_an_empty_disk() {
+    let (old, new) = (history(&["a", "b", "c"], &[1]), history(&["a"], &[1]));
+    assert!(old.precedes("b", "a", &new, 1));
+    assert!(!new.precedes("a", "b", &old, 1));
+}
+
+#[test]
 fn a_new_cluster_does_not_precede_a_node_that_got_its_old_directory_back() {
     let new = history(&["a", "b", "c", "d"], &[1, 2, 3]);
     // The second directory was written in format 7, which records no founders.

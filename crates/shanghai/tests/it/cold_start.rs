@@ -157,12 +157,16 @@ fn a_first_node_that_lost_its_disk_does_not_take_the_others_along() {
     ask(&survivor, "CREATE TABLE fish (id int PRIMARY KEY)").0.unwrap();
     ask(&survivor, "INSERT INTO fish VALUES (1), (2)").0.unwrap();
     has_three_replicas(&survivor);
+    // Each node writes down the members' addresses four times a second.
+    std::thread::sleep(Duration::from_secs(1));
     nodes.iter_mut().for_each(NodeProcess::kill9);
     std::fs::remove_dir_all(nodes[0].data_dir()).unwrap();
     nodes.iter_mut().for_each(NodeProcess::start);
-    nodes.iter_mut().for_each(NodeProcess::wait_ready);
-    std::thread::sleep(Duration::from_secs(3));
-    for node in &nodes[1..] {
+    nodes[0].wait_for_log("cluster id clash");
+    assert_eq!(nodes[0].http("/ready").map(|(status, _)| status), Some(503));
+    for node in &mut nodes[1..] {
+        node.wait_for_log("was founded after that node lost its data");
+        node.wait_ready();
         assert_eq!(ask(&node.server(), "SELECT count(*) FROM fish").0.as_deref(), Ok("2"));
     }
     let strangers = ask(&nodes[0].server(), "SELECT count(*) FROM fish").0.unwrap_err();
