@@ -17,7 +17,7 @@
 //! ```
 
 use super::Session;
-use crate::error::SqlResult;
+use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::locks::table_proofs::Requester;
 use crate::session::prepared::VersionedPlan;
@@ -73,6 +73,27 @@ impl Session {
             self.txn.tables_proved_at = changed;
         }
         Ok(())
+    }
+
+    /// Replaces a statement's `error` by 40001 if a schema change has missed one of the transaction's locks. The error may
+    /// follow from that change, which the transaction should not have seen.
+    pub(super) async fn blame_lost_table_lock(&mut self, error: &mut SqlError) {
+        let changed = self.server.catalog.last_change();
+        let is_transient =
+            matches!(error.sqlstate.get(..2), Some("08" | "40" | "53" | "57" | "58"));
+        if is_transient || !self.has_unproved_locks(changed) {
+            return;
+        }
+        let Some(kv) = self.txn.kv.clone() else { return };
+        let (core, limits) = (self.core.clone(), self.limits());
+        let proved = tokio::select! {
+            biased;
+            proved = self.prove_tables(&*kv, changed) => proved,
+            _ = limits.reached(&core) => return,
+        };
+        if let Some(lost) = proved.err().filter(|lost| lost.sqlstate == "40001") {
+            *error = lost;
+        }
     }
 
     fn has_unproved_locks(&self, at: Timestamp) -> bool {

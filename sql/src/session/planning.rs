@@ -147,14 +147,14 @@ impl Session {
     /// Whatever is wrong with the statement; the session has noted it.
     pub async fn plan(&mut self, statement: &Statement) -> SqlResult<Arc<Prepared>> {
         let had_failed = self.has_failed();
-        let planned = self.plan_cached(statement, &[]).await;
-        match &planned {
+        let mut planned = self.plan_cached(statement, &[]).await;
+        match &mut planned {
             // Nobody else knows the schema that it was made for.
             Ok(planned) if !self.has_private_catalog() => {
                 self.learn_template(&statement.text, planned);
             }
             Ok(_) => {}
-            Err(_) if !had_failed => Box::pin(self.give_back()).await,
+            Err(error) if !had_failed => Box::pin(self.fail_planning(error)).await,
             Err(_) => {}
         }
         self.noting(planned)
@@ -167,11 +167,16 @@ impl Session {
     /// Whatever is wrong with the statement; the session has noted it.
     pub async fn prepare(&mut self, sql: &str, param_oids: &[u32]) -> SqlResult<Arc<Prepared>> {
         let had_failed = self.has_failed();
-        let prepared = self.prepare_text(sql, param_oids).await;
-        if prepared.is_err() && !had_failed {
-            Box::pin(self.give_back()).await;
+        let mut prepared = self.prepare_text(sql, param_oids).await;
+        if let (Err(error), false) = (&mut prepared, had_failed) {
+            Box::pin(self.fail_planning(error)).await;
         }
         self.noting(prepared)
+    }
+
+    async fn fail_planning(&mut self, error: &mut SqlError) {
+        self.blame_lost_table_lock(error).await;
+        self.give_back().await;
     }
 
     async fn prepare_text(&mut self, sql: &str, oids: &[u32]) -> SqlResult<Arc<Prepared>> {

@@ -106,6 +106,9 @@ impl Session {
         self.carry_out_setting_requests();
         if let Err(error) = &mut outcome {
             Box::pin(self.name_the_winner(error, limits)).await;
+            if !had_failed {
+                Box::pin(self.blame_lost_table_lock(error)).await;
+            }
         }
         let mut outcome = outcome
             .map_err(|error| self.explain_unavailable(self.explain_conflict(error), prepared));

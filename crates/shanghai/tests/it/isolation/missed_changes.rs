@@ -67,6 +67,27 @@ fn a_reader_with_one_snapshot_does_not_see_two_schemas() {
 }
 
 #[test]
+fn an_error_that_follows_from_a_missed_change_is_a_serialization_failure() {
+    // A change, and a statement that succeeds only before it.
+    let cases = [
+        ("ALTER TABLE t0 DROP n", "SELECT n FROM t0"),
+        ("ALTER TABLE t1 ADD own int", "ALTER TABLE t1 ADD own int"),
+        ("DROP TABLE t2", "INSERT INTO t2 VALUES (2, 2)"),
+    ];
+    let setup = [0, 1, 2].map(|n| numbered("CREATE TABLE t# (id int PRIMARY KEY, n int);", n));
+    let mut cluster = Cluster::start(&setup.concat());
+    let open = [0, 1, 2].map(|n| cluster.open(&numbered("BEGIN; INSERT INTO t# VALUES (1, 1)", n)));
+    let rivals = cluster.during(Fault::Cut, &cases.map(|(change, _)| change));
+    cluster.session(A).rows("SELECT count(*) FROM pg_class");
+    for (mut writer, (change, statement)) in open.into_iter().zip(cases) {
+        if let Err(failure) = writer.ask(statement) {
+            assert_eq!(failure.sqlstate, "40001", "{statement} after {change}");
+        }
+    }
+    rivals.into_iter().for_each(|rival| drop(rival.committed()));
+}
+
+#[test]
 fn serializable_transactions_show_no_write_skew_through_truncate() {
     let mut cluster = Cluster::start(
         "CREATE TABLE x (id int PRIMARY KEY); CREATE TABLE y (id int PRIMARY KEY);
