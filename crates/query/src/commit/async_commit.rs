@@ -10,7 +10,6 @@
 //! Only for few keys in few parts, and only where nothing has to be validated (protocol.md, rule 5).
 
 use crate::commit::phases::{Commit, Failure, PART_BYTES_MAX, Part};
-use crate::commit::primary::is_partly_replicated;
 use crate::txn::coordinator::Shared;
 use crate::txn::held_locks::{Leftover, Touched};
 use crate::txn::transaction::Transaction;
@@ -44,7 +43,7 @@ impl Commit {
             // It could not fall back to two phases if the epoch kept advancing.
             && self.shared.oracle.catalog_changed() <= Timestamp(self.txn.0)
             && (2..=PARTS_MAX).contains(&parts.len())
-            && !is_partly_replicated(parts)
+            && !self.is_partly_replicated(parts)
             && keys <= KEYS_MAX
             && bytes <= PART_BYTES_MAX;
         self.asynchronous.store(goes, Ordering::Relaxed);

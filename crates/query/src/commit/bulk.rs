@@ -16,6 +16,7 @@
 //! What it does not do: `ROLLBACK TO SAVEPOINT` behind a part that was sent. That is refused.
 
 use crate::commit::phases::{Commit, Failure};
+use crate::commit::primary::{Redundancy, first_replicated};
 use crate::routing::sender::kv_error;
 use crate::txn::coordinator::Shared;
 use crate::txn::transaction::{Transaction, surprise};
@@ -416,8 +417,10 @@ impl Transaction {
             return Ok(told);
         }
         let ranges = ranges_of(&self.shared, &spans).await?;
-        Ok(super::primary::first_replicated(&spans, |key| {
-            ranges.iter().any(|range| range.span.contains(key) && range.voters().nth(1).is_some())
+        let rules = self.shared.sender.rules();
+        Ok(first_replicated(&spans, |key| {
+            let range = ranges.iter().find(|range| range.span.contains(key));
+            range.map(|range| Redundancy::of(key, range, rules.as_deref()))
         }))
     }
 

@@ -190,7 +190,7 @@ impl Round<'_> {
 }
 
 impl RangeSender {
-    pub(super) fn rules(&self) -> Option<Arc<Rules>> {
+    pub(crate) fn rules(&self) -> Option<Arc<Rules>> {
         let rules = self.placement.tuning.get()?.rules.get();
         rules.filter(|_| self.transport.cluster_version().allows(Feature::Placement))
     }
