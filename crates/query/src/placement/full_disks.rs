@@ -6,11 +6,17 @@
 //! ```
 //!
 //! Without such a majority the node keeps its leadership and refuses new rows, and its replica takes the deletions that make room.
+//! A leader on another node refuses new rows too, or the full node would exit and take the majority with it.
 
 use crate::routing::sender::RangeSender;
 use crate::txn::coordinator::TxnCoordinator;
 use core_domain::NodeId;
-use replication::{RangeDescriptor, SYSTEM_RANGE};
+use replication::{Leadership, RangeDescriptor, SYSTEM_RANGE};
+use std::collections::HashSet;
+use std::time::Duration;
+
+/// A node that is silent for less may only be busy, which is no reason to refuse rows.
+const ABSENCE_MIN: Duration = Duration::from_secs(3);
 
 impl TxnCoordinator {
     /// While `is_exhausted`, pauses the replicas here that their ranges can do without; resumes all others. Call it several
@@ -24,6 +30,40 @@ impl TxnCoordinator {
                 && sender.has_room_elsewhere(&replica.descriptor());
             replica.set_paused(is_spared);
         }
+    }
+
+    /// Finds the ranges that cannot do without another node whose disk is full. Their leaders here refuse new rows, and
+    /// resume its paused replicas. Call it several times a second.
+    pub fn watch_full_peers(&self) {
+        let sender = &self.shared.sender;
+        let full: Vec<NodeId> = {
+            let heard = sender.heard.lock();
+            let full = heard.iter().filter(|(_, heard)| heard.vitals.is_full && !heard.is_silent());
+            full.map(|(node, _)| *node).collect()
+        };
+        let mut short = HashSet::new();
+        if !full.is_empty() {
+            let quiet = sender.quiet();
+            let is_present = |node: NodeId| {
+                node == sender.node() || quiet.get(&node).is_some_and(|quiet| *quiet < ABSENCE_MIN)
+            };
+            for replica in sender.store.groups() {
+                let range = replica.descriptor();
+                let (without_room, with_room): (Vec<NodeId>, Vec<NodeId>) =
+                    range.voters().map(|place| place.node).partition(|node| full.contains(node));
+                if without_room.is_empty() {
+                    continue;
+                }
+                let able = with_room.into_iter().filter(|node| is_present(*node)).count();
+                if 2 * able <= range.voters().count() {
+                    short.insert(range.range);
+                }
+                if replica.leadership() != Leadership::Follower {
+                    replica.resume_if_stalled(&without_room);
+                }
+            }
+        }
+        sender.evaluator().set_short_of_room(short);
     }
 }
 

@@ -72,7 +72,7 @@ use parking_lot::{Mutex, RwLock};
 use propose::convoy::Convoys;
 use read::closing_disk::ClosingDisk;
 use state::gate::Gate;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -128,6 +128,8 @@ pub struct Evaluator {
     pushdown_decoder: OnceLock<PushdownDecoder>,
     /// As of a moment ago.
     disk_nearly_full: AtomicBool,
+    /// Their majorities need another node whose disk is nearly full.
+    short_of_room: RwLock<HashSet<RangeId>>,
     /// Rows are written.
     grows: Arc<Notify>,
     /// How often a replica here has begun or ceased to lead, or its range has changed.
@@ -153,6 +155,7 @@ impl Evaluator {
             source: OnceLock::new(),
             pushdown_decoder: OnceLock::new(),
             disk_nearly_full: AtomicBool::new(false),
+            short_of_room: RwLock::default(),
             grows: Arc::default(),
             changes: AtomicU64::new(0),
             reports: Mutex::default(),
@@ -341,12 +344,25 @@ impl Evaluator {
 
     /// No more rows while the disk is nearly full. Deletes and the catalog's changes, DROP and
     /// TRUNCATE among them, may use what is kept for them: they make room.
-    fn refuse_growth(&self, writes: &[Write]) -> KvResult<()> {
+    fn refuse_growth(&self, range: RangeId, writes: &[Write]) -> KvResult<()> {
         let grows = |write: &Write| write.value.is_some() && !write.key.is_system();
-        self.refuse_more().or_else(|full| match writes.iter().any(grows) {
+        let room =
+            self.refuse_more().and_then(|()| match self.short_of_room.read().contains(&range) {
+                true => Err(KvError::DiskFull(format!(
+                    "range {} needs a replica on a node that has no space left on its device",
+                    range.0
+                ))),
+                false => Ok(()),
+            });
+        room.or_else(|full| match writes.iter().any(grows) {
             true => Err(full),
             false => Ok(()),
         })
+    }
+
+    /// Names the ranges that refuse new rows, because their majorities need another node whose disk is nearly full.
+    pub fn set_short_of_room(&self, ranges: HashSet<RangeId>) {
+        *self.short_of_room.write() = ranges;
     }
 
     /// Before anything is written that grows.

@@ -129,6 +129,8 @@ pub enum Message {
     },
     /// To every node: was the range merged away?
     MergeOutcome(Box<MergeQuestion>),
+    /// From a leader, from format 8: the range commits nothing without your paused replica.
+    Needed,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -167,6 +167,10 @@ pub(crate) async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
             }
             Reply::Done
         }
+        Message::Needed => {
+            replica.pause.resume(tokio::time::Instant::now());
+            Reply::Done
+        }
         Message::ConfirmGeneration { generation } => {
             match replica.confirm_generation(generation).await {
                 true => Reply::Done,

@@ -2,7 +2,14 @@
 //!
 //! Its node knows only that the other voters' nodes answer. Their replicas may be far behind, or cut off from the leader.
 //! The leader's appends show that: they bring uncommitted entries again and again, and the commit index stands still.
+//! A replica that is far behind is sent only committed entries, or a snapshot, so the leader also tells it.
 
+use crate::raft::network::{Envelope, Message};
+use crate::raft::types::Place;
+use crate::range::replica::Replica;
+use core_domain::{Feature, NodeId};
+use openraft::LogIdOptionExt;
+use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -12,6 +19,31 @@ use tokio::time::Instant;
 const STALL_MAX: Duration = Duration::from_secs(3);
 /// A replica that was needed takes entries for so long. Then it tries whether the others can commit by now.
 const RESUME_PERIOD: Duration = Duration::from_secs(30);
+
+impl Replica {
+    /// At the leader, several times a second: resumes the replicas on the `full` nodes if nothing commits without them.
+    pub fn resume_if_stalled(&self, full: &[NodeId]) {
+        let (last, committed) = {
+            let running = self.running();
+            let metrics = running.metrics.borrow_watched();
+            let committed = metrics.cluster_committed.index().max(metrics.local_committed.index());
+            (metrics.last_log_index.unwrap_or(0), committed)
+        };
+        if !self.pause.is_stalled(last, committed, Instant::now())
+            || !self.peers().cluster_version().allows(Feature::Replacements)
+        {
+            return;
+        }
+        for place in self.descriptor().voters().filter(|place| full.contains(&place.node)) {
+            let (node, peers) = (place.node, self.peers().clone());
+            let address = peers.address_of(&Place { node, address: place.address.clone() });
+            let envelope =
+                Envelope { node, range: self.range(), to: place.replica, message: Message::Needed };
+            // It is sent again while the stall lasts.
+            tokio::spawn(async move { drop(peers.send(&address, &envelope, STALL_MAX).await) });
+        }
+    }
+}
 
 #[derive(Default)]
 pub(crate) struct Pause {
@@ -42,17 +74,27 @@ impl Pause {
 
     /// Notes an append whose entries end at `last`, from a leader that has committed up to `committed`.
     pub fn note_append(&self, last: u64, committed: Option<u64>, now: Instant) {
+        if self.is_stalled(last, committed, now) {
+            self.resume(now);
+        }
+    }
+
+    pub fn resume(&self, now: Instant) {
+        self.evidence.lock().resumed_until = Some(now + RESUME_PERIOD);
+    }
+
+    /// Notes a log that ends at `last`. Returns whether it has long had entries beyond `committed`.
+    fn is_stalled(&self, last: u64, committed: Option<u64>, now: Instant) -> bool {
         if Some(last) <= committed {
-            return;
+            return false;
         }
         let mut evidence = self.evidence.lock();
         match evidence.stalled {
-            Some((index, since)) if index == committed => {
-                if now.duration_since(since) >= STALL_MAX {
-                    evidence.resumed_until = Some(now + RESUME_PERIOD);
-                }
+            Some((index, since)) if index == committed => now.duration_since(since) >= STALL_MAX,
+            Some(_) | None => {
+                evidence.stalled = Some((committed, now));
+                false
             }
-            Some(_) | None => evidence.stalled = Some((committed, now)),
         }
     }
 }

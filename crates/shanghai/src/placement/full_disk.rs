@@ -1,4 +1,5 @@
 //! Watches the data directory's file system, so that the replicas here do not write its last bytes.
+//! It also watches for other nodes with full disks.
 
 use query::TxnCoordinator;
 use std::path::PathBuf;
@@ -12,6 +13,7 @@ pub async fn watch(coordinator: Arc<TxnCoordinator>, data_dir: PathBuf) {
     let mut was_exhausted = false;
     loop {
         tokio::time::sleep(INTERVAL).await;
+        coordinator.watch_full_peers();
         let is_exhausted = storage::space_of(&data_dir).is_some_and(|space| space.is_exhausted());
         if is_exhausted || was_exhausted {
             coordinator.spare_disk(is_exhausted);

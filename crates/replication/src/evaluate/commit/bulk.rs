@@ -106,7 +106,7 @@ impl Place<'_> {
         loop {
             let admission = self.admit_effects().await?;
             check_keys(&admission.descriptor, keys.iter())?;
-            self.evaluator.refuse_growth(&part.writes)?;
+            self.evaluator.refuse_growth(self.group.range(), &part.writes)?;
             {
                 let mut locks = self.evaluator.locks.lock();
                 let expires = self.evaluator.expiry();

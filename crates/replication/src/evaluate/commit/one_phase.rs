@@ -194,7 +194,7 @@ impl Place<'_> {
         concluded: &Concluded,
     ) -> Result<Timestamp, Obstacle> {
         self.refuse_forgotten(txn)?;
-        self.evaluator.refuse_growth(writes)?;
+        self.evaluator.refuse_growth(self.group.range(), writes)?;
         let lost_lock = self.find_lost(state, txn, writes, locked)?;
         let written = writes.iter().map(|write| (&write.key, LockMode::NoKeyExclusive));
         let keys = written.chain(locked.iter().map(|l| (&l.key, l.mode)));
