@@ -2,9 +2,13 @@
 
 use super::Server;
 use crate::error::{SqlError, SqlResult};
+use catalog::Catalog;
 use catalog::placement::REPLICATION_FACTOR;
-use core_domain::Feature;
-use core_domain::placement::Rules;
+use core_domain::placement::{Rule, Rules};
+use core_domain::{Feature, Key, Span};
+
+/// Each table that is confined costs two ranges, so a database with more tables is left whole.
+const CONFINED_TABLES_MAX: usize = 256;
 
 impl Server {
     /// The rules as of now, and never those of a catalog that only replicas vouch for: an old rule could remove
@@ -22,7 +26,13 @@ impl Server {
         if !self.settings.has_read() {
             self.settings.reload().await?;
         }
-        Ok(catalog.placement_rules(self.settings.current().number(REPLICATION_FACTOR)))
+        let replicas = self.settings.current().number(REPLICATION_FACTOR);
+        let mut rules = catalog.placement_rules(replicas);
+        // Leaders of an earlier release would remove the added replicas again.
+        if self.config.cluster_view.cluster_version().allows(Feature::Replacements) {
+            confine_single_replicas(&mut rules, &catalog, replicas);
+        }
+        Ok(rules)
     }
 
     /// # Errors
@@ -36,5 +46,29 @@ impl Server {
     pub(crate) fn require_feature(&self, feature: Feature) -> SqlResult<()> {
         let version = self.config.cluster_view.cluster_version();
         version.require(feature).map_err(|error| SqlError::new("55000", error.to_string()))
+    }
+}
+
+/// In a database with one replica, gives the keys between and after its tables the cluster's `replicas`. A lost range then
+/// has only keys that can be dropped, and none of future tables.
+///
+/// A database with `replica_localities` is left whole: those may have too few nodes, and new tables must not start elsewhere.
+fn confine_single_replicas(rules: &mut Rules, catalog: &Catalog, replicas: usize) {
+    for database in catalog.databases() {
+        let all = Span::new(Key::group_start(database.group), Key::group_start(database.group + 1));
+        let rule = rules.at(&all.start).clone();
+        if rule.replicas > 1 || replicas == 1 || !rule.localities.is_empty() {
+            continue;
+        }
+        let tables = catalog.tables_of(database.oid).take(CONFINED_TABLES_MAX + 1);
+        let starts = tables.map(|table| Key::table_prefix(table.id));
+        let of_tables: Vec<(Rule, Span)> =
+            starts.map(|start| (rules.at(&start).clone(), Span::prefix(start))).collect();
+        if of_tables.len() <= CONFINED_TABLES_MAX {
+            rules.set(all, Rule { replicas, ..rule });
+            for (rule, span) in of_tables {
+                rules.set(span, rule);
+            }
+        }
     }
 }

@@ -4,6 +4,7 @@ use crate::backups::Folder;
 use crate::binary;
 use crate::consistency::{ask, has_three_replicas, until};
 use crate::placement::{STEADY, join, node_id, until_health};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use testkit::disk::Disk;
 use testkit::{NodeProcess, Server, overtime, psql};
@@ -39,6 +40,16 @@ fn until_dead_nodes(node: &NodeProcess, count: u32) {
     let dead = || node.metric("shanghai_cluster_nodes{state=\"dead\"}") as u32;
     overtime::blocking_until(|| dead() == count);
     assert_eq!(dead(), count);
+}
+
+/// Returns the file that takes the room.
+fn fill_disk(node: &NodeProcess) -> PathBuf {
+    let filler = node.data_dir().join("filler");
+    let available = node.metric("shanghai_disk_available_bytes") as u64;
+    let mut fill = Command::new("fallocate");
+    assert!(fill.args(["-l", &available.to_string()]).arg(&filler).status().unwrap().success());
+    node.wait_for_log("the disk is nearly full");
+    filler
 }
 
 /// Starts `shanghai decommission` against `node`.
@@ -231,11 +242,7 @@ fn a_node_whose_disk_is_filled_gives_up_its_leaderships_until_there_is_room() {
     };
     take_all();
 
-    let filler = nodes[0].data_dir().join("filler");
-    let available = nodes[0].metric("shanghai_disk_available_bytes") as u64;
-    let mut fill = Command::new("fallocate");
-    assert!(fill.args(["-l", &available.to_string()]).arg(&filler).status().unwrap().success());
-    nodes[0].wait_for_log("the disk is nearly full");
+    let filler = fill_disk(&nodes[0]);
     let insert = |node: &NodeProcess| {
         let answer = ask(&node.server(), "INSERT INTO fish VALUES (repeat('x', 1000))").0;
         assert!(!answer.as_ref().is_err_and(|error| error.contains("53100")), "{answer:?}");
@@ -262,4 +269,58 @@ fn a_node_whose_disk_is_filled_gives_up_its_leaderships_until_there_is_room() {
     until("it has every row", &nodes[0].server(), "SELECT count(*) FROM fish", |rows| {
         rows == count
     });
+}
+
+#[test]
+fn a_range_that_needs_a_full_node_refuses_rows_and_takes_deletes() {
+    let nodes = founders();
+    let _disk = Disk::mount(&nodes[0].data_dir(), 1 << 30);
+    let mut nodes = started(nodes);
+    let (server, id) = (nodes[1].server(), node_id(&nodes[0]));
+    run(&server, "CREATE TABLE IF NOT EXISTS fish (id int PRIMARY KEY)");
+    let filler = fill_disk(&nodes[0]);
+    nodes[0].wait_for_log("pausing the replicas");
+    let led = format!("SELECT count(*) FROM shanghai.ranges WHERE leader_node = {id}");
+    until("it leads nothing", &server, &led, |count| count == "0");
+    // The paused replica misses these, and so cannot be elected.
+    run(&server, "INSERT INTO fish SELECT generate_series(1, 100) ON CONFLICT DO NOTHING");
+
+    nodes[2].kill9();
+    let insert = "INSERT INTO fish SELECT max(id) + 1 FROM fish";
+    let mut answer = Ok(String::new());
+    overtime::blocking_until(|| {
+        answer = ask(&server, insert).0;
+        answer.as_ref().is_err_and(|error| error.contains("53100"))
+    });
+    let refusal = answer.unwrap_err();
+    assert!(refusal.contains("53100"), "{refusal}");
+    run(&server, "DELETE FROM fish WHERE id > 10");
+    assert!(nodes[0].is_running());
+
+    std::fs::remove_file(filler).unwrap();
+    run(&server, "INSERT INTO fish VALUES (0) ON CONFLICT DO NOTHING");
+    let count = "SELECT count(*) FROM fish";
+    until("it has every row", &nodes[0].server(), count, |rows| rows == "11");
+}
+
+#[test]
+fn a_database_with_one_replica_takes_new_tables_after_one_is_lost() {
+    let mut nodes = started(founders());
+    let (server, folder) = (nodes[0].server(), Folder::new());
+    run(&server, "ALTER SYSTEM SET rebalance_replicas = off");
+    run(&server, "CREATE TABLE IF NOT EXISTS lost (id int PRIMARY KEY)");
+    run(&server, "ALTER DATABASE shanghai SET replication_factor = 1");
+    let single = "FROM shanghai.ranges WHERE cardinality(voters) = 1";
+    let tables = format!("SELECT string_agg(table_name, ',') {single}");
+    until("only the table has one replica", &server, &tables, |tables| tables == "lost");
+    until_healthy(&nodes[0]);
+    let holder = ask(&server, &format!("SELECT voters[1] {single}")).0.unwrap();
+    let at = nodes.iter().position(|node| node_id(node) == holder).unwrap();
+    nodes[at].kill9();
+
+    let server = nodes[(at + 1) % 3].server();
+    run(&server, "DROP TABLE IF EXISTS lost");
+    run(&server, "CREATE TABLE IF NOT EXISTS later AS SELECT 7 AS n");
+    until("the new table is read", &server, "TABLE later", |n| n == "7");
+    run(&server, &format!("BACKUP INTO '{}'", folder.url));
 }
