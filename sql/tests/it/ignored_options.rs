@@ -32,6 +32,20 @@ async fn an_option_without_effect_is_named_in_one_warning() {
         ("reindex table t", "REINDEX"),
         ("cluster t using t_pkey", "CLUSTER"),
         ("explain (buffers) select 1", "EXPLAIN option \"buffers\""),
+        ("set work_mem = '1GB'", "parameter \"work_mem\""),
+        ("set maintenance_work_mem = '1GB'", "parameter \"maintenance_work_mem\""),
+        ("set synchronous_commit = off", "parameter \"synchronous_commit\""),
+        ("set enable_seqscan = off", "parameter \"enable_seqscan\""),
+        ("set random_page_cost = 1.1", "parameter \"random_page_cost\""),
+        ("alter role shanghai set work_mem = '1GB'", "parameter \"work_mem\""),
+        (
+            "alter database shanghai set synchronous_commit = off",
+            "parameter \"synchronous_commit\"",
+        ),
+        (
+            "create function f() returns int language sql set work_mem = '1GB' as 'select 1'",
+            "parameter \"work_mem\"",
+        ),
         ("set lc_time = 'de_DE.UTF-8'", "parameter \"lc_time\""),
         (
             "select set_config('quote_all_identifiers', 'on', false)",
@@ -59,6 +73,13 @@ async fn an_option_that_holds_anyway_gets_no_warning() {
         ),
         ("alter table t set logged, replica identity default, set without cluster", "ALTER TABLE"),
         ("set lc_messages = 'C'", "SET"),
+        ("set synchronous_commit = on", "SET"),
+        ("set work_mem = '4MB'", "SET"),
+        ("set enable_mergejoin = off", "SET"),
+        // pg_dump sends these.
+        ("set synchronize_seqscans = off", "SET"),
+        ("set escape_string_warning = off", "SET"),
+        ("set xmloption = content", "SET"),
         ("vacuum t", "VACUUM"),
     ])
     .await;

@@ -18,7 +18,11 @@ const GROUPS: [(&str, &str, &str); 4] = [
         "Session settings",
         "SET changes these for a session, and ALTER SYSTEM changes their defaults.",
     ),
-    ("compatibility", "Accepted for compatibility", "Setting these changes nothing."),
+    (
+        "compatibility",
+        "Accepted for compatibility",
+        "Setting these changes nothing. Those marked \"Ignored\" warn of a value other than the default.",
+    ),
     ("fixed", "Read-only", "These can only be shown."),
 ];
 

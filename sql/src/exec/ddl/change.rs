@@ -508,7 +508,12 @@ pub(super) fn stored_value(
         return Err(SqlError::new("55P02", "parameter \"causal_token\" cannot be stored"));
     }
     let text = crate::settings::join_values(name, values);
-    Ok(Some(ctx.host.settings().lock().check(name, &text)?.1))
+    let (_, value) = ctx.host.settings().lock().check(name, &text)?;
+    let setting = crate::settings::registry::position(name);
+    if let Some(warning) = setting.and_then(|at| crate::settings::ignored(at, &value)) {
+        ctx.host.warn_once(&warning);
+    }
+    Ok(Some(value))
 }
 
 fn alter_placement(

@@ -123,4 +123,14 @@ pub(super) const fn ignored(mut spec: Spec, why: &'static str) -> Spec {
     spec
 }
 
+/// A setting that tunes a part of PostgreSQL that Shanghai does not have. `why` says what applies instead.
+pub(super) const fn unused(
+    name: &'static str,
+    default: &'static str,
+    domain: Domain,
+    why: &'static str,
+) -> Spec {
+    ignored(user(name, default, domain, NO_EFFECT), why)
+}
+
 pub(super) const NO_EFFECT: &str = "Has no effect here.";
