@@ -17,6 +17,7 @@
 
 use crate::commit::bulk::BULK_BYTES_MIN;
 use crate::commit::checks::Checks;
+use crate::commit::outcome_wait::OutcomeWait;
 use crate::commit::validate::REDRAWS_MAX;
 use crate::routing::request_kinds::row_bytes;
 use crate::routing::sender::kv_error;
@@ -176,7 +177,7 @@ impl Transaction {
                     }
                     outcome
                 }
-                Ok(parts) => match Box::pin(commit.one_log(parts, started)).await {
+                Ok(parts) => match Box::pin(commit.one_log(parts)).await {
                     Some(Ok(timestamp)) => {
                         self.release_except(parts).await;
                         return Ok(CommitReceipt { timestamp });
@@ -379,11 +380,7 @@ impl Commit {
 
     /// Commits in all ranges by one entry, if no other node has replicas of them (replication's evaluate/one_log.rs).
     /// `None`: it takes two phases.
-    async fn one_log(
-        &self,
-        parts: &[Part],
-        started: Instant,
-    ) -> Option<Result<Timestamp, Failure>> {
+    async fn one_log(&self, parts: &[Part]) -> Option<Result<Timestamp, Failure>> {
         let bytes: usize = parts.iter().map(|part| part.bytes).sum();
         // As far as is known here: clusters must not pay for the attempt.
         let is_alone = parts.iter().all(|part| part.descriptor.replicas.len() == 1);
@@ -414,7 +411,7 @@ impl Commit {
             Err(error) => return Some(self.give_up(error).await),
         };
         let shares: Vec<Share> = shares.into_values().collect();
-        let mut attempt = 0;
+        let (mut attempt, mut outcome_wait) = (0, OutcomeWait::begin());
         loop {
             let evaluator = self.shared.sender.evaluator();
             let committed =
@@ -436,7 +433,7 @@ impl Commit {
                     if let Err(error) = self.shared.clear_intents(foreign, attempt).await {
                         return Some(Err(self.failure(error)));
                     }
-                    attempt += 1;
+                    (attempt, outcome_wait) = (attempt + 1, OutcomeWait::begin());
                 }
                 Err(RangeError::EpochAdvanced) => return Some(Err(self.checks.note_refusal())),
                 Err(RangeError::Kv(error)) => return Some(Err(self.failure(error))),
@@ -446,7 +443,7 @@ impl Commit {
                         // Somebody else leads, or is asked for: the sender finds out.
                         return None;
                     }
-                    if started.elapsed() >= self.shared.sender.tuning.outcome_timeout {
+                    if outcome_wait.is_over(&self.shared.sender, &parts[0].descriptor) {
                         return Some(Err(Failure::Unknown));
                     }
                     tokio::time::sleep(ASK_AGAIN).await;
@@ -462,7 +459,7 @@ impl Commit {
         request: RangeRequest,
         started: Instant,
     ) -> Result<Timestamp, Failure> {
-        let mut attempt = 0;
+        let (mut attempt, mut outcome_wait) = (0, OutcomeWait::begin());
         // It lasts through the next attempt, so that views of locks show no gap.
         let mut _fence_wait = None;
         loop {
@@ -479,11 +476,11 @@ impl Commit {
                     _fence_wait = wait.map_err(|error| self.failure(error))?;
                     let cleared = self.shared.clear_intents(foreign, attempt).await;
                     cleared.map_err(|error| self.failure(error))?;
-                    attempt += 1;
+                    (attempt, outcome_wait) = (attempt + 1, OutcomeWait::begin());
                 }
                 Err(RangeError::OutcomeUnknown { .. }) => {
                     self.sent.store(true, Ordering::Relaxed);
-                    if started.elapsed() >= self.shared.sender.tuning.outcome_timeout {
+                    if outcome_wait.is_over(sender, descriptor) {
                         return Err(Failure::Unknown);
                     }
                 }
@@ -491,7 +488,7 @@ impl Commit {
                     let error = kv_error(descriptor.range, error);
                     if self.sent.load(Ordering::Relaxed)
                         && matches!(error, KvError::Unavailable { .. })
-                        && started.elapsed() < self.shared.sender.tuning.outcome_timeout
+                        && !outcome_wait.is_over(sender, descriptor)
                     {
                         continue;
                     }
