@@ -32,6 +32,9 @@ const REPEAT_AFTER: Duration = Duration::from_millis(100);
 /// Longest wait for the thread that takes over, should the pool be exhausted.
 const TAKE_OVER_TIMEOUT: Duration = Duration::from_millis(20);
 
+/// How often a sleeping thread checks whether its statement has been interrupted.
+const INTERRUPT_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
 #[derive(Clone, Copy)]
 enum Running {
     Unsupervised,
@@ -76,15 +79,28 @@ pub async fn supervised<F: Future>(future: F) -> F::Output {
     .await
 }
 
-/// Releases the worker if the running poll has used up its slice by `now`.
-pub(crate) fn checkpoint(now: Instant) {
+/// When the running poll began on its worker, which saves reading the clock. Otherwise the present time.
+pub(crate) fn poll_began() -> Instant {
+    match RUNNING.get() {
+        Running::OnWorker { since } => since,
+        Running::Unsupervised | Running::Released { .. } => Instant::now(),
+    }
+}
+
+/// Releases the worker if the running poll has used up its slice by `now`. A thread that must sleep wakes once it `is_interrupted`.
+pub(crate) fn checkpoint(now: Instant, is_interrupted: impl Fn() -> bool) {
     match RUNNING.get() {
         Running::OnWorker { since } if now >= since + SLICE => hand_off(),
         Running::Released { at, charged } if now >= charged + SLICE => {
-            let pause = admission::controller().charge_thread(now - charged, now);
-            if !pause.is_zero() {
-                // This thread may have got its worker back.
-                tokio::task::block_in_place(|| std::thread::sleep(pause));
+            let (controller, used) = (admission::controller(), now - charged);
+            let pause = controller.charge_thread(used, now);
+            // This thread may have got its worker back.
+            if !pause.is_zero()
+                && !tokio::task::block_in_place(|| sleep_until(now + pause, is_interrupted))
+            {
+                controller.refund_thread(used);
+                end_wait();
+                return;
             }
             RUNNING.set(Running::Released { at, charged: now + pause });
             if now >= at + REPEAT_AFTER {
@@ -93,6 +109,18 @@ pub(crate) fn checkpoint(now: Instant) {
         }
         Running::Unsupervised | Running::OnWorker { .. } | Running::Released { .. } => {}
     }
+}
+
+/// False if the sleep was interrupted.
+fn sleep_until(end: Instant, is_interrupted: impl Fn() -> bool) -> bool {
+    while !is_interrupted() {
+        let left = end.saturating_duration_since(Instant::now());
+        std::thread::sleep(left.min(INTERRUPT_CHECK_INTERVAL));
+        if left <= INTERRUPT_CHECK_INTERVAL {
+            return true;
+        }
+    }
+    false
 }
 
 /// This thread has waited until now, as in `pg_sleep`. That time was no computation, and is not charged.
@@ -120,4 +148,17 @@ fn hand_off() {
     });
     let now = Instant::now();
     RUNNING.set(Running::Released { at: now, charged: now });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sleep_lasts_until_its_end_or_an_interrupt() {
+        let end = Instant::now() + INTERRUPT_CHECK_INTERVAL * 3 / 2;
+        assert!(sleep_until(end, || false) && Instant::now() >= end);
+        let has_checked = Cell::new(false);
+        assert!(!sleep_until(end + Duration::from_secs(3600), || has_checked.replace(true)));
+    }
 }

@@ -3,6 +3,9 @@
 //! The operating system shares the processors evenly between threads. Hundreds of long statements, each on a thread of its own,
 //! would leave almost nothing to the workers that serve Raft. So these threads pay for their time from a token bucket, and sleep
 //! while it is in debt. A thread that blocks holds nothing, as it would with a semaphore.
+//!
+//! They pay for elapsed time, which includes the wait for a processor. Their processor time could never exceed one second a second
+//! for each core, however many of them were runnable.
 
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};
@@ -29,6 +32,13 @@ impl ComputeBudget {
         *paid_until = (*paid_until).max(now) + used / self.threads_max;
         paid_until.duration_since(now).saturating_sub(used.max(DEBT_MIN))
     }
+
+    /// Takes back the payment of a thread that leaves before its sleep is over. Its debt would pile up for the other threads.
+    pub fn refund(&self, used: Duration) {
+        let mut paid_until = self.paid_until.lock();
+        let paid = used.min(PAYMENT_MAX) / self.threads_max;
+        *paid_until = paid_until.checked_sub(paid).unwrap_or(*paid_until);
+    }
 }
 
 #[cfg(test)]
@@ -46,6 +56,17 @@ mod tests {
             slices += 1;
         }
         f64::from(slices) / 100.0
+    }
+
+    #[test]
+    fn interrupted_threads_leave_no_debt() {
+        let (budget, used) = (ComputeBudget::new(4), Duration::from_millis(100));
+        let now = Instant::now();
+        for _ in 0..1000 {
+            budget.pay(used, now);
+            budget.refund(used);
+        }
+        assert_eq!(budget.pay(used, now), Duration::ZERO);
     }
 
     #[test]

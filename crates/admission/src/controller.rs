@@ -39,6 +39,8 @@ const DELAY_TARGET: Duration = Duration::from_millis(10);
 const BATCH_PER_CORE_MAX: usize = 16;
 /// Threads that may compute outside the runtime, for each core. One parallel query stays below it.
 const THREADS_PER_CORE_MAX: usize = 2;
+/// The most that stalls add to a timeout. A node that keeps stalling must still notice a dead peer or a lost range.
+const STALL_DISCOUNT_MAX: Duration = Duration::from_secs(60);
 const NOT_RUNNING: u64 = u64::MAX;
 
 pub struct Controller {
@@ -141,6 +143,11 @@ impl Controller {
         }
     }
 
+    /// The thread that was charged for `used` has not slept, because its statement was interrupted.
+    pub fn refund_thread(&self, used: Duration) {
+        self.compute.refund(used);
+    }
+
     pub fn writes(&self) -> &WriteThrottle {
         &self.writes
     }
@@ -152,11 +159,11 @@ impl Controller {
         self.stalls.lock().total_since(since, (late >= STALL_MIN).then(|| now - late..now))
     }
 
-    /// The time after `since` in which the runtime was running.
+    /// The time after `since` in which the runtime was running, plus any stalls beyond a minute.
     pub fn running_time_since(&self, since: Instant) -> Duration {
         match since.elapsed() {
             elapsed if elapsed < STALL_MIN => elapsed,
-            elapsed => elapsed.saturating_sub(self.stalled_since(since)),
+            elapsed => without_stalls(elapsed, self.stalled_since(since)),
         }
     }
 
@@ -262,6 +269,10 @@ impl Controller {
     }
 }
 
+fn without_stalls(elapsed: Duration, stalled: Duration) -> Duration {
+    elapsed.saturating_sub(stalled.min(STALL_DISCOUNT_MAX))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -273,6 +284,13 @@ mod tests {
             (Controller::default(), Instant::now() + Duration::from_secs(3600));
         assert!(!controller.is_overloaded(later));
         assert!((0..1000).all(|_| controller.charge_thread(DELAY_MAX, later).is_zero()));
+    }
+
+    #[test]
+    fn stalls_put_a_timeout_off_by_a_minute_at_most() {
+        let seconds = Duration::from_secs;
+        assert_eq!(without_stalls(seconds(5), seconds(4)), seconds(1));
+        assert_eq!(without_stalls(seconds(70), seconds(70)), seconds(10));
     }
 
     #[tokio::test]

@@ -21,8 +21,14 @@ pub(crate) fn shown_state(state: &str) -> (&str, Option<(&'static str, &'static 
 
 impl Session {
     /// Whether a transaction that begins now must call [`await_admission`](Self::await_admission).
-    pub fn needs_admission(&self) -> bool {
-        admission::controller().is_overloaded(Instant::now())
+    pub fn needs_admission(&mut self) -> bool {
+        self.forget_admission_wait();
+        admission::controller().is_overloaded(crate::cpu::poll_began())
+    }
+
+    /// The statement that waited is over, so the wait must not count toward the next one's `statement_timeout`.
+    pub(super) fn forget_admission_wait(&mut self) {
+        self.queued = Duration::ZERO;
     }
 
     /// Waits for the turn of a new transaction, before its first statement is parsed.
@@ -39,11 +45,13 @@ impl Session {
             if self.core.advisory.is_in_use() { Priority::Running } else { Priority::New };
         self.core.clear_cancel();
         self.note_activity(QUEUED, Some(&Arc::default()));
+        let began = Instant::now();
         let admitted = tokio::select! {
             biased;
             error = self.limits().reached(&self.core) => Err(error),
             () = admission::controller().enqueue(priority) => Ok(()),
         };
+        self.queued = began.elapsed();
         self.note_activity(self.idle_state(), None);
         admitted
     }
@@ -53,14 +61,44 @@ impl SessionCore {
     /// Runs the session's task. A cancel request and `statement_timeout` then end the waits that the session cannot drop, such as
     /// those of a commit.
     pub fn limit_waits<F: Future>(self: Arc<Self>, task: F) -> impl Future<Output = F::Output> {
-        let limit = move |waited: Duration| {
-            let has_timed_out =
-                self.effective().statement_timeout.is_some_and(|limit| waited >= limit);
-            match self.is_cancelled() {
-                true => Some(Interrupt::Cancelled),
-                false => has_timed_out.then_some(Interrupt::TimedOut),
-            }
+        let limit = move |waited: Duration| match self.is_cancelled() {
+            true => Some(Interrupt::Cancelled),
+            false => self.has_timed_out(waited).then_some(Interrupt::TimedOut),
         };
         wait_limit::scope(Arc::new(limit), task)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{ConnectParams, Server, ServerConfig};
+    use core_domain::ClusterId;
+    use testkit::memory_kv::MemoryKv;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn the_wait_for_admission_and_all_later_waits_share_one_statement_timeout() {
+        let config = ServerConfig::single(ClusterId(1), [7; 32]);
+        let server = Server::new(Arc::new(MemoryKv::new()), config);
+        let (user, database) = ("shanghai".to_owned(), "shanghai".to_owned());
+        let params = ConnectParams { user, database, ..ConnectParams::default() };
+        let mut session = server.connect(params).await.unwrap();
+        let limit = session.prepare("set statement_timeout = '1h'", &[]).await.unwrap();
+        session.execute(&limit, Vec::new()).await.unwrap();
+        let (core, hour) = (session.core.clone(), Duration::from_secs(3600));
+        let new_request =
+            || core.clone().limit_waits(async { wait_limit::reached(Duration::ZERO) });
+
+        session.queued = hour;
+        let timeout = session.start_timeout();
+        assert_eq!(new_request().await, Some(Interrupt::TimedOut));
+        assert!(session.limits().statement.unwrap() <= tokio::time::Instant::now());
+        drop(timeout);
+
+        let _next = session.start_timeout();
+        assert_eq!(new_request().await, None);
+        let deadline = session.limits().statement;
+        tokio::time::sleep(Duration::from_millis(2)).await;
+        assert_eq!(session.limits().statement, deadline);
     }
 }

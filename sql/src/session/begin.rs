@@ -286,11 +286,12 @@ impl Session {
         self.txn.types.get_or_insert_with(types).clone()
     }
 
-    /// What ends a statement that begins now.
+    /// What ends the running statement, or one that begins now.
     pub(super) fn limits(&self) -> Limits {
         Limits {
             statement: self.outer_deadline().unwrap_or_else(|| {
-                self.effective.statement_timeout.map(|limit| Instant::now() + limit)
+                let limit = self.effective.statement_timeout?;
+                Some(self.core.deadline.get().unwrap_or_else(|| Instant::now() + limit))
             }),
             transaction: self.txn.deadline,
             lock: self.effective.lock_timeout,

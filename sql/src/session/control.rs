@@ -81,6 +81,7 @@ impl Session {
             self.counters.lock().rollbacks += 1;
             return Ok(());
         }
+        let _timeout = self.start_timeout();
         let committed = self.commit().await;
         let mut counters = self.counters.lock();
         *if committed.is_ok() { &mut counters.commits } else { &mut counters.rollbacks } += 1;

@@ -3,6 +3,7 @@
 
 use crate::error::{Notice, SqlError, SqlResult};
 use crate::exec::current_rows::CurrentRows;
+use crate::exec::limits::Deadline;
 use crate::exec::relational::Kept;
 use crate::exec::statistics::uncommitted::Uncommitted;
 use crate::exec::write::deferred::Deferred;
@@ -52,6 +53,8 @@ pub struct SessionCore {
     pub(crate) trigger_depth: AtomicU32,
     /// Counts the statements of routines that may have written.
     pub(super) nested_writes: AtomicU64,
+    /// Set while a client's statement runs under `statement_timeout`.
+    pub(super) deadline: Deadline,
     cancelled: AtomicBool,
     terminated: AtomicBool,
     wake: Notify,
@@ -160,6 +163,7 @@ impl SessionCore {
             lent: Mutex::default(),
             trigger_depth: AtomicU32::new(0),
             nested_writes: AtomicU64::new(0),
+            deadline: Deadline::at(None),
             cancelled: AtomicBool::new(false),
             terminated: AtomicBool::new(false),
             wake: Notify::new(),

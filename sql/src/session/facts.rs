@@ -714,11 +714,18 @@ impl SessionFacts for Facts {
     }
 
     fn check_cancel(&self) -> expr::Result<()> {
+        let now = Instant::now();
+        self.check_limits(now)?;
+        crate::cpu::checkpoint(now.into_std(), || self.check_limits(Instant::now()).is_err());
+        Ok(())
+    }
+}
+
+impl Facts {
+    fn check_limits(&self, now: Instant) -> expr::Result<()> {
         if self.core.is_cancelled() {
             return Err(cancelled(&self.core).into());
         }
-        let now = Instant::now();
-        crate::cpu::checkpoint(now.into_std());
         if self.deadline.get().is_some_and(|at| now >= at) {
             return Err(timed_out().into());
         }

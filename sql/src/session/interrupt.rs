@@ -24,9 +24,14 @@ impl PlanningLimits<'_> {
     /// # Errors
     /// 57014, or 57P01 if the session is terminated.
     pub(super) fn check(&self) -> planner::Result<()> {
-        let stop = |sqlstate, error: SqlError| Err(PlanError::new(sqlstate, error.message.clone()));
         let now = Instant::now();
-        cpu::checkpoint(now);
+        self.check_at(now)?;
+        cpu::checkpoint(now, || self.check_at(Instant::now()).is_err());
+        Ok(())
+    }
+
+    fn check_at(&self, now: Instant) -> planner::Result<()> {
+        let stop = |sqlstate, error: SqlError| Err(PlanError::new(sqlstate, error.message.clone()));
         if self.core.is_terminated() {
             return stop("57P01", cancelled(self.core));
         }

@@ -3,10 +3,11 @@
 //!
 //! Nothing here makes a timer where none is asked for.
 
-use super::SessionCore;
+use super::{Session, SessionCore};
 use crate::error::SqlError;
 use crate::exec::limits::Limits;
 use core_domain::WaitLimit;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
@@ -30,22 +31,57 @@ impl Limits {
     }
 }
 
+/// Clears the session's deadline when its statement ends.
+pub(super) struct RunningTimeout(Arc<SessionCore>);
+
+impl Drop for RunningTimeout {
+    fn drop(&mut self) {
+        self.0.deadline.renew(None);
+    }
+}
+
+impl Session {
+    /// Gives all waits of a statement one deadline, which counts its wait for admission. `None` without a `statement_timeout`, and
+    /// within another statement.
+    pub(super) fn start_timeout(&mut self) -> Option<RunningTimeout> {
+        let queued = std::mem::take(&mut self.queued);
+        let limit = self.effective.statement_timeout?;
+        if self.outer_deadline().is_some() || self.core.deadline.get().is_some() {
+            return None;
+        }
+        self.core.deadline.renew(Some(Instant::now() + limit.saturating_sub(queued)));
+        Some(RunningTimeout(self.core.clone()))
+    }
+}
+
 impl WaitLimit for SessionCore {
     fn is_reached(&self, waited: Duration) -> bool {
-        let effective = self.effective();
-        let limits = [effective.lock_timeout, effective.statement_timeout];
-        self.is_cancelled() || limits.into_iter().flatten().any(|limit| waited >= limit)
+        self.is_cancelled()
+            || self.has_timed_out(waited)
+            || self.effective().lock_timeout.is_some_and(|limit| waited >= limit)
     }
 }
 
 impl SessionCore {
+    /// Whether `statement_timeout` ends a request that has `waited`. Outside a statement, each request gets the whole time.
+    pub(super) fn has_timed_out(&self, waited: Duration) -> bool {
+        self.is_past_deadline()
+            || self.effective().statement_timeout.is_some_and(|limit| waited >= limit)
+    }
+
+    fn is_past_deadline(&self) -> bool {
+        self.deadline.get().is_some_and(|deadline| Instant::now() >= deadline)
+    }
+
     /// Why a commit has stopped waiting at a fence.
     pub(super) fn fence_wait_ended(&self) -> SqlError {
         let effective = self.effective();
         let never = |limit: Option<Duration>| limit.unwrap_or(Duration::MAX);
         if self.is_cancelled() {
             cancelled(self)
-        } else if never(effective.lock_timeout) < never(effective.statement_timeout) {
+        } else if !self.is_past_deadline()
+            && never(effective.lock_timeout) < never(effective.statement_timeout)
+        {
             SqlError::lock_timeout()
         } else {
             timed_out()

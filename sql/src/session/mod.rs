@@ -162,6 +162,8 @@ pub struct Session {
     dots: Vec<core_domain::token::Dot>,
     /// How long the statement that is about to begin has waited for these.
     dots_awaited: Duration,
+    /// How long the statement that is about to begin has waited for admission.
+    queued: Duration,
     token_published: Timestamp,
     /// The text of a statement that is run by a template's plan.
     shown_text: Option<Arc<str>>,
@@ -229,6 +231,7 @@ impl Session {
             dots: Vec::new(),
             dots_awaited: Duration::ZERO,
             token_published: Timestamp::ZERO,
+            queued: Duration::ZERO,
             shown_text: None,
             tells_columns: false,
             first_part: None,

@@ -100,6 +100,7 @@ impl Session {
     fn try_point(&mut self, prepared: &Prepared, params: &[Datum]) -> Option<Option<Row>> {
         let row = self.read_at_once(prepared, params)?;
         self.core.clear_cancel();
+        self.forget_admission_wait();
         let shown = self.shown_text.take();
         self.note_point(shown.as_ref().unwrap_or(&prepared.text));
         Some(row)

@@ -54,6 +54,7 @@ impl Session {
             _ => self.write_at_once(&plan, prepared, params)?,
         };
         self.core.clear_cancel();
+        self.forget_admission_wait();
         let shown = self.shown_text.take();
         self.note_activity(self.idle_state(), Some(shown.as_ref().unwrap_or(&prepared.text)));
         Some(answer)

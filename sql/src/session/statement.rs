@@ -100,6 +100,7 @@ impl Session {
         let had_failed = self.has_failed();
         let shown = self.shown_text.take();
         self.note_activity("active", Some(shown.as_ref().unwrap_or(&prepared.public_text)));
+        let _timeout = self.start_timeout();
         let limits = self.limits();
         self.carry_out_setting_requests();
         let mut outcome = self.execute_prepared(prepared, params).await;

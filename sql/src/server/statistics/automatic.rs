@@ -109,7 +109,7 @@ impl StatisticsService {
         let previous = self.cache.committed(id);
         let analysis =
             sample.analyze(&Request { columns: &[], is_automatic: true, previous }, || {
-                cpu::checkpoint(std::time::Instant::now());
+                cpu::checkpoint(std::time::Instant::now(), || false);
                 Ok(())
             })?;
         throttle.charge(began.elapsed(), Instant::now());
