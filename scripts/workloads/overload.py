@@ -21,33 +21,44 @@ CLIENTS = (4, 8, 16, 32, 64)
 SATURATED = 0.9
 OVERLOAD = 10
 RATIO_MIN = 0.8
+# A thread of pgbench polls all of its connections after every reply.
+CLIENTS_PER_THREAD = 16
+ERRORS_SHOWN = 5
 
 
 def run(servers: Pair[Server]) -> bool:
     """`servers.shanghai` is one node of three."""
     first = servers.shanghai
+    loaded = pgbench(first, "-i", "-q", "-s", str(settings.OVERLOAD_SCALE))
+    if loaded.returncode != 0:
+        raise StatementError(first.name, loaded.stderr[-2000:])
     addresses = Session(first).query("SELECT sql_address, http_address FROM shanghai.nodes")
     nodes = [at_address(first, str(sql)) for sql, _ in addresses]
     metrics = [f"http://{http}/metrics" for _, http in addresses]
-    pgbench(first, "-i", "-q", "-s", str(settings.OVERLOAD_SCALE))
+    errors: list[str] = []
     # Lets the leaders spread and the caches fill.
-    throughput(nodes, CLIENTS[0])
-    rates = {clients: throughput(nodes, clients) for clients in CLIENTS}
+    throughput(nodes, CLIENTS[0], errors)
+    rates = {clients: throughput(nodes, clients, errors) for clients in CLIENTS}
     best = max(rates.values())
     saturating = min(clients for clients, rate in rates.items() if rate >= SATURATED * best)
     report.line("overload: tps by clients of each node", "   ".join(f"{n}: {rate:.0f}" for n, rate in rates.items()))
+    doubt = "   or more: the throughput was still rising" if saturating == CLIENTS[-1] else ""
+    report.line("overload: clients of each node that saturate", f"{saturating}{doubt}")
 
     before = elections(metrics)
-    overloaded, jobs = throughput_beside_jobs(nodes, OVERLOAD * saturating)
+    overloaded, jobs = throughput_beside_jobs(nodes, OVERLOAD * saturating, errors)
     held = elections(metrics) - before
     ratio = overloaded / best
     report.line(
         f"overload: {OVERLOAD * saturating} clients of each node, and jobs",
         f"{overloaded:.0f} tps   ratio {ratio:.2f}   {report.bar(f'at least {RATIO_MIN}', ratio >= RATIO_MIN)}",
     )
+    report.line("overload: errors, 58030 included", f"{len(errors)}   {report.bar('none', not errors)}")
     report.line("overload: elections and leader transfers", f"{held}   {report.bar('none', held == 0)}")
     report.line("overload: seconds until the jobs had ended", f"{jobs:.0f}")
-    return True
+    for error in errors[:ERRORS_SHOWN]:
+        print(error)
+    return not errors
 
 
 def at_address(server: Server, address: str) -> Server:
@@ -55,32 +66,44 @@ def at_address(server: Server, address: str) -> Server:
     return replace(server, connection_string=conninfo.make_conninfo(server.connection_string, host=host, port=port))
 
 
-def pgbench(server: Server, *arguments: str) -> str:
-    """Any error but a serialization failure ends pgbench, 58030 included."""
-    done = subprocess.run(["pgbench", *arguments, server.connection_string], capture_output=True, text=True, check=False)
-    if done.returncode != 0:
-        raise StatementError(server.name, done.stderr[:2000])
-    return done.stdout
+def pgbench(server: Server, *arguments: str) -> subprocess.CompletedProcess[str]:
+    command = ["pgbench", *arguments, server.connection_string]
+    return subprocess.run(command, capture_output=True, text=True, check=False)
 
 
-def throughput(nodes: list[Server], clients: int, seconds: int = settings.SECONDS_EACH) -> float:
-    """Transactions a second of all nodes together. The script has no hot rows, which would be the limit otherwise."""
+def throughput(nodes: list[Server], clients: int, errors: list[str], seconds: int = settings.SECONDS_EACH) -> float:
+    """Transactions a second of all nodes together. The script has no hot rows, which would be the limit otherwise.
+
+    Any error but a serialization failure ends its client, and is added to `errors`.
+    """
+    # pgbench prepares synchronously, so that one queued client would stop all the others of its thread.
+    options = ["-n", "-Msimple", "-bsimple-update", "--max-tries=100"]
+    threads = max(1, clients // CLIENTS_PER_THREAD)
 
     def of_node(node: Server) -> float:
-        output = pgbench(node, "-n", "-Mprepared", "-bsimple-update", "--max-tries=100", f"-c{clients}", f"-T{seconds}")
-        return float(re.findall(r"^tps = ([\d.]+)", output, re.MULTILINE)[0])
+        done = pgbench(node, *options, f"-c{clients}", f"-j{threads}", f"-T{seconds}")
+        rates = re.findall(r"^tps = ([\d.]+)", done.stdout, re.MULTILINE)
+        aborted = re.findall(r"client \d+ .*aborted.*", done.stderr)
+        if not rates or (done.returncode != 0 and not aborted):
+            raise StatementError(node.name, done.stderr[:2000])
+        errors.extend(aborted)
+        return float(rates[0])
 
     with ThreadPoolExecutor(len(nodes)) as pool:
         return sum(pool.map(of_node, nodes))
 
 
-def throughput_beside_jobs(nodes: list[Server], clients: int) -> tuple[float, float]:
+def throughput_beside_jobs(nodes: list[Server], clients: int, errors: list[str]) -> tuple[float, float]:
     """The throughput while backups and index builds follow each other, and the seconds until the last of them had ended."""
     is_over = Event()
 
     def repeat(node: Server, statement: str) -> None:
         for number in itertools.takewhile(lambda _: not is_over.is_set(), itertools.count()):
-            node.psql("-c", statement.format(number))
+            try:
+                node.psql("-c", statement.format(number))
+            except StatementError as error:
+                errors.append(str(error))
+                return
 
     began = time.monotonic()
     with TemporaryDirectory() as directory, ThreadPoolExecutor(2) as pool:
@@ -89,7 +112,7 @@ def throughput_beside_jobs(nodes: list[Server], clients: int) -> tuple[float, fl
             pool.submit(repeat, nodes[2], "CREATE INDEX CONCURRENTLY overload_{} ON pgbench_accounts (bid)"),
         ]
         try:
-            rate = throughput(nodes, clients, settings.SECONDS_EACH * settings.ROUNDS)
+            rate = throughput(nodes, clients, errors, settings.SECONDS_EACH * settings.ROUNDS)
         finally:
             is_over.set()
         for job in jobs:
@@ -98,8 +121,10 @@ def throughput_beside_jobs(nodes: list[Server], clients: int) -> tuple[float, fl
 
 
 def elections(metrics: list[str]) -> int:
+    without_proxy = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
     def of_node(url: str) -> int:
-        with urllib.request.urlopen(url) as response:
+        with without_proxy.open(url, timeout=60) as response:
             return int(re.findall(r"^shanghai_elections_total (\d+)", response.read().decode(), re.MULTILINE)[0])
 
     return sum(map(of_node, metrics))
