@@ -28,8 +28,6 @@ use std::time::Duration;
 const QUEUE: &str = "notify/queue/";
 /// The first byte of an entry; postcard follows.
 const FORMAT: u8 = 1;
-/// How long a transaction may wait for its turn, whatever its `lock_timeout`.
-const TURN_WAIT_MAX: Duration = Duration::from_secs(30);
 /// For how long a node with listeners may be cut off without missing anything.
 pub(super) const KEPT: Duration = Duration::from_secs(600);
 /// What the queue may hold. It is in the system range, which is never split.
@@ -120,7 +118,7 @@ impl Queue {
     /// Answers the number of the last entry.
     ///
     /// # Errors
-    /// 55P03 if it is not `txn`'s turn within `lock_timeout`, 58030 within [`TURN_WAIT_MAX`]; 54000 if the
+    /// 55P03 if it is not `txn`'s turn within `lock_timeout`; 54000 if the
     /// queue is full; of the store.
     pub async fn append(
         &self,
@@ -131,14 +129,8 @@ impl Queue {
     ) -> SqlResult<u64> {
         // A range without a leader must not hold up everybody's notifications.
         txn.reach_leaders().await?;
-        let patience = lock_timeout.unwrap_or(Duration::MAX).min(TURN_WAIT_MAX);
-        let wait = WaitPolicy::Wait(Some(patience));
-        match txn.lock(&[Key::system("notify/turn")], LockMode::Exclusive, wait).await {
-            Err(KvError::LockTimeout { .. }) if lock_timeout != Some(patience) => {
-                return Err(held_up());
-            }
-            locked => drop(locked?),
-        }
+        let wait = WaitPolicy::Wait(lock_timeout);
+        txn.lock(&[Key::system("notify/turn")], LockMode::Exclusive, wait).await?;
         let reader = self.reader().await?;
         let written = reader.begin_statement().await?;
         let (last, mut bytes_total) = match end_of(&*reader, true).await? {
@@ -275,12 +267,6 @@ impl Queue {
         let options = TxnOptions { read_only: true, ..TxnOptions::default() };
         Ok(self.kv.begin(options).await?)
     }
-}
-
-fn held_up() -> SqlError {
-    let waited = TURN_WAIT_MAX.as_secs();
-    SqlError::new("58030", "timed out waiting for other transactions that send notifications")
-        .with_detail(format!("It was not this transaction's turn within {waited} seconds."))
 }
 
 fn whole() -> Span {
