@@ -12,7 +12,7 @@ use super::events::is_of_cluster;
 use super::queue::{self, Entry, Queue, Sender};
 use super::readers::{RENEWAL_INTERVAL, Readers};
 use super::{Message, Notification};
-use crate::error::{SqlError, SqlResult};
+use crate::error::SqlResult;
 use crate::session::SessionCore;
 use core_domain::{KvStore, KvTransaction, NodeId, Timestamp};
 use parking_lot::Mutex;
@@ -30,8 +30,8 @@ const TIDY_INTERVAL: Duration = Duration::from_secs(10);
 const STEP_BYTES: u64 = 4 << 20;
 /// A node goes on reading for so long after its last LISTEN, so that short-lived listeners do not each cost two commits.
 const LINGER: Duration = Duration::from_secs(5);
-/// How long LISTEN waits for those on this node who read before it.
-const JOIN_WAIT_MAX: Duration = Duration::from_secs(5);
+/// While LISTEN waits for other readers on this node, how often it checks that the queue can be read.
+const JOIN_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// How long the answer to COMMIT may wait for the session's own notifications.
 const OWN_WAIT_MAX: Duration = Duration::from_secs(1);
 /// In place of a database: channels of the cluster's events are the same in all.
@@ -191,8 +191,21 @@ impl Listeners {
         }
     }
 
+    /// Waits for the other readers unless the queue is unavailable: each of them would take seconds to fail then.
     async fn lock_position(&self) -> SqlResult<tokio::sync::MutexGuard<'_, Position>> {
-        tokio::time::timeout(JOIN_WAIT_MAX, self.position.lock()).await.map_err(|_| unread())
+        let unavailable = async {
+            loop {
+                tokio::time::sleep(JOIN_CHECK_INTERVAL).await;
+                if let Err(error) = self.queue.last().await {
+                    return error;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            position = self.position.lock() => Ok(position),
+            error = unavailable => Err(error),
+        }
     }
 
     /// Makes this node a reader from the queue's end on, unless it is one.
@@ -340,12 +353,6 @@ impl Listeners {
     }
 }
 
-fn unread() -> SqlError {
-    let waited = JOIN_WAIT_MAX.as_secs();
-    SqlError::new("58030", "notifications cannot be read at the moment")
-        .with_detail(format!("Other sessions on this node have been trying for {waited} seconds."))
-}
-
 /// Reads on for as long as a session listens.
 async fn follow(listeners: Weak<Listeners>) {
     loop {
@@ -388,6 +395,19 @@ mod tests {
     use core_domain::ClusterId;
     use std::sync::Arc;
     use testkit::memory_kv::MemoryKv;
+
+    #[tokio::test]
+    async fn a_listen_waits_for_a_slow_reader_while_the_queue_is_available() {
+        let config = ServerConfig::single(ClusterId(1), [7; 32]);
+        let server = Server::new(Arc::new(MemoryKv::new()), config);
+        let reading = server.listeners.position.lock().await;
+        let slow_reader = async move {
+            tokio::time::sleep(super::JOIN_CHECK_INTERVAL * 11 / 10).await;
+            drop(reading);
+        };
+        let (prepared, ()) = tokio::join!(server.listeners.prepare("a"), slow_reader);
+        prepared.unwrap();
+    }
 
     #[tokio::test]
     async fn a_listen_that_waits_for_other_readers_ends_when_its_time_is_over() {
