@@ -15,6 +15,7 @@
 //!
 //! What it does not do: `ROLLBACK TO SAVEPOINT` behind a part that was sent. That is refused.
 
+use crate::commit::outcome_wait::OutcomeWait;
 use crate::commit::phases::{Commit, Failure};
 use crate::commit::primary::{Redundancy, first_replicated};
 use crate::routing::sender::kv_error;
@@ -514,7 +515,7 @@ async fn ranges_of(shared: &Shared, spans: &[Span]) -> KvResult<Vec<Arc<RangeDes
 
 /// Brings a part to its ranges, until they have it. A key that should have held nothing, if one did.
 async fn deliver(shared: &Shared, part: BulkPart) -> KvResult<Option<Key>> {
-    let started = Instant::now();
+    let mut outcome_wait = OutcomeWait::begin();
     let mut left = &part.writes[..];
     let mut attempt = 0;
     while !left.is_empty() {
@@ -527,6 +528,9 @@ async fn deliver(shared: &Shared, part: BulkPart) -> KvResult<Option<Key>> {
             .sender
             .send(&descriptor, RangeRequest::BulkWrite(BulkPart { writes, ..part }))
             .await;
+        if !matches!(answer, Err(RangeError::OutcomeUnknown { .. })) {
+            outcome_wait = OutcomeWait::begin();
+        }
         let again = match answer {
             Ok((RangeResponse::Done, _)) => false,
             Ok((RangeResponse::Present { key }, _)) => return Ok(Some(key)),
@@ -539,7 +543,7 @@ async fn deliver(shared: &Shared, part: BulkPart) -> KvResult<Option<Key>> {
             }
             // A copy does no harm.
             Err(RangeError::OutcomeUnknown { .. })
-                if started.elapsed() < shared.sender.tuning.outcome_timeout =>
+                if !outcome_wait.is_over(&shared.sender, &descriptor) =>
             {
                 true
             }
@@ -654,6 +658,7 @@ impl Commit {
             false => self.prewrite(guards).await?,
         };
         let mut prepared: BTreeMap<RangeId, core_domain::Generation> = BTreeMap::new();
+        let mut outcome_wait = OutcomeWait::begin();
         loop {
             let ranges = ranges_of(&self.shared, spans).await;
             let ranges = ranges.map_err(|error| self.failure(error))?;
@@ -668,11 +673,12 @@ impl Commit {
                 Ok((RangeResponse::Prewritten { min_commit }, _)) => {
                     highest = highest.max(min_commit);
                     prepared.insert(descriptor.range, descriptor.generation);
+                    outcome_wait = OutcomeWait::begin();
                 }
                 Ok((other, _)) => return Err(self.failure(surprise("a preparation", &other))),
                 Err(RangeError::WrongRange { .. }) => {}
                 Err(RangeError::OutcomeUnknown { .. })
-                    if started.elapsed() < self.shared.sender.tuning.outcome_timeout => {}
+                    if !outcome_wait.is_over(&self.shared.sender, descriptor) => {}
                 Err(error) => return Err(self.failure(kv_error(descriptor.range, error))),
             }
         }
