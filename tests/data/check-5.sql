@@ -1,3 +1,4 @@
+SET enable_seqscan = off;
 SELECT * FROM things ORDER BY name;
 SELECT name FROM things WHERE name = 'a10';
 SELECT name FROM things WHERE upper(name) = 'A9';

@@ -1,3 +1,4 @@
+SET enable_seqscan = off;
 SELECT count(*), sum(id) FROM parcels;
 SELECT count(*), sum(id) FROM parcels WHERE weight = 3;
 SELECT indisvalid, indisready FROM pg_index WHERE indexrelid = 'parcels_by_weight'::regclass;

@@ -2,8 +2,8 @@
 //!
 //! A setting that would change what the server does, and does not yet, is not listed with values
 //! other than the one that is true: `SET` to anything else is an error, or a warning where scripts set it.
-//! Those that only tune PostgreSQL's own planner or memory are accepted with a warning too. A setting is
-//! ignored silently only if every value holds anyway: no plan has a merge join, so `enable_mergejoin = off` is met.
+//! Those that only tune
+//! PostgreSQL's own planner are accepted and shown, as hints that we do not need.
 
 mod spec;
 
@@ -13,10 +13,6 @@ use spec::{NO_EFFECT, fixed, ignored, node, reported, unused, user};
 const ONE_LOCALE: &str = "messages and formats are those of the C locale";
 const ONE_LOG: &str = "log_filter and log_min_duration_statement say what is logged";
 const ONE_BUDGET: &str = "query_memory and transaction_memory limit the memory of statements";
-const OWN_COSTS: &str = "the optimizer has fixed costs of its own";
-const NO_SWITCH: &str = "of the enable_ settings, the optimizer reads only enable_indexscan";
-const JOIN_ORDER: &str = "the optimizer orders up to 24 tables together";
-const PARALLELISM: &str = "only max_parallel_workers_per_gather limits parallel work";
 
 const MS: Domain = Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::Milliseconds };
 const COUNT: Domain = Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::None };
@@ -324,9 +320,9 @@ pub static SPECS: &[Spec] = &[
         FRACTION,
         "Sets the least strict word similarity that its operators accept.",
     ),
-    user("xmloption", "content", Domain::Enum(&["content", "document"]), NO_EFFECT),
+    user("xmloption", "content", Domain::Enum(&["content", "document"]), "XML data option."),
     user("default_with_oids", "off", Domain::Enum(&["off"]), "Tables have no OIDs."),
-    user("escape_string_warning", "on", Domain::Bool, NO_EFFECT),
+    user("escape_string_warning", "on", Domain::Bool, "Warns about backslashes in strings."),
     ignored(
         user(
             "backslash_quote",
@@ -361,17 +357,17 @@ pub static SPECS: &[Spec] = &[
     user("synchronize_seqscans", "on", Domain::Bool, NO_EFFECT),
     unused("work_mem", "4096", MEMORY, ONE_BUDGET),
     unused("maintenance_work_mem", "65536", MEMORY, ONE_BUDGET),
-    unused("temp_buffers", "1024", COUNT, "temporary tables have no buffers of their own"),
-    unused(
+    user("temp_buffers", "1024", COUNT, NO_EFFECT),
+    user(
         "effective_cache_size",
         "524288",
         Domain::Int { min: 1, max: i32::MAX as i64, unit: Unit::Blocks },
-        OWN_COSTS,
+        NO_EFFECT,
     ),
-    unused("random_page_cost", "4", COST, OWN_COSTS),
-    unused("seq_page_cost", "1", COST, OWN_COSTS),
-    unused("cpu_tuple_cost", "0.01", COST, OWN_COSTS),
-    unused("default_statistics_target", "100", COUNT, "statistics have a fixed size"),
+    user("random_page_cost", "4", COST, NO_EFFECT),
+    user("seq_page_cost", "1", COST, NO_EFFECT),
+    user("cpu_tuple_cost", "0.01", COST, NO_EFFECT),
+    user("default_statistics_target", "100", COUNT, NO_EFFECT),
     user(
         "max_parallel_workers_per_gather",
         "64",
@@ -384,35 +380,30 @@ pub static SPECS: &[Spec] = &[
         COST,
         "Sets the estimated cost from which a plan runs in parallel.",
     ),
-    unused("max_parallel_workers", "8", COUNT, PARALLELISM),
-    unused("max_parallel_maintenance_workers", "2", COUNT, PARALLELISM),
-    unused("enable_seqscan", "on", Domain::Bool, NO_SWITCH),
+    user("max_parallel_workers", "8", COUNT, NO_EFFECT),
+    user("max_parallel_maintenance_workers", "2", COUNT, NO_EFFECT),
+    user("enable_seqscan", "on", Domain::Bool, NO_EFFECT),
     user("enable_indexscan", "on", Domain::Bool, "Lets the optimizer use indexes."),
-    unused("enable_indexonlyscan", "on", Domain::Bool, NO_SWITCH),
-    unused("enable_bitmapscan", "on", Domain::Bool, NO_SWITCH),
-    unused("enable_hashjoin", "on", Domain::Bool, NO_SWITCH),
+    user("enable_indexonlyscan", "on", Domain::Bool, NO_EFFECT),
+    user("enable_bitmapscan", "on", Domain::Bool, NO_EFFECT),
+    user("enable_hashjoin", "on", Domain::Bool, NO_EFFECT),
     user("enable_mergejoin", "on", Domain::Bool, NO_EFFECT),
-    unused("enable_nestloop", "on", Domain::Bool, NO_SWITCH),
-    unused("enable_sort", "on", Domain::Bool, NO_SWITCH),
-    unused("enable_hashagg", "on", Domain::Bool, NO_SWITCH),
-    unused("enable_material", "on", Domain::Bool, NO_SWITCH),
+    user("enable_nestloop", "on", Domain::Bool, NO_EFFECT),
+    user("enable_sort", "on", Domain::Bool, NO_EFFECT),
+    user("enable_hashagg", "on", Domain::Bool, NO_EFFECT),
+    user("enable_material", "on", Domain::Bool, NO_EFFECT),
     user("geqo", "on", Domain::Bool, NO_EFFECT),
     user("jit", "off", Domain::Enum(&["off"]), "There is no JIT compiler."),
-    unused("join_collapse_limit", "8", COUNT, JOIN_ORDER),
-    unused("from_collapse_limit", "8", COUNT, JOIN_ORDER),
-    unused(
+    user("join_collapse_limit", "8", COUNT, NO_EFFECT),
+    user("from_collapse_limit", "8", COUNT, NO_EFFECT),
+    user(
         "plan_cache_mode",
         "auto",
         Domain::Enum(&["auto", "force_generic_plan", "force_custom_plan"]),
-        "a statement keeps a plan for each magnitude of its estimated rows",
+        NO_EFFECT,
     ),
-    unused(
-        "constraint_exclusion",
-        "partition",
-        Domain::Enum(&["partition", "on", "off"]),
-        "partitions are pruned by their bounds, never by check constraints",
-    ),
-    unused("deadlock_timeout", "1000", MS, "deadlock detection does not wait for a timeout"),
+    user("constraint_exclusion", "partition", Domain::Enum(&["partition", "on", "off"]), NO_EFFECT),
+    user("deadlock_timeout", "1000", MS, "Deadlocks are found without waiting."),
     ignored(
         user("log_min_messages", "warning", LEVELS, "Sets the message levels that are logged."),
         ONE_LOG,
@@ -436,19 +427,9 @@ pub static SPECS: &[Spec] = &[
         ),
         "activity is always tracked",
     ),
-    unused(
-        "default_toast_compression",
-        "lz4",
-        Domain::Enum(&["pglz", "lz4"]),
-        "stored rows are compressed with LZ4",
-    ),
-    unused("gin_fuzzy_search_limit", "0", COUNT, "an index scan returns every match"),
-    unused(
-        "vacuum_cost_delay",
-        "0",
-        COUNT,
-        "garbage collection removes old row versions, not VACUUM",
-    ),
+    user("default_toast_compression", "lz4", Domain::Enum(&["pglz", "lz4"]), NO_EFFECT),
+    user("gin_fuzzy_search_limit", "0", COUNT, NO_EFFECT),
+    user("vacuum_cost_delay", "0", COUNT, NO_EFFECT),
     user(
         "executor",
         "auto",

@@ -35,8 +35,6 @@ async fn an_option_without_effect_is_named_in_one_warning() {
         ("set work_mem = '1GB'", "parameter \"work_mem\""),
         ("set maintenance_work_mem = '1GB'", "parameter \"maintenance_work_mem\""),
         ("set synchronous_commit = off", "parameter \"synchronous_commit\""),
-        ("set enable_seqscan = off", "parameter \"enable_seqscan\""),
-        ("set random_page_cost = 1.1", "parameter \"random_page_cost\""),
         ("alter role shanghai set work_mem = '1GB'", "parameter \"work_mem\""),
         (
             "alter database shanghai set synchronous_commit = off",
@@ -75,7 +73,7 @@ async fn an_option_that_holds_anyway_gets_no_warning() {
         ("set lc_messages = 'C'", "SET"),
         ("set synchronous_commit = on", "SET"),
         ("set work_mem = '4MB'", "SET"),
-        ("set enable_mergejoin = off", "SET"),
+        ("set enable_seqscan = off", "SET"),
         // pg_dump sends these.
         ("set synchronize_seqscans = off", "SET"),
         ("set escape_string_warning = off", "SET"),
