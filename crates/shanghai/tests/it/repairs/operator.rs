@@ -1,14 +1,14 @@
 //! An operator's actions, composed by a seed, under load.
 //!
 //! Whenever a node says "healthy", the test compares that with what it knows of the machines: every range must have three
-//! equal replicas on running nodes, and the last backup must restore. After the last action the cluster must become
-//! healthy without help. `SHANGHAI_SEED` repeats a run; the soak tries 50 seeds.
+//! equal replicas on running nodes, no node may lack older rows, and the last backup must restore. After the last action the
+//! cluster must become healthy without help. `SHANGHAI_SEED` repeats a run; the soak tries 50 seeds.
 
 use super::clocks::SkewedClock;
 use crate::backups::Folder;
 use crate::consistency::{ask, until};
 use crate::{binary, soak};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, RwLock};
@@ -20,7 +20,9 @@ use testkit::{NodeProcess, Server, output_of, overtime};
 
 const SOAK_SEEDS: u64 = 50;
 /// This machine's load is not the subject.
-const FLAGS: [&str; 2] = ["--set", "probe_stalled_share_max=1"];
+const FLAGS: [&str; 4] = ["--set", "probe_stalled_share_max=1", "--set", "health_lag_max=4s"];
+/// `health_lag_max`, and a second for the uncertainty of cluster time.
+const LAG_MAX: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,11 +66,11 @@ fn operate(seed: u64) {
         }
         site.settle();
     });
-    let acknowledged = load.acknowledged.lock().unwrap();
+    let acknowledged = load.acknowledged_before(Instant::now());
     assert!(!load.backed_up.lock().unwrap().is_empty(), "no backup had a row");
     for machine in &site.machines {
         let lost: Vec<u64> =
-            (&*acknowledged - &ids(&machine.node.server(), "ledger")).into_iter().collect();
+            (&acknowledged - &ids(&machine.node.server(), "ledger")).into_iter().collect();
         assert!(lost.is_empty(), "acknowledged rows are lost: {lost:?}");
     }
 }
@@ -80,7 +82,7 @@ struct Load {
     turn: AtomicU64,
     is_over: AtomicBool,
     folder: Folder,
-    acknowledged: Mutex<BTreeSet<u64>>,
+    acknowledged: Mutex<BTreeMap<u64, Instant>>,
     /// The rows that were acknowledged before the last backup began.
     backed_up: Mutex<BTreeSet<u64>>,
 }
@@ -111,22 +113,29 @@ impl Load {
     fn attempt(&self, sql: &str) -> bool {
         let Ok(servers) = self.servers.read() else { return false };
         let turn = self.turn.fetch_add(1, Ordering::Relaxed) as usize;
+        let is_error = |line: &String| line.starts_with("ERROR ") || line.starts_with("FATAL ");
         BlockingClient::connect(&servers[turn % servers.len()], Duration::from_secs(10))
-            .is_ok_and(|mut client| client.query(sql).is_ok())
+            .and_then(|mut client| client.query(sql))
+            .is_ok_and(|lines| !lines.iter().any(is_error))
     }
 
     fn write(&self) {
         for id in (0..).take_while(|_| !self.is_over.load(Ordering::Relaxed)) {
             if self.attempt(&format!("INSERT INTO ledger VALUES ({}, {id})", id % 2)) {
-                self.acknowledged.lock().unwrap().insert(id);
+                self.acknowledged.lock().unwrap().insert(id, Instant::now());
             }
             std::thread::sleep(Duration::from_millis(20));
         }
     }
 
+    fn acknowledged_before(&self, time: Instant) -> BTreeSet<u64> {
+        let all = self.acknowledged.lock().unwrap();
+        all.iter().filter(|(_, at)| **at <= time).map(|(id, _)| *id).collect()
+    }
+
     fn back_up(&self) {
         while !self.is_over.load(Ordering::Relaxed) {
-            let before = self.acknowledged.lock().unwrap().clone();
+            let before = self.acknowledged_before(Instant::now());
             if self.attempt(&format!("BACKUP INTO '{}'", self.folder.url)) {
                 *self.backed_up.lock().unwrap() = before;
             }
@@ -136,7 +145,12 @@ impl Load {
 }
 
 fn ids(server: &Server, table: &str) -> BTreeSet<u64> {
-    let list = answer(server, &format!("SELECT string_agg(id::text, ',') FROM {table}"));
+    ids_at(server, table, "strong")
+}
+
+fn ids_at(server: &Server, table: &str, consistency: &str) -> BTreeSet<u64> {
+    let read = format!("SELECT string_agg(id::text, ',') FROM {table}");
+    let list = answer(server, &format!("SET consistency = '{consistency}'\n{read}"));
     list.split_terminator(',').map(|id| id.parse().unwrap()).collect()
 }
 
@@ -158,8 +172,7 @@ struct Machine {
 }
 
 impl Machine {
-    fn new(join: Vec<u16>) -> Self {
-        let node = NodeProcess::new(binary(), join, &FLAGS);
+    fn new(node: NodeProcess) -> Self {
         Self { _disk: Disk::mount(&node.data_dir(), 1 << 30), node, clock: SkewedClock::new() }
     }
 
@@ -198,16 +211,24 @@ struct Site<'a> {
 }
 
 impl<'a> Site<'a> {
-    fn start(load: &'a Load, random: Random) -> Self {
-        let mut machines = vec![Machine::new(Vec::new())];
-        machines[0].start();
-        machines[0].node.wait_ready();
+    /// Three nodes found the cluster together, or it grows from one.
+    fn start(load: &'a Load, mut random: Random) -> Self {
+        let founders = *random.choose(&[1, 3]);
+        let mut nodes: Vec<_> =
+            (0..founders).map(|_| NodeProcess::new(binary(), Vec::new(), &FLAGS)).collect();
+        if founders > 1 {
+            NodeProcess::introduce(&mut nodes);
+        }
+        let mut machines: Vec<_> = nodes.into_iter().map(Machine::new).collect();
+        machines.iter_mut().for_each(Machine::start);
+        machines.iter_mut().for_each(|machine| machine.node.wait_ready());
         let mut site = Self { machines, load, random, audits: 0 };
         let server = site.machines[0].node.server();
         answer(&server, "CREATE TABLE ledger (half int, id bigint, PRIMARY KEY (half, id))");
         answer(&server, "ALTER TABLE ledger SPLIT AT VALUES (1)");
         load.folder.back_up(&server);
-        (0..2).for_each(|_| site.add(None));
+        (founders..3).for_each(|_| site.add(None));
+        *load.servers.write().unwrap() = site.servers();
         site.settle();
         site
     }
@@ -256,6 +277,9 @@ impl<'a> Site<'a> {
             _ => assert!(machine.node.terminate(overtime::LIMIT).success()),
         }
         self.audit_if_healthy();
+        if self.random.below(3) == 0 {
+            std::thread::sleep(LAG_MAX + PAUSE);
+        }
         if is_moved {
             machine.node.listen_elsewhere();
         }
@@ -264,11 +288,13 @@ impl<'a> Site<'a> {
         machine.start();
         machine.node.wait_ready();
         self.machines.insert(at, machine);
+        self.audit_if_healthy();
     }
 
     /// Starts an empty node, at the address of a lost one or at a new one.
     fn add(&mut self, rpc_port: Option<u16>) {
-        let mut machine = Machine::new(self.machines.iter().map(|m| m.node.rpc_port).collect());
+        let join = self.machines.iter().map(|machine| machine.node.rpc_port).collect();
+        let mut machine = Machine::new(NodeProcess::new(binary(), join, &FLAGS));
         machine.node.rpc_port = rpc_port.unwrap_or(machine.node.rpc_port);
         machine.start();
         machine.node.wait_ready();
@@ -324,9 +350,14 @@ impl<'a> Site<'a> {
     /// Asks one node. Returns its answer unless that is "healthy".
     fn audit_if_healthy(&mut self) -> Option<String> {
         let node = &self.machines[self.audits as usize % self.machines.len()].node;
+        let due = self.load.acknowledged_before(Instant::now().checked_sub(LAG_MAX).unwrap());
         let health = node.http("/health/cluster").map(|(_, body)| body).unwrap_or_default();
         if !health.starts_with(r#"{"status":"healthy""#) {
             return Some(health);
+        }
+        for server in self.servers() {
+            let missing = (&due - &ids_at(&server, "ledger", "eventual")).len();
+            assert_eq!(missing, 0, "healthy, but a node lacks old rows: {health}");
         }
         let server = node.server();
         let own_id = "SELECT node_id FROM shanghai.nodes WHERE is_local";
