@@ -365,6 +365,7 @@ impl Started {
             recovery: recovery.clone(),
             kv: kv.clone(),
             record: record.clone(),
+            version: transport.cluster_version().clone(),
             admits_new_nodes,
             refused: Default::default(),
         };

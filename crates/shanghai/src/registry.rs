@@ -23,8 +23,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{Handler, Identity, Transport};
 use core_domain::{
-    ClusterId, Key, KvError, KvStore, KvTransaction, LockMode, LockedValue, NodeId, ReadAt,
-    ScanOptions, Span, TokenKey, TxnOptions, Value, WaitPolicy, next_node_key, record,
+    ClusterId, ClusterVersion, Feature, Key, KvError, KvStore, KvTransaction, LockMode,
+    LockedValue, NodeId, ReadAt, ScanOptions, Span, TokenKey, TxnOptions, Value, WaitPolicy,
+    next_node_key, record,
 };
 use futures::future::BoxFuture;
 use serde::de::DeserializeOwned;
@@ -241,6 +242,7 @@ pub struct JoinService {
     pub record: ClusterRecord,
     /// See [`Identity::recovery`].
     pub recovery: Arc<AtomicU64>,
+    pub version: ClusterVersion,
     /// If false, only a founder that comes late gets an identity.
     pub admits_new_nodes: bool,
     /// The address that was refused last. It asks again several times a second.
@@ -264,6 +266,7 @@ impl JoinService {
             *founder == request.address || Some(founder) == request.listed_as.as_ref()
         });
         let admits_new_nodes = self.admits_new_nodes;
+        let has_departures = self.version.allows(Feature::Replacements);
         let placeholder = NodeRecord {
             address: request.address.clone(),
             sql_address: String::new(),
@@ -285,6 +288,9 @@ impl JoinService {
                 let next: u64 = read_locked(&*txn, &next_node_key())
                     .await?
                     .ok_or_else(|| KvError::Internal("the cluster has no node counter".into()))?;
+                if has_departures {
+                    departures::give_up_nodes_at(&*txn, &placeholder.address).await?;
+                }
                 write(&*txn, next_node_key(), &(next + 1))?;
                 write(&*txn, node_key(NodeId(next)), &placeholder)?;
                 Ok(Some(NodeId(next)))

@@ -37,6 +37,11 @@ impl TxnCoordinator {
         *self.shared.sender.placement.leaving.lock() = nodes;
     }
 
+    /// The same for the nodes that the registry records as lost.
+    pub fn note_lost(&self, nodes: BTreeSet<NodeId>) {
+        *self.shared.sender.placement.lost.lock() = nodes;
+    }
+
     /// The nodes that are decommissioned, by the registry or by gossip.
     pub fn leaving(&self) -> BTreeSet<NodeId> {
         let sender = &self.shared.sender;

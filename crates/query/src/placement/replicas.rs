@@ -59,6 +59,8 @@ pub(crate) struct Placement {
     pub(super) is_repairing: AtomicBool,
     /// The nodes that the registry records as decommissioned.
     pub(super) leaving: Mutex<BTreeSet<NodeId>>,
+    /// Those that it records as lost.
+    pub(super) lost: Mutex<BTreeSet<NodeId>>,
     /// The nodes that are down, and when this one noticed.
     down_since: Mutex<HashMap<NodeId, Instant>>,
     /// The same for those that are silent or suspect.
@@ -273,7 +275,8 @@ impl RangeSender {
                 && other.state == NodeState::Live
         };
         let is_leaving = self.placement.leaving.lock().contains(&peer.node);
-        if is_overdue || is_leaving || peers.iter().any(has_replaced) {
+        let is_lost = self.placement.lost.lock().contains(&peer.node);
+        if is_overdue || is_leaving || is_lost || peers.iter().any(has_replaced) {
             Status::Dead
         } else {
             Status::Unavailable

@@ -75,6 +75,7 @@ impl Decommissions {
         }
         self.set_leaving(departures.leaving.contains(&own))?;
         self.coordinator.note_leaving(departures.leaving.clone());
+        self.coordinator.note_lost(departures.lost.clone());
         self.membership.note_removed(departures.removed.clone());
         Ok(departures)
     }

@@ -21,7 +21,7 @@ pub struct Departures {
     pub leaving: BTreeSet<NodeId>,
     /// Nodes whose decommission was called off. Their own disks may still say otherwise.
     pub cancelled: BTreeSet<NodeId>,
-    /// Nodes that `shanghai recover` has given up.
+    /// Nodes that `shanghai recover` has given up, or at whose address an empty node has joined.
     pub lost: BTreeSet<NodeId>,
     /// Nodes that the cluster no longer expects.
     pub removed: BTreeSet<NodeId>,
@@ -99,6 +99,22 @@ pub async fn members(kv: &dyn KvStore) -> Result<BTreeMap<NodeId, String>> {
     nodes
         .retain(|node, _| !departures.leaving.contains(node) && !departures.removed.contains(node));
     Ok(nodes)
+}
+
+/// Records that the nodes at `address` are lost, since an empty node joins from there. Unlike the equal addresses, the
+/// record outlasts a move of the new node.
+pub(super) async fn give_up_nodes_at(
+    txn: &dyn KvTransaction,
+    address: &str,
+) -> Result<(), KvError> {
+    let mut former = registry::read_addresses(txn).await?;
+    former.retain(|_, known| known == address);
+    if former.is_empty() {
+        return Ok(());
+    }
+    let mut departures: Departures = registry::read_locked(txn, &key()).await?.unwrap_or_default();
+    departures.lost.extend(former.into_keys());
+    txn.put(key(), departures.encode())
 }
 
 /// Records that all registered nodes but the `survivors` are lost.

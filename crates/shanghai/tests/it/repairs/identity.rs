@@ -108,6 +108,22 @@ fn an_empty_node_takes_over_from_a_restarted_one_at_its_address() {
 }
 
 #[test]
+fn an_empty_node_takes_over_although_it_moves_at_once() {
+    let mut nodes = cluster();
+    let own_id = "SELECT node_id FROM shanghai.nodes WHERE is_local";
+    let [first, second] = [0, 1].map(|at| run(&nodes[at].server(), own_id));
+    lose_disk(&mut nodes[2]);
+    until_answer(&nodes[0], "/health/cluster", "node_dead");
+    until_answer(&nodes[1], "/health/cluster", "node_dead");
+    nodes[2].start();
+    nodes[2].wait_ready();
+    nodes[2].kill9();
+    nodes[2].listen_elsewhere();
+    nodes[2].start();
+    until_healthy_on(&nodes, &format!("{{{first},{second},4}}"));
+}
+
+#[test]
 fn a_recovered_cluster_is_healthy_only_with_three_copies() {
     let mut nodes = cluster();
     nodes[..2].iter_mut().for_each(restart);
