@@ -160,7 +160,9 @@ pub const DIRECT: &[Change] = &[
     .after("CREATE TABLE whole (LIKE t) PARTITION BY RANGE (id)")
     .forbids("SELECT id FROM t WHERE id + 0 >= 50"),
     change("partition_of", PARENTS, PARTITION_OF).independent_of(&[PartitionUsed]),
-    change("partition_of_with_default", PARENTS, PARTITION_OF).after(DEFAULT),
+    change("partition_of_with_default", PARENTS, PARTITION_OF)
+        .after(DEFAULT)
+        .independent_of(&[PartitionUsed]),
     change("detach", PARENTS, "ALTER TABLE t DETACH PARTITION t_low"),
     change("detach_with_default", PARENTS, "ALTER TABLE t DETACH PARTITION t_low").after(DEFAULT),
     change("domain_check", ALL, "ALTER DOMAIN amount ADD CHECK (VALUE >= 0)").forbids(NEGATIVE),
