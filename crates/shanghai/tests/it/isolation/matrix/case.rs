@@ -91,9 +91,16 @@ impl Case {
         format!("{}/{:?}/{:?}/{:?}", self.change.name, self.shape, self.role, self.level)
     }
 
-    /// A standalone statement cannot be left open.
+    /// A standalone statement cannot be left open. Write skew has no serial order, and REPEATABLE READ allows it: in
+    /// PostgreSQL too, a REFRESH that has waited for a writer lacks that writer's rows.
     pub fn is_possible(&self) -> bool {
-        !(self.role == Role::Changer && self.change.is_standalone())
+        let is_open_writer = matches!(
+            self.role,
+            Role::Writer | Role::WriterThatAlters | Role::WriterThatAltersAnother
+        );
+        let is_write_skew =
+            is_open_writer && self.change.copies_snapshot && self.level == Level::RepeatableRead;
+        !(is_write_skew || self.role == Role::Changer && self.change.is_standalone())
     }
 
     /// Creates the schema, and leaves `session` in it as its owner.

@@ -22,6 +22,8 @@ pub struct Change {
     pub violations: &'static str,
     /// Where it changes nothing that a writer relies on, so that neither has to wait for the other.
     pub independent: &'static [Shape],
+    /// It waits for readers of its target, and then copies rows as of its snapshot.
+    pub copies_snapshot: bool,
 }
 
 const ALL: &[Shape] = &[Plain, Referenced, Partitioned, PartitionUsed, PartitionChanged];
@@ -173,6 +175,7 @@ pub const DIRECT: &[Change] = &[
     change("enum_rename_value", ALL, "ALTER TYPE mood RENAME VALUE 'sad' TO 'blue'"),
     change("refresh", ROOTS, "REFRESH MATERIALIZED VIEW summary")
         .after(VIEW)
+        .copying_its_snapshot()
         .read_by("TABLE summary"),
     change("concurrent_refresh", ROOTS, "REFRESH MATERIALIZED VIEW CONCURRENTLY summary")
         .after(VIEW)
@@ -269,7 +272,17 @@ pub const INDIRECT: &[Change] = &[
 ];
 
 const fn change(name: &'static str, shapes: &'static [Shape], sql: &'static str) -> Change {
-    Change { name, sql, shapes, setup: "", read: "", write: "", violations: "", independent: &[] }
+    Change {
+        name,
+        sql,
+        shapes,
+        setup: "",
+        read: "",
+        write: "",
+        violations: "",
+        independent: &[],
+        copies_snapshot: false,
+    }
 }
 
 impl Change {
@@ -292,6 +305,10 @@ impl Change {
 
     const fn independent_of(self, independent: &'static [Shape]) -> Self {
         Self { independent, ..self }
+    }
+
+    const fn copying_its_snapshot(self) -> Self {
+        Self { copies_snapshot: true, ..self }
     }
 
     const fn forbids(self, violations: &'static str) -> Self {
