@@ -13,18 +13,22 @@ use crate::routing::range_service::{
 use crate::routing::sender::{Miss, RangeSender};
 use bytes::Bytes;
 use cluster::TransportError;
+use core_domain::NodeId;
+use std::collections::HashMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+
+/// Of several nodes that have had `address`, only the last one counts: a replaced node stays silent for ever.
+fn silent_node_at(heard: &HashMap<NodeId, Heard>, address: &str) -> Option<NodeId> {
+    let there = heard.iter().filter(|(_, heard)| heard.address == address);
+    let (node, last) = there.max_by_key(|(_, heard)| heard.at)?;
+    last.is_silent().then_some(*node)
+}
 
 impl RangeSender {
     /// The node to ask if `address` is another's that has been silent; `None`: it is called itself.
     pub(crate) fn detour(&self, address: &str) -> Option<String> {
-        let silent = {
-            let heard = self.heard.lock();
-            let known = heard.iter().find(|(_, heard)| heard.address == address);
-            known.filter(|(_, heard)| Heard::is_silent(heard)).map(|(node, _)| *node)
-        };
-        let silent = silent?;
+        let silent = silent_node_at(&self.heard.lock(), address)?;
         let between = self.reachable().into_iter().filter(|(node, _)| *node != silent);
         let mut between: Vec<String> = between.map(|(_, address)| address).collect();
         let turn = self.detours.fetch_add(1, Ordering::Relaxed);
@@ -86,5 +90,26 @@ impl RangeSender {
             may_be_done: matches!(error, TransportError::TimedOut { .. }),
             reason: error.to_string(),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::placement::leaders::Vitals;
+    use std::time::Instant;
+
+    #[test]
+    fn a_replaced_node_causes_no_detour_to_its_successor() {
+        let ago = |seconds| Heard {
+            at: Instant::now().checked_sub(Duration::from_secs(seconds)).unwrap(),
+            address: "a:1".into(),
+            round_trip: Duration::ZERO,
+            vitals: Vitals::default(),
+        };
+        let mut heard: HashMap<_, _> = (1..30).map(|id| (NodeId(id), ago(60 - id))).collect();
+        assert_eq!(silent_node_at(&heard, "a:1"), Some(NodeId(29)));
+        heard.insert(NodeId(30), ago(0));
+        assert_eq!(silent_node_at(&heard, "a:1"), None);
     }
 }

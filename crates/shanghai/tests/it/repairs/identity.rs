@@ -104,7 +104,7 @@ fn an_empty_node_takes_over_from_a_restarted_one_at_its_address() {
         until_healthy_on(&nodes, &format!("{{{},{successor}}}", voters.join(",")));
     }
     nodes[0].kill9();
-    until_rows(&nodes[2], "1");
+    nodes[1..].iter().for_each(|node| until_rows(node, "1"));
 }
 
 #[test]
