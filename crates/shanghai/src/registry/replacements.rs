@@ -27,6 +27,8 @@ struct Replacements {
     server: Arc<sql::Server>,
     /// The nodes that are down, and when this one noticed.
     down_since: BTreeMap<NodeId, Instant>,
+    /// The lost or removed nodes that the last round found up. Gossip may show a node as up for a moment after its end.
+    seemed_back: BTreeSet<NodeId>,
     /// The last round found a cluster version that records no departures.
     was_without_registry: bool,
     /// The nodes that had left when the version rose, and have not been up since.
@@ -39,6 +41,7 @@ pub async fn follow(node: Arc<Decommissions>, server: Arc<sql::Server>) {
         node,
         server,
         down_since: BTreeMap::new(),
+        seemed_back: BTreeSet::new(),
         was_without_registry: false,
         left_unrecorded: BTreeSet::new(),
     };
@@ -75,7 +78,9 @@ impl Replacements {
         addresses.extend(node.membership.peers().into_iter().map(|peer| (peer.node, peer.address)));
         self.note_down(addresses.keys().copied());
         let absent = departures.removed.union(&departures.lost).copied();
-        let back: BTreeSet<NodeId> = absent.filter(|id| node.membership.is_up(*id)).collect();
+        let up: BTreeSet<NodeId> = absent.filter(|id| node.membership.is_up(*id)).collect();
+        let back = &up & &self.seemed_back;
+        self.seemed_back = up;
         let replaced = self.replaced(&addresses, &departures).await?;
         if back.is_empty() && replaced.is_empty() {
             return Ok(());
