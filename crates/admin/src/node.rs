@@ -5,10 +5,10 @@ use cluster::rivals::Rivals;
 use cluster::{GrpcTransport, Membership};
 use query::TxnCoordinator;
 use replication::Store;
-use replication::evaluate::Evaluator;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
+use transactions::Evaluator;
 
 pub struct Node {
     pub store: Arc<Store>,

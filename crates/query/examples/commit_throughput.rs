@@ -7,12 +7,12 @@ use core_domain::{
     Key, KvStore, LockMode, NodeId, RangeId, Span, SystemClock, TxnOptions, Value, WaitPolicy,
 };
 use query::{SendTuning, TxnCoordinator};
-use replication::evaluate::Evaluator;
 use replication::{NoTrace, SYSTEM_RANGE, Store, Tuning};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use storage::{RocksEngine, RocksOptions};
+use transactions::Evaluator;
 
 const ADDRESS: &str = "alone:1";
 

@@ -38,7 +38,7 @@ pub enum ReplicationError {
 
 impl ReplicationError {
     /// Callers wait and ask again, as for an election.
-    pub(crate) fn frozen(range: RangeId) -> Self {
+    pub fn frozen(range: RangeId) -> Self {
         Self::NoQuorum { range, reason: "it is being merged into its left neighbor".into() }
     }
 
@@ -69,6 +69,15 @@ impl From<ReplicationError> for KvError {
             }
             ReplicationError::Refused(_) | ReplicationError::Storage(_) => KvError::Internal(text),
             ReplicationError::Damaged(_) => KvError::Corruption(text),
+        }
+    }
+}
+
+pub fn storage_error(error: storage::StorageError) -> ReplicationError {
+    match error {
+        storage::StorageError::Corruption(what) => ReplicationError::Damaged(what),
+        storage::StorageError::DiskFull(_) | storage::StorageError::Io(_) => {
+            ReplicationError::Storage(error.to_string())
         }
     }
 }

@@ -3,9 +3,6 @@
 //! ```text
 //! range/     descriptors, replicas, the store that holds them
 //! raft/      the log, the state machine, snapshots, the network
-//! evaluate/  requests become commands, at the leader
-//! clock/     cluster time, which the timestamp oracle follows
-//! hints.rs   provisional writes on this node's disk
 //! ```
 //!
 //! ```text
@@ -16,24 +13,22 @@
 //! ```
 //!
 //! Invariants, as absences: no openraft type leaves this crate; no decision about a transaction is made
-//! outside `evaluate`; no entry is acknowledged before the fsync that covers it; no replica id is ever
+//! here; no entry is acknowledged before the fsync that covers it; no replica id is ever
 //! used twice.
 
-pub mod clock;
 pub mod error;
-pub mod evaluate;
-mod hints;
 mod raft;
 pub mod range;
 
 pub use error::{ReplicationError, Result};
-pub use hints::HintDisk;
+pub use raft::log::format::{seal, unseal};
 pub use raft::log::{LogTrace, NoTrace};
 pub use raft::network::RAFT_SERVICE;
-pub use range::boundary::OwnerChange;
+pub use range::boundary::{Boundary, BoundaryCommand, OwnerChange};
 pub use range::command::{Applied, Body, COMMAND_BYTES_MAX, Command, EngineOp};
 pub use range::descriptor::{RangeDescriptor, ReplicaPlace, ReplicaRole, SYSTEM_RANGE};
 pub use range::observer::{Deaf, Observer};
 pub use range::probes::{ApplyBacklog, LogDelay};
-pub use range::replica::{Leadership, Others, Replica, Resting, Word, transfer_time};
+pub use range::records::{NoRecords, RangeRecords};
+pub use range::replica::{Guest, Leadership, Others, Replica, Resting, Word, transfer_time};
 pub use range::store::{Store, Tuning};

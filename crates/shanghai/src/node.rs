@@ -38,8 +38,6 @@ use core_domain::{
     SystemClock,
 };
 use query::{Attraction, CLOSE_INTERVAL, TxnCoordinator};
-use replication::clock::ClusterClock;
-use replication::evaluate::Evaluator;
 use replication::{ApplyBacklog, LogDelay, NoTrace, SYSTEM_RANGE, Store, Tuning};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -47,6 +45,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use storage::Engine;
 use tokio::net::TcpListener;
+use transactions::Evaluator;
+use transactions::clock::ClusterClock;
 use wire::{Authentication, CancellationToken, Drain};
 
 /// Everything that is no system key, until databases split it.

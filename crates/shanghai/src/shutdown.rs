@@ -13,11 +13,11 @@ use anyhow::Result;
 use cluster::Membership;
 use core_domain::{NodeId, NodeState};
 use query::TxnCoordinator;
-use replication::evaluate::Evaluator;
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
+use transactions::Evaluator;
 use wire::{Drain, Stage};
 
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);

@@ -7,12 +7,12 @@ use bytes::Bytes;
 use catalog::virtual_tables::{NodeInfo, RangeCheckInfo, RangeInfo, VersionInfo};
 use cluster::{Handler, Membership, Transport};
 use core_domain::{ClusterVersion, NodeId, RangeId, Timeline, record};
-use replication::clock::ClusterClock;
 use replication::{Replica, ReplicaRole, Store};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use transactions::clock::ClusterClock;
 
 /// The name under which SQL servers answer each other.
 pub const SQL_SERVICE: &str = "sql";

@@ -12,10 +12,10 @@
 use cluster::Membership;
 use core_domain::{DomainEvent, EventBus, Key, NodeId, NodeState, RangeId, Span};
 use replication::Store;
-use replication::evaluate::Evaluator;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use transactions::Evaluator;
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -1,5 +1,5 @@
 //! Asynchronous commit of a transaction over several ranges: committed when every prewrite is
-//! applied, at the highest of their `min_commit`s (replication's evaluate/async_commit.rs).
+//! applied, at the highest of their `min_commit`s (`transactions`, commit/async_commit.rs).
 //!
 //! ```text
 //! client   floor ─▶ PrewriteAsync to all ─▶ COMMIT      one round
@@ -17,9 +17,9 @@ use crate::txn::transaction::Transaction;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{Key, KvError, KvResult, Timestamp, TxnId, TxnStatus};
 use futures::FutureExt;
-use replication::evaluate::{AsyncPrewrite, RangeError, RangeRequest, RangeResponse};
 use std::sync::atomic::Ordering;
 use std::time::Instant;
+use transactions::{AsyncPrewrite, RangeError, RangeRequest, RangeResponse};
 
 /// Keys that the primary's intent may name.
 const KEYS_MAX: usize = 256;

@@ -27,9 +27,6 @@ use core_domain::{
 };
 use parking_lot::Mutex;
 use replication::RangeDescriptor;
-use replication::evaluate::{
-    BulkPart, BulkScope, LockedKey, Outcome, RangeError, RangeRequest, RangeResponse, Write,
-};
 use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::sync::Arc;
@@ -37,6 +34,9 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 use tokio::sync::Semaphore;
 use tokio::task::AbortHandle;
+use transactions::{
+    BulkPart, BulkScope, LockedKey, Outcome, RangeError, RangeRequest, RangeResponse, Write,
+};
 
 /// What one entry carries.
 const PART_BYTES: usize = 512 << 10;

@@ -30,14 +30,12 @@ use core_domain::{
 };
 use futures::{FutureExt, StreamExt};
 use replication::RangeDescriptor;
-use replication::evaluate::{
-    LockedKey, Outcome, RangeError, RangeRequest, RangeResponse, Share, Write,
-};
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+use transactions::{LockedKey, Outcome, RangeError, RangeRequest, RangeResponse, Share, Write};
 
 /// Most that goes into one entry: commands are refused above 4 MiB.
 pub(crate) const PART_BYTES_MAX: usize = 1 << 20;
@@ -377,7 +375,7 @@ impl Commit {
         self.decide(&part.descriptor, request, started).await
     }
 
-    /// Commits in all ranges by one entry, if no other node has replicas of them (replication's evaluate/one_log.rs).
+    /// Commits in all ranges by one entry, if no other node has replicas of them (`transactions`, commit/one_log.rs).
     /// `None`: it takes two phases.
     async fn one_log(
         &self,

@@ -23,11 +23,11 @@ use core_domain::{
     Key, KvError, KvResult, KvTransaction, ReadSpan, Span, Timestamp, TxnId, TxnStatus,
 };
 use replication::RangeDescriptor;
-use replication::evaluate::{
-    ForeignIntent, LockedKey, Outcome, RangeError, RangeRequest, RangeResponse, ValidatedCommit,
-};
 use std::sync::Arc;
 use std::time::Duration;
+use transactions::{
+    ForeignIntent, LockedKey, Outcome, RangeError, RangeRequest, RangeResponse, ValidatedCommit,
+};
 
 /// After so many pushes a validating transaction fails: its client's server begins it again.
 pub(crate) const REDRAWS_MAX: u32 = 10;

@@ -19,11 +19,11 @@ use crate::gc::abandoned::Abandoned;
 use crate::gc::erasing;
 use crate::txn::coordinator::{Shared, TxnCoordinator};
 use core_domain::{Key, KvError, KvResult, Live, Timestamp, TxnId};
-use replication::evaluate::{Marks, RangeError, RangeRequest, RangeResponse};
 use replication::{Leadership, SYSTEM_RANGE};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
+use transactions::{Marks, RangeError, RangeRequest, RangeResponse};
 
 /// Times of garbage collection; tests shrink them.
 #[derive(Clone, Debug)]

@@ -27,11 +27,11 @@ use core_domain::{
     TxnOptions, Value, WaitPolicy,
 };
 use parking_lot::Mutex;
-use replication::evaluate::RangeRequest;
 use replication::{Leadership, OwnerChange, SYSTEM_RANGE};
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use transactions::RangeRequest;
 
 /// Spans that are erased side by side: a range without a leader holds up the others only once.
 const ERASED_AT_ONCE: usize = 256;

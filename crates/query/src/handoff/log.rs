@@ -46,12 +46,12 @@ use core_domain::{
     Timestamp, WriteBuffer,
 };
 use parking_lot::Mutex;
-use replication::HintDisk;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
+use transactions::HintDisk;
 
 const HANDOFF_SERVICE: &str = "handoff";
 const DRAIN_CHECK_INTERVAL: Duration = Duration::from_millis(20);

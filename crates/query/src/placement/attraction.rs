@@ -10,9 +10,9 @@
 //! some milliseconds: such leaders are only spread (`spreading.rs`). Acted on in `leaders.rs`.
 
 use core_domain::{NodeId, RangeId};
-use replication::evaluate::Load;
 use std::collections::HashMap;
 use std::time::Duration;
+use transactions::Load;
 
 /// When a leader moves; tests shrink the times.
 #[derive(Clone, Debug)]

@@ -12,9 +12,9 @@
 use crate::routing::sender::kv_error;
 use crate::txn::coordinator::{Shared, TxnCoordinator};
 use core_domain::{Feature, Key, KvResult, Span};
-use replication::evaluate::{RangeError, RangeRequest};
 use replication::{OwnerChange, RangeDescriptor};
 use std::time::{Duration, Instant};
+use transactions::{RangeError, RangeRequest};
 
 impl TxnCoordinator {
     /// Makes sure that a range begins at `key`, without keeping a merge from undoing that.

@@ -20,10 +20,10 @@ use crate::txn::coordinator::{Shared, TxnCoordinator};
 use cluster::{Health, Probe};
 use core_domain::{NodeId, NodeState, RangeId};
 use futures::StreamExt;
-use replication::evaluate::Load;
 use replication::{Replica, SYSTEM_RANGE};
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Weak};
+use transactions::Load;
 
 /// Ranges that stand still for a moment at the same time.
 const GIVEN_AT_ONCE_MAX: usize = 64;

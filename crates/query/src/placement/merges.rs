@@ -20,7 +20,6 @@ use bytes::Bytes;
 use cluster::Handler;
 use core_domain::{Key, KvResult, NodeId, RangeId, Timestamp, record};
 use parking_lot::Mutex;
-use replication::evaluate::{Group, RangeRequest};
 use replication::range::allocator::Room;
 use replication::{Leadership, RangeDescriptor, Replica, ReplicationError, SYSTEM_RANGE};
 use serde::{Deserialize, Serialize};
@@ -28,6 +27,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::task::spawn_blocking;
+use transactions::{Group, RangeRequest};
 
 /// A call is the [`record`] of an [`Offer`], and its answer that of whether the ranges were merged.
 pub(crate) const MERGE_SERVICE: &str = "merge";

@@ -9,10 +9,10 @@
 use crate::routing::range_service::{Envelope, Reply, encode};
 use crate::routing::sender::{Miss, RangeSender, Target, kv_error};
 use core_domain::{Key, KvResult, NodeId, RangeId};
-use replication::evaluate::{Group, RangeError};
 use replication::{Applied, Leadership, RangeDescriptor, ReplicaPlace};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use transactions::{Group, RangeError};
 
 impl RangeSender {
     /// Makes the replica on `node` the leader of `range`; false if no live node knows of one there

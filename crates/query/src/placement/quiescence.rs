@@ -37,12 +37,12 @@
 use crate::txn::coordinator::Shared;
 use core_domain::{LogSequenceNumber, NodeId, RangeId, Timestamp};
 use parking_lot::Mutex;
-use replication::evaluate::Group;
 use replication::{Leadership, Replica, Resting, SYSTEM_RANGE, Word};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use transactions::Group;
 
 /// A node that has called no roll for so long speaks for nobody any more. Longer than a closing takes that waits for an
 /// oracle which is gone.

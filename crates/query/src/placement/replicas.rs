@@ -18,7 +18,6 @@ use core_domain::placement::{REPLICAS_DEFAULT, Rule, Rules};
 use core_domain::{Feature, Live, NodeId, NodeState, RangeId};
 use futures::StreamExt;
 use parking_lot::Mutex;
-use replication::evaluate::RangeError;
 use replication::range::allocator::{Allocator, NodeFacts, RangeFacts, Room, Status, Usage};
 use replication::range::placement::Progress;
 use replication::{RangeDescriptor, Replica, SYSTEM_RANGE};
@@ -26,6 +25,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
+use transactions::RangeError;
 
 const REPAIR_INTERVAL: Duration = Duration::from_secs(1);
 /// Ranges that are repaired at the same time: one may have to wait for a node that is silent.

@@ -11,8 +11,8 @@
 //! most does so. Acted on in `leaders.rs`.
 
 use core_domain::{NodeId, RangeId};
-use replication::evaluate::Load;
 use std::collections::{BTreeMap, HashMap};
+use transactions::Load;
 
 /// What an interval's requests count in the next one. After a minute of these, half is left.
 const MEMORY: f64 = 0.988;

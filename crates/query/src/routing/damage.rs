@@ -6,8 +6,8 @@
 use crate::routing::sender::RangeSender;
 use core_domain::{KvError, NodeId, RangeId};
 use replication::Leadership;
-use replication::evaluate::{RangeError, RangeResponse};
 use std::sync::Arc;
+use transactions::{RangeError, RangeResponse};
 
 type Answer = Result<RangeResponse, RangeError>;
 

@@ -6,9 +6,9 @@ use crate::routing::sender::{Attempt, Miss, RangeSender};
 use admission::wait_limit;
 use core_domain::{KvError, KvResult, RangeId};
 use replication::Leadership;
-use replication::evaluate::{Group, RangeRequest};
 use std::sync::Arc;
 use std::time::Instant;
+use transactions::{Group, RangeRequest};
 
 impl RangeSender {
     /// `asked` is when the request was made; `started`, since when a leader is looked for.

@@ -19,11 +19,11 @@ use cluster::Peer;
 use core_domain::{Locality, NodeId, Timestamp};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use replication::evaluate::{RangeRequest, RangeResponse};
 use replication::{RangeDescriptor, ReplicaPlace};
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
+use transactions::{RangeRequest, RangeResponse};
 
 /// A node that takes longer than so many of its usual round trips gets company.
 const ROUND_TRIPS_MAX: u32 = 4;

@@ -15,8 +15,8 @@ use crate::routing::sender::{Attempt, RangeSender};
 use admission::wait_limit::{self, Interrupt};
 use core_domain::NodeId;
 use replication::RangeDescriptor;
-use replication::evaluate::{RangeError, RangeRequest};
 use std::time::{Duration, Instant};
+use transactions::{RangeError, RangeRequest};
 
 /// What an attempt gets that begins when the time is nearly over.
 pub(crate) const ATTEMPT_MIN: Duration = Duration::from_millis(100);

@@ -14,13 +14,13 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
 use core_domain::{Feature, Key, NodeId, RangeId, Timestamp, TxnId};
-use replication::evaluate::{Group, HeldLocks, RangeError, RangeRequest, RangeResponse};
 use replication::{RangeDescriptor, Replica, ReplicaPlace};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use transactions::{Group, HeldLocks, RangeError, RangeRequest, RangeResponse};
 
 /// The name under which nodes serve their ranges to each other.
 pub const RANGE_SERVICE: &str = "range";

@@ -2,8 +2,8 @@
 
 use admission::Priority;
 use core_domain::WaitPolicy;
-use replication::evaluate::{BulkPart, RangeRequest, Write};
 use std::time::{Duration, Instant};
+use transactions::{BulkPart, RangeRequest, Write};
 
 /// How many requests it counts as, when leaders follow the workload.
 pub(crate) fn weight(request: &RangeRequest) -> u64 {

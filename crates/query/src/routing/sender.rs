@@ -27,16 +27,16 @@ use core_domain::{
     Key, KvError, KvResult, Live, NodeId, RangeId, Span, TableId, Timestamp, TxnId, WaitPolicy,
 };
 use parking_lot::Mutex;
-use replication::evaluate::{
-    BulkPart, Evaluator, Group, RangeError, RangeRequest, RangeResponse, TXN_EXPIRY, Victim,
-    WaitEdge,
-};
 use replication::{Leadership, RangeDescriptor, Replica, ReplicaPlace, SYSTEM_RANGE, Store};
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 use telemetry::trace;
+use transactions::{
+    BulkPart, Evaluator, Group, RangeError, RangeRequest, RangeResponse, TXN_EXPIRY, Victim,
+    WaitEdge,
+};
 
 /// A remote wait for a lock is renewed this often, so that no call stays open for ever.
 const LOCK_WAIT_MAX: Duration = Duration::from_secs(5);

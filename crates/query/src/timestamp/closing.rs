@@ -18,13 +18,13 @@ use bytes::Bytes;
 use cluster::Handler;
 use core_domain::{KvResult, NodeId, RangeId, Timestamp};
 use parking_lot::Mutex;
-use replication::evaluate::{Closing, Group, RangeError, RangeRequest, RangeResponse};
 use replication::{Leadership, Replica, ReplicaPlace};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
+use transactions::{Closing, Group, RangeError, RangeRequest, RangeResponse};
 
 /// The name under which nodes tell each other what is closed.
 pub(crate) const CLOSING_SERVICE: &str = "closing";

@@ -20,12 +20,12 @@ use core_domain::{
     WriteBuffer,
 };
 use futures::stream::{self, StreamExt};
-use replication::evaluate::{Group, RangeError, RangeRequest, RangeResponse};
 use replication::{Leadership, RangeDescriptor, Replica, SYSTEM_RANGE};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
+use transactions::{Group, RangeError, RangeRequest, RangeResponse};
 
 /// So long a provisional writer waits until it sees what its session has written through Raft.
 const OWN_WAIT_MAX: Duration = Duration::from_millis(100);

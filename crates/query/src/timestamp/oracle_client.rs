@@ -14,10 +14,10 @@ use async_trait::async_trait;
 use core_domain::{KvError, KvResult, Timestamp};
 use parking_lot::Mutex;
 use replication::SYSTEM_RANGE;
-use replication::evaluate::{RangeRequest, RangeResponse, TimestampSource};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
+use transactions::{RangeRequest, RangeResponse, TimestampSource};
 
 /// A draw waits so long for the call before it: its oracle is far away, or does not answer at all.
 const GATHERING_MAX: Duration = Duration::from_millis(5);

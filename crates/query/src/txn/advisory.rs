@@ -1,4 +1,4 @@
-//! The holder's side of advisory locks; replication's `evaluate/lock/advisory.rs` has the leader's.
+//! The holder's side of advisory locks; `lock/advisory.rs` in `transactions` has the leader's.
 //!
 //! Each lock notes the last schema epoch in which the leader saw it held. The leader advances the epoch before it grants
 //! a lapsed lock again. So while this node knows of no later epoch, the lock was held at every timestamp that the node
@@ -10,8 +10,8 @@
 use crate::txn::transaction::{Transaction, surprise};
 use core_domain::{Key, KvError, KvResult, LockMode, Timestamp};
 use replication::SYSTEM_RANGE;
-use replication::evaluate::{RangeRequest, RangeResponse};
 use std::time::{Duration, Instant};
+use transactions::{RangeRequest, RangeResponse};
 
 /// A lock that took longer to be granted is renewed before its holder goes on.
 const RENEW_AFTER: Duration = Duration::from_millis(500);

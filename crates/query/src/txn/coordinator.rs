@@ -28,12 +28,12 @@ use core_domain::{
     TxnOptions, TxnStatus, WaitPolicy, next_node_key,
 };
 use parking_lot::Mutex;
-use replication::evaluate::{Evaluator, RangeRequest, RangeResponse, TXN_EXPIRY, WaitReport};
 use replication::{Replica, SYSTEM_RANGE, Store};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
+use transactions::{Evaluator, RangeRequest, RangeResponse, TXN_EXPIRY, WaitReport};
 
 /// Largest value of one key: with its key and intent it fits into one log entry.
 pub const VALUE_BYTES_MAX: u64 = 3 << 20;

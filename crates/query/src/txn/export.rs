@@ -6,7 +6,7 @@ use crate::txn::transaction::surprise;
 use core_domain::history::{Export, ExportPage};
 use core_domain::{KvError, KvResult, Span, Timestamp};
 use replication::SYSTEM_RANGE;
-use replication::evaluate::{RangeError, RangeRequest, RangeResponse};
+use transactions::{RangeError, RangeRequest, RangeResponse};
 
 impl Shared {
     pub(crate) async fn export(&self, export: Export) -> KvResult<ExportPage> {

@@ -16,9 +16,9 @@ use core_domain::{
 };
 use hashbrown::HashMap;
 use replication::RangeDescriptor;
-use replication::evaluate::{RangeRequest, RangeResponse};
 use std::sync::Arc;
 use std::time::Instant;
+use transactions::{RangeRequest, RangeResponse};
 
 /// Where locks were asked for.
 #[derive(Clone, Debug)]

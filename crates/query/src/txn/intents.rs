@@ -3,11 +3,9 @@
 
 use crate::txn::coordinator::Shared;
 use core_domain::{Key, KvError, KvResult, Span, Timestamp, TxnId, TxnStatus};
-use replication::evaluate::{
-    ForeignIntent, Outcome, RangeError, RangeRequest, RangeResponse, TXN_QUIET,
-};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use transactions::{ForeignIntent, Outcome, RangeError, RangeRequest, RangeResponse, TXN_QUIET};
 
 const WAIT_MAX: Duration = Duration::from_millis(50);
 /// The same for a schema change, which may take minutes and be waited for by many.

@@ -13,9 +13,9 @@ use crate::routing::range_service::{Envelope, Reply, encode};
 use crate::txn::coordinator::Shared;
 use core_domain::TxnId;
 use futures::future::join_all;
-use replication::evaluate::TXN_EXPIRY;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use transactions::TXN_EXPIRY;
 
 const INTERVAL: Duration = Duration::from_millis(250);
 

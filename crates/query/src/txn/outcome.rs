@@ -17,11 +17,11 @@ use bytes::Bytes;
 use cluster::Handler;
 use core_domain::{Key, KvError, KvResult, KvStore, Timestamp, TxnId, TxnOptions, TxnStatus};
 use futures::future::join_all;
-use replication::evaluate::{RangeError, RangeRequest, RangeResponse, TXN_EXPIRY};
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use transactions::{RangeError, RangeRequest, RangeResponse, TXN_EXPIRY};
 
 /// The name under which nodes ask each other about transactions that they ran.
 pub(crate) const OUTCOME_SERVICE: &str = "outcome";

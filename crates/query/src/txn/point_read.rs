@@ -27,8 +27,8 @@ use crate::txn::coordinator::Shared;
 use crate::txn::transaction::surprise;
 use core_domain::{ConsistencyLevel, Key, KvResult, PointRead, Timestamp, Value};
 use replication::SYSTEM_RANGE;
-use replication::evaluate::{RangeError, RangeRequest, RangeResponse};
 use std::time::{Duration, Instant};
+use transactions::{RangeError, RangeRequest, RangeResponse};
 
 impl Shared {
     /// If the oracle and the key are led here and nothing has to be waited for.

@@ -11,9 +11,9 @@ use core_domain::{
     ConsistencyLevel, Key, KvError, KvResult, Pushdown, ReadWish, ScanOptions, Span, SpansPage,
     Timestamp, Value,
 };
-use replication::evaluate::{RangeError, RangeRequest, RangeResponse, ScanRequest};
 use replication::{Leadership, RangeDescriptor};
 use std::sync::Arc;
+use transactions::{RangeError, RangeRequest, RangeResponse, ScanRequest};
 
 impl Transaction {
     /// As [`ask`](Self::ask), for a read at `at`.

@@ -1,5 +1,5 @@
 //! A transaction that changes the schema keeps writers of other nodes out of its tables
-//! (replication's evaluate/fence.rs).
+//! (`transactions`, lock/fence.rs).
 //!
 //! ```text
 //! DDL ─▶ fence: every range of the table ─▶ rows are read, index entries written ─▶ COMMIT ─▶ fences settled
@@ -18,9 +18,9 @@ use crate::txn::transaction::Transaction;
 use core_domain::{
     CommitReceipt, Cutoff, Key, KvError, KvResult, Span, TxnId, WaitLimit, WaitPolicy,
 };
-use replication::evaluate::{ForeignIntent, Outcome, RangeRequest};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use transactions::{ForeignIntent, Outcome, RangeRequest};
 
 /// How long a commit is not answered because its fences are being settled.
 const SETTLE_WAIT_MAX: Duration = Duration::from_secs(1);

@@ -32,10 +32,10 @@ use core_domain::{
 use hashbrown::HashMap;
 use parking_lot::Mutex;
 use replication::RangeDescriptor;
-use replication::evaluate::{Outcome, RangeError, RangeRequest, RangeResponse, TXN_EXPIRY};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
+use transactions::{Outcome, RangeError, RangeRequest, RangeResponse, TXN_EXPIRY};
 
 const SYSTEM_SLACK_BYTES: u64 = 4096;
 /// No transaction has to be relieved of so little.

@@ -4,8 +4,8 @@
 use crate::support::*;
 use core_domain::{Key, KvStore, Timestamp, TxnId, TxnStatus};
 use replication::SYSTEM_RANGE;
-use replication::evaluate::{AsyncPrewrite, RangeRequest, RangeResponse, Write};
 use std::time::Duration;
+use transactions::{AsyncPrewrite, RangeRequest, RangeResponse, Write};
 
 /// The prewrite of one of a transaction's two keys.
 fn prewrite(txn: TxnId, floor: Timestamp, keys: [&str; 2], at: usize) -> RangeRequest {

@@ -3,9 +3,9 @@
 use crate::support::*;
 use core_domain::{KvError, KvStore, LockMode, TxnStatus, WaitPolicy};
 use replication::SYSTEM_RANGE;
-use replication::evaluate::TXN_EXPIRY;
 use std::time::{Duration, Instant};
 use testkit::random::Random;
+use transactions::TXN_EXPIRY;
 
 /// Everything acknowledged is there after a crash that lost unsynced bytes.
 #[tokio::test(flavor = "multi_thread")]

@@ -7,11 +7,11 @@ use core_domain::{
     LockedValue, NodeId, RangeId, Timestamp, TxnId, TxnOptions, WaitPolicy,
 };
 use query::{RANGE_SERVICE, SendTuning};
-use replication::evaluate::{RangeError, RangeRequest, RangeResponse};
 use replication::{Observer, SYSTEM_RANGE};
 use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
+use transactions::{RangeError, RangeRequest, RangeResponse};
 
 const MODES: [LockMode; 3] = [LockMode::KeyShare, LockMode::Share, LockMode::Exclusive];
 
@@ -359,7 +359,7 @@ async fn a_new_leader_restores_no_advisory_lock_that_another_session_has_had() {
     kv.now().await.unwrap();
     later.prove_advisory_locks().await.expect("no other session has had this one");
     let leader = &cluster.nodes[&2];
-    let group: Arc<dyn replication::evaluate::Group> = leader.store.group(SYSTEM_RANGE).unwrap();
+    let group: Arc<dyn transactions::Group> = leader.store.group(SYSTEM_RANGE).unwrap();
     let renewal = RangeRequest::Renew { txn, locks: vec![(lock, mode)], held_in };
     let refused = leader.evaluator.execute(&group, renewal).await;
     assert_eq!(refused, Err(RangeError::Kv(KvError::Aborted { txn })));

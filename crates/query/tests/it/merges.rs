@@ -5,11 +5,11 @@ use crate::support::reshaping::{PATIENCE, until};
 use crate::support::*;
 use core_domain::{Generation, KvStore, LockMode, RangeId, Span, TxnId, TxnStatus, WaitPolicy};
 use query::SendTuning;
-use replication::evaluate::{RangeError, RangeRequest, RangeResponse, Write};
 use replication::range::boundary::{BoundaryCommand, Freeze};
 use replication::{Applied, Body, Command, RangeDescriptor, Replica, SYSTEM_RANGE};
 use std::time::{Duration, Instant};
 use storage::Cf;
+use transactions::{RangeError, RangeRequest, RangeResponse, Write};
 
 /// Rows `a` and `z`, in two ranges that may merge at `m`. Returns the right range's id too.
 async fn two_ranges(ids: &[u64], tuning: SendTuning) -> (Cluster, RangeId) {

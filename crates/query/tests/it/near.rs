@@ -10,12 +10,12 @@ use core_domain::{
     Timestamp, TxnId, TxnOptions,
 };
 use query::{SendTuning, TxnCoordinator};
-use replication::evaluate::{Closing, Group};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use testkit::check::causal::{Seen, Sessions, check};
 use testkit::workload::Load;
 use testkit::workload::causal::{self, Causal, Token};
+use transactions::{Closing, Group};
 
 const INTERVAL: Duration = Duration::from_millis(20);
 /// Far above the CPU time of a local read, and below every timeout that a read could wait for.
@@ -103,7 +103,7 @@ async fn a_follower_answers_by_itself_and_says_how_old_that_is() {
 /// A commit may be one ahead of all that was drawn. A causal read at it, by its token, must not put the next one further ahead.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_token_puts_no_commit_out_of_strong_readers_sight() {
-    use replication::evaluate::{RangeRequest, RangeResponse, Write};
+    use transactions::{RangeRequest, RangeResponse, Write};
     let cluster = closing_cluster().await;
     let kv = cluster.kv(1);
     until("something is closed", || async {
@@ -294,7 +294,7 @@ async fn a_node_that_is_started_alone_serves_what_it_had_and_vouches_for_no_age(
 /// Its leader leads on, but the coordinator of a transaction died between prewrite and commit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn intents_of_the_dead_do_not_hold_time_back_for_long() {
-    use replication::evaluate::{RangeRequest, Write};
+    use transactions::{RangeRequest, Write};
     let cluster = closing_cluster().await;
     let txn = TxnId(cluster.kv(1).now().await.unwrap().0);
     let write = |k: &str| Write { key: key(k), value: Some(value("x")), seen: None };
@@ -414,7 +414,7 @@ async fn a_token_that_is_ignored_forgets_a_write() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn closing_over_entries_in_flight_tears_a_snapshot() {
     use crate::planted::Held;
-    use replication::evaluate::{RangeRequest, Write};
+    use transactions::{RangeRequest, Write};
     catch(PlantedBug::ClosesOverFlights, |bug| async move {
         bug.into_iter().for_each(plant);
         let cluster = Cluster::start(&[1]).await;

@@ -11,7 +11,6 @@ use core_domain::{
     LogSequenceNumber, NodeId, RangeId, ReadAt, Timestamp, TxnId, TxnOptions, Value,
 };
 use query::GcTuning;
-use replication::evaluate::{Group, Outcome as Decided, RangeRequest, RangeResponse, Write};
 use replication::{Applied, Command, Leadership, RangeDescriptor, ReplicaPlace, SYSTEM_RANGE};
 use std::future::Future;
 use std::sync::Arc;
@@ -24,6 +23,7 @@ use testkit::check::list_append::violations;
 use testkit::check::register::{self, Action, RegisterRecorder};
 use testkit::check::{AnomalyKind, History, Model, Outcome, Recorder, Running};
 use testkit::workload::registers;
+use transactions::{Group, Outcome as Decided, RangeRequest, RangeResponse, Write};
 
 /// What the schedules keep without a bug, whatever level their transactions ask for.
 const MODEL: Model = Model::STRICT_SERIALIZABLE;

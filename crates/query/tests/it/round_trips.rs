@@ -5,10 +5,10 @@ use crate::support::*;
 use core_domain::{Key, KvStore, LockMode, NodeId, ReadAt, ReadWish, Timestamp, TxnId, TxnOptions};
 use query::{RANGE_SERVICE, ROWS_SERVICE, TxnCoordinator};
 use replication::SYSTEM_RANGE;
-use replication::evaluate::{RangeRequest, RangeResponse, Write};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use transactions::{RangeRequest, RangeResponse, Write};
 
 const CLIENT: u64 = 3;
 

@@ -16,12 +16,12 @@ use core_domain::{
 };
 use query::{SendTuning, TxnCoordinator};
 use replication::Leadership;
-use replication::evaluate::TXN_EXPIRY;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use testkit::overtime;
+use transactions::TXN_EXPIRY;
 
 /// Under a load that saturates the machine, shorter ones cause elections, which lose locks.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(300);

@@ -6,9 +6,9 @@ use core_domain::planted::{PlantedBug, plant};
 use core_domain::{Guarantee, KvError, KvResult, KvStore, ReadAt, TxnOptions};
 use query::TxnCoordinator;
 use replication::SYSTEM_RANGE;
-use replication::evaluate::{Group, RangeError, RangeRequest, RangeResponse};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use transactions::{Group, RangeError, RangeRequest, RangeResponse};
 
 async fn read_by_quorum(kv: &TxnCoordinator, k: &str) -> KvResult<(Option<String>, Guarantee)> {
     let txn = kv.begin(TxnOptions::default()).await?;

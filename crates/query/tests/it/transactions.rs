@@ -5,10 +5,10 @@ use core_domain::{
     IsolationLevel, Key, KvError, KvStore, LockMode, LockedValue, ReadAt, ScanOptions, Span,
     TxnOptions, TxnStatus, WaitPolicy,
 };
-use replication::evaluate::{LockedKey, RangeRequest, RangeResponse, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+use transactions::{LockedKey, RangeRequest, RangeResponse, Write};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_commit_is_seen_by_what_begins_after_it_and_not_before() {

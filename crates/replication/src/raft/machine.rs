@@ -10,11 +10,10 @@ mod golden;
 mod merge;
 pub mod registry;
 
-use crate::error::{ReplicationError, Result};
-use crate::evaluate::{committed, committed_by, copy_records};
+use crate::error::{ReplicationError, Result, storage_error};
 use crate::raft::log::GroupLog;
 use crate::raft::log::format::{self, Tag};
-use crate::raft::log::group::{read_record, storage_error};
+use crate::raft::log::group::read_record;
 use crate::raft::snapshot::{self, LiveSnapshot, SnapshotData, StagedSnapshot};
 use crate::raft::types::{
     Entry, LogId, Membership, SnapshotMeta, StoredMembership, TypeConfig, Vote,
@@ -25,6 +24,7 @@ use crate::range::command::{Applied, Body, Command, EngineOp};
 use crate::range::descriptor::{RangeDescriptor, ReplicaPlace, ReplicaRole};
 use crate::range::observer::Observer;
 use crate::range::rebuild;
+use crate::range::records::RangeRecords;
 use bytes::Bytes;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{
@@ -83,6 +83,7 @@ pub struct MachineState {
     engine: Arc<dyn Engine>,
     log: Arc<GroupLog>,
     observer: Arc<dyn Observer>,
+    records: &'static dyn RangeRecords,
     spans: Arc<Spans>,
     registry: Arc<Registry>,
     host: UnboundedSender<HostEvent>,
@@ -134,7 +135,8 @@ impl Machine {
             freeze: freeze_of(&*engine, &descriptor)?,
             descriptor: Arc::new(descriptor),
         };
-        note_committed(&*engine, &state.descriptor)?;
+        let records = around.observer.records();
+        note_committed(&*engine, records, &state.descriptor)?;
         around.spans.lock().insert(range, state.descriptor.span.clone());
         let machine = Arc::new(MachineState {
             range,
@@ -142,6 +144,7 @@ impl Machine {
             engine,
             log,
             observer: around.observer,
+            records,
             spans: around.spans,
             registry: around.registry.clone(),
             host: around.host,
@@ -198,7 +201,7 @@ impl Machine {
         &self.0.checksums
     }
 
-    /// Which data these are: see [`crate::evaluate::Group::contents`].
+    /// See [`crate::Replica::contents`].
     pub fn contents(&self) -> Option<u64> {
         Some(self.0.contents.load(Ordering::SeqCst)).filter(|contents| *contents != 0)
     }
@@ -229,11 +232,15 @@ fn freeze_of(engine: &dyn Engine, descriptor: &RangeDescriptor) -> Result<Option
 }
 
 /// Garbage collection must know since when the versions of large transactions are seen.
-fn note_committed(engine: &dyn Engine, descriptor: &RangeDescriptor) -> Result<()> {
+fn note_committed(
+    engine: &dyn Engine,
+    records: &dyn RangeRecords,
+    descriptor: &RangeDescriptor,
+) -> Result<()> {
     if descriptor.span.is_empty() {
         return Ok(());
     }
-    let known = committed(engine, &descriptor.span.start);
+    let known = records.committed(engine, &descriptor.span.start);
     let known = known.map_err(|error| ReplicationError::Damaged(error.to_string()))?;
     known.into_iter().for_each(|(txn, at)| engine.garbage().note_committed(txn, at));
     Ok(())
@@ -373,10 +380,10 @@ impl MachineState {
                 // And for the applied position.
                 staged.batch.reserve(ops.len() + 1);
                 for op in ops {
-                    staged.committed.extend(committed_by(&op));
+                    staged.committed.extend(self.records.committed_by(&op));
                     match op.cf {
                         Cf::Lock => drop(staged.intents.insert(op.key.clone(), op)),
-                        _ => snapshot::stage_op(&mut staged.batch, op),
+                        _ => op.stage(&mut staged.batch),
                     }
                 }
             }
@@ -409,7 +416,7 @@ impl MachineState {
 
     async fn commit(&self, mut staged: Staged) -> Result<()> {
         let Some(applied) = staged.state.applied else { return Ok(()) };
-        staged.intents.into_values().for_each(|op| snapshot::stage_op(&mut staged.batch, op));
+        staged.intents.into_values().for_each(|op| op.stage(&mut staged.batch));
         let key = |tag| format::key(self.range, tag);
         staged.batch.put(Cf::Raft, key(Tag::Applied), format::seal(&applied));
         if staged.membership_changed {
@@ -423,7 +430,8 @@ impl MachineState {
         let mut right_span = None;
         if let Some((right, _, leader)) = &staged.right {
             let left = &staged.state.descriptor.span.start;
-            let copied = copy_records(&*self.engine, &mut staged.batch, left, &right.span.start);
+            let copied =
+                self.records.split(&*self.engine, &mut staged.batch, left, &right.span.start);
             copied.map_err(storage_error)?;
             let membership = &staged.state.membership;
             if self.stage_right(&mut staged.batch, right, *leader, applied, membership)? {
@@ -442,7 +450,7 @@ impl MachineState {
         staged.committed.iter().for_each(|(txn, at)| garbage.note_committed(*txn, *at));
         let descriptor = staged.state.descriptor.clone();
         if let Some(request) = staged.checksum {
-            self.checksums.start(request, &self.engine, descriptor.span.clone());
+            self.checksums.start(request, &self.engine, self.records, descriptor.span.clone());
         }
         if staged.descriptor_changed {
             let mut spans = self.spans.lock();
@@ -550,7 +558,7 @@ impl MachineState {
             );
             snapshot::install(&*self.engine, meta, &staged, before, merge::deletion_of(&replaced))?;
             replaced.iter().for_each(|old| self.tell(HostEvent::Merged { range: old.range }));
-            note_committed(&*self.engine, &staged.descriptor)?;
+            note_committed(&*self.engine, self.records, &staged.descriptor)?;
             *self.state.write() = State {
                 applied: meta.last_log_id,
                 membership: meta.last_membership.clone(),

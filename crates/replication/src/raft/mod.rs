@@ -9,9 +9,6 @@
 //! network.rs   sends Raft messages
 //! service.rs   receives them
 //! ```
-//!
-//! Imports `range`. Only `machine` imports `evaluate`: it tells storage when a large transaction commits,
-//! and copies transaction records in a split.
 
 pub(crate) mod log;
 pub(crate) mod machine;

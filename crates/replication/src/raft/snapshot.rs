@@ -17,9 +17,9 @@
 //! A crash before the marker leaves the old state (staging is swept at start); after it, the
 //! installation is done again from the chunks.
 
-use crate::error::{ReplicationError, Result};
+use crate::error::{ReplicationError, Result, storage_error};
 use crate::raft::log::format::{self, Tag};
-use crate::raft::log::group::{read_record, storage_error};
+use crate::raft::log::group::read_record;
 use crate::raft::types::{LogId, SnapshotMeta, StoredMembership};
 use crate::range::command::{Body, Command, EngineOp};
 use crate::range::descriptor::RangeDescriptor;
@@ -256,7 +256,7 @@ fn carry_out(engine: &dyn Engine, marker: Installing) -> Result<()> {
                     let marks = Marks::decode(&marks).map_err(storage_error)?;
                     gc::raise(engine, marks).map_err(storage_error)?;
                 }
-                op => stage_op(&mut batch, op),
+                op => op.stage(&mut batch),
             }
         }
         engine.write(batch, false).map_err(storage_error)?;
@@ -286,13 +286,6 @@ pub fn delete_span(batch: &mut WriteBatch, span: &Span) {
 pub fn erase_versions(batch: &mut WriteBatch, span: &Span) {
     let (lower, upper) = keyspace::span_bounds(span);
     batch.delete_range(Cf::Data, lower, upper.unwrap_or_else(keyspace::end_of_family));
-}
-
-pub fn stage_op(batch: &mut WriteBatch, op: EngineOp) {
-    match op.value {
-        Some(value) => batch.put(op.cf, op.key, value),
-        None => batch.delete(op.cf, op.key),
-    }
 }
 
 fn staging_key(range: RangeId, id: u64, sequence: u32) -> Bytes {

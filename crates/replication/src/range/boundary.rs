@@ -13,8 +13,7 @@
 //!
 //! The second is kept for good. It tells a frozen replica what became of its merge, however late it asks.
 
-use crate::error::{ReplicationError, Result};
-use crate::raft::log::group::storage_error;
+use crate::error::{ReplicationError, Result, storage_error};
 use crate::range::descriptor::RangeDescriptor;
 use core_domain::{Generation, Key, RangeId, Span, TxnId, record};
 use serde::{Deserialize, Serialize};

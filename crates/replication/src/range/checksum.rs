@@ -9,12 +9,11 @@
 //! which garbage collection has not reached, and the intents. The erasure of a dropped table can still remove files from under
 //! a pinned view. A difference therefore counts only if a second comparison shows it too.
 
-use crate::error::{ReplicationError, Result};
-use crate::evaluate::committed;
-use crate::raft::log::group::storage_error;
+use crate::error::{ReplicationError, Result, storage_error};
 use crate::raft::network::{Message, Reply};
 use crate::range::command::{Applied, Body, Command};
 use crate::range::descriptor::{ReplicaPlace, ReplicaRole};
+use crate::range::records::RangeRecords;
 use crate::range::replica::Replica;
 use crate::range::store::Store;
 use core_domain::history::Export;
@@ -85,7 +84,13 @@ pub(crate) struct Checksums {
 
 impl Checksums {
     /// Call it when the entry is applied, and no later one.
-    pub fn start(&self, request: ChecksumRequest, engine: &Arc<dyn Engine>, span: Span) {
+    pub fn start(
+        &self,
+        request: ChecksumRequest,
+        engine: &Arc<dyn Engine>,
+        records: &'static dyn RangeRecords,
+        span: Span,
+    ) {
         let (result, receiver) = watch::channel(ChecksumState::Running);
         let mut started = self.started.lock();
         if started.len() == KEPT_MAX {
@@ -97,7 +102,7 @@ impl Checksums {
         // Not one of the runtime's blocking threads, which a shutdown would wait for.
         let spawned = std::thread::Builder::new().name("checksum".into()).spawn(move || {
             let is_wanted = || !result.is_closed() && !is_stopped.load(Ordering::Acquire);
-            let state = match compute(&*pinned, span, request, is_wanted) {
+            let state = match compute(&*pinned, records, span, request, is_wanted) {
                 _ if engine.garbage().threshold() > request.at => {
                     ChecksumState::Failed("garbage collection has overtaken the check".into())
                 }
@@ -132,11 +137,13 @@ impl Checksums {
 
 fn compute(
     reader: &dyn EngineReader,
+    records: &dyn RangeRecords,
     span: Span,
     request: ChecksumRequest,
     is_wanted: impl Fn() -> bool,
 ) -> Result<Checksum> {
-    let large = committed(reader, &span.start)
+    let large = records
+        .committed(reader, &span.start)
         .map_err(|error| ReplicationError::Damaged(error.to_string()))?;
     let large = Commits(large.into_iter().collect());
     let (mut hasher, mut bytes) = (crc32fast::Hasher::new(), 0);

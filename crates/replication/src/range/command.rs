@@ -26,7 +26,7 @@ use crate::range::descriptor::RangeDescriptor;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use core_domain::{Generation, Key, RangeId, Span, Timestamp, record};
 use serde::{Deserialize, Serialize};
-use storage::Cf;
+use storage::{Cf, WriteBatch};
 
 /// The format that this build writes; it reads this one and older.
 pub const COMMAND_VERSION: u8 = 1;
@@ -211,6 +211,14 @@ impl EngineOp {
 
     pub fn delete(cf: Cf, key: impl Into<Bytes>) -> Self {
         Self { cf, key: key.into(), value: None }
+    }
+
+    /// Adds this effect to `batch`.
+    pub fn stage(self, batch: &mut WriteBatch) {
+        match self.value {
+            Some(value) => batch.put(self.cf, self.key, value),
+            None => batch.delete(self.cf, self.key),
+        }
     }
 
     fn encoded_bytes(&self) -> usize {

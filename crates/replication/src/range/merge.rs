@@ -16,9 +16,9 @@
 //! A replica that missed the end of its range asks in the same way, and is deleted. A frozen one stays as long as the
 //! left replica on its node may still apply the merge.
 
-use crate::error::{ReplicationError, Result};
+use crate::error::{ReplicationError, Result, storage_error};
 use crate::raft::log::format::{self, Tag};
-use crate::raft::log::group::{read_record, storage_error};
+use crate::raft::log::group::read_record;
 use crate::raft::machine::registry::{MERGED_TOMBSTONE, write_tombstone};
 use crate::raft::network::{Envelope, Message, Reply};
 use crate::raft::snapshot;

@@ -17,8 +17,6 @@
 //! size.rs        the size and the middle of a range
 //! probes.rs      whether the disk and the replicas keep up
 //! ```
-//!
-//! Imports `raft`. Only `replica` and `checksum` import `evaluate`; the store tells the evaluator of changes through `Observer`.
 
 pub mod allocator;
 pub mod boundary;
@@ -31,6 +29,7 @@ pub(crate) mod pause;
 pub mod placement;
 pub(crate) mod probes;
 pub mod rebuild;
+pub mod records;
 pub mod recovery;
 pub mod repair;
 pub mod replica;

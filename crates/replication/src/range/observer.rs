@@ -2,11 +2,15 @@
 //! per range, and those follow leadership and splits.
 
 use crate::range::descriptor::RangeDescriptor;
+use crate::range::records::{NoRecords, RangeRecords};
 use core_domain::{LogSequenceNumber, RangeId, Timestamp};
 
 /// Called from the replica's own tasks: answer quickly, never block, never call back into the
 /// replica and wait.
 pub trait Observer: Send + Sync + 'static {
+    /// How to split, merge and read the records that this layer stores per range.
+    fn records(&self) -> &'static dyn RangeRecords;
+
     /// The replica here began to lead in `term`. It serves once its first entry of that term is
     /// applied ([`crate::Replica::leadership`]).
     fn leadership_gained(&self, range: RangeId, term: u64) {
@@ -78,4 +82,8 @@ pub trait Observer: Send + Sync + 'static {
 #[derive(Debug, Default)]
 pub struct Deaf;
 
-impl Observer for Deaf {}
+impl Observer for Deaf {
+    fn records(&self) -> &'static dyn RangeRecords {
+        &NoRecords
+    }
+}

@@ -27,9 +27,9 @@ mod survey;
 
 pub(crate) use survey::Report;
 
-use crate::error::Result;
+use crate::error::{Result, storage_error};
 use crate::raft::log::format::{self, Tag};
-use crate::raft::log::group::{read_record, storage_error};
+use crate::raft::log::group::read_record;
 use crate::raft::machine::Meta;
 use crate::raft::network::{Envelope, Message, Reply};
 use crate::raft::types::{LogId, Place, Vote, VoteRequest};

@@ -9,10 +9,9 @@
 //! A replica becomes the only voter by a membership entry that is appended to its log under a new term. It then elects itself and
 //! commits that whole log. A split in it creates another range without a quorum, so the plan is made again until it is empty.
 
-use crate::error::{ReplicationError, Result};
+use crate::error::{ReplicationError, Result, storage_error};
 use crate::raft::log::GroupLog;
 use crate::raft::log::format::{self, Tag};
-use crate::raft::log::group::storage_error;
 use crate::raft::types::{Entry, Membership, Place, Vote, log_id};
 use crate::range::descriptor::{RangeDescriptor, SYSTEM_RANGE};
 use crate::range::replica::Leadership;

@@ -13,9 +13,9 @@
 //! undamaged. A node announces its intention before it asks, and yields to any other that has announced one. So two nodes never
 //! empty replicas of one range together.
 
-use crate::error::{ReplicationError, Result};
+use crate::error::{ReplicationError, Result, storage_error};
 use crate::raft::log::format::{self, Tag};
-use crate::raft::log::group::{read_record, storage_error};
+use crate::raft::log::group::read_record;
 use crate::raft::machine::Meta;
 use crate::raft::network::{Envelope, Message, Reply};
 use crate::raft::snapshot;

@@ -9,7 +9,6 @@ pub(crate) use pulse::Pulse;
 pub use rest::{Others, Resting, Word};
 
 use crate::error::{ReplicationError, Result};
-use crate::evaluate::Guest;
 use crate::raft::log::{GroupLog, LogWriter};
 use crate::raft::machine::{Machine, Surroundings};
 use crate::raft::network::{Network, Peers};
@@ -144,7 +143,7 @@ impl Replica {
         LogSequenceNumber(self.running.read().machine.applied().map_or(0, |applied| applied.index))
     }
 
-    pub(crate) fn contents(&self) -> Option<u64> {
+    pub fn contents(&self) -> Option<u64> {
         // Files may have been compacted up to a threshold that was lost with the log.
         self.running().machine.contents().filter(|_| !self.is_rebuilding() && !self.has_diverged())
     }
@@ -468,8 +467,19 @@ impl Replica {
         change
     }
 
-    /// See [`crate::evaluate::Group::admit_guest`].
-    pub(crate) fn admit_guest(&self) -> Option<Guest> {
+    /// Announces a proposal that is one of several in different ranges, so that the log writer can sync them together.
+    pub fn announce_entry(&self) {
+        self.writer().announce(1);
+    }
+
+    /// When the latest fsync of this replica's log entries ran.
+    pub fn last_sync(&self) -> Option<std::ops::Range<std::time::Instant>> {
+        self.running().log.last_sync.lock().clone()
+    }
+
+    /// While the guard exists, this stays the only replica, leads, and keeps its span. `None` if that is not so, or is
+    /// about to change.
+    pub fn admit_guest(&self) -> Option<Guest> {
         let guest = self.guests.clone().try_read_owned().ok()?;
         // In this order: a change that is not seen yet waits for this guest.
         let mirror = &self.mirror;
@@ -482,11 +492,11 @@ impl Replica {
         stays_alone.then_some(guest)
     }
 
-    pub(crate) async fn guests_gone(&self) {
+    pub async fn guests_gone(&self) {
         drop(self.guests.write().await);
     }
 
-    pub(crate) fn is_stopped(&self) -> bool {
+    pub fn is_stopped(&self) -> bool {
         self.stopping.load(Ordering::Acquire)
     }
 
@@ -506,6 +516,9 @@ impl Replica {
         self.deaf_to_votes_until.read().is_none_or(|until| tokio::time::Instant::now() >= until)
     }
 }
+
+/// Held while an entry in another range's log writes to this range.
+pub type Guest = tokio::sync::OwnedRwLockReadGuard<()>;
 
 pub(crate) struct ChangeGuard<'a>(&'a Replica);
 

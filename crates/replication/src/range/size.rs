@@ -8,8 +8,7 @@
 //! Sizes are RocksDB's estimates over whole blocks, of files alone: what is in memory tables counts
 //! when it is flushed.
 
-use crate::error::Result;
-use crate::raft::log::group::storage_error;
+use crate::error::{Result, storage_error};
 use crate::range::replica::Replica;
 use core_domain::{Key, Span};
 use storage::{Cf, Engine, EngineIterator, IterOptions, keyspace};

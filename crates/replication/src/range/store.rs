@@ -1,15 +1,15 @@
 //! Every replica of this node.
 //!
 //! ```text
-//! open ─▶ for each replica that is alone: apply its log, which may have writes of other ranges (evaluate/one_log.rs)
+//! open ─▶ for each replica that is alone: apply its log, which may have writes of other ranges
 //!      ─▶ for each replica on disk: finish its snapshot, check its log, start its group
 //!      ─▶ serve "raft": frames of envelopes, each to its replica
 //!      ─▶ housekeeping: start right halves of splits, remove replicas, purge logs
 //! ```
 
-use crate::error::{ReplicationError, Result};
+use crate::error::{ReplicationError, Result, storage_error};
 use crate::raft::log::format::{self, Tag};
-use crate::raft::log::group::{last_on_disk, read_record, storage_error};
+use crate::raft::log::group::{last_on_disk, read_record};
 use crate::raft::log::{GroupLog, LogTrace, LogWriter};
 use crate::raft::machine::{HostEvent, Machine, Meta, Spans, Surroundings};
 use crate::raft::network::{Envelope, Message, Peers, RAFT_SERVICE, Reply};

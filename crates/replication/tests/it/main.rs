@@ -1,7 +1,6 @@
 //! Raft groups on a network in memory, and on disks that lose what was not synced.
 
 mod allocator;
-mod clock;
 mod cluster;
 mod durability;
 mod membership;

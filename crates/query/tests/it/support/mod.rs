@@ -13,12 +13,12 @@ use core_domain::{
 };
 use parking_lot::Mutex;
 use query::{PeerList, SendTuning, TxnCoordinator};
-use replication::evaluate::{Evaluator, Group, RangeError, RangeRequest, RangeResponse};
 use replication::{LogTrace, SYSTEM_RANGE, Store, Tuning};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use storage::{CrashEngine, Engine, StorageError};
+use transactions::{Evaluator, Group, RangeError, RangeRequest, RangeResponse};
 
 pub const DATA_RANGE: RangeId = RangeId(2);
 pub const WAIT: WaitPolicy = WaitPolicy::Wait(None);

@@ -8,7 +8,7 @@
 //!                                               apply waits for this
 //! ```
 
-use crate::error::{ReplicationError, Result};
+use crate::error::{ReplicationError, Result, storage_error};
 use crate::raft::log::format::{self, Tag};
 use crate::raft::log::writer::{LogWriter, Request};
 use crate::raft::types::{Entry, LogId, TypeConfig, Vote};
@@ -384,15 +384,6 @@ pub fn read_record<T: serde::de::DeserializeOwned>(
     match engine.get(Cf::Raft, &format::key(range, tag)).map_err(storage_error)? {
         Some(bytes) => format::unseal(&bytes).map(Some),
         None => Ok(None),
-    }
-}
-
-pub fn storage_error(error: storage::StorageError) -> ReplicationError {
-    match error {
-        storage::StorageError::Corruption(what) => ReplicationError::Damaged(what),
-        storage::StorageError::DiskFull(_) | storage::StorageError::Io(_) => {
-            ReplicationError::Storage(error.to_string())
-        }
     }
 }
 

@@ -6,10 +6,9 @@
 
 use super::registry::{Slot, Slots, write_tombstone};
 use super::{HostEvent, MachineState, Staged};
-use crate::error::{ReplicationError, Result};
-use crate::evaluate::merge_records;
+use crate::error::{ReplicationError, Result, storage_error};
 use crate::raft::log::format::Tag;
-use crate::raft::log::group::{read_record, storage_error};
+use crate::raft::log::group::read_record;
 use crate::raft::snapshot;
 use crate::raft::types::LogId;
 use crate::range::boundary::{self, Boundary, BoundaryCommand, Freeze};
@@ -120,7 +119,8 @@ impl MachineState {
             return Err(self.give_up_merge(right.range));
         }
         let start = &descriptor.span.start;
-        merge_records(&*self.engine, &mut batch, start, &right.span.start)
+        self.records
+            .merge(&*self.engine, &mut batch, start, &right.span.start)
             .map_err(|error| ReplicationError::Storage(error.to_string()))?;
         boundary::record_merge(&mut batch, start, &right);
         write_tombstone(&mut batch, right.range);

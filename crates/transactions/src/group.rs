@@ -1,0 +1,124 @@
+//! What evaluation needs of a replica. The replica, and the fake log of evaluation's tests.
+
+use async_trait::async_trait;
+use core_domain::{LogSequenceNumber, RangeId, Timestamp};
+use replication::{
+    Applied, Command, Guest, Leadership, RangeDescriptor, Replica, ReplicaPlace, Result,
+};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Instant;
+
+#[async_trait]
+pub trait Group: Send + Sync + 'static {
+    fn range(&self) -> RangeId;
+    /// As applied here.
+    fn descriptor(&self) -> Arc<RangeDescriptor>;
+    fn leadership(&self) -> Leadership;
+    /// Entries up to here are applied here.
+    fn applied_index(&self) -> LogSequenceNumber;
+    /// Another value means that the replica's data may have been replaced in between, other than by its
+    /// log; `None`: they are being replaced, or are gone.
+    fn contents(&self) -> Option<u64>;
+    /// Another replica that is believed to lead.
+    fn leader(&self) -> Option<ReplicaPlace>;
+    async fn confirm_leadership(&self) -> Result<()>;
+    /// Answers once the command is applied here.
+    async fn propose(&self, command: Command) -> Result<Applied>;
+    /// One is about to be proposed, as in other ranges: the log may wait for all of them.
+    fn announce_entry(&self) {}
+    /// When the latest fsync of its log entries ran.
+    fn last_sync(&self) -> Option<Range<Instant>> {
+        None
+    }
+    /// Nothing is closed for it at rest any more.
+    fn rouse(&self) {}
+    /// Up to where it is closed, if it rests.
+    fn closed_at_rest(&self) -> Option<Timestamp> {
+        None
+    }
+    /// While the guest is there, this stays the only replica, leads, and keeps its span. `None`: it is not so, or
+    /// about to change.
+    fn admit_guest(&self) -> Option<Guest> {
+        None
+    }
+    /// Waits until those who are there now have left.
+    async fn guests_gone(&self) {}
+    /// It serves nothing, because it is being merged into its left neighbor.
+    fn is_frozen(&self) -> bool {
+        false
+    }
+
+    /// For good.
+    fn is_stopped(&self) -> bool {
+        false
+    }
+}
+
+#[async_trait]
+impl Group for Replica {
+    fn range(&self) -> RangeId {
+        Replica::range(self)
+    }
+
+    fn descriptor(&self) -> Arc<RangeDescriptor> {
+        Replica::descriptor(self)
+    }
+
+    fn leadership(&self) -> Leadership {
+        Replica::leadership(self)
+    }
+
+    fn applied_index(&self) -> LogSequenceNumber {
+        Replica::applied_index(self)
+    }
+
+    fn contents(&self) -> Option<u64> {
+        Replica::contents(self)
+    }
+
+    fn leader(&self) -> Option<ReplicaPlace> {
+        let own = self.id();
+        Replica::leader(self).filter(|place| place.replica != own)
+    }
+
+    async fn confirm_leadership(&self) -> Result<()> {
+        Replica::confirm_leadership(self).await
+    }
+
+    async fn propose(&self, command: Command) -> Result<Applied> {
+        Replica::propose(self, &command).await
+    }
+
+    fn announce_entry(&self) {
+        Replica::announce_entry(self);
+    }
+
+    fn last_sync(&self) -> Option<Range<Instant>> {
+        Replica::last_sync(self)
+    }
+
+    fn rouse(&self) {
+        Replica::rouse(self);
+    }
+
+    fn closed_at_rest(&self) -> Option<Timestamp> {
+        Replica::closed_at_rest(self)
+    }
+
+    fn admit_guest(&self) -> Option<Guest> {
+        Replica::admit_guest(self)
+    }
+
+    async fn guests_gone(&self) {
+        Replica::guests_gone(self).await;
+    }
+
+    fn is_frozen(&self) -> bool {
+        Replica::is_frozen(self)
+    }
+
+    fn is_stopped(&self) -> bool {
+        Replica::is_stopped(self)
+    }
+}

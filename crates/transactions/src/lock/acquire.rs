@@ -1,0 +1,470 @@
+//! Taking locks: the newest value of a key that nobody else can change until the end.
+
+use super::deadlock::{Victim, WaitReport};
+use super::lock_table::{Acquired, Standing, Ticket, Wake};
+use crate::state::concluded::Concluded;
+use crate::state::hidden::{Met, Reading, Stage, View, fates};
+use crate::state::intents::refuse;
+use crate::{Admission, Evaluator, Place, RangeError, RangeResponse, check_keys};
+use core_domain::{
+    Key, KvError, KvResult, LockMode, LockedValue, Timestamp, TxnId, Value, WaitPolicy,
+};
+use replication::Leadership;
+use std::time::Duration;
+use storage::mvcc::{PointReader, Version};
+use tokio::sync::oneshot;
+
+/// How often a waiter with a snapshot of its own looks whether its row has gone to another waiter, changed.
+const LOOK_INTERVAL: Duration = Duration::from_millis(25);
+
+impl Place<'_> {
+    pub(crate) async fn lock(
+        &self,
+        txn: TxnId,
+        keys: &[Key],
+        held_before: &[Key],
+        mode: LockMode,
+        wait: WaitPolicy,
+        snapshot: Option<Timestamp>,
+    ) -> Result<RangeResponse, RangeError> {
+        if keys.first().is_some_and(Key::is_advisory) {
+            return Box::pin(self.lock_advisory(txn, keys, held_before, mode, wait)).await;
+        }
+        let _asking = (mode == LockMode::Unchanged).then(|| Asking { place: self, txn, keys });
+        if mode != LockMode::Unchanged || !matches!(wait, WaitPolicy::Wait(_)) {
+            let locked = self.lock_all(txn, keys, held_before, mode, wait, snapshot).await;
+            return locked.map(RangeResponse::Locked);
+        }
+        let mut values = Vec::with_capacity(keys.len());
+        for key in keys.chunks(1) {
+            values.extend(self.lock_all(txn, key, held_before, mode, wait, snapshot).await?);
+            // Who waits for the next one keeps nobody from changing this one.
+            self.evaluator.locks.lock().answered(txn, key);
+        }
+        Ok(RangeResponse::Locked(values))
+    }
+
+    /// `held_before` must be in the order of `keys`.
+    pub(super) async fn lock_all(
+        &self,
+        txn: TxnId,
+        keys: &[Key],
+        held_before: &[Key],
+        mode: LockMode,
+        wait: WaitPolicy,
+        snapshot: Option<Timestamp>,
+    ) -> Result<Vec<LockedValue>, RangeError> {
+        let mut deadline = self.deadline(wait);
+        let mut waited_at = None;
+        'again: loop {
+            let admission = self.admit().await?;
+            check_keys(&admission.descriptor, keys.iter())?;
+            if let Some(key) = keys.first().filter(|key| key.is_advisory())
+                && !Box::pin(self.await_takeover(&admission, deadline)).await
+            {
+                return Err(KvError::LockTimeout { key: key.clone() }.into());
+            }
+            let mut held_ahead = held_before.iter().peekable();
+            let mut held: Vec<bool> = Vec::with_capacity(keys.len());
+            let mut judged = 0;
+            for (at, key) in keys.iter().enumerate() {
+                // Who will be refused for a row that it has does not wait for the next.
+                if let Some(snapshot) = snapshot.filter(|_| at > 0 && self.is_busy(txn, key, mode))
+                {
+                    for earlier in &keys[std::mem::replace(&mut judged, at)..at] {
+                        self.refuse_changed(earlier, mode, snapshot)?;
+                    }
+                }
+                let asked = deadline.map(|_| self.now());
+                let is_held = held_ahead.next_if_eq(&key).is_some();
+                let acquired = self.request(txn, key, mode, wait, is_held)?;
+                match self.await_grant(acquired, txn, key, mode, (snapshot, wait), deadline).await?
+                {
+                    Held::Yes => {
+                        held.push(true);
+                        // Each lock may take as long.
+                        let waited = asked.map_or(Duration::ZERO, |asked| self.now() - asked);
+                        deadline = deadline.map(|at| at + waited);
+                    }
+                    Held::Skipped => held.push(false),
+                    Held::Moved => continue 'again,
+                }
+            }
+            let taken = || keys.iter().zip(&held).filter(|(_, held)| **held).map(|(key, _)| key);
+            let looked = {
+                let mut state = self.gate.state.lock();
+                if !state.serves(&admission) {
+                    continue;
+                }
+                // Whoever gets past a lock that was lost commits above: `was_collected` counts on it.
+                state.raise(Timestamp(txn.0));
+                if let Err(refused) = state.fences.admit(txn, taken()) {
+                    // It waits without the rows: whoever changes their schema may want them.
+                    self.evaluator.locks.lock().release_keys(txn, taken());
+                    return Err(refused);
+                }
+                let concluded = state.concluded(taken());
+                match state.latched(taken().filter(|key| !concluded.covers(key))) {
+                    Some(flight) => Err(flight),
+                    None => {
+                        let mut met = state.intents.foreign(txn, taken().map(|key| (key, mode)));
+                        concluded.forgive(&mut met);
+                        refuse(met)?;
+                        Ok((concluded, state.view(None)))
+                    }
+                }
+            };
+            let (concluded, view) = match looked {
+                Ok(looked) => looked,
+                Err(flight) => {
+                    self.landed(&flight).await?;
+                    continue;
+                }
+            };
+            let wish = (snapshot, wait);
+            let asked = (keys, held_before);
+            let locked =
+                self.read_locked(&admission, txn, asked, &mut held, mode, wish, &view, &concluded)?;
+            // Whoever hands the range over waits until nobody has these flights.
+            drop(concluded);
+            let values = match locked {
+                Ok(values) => values,
+                Err((at, met)) => {
+                    // Its writer must not wait for this one on the same key.
+                    self.let_go(txn, &keys[at], mode, held_before);
+                    if waited_at.replace(at) != Some(at) {
+                        deadline = self.deadline(wait);
+                    }
+                    Box::pin(self.wait_for(met, txn, &keys[at], wait, deadline)).await?;
+                    continue;
+                }
+            };
+            if self.still(&admission).await? {
+                return Ok(values);
+            }
+        }
+    }
+
+    fn is_busy(&self, txn: TxnId, key: &Key, mode: LockMode) -> bool {
+        matches!(self.evaluator.locks.lock().standing(txn, key, mode), Standing::Behind(_))
+    }
+
+    /// Asks the lock table for `key`. If the transaction takes it for held, it must be: a new grant would hide the gap
+    /// from the commit.
+    pub(crate) fn request(
+        &self,
+        txn: TxnId,
+        key: &Key,
+        mode: LockMode,
+        wait: WaitPolicy,
+        is_held: bool,
+    ) -> KvResult<Acquired> {
+        let expires = self.evaluator.expiry();
+        let mut locks = self.evaluator.locks.lock();
+        if is_held && !locks.holds(txn, key, LockMode::KeyShare) {
+            return Err(KvError::LockLost { key: key.clone() });
+        }
+        if key.is_advisory() {
+            locks.note_epoch(txn, self.evaluator.catalog_changed(), expires);
+        }
+        Ok(locks.acquire(txn, key, mode, matches!(wait, WaitPolicy::Wait(_)), expires))
+    }
+
+    pub(crate) fn deadline(&self, wait: WaitPolicy) -> Option<Duration> {
+        match wait {
+            WaitPolicy::Wait(Some(limit)) => Some(self.now() + limit),
+            WaitPolicy::Wait(None) | WaitPolicy::NoWait | WaitPolicy::SkipLocked => None,
+        }
+    }
+
+    /// Also while the range is not served yet: what is freed was void already.
+    pub(crate) fn release_keys(
+        &self,
+        txn: TxnId,
+        keys: &[Key],
+    ) -> Result<RangeResponse, RangeError> {
+        if self.group.leadership() == Leadership::Follower {
+            return Err(self.not_leader());
+        }
+        check_keys(&self.group.descriptor(), keys.iter())?;
+        self.gate.free(&self.evaluator.locks, |locks| locks.release_keys(txn, keys))
+    }
+
+    pub(crate) fn weaken_keys(
+        &self,
+        txn: TxnId,
+        weaker: &[(Key, LockMode)],
+    ) -> Result<RangeResponse, RangeError> {
+        if self.group.leadership() == Leadership::Follower {
+            return Err(self.not_leader());
+        }
+        check_keys(&self.group.descriptor(), weaker.iter().map(|(key, _)| key))?;
+        self.gate.free(&self.evaluator.locks, |locks| {
+            weaker.iter().for_each(|(key, mode)| locks.weaken(txn, key, *mode));
+        })
+    }
+
+    /// Gives up what was just taken of a key that a large transaction has written.
+    fn let_go(&self, txn: TxnId, key: &Key, mode: LockMode, held_before: &[Key]) {
+        let mut locks = self.evaluator.locks.lock();
+        match mode {
+            LockMode::Unchanged => locks.answered(txn, std::slice::from_ref(key)),
+            // No other mode can be held beside a writer.
+            _ if held_before.contains(key) => locks.weaken(txn, key, LockMode::KeyShare),
+            _ => locks.release_keys(txn, [key]),
+        }
+    }
+
+    pub(crate) async fn acquire(
+        &self,
+        txn: TxnId,
+        key: &Key,
+        mode: LockMode,
+        (snapshot, wait): (Option<Timestamp>, WaitPolicy),
+        deadline: Option<Duration>,
+    ) -> Result<Held, RangeError> {
+        let acquired = self.request(txn, key, mode, wait, false)?;
+        self.await_grant(acquired, txn, key, mode, (snapshot, wait), deadline).await
+    }
+
+    /// A transaction that keeps a `snapshot` does not wait for a row that has changed since.
+    pub(crate) async fn await_grant(
+        &self,
+        acquired: Acquired,
+        txn: TxnId,
+        key: &Key,
+        mode: LockMode,
+        (snapshot, wait): (Option<Timestamp>, WaitPolicy),
+        deadline: Option<Duration>,
+    ) -> Result<Held, RangeError> {
+        if let (Some(snapshot), false) = (snapshot, matches!(acquired, Acquired::Granted))
+            && let Err(changed) = self.refuse_changed(key, mode, snapshot)
+        {
+            if let Acquired::Queued { ticket, .. } = acquired {
+                self.evaluator.locks.lock().cancel(txn, key, ticket);
+            }
+            return Err(changed);
+        }
+        match acquired {
+            Acquired::Granted => Ok(Held::Yes),
+            Acquired::Busy { .. } if wait == WaitPolicy::SkipLocked => Ok(Held::Skipped),
+            Acquired::Busy { .. } => Err(KvError::LockNotAvailable { key: key.clone() }.into()),
+            Acquired::Deadlock { holder } => {
+                Err(KvError::Deadlock { key: key.clone(), waiter: txn, holder }.into())
+            }
+            Acquired::Queued { ticket, wake, holder } => {
+                let waiting = Waiting { evaluator: self.evaluator, txn, key, ticket };
+                let _span = telemetry::trace::span("lock wait").with("shanghai.holder", holder.0);
+                let _timer = self.evaluator.lock_wait_seconds.start_timer();
+                let woken = tokio::select! {
+                    biased;
+                    woken = self.while_led(self.wait(wake, deadline)) => woken,
+                    changed = self.changed_by(holder, key, mode, snapshot) => Err(changed),
+                };
+                drop(waiting);
+                match woken? {
+                    Some(Wake::Granted) => Ok(Held::Yes),
+                    Some(Wake::Moved) => Ok(Held::Moved),
+                    Some(Wake::Deadlock { holder }) => {
+                        Err(KvError::Deadlock { key: key.clone(), waiter: txn, holder }.into())
+                    }
+                    None => Err(KvError::LockTimeout { key: key.clone() }.into()),
+                }
+            }
+        }
+    }
+
+    /// Ends when `holder` has let `key` go, and it is not what `snapshot` shows any more: those ahead in the queue need
+    /// not be waited for then.
+    async fn changed_by(
+        &self,
+        holder: TxnId,
+        key: &Key,
+        mode: LockMode,
+        snapshot: Option<Timestamp>,
+    ) -> RangeError {
+        let Some(snapshot) = snapshot else { return std::future::pending().await };
+        loop {
+            tokio::time::sleep(LOOK_INTERVAL).await;
+            let is_held = self.evaluator.locks.lock().holds(holder, key, LockMode::KeyShare);
+            if !is_held && let Err(changed) = self.refuse_changed(key, mode, snapshot) {
+                return changed;
+            }
+        }
+    }
+
+    fn refuse_changed(
+        &self,
+        key: &Key,
+        mode: LockMode,
+        snapshot: Timestamp,
+    ) -> Result<(), RangeError> {
+        let view = self.gate.state.lock().view(None);
+        let reading = view.reading(Timestamp::MAX);
+        let mut reader = PointReader::new(self.engine(), 1).with(fates(&reading));
+        Ok(refuse_newer(key, mode, snapshot, reader.newest(key)?.as_ref())?)
+    }
+
+    /// `None`: the deadline passed.
+    async fn wait(
+        &self,
+        wake: oneshot::Receiver<Wake>,
+        deadline: Option<Duration>,
+    ) -> Option<Wake> {
+        // The sender goes only with the table, or when the transaction itself was released.
+        let woken = async { wake.await.unwrap_or(Wake::Moved) };
+        match deadline {
+            None => Some(woken.await),
+            Some(deadline) => {
+                let left = deadline.saturating_sub(self.now());
+                tokio::time::timeout(left, woken).await.ok()
+            }
+        }
+    }
+
+    /// The error inside: what has to be waited for, and on which of the keys it was met.
+    #[allow(clippy::too_many_arguments)] // They are those of one request.
+    fn read_locked(
+        &self,
+        admission: &Admission,
+        txn: TxnId,
+        (keys, held_before): (&[Key], &[Key]),
+        held: &mut [bool],
+        mode: LockMode,
+        (snapshot, wait): (Option<Timestamp>, WaitPolicy),
+        view: &View,
+        concluded: &Concluded,
+    ) -> Result<Result<Vec<LockedValue>, (usize, Met)>, RangeError> {
+        let reading = view.reading(Timestamp::MAX);
+        let mut reader = PointReader::new(self.engine(), keys.len()).with(fates(&reading));
+        let mut values = Vec::with_capacity(keys.len());
+        for (at, (key, held)) in keys.iter().zip(held).enumerate() {
+            if !*held {
+                values.push(LockedValue::Skipped);
+                continue;
+            }
+            let newest = reader.newest(key)?;
+            let met = Self::in_the_way(reading.as_ref().and_then(Reading::take_met), txn, mode);
+            match met {
+                None => {}
+                Some(Met { mark, stage: Stage::Open }) if mark.start == txn => {
+                    let committed_at = newest.map_or(Timestamp::ZERO, |version| version.commit);
+                    let value = self.own_value(key, txn, view)?;
+                    let there_since = committed_at;
+                    values.push(LockedValue::Locked { value, committed_at, there_since });
+                    continue;
+                }
+                Some(Met { stage: Stage::Open | Stage::Prepared { .. }, .. })
+                    if wait == WaitPolicy::NoWait =>
+                {
+                    self.let_go(txn, key, mode, held_before);
+                    return Err(KvError::LockNotAvailable { key: key.clone() }.into());
+                }
+                Some(Met { stage: Stage::Open | Stage::Prepared { .. }, .. })
+                    if wait == WaitPolicy::SkipLocked =>
+                {
+                    self.let_go(txn, key, mode, held_before);
+                    *held = false;
+                    values.push(LockedValue::Skipped);
+                    continue;
+                }
+                Some(met) => return Ok(Err((at, met))),
+            }
+            let since = |version: &Version| reader.there_since().unwrap_or(version.commit);
+            let there_since = newest.as_ref().filter(|found| found.value.is_some()).map(since);
+            let newest = concluded.newer(key, Timestamp::MAX, newest.as_ref()).or(newest);
+            let committed_at = newest.as_ref().map_or(Timestamp::ZERO, |version| version.commit);
+            if let Some(snapshot) = snapshot {
+                refuse_newer(key, mode, snapshot, newest.as_ref())?;
+            }
+            let value = newest.and_then(|version| version.value);
+            let there_since = there_since.unwrap_or(committed_at);
+            values.push(LockedValue::Locked { value, committed_at, there_since });
+        }
+        if let Some(snapshot) = snapshot {
+            // A tombstone above it, which would be a conflict, may be gone.
+            self.refuse_old(snapshot)?;
+        }
+        tracing::trace!(range = %admission.descriptor.range, %txn, keys = keys.len(), "locked");
+        Ok(Ok(values))
+    }
+
+    /// What `txn` itself wrote on `key` ahead of its commit.
+    fn own_value(&self, key: &Key, txn: TxnId, view: &View) -> Result<Option<Value>, RangeError> {
+        let own = view.clone().of(txn);
+        let reading = own.reading(Timestamp::MAX);
+        let mut reader = PointReader::new(self.engine(), 1).with(fates(&reading));
+        Ok(reader.newest(key)?.and_then(|version| version.value))
+    }
+}
+
+impl Place<'_> {
+    /// Only the leader of the system range knows all waits.
+    pub(crate) async fn report_waits(
+        &self,
+        report: WaitReport,
+    ) -> Result<RangeResponse, RangeError> {
+        let admission = self.admit().await?;
+        let victims = self.evaluator.graph.lock().report(self.now(), admission.term, report);
+        for victim in &victims {
+            let Victim { waiter, key, holder, .. } = victim;
+            tracing::info!(%waiter, %key, %holder, "deadlock detected: aborting the waiting transaction");
+        }
+        Ok(RangeResponse::Victims(victims))
+    }
+
+    pub(crate) async fn list_waits(&self) -> Result<RangeResponse, RangeError> {
+        self.admit().await?;
+        Ok(RangeResponse::Waits(self.evaluator.graph.lock().waits(self.now())))
+    }
+}
+
+/// A version that the snapshot of who locks `key` does not show is a conflict.
+fn refuse_newer(
+    key: &Key,
+    mode: LockMode,
+    snapshot: Timestamp,
+    newest: Option<&Version>,
+) -> KvResult<()> {
+    match newest {
+        Some(Version { commit, start, value })
+            if *commit > snapshot && (mode != LockMode::KeyShare || value.is_none()) =>
+        {
+            Err(KvError::Conflict { key: key.clone(), other: *start })
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+pub(crate) enum Held {
+    Yes,
+    Skipped,
+    Moved,
+}
+
+/// Whoever asks whether rows change holds them until it is answered, or gives up.
+struct Asking<'a> {
+    place: &'a Place<'a>,
+    txn: TxnId,
+    keys: &'a [Key],
+}
+
+impl Drop for Asking<'_> {
+    fn drop(&mut self) {
+        self.place.evaluator.locks.lock().answered(self.txn, self.keys);
+    }
+}
+
+/// Leaves the queue, also when the waiter's future is dropped.
+struct Waiting<'a> {
+    evaluator: &'a Evaluator,
+    txn: TxnId,
+    key: &'a Key,
+    ticket: Ticket,
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.evaluator.locks.lock().cancel(self.txn, self.key, self.ticket);
+    }
+}

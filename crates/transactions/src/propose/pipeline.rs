@@ -1,0 +1,382 @@
+//! Evaluated effects on their way into the log: what waits while an entry is being written goes
+//! into the next one together.
+//!
+//! ```text
+//! submit a        → entry {a}                       one entry on the disk
+//! submit b c d    → wait; a applied → entry {b c d}
+//! ```
+//!
+//! An entry that takes longer than [`GATHERING_MAX`] gets others beside it: over a distance, up to
+//! [`ENTRIES_MAX`] of a range overlap. Each holds effects of one generation and term, at most
+//! [`BATCH_BYTES_MAX`] unless one transaction is larger by itself. Effects of one batch never touch
+//! the same key: the latches saw to that.
+//!
+//! What was evaluated on top of another effect, as if that was applied, goes into the same entry or into one that is begun
+//! later (concluded.rs).
+//!
+//! Prewrites leave when those of the node's other ranges do (convoy.rs). What finishes transactions that are committed already
+//! lingers: it goes along with the next entry, or by itself after [`LINGER`] or as soon as somebody waits for it.
+
+use super::convoy::{Convoys, LATE_MAX, Seat};
+use super::flight::Flight;
+use crate::group::Group;
+use core_domain::Generation;
+use futures::FutureExt;
+use parking_lot::Mutex;
+use replication::{Applied, Command, EngineOp, ReplicationError};
+use std::collections::VecDeque;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use telemetry::trace;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+/// Entries of one range under way.
+const ENTRIES_MAX: usize = 16;
+/// Longer than a flush of a local disk: there, fewer and fuller entries cost less.
+const GATHERING_MAX: Duration = Duration::from_millis(3);
+const BATCH_BYTES_MAX: usize = 1 << 20;
+const LINGER: Duration = Duration::from_millis(20);
+
+/// What became of a submission. Everything in memory that belongs to it is put right by its
+/// `done`, before anybody hears of it.
+pub(crate) enum Landing {
+    Applied,
+    /// The generation or the term moved on: nothing was written.
+    Stale,
+    /// Certainly nothing was or will be written.
+    NotProposed(ReplicationError),
+    Unknown(ReplicationError),
+}
+
+/// When a submission leaves, unless another one takes it along.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Leaves {
+    AtOnce,
+    InConvoy,
+    /// It lingers.
+    Later,
+}
+
+pub(crate) struct Submission {
+    pub term: u64,
+    pub generation: Generation,
+    pub ops: Vec<EngineOp>,
+    pub leaves: Leaves,
+    pub flight: Arc<Flight>,
+    /// Flights that this is evaluated on top of.
+    pub ground: Vec<Arc<Flight>>,
+    /// The submitter's span, if it is traced.
+    pub span: Option<trace::Context>,
+    /// Called exactly once, not from the submitter's task.
+    pub done: Box<dyn FnOnce(Landing) + Send>,
+}
+
+#[derive(Default)]
+pub(crate) struct Pipeline {
+    queue: Arc<Mutex<Queue>>,
+    pub hurry: Arc<Hurry>,
+}
+
+/// Somebody waits for what lingers.
+#[derive(Default)]
+pub(crate) struct Hurry {
+    called: Notify,
+    /// A task waits for the end of [`LINGER`].
+    lingers: AtomicBool,
+}
+
+impl Hurry {
+    pub fn call(&self) {
+        if self.lingers.load(Ordering::SeqCst) {
+            self.called.notify_one();
+        }
+    }
+
+    /// Whether this begins a wait.
+    fn begin(&self) -> bool {
+        if self.lingers.load(Ordering::SeqCst) {
+            return false;
+        }
+        // A call that came as the last wait ended is not for this one.
+        let _ = self.called.notified().now_or_never();
+        self.lingers.store(true, Ordering::SeqCst);
+        true
+    }
+
+    fn end(&self) {
+        self.lingers.store(false, Ordering::SeqCst);
+    }
+}
+
+#[derive(Default)]
+struct Queue {
+    waiting: VecDeque<Submission>,
+    /// When the first of them came, at the earliest.
+    since: Option<Instant>,
+    /// How many of those leave at once.
+    urgent: usize,
+    under_way: usize,
+    /// Convoys that it has left with since an entry last landed within their patience.
+    convoys_late: usize,
+}
+
+impl Pipeline {
+    pub fn is_empty(&self) -> bool {
+        let queue = self.queue.lock();
+        queue.waiting.is_empty() && queue.under_way == 0
+    }
+
+    /// Never waits.
+    pub fn submit(
+        &self,
+        group: &Arc<dyn Group>,
+        convoys: &Arc<Convoys>,
+        mut submission: Submission,
+    ) {
+        let (queue, hurry) = (self.queue.clone(), self.hurry.clone());
+        let pump = Pump { queue, hurry, group: group.clone(), patience: convoys.patience };
+        let mut queue = self.queue.lock();
+        let txn = submission.flight.txn;
+        let is_slow = queue.convoys_late >= LATE_MAX;
+        if submission.leaves == Leaves::InConvoy && (is_slow || !convoys.join(&pump, txn)) {
+            submission.leaves = Leaves::AtOnce;
+        }
+        let leaves = submission.leaves;
+        queue.urgent += usize::from(submission.is_urgent());
+        if queue.waiting.is_empty() {
+            queue.since = Some(Instant::now());
+        }
+        queue.waiting.push_back(submission);
+        match (queue.urgent, queue.under_way) {
+            (0, _) if leaves == Leaves::Later => pump.linger(&mut queue),
+            // Also what came too early for this one.
+            (1.., 0) => pump.start(&mut queue, None),
+            // The convoy comes for it, or who waits for the entry under way.
+            _ => {}
+        }
+    }
+}
+
+/// What moves a range's queue into its log.
+#[derive(Clone)]
+pub(crate) struct Pump {
+    queue: Arc<Mutex<Queue>>,
+    hurry: Arc<Hurry>,
+    group: Arc<dyn Group>,
+    /// That of convoys.
+    patience: Duration,
+}
+
+impl PartialEq for Pump {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.queue, &other.queue)
+    }
+}
+
+impl Pump {
+    /// All that waits leaves with a convoy.
+    pub fn depart(&self, seat: &Seat) {
+        let mut queue = self.queue.lock();
+        queue.hurry();
+        if queue.urgent == 0 || queue.under_way >= ENTRIES_MAX {
+            return;
+        }
+        if queue.waiting.iter().any(|one| one.stands_on(&[]) == Some(true)) {
+            self.group.announce_entry();
+        }
+        queue.convoys_late += 1;
+        self.start(&mut queue, Some(seat.clone()));
+    }
+
+    /// Proposes batch after batch until nothing urgent waits. `seat`: of the first.
+    fn start(&self, queue: &mut Queue, mut seat: Option<Seat>) {
+        if queue.under_way >= ENTRIES_MAX {
+            return;
+        }
+        queue.under_way += 1;
+        let pump = self.clone();
+        tokio::spawn(async move {
+            loop {
+                let Taken { batch, groundless } = pump.queue.lock().take_batch();
+                groundless.into_iter().for_each(|one| one.settle(Landing::Stale));
+                if batch.is_empty() {
+                    return;
+                }
+                let began = Instant::now();
+                let mut proposing = std::pin::pin!(propose(&*pump.group, batch));
+                while tokio::time::timeout(GATHERING_MAX, &mut proposing).await.is_err() {
+                    let mut waiting = pump.queue.lock();
+                    match waiting.urgent {
+                        0 => pump.linger(&mut waiting),
+                        _ => pump.start(&mut waiting, None),
+                    }
+                }
+                drop(seat.take());
+                let mut waiting = pump.queue.lock();
+                if began.elapsed() < pump.patience {
+                    waiting.convoys_late = 0;
+                }
+                // The others under way look after what waits.
+                if waiting.urgent == 0 || waiting.under_way > 1 {
+                    waiting.under_way -= 1;
+                    pump.linger(&mut waiting);
+                    return;
+                }
+            }
+        });
+    }
+
+    fn linger(&self, queue: &mut Queue) {
+        if queue.waiting.is_empty() || !self.hurry.begin() {
+            return;
+        }
+        let pump = self.clone();
+        let mut since = queue.since;
+        tokio::spawn(async move {
+            loop {
+                let deadline = since.map_or_else(Instant::now, |since| since + LINGER);
+                let called = tokio::time::timeout_at(deadline, pump.hurry.called.notified()).await;
+                let mut waiting = pump.queue.lock();
+                // What this began for went along with something else.
+                if called.is_err() && waiting.since != since && !waiting.waiting.is_empty() {
+                    since = waiting.since;
+                    continue;
+                }
+                pump.hurry.end();
+                waiting.hurry();
+                if waiting.urgent > 0 && waiting.under_way == 0 {
+                    pump.start(&mut waiting, None);
+                }
+                return;
+            }
+        });
+    }
+}
+
+impl Queue {
+    /// Nothing that waits now lingers any more, also if it does not fit into the next entry.
+    fn hurry(&mut self) {
+        for submission in &mut self.waiting {
+            submission.leaves = Leaves::AtOnce;
+        }
+        self.urgent = self.waiting.len();
+    }
+
+    /// What goes into the next entry. Nothing: the caller is not under way any more, and whoever is comes back for what
+    /// waits for him.
+    fn take_batch(&mut self) -> Taken {
+        let mut batch: Vec<Submission> = Vec::new();
+        let (mut groundless, mut too_early) = (Vec::new(), Vec::new());
+        let mut bytes = 0;
+        while let Some(next) = self.waiting.front() {
+            match next.stands_on(&batch) {
+                Some(true) => {}
+                Some(false) => {
+                    self.urgent -= usize::from(next.is_urgent());
+                    groundless.extend(self.waiting.pop_front());
+                    continue;
+                }
+                None => {
+                    too_early.extend(self.waiting.pop_front());
+                    continue;
+                }
+            }
+            let size: usize = next.ops.iter().map(op_bytes).sum();
+            let fits = batch.first().is_none_or(|first| {
+                first.generation == next.generation
+                    && first.term == next.term
+                    && bytes + size <= BATCH_BYTES_MAX
+            });
+            if !fits {
+                break;
+            }
+            bytes += size;
+            self.urgent -= usize::from(next.is_urgent());
+            batch.extend(self.waiting.pop_front());
+        }
+        too_early.into_iter().rev().for_each(|one| self.waiting.push_front(one));
+        self.under_way -= usize::from(batch.is_empty());
+        Taken { batch, groundless }
+    }
+}
+
+struct Taken {
+    batch: Vec<Submission>,
+    /// What they were evaluated on top of was not applied.
+    groundless: Vec<Submission>,
+}
+
+impl Submission {
+    fn is_urgent(&self) -> bool {
+        self.leaves == Leaves::AtOnce
+    }
+
+    /// Whether all that it was evaluated on top of is applied, or goes with it in `batch`; `None`: not yet.
+    fn stands_on(&self, batch: &[Submission]) -> Option<bool> {
+        let goes_along = |flight: &Arc<Flight>| {
+            batch.iter().any(|other| Arc::ptr_eq(&other.flight, flight)).then_some(true)
+        };
+        self.ground.iter().try_fold(true, |stands, flight| {
+            Some(stands && flight.applied.get().copied().or_else(|| goes_along(flight))?)
+        })
+    }
+
+    fn settle(self, landing: Landing) {
+        let done = self.done;
+        if std::panic::catch_unwind(AssertUnwindSafe(|| done(landing))).is_err() {
+            tracing::error!(txn = %self.flight.txn, "the callback of an applied Raft entry panicked");
+        }
+    }
+}
+
+fn op_bytes(op: &EngineOp) -> usize {
+    op.key.len() + op.value.as_ref().map_or(0, |value| value.len())
+}
+
+async fn propose(group: &dyn Group, mut batch: Vec<Submission>) {
+    let (term, generation) = (batch[0].term, batch[0].generation);
+    let ops = match batch.as_mut_slice() {
+        [one] => std::mem::take(&mut one.ops),
+        many => many.iter_mut().flat_map(|one| std::mem::take(&mut one.ops)).collect(),
+    };
+    let command = Command::write(group.range(), generation, term, ops);
+    let began = std::time::Instant::now();
+    // A panic ends what it happened to, not the range's queue, nor the others of the batch.
+    let proposing = AssertUnwindSafe(group.propose(command)).catch_unwind();
+    let outcome = proposing.await.unwrap_or_else(|_| {
+        let reason = "its proposal panicked".into();
+        Err(ReplicationError::OutcomeUnknown { range: group.range(), reason })
+    });
+    let batch_size = batch.len() as u64;
+    for submission in batch {
+        if let Some(span) = &submission.span {
+            record_round(span, group, began, batch_size);
+        }
+        let landing = match &outcome {
+            Ok(Applied::Ok) => Landing::Applied,
+            Ok(Applied::StaleGeneration { .. } | Applied::StaleTerm) => Landing::Stale,
+            Err(error) if error.is_not_applied() => Landing::NotProposed(error.clone()),
+            Err(error) => Landing::Unknown(error.clone()),
+        };
+        submission.settle(landing);
+    }
+}
+
+/// Adds the Raft round that has just ended to a submitter's trace.
+fn record_round(
+    parent: &trace::Context,
+    group: &dyn Group,
+    began: std::time::Instant,
+    batch_size: u64,
+) {
+    let Some(round) = parent.record("raft round", began, std::time::Instant::now()) else { return };
+    round.set("shanghai.range", group.range().0);
+    round.set("shanghai.batch_size", batch_size);
+    // The followers may have made a quorum before the leader's own fsync ended.
+    if let Some(sync) = group.last_sync().filter(|sync| sync.start >= began) {
+        round.record("fsync", sync.start, sync.end);
+    }
+}

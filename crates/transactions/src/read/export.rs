@@ -1,0 +1,52 @@
+//! Exports of committed versions, for backups. An export is a read at its upper timestamp, under rule 1.
+
+use crate::state::hidden::fates;
+use crate::state::intents::refuse;
+use crate::{Place, RangeError, RangeResponse, check_span};
+use core_domain::KvError;
+use core_domain::history::Export;
+
+impl Place<'_> {
+    pub(crate) async fn export(&self, export: Export) -> Result<RangeResponse, RangeError> {
+        let (span, at) = (&export.span, export.upto);
+        loop {
+            let admission = self.admit().await?;
+            check_span(&admission.descriptor, span)?;
+            let (flight, met, view) = {
+                let mut state = self.gate.state.lock();
+                if !state.serves(&admission) {
+                    continue;
+                }
+                state.raise(at);
+                let met = state.intents.writes_in(span, |write| write.min_commit <= at);
+                (state.flights.under(span, at).cloned(), met, state.view(None))
+            };
+            if let Some(flight) = flight {
+                self.landed(&flight).await?;
+                continue;
+            }
+            refuse(met)?;
+            let (engine, export) = (self.evaluator.engine.clone(), export.clone());
+            let oldest = export.after.unwrap_or(at);
+            let read = tokio::task::spawn_blocking(move || {
+                let index = engine.change_index().zip(export.after);
+                let changed =
+                    index.and_then(|(index, after)| index.changed(view.stored_above(after), at));
+                let reading = view.reading(at);
+                let (page, steps) = storage::export(&*engine, &export, fates(&reading), changed)?;
+                engine.garbage().count_steps(steps);
+                let undecided =
+                    reading.map(|reading| reading.check(&export.span.start)).transpose()?;
+                Ok::<_, RangeError>((page, undecided.flatten()))
+            });
+            let (page, undecided) =
+                read.await.map_err(|error| KvError::Internal(error.to_string()))??;
+            self.refuse_old(oldest)?;
+            if let Some(flight) = undecided {
+                self.landed(&flight).await?;
+            } else if self.still(&admission).await? {
+                return Ok(RangeResponse::Exported(page));
+            }
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! What a merge does to the state that transactions have in the two ranges (rule 10).
+//!
+//! | State | After the merge |
+//! |---|---|
+//! | Versions, intents, status records | Stored by key, so they stay. The leader reads the intents again. |
+//! | Records of large transactions, fences | Stored beside a range's first key: moved to the left range's, and combined |
+//! | Locks | Kept by key on the node that leads both ranges, so they stay |
+//! | `max_ts`, pushes | The leader starts again above a fresh timestamp, as under rule 2 |
+//! | Closed timestamp | The lower of the two, on every replica |
+//! | Garbage collection thresholds | Kept per node, so they stay |
+
+use super::hidden::{self, Hidden};
+use crate::Evaluator;
+use crate::lock::fence::Fences;
+use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::{Key, KvResult, LogSequenceNumber, RangeId, Timestamp};
+use replication::{EngineOp, RangeDescriptor};
+use storage::{EngineReader, WriteBatch};
+
+/// Moves the records of the range that begins at `right` to the one that begins at `left`. Part of apply, so it looks
+/// at nothing but the applied state.
+pub(crate) fn merge_records(
+    reader: &dyn EngineReader,
+    batch: &mut WriteBatch,
+    left: &Key,
+    right: &Key,
+) -> KvResult<()> {
+    let mut ops = Fences::merge(reader, left, right)?;
+    let mut of_left = hidden::load(reader, left)?;
+    for (txn, record) in hidden::load(reader, right)? {
+        ops.push(EngineOp { value: None, ..record.op(right, txn) });
+        let combined = match of_left.remove(&txn) {
+            Some(other) => combine(other, record),
+            None => record,
+        };
+        ops.push(combined.op(left, txn));
+    }
+    ops.into_iter().for_each(|op| op.stage(batch));
+    Ok(())
+}
+
+/// The record of a large transaction that has one in both ranges: the one that has come further.
+///
+/// A split copies records to a half that may have none of the versions, and is then never told the outcome. So an open
+/// record says nothing against any other. A transaction that is prepared on one side only takes its commit timestamp
+/// after it has prepared the merged range, and so above every read of the other side.
+fn combine(left: Hidden, right: Hidden) -> Hidden {
+    let progress = |record: &Hidden| match record {
+        Hidden::Open | Hidden::Committing(_) => (0, 0),
+        // Readers must ask from the lower of two timestamps on.
+        Hidden::Prepared { min_commit, .. } => (1, u64::MAX - min_commit.0),
+        Hidden::RolledBack => (2, 0),
+        Hidden::Committed(_) => (3, 0),
+    };
+    std::cmp::max_by_key(left, right, progress)
+}
+
+impl Evaluator {
+    /// See [`replication::Observer::merging`].
+    pub(crate) fn merge_gates(
+        &self,
+        merged: &RangeDescriptor,
+        right: &RangeDescriptor,
+        index: LogSequenceNumber,
+        led_in: Option<u64>,
+    ) {
+        let (left_gate, right_gate) = (self.gate(merged.range), self.gate(right.range));
+        let closed_right = right_gate.closed.lock().upto_generation(right.generation);
+        let closed_left = left_gate.closed.lock().upto_generation(merged.generation);
+        let closed = match is_planted(PlantedBug::MergeKeepsLeftClosed) {
+            false => closed_left.min(closed_right),
+            true => closed_left,
+        };
+        self.reset_closed(merged.range, index, closed);
+        left_gate.absorb(&right_gate, merged, &right.span, led_in, &self.locks);
+    }
+
+    /// From the entry `index` on, `range` has keys that its earlier closed timestamps say nothing about. All its keys are
+    /// closed up to `upto`.
+    pub(crate) fn reset_closed(&self, range: RangeId, index: LogSequenceNumber, upto: Timestamp) {
+        self.gate(range).closed.lock().reset(index, Some(upto));
+        if let Err(error) = self.closings.lower(range, upto) {
+            tracing::warn!(%range, %error, "failed to persist closed timestamps");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use core_domain::TxnId;
+    use storage::{CrashEngine, Engine};
+
+    #[test]
+    fn a_large_transaction_keeps_its_most_advanced_record() {
+        let (left, right) = (Key::from(&b"a"[..]), Key::from(&b"m"[..]));
+        let prepared = |at| Hidden::Prepared { primary: left.clone(), min_commit: Timestamp(at) };
+        let committed = || Hidden::Committed(Timestamp(9));
+        let cases = [
+            (None, Hidden::Open, Hidden::Open),
+            (Some(committed()), Hidden::Open, committed()),
+            (Some(prepared(5)), committed(), committed()),
+            (Some(Hidden::Open), prepared(5), prepared(5)),
+            (Some(prepared(3)), prepared(5), prepared(3)),
+            (Some(Hidden::RolledBack), prepared(5), Hidden::RolledBack),
+        ];
+        for (on_left, on_right, expected) in cases {
+            let (engine, txn) = (CrashEngine::new(), TxnId(7));
+            let mut batch = WriteBatch::new();
+            let ops = on_left.map(|record| record.op(&left, txn)).into_iter();
+            ops.chain([on_right.op(&right, txn)]).for_each(|op| op.stage(&mut batch));
+            engine.write(batch, false).unwrap();
+
+            let mut batch = WriteBatch::new();
+            merge_records(&engine, &mut batch, &left, &right).unwrap();
+            engine.write(batch, false).unwrap();
+            let merged = hidden::load(&engine, &left).unwrap();
+            assert_eq!(merged[&txn].op(&left, txn), expected.op(&left, txn));
+            assert!(hidden::load(&engine, &right).unwrap().is_empty());
+        }
+    }
+}

@@ -1,0 +1,478 @@
+//! The timestamp oracle: part of the system range's leader (protocol.md, rule 12).
+//!
+//! ```text
+//!        reserved through Raft, by the leader before
+//! ───────────────┤ window_end (old)            ┤ window_end (new)
+//!                │                              │
+//!  new leader:   next starts here   drawn ▶ ▶ ▶ │ never beyond
+//! ```
+//!
+//! A number is drawn from memory, then the lease is checked: a leader that was cut off finds out
+//! before its number leaves. Physical time is cluster time ([`crate::clock`]), mapped by the last anchor of the
+//! [`Timeline`]. When the next timestamp does not fit that anchor any more, the oracle stores a new one together with the
+//! window before it allocates again. Only the window keeps timestamps ascending; no clock does.
+//!
+//! Each timestamp comes with the *schema epoch*: the time of the last commit that changed the catalog or recorded a table
+//! lock. The epoch advances in the same step in which that commit's timestamp is allocated. Nodes pass it on with every
+//! request, so a node that has seen a timestamp knows of every such commit below it (rule 22).
+//!
+//! The window is stored in the txn family under `/system/oracle`, transaction 0:
+//! `byte 0: format version, 1; bytes 1..9: window end, BE`. The timeline is a [`record`] beside it, under
+//! `/system/timeline`.
+
+use crate::clock::ClusterClock;
+use crate::commit::one_phase::Obstacle;
+use crate::state::gate::Admission;
+use crate::{Evaluator, Group, Place, RangeError};
+use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::timeline::Anchor;
+use core_domain::{CLOCK_OFFSET_MAX, Clock, Key, KvError, Timeline, Timestamp, TxnId, record};
+use parking_lot::Mutex;
+use replication::{Applied, Command, EngineOp, Leadership, SYSTEM_RANGE};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use storage::{Cf, EngineReader, keyspace};
+
+const FORMAT: u8 = 1;
+/// How much is reserved at once. A new leader starts at the window's end, which an election mostly outlasts.
+const WINDOW: Duration = Duration::from_millis(1500);
+/// The same for the range's only voter, which has no successor and would write more often while idle. No release reserves more.
+const WINDOW_MAX: Duration = Duration::from_secs(3);
+/// What must be left of a window before the next one is reserved in the background.
+const RESERVE_AT: Duration = Duration::from_secs(1);
+/// How far the next timestamp may be above its anchor's line.
+const DEVIATION_MAX: Duration = Duration::from_millis(2);
+/// A clock that is this far beyond the window has jumped, or the oracle was down.
+const SKIP_MIN: Duration = Duration::from_secs(5);
+/// A leadership transfer waits this long for the window to be released.
+const RELEASE_TIMEOUT: Duration = Duration::from_millis(300);
+
+pub(crate) struct Oracle {
+    clock: Arc<dyn Clock>,
+    /// Without it, `clock` is trusted and no timeline is stored.
+    cluster_clock: OnceLock<Arc<ClusterClock>>,
+    serving: Mutex<Option<Serving>>,
+    /// One reservation at a time.
+    reserving: Arc<tokio::sync::Mutex<()>>,
+    /// When the catalog has changed, or later.
+    catalog_changed: AtomicU64,
+    /// Everything that was issued before this process led the system range first is below; zero: it never has.
+    issued_before_start: AtomicU64,
+}
+
+struct Serving {
+    term: u64,
+    next: u64,
+    window_end: u64,
+    /// The oracle has certainly come this far by following the clock. `next` may be higher because it has skipped ahead.
+    reached: u64,
+    anchor: Anchor,
+    /// The stored timeline ends with `anchor`.
+    is_anchor_stored: bool,
+    /// How long the last reservation took. A slow log needs a larger window.
+    latency: Duration,
+    /// A background reservation is under way.
+    reserving: bool,
+    /// By `try_draw`, since somebody looked.
+    drawn_here: u64,
+}
+
+enum Drawn {
+    Now {
+        first: Timestamp,
+        running_low: bool,
+    },
+    Exhausted,
+    /// Another term.
+    Elsewhere,
+}
+
+impl Oracle {
+    pub fn new(clock: Arc<dyn Clock>) -> Self {
+        let (cluster_clock, serving, reserving) = Default::default();
+        let (catalog_changed, issued_before_start) = Default::default();
+        Self { clock, cluster_clock, serving, reserving, catalog_changed, issued_before_start }
+    }
+
+    fn stores_timeline(&self, serving: &Serving) -> bool {
+        serving.is_anchor_stored
+            || self.cluster_clock.get().is_some_and(|clock| clock.may_store_timeline())
+    }
+
+    /// The next timestamp at `time`, if it fits the anchor.
+    fn upcoming(&self, serving: &Serving, time: i64) -> Option<u64> {
+        let physical = serving.anchor.timestamp_at(time).0;
+        let fits = serving.next <= physical + span(DEVIATION_MAX)
+            && physical <= serving.window_end + span(SKIP_MIN)
+            && serving.is_anchor_stored == self.stores_timeline(serving);
+        fits.then(|| serving.next.max(physical))
+    }
+
+    pub fn issued_before_start(&self) -> Timestamp {
+        Timestamp(self.issued_before_start.load(Ordering::Acquire))
+    }
+
+    pub fn catalog_changed(&self) -> Timestamp {
+        Timestamp(self.catalog_changed.load(Ordering::Acquire))
+    }
+
+    pub fn catalog_changes(&self, at: Timestamp) {
+        self.catalog_changed.fetch_max(at.0, Ordering::AcqRel);
+    }
+
+    /// `changes`: the catalog will, at the first one. Whoever draws from then on is told so.
+    fn draw(&self, term: u64, count: u64, changes: bool) -> Drawn {
+        let mut serving = self.serving.lock();
+        let Some(serving) = serving.as_mut().filter(|serving| serving.term == term) else {
+            return Drawn::Elsewhere;
+        };
+        let upcoming = self.upcoming(serving, self.clock.wall_micros());
+        let Some(first) = upcoming.filter(|first| first + count <= serving.window_end) else {
+            return Drawn::Exhausted;
+        };
+        (serving.next, serving.reached) = (first + count, first);
+        let left = serving.window_end - serving.next;
+        let running_low = left < span(RESERVE_AT) && !serving.reserving;
+        serving.reserving |= running_low;
+        if changes {
+            self.catalog_changes(Timestamp(first));
+        }
+        Drawn::Now { first: Timestamp(first), running_low }
+    }
+
+    /// Without waiting; `None` also when the next window should be reserved first.
+    pub fn try_draw(&self, system: &dyn Group, count: u64) -> Option<Timestamp> {
+        {
+            let mut serving = self.serving.lock();
+            let serving = serving.as_mut().filter(|serving| may_draw(system, serving.term))?;
+            let first = self.upcoming(serving, self.clock.wall_micros())?;
+            let low = !serving.reserving
+                && serving.window_end < first.saturating_add(count + span(RESERVE_AT));
+            if low || first + count > serving.window_end {
+                return None;
+            }
+            (serving.next, serving.reached) = (first + count, first);
+            serving.drawn_here += count;
+            may_draw(system, serving.term).then_some(Timestamp(first))
+        }
+    }
+
+    pub fn take_drawn_here(&self) -> u64 {
+        let mut serving = self.serving.lock();
+        serving.as_mut().map_or(0, |serving| std::mem::take(&mut serving.drawn_here))
+    }
+}
+
+/// Whether numbers of `term` may leave now, without asking anybody.
+fn may_draw(system: &dyn Group, term: u64) -> bool {
+    system.leadership() == Leadership::Serving { term }
+        || is_planted(PlantedBug::OracleTrustsItsLease)
+}
+
+impl Serving {
+    /// The anchor from which the oracle continues at `time`.
+    fn new_anchor(&self, time: i64) -> Anchor {
+        let time_of = |at: u64| self.anchor.time_of(Timestamp(at));
+        let (reached, window_end) = (time_of(self.reached), time_of(self.window_end));
+        let previous_until = if reached > time + CLOCK_OFFSET_MAX.as_micros() as i64 {
+            // The clock was set back. It may have shown any time in the window.
+            window_end
+        } else if window_end < time {
+            reached
+        } else {
+            time
+        };
+        Anchor::new(time, Timestamp(self.next), previous_until)
+    }
+}
+
+impl Evaluator {
+    /// Makes the oracle wait for cluster time before it serves, and store the timeline.
+    pub(crate) fn follow(&self, clock: Arc<ClusterClock>) {
+        self.oracle.cluster_clock.get_or_init(|| clock);
+    }
+
+    pub fn cluster_clock(&self) -> Option<&Arc<ClusterClock>> {
+        self.oracle.cluster_clock.get()
+    }
+
+    /// This node's copy of the timeline. It is empty until the cluster version allows one.
+    pub fn timeline(&self) -> Arc<Timeline> {
+        self.cluster_clock().map_or_else(|| Arc::new(Timeline::in_step()), |clock| clock.timeline())
+    }
+
+    /// A timestamp that is at least `age` older than `now`, which was just allocated on this node.
+    pub fn rewind(&self, now: Timestamp, age: Duration) -> Timestamp {
+        let (timeline, time) = (self.timeline(), self.oracle.clock.wall_micros());
+        match timeline.last() {
+            Some(_) => timeline.rewind(now, age),
+            None => Timeline::observed(now, time, time).rewind(now, age),
+        }
+    }
+
+    /// What the replica of the system range here has stored: the timeline, and a time that has certainly passed.
+    pub(crate) fn stored_time(&self) -> Result<(Timeline, i64), RangeError> {
+        let timeline = read_timeline(&*self.engine)?;
+        let reached = Timestamp(read_window(&*self.engine)?).minus(WINDOW_MAX);
+        let passed = timeline.last().unwrap_or_default().time_of(reached);
+        Ok((timeline, passed))
+    }
+
+    /// Gives back the unused part of the window if `group` is the system range, so that its next leader need not skip it.
+    /// A failure only costs that skip.
+    pub async fn release_window(&self, group: &Arc<dyn Group>) {
+        if group.range() != SYSTEM_RANGE {
+            return;
+        }
+        let release = async {
+            let one = self.oracle.reserving.clone().lock_owned().await;
+            let (term, end) = {
+                let mut serving = self.oracle.serving.lock();
+                let serving = serving.as_mut()?;
+                // A commit may lie just above the last timestamp that was allocated before it.
+                let end = serving.next + span(Duration::from_millis(1));
+                if end >= serving.window_end {
+                    return None;
+                }
+                serving.window_end = end;
+                (serving.term, end)
+            };
+            let (group, ops) = (group.clone(), vec![put_window(end)]);
+            let command = Command::write(SYSTEM_RANGE, group.descriptor().generation, term, ops);
+            // The task outlives the timeout: no reservation may enter the log before this entry.
+            let proposal = tokio::spawn(async move {
+                if let Err(error) = group.propose(command).await {
+                    tracing::debug!(%error, "failed to release the oracle's window");
+                }
+                drop(one);
+            });
+            proposal.await.ok()
+        };
+        if tokio::time::timeout(RELEASE_TIMEOUT, release).await.is_err() {
+            tracing::debug!("the oracle's window was not released in time");
+        }
+    }
+}
+
+fn span(duration: Duration) -> u64 {
+    Timestamp::ZERO.plus(duration).0
+}
+
+fn window_key() -> Vec<u8> {
+    keyspace::txn_key(Key::system("oracle").as_ref(), TxnId(0))
+}
+
+fn timeline_key() -> Vec<u8> {
+    keyspace::txn_key(Key::system("timeline").as_ref(), TxnId(0))
+}
+
+fn read_timeline(reader: &dyn EngineReader) -> Result<Timeline, RangeError> {
+    let Some(stored) = reader.get(Cf::Txn, &timeline_key())? else {
+        return Ok(Timeline::default());
+    };
+    record::decode("the oracle's timeline", &stored)
+        .map_err(|error| KvError::Corruption(error.to_string()).into())
+}
+
+fn put_window(end: u64) -> EngineOp {
+    let mut stored = vec![FORMAT];
+    stored.extend_from_slice(&end.to_be_bytes());
+    EngineOp::put(Cf::Txn, window_key(), stored)
+}
+
+fn read_window(reader: &dyn EngineReader) -> Result<u64, RangeError> {
+    let Some(stored) = reader.get(Cf::Txn, &window_key())? else { return Ok(0) };
+    match stored.split_first() {
+        Some((&FORMAT, raw)) if raw.len() == 8 => {
+            Ok(u64::from_be_bytes(raw.try_into().expect("eight bytes")))
+        }
+        _ => Err(KvError::Corruption(format!("unknown oracle window {stored:?}")).into()),
+    }
+}
+
+impl Place<'_> {
+    /// Where what is decided beside `primary` commits, if not below `lowest`. A change of the schema: above all that
+    /// was drawn, since who has drawn does not hear of it any more.
+    pub(crate) fn commit_at(
+        &self,
+        term: u64,
+        primary: &Key,
+        lowest: Timestamp,
+    ) -> Result<Timestamp, Obstacle> {
+        if !primary.advances_epoch() {
+            return Ok(lowest);
+        }
+        match self.evaluator.oracle.draw(term, 1, true) {
+            Drawn::Now { first, running_low } => {
+                if running_low {
+                    self.reserve_in_background(term);
+                }
+                Ok(first.max(lowest))
+            }
+            Drawn::Exhausted => Err(Obstacle::AheadOfOracle),
+            Drawn::Elsewhere => Err(Obstacle::Moved),
+        }
+    }
+
+    /// The coordinator has verified a commit's checks up to `floor`, but the leader picks its timestamp above `max_ts`.
+    /// That is as good, unless the epoch has advanced in between. The caller holds the lock on `max_ts`.
+    pub(crate) fn refuse_advanced_epoch(&self, floor: Timestamp) -> Result<(), RangeError> {
+        match self.evaluator.catalog_changed() > floor && self.evaluator.source()?.checks_commits()
+        {
+            true => Err(RangeError::EpochAdvanced),
+            false => Ok(()),
+        }
+    }
+
+    /// The first of `count` consecutive timestamps. `changes`: the catalog will at that.
+    pub(crate) async fn draw(&self, count: u32, changes: bool) -> Result<Timestamp, RangeError> {
+        loop {
+            let admission = self.admit().await?;
+            let oracle = &self.evaluator.oracle;
+            match oracle.draw(admission.term, u64::from(count.max(1)), changes) {
+                Drawn::Now { first, running_low } => {
+                    if running_low {
+                        self.reserve_in_background(admission.term);
+                    }
+                    if self.still(&Admission { ..admission }).await? {
+                        return Ok(first);
+                    }
+                }
+                Drawn::Exhausted => self.reserve(admission.term).await?,
+                Drawn::Elsewhere => {
+                    // The gate is of a term that the oracle was not started in: start again.
+                    self.gate.lose(&self.evaluator.locks);
+                }
+            }
+        }
+    }
+
+    /// Returns once a timestamp above `above` has been allocated.
+    pub(crate) async fn advance_oracle(&self, above: Timestamp) -> Result<(), RangeError> {
+        while self.draw(1, false).await? <= above {
+            if let Some(serving) = self.evaluator.oracle.serving.lock().as_mut() {
+                serving.next = serving.next.max(above.next().0);
+            }
+        }
+        Ok(())
+    }
+
+    /// The system range begins to be led here: above everything the leaders before could issue.
+    pub(crate) async fn start_oracle(&self, term: u64) -> Result<Timestamp, RangeError> {
+        let oracle = &self.evaluator.oracle;
+        if let Some(clock) = oracle.cluster_clock.get().filter(|_| self.has_other_voters()) {
+            self.while_led(clock.wait_for_agreement()).await?;
+        }
+        let window_end = read_window(self.engine())?;
+        let anchor = read_timeline(self.engine())?.last();
+        // Nobody here knows when it was: everybody looks once.
+        oracle.catalog_changes(Timestamp(window_end));
+        // In the first life of all, nothing was: that counts as known, too.
+        let (before, known) = (&oracle.issued_before_start, window_end.max(1));
+        let _ = before.compare_exchange(0, known, Ordering::AcqRel, Ordering::Acquire);
+        *oracle.serving.lock() = Some(Serving {
+            term,
+            next: window_end,
+            window_end,
+            reached: Timestamp(window_end).minus(WINDOW_MAX).0,
+            anchor: anchor.unwrap_or_default(),
+            is_anchor_stored: anchor.is_some(),
+            latency: Duration::ZERO,
+            reserving: false,
+            drawn_here: 0,
+        });
+        loop {
+            match oracle.draw(term, 1, false) {
+                Drawn::Now { first, .. } => return Ok(first),
+                Drawn::Exhausted => self.while_led(self.reserve(term)).await??,
+                Drawn::Elsewhere => return Err(self.not_leader()),
+            }
+        }
+    }
+
+    /// A transaction decided beside `primary` commits at `commit`. To be told before anybody can see it.
+    pub(crate) fn note_commit(&self, primary: &Key, commit: Timestamp) {
+        // Whoever changes the schema is decided beside a key of the catalog (query's commit.rs).
+        if primary.advances_epoch() {
+            self.evaluator.oracle.catalog_changes(commit);
+        }
+    }
+
+    fn reserve_in_background(&self, term: u64) {
+        let (evaluator, group, gate) =
+            (self.evaluator.clone(), self.group.clone(), self.gate.clone());
+        tokio::spawn(async move {
+            let place = Place::new(&evaluator, &group, &gate);
+            if let Err(error) = place.reserve(term).await {
+                tracing::warn!(%error, "failed to reserve more timestamps for the oracle");
+            }
+            if let Some(serving) = evaluator.oracle.serving.lock().as_mut() {
+                serving.reserving = false;
+            }
+        });
+    }
+
+    fn has_other_voters(&self) -> bool {
+        self.group.descriptor().voters().count() > 1
+    }
+
+    /// Extends the window, and begins a new segment of the timeline if the next timestamp needs one.
+    async fn reserve(&self, term: u64) -> Result<(), RangeError> {
+        let oracle = &self.evaluator.oracle;
+        let _one = oracle.reserving.lock().await;
+        let (began, window) =
+            (self.now(), if self.has_other_voters() { WINDOW } else { WINDOW_MAX });
+        let (end, anchor, stores_timeline) = {
+            let serving = oracle.serving.lock();
+            let Some(serving) = serving.as_ref().filter(|serving| serving.term == term) else {
+                return Err(self.not_leader());
+            };
+            let time = oracle.clock.wall_micros();
+            let (next, anchor) = match oracle.upcoming(serving, time) {
+                // Another task has just reserved.
+                Some(next) if serving.window_end >= next + span(RESERVE_AT) => return Ok(()),
+                Some(next) => (next, None),
+                None => {
+                    let anchor = serving.new_anchor(time);
+                    (serving.next.max(anchor.timestamp_at(time).0), Some(anchor))
+                }
+            };
+            let window = WINDOW_MAX.min(window + 2 * serving.latency);
+            let end = serving.window_end.max(next + span(window));
+            (end, anchor, oracle.stores_timeline(serving))
+        };
+        let (mut ops, mut timeline) = (vec![put_window(end)], None);
+        if let Some(anchor) = anchor.filter(|_| stores_timeline) {
+            let timeline = timeline.insert(read_timeline(self.engine())?);
+            timeline.push(anchor);
+            ops.push(EngineOp::put(Cf::Txn, timeline_key(), record::encode(&*timeline)));
+        }
+        let generation = self.group.descriptor().generation;
+        let command = Command::write(self.group.range(), generation, term, ops);
+        match self.group.propose(command).await? {
+            Applied::Ok => {}
+            // A change of membership came in between: the caller looks again.
+            Applied::StaleGeneration { .. } => return Ok(()),
+            Applied::StaleTerm => return Err(self.not_leader()),
+        }
+        if let Some((clock, timeline)) = oracle.cluster_clock.get().zip(timeline) {
+            clock.learn(timeline);
+        }
+        if let Some(lead) = anchor.map(Anchor::lead).filter(|lead| *lead > 2 * WINDOW_MAX) {
+            tracing::warn!(
+                ?lead,
+                "timestamps are ahead of cluster time, and advance at half speed until it has caught up"
+            );
+        }
+        if let Some(serving) = oracle.serving.lock().as_mut().filter(|serving| serving.term == term)
+        {
+            serving.window_end = serving.window_end.max(end);
+            serving.latency = self.now().saturating_sub(began);
+            if let Some(anchor) = anchor {
+                (serving.anchor, serving.is_anchor_stored) = (anchor, stores_timeline);
+            }
+        }
+        Ok(())
+    }
+}
