@@ -178,17 +178,74 @@ fn every_way_to_name_a_top_level_module_is_recognized() {
     }
 }
 
-#[test]
-fn exec_imports_only_the_modules_below_it() {
-    let allowed = ["exec", "error", "cpu", "settings"];
-    let sources = root().join("sql/src");
-    let mut files = Vec::new();
-    rust_files(&sources.join("exec"), &mut files);
-    for file in files {
-        let path = file.strip_prefix(&sources).unwrap();
+/// For each file of the top-level `module` under `sources`, the other top-level names that it refers to.
+fn imports_of(sources: &Path, module: &str) -> Vec<(PathBuf, BTreeSet<String>)> {
+    let folder = sources.join(module);
+    let mut files = Vec::from_iter(Some(folder.with_extension("rs")).filter(|file| file.exists()));
+    if folder.is_dir() {
+        rust_files(&folder, &mut files);
+    }
+    let imports = files.into_iter().map(|file| {
+        let path = file.strip_prefix(sources).unwrap().to_owned();
         let depth = path.components().count() - usize::from(path.ends_with("mod.rs"));
         let mut names = top_level_names(&fs::read_to_string(&file).unwrap(), depth);
+        names.remove(module);
+        (path, names)
+    });
+    imports.collect()
+}
+
+#[test]
+fn exec_imports_only_the_modules_below_it() {
+    let allowed = ["error", "cpu", "settings"];
+    let files = imports_of(&root().join("sql/src"), "exec");
+    assert!(!files.is_empty());
+    for (path, mut names) in files {
         names.retain(|name| !allowed.contains(&name.as_str()));
         assert!(names.is_empty(), "{} imports {names:?}; exec may use {allowed:?}", path.display());
     }
+}
+
+/// The crates of the key-value core, from the top down. Each may depend only on those after it.
+const CORE_CRATES: &[&str] =
+    &["query", "transactions", "replication", "storage", "cluster", "core_domain"];
+
+/// All top-level modules of a crate, from the top down. Each may import only those after it, and must name them: an
+/// import of what `lib.rs` defines or re-exports could hide a cycle.
+const MODULE_ORDERS: &[(&str, &[&str])] = &[];
+
+#[test]
+fn core_crates_depend_only_on_those_below() {
+    let crates = crates();
+    for (at, name) in CORE_CRATES.iter().enumerate() {
+        let (_, dependencies) = &crates[*name];
+        for above in &CORE_CRATES[..at] {
+            assert!(!dependencies.contains(*above), "{name} depends on {above}, which is above it");
+        }
+    }
+}
+
+#[test]
+fn modules_of_core_crates_import_only_those_below() {
+    let crates = crates();
+    let mut violations = Vec::new();
+    for (name, order) in MODULE_ORDERS {
+        let sources = crates[*name].0.join("src");
+        let present: BTreeSet<String> = fs::read_dir(&sources)
+            .unwrap()
+            .map(|entry| entry.unwrap().path().file_stem().unwrap().to_string_lossy().into_owned())
+            .filter(|module| module != "lib")
+            .collect();
+        let declared: BTreeSet<String> = order.iter().map(|module| (*module).to_owned()).collect();
+        assert_eq!(present, declared, "modules of {name}: MODULE_ORDERS on the right");
+        for (at, module) in order.iter().enumerate() {
+            for (path, mut names) in imports_of(&sources, module) {
+                names.retain(|imported| !order[at + 1..].contains(&imported.as_str()));
+                if !names.is_empty() {
+                    violations.push(format!("{name}/src/{} imports {names:?}", path.display()));
+                }
+            }
+        }
+    }
+    assert!(violations.is_empty(), "not below the importing module:\n{}", violations.join("\n"));
 }
