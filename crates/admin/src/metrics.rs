@@ -90,7 +90,7 @@ fn samples(node: &Node) -> Vec<Metric> {
     };
     let led = groups.iter().filter(leads).count();
     let at_rest = groups.iter().filter(|group| group.is_at_rest()).count();
-    let rules = coordinator.placement_rules();
+    let rules = coordinator.placement().pool.rules();
     // A replica that waits for its first snapshot knows no voters.
     let under = |descriptor: &RangeDescriptor| {
         let wanted = rules.as_ref().map_or(REPLICAS_DEFAULT, |rules| match descriptor.range {
@@ -220,7 +220,7 @@ fn samples(node: &Node) -> Vec<Metric> {
 
 /// The disk, the probes, and the other nodes as this one sees them.
 fn machine(node: &Node) -> Vec<Metric> {
-    let is_slow = node.coordinator.failing_probe().is_some();
+    let is_slow = node.coordinator.placement().leaders.failing_probe().is_some();
     let leaderless =
         node.store.groups().iter().filter(|replica| replica.leader().is_none()).count();
     let mut metrics = vec![

@@ -37,7 +37,8 @@ use core_domain::{
     ClusterVersion, EventBus, Key, KvStore, LocalEvents, NodeId, NodeState, RangeId, Span,
     SystemClock,
 };
-use query::{Attraction, CLOSE_INTERVAL, TxnCoordinator};
+use placement::Attraction;
+use query::{CLOSE_INTERVAL, TxnCoordinator};
 use replication::{ApplyBacklog, LogDelay, NoTrace, SYSTEM_RANGE, Store, Tuning};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -267,7 +268,7 @@ impl Started {
             peers,
             knobs.sending.clone(),
         );
-        coordinator.collect_garbage(knobs.garbage.clone());
+        coordinator.placement().gc.collect_garbage(knobs.garbage.clone());
         let probes: Vec<Box<dyn Probe>> = vec![
             Box::new(LogDelay { store: store.clone(), delay_max: knobs.log_delay_max.clone() }),
             Box::new(ApplyBacklog {
@@ -277,8 +278,8 @@ impl Started {
             Box::new(Memory { free_min: knobs.memory_free_min.clone() }),
             Box::new(Stalls::watch(knobs.stalled_share_max.clone())?),
         ];
-        coordinator.place_leaders(Attraction::default(), probes);
-        coordinator.place_replicas(knobs.placement.clone());
+        coordinator.placement().leaders.place_leaders(Attraction::default(), probes);
+        coordinator.placement().place_replicas(knobs.placement.clone());
         tokio::spawn(crate::placement::full_disk::watch(
             coordinator.clone(),
             config.data_dir.clone(),

@@ -116,7 +116,7 @@ async fn transfer_leaderships(node: &Node<'_>, drain: &Drain) -> bool {
         sleep(LAST_TRANSFER_TIMEOUT).await;
     };
     tokio::select! {
-        () = node.coordinator.give_leaders_away() => true,
+        () = node.coordinator.placement().leaders.give_leaders_away() => true,
         () = sleep(TRANSFER_TIMEOUT) => false,
         () = is_late => false,
     }

@@ -51,7 +51,7 @@ pub use lock::lock_table::{Acquired, LockTable, Ticket, Wake};
 pub use read::closed::Closing;
 pub use request::{
     AsyncPrewrite, ForeignIntent, LockedKey, RangeError, RangeRequest, RangeResponse, ScanRequest,
-    ValidatedCommit, Write,
+    ValidatedCommit, Write, kv_error,
 };
 pub use state::gate::Admission;
 pub use state::load::Load;

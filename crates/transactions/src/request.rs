@@ -335,3 +335,24 @@ pub enum RangeError {
     #[error("the schema epoch has advanced during the commit")]
     EpochAdvanced,
 }
+
+/// For senders that do not tell outcomes apart.
+pub fn kv_error(range: RangeId, error: RangeError) -> KvError {
+    match error {
+        RangeError::Kv(error) => error,
+        RangeError::OutcomeUnknown { reason, .. }
+            if admission::wait_limit::Interrupt::from_reason(&reason).is_some() =>
+        {
+            KvError::Unavailable { range, reason }
+        }
+        RangeError::NotLeader { .. }
+        | RangeError::WrongRange { .. }
+        | RangeError::Intents(_)
+        | RangeError::NoQuorum { .. }
+        | RangeError::NotClosed { .. }
+        | RangeError::EpochAdvanced
+        | RangeError::OutcomeUnknown { .. } => {
+            KvError::Unavailable { range, reason: error.to_string() }
+        }
+    }
+}

@@ -134,7 +134,7 @@ impl ClusterStatus {
         let limits = health::Limits {
             disk_free_min: settings.number("health_disk_free_min"),
             lag_max: settings.duration("health_lag_max"),
-            rules: self.node.coordinator.placement_rules(),
+            rules: self.node.coordinator.placement().pool.rules(),
         };
         health::judge(&survey, open_conflicts, &self.node.server.backup_status(), &limits)
     }
@@ -144,7 +144,7 @@ impl ClusterStatus {
         self.roster.refresh().await;
         let deadline = Instant::now() + ANSWER_TIMEOUT;
         while self.roster.last().is_some()
-            && self.node.coordinator.placement_rules().is_none()
+            && self.node.coordinator.placement().pool.rules().is_none()
             && Instant::now() < deadline
         {
             tokio::time::sleep(RULES_POLL_INTERVAL).await;
@@ -178,7 +178,10 @@ impl ClusterStatus {
         if !survey.has_gap && !survey.has_unreported_keys {
             return survey;
         }
-        let dropped = tokio::time::timeout(ANSWER_TIMEOUT, self.node.coordinator.dropped_spans());
+        let dropped = tokio::time::timeout(
+            ANSWER_TIMEOUT,
+            self.node.coordinator.placement().gc.dropped_spans(),
+        );
         if let Ok(Ok(dropped)) = dropped.await {
             *self.dropped.lock() = dropped;
         }

@@ -110,7 +110,7 @@ impl Reporter {
                 .map(|space| Disk { used_bytes: space.used, available_bytes: space.available }),
             is_disk_full: node.evaluator.is_disk_nearly_full(),
             lag: Some(node.coordinator.replica_lag()).filter(|lag| *lag != Duration::MAX),
-            failing_probe: node.coordinator.failing_probe().map(str::to_owned),
+            failing_probe: node.coordinator.placement().leaders.failing_probe().map(str::to_owned),
             sessions: node.server.session_count(),
             provisional_writes: node.server.provisional_counts().0,
             damaged: node.store.damaged().into_keys().map(|range| range.0).collect(),

@@ -11,15 +11,13 @@
 
 use crate::commit::phases::{Commit, Failure, PART_BYTES_MAX, Part};
 use crate::commit::primary::is_partly_replicated;
-use crate::txn::coordinator::Shared;
-use crate::txn::held_locks::{Leftover, Touched};
-use crate::txn::transaction::Transaction;
+use crate::commit::release::{Leftover, Touched, release};
 use core_domain::planted::{PlantedBug, is_planted};
-use core_domain::{Key, KvError, KvResult, Timestamp, TxnId, TxnStatus};
+use core_domain::{Key, KvError, Timestamp};
 use futures::FutureExt;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
-use transactions::{AsyncPrewrite, RangeError, RangeRequest, RangeResponse};
+use transactions::{AsyncPrewrite, RangeRequest};
 
 /// Keys that the primary's intent may name.
 const KEYS_MAX: usize = 256;
@@ -42,7 +40,7 @@ impl Commit {
             && !self.prewritten.load(Ordering::Relaxed)
             && !self.primary.is_system()
             // It could not fall back to two phases if the epoch kept advancing.
-            && self.shared.oracle.catalog_changed() <= Timestamp(self.txn.0)
+            && self.context.oracle.catalog_changed() <= Timestamp(self.txn.0)
             && (2..=PARTS_MAX).contains(&parts.len())
             && !is_partly_replicated(parts)
             && keys <= KEYS_MAX
@@ -58,14 +56,14 @@ impl Commit {
         started: Instant,
     ) -> Result<Timestamp, Failure> {
         let is_starved = self.checks.need_two_phases()
-            && started.elapsed() >= self.shared.sender.tuning.outcome_timeout;
+            && started.elapsed() >= self.context.sender.tuning.outcome_timeout;
         let prewritten = match is_starved {
             true => Err(Failure::No(KvError::Aborted { txn: self.txn })),
             false => self.prewrite_async(&parts).await,
         };
         match prewritten {
             Ok(at) => {
-                self.shared.finishing.lock().insert(self.txn, at);
+                self.context.registry.begin_finishing(self.txn, at);
                 tokio::spawn(self.clone().finish_async(parts, at, touched));
                 Ok(at)
             }
@@ -81,6 +79,17 @@ impl Commit {
     }
 
     async fn prewrite_async(&self, parts: &[Part]) -> Result<Timestamp, Failure> {
+        let (txn, primary) = (self.txn, &self.primary);
+        assert!(
+            self.reads.is_empty() || is_planted(PlantedBug::AsyncCommitWhileValidating),
+            "rule 5: {txn} commits asynchronously with {} spans to validate",
+            self.reads.len()
+        );
+        assert!(!primary.is_system(), "rule 22: {txn} commits asynchronously at {primary}");
+        assert!(
+            parts[0].writes.iter().any(|write| write.key == *primary),
+            "rule 4: the first part of {txn}, which lists the secondaries, lacks the primary {primary}"
+        );
         let floor = self.verified_floor().await.map_err(Failure::No)?;
         let all = self.writes.iter().map(|write| &write.key);
         let all = all.chain(self.locked.iter().map(|locked| &locked.key));
@@ -111,7 +120,7 @@ impl Commit {
         let txn = self.txn;
         let concluding = parts.iter().map(|part| {
             let conclude = |keys| RangeRequest::ConcludeAsync { txn, commit, keys };
-            self.shared.tell_ranges(part.keys(), conclude).boxed()
+            self.context.sender.tell_ranges(part.keys(), conclude).boxed()
         });
         let mut is_concluded = true;
         for concluded in futures::future::join_all(concluding).await {
@@ -128,67 +137,7 @@ impl Commit {
             };
             touched.touched.retain(|at| !was_told(at));
         }
-        Transaction::release(&self.shared, self.txn, touched).await;
-        self.shared.finishing.lock().remove(&self.txn);
-    }
-}
-
-impl Shared {
-    /// Decides an abandoned transaction by what its prewrites left.
-    pub(crate) async fn recover_async(
-        &self,
-        txn: TxnId,
-        primary: &Key,
-        secondaries: Vec<Key>,
-        min_commit: Timestamp,
-    ) -> KvResult<TxnStatus> {
-        let request = match self.settle_secondaries(txn, secondaries, min_commit).await? {
-            Some(commit) => {
-                let (primary, keys) = (primary.clone(), Vec::new());
-                RangeRequest::CommitPrimary { txn, primary, commit, keys }
-            }
-            None => RangeRequest::Rollback { txn, primary: primary.clone() },
-        };
-        match self.at_key(primary, request).await {
-            Ok(RangeResponse::Committed(at)) => Ok(TxnStatus::Committed(at)),
-            Ok(RangeResponse::Status(status)) => Ok(status),
-            Ok(other) => Err(crate::txn::transaction::surprise("a recovery", &other)),
-            Err(KvError::Aborted { .. }) => Ok(TxnStatus::RolledBack),
-            Err(error) => Err(error),
-        }
-    }
-
-    /// The commit timestamp, if every intent is or was there; `None`: the primary must roll back.
-    async fn settle_secondaries(
-        &self,
-        txn: TxnId,
-        secondaries: Vec<Key>,
-        min_commit: Timestamp,
-    ) -> KvResult<Option<Timestamp>> {
-        let mut commit = min_commit;
-        let mut left = secondaries;
-        while !left.is_empty() {
-            let descriptor = self.sender.locate(&left[0]).await?;
-            let (here, elsewhere): (Vec<Key>, Vec<Key>) =
-                left.into_iter().partition(|key| descriptor.span.contains(key));
-            let request = RangeRequest::SettleSecondaries { txn, keys: here.clone() };
-            left = elsewhere;
-            match self.sender.send(&descriptor, request).await {
-                Ok((RangeResponse::Prewritten { min_commit }, _)) => {
-                    commit = commit.max(min_commit)
-                }
-                // One part was concluded already: all had been prewritten.
-                Ok((RangeResponse::Status(TxnStatus::Committed(at)), _)) => return Ok(Some(at)),
-                Ok((RangeResponse::Status(_), _)) => return Ok(None),
-                Ok((other, _)) => {
-                    return Err(crate::txn::transaction::surprise("a settling", &other));
-                }
-                Err(RangeError::WrongRange { .. }) => left.extend(here),
-                Err(error) => {
-                    return Err(crate::routing::sender::kv_error(descriptor.range, error));
-                }
-            }
-        }
-        Ok(Some(commit))
+        release(&self.context, self.txn, touched).await;
+        self.context.registry.end_finishing(self.txn);
     }
 }

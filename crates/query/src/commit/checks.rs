@@ -10,8 +10,7 @@
 //! A stream of schema changes could keep the second loop from ending, so a commit falls back to two phases.
 
 use crate::commit::phases::{Commit, Failure};
-use crate::txn::transaction::Transaction;
-use core_domain::{CommitCheck, CommitReceipt, KvResult, Timestamp};
+use core_domain::{CommitCheck, KvResult, Timestamp};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -66,23 +65,5 @@ impl Commit {
             true => Box::pin(self.roll_back(Failure::No(error), &[])).await,
             false => Err(Failure::No(error)),
         }
-    }
-}
-
-impl Transaction {
-    pub(crate) fn take_checks(&self) -> Arc<Checks> {
-        Arc::new(std::mem::take(&mut self.state.lock().checks))
-    }
-
-    /// A transaction without writes has nothing to undo, so it releases its locks while its checks run.
-    pub(crate) async fn commit_without_writes(&self) -> KvResult<CommitReceipt> {
-        let checks = self.take_checks();
-        let verified =
-            async { checks.verify(self.shared.oracle.draw_by(self.is_by_quorum()).await?).await };
-        let (verified, committed) = futures::join!(verified, self.commit_buffer());
-        if verified.is_err() {
-            self.remember_rollback();
-        }
-        verified.and(committed)
     }
 }

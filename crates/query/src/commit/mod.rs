@@ -7,13 +7,32 @@
 //! checks.rs        what a transaction relies on outside its keys
 //! primary.rs       which range decides a transaction
 //! validate.rs      SERIALIZABLE's check that no read has changed
+//! release.rs       releases the locks of a transaction that has ended
 //! ```
 //!
-//! Imports `txn` and `routing`.
+//! A commit owns its writes and can outlive the transaction's handle, so nothing here knows that handle. `txn/commit.rs`
+//! chooses the protocol.
 
 pub(crate) mod async_commit;
 pub(crate) mod bulk;
 pub(crate) mod checks;
 pub(crate) mod phases;
-mod primary;
+pub(crate) mod primary;
+pub(crate) mod release;
 pub(crate) mod validate;
+
+use crate::intents::resolver::IntentResolver;
+use crate::registry::TxnRegistry;
+use crate::routing::sender::RangeSender;
+use crate::timestamp::oracle_client::OracleClient;
+use crate::waits::LockWaits;
+use std::sync::Arc;
+
+/// The parts of the node that a commit uses.
+pub(crate) struct CommitContext {
+    pub sender: Arc<RangeSender>,
+    pub oracle: Arc<OracleClient>,
+    pub resolver: Arc<IntentResolver>,
+    pub registry: Arc<TxnRegistry>,
+    pub waits: Arc<LockWaits>,
+}

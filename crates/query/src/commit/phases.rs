@@ -15,27 +15,26 @@
 //! Two phases run in a task of their own: a client that goes away does not leave a commit half
 //! done. One phase needs none, the leader carries it through by itself.
 
-use crate::commit::bulk::BULK_BYTES_MIN;
+use crate::commit::CommitContext;
 use crate::commit::checks::Checks;
 use crate::commit::validate::REDRAWS_MAX;
 use crate::routing::request_kinds::row_bytes;
-use crate::routing::sender::kv_error;
-use crate::txn::coordinator::Shared;
-use crate::txn::schema_change::FenceWait;
-use crate::txn::transaction::{Transaction, surprise, tracks_reads};
+use crate::routing::sender::surprise;
+use crate::waits::FenceWait;
 use admission::wait_limit;
 use core_domain::{
-    CommitReceipt, Key, KvError, KvResult, KvTransaction, RangeId, ReadSpan, Timestamp, TxnId,
-    TxnStatus, WaitLimit,
+    Key, KvError, KvResult, RangeId, ReadSpan, Timestamp, TxnId, TxnStatus, WaitLimit,
 };
 use futures::{FutureExt, StreamExt};
-use replication::RangeDescriptor;
+use replication::{COMMAND_BYTES_MAX, RangeDescriptor};
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
-use transactions::{LockedKey, Outcome, RangeError, RangeRequest, RangeResponse, Share, Write};
+use transactions::{
+    LockedKey, Outcome, RangeError, RangeRequest, RangeResponse, Share, Write, kv_error,
+};
 
 /// Most that goes into one entry: commands are refused above 4 MiB.
 pub(crate) const PART_BYTES_MAX: usize = 1 << 20;
@@ -49,6 +48,9 @@ const BACKGROUND_PARTS_MAX: usize = 8;
 const ASK_AGAIN: Duration = Duration::from_millis(10);
 /// It is decided all the same: not longer than this.
 const RESOLVE_WAIT_MAX: Duration = Duration::from_secs(60);
+
+// Rule 7.
+const _: () = assert!(PART_BYTES_MAX < COMMAND_BYTES_MAX);
 
 /// What one request of a commit carries.
 #[derive(Clone, Debug)]
@@ -79,7 +81,7 @@ impl Part {
 /// A commit under way, detached from the transaction's handle.
 #[derive(Clone)]
 pub(crate) struct Commit {
-    pub shared: Arc<Shared>,
+    pub context: Arc<CommitContext>,
     pub txn: TxnId,
     pub primary: Key,
     pub writes: Arc<Vec<Write>>,
@@ -112,181 +114,12 @@ pub(crate) enum Failure {
     Unknown,
 }
 
-impl Transaction {
-    pub(crate) async fn commit_buffer(&self) -> KvResult<CommitReceipt> {
-        let large = self.state.lock().buffer.bytes() > BULK_BYTES_MIN;
-        if large {
-            self.go_bulk();
-        }
-        if let Some(bulk) = self.bulk.get() {
-            return Box::pin(self.commit_bulk(bulk)).await;
-        }
-        let reads = self.take_reads();
-        let (writes, locked, snapshot) = self.take_writes()?;
-        let Some(primary) = self.primary_of(&writes) else {
-            let validated = match reads.is_empty() {
-                true => Ok(snapshot.unwrap_or_default()),
-                false => Box::pin(self.validate_alone(reads, locked)).await,
-            };
-            let validated = match validated {
-                Ok(at) => Box::pin(self.release_if_held()).await.map(|()| at),
-                failed => failed,
-            };
-            self.release_except(&[]).await;
-            let timestamp =
-                validated.inspect_err(|_| self.remember_rollback())?.max(self.newest_met());
-            self.remember_end(TxnStatus::Committed(timestamp));
-            return Ok(CommitReceipt { timestamp });
-        };
-        let mut commit = Commit {
-            shared: self.shared.clone(),
-            txn: self.id(),
-            primary,
-            writes: Arc::new(writes),
-            locked: Arc::new(locked),
-            reads: reads.into(),
-            sent: Arc::default(),
-            asynchronous: Arc::default(),
-            prewritten: Arc::default(),
-            by_quorum: self.is_by_quorum(),
-            fence_wait_limit: self.fence_wait_limit.get().cloned(),
-            checks: self.take_checks(),
-        };
-        let started = Instant::now();
-        loop {
-            let mut parts = commit.parts().await;
-            if let Ok(parts) = &mut parts {
-                commit.place_primary(parts);
-            }
-            let outcome = match parts.as_deref() {
-                Err(error) => Err(commit.failure(error.clone())),
-                Ok(parts)
-                    if commit.prewritten.load(Ordering::Relaxed)
-                        || commit.checks.need_two_phases() =>
-                {
-                    self.two_phases(&commit, parts.to_vec(), started).await
-                }
-                Ok([part]) if commit.reads_within(part) => {
-                    let outcome = commit.one_phase(part, started).await;
-                    if let Ok(timestamp) = outcome {
-                        self.release_except(std::slice::from_ref(part)).await;
-                        return Ok(CommitReceipt { timestamp });
-                    }
-                    outcome
-                }
-                Ok(parts) => match Box::pin(commit.one_log(parts, started)).await {
-                    Some(Ok(timestamp)) => {
-                        self.release_except(parts).await;
-                        return Ok(CommitReceipt { timestamp });
-                    }
-                    Some(failed) => failed,
-                    None => self.two_phases(&commit, parts.to_vec(), started).await,
-                },
-            };
-            match outcome {
-                Ok(timestamp) if commit.asynchronous.load(Ordering::Relaxed) => {
-                    // The locks are freed when the intents are gone.
-                    self.end();
-                    return Ok(CommitReceipt { timestamp });
-                }
-                Ok(timestamp) => {
-                    self.release_except(&[]).await;
-                    return Ok(CommitReceipt { timestamp });
-                }
-                Err(Failure::Moved | Failure::Pushed { .. }) => {}
-                Err(Failure::No(error)) => {
-                    self.remember_rollback();
-                    self.release_except(&[]).await;
-                    return Err(error);
-                }
-                Err(Failure::Unknown) => {
-                    // Locks stay until they expire: the commit may yet be applied.
-                    self.end();
-                    self.shared.remember_unresolved(self.id(), commit.primary);
-                    self.shared.alive.lock().remove(&self.id());
-                    return Err(KvError::OutcomeUnknown { txn: self.id() });
-                }
-            }
-        }
-    }
-
-    /// Beside which key it is decided.
-    fn primary_of(&self, writes: &[Write]) -> Option<Key> {
-        let state = self.state.lock();
-        let told = state.fenced.as_ref().map(|fenced| &fenced.primary);
-        let told = told.filter(|key| writes.iter().any(|write| write.key == **key));
-        told.or(writes.first().map(|write| &write.key)).cloned()
-    }
-
-    /// Ends the statements; what there is to commit, in key order.
-    fn take_writes(&self) -> KvResult<(Vec<Write>, Vec<LockedKey>, Option<Timestamp>)> {
-        let mut state = self.state.lock();
-        if std::mem::replace(&mut state.ended, true) {
-            return Err(KvError::Aborted { txn: self.id() });
-        }
-        let buffer = std::mem::take(&mut state.buffer);
-        let mut locked = std::mem::take(&mut state.locked);
-        let mut writes = Vec::with_capacity(buffer.len());
-        for (key, value) in buffer.iter() {
-            let seen = locked.remove(key).map(|held| held.seen);
-            writes.push(Write { key: key.clone(), value: value.clone(), seen });
-        }
-        let mut listed = Vec::new();
-        if !writes.is_empty() || tracks_reads(self.options()) {
-            // Advisory locks have a proof of their own.
-            let rows = locked.iter().filter(|(key, _)| !key.is_advisory());
-            listed.extend(rows.map(|(key, held)| LockedKey {
-                key: key.clone(),
-                mode: held.mode,
-                seen: held.seen,
-            }));
-        }
-        if writes.is_empty() {
-            // For `release_if_held`.
-            state.locked = locked;
-        }
-        Ok((writes, listed, state.snapshot))
-    }
-
-    /// Frees the locks in every range but those where the commit freed them.
-    pub(crate) async fn release_except(&self, done: &[Part]) {
-        let is_done = |range: &RangeId| done.iter().any(|part| part.descriptor.range == *range);
-        self.state.lock().touched.retain(|range, _| !is_done(range));
-        let left = self.end();
-        Self::release(&self.shared, self.id(), left).await;
-    }
-
-    async fn two_phases(
-        &self,
-        commit: &Commit,
-        parts: Vec<Part>,
-        started: Instant,
-    ) -> Result<Timestamp, Failure> {
-        // From now on the primary's leader must know that the transaction lives.
-        let at_primary = parts.iter().find(|part| part.descriptor.span.contains(&commit.primary));
-        if let Some(part) = at_primary {
-            self.touch(&part.descriptor, &commit.primary);
-        }
-        let commit = commit.clone();
-        let touched = self.touched();
-        let task = tokio::spawn(telemetry::trace::inherit(async move {
-            let goes_async = commit.goes_async(&parts);
-            commit.prewritten.store(true, Ordering::Relaxed);
-            match goes_async {
-                true => commit.commit_async(parts, touched, started).await,
-                false => commit.two_phases(parts, started).await,
-            }
-        }));
-        task.await.unwrap_or(Err(Failure::Unknown))
-    }
-}
-
 impl Commit {
     /// The writes and locked keys, cut by range and size.
-    async fn parts(&self) -> KvResult<Vec<Part>> {
+    pub(crate) async fn parts(&self) -> KvResult<Vec<Part>> {
         let mut parts: Vec<Part> = Vec::new();
         let first = self.writes.first().map_or(&self.primary, |write| &write.key);
-        let mut open = Part::new(self.shared.sender.locate(first).await?);
+        let mut open = Part::new(self.context.sender.locate(first).await?);
         for write in self.writes.iter() {
             let bytes = write.key.len() + write.value.as_ref().map_or(0, |value| value.len());
             self.make_room(&mut parts, &mut open, &write.key, bytes).await?;
@@ -308,6 +141,9 @@ impl Commit {
             open.locked.push(locked.clone());
         }
         parts.push(open);
+        let carried: usize = parts.iter().map(|part| part.writes.len() + part.locked.len()).sum();
+        let keys = self.writes.len() + self.locked.len();
+        assert_eq!(carried, keys, "rule 3: the parts of {} must carry all its keys", self.txn);
         Ok(parts)
     }
 
@@ -321,7 +157,7 @@ impl Commit {
             let part = match here {
                 Some(part) => part,
                 None => {
-                    parts.push(Part::new(self.shared.sender.locate(&locked.key).await?));
+                    parts.push(Part::new(self.context.sender.locate(&locked.key).await?));
                     parts.last_mut().expect("just pushed")
                 }
             };
@@ -343,21 +179,31 @@ impl Commit {
         }
         let descriptor = match open.descriptor.span.contains(key) {
             true => open.descriptor.clone(),
-            false => self.shared.sender.locate(key).await?,
+            false => self.context.sender.locate(key).await?,
         };
         parts.push(std::mem::replace(open, Part::new(descriptor)));
         Ok(())
     }
 
+    fn assert_not_prewritten(&self) {
+        let is_prewritten = self.prewritten.load(Ordering::Relaxed);
+        assert!(!is_prewritten, "rule 10: {} commits in one phase after a prewrite", self.txn);
+    }
+
     /// A timestamp that the commit has to be above, or is at.
     pub(crate) async fn draw(&self) -> KvResult<Timestamp> {
         match self.primary.advances_epoch() {
-            true => self.shared.oracle.draw_change(self.by_quorum).await,
-            false => self.shared.oracle.draw_by(self.by_quorum).await,
+            true => self.context.oracle.draw_change(self.by_quorum).await,
+            false => self.context.oracle.draw_by(self.by_quorum).await,
         }
     }
 
-    async fn one_phase(&self, part: &Part, started: Instant) -> Result<Timestamp, Failure> {
+    pub(crate) async fn one_phase(
+        &self,
+        part: &Part,
+        started: Instant,
+    ) -> Result<Timestamp, Failure> {
+        self.assert_not_prewritten();
         let floor = match self.verified_floor().await {
             Ok(floor) => floor,
             Err(error) => return self.give_up(error).await,
@@ -377,11 +223,12 @@ impl Commit {
 
     /// Commits in all ranges by one entry, if no other node has replicas of them (`transactions`, commit/one_log.rs).
     /// `None`: it takes two phases.
-    async fn one_log(
+    pub(crate) async fn one_log(
         &self,
         parts: &[Part],
         started: Instant,
     ) -> Option<Result<Timestamp, Failure>> {
+        self.assert_not_prewritten();
         let bytes: usize = parts.iter().map(|part| part.bytes).sum();
         // As far as is known here: clusters must not pay for the attempt.
         let is_alone = parts.iter().all(|part| part.descriptor.replicas.len() == 1);
@@ -392,19 +239,19 @@ impl Commit {
         if self.primary.is_system() {
             return None;
         }
-        let store = &self.shared.sender.store;
+        let store = &self.context.sender.store;
         let mut shares: BTreeMap<RangeId, Share> = BTreeMap::new();
         for part in parts {
             let range = part.descriptor.range;
             let group = store.group(range)?;
-            self.shared.sender.evaluator().count_request(range, None, 1);
+            self.context.sender.evaluator().count_request(range, None, 1);
             let (writes, locked) = (Vec::new(), Vec::new());
             let share = shares.entry(range).or_insert(Share { group, writes, locked });
             share.writes.extend_from_slice(&part.writes);
             share.locked.extend_from_slice(&part.locked);
         }
         let rows = || parts.iter().map(|part| row_bytes(&part.writes)).sum();
-        if let Err(error) = self.shared.sender.throttle(parts[0].descriptor.range, rows).await {
+        if let Err(error) = self.context.sender.throttle(parts[0].descriptor.range, rows).await {
             return Some(self.give_up(error).await);
         }
         let floor = match self.verified_floor().await {
@@ -414,10 +261,10 @@ impl Commit {
         let shares: Vec<Share> = shares.into_values().collect();
         let mut attempt = 0;
         loop {
-            let evaluator = self.shared.sender.evaluator();
+            let evaluator = self.context.sender.evaluator();
             let committed =
                 pin!(evaluator.commit_in_one_log(self.txn, &self.primary, floor, &shares));
-            let wait_min = self.shared.sender.tuning.outcome_timeout;
+            let wait_min = self.context.sender.tuning.outcome_timeout;
             let Ok(committed) = wait_limit::within(wait_min, committed).await else {
                 self.sent.store(true, Ordering::Relaxed);
                 return Some(Err(Failure::Unknown));
@@ -426,12 +273,13 @@ impl Commit {
                 Ok(committed) => return committed.map(Ok),
                 Err(RangeError::WrongRange { .. }) => {
                     for part in parts {
-                        self.shared.sender.correct(part.descriptor.range, None).await;
+                        self.context.sender.correct(part.descriptor.range, None).await;
                     }
                     return Some(Err(Failure::Moved));
                 }
                 Err(RangeError::Intents(foreign)) => {
-                    if let Err(error) = self.shared.clear_intents(foreign, attempt).await {
+                    if let Err(error) = self.context.resolver.clear_intents(foreign, attempt).await
+                    {
                         return Some(Err(self.failure(error)));
                     }
                     attempt += 1;
@@ -444,7 +292,7 @@ impl Commit {
                         // Somebody else leads, or is asked for: the sender finds out.
                         return None;
                     }
-                    if started.elapsed() >= self.shared.sender.tuning.outcome_timeout {
+                    if started.elapsed() >= self.context.sender.tuning.outcome_timeout {
                         return Some(Err(Failure::Unknown));
                     }
                     tokio::time::sleep(ASK_AGAIN).await;
@@ -464,7 +312,7 @@ impl Commit {
         // It lasts through the next attempt, so that views of locks show no gap.
         let mut _fence_wait = None;
         loop {
-            let sender = &self.shared.sender;
+            let sender = &self.context.sender;
             match sender.send_noting(descriptor, request.clone(), &self.sent).await {
                 Ok((RangeResponse::Committed(at), _)) => return Ok(at),
                 Ok((RangeResponse::Pushed { above }, _)) => return Err(Failure::Pushed { above }),
@@ -473,15 +321,16 @@ impl Commit {
                 Err(RangeError::EpochAdvanced) => return Err(self.checks.note_refusal()),
                 Err(RangeError::Intents(foreign)) => {
                     let limit = self.fence_wait_limit.as_ref();
-                    let wait = FenceWait::begin(&self.shared, self.txn, &foreign, limit, started);
+                    let wait =
+                        FenceWait::begin(&self.context.waits, self.txn, &foreign, limit, started);
                     _fence_wait = wait.map_err(|error| self.failure(error))?;
-                    let cleared = self.shared.clear_intents(foreign, attempt).await;
+                    let cleared = self.context.resolver.clear_intents(foreign, attempt).await;
                     cleared.map_err(|error| self.failure(error))?;
                     attempt += 1;
                 }
                 Err(RangeError::OutcomeUnknown { .. }) => {
                     self.sent.store(true, Ordering::Relaxed);
-                    if started.elapsed() >= self.shared.sender.tuning.outcome_timeout {
+                    if started.elapsed() >= self.context.sender.tuning.outcome_timeout {
                         return Err(Failure::Unknown);
                     }
                 }
@@ -489,7 +338,7 @@ impl Commit {
                     let error = kv_error(descriptor.range, error);
                     if self.sent.load(Ordering::Relaxed)
                         && matches!(error, KvError::Unavailable { .. })
-                        && started.elapsed() < self.shared.sender.tuning.outcome_timeout
+                        && started.elapsed() < self.context.sender.tuning.outcome_timeout
                     {
                         continue;
                     }
@@ -514,7 +363,11 @@ impl Commit {
         }
     }
 
-    async fn two_phases(&self, parts: Vec<Part>, started: Instant) -> Result<Timestamp, Failure> {
+    pub(crate) async fn two_phases(
+        &self,
+        parts: Vec<Part>,
+        started: Instant,
+    ) -> Result<Timestamp, Failure> {
         let prewritten = match self.prewrite(&parts).await {
             Ok(min_commit) => min_commit,
             Err(failure) => return self.roll_back(failure, &parts).await,
@@ -600,13 +453,13 @@ impl Commit {
     ) -> Result<Timestamp, Failure> {
         let mut attempt = 0;
         loop {
-            match self.shared.sender.send(&part.descriptor, request.clone()).await {
+            match self.context.sender.send(&part.descriptor, request.clone()).await {
                 Ok((RangeResponse::Prewritten { min_commit }, _)) => return Ok(min_commit),
                 Ok((other, _)) => return Err(Failure::No(surprise("a prewrite", &other))),
                 Err(RangeError::WrongRange { .. }) => return Err(Failure::Moved),
                 Err(RangeError::EpochAdvanced) => return Err(self.checks.note_refusal()),
                 Err(RangeError::Intents(foreign)) => {
-                    let cleared = self.shared.clear_intents(foreign, attempt).await;
+                    let cleared = self.context.resolver.clear_intents(foreign, attempt).await;
                     cleared.map_err(Failure::No)?;
                     attempt += 1;
                 }
@@ -633,7 +486,7 @@ impl Commit {
             match self.decide(&descriptor, request.clone(), started).await {
                 Err(Failure::Moved) => {
                     // The intents moved along: decide at the primary alone, the rest is resolved.
-                    let located = self.shared.sender.locate(&self.primary).await;
+                    let located = self.context.sender.locate(&self.primary).await;
                     descriptor = located.map_err(|error| self.failure(error))?;
                     request = RangeRequest::CommitPrimary {
                         txn: self.txn,
@@ -667,7 +520,7 @@ impl Commit {
             return Err(Failure::Moved);
         }
         let request = RangeRequest::Rollback { txn, primary: primary.clone() };
-        match self.shared.at_key(&primary, request).await {
+        match self.context.sender.at_key(&primary, request).await {
             Ok(RangeResponse::Status(TxnStatus::Committed(at))) => {
                 tokio::spawn(self.clone().resolve(parts.to_vec(), Outcome::Committed(at)));
                 Ok(at)
@@ -690,7 +543,7 @@ impl Commit {
     pub(crate) async fn resolve(self, parts: Vec<Part>, outcome: Outcome) {
         let mut resolving = Vec::with_capacity(parts.len());
         for part in &parts {
-            resolving.push(self.shared.resolve(self.txn, outcome, part.keys()).boxed());
+            resolving.push(self.context.resolver.resolve(self.txn, outcome, part.keys()).boxed());
         }
         let mut resolved = futures::stream::iter(resolving).buffer_unordered(PARTS_AT_ONCE);
         while let Some(result) = resolved.next().await {

@@ -20,7 +20,7 @@ pub(crate) fn is_partly_replicated(parts: &[Part]) -> bool {
 }
 
 /// The primary of a large transaction that has written `spans`, each of which begins with a written key.
-pub(super) fn first_replicated(spans: &[Span], is_replicated: impl Fn(&Key) -> bool) -> Key {
+pub(crate) fn first_replicated(spans: &[Span], is_replicated: impl Fn(&Key) -> bool) -> Key {
     let starts = || spans.iter().map(|span| &span.start);
     let preferred = starts().filter(|key| key.is_system() || is_replicated(key)).min();
     preferred.or_else(|| starts().min()).cloned().unwrap_or_default()

@@ -16,17 +16,13 @@
 //! serialised where its snapshot is.
 
 use crate::commit::phases::{Commit, Failure, Part};
-use crate::routing::sender::kv_error;
-use crate::txn::intents::by_transaction;
-use crate::txn::transaction::{Transaction, UNKNOWN, surprise, tracks_reads};
-use core_domain::{
-    Key, KvError, KvResult, KvTransaction, ReadSpan, Span, Timestamp, TxnId, TxnStatus,
-};
+use crate::intents::resolver::by_transaction;
+use crate::routing::sender::surprise;
+use core_domain::{Key, KvError, KvResult, ReadSpan, Span, Timestamp, TxnId, TxnStatus};
 use replication::RangeDescriptor;
-use std::sync::Arc;
 use std::time::Duration;
 use transactions::{
-    ForeignIntent, LockedKey, Outcome, RangeError, RangeRequest, RangeResponse, ValidatedCommit,
+    ForeignIntent, Outcome, RangeError, RangeRequest, RangeResponse, ValidatedCommit, kv_error,
 };
 
 /// After so many pushes a validating transaction fails: its client's server begins it again.
@@ -34,92 +30,6 @@ pub(crate) const REDRAWS_MAX: u32 = 10;
 /// After so many waits, ten seconds, the other is taken to wait for this one.
 const WAITS_MAX: u32 = 200;
 const WAIT_MAX: Duration = Duration::from_millis(50);
-
-impl Transaction {
-    /// What the commit has to look at again.
-    pub(crate) fn take_reads(&self) -> Vec<ReadSpan> {
-        let mut reads = self.take_serializable_reads();
-        reads.append(&mut self.state.lock().unchanged);
-        reads
-    }
-
-    fn take_serializable_reads(&self) -> Vec<ReadSpan> {
-        if !tracks_reads(self.options()) {
-            return Vec::new();
-        }
-        let mut state = self.state.lock();
-        let Some(reads) = state.reads.take() else { return Vec::new() };
-        let snapshot = state.snapshot.unwrap_or_default();
-        let newest_locked = state.locked.values().map(|held| held.seen).max().unwrap_or_default();
-        let only_snapshot = reads.latest() <= snapshot && newest_locked <= snapshot;
-        match state.buffer.is_empty() && !self.has_sent_ahead() && only_snapshot {
-            true => Vec::new(),
-            false => reads.into_spans(),
-        }
-    }
-
-    /// A transaction that wrote nothing, but has seen more than its snapshot.
-    pub(crate) async fn validate_alone(
-        &self,
-        mut reads: Vec<ReadSpan>,
-        locked: Vec<LockedKey>,
-    ) -> KvResult<Timestamp> {
-        self.ensure_id().await?;
-        // Who wrote such a key after it was locked committed above what was seen, and above the
-        // beginning: whoever was let past a lost lock did.
-        let since = |seen: Timestamp| seen.max(Timestamp(self.id().0));
-        reads.extend(
-            locked
-                .into_iter()
-                .map(|held| ReadSpan { span: Span::point(held.key), since: since(held.seen) }),
-        );
-        let commit = Commit {
-            shared: self.shared.clone(),
-            txn: self.id(),
-            primary: Key::MIN,
-            writes: Arc::default(),
-            locked: Arc::default(),
-            reads: reads.into(),
-            sent: Arc::default(),
-            asynchronous: Arc::default(),
-            prewritten: Arc::default(),
-            by_quorum: self.is_by_quorum(),
-            fence_wait_limit: None,
-            checks: Arc::default(),
-        };
-        let at = commit.draw().await?;
-        match commit.validate(at, 0).await {
-            Ok(()) => Ok(at),
-            Err(Failure::No(error)) => Err(error),
-            Err(Failure::Moved | Failure::Pushed { .. } | Failure::Unknown) => {
-                Err(KvError::Internal("a validation moved".into()))
-            }
-        }
-    }
-}
-
-impl Transaction {
-    /// A lock was lost and somebody wrote: finds out who.
-    pub(crate) async fn name_the_other(&self, error: KvError) -> KvError {
-        let KvError::Conflict { key, other: UNKNOWN } = &error else { return error };
-        let since = self.state.lock().locked.get(key).map(|held| held.seen).unwrap_or_default();
-        match self.writer_since(key, since).await {
-            Some(other) => KvError::Conflict { key: key.clone(), other },
-            None => error,
-        }
-    }
-
-    /// Who has written `key` after `since`; `None`: nobody, or its leader does not say.
-    pub(crate) async fn writer_since(&self, key: &Key, since: Timestamp) -> Option<TxnId> {
-        let at = self.shared.oracle.draw().await.ok()?;
-        let reads = vec![ReadSpan { span: Span::point(key.clone()), since }];
-        let request = RangeRequest::Validate { txn: self.id(), at, reads, passed: Vec::new() };
-        match self.shared.at_key(key, request).await {
-            Err(KvError::Conflict { other, .. }) => Some(other),
-            Ok(_) | Err(_) => None,
-        }
-    }
-}
 
 impl Commit {
     /// Whether one entry in the part's range can decide everything.
@@ -157,7 +67,7 @@ impl Commit {
         let mut passed = vec![self.txn];
         let mut attempt = 0;
         while let Some(first) = left.first() {
-            let located = self.shared.sender.locate(&first.span.start).await;
+            let located = self.context.sender.locate(&first.span.start).await;
             let descriptor = located.map_err(Failure::No)?;
             let (here, elsewhere) = cut(left, &descriptor);
             let request = RangeRequest::Validate {
@@ -167,7 +77,7 @@ impl Commit {
                 passed: passed.clone(),
             };
             left = elsewhere;
-            match self.shared.sender.send(&descriptor, request).await {
+            match self.context.sender.send(&descriptor, request).await {
                 Ok((RangeResponse::Done, _)) => {}
                 Ok((other, _)) => {
                     return Err(Failure::No(surprise("a validation", &other)));
@@ -211,7 +121,7 @@ impl Commit {
                     continue;
                 }
             };
-            self.shared.resolve(txn, outcome, keys).await.map_err(Failure::No)?;
+            self.context.resolver.resolve(txn, outcome, keys).await.map_err(Failure::No)?;
         }
         if let Some((key, other)) = undecided {
             // It may wait for us: only after locks were lost, but then for ever.
@@ -231,13 +141,13 @@ impl Commit {
         seen: Timestamp,
         above: Timestamp,
     ) -> KvResult<Pushed> {
-        let now = self.shared.oracle.draw().await?;
+        let now = self.context.oracle.draw().await?;
         let request = RangeRequest::PushTxn { txn, primary: primary.clone(), seen, now, above };
-        let status = match self.shared.at_key(&primary, request).await? {
+        let status = match self.context.sender.at_key(&primary, request).await? {
             RangeResponse::Pushed { .. } => return Ok(Pushed::Above),
             RangeResponse::Status(status) => status,
             RangeResponse::Secondaries { keys, min_commit } => {
-                self.shared.recover_async(txn, &primary, keys, min_commit).await?
+                self.context.resolver.recover_async(txn, &primary, keys, min_commit).await?
             }
             other => return Err(surprise("a push", &other)),
         };

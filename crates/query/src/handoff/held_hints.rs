@@ -6,9 +6,9 @@
 //! overlay    row 7: the latest value among those that wait, or that a snapshot lacks
 //! ```
 //!
-//! What it does not do: talk to the disk or to other nodes (handoff.rs).
+//! What it does not do: talk to the disk or to other nodes (log.rs).
 
-use crate::txn::transaction::UNKNOWN;
+use crate::registry::UNKNOWN;
 use core_domain::token::Dot;
 use core_domain::{
     Hint, HintChange, Key, KvError, KvResult, NodeId, Span, TableId, Timestamp, WriteBuffer,

@@ -49,7 +49,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 use transactions::HintDisk;
 
@@ -74,6 +74,9 @@ enum Answer {
     /// Of the hints that were sent or asked about.
     Known(Known),
 }
+
+/// Empty until the node takes provisional writes.
+pub(crate) type HandOffSlot = Arc<OnceLock<Arc<HandOffLog>>>;
 
 pub(crate) struct HandOffLog {
     sender: Arc<RangeSender>,
@@ -151,13 +154,18 @@ impl HandOffLog {
             };
             self.disk.save(vec![hint.clone()]).await?;
             let mut state = self.state.lock();
+            let (dot, last) = (hint.dot, state.last_counter);
+            assert!(
+                dot.counter == last + 1 || is_planted(PlantedBug::DotsAreReused),
+                "rule 19: {dot:?} does not follow counter {last}"
+            );
             state.last_counter = hint.dot.counter;
             state.keep(vec![hint.clone()], false);
             self.in_use.store(true, Ordering::Release);
             hint
         };
         let (told, mut answers) = tokio::sync::mpsc::unbounded_channel();
-        for (node, address) in self.sender.reachable() {
+        for (node, address) in self.sender.liveness.reachable() {
             let (log, written_ms, told) = (self.clone(), hint.written_ms, told.clone());
             tokio::spawn(async move {
                 if log.catch_up(node, &address, Some(written_ms)).await {
@@ -232,6 +240,7 @@ impl HandOffLog {
     fn is_decommissioned(&self) -> bool {
         let here = self.sender.node();
         self.sender
+            .liveness
             .peers()
             .iter()
             .any(|peer| peer.node == here && peer.state == NodeState::Decommissioned)
@@ -341,7 +350,7 @@ impl HandOffLog {
 
     /// Tells the others what waits here, learns what became of it, and gives them what they lack.
     async fn compare(&self) {
-        let others = self.sender.reachable();
+        let others = self.sender.liveness.reachable();
         // Side by side: one that does not answer must not hold up the others.
         let compared = others.iter().map(|(node, address)| self.compare_with(*node, address));
         futures::future::join_all(compared).await;
@@ -378,7 +387,7 @@ impl HandOff for HandOffLog {
     fn due(&self) -> Vec<Arc<Hint>> {
         let own = self.sender.node();
         let silent = |node: NodeId, since: Instant| {
-            let heard = self.sender.heard.lock().get(&node).map_or(since, |heard| heard.at);
+            let heard = self.sender.liveness.heard().get(&node).map_or(since, |heard| heard.at);
             heard.max(since).elapsed() > GRACE
         };
         let state = self.state.lock();
@@ -409,7 +418,7 @@ impl HandOff for HandOffLog {
         self.note_drained(drained);
         let message = Message::Drained(drained.to_vec());
         // Who does not hear it asks later.
-        let others = self.sender.reachable();
+        let others = self.sender.liveness.reachable();
         let told = others.iter().map(|(_, address)| self.ask(address, &message));
         futures::future::join_all(told).await;
     }

@@ -34,14 +34,15 @@ impl RangeSender {
     pub(crate) async fn evacuate(self: Arc<Self>, range: RangeId) -> bool {
         let Some(replica) = self.store.group(range) else { return true };
         let is_full = self.evaluator.is_disk_nearly_full();
-        self.vitals.lock().is_full = is_full;
+        self.liveness.update_vitals(|vitals| vitals.is_full = is_full);
         let is_unsound = replica.is_unsound();
-        if !(is_unsound || is_full && self.has_room_elsewhere(&replica.descriptor())) {
+        if !(is_unsound || is_full && self.liveness.has_room_elsewhere(&replica.descriptor())) {
             return false;
         }
-        self.vitals.lock().is_damaged = self.store.engine().is_damaged();
+        let is_damaged = self.store.engine().is_damaged();
+        self.liveness.update_vitals(|vitals| vitals.is_damaged = is_damaged);
         let heirs: Vec<(bool, NodeId)> = {
-            let (descriptor, heard) = (replica.descriptor(), self.heard.lock());
+            let (descriptor, heard) = (replica.descriptor(), self.liveness.heard());
             let sound = descriptor.voters().filter_map(|place| {
                 let heard = heard
                     .get(&place.node)

@@ -129,13 +129,14 @@ pub(crate) async fn report(sender: Weak<RangeSender>) {
             sender.hint(&Key::system(""), false).await;
             continue;
         };
-        let led: Vec<_> = sender.led_here().iter().map(|replica| replica.descriptor()).collect();
+        let led: Vec<_> =
+            sender.store.led_here().iter().map(|replica| replica.descriptor()).collect();
         let mut earlier = std::mem::take(&mut reported);
         let reports = system.voters().map(|place| {
             let known = earlier.remove(&place.node).unwrap_or_default();
             let (sender, led) = (&sender, &led);
             async move {
-                let address = sender.where_now(place.clone()).address;
+                let address = sender.liveness.where_now(place.clone()).address;
                 (place.node, sender.report_to(place.node, &address, led, known).await)
             }
         });
@@ -145,7 +146,7 @@ pub(crate) async fn report(sender: Weak<RangeSender>) {
 
 impl RangeSender {
     fn system_descriptor(&self) -> Option<Arc<RangeDescriptor>> {
-        let own = self.filled_replica(SYSTEM_RANGE).map(|replica| replica.descriptor());
+        let own = self.store.filled_replica(SYSTEM_RANGE).map(|replica| replica.descriptor());
         let known = own.into_iter().chain(self.cache.at(&Key::system("")));
         known.max_by_key(|descriptor| descriptor.generation)
     }
@@ -159,7 +160,7 @@ impl RangeSender {
         if !self.uses_directory() {
             return None;
         }
-        let mut nodes = self.reachable();
+        let mut nodes = self.liveness.reachable();
         nodes.push((self.node(), String::new()));
         for _ in 0..LOOKUP_CALLS_MAX {
             let system = self.system_descriptor();
@@ -191,7 +192,7 @@ impl RangeSender {
         };
         let news: Vec<_> = led.iter().filter(is_news).map(|news| (**news).clone()).collect();
         let is_due = known.at.is_none_or(|at| at.elapsed() >= IDLE_REPORT_INTERVAL);
-        if news.is_empty() && !is_due || self.is_silent(node) {
+        if news.is_empty() && !is_due || self.liveness.is_silent(node) {
             return known;
         }
         let Some(Answer { epoch, .. }) =
@@ -228,9 +229,10 @@ impl RangeSender {
                 None
             }
             // A node that has left the system range gets no more reports.
-            Request::Find { key, before } => {
-                self.filled_replica(SYSTEM_RANGE).and_then(|_| self.directory.find(&key, before))
-            }
+            Request::Find { key, before } => self
+                .store
+                .filled_replica(SYSTEM_RANGE)
+                .and_then(|_| self.directory.find(&key, before)),
         };
         let system = self.system_descriptor().map(|system| (*system).clone());
         Answer { epoch: self.directory.epoch, system, found }

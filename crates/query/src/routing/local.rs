@@ -82,7 +82,9 @@ impl RangeSender {
         bytes: impl FnOnce() -> usize,
     ) -> KvResult<()> {
         let writes = admission::controller().writes();
-        if writes.bytes_per_second().is_none() || self.leadership(range) == Leadership::Follower {
+        if writes.bytes_per_second().is_none()
+            || self.store.leadership(range) == Leadership::Follower
+        {
             return Ok(());
         }
         match bytes() {

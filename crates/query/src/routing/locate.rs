@@ -73,7 +73,7 @@ impl RangeSender {
 
     /// With fewer, one round of calls asks them all, and the directory would save nothing.
     pub(crate) fn has_many_peers(&self) -> bool {
-        self.others().len() > PEERS_AT_ONCE
+        self.liveness.others().len() > PEERS_AT_ONCE
     }
 
     /// What has become of `stale`, whose replicas name no leader. `None`: no node knows anything newer.
@@ -117,9 +117,9 @@ impl RangeSender {
         is_wanted: impl Fn(&RangeDescriptor) -> bool,
     ) -> bool {
         let question = encode(&question);
-        let mut places = self.reachable();
+        let mut places = self.liveness.reachable();
         if places.is_empty() {
-            places = self.others();
+            places = self.liveness.others();
         }
         let is_likely = |(node, _): &(NodeId, String)| {
             hint.is_some_and(|hint| hint.replica_on(*node).is_some())

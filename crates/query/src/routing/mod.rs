@@ -1,4 +1,4 @@
-//! How a request reaches the leader, or the nearest replica, of its range.
+//! How a request reaches the leader of its range.
 //!
 //! ```text
 //! sender.rs         sends a request to the leader, with retries
@@ -11,18 +11,16 @@
 //! directory.rs      tells which nodes to ask for it
 //! damage.rs         transfers a range whose replica here is damaged
 //! relay.rs          calls a node through a third one
-//! heard.rs          liveness and latency of the other nodes
-//! nearest.rs        hedged reads of ranges without a local replica
+//! by_key.rs         requests that follow their keys through splits and merges
+//! moves.rs          carries splits and leader transfers to the leader
 //! ```
-//!
-//! Imports `placement` for the state that nodes report. `nearest` also imports `txn` and `timestamp`.
 
+pub(crate) mod by_key;
 pub(crate) mod damage;
 pub(crate) mod directory;
-pub(crate) mod heard;
 pub(crate) mod local;
 pub(crate) mod locate;
-pub(crate) mod nearest;
+pub(crate) mod moves;
 pub(crate) mod patience;
 pub(crate) mod range_cache;
 pub(crate) mod range_service;

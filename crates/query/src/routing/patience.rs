@@ -9,11 +9,11 @@
 //! A leader that is alive but has no majority says so itself, with `NoQuorum` or `OutcomeUnknown`. After `unavailable_timeout`, a
 //! cancel request or `statement_timeout` ends any of these waits.
 
-use crate::routing::heard::SILENCE;
 use crate::routing::request_kinds::{wait_left, written_bytes};
 use crate::routing::sender::{Attempt, RangeSender};
 use admission::wait_limit::{self, Interrupt};
 use core_domain::NodeId;
+use placement::SILENCE;
 use replication::RangeDescriptor;
 use std::time::{Duration, Instant};
 use transactions::{RangeError, RangeRequest};
@@ -42,7 +42,7 @@ impl RangeSender {
 
     /// Whether a call to `address` that has timed out stays open. Its request was made at `asked`.
     pub(crate) fn keeps_waiting(&self, address: &str, asked: Instant) -> bool {
-        self.hears_from(address) && self.interrupt(asked).is_none()
+        self.liveness.hears_from(address) && self.interrupt(asked).is_none()
     }
 
     /// Whether the range counts as unavailable, given no sign of a leader since `started`.
@@ -57,7 +57,7 @@ impl RangeSender {
 
     /// Whether a majority of the voters is on nodes that have answered within `unavailable_timeout`.
     pub(crate) fn hears_majority(&self, descriptor: &RangeDescriptor) -> bool {
-        let (here, heard) = (self.node(), self.heard.lock());
+        let (here, heard) = (self.node(), self.liveness.heard());
         let is_heard = |node: &NodeId| {
             *node == here
                 || heard.get(node).is_some_and(|heard| !self.time_left(heard.at).is_zero())
@@ -70,11 +70,10 @@ impl RangeSender {
     fn is_starved(&self) -> bool {
         let (controller, now) = (admission::controller(), Instant::now());
         if controller.is_overloaded(now) || self.store.present_log_delay() >= SLOW_LOG_WRITE {
-            *self.starved_at.lock() = Some(now);
+            self.liveness.note_starvation(now);
         }
-        let since = now.checked_sub(STARVATION_MEMORY).unwrap_or(self.started);
-        self.starved_at.lock().is_some_and(|at| at >= since)
-            || !controller.stalled_since(since).is_zero()
+        let since = now.checked_sub(STARVATION_MEMORY).unwrap_or(self.liveness.started());
+        self.liveness.was_starved_since(since) || !controller.stalled_since(since).is_zero()
     }
 
     /// Until when a long attempt at `node` that failed had waited for a leader, rather than for lack of one.
@@ -106,7 +105,7 @@ impl RangeSender {
                 is_in_queue || took > SILENCE + replication::transfer_time(written_bytes(request))
             }
             Err(_) => {
-                let heard_at = self.heard.lock().get(&node).map(|heard| heard.at);
+                let heard_at = self.liveness.heard().get(&node).map(|heard| heard.at);
                 return heard_at.or(is_in_queue.then_some(begun));
             }
         };

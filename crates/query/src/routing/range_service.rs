@@ -138,7 +138,7 @@ impl Handler for RangeService {
             }
             Envelope::Locate { key, before } => Reply::Located(located(sender.local(&key, before))),
             Envelope::LocateRange { range } => {
-                Reply::Located(located(sender.filled_replica(range)))
+                Reply::Located(located(sender.store.filled_replica(range)))
             }
             Envelope::Split { range, at, right } => {
                 Reply::Split(sender.split_here(range, at, right, None).await)
@@ -160,7 +160,7 @@ impl Handler for RangeService {
             Envelope::TakeOverInOrder { range, held, serial } => {
                 sender.take_over(range, held, serial)
             }
-            Envelope::Runs { txn } => Reply::Runs(sender.runs.get().is_none_or(|runs| runs(txn))),
+            Envelope::Runs { txn } => Reply::Runs(sender.registry.runs(txn)),
         };
         Ok(encode(&reply))
     }

@@ -6,13 +6,13 @@
 //!
 //! Which node is in between changes with every call: it may not reach the other either.
 
-use crate::routing::heard::Heard;
 use crate::routing::range_service::{
     Envelope, RANGE_SERVICE, ROWS_SERVICE, Reply, Unanswered, decode, encode,
 };
 use crate::routing::sender::{Miss, RangeSender};
 use bytes::Bytes;
 use cluster::TransportError;
+use placement::Heard;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -20,12 +20,12 @@ impl RangeSender {
     /// The node to ask if `address` is another's that has been silent; `None`: it is called itself.
     pub(crate) fn detour(&self, address: &str) -> Option<String> {
         let silent = {
-            let heard = self.heard.lock();
+            let heard = self.liveness.heard();
             let known = heard.iter().find(|(_, heard)| heard.address == address);
             known.filter(|(_, heard)| Heard::is_silent(heard)).map(|(node, _)| *node)
         };
         let silent = silent?;
-        let between = self.reachable().into_iter().filter(|(node, _)| *node != silent);
+        let between = self.liveness.reachable().into_iter().filter(|(node, _)| *node != silent);
         let mut between: Vec<String> = between.map(|(_, address)| address).collect();
         let turn = self.detours.fetch_add(1, Ordering::Relaxed);
         (!between.is_empty()).then(|| between.swap_remove(turn % between.len()))
@@ -75,12 +75,12 @@ impl RangeSender {
         payload: Bytes,
         timeout: Duration,
     ) -> Result<Vec<u8>, Unanswered> {
-        if !self.others().iter().any(|(_, known)| known == address) {
+        if !self.liveness.others().iter().any(|(_, known)| known == address) {
             let reason = format!("{address} is not a known node");
             return Err(Unanswered { reason, may_be_done: false });
         }
         let service = if has_rows { ROWS_SERVICE } else { RANGE_SERVICE };
-        let is_alive = || self.hears_from(address);
+        let is_alive = || self.liveness.hears_from(address);
         let answer = self.transport.call_while(address, service, payload, timeout, &is_alive).await;
         answer.map(|reply| reply.to_vec()).map_err(|error| Unanswered {
             may_be_done: matches!(error, TransportError::TimedOut { .. }),

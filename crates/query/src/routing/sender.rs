@@ -9,33 +9,27 @@
 //!
 //! What it does not do: decide what a failed commit means.
 
-use crate::placement::leaders::Vitals;
-use crate::placement::pins::{PLACEMENT_SERVICE, PlacementService};
-use crate::placement::replicas::Placement;
+use crate::registry::TxnRegistry;
 use crate::routing::directory::{self, DIRECTORY_SERVICE, Directory, DirectoryService};
-use crate::routing::heard::{Heard, SILENCE};
 use crate::routing::patience::ATTEMPT_MIN;
 use crate::routing::range_cache::RangeCache;
 use crate::routing::range_service::{
     RANGE_SERVICE, ROWS_SERVICE, RangeService, Reply, decode, encode,
 };
 use crate::routing::request_kinds::{has_effects, has_rows, is_quick, wait_left};
-use admission::wait_limit::Interrupt;
 use bytes::Bytes;
-use cluster::{Peer, Transport, TransportError};
-use core_domain::{
-    Key, KvError, KvResult, Live, NodeId, RangeId, Span, TableId, Timestamp, TxnId, WaitPolicy,
-};
+use cluster::{Transport, TransportError};
+use core_domain::{Key, KvError, KvResult, NodeId, RangeId, Span, TableId, Timestamp, WaitPolicy};
 use parking_lot::Mutex;
+use placement::{Heard, Liveness, LocalNode, SILENCE, SendTuning};
 use replication::{Leadership, RangeDescriptor, Replica, ReplicaPlace, SYSTEM_RANGE, Store};
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use telemetry::trace;
 use transactions::{
-    BulkPart, Evaluator, Group, RangeError, RangeRequest, RangeResponse, TXN_EXPIRY, Victim,
-    WaitEdge,
+    BulkPart, Evaluator, Group, RangeError, RangeRequest, RangeResponse, TXN_EXPIRY, kv_error,
 };
 
 /// A remote wait for a lock is renewed this often, so that no call stays open for ever.
@@ -45,47 +39,7 @@ const LOCK_WAIT_MAX: Duration = Duration::from_secs(5);
 const RELOCATE_EVERY: u32 = 3;
 
 /// While a call is unanswered, how often to look whether its range has another leader.
-pub(crate) const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-
-/// The nodes that are known, this one included.
-pub type PeerList = Arc<dyn Fn() -> Vec<Peer> + Send + Sync>;
-
-/// Times and sizes; simulation shrinks them.
-#[derive(Clone, Debug)]
-pub struct SendTuning {
-    /// How long a range may have no leader before its requests are refused.
-    pub unavailable_timeout: Live<Duration>,
-    /// How long one call may take, unless its node is known to be alive.
-    pub call_timeout: Duration,
-    /// How long a commit whose outcome is unknown is asked for again.
-    pub outcome_timeout: Duration,
-    /// A range that takes more on the disk is split.
-    pub range_bytes_max: Live<u64>,
-    /// A range with more requests in a second is split, if that helps. Zero turns that off.
-    pub split_requests: Live<u64>,
-    /// How long small neighbors must be cold before they merge. Zero turns merges off.
-    pub merge_delay: Live<Duration>,
-    /// How often sizes and loads are looked at.
-    pub size_check_interval: Duration,
-    /// A range that nobody has used for so long rests.
-    pub rest_after: Duration,
-}
-
-impl Default for SendTuning {
-    fn default() -> Self {
-        Self {
-            // As a rule an election is over by then.
-            unavailable_timeout: Duration::from_secs(2).into(),
-            call_timeout: Duration::from_secs(1),
-            outcome_timeout: Duration::from_secs(10),
-            range_bytes_max: (512 << 20).into(),
-            split_requests: 2500.into(),
-            merge_delay: Duration::from_secs(300).into(),
-            size_check_interval: Duration::from_secs(5),
-            rest_after: Duration::from_secs(5),
-        }
-    }
-}
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Who answered, after how many wrong turns and how long these took.
 #[derive(Clone, Copy, Debug, Default)]
@@ -95,29 +49,17 @@ pub(crate) struct Served {
     pub waited: Duration,
 }
 
-pub struct RangeSender {
+pub(crate) struct RangeSender {
     pub(crate) this: Weak<Self>,
     pub(crate) store: Arc<Store>,
     pub(crate) evaluator: Arc<Evaluator>,
     pub(crate) transport: Arc<dyn Transport>,
-    peers: PeerList,
+    pub(crate) liveness: Arc<Liveness>,
+    /// Other nodes ask whether a transaction runs here.
+    pub(crate) registry: Arc<TxnRegistry>,
     pub(crate) cache: RangeCache,
     pub(crate) directory: Directory,
-    pub(crate) placement: Placement,
     pub(crate) tuning: SendTuning,
-    /// Of the other nodes that have answered a closing.
-    pub(crate) heard: Mutex<HashMap<NodeId, Heard>>,
-    /// The last sign that a node is short of processor time or has a slow disk.
-    pub(crate) starved_at: Mutex<Option<Instant>>,
-    /// What they hear of this one.
-    pub(crate) vitals: Mutex<Vitals>,
-    /// The probe that makes this node slow, if it is.
-    pub(crate) failing_probe: Mutex<Option<&'static str>>,
-    /// Who else wants to know that a node has answered.
-    pub(crate) heartbeats: OnceLock<Box<dyn Fn(NodeId, bool) + Send + Sync>>,
-    /// Whether a transaction is this node's.
-    pub(crate) runs: OnceLock<Box<dyn Fn(TxnId) -> bool + Send + Sync>>,
-    pub(crate) started: Instant,
     /// Calls made by way of another node.
     pub(crate) detours: AtomicUsize,
     /// Ranges that are being transferred because their replica here is unsound.
@@ -147,32 +89,19 @@ pub(crate) enum Miss {
 
 impl RangeSender {
     /// Serves this node's ranges to others from now on.
-    pub fn start(
-        store: Arc<Store>,
-        evaluator: Arc<Evaluator>,
-        transport: Arc<dyn Transport>,
-        peers: PeerList,
-        tuning: SendTuning,
-    ) -> Arc<Self> {
+    pub(crate) fn start(node: &LocalNode, registry: Arc<TxnRegistry>) -> Arc<Self> {
         let sender = Arc::new_cyclic(|this| Self {
             this: this.clone(),
             evacuating: Mutex::default(),
             has_received_epoch: AtomicBool::new(false),
-            store,
-            evaluator,
-            transport,
-            peers,
+            store: node.store.clone(),
+            evaluator: node.evaluator.clone(),
+            transport: node.transport.clone(),
+            liveness: node.liveness.clone(),
+            registry,
             cache: RangeCache::default(),
             directory: Directory::default(),
-            placement: Placement::default(),
-            tuning,
-            heard: Mutex::default(),
-            starved_at: Mutex::default(),
-            vitals: Mutex::default(),
-            failing_probe: Mutex::default(),
-            heartbeats: OnceLock::new(),
-            runs: OnceLock::new(),
-            started: Instant::now(),
+            tuning: node.tuning.clone(),
             detours: AtomicUsize::new(0),
         });
         let service = Arc::new(RangeService(Arc::downgrade(&sender)));
@@ -180,30 +109,14 @@ impl RangeSender {
         sender.transport.register(ROWS_SERVICE, service);
         let service = Arc::new(DirectoryService(Arc::downgrade(&sender)));
         sender.transport.register(DIRECTORY_SERVICE, service);
-        let service = Arc::new(PlacementService(Arc::downgrade(&sender)));
-        sender.transport.register(PLACEMENT_SERVICE, service);
         tokio::spawn(directory::report(Arc::downgrade(&sender)));
         sender
-    }
-
-    /// The waits in this node's queues; `again`: those of the last such call that go on.
-    pub(crate) fn own_waits(&self, again: bool) -> Vec<WaitEdge> {
-        self.evaluator.waits(again)
-    }
-
-    pub(crate) fn give_way(&self, victim: &Victim) {
-        self.evaluator.give_way(victim);
     }
 
     pub(crate) fn try_draw(&self) -> Option<core_domain::Timestamp> {
         let system = self.store.group(SYSTEM_RANGE)?;
         // It takes less time than reading the clock.
         self.evaluator.try_draw(&*system).inspect(|_| drop(trace::span("timestamp oracle")))
-    }
-
-    pub(crate) fn led_here(&self) -> Vec<Arc<Replica>> {
-        let led = |replica: &Arc<Replica>| replica.leadership() != Leadership::Follower;
-        self.store.groups().into_iter().filter(led).collect()
     }
 
     /// The value of `key` at `at` and when it was committed, if it is led here and nothing has to be waited for.
@@ -250,11 +163,6 @@ impl RangeSender {
         self.evaluator.save_closed(groups.iter().map(|replica| &**replica as &dyn Group))
     }
 
-    /// Whether this node leads `range`.
-    pub(crate) fn leadership(&self, range: RangeId) -> Leadership {
-        self.store.group(range).map_or(Leadership::Follower, |replica| replica.leadership())
-    }
-
     /// The node that is believed to lead `range`.
     pub(crate) fn led_by(&self, range: RangeId) -> Option<NodeId> {
         let replica = self.store.group(range);
@@ -265,26 +173,13 @@ impl RangeSender {
         known.or_else(|| self.cache.leader(range)).map(|place| place.node)
     }
 
-    pub(crate) fn others(&self) -> Vec<(NodeId, String)> {
-        Peer::others(&self.peers(), self.transport.local_address())
-    }
-
-    pub(crate) fn peers(&self) -> Vec<Peer> {
-        (self.peers)()
-    }
-
-    /// The replica here, unless it waits for its first snapshot and so knows nothing of its range.
-    pub(crate) fn filled_replica(&self, range: RangeId) -> Option<Arc<Replica>> {
-        self.store.group(range).filter(|replica| !replica.descriptor().span.is_empty())
-    }
-
     /// Sends to a range that is known by its id, the system range.
     pub(crate) async fn to_range(
         &self,
         range: RangeId,
         request: RangeRequest,
     ) -> KvResult<RangeResponse> {
-        let descriptor = match self.filled_replica(range) {
+        let descriptor = match self.store.filled_replica(range) {
             Some(replica) => replica.descriptor(),
             None => match self.cache.at(&Key::system("")).filter(|known| known.range == range) {
                 Some(known) => known,
@@ -308,22 +203,6 @@ impl RangeSender {
         request: RangeRequest,
     ) -> Result<(RangeResponse, Served), RangeError> {
         self.send_noting(descriptor, request, &AtomicBool::new(false)).await
-    }
-
-    /// Sends a request that searches a whole range, and is refused if that range is no longer as in `descriptor`.
-    pub(crate) async fn search(
-        &self,
-        descriptor: &RangeDescriptor,
-        search: RangeRequest,
-    ) -> Result<(RangeResponse, Served), RangeError> {
-        let request = match self.transport.cluster_version().allows(core_domain::Feature::Merges) {
-            true => RangeRequest::InGeneration {
-                generation: descriptor.generation,
-                search: Box::new(search),
-            },
-            false => search,
-        };
-        self.send(descriptor, request).await
     }
 
     /// As `send`, for what must not be done twice: `sent` is set once it may have been carried out, whatever comes
@@ -422,7 +301,7 @@ impl RangeSender {
             let (Miss::Not(reason) | Miss::Maybe(reason) | Miss::Moved(reason)) = miss;
             let given_up = if self.is_unavailable(descriptor, started) {
                 // Where it is now is asked next time, if there is anybody to ask.
-                if !self.reachable().is_empty() {
+                if !self.liveness.reachable().is_empty() {
                     self.cache.forget(range);
                 }
                 Some(self.explain(descriptor, &reason))
@@ -484,7 +363,7 @@ impl RangeSender {
         if let Some(place) = believed
             && attempt % 3 != 2
         {
-            return Some(Target::There(self.where_now(place)));
+            return Some(Target::There(self.liveness.where_now(place)));
         }
         let others: Vec<&ReplicaPlace> =
             descriptor.voters().filter(|place| place.node != own).collect();
@@ -492,11 +371,11 @@ impl RangeSender {
             return local.map(|replica| Target::Here(replica as Arc<dyn Group>));
         }
         // One that hangs would use up the time. Should it lead, the others say so.
-        let heard = others.iter().copied().filter(|place| !self.is_silent(place.node));
+        let heard = others.iter().copied().filter(|place| !self.liveness.is_silent(place.node));
         let heard: Vec<&ReplicaPlace> = heard.collect();
         let others = if heard.is_empty() { others } else { heard };
         let place = others[attempt as usize % others.len()].clone();
-        Some(Target::There(self.where_now(place)))
+        Some(Target::There(self.liveness.where_now(place)))
     }
 
     /// `asked` is when the request was made; `started`, since when a leader is looked for.
@@ -512,7 +391,8 @@ impl RangeSender {
         let is_in_queue = wait_left(request, asked).is_some() && !has_effects(request);
         let (request, timeout) = self.for_the_road(request, asked);
         let mut timeout = timeout.min(patience);
-        let is_lost = || self.is_silent(place.node) && self.detour(&place.address).is_none();
+        let is_lost =
+            || self.liveness.is_silent(place.node) && self.detour(&place.address).is_none();
         if is_in_queue && is_lost() {
             timeout = timeout.min(left());
         }
@@ -532,7 +412,7 @@ impl RangeSender {
             biased;
             reply = self.call_service(&place.address, service, payload, timeout, &keeps_waiting) => reply?,
             miss = self.another_leader(range, place.node, &is_overdue) => return Err(miss),
-            () = self.falls_silent(place.node), if is_in_queue => {
+            () = self.liveness.falls_silent(place.node), if is_in_queue => {
                 return Err(Miss::Maybe(format!("{} has stopped answering", place.node)));
             }
         };
@@ -546,7 +426,7 @@ impl RangeSender {
     /// node that hangs keeps its connections: without this, its calls would be waited for until they time out.
     async fn another_leader(&self, range: RangeId, node: NodeId, is_overdue: &AtomicBool) -> Miss {
         // A node whose disk hangs may still answer heartbeats.
-        let is_doubted = || self.is_silent(node) || is_overdue.load(Ordering::Relaxed);
+        let is_doubted = || self.liveness.is_silent(node) || is_overdue.load(Ordering::Relaxed);
         let led_by = || match self.store.group(range) {
             Some(replica) => replica.leader(),
             // Hearsay: not while the node itself answers.
@@ -556,7 +436,8 @@ impl RangeSender {
         let mut looked_up = Instant::now();
         loop {
             tokio::time::sleep(LEADER_CHECK_INTERVAL).await;
-            let is_due = self.is_silent(node) || is_doubted() && looked_up.elapsed() >= SILENCE;
+            let is_due =
+                self.liveness.is_silent(node) || is_doubted() && looked_up.elapsed() >= SILENCE;
             if is_due && self.store.group(range).is_none() {
                 self.look_up_range(range).await;
                 looked_up = Instant::now();
@@ -568,7 +449,7 @@ impl RangeSender {
                 return Miss::Moved(reason);
             }
             // It was asked on a guess, or by the word of one who had not heard of the election.
-            if self.is_silent(node) && !self.is_silent(leader) {
+            if self.liveness.is_silent(node) && !self.liveness.is_silent(leader) {
                 return Miss::Maybe(reason);
             }
         }
@@ -691,8 +572,8 @@ impl RangeSender {
 
     /// Why a range is unavailable, with the replicas that are missing.
     fn explain(&self, descriptor: &RangeDescriptor, reason: &str) -> String {
-        let known = self.peers();
-        let heard = self.heard.lock();
+        let known = self.liveness.peers();
+        let heard = self.liveness.heard();
         let is_silent = |node: NodeId| {
             !known.iter().any(|peer| peer.node == node)
                 || heard.get(&node).is_some_and(Heard::is_silent)
@@ -709,21 +590,7 @@ impl RangeSender {
     }
 }
 
-/// For senders that do not tell outcomes apart.
-pub(crate) fn kv_error(range: RangeId, error: RangeError) -> KvError {
-    match error {
-        RangeError::Kv(error) => error,
-        RangeError::OutcomeUnknown { reason, .. } if Interrupt::from_reason(&reason).is_some() => {
-            KvError::Unavailable { range, reason }
-        }
-        RangeError::NotLeader { .. }
-        | RangeError::WrongRange { .. }
-        | RangeError::Intents(_)
-        | RangeError::NoQuorum { .. }
-        | RangeError::NotClosed { .. }
-        | RangeError::EpochAdvanced
-        | RangeError::OutcomeUnknown { .. } => {
-            KvError::Unavailable { range, reason: error.to_string() }
-        }
-    }
+/// The error for an answer of the wrong kind.
+pub(crate) fn surprise(question: &str, answer: &RangeResponse) -> KvError {
+    KvError::Internal(format!("{question} was answered by {answer:?}"))
 }

@@ -1,15 +1,9 @@
-//! Fresh timestamps from the oracle, and closed timestamps for follower reads.
+//! Timestamps from the oracle.
 //!
 //! ```text
-//! oracle_client.rs   allocates timestamps, in batches
-//! draws.rs           the age of a snapshot
-//! closing.rs         sends and receives closed-timestamp updates
-//! follower_reads.rs  causal and eventual reads at any replica
+//! oracle_client.rs  allocates timestamps, in batches
+//! draws.rs          the age of a snapshot
 //! ```
-//!
-//! Imports `routing` and `txn`. `closing` also drives the periodic work of `placement`.
 
-pub(crate) mod closing;
 pub(crate) mod draws;
-pub(crate) mod follower_reads;
 pub(crate) mod oracle_client;

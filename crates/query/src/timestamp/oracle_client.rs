@@ -7,15 +7,15 @@
 //! own.
 
 use crate::routing::local::interrupted;
-use crate::routing::sender::RangeSender;
-use crate::txn::transaction::surprise;
+use crate::routing::sender::{RangeSender, surprise};
+use crate::timestamp::draws::Draws;
 use admission::wait_limit;
 use async_trait::async_trait;
 use core_domain::{KvError, KvResult, Timestamp};
 use parking_lot::Mutex;
 use replication::SYSTEM_RANGE;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use transactions::{RangeRequest, RangeResponse, TimestampSource};
 
@@ -24,10 +24,12 @@ const GATHERING_MAX: Duration = Duration::from_millis(5);
 /// Calls beside the one that is under way.
 const BESIDES_MAX: usize = 16;
 
-pub struct OracleClient {
+pub(crate) struct OracleClient {
     sender: Arc<RangeSender>,
     batch: Arc<Mutex<Batch>>,
     confirmed: Arc<Mutex<Batch>>,
+    /// Recent allocations, by which snapshots are dated.
+    pub draws: Mutex<Draws>,
 }
 
 #[derive(Default)]
@@ -46,7 +48,7 @@ struct Batch {
 impl OracleClient {
     pub fn new(sender: Arc<RangeSender>) -> Arc<Self> {
         let confirmed = Arc::new(Mutex::new(Batch { by_quorum: true, ..Batch::default() }));
-        Arc::new(Self { sender, batch: Arc::default(), confirmed })
+        Arc::new(Self { sender, batch: Arc::default(), confirmed, draws: Mutex::default() })
     }
 
     /// When the catalog has changed before the last draw, or later.
@@ -103,6 +105,43 @@ impl OracleClient {
         let batch = if quorum { &self.confirmed } else { &self.batch };
         let first = self.draw_with(batch, 2).await?;
         Ok([first, first.next()])
+    }
+
+    /// A fresh timestamp by which snapshots can be dated.
+    pub(crate) async fn draw_noted(&self) -> KvResult<Timestamp> {
+        let asked = Instant::now();
+        let drawn = self.draw().await?;
+        self.draws.lock().note(asked, drawn);
+        Ok(drawn)
+    }
+
+    /// Until the oracle has come to `at`. That may be when something was committed, which can be one ahead of all that was
+    /// drawn; whoever comes after a read at a leader commits above it, so that would be two, and a strong reader could
+    /// draw less.
+    ///
+    /// # Errors
+    /// The oracle does not answer.
+    pub(crate) async fn await_oracle(&self, at: Timestamp) -> KvResult<()> {
+        let last = self.draws.lock().last(Instant::now());
+        if last.is_none_or(|(drawn, _)| drawn < at) {
+            while self.draw_noted().await? < at {}
+        }
+        Ok(())
+    }
+
+    /// `Duration::MAX`: this node has not heard of the oracle since its start, and has no other clock.
+    pub(crate) fn staleness(&self, at: Timestamp) -> Duration {
+        let time_of = |at| self.sender.evaluator().timeline().time_of(at);
+        self.draws.lock().staleness(at, Instant::now(), time_of).unwrap_or(Duration::MAX)
+    }
+
+    /// The last timestamp of [`draw_noted`](Self::draw_noted), and its age.
+    pub fn last_drawn(&self) -> Option<(Timestamp, Duration)> {
+        self.draws.lock().last(Instant::now())
+    }
+
+    pub(crate) async fn advance_oracle(&self, above: Timestamp) -> KvResult<()> {
+        self.sender.to_range(SYSTEM_RANGE, RangeRequest::AdvanceOracle { above }).await.map(drop)
     }
 
     /// The first of `count` consecutive ones.
@@ -162,6 +201,8 @@ async fn draw_batches(sender: Arc<RangeSender>, shared: Arc<Mutex<Batch>>) {
 async fn draw_waiting(sender: &RangeSender, shared: &Mutex<Batch>) {
     let (waiting, by_quorum) = {
         let mut batch = shared.lock();
+        let (unsent, joined) = (batch.asked - batch.sent, batch.waiting.len() as u64);
+        assert_eq!(unsent, joined, "rule 12: a batch holds exactly the requests not yet sent");
         batch.sent = batch.asked;
         (std::mem::take(&mut batch.waiting), batch.by_quorum)
     };

@@ -7,7 +7,8 @@
 //! The holder also renews its locks every second, and ends after five seconds without an answer. That only tells its
 //! session promptly.
 
-use crate::txn::transaction::{Transaction, surprise};
+use crate::routing::sender::surprise;
+use crate::txn::transaction::Transaction;
 use core_domain::{Key, KvError, KvResult, LockMode, Timestamp};
 use replication::SYSTEM_RANGE;
 use std::time::{Duration, Instant};
@@ -23,7 +24,7 @@ impl Transaction {
 
     /// See [`core_domain::KvTransaction::prove_advisory_locks`].
     pub(crate) async fn renew_if_outdated(&self) -> KvResult<()> {
-        let epoch = self.shared.oracle.catalog_changed();
+        let epoch = self.context.oracle.catalog_changed();
         let is_outdated = {
             let state = self.state.lock();
             state.locked.iter().any(|(key, held)| key.is_advisory() && held.seen < epoch)
@@ -80,12 +81,12 @@ impl Transaction {
         locks: Vec<(Key, LockMode)>,
         held_in: Timestamp,
     ) -> KvResult<Timestamp> {
-        let (txn, known) = (self.id(), self.shared.oracle.catalog_changed());
-        let request = match self.shared.sender.sends_epoch() {
+        let (txn, known) = (self.id(), self.context.oracle.catalog_changed());
+        let request = match self.context.sender.sends_epoch() {
             true => RangeRequest::Renew { txn, locks, held_in },
             false => RangeRequest::Reassert { txn, locks },
         };
-        match self.shared.sender.to_range(SYSTEM_RANGE, request).await? {
+        match self.context.sender.to_range(SYSTEM_RANGE, request).await? {
             RangeResponse::Renewed { epoch } => Ok(epoch),
             RangeResponse::Done => Ok(known),
             other => Err(surprise("a renewal", &other)),

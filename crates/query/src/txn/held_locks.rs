@@ -1,40 +1,25 @@
-//! What a transaction holds at the leaders of its ranges: locks, and the word that it lives.
+//! What a transaction holds at the leaders of its ranges: its locks.
 //!
 //! ```text
 //! lock ─▶ touch: where to release ─▶ leader ─▶ noted, with the version that was newest
-//!    heartbeats follow the locks into ranges that have split off
 //!    ROLLBACK TO: steps undone, newest first      the end: released wherever touched
 //! ```
 
 use crate::commit::phases::PART_BYTES_MAX;
-use crate::txn::coordinator::Shared;
+use crate::commit::release::{Leftover, Touched};
+use crate::registry::UNKNOWN;
+use crate::routing::sender::surprise;
 use crate::txn::duplicate_locks::LockRequest;
-use crate::txn::transaction::{Transaction, TxnState, UNKNOWN, surprise};
+use crate::txn::state::TxnState;
+use crate::txn::transaction::Transaction;
 use core_domain::{
-    Generation, Key, KvError, KvResult, LockMode, LockedValue, SavepointId, Timestamp, TxnId,
+    Key, KvError, KvResult, LockMode, LockedValue, ReadSpan, SavepointId, Span, Timestamp, TxnId,
     WaitPolicy,
 };
 use hashbrown::HashMap;
 use replication::RangeDescriptor;
-use std::sync::Arc;
 use std::time::Instant;
 use transactions::{RangeRequest, RangeResponse};
-
-/// Where locks were asked for.
-#[derive(Clone, Debug)]
-pub(crate) struct Touched {
-    /// In the range.
-    pub key: Key,
-    /// The range's, before the first lock. It may have split since, and its right half have moved.
-    pub generation: Generation,
-}
-
-/// What a transaction leaves behind at leaders.
-#[derive(Default)]
-pub(crate) struct Leftover {
-    pub touched: Vec<Touched>,
-    pub locked: HashMap<Key, HeldLock>,
-}
 
 /// A lock, and the newest version when it was taken (protocol.md, rule 3).
 #[derive(Clone, Copy, Debug)]
@@ -193,7 +178,7 @@ impl Transaction {
             first
         };
         if first {
-            self.shared.alive.lock().insert(self.id(), self.me.clone());
+            self.context.registry.register(self.id(), self.me.clone());
         }
     }
 
@@ -241,7 +226,7 @@ impl Transaction {
         let mut answers = Vec::with_capacity(keys.len());
         while answers.len() < keys.len() {
             let left = &keys[answers.len()..];
-            let descriptor = self.shared.sender.locate(&left[0]).await?;
+            let descriptor = self.context.sender.locate(&left[0]).await?;
             let run = left.iter().take_while(|key| descriptor.span.contains(key)).count().max(1);
             let (run, snapshot) = match snapshot {
                 Some(snapshot) => self.state.lock().judged_alike(&left[..run], snapshot),
@@ -288,6 +273,11 @@ impl Transaction {
         let counts = sending.finish();
         match answer?.filter(|_| counts) {
             Some(RangeResponse::Locked(mut values)) => {
+                let (asked, got) = (keys.len() + witnesses.len(), values.len());
+                if got != asked {
+                    let text = format!("rule 3: {got} answers to a request for {asked} locks");
+                    return Err(KvError::Internal(text));
+                }
                 for (witness, locked) in witnesses.iter().zip(values.drain(keys.len()..)) {
                     self.note_lock(witness, mode, locked)?;
                 }
@@ -353,7 +343,7 @@ impl Transaction {
     /// # Errors
     /// `LockLost`. The caller releases the rest.
     pub(crate) async fn release_if_held(&self) -> KvResult<()> {
-        if !self.shared.sender.sends_epoch() {
+        if !self.context.sender.sends_epoch() {
             return Ok(());
         }
         let mut all: Vec<(Key, LockMode)> = {
@@ -363,7 +353,7 @@ impl Transaction {
         all.sort_unstable_by(|a, b| a.0.cmp(&b.0));
         let mut left = &all[..];
         while let Some((first, _)) = left.first() {
-            let descriptor = self.shared.sender.locate(first).await?;
+            let descriptor = self.context.sender.locate(first).await?;
             let in_range = left.partition_point(|(key, _)| descriptor.span.contains(key));
             let mut bytes = 0;
             let fits = |(key, _): &&(Key, LockMode)| {
@@ -391,6 +381,32 @@ impl Transaction {
         Ok(())
     }
 
+    /// Releases the locks on those of `keys` that are not written.
+    pub(super) async fn unlock_unwritten(&self, keys: &[Key]) -> KvResult<()> {
+        self.running()?;
+        if keys.is_empty() || self.is_provisional() {
+            return Ok(());
+        }
+        // What is being asserted is held, until that is done.
+        let _turn = match self.has_advisory_locks() {
+            true => Some(self.turn.lock().await),
+            false => None,
+        };
+        let unwritten: Vec<Key> = {
+            let mut state = self.state.lock();
+            let unwritten = keys.iter().filter(|key| state.buffer.get(key).is_none());
+            let unwritten: Vec<Key> = unwritten.cloned().collect();
+            for key in &unwritten {
+                state.locked.remove(key);
+            }
+            if state.confirmed.is_some() && !state.locked.keys().any(Key::is_advisory) {
+                state.confirmed = None;
+            }
+            unwritten
+        };
+        self.release_keys(unwritten).await
+    }
+
     pub(crate) async fn release_keys(&self, keys: Vec<Key>) -> KvResult<()> {
         let request = |keys| RangeRequest::ReleaseKeys { txn: self.id(), keys };
         self.ask_each_range(keys, |key| key, request).await
@@ -400,48 +416,6 @@ impl Transaction {
     pub(crate) async fn weaken_keys(&self, locks: Vec<(Key, LockMode)>) -> KvResult<()> {
         let request = |locks| RangeRequest::WeakenKeys { txn: self.id(), locks };
         self.ask_each_range(locks, |(key, _)| key, request).await
-    }
-
-    /// Where leaders must hear that the transaction lives: one key of each range.
-    pub(crate) async fn heartbeat_keys(&self) -> Vec<Key> {
-        let mut changed = Vec::new();
-        for Touched { key, generation } in self.touched().touched {
-            if let Ok(now) = self.shared.sender.locate(&key).await
-                && now.generation != generation
-            {
-                changed.push(now);
-            }
-        }
-        if !changed.is_empty()
-            && let Err(error) = self.follow_locks(changed).await
-        {
-            tracing::debug!(txn = %self.id(), %error, "where the locks are is not known");
-        }
-        self.touched().touched.into_iter().map(|touched| touched.key).collect()
-    }
-
-    /// The locks of ranges that have `changed` may be in other ranges by now.
-    async fn follow_locks(&self, changed: Vec<Arc<RangeDescriptor>>) -> KvResult<()> {
-        let locked = self.state.lock().locked.keys().cloned().collect();
-        let mut holding = locate_all(&self.shared, locked).await?;
-        if let Some(bulk) = self.bulk.get() {
-            holding.extend(Box::pin(bulk.places(&self.shared)).await?);
-        }
-        let mut state = self.state.lock();
-        // Once it has ended nothing is held.
-        if state.touched.is_empty() {
-            return Ok(());
-        }
-        for (now, key) in holding {
-            let generation = now.generation;
-            state.touched.entry(now.range).or_insert(Touched { key, generation });
-        }
-        for now in changed {
-            if let Some(before) = state.touched.get_mut(&now.range) {
-                before.generation = now.generation;
-            }
-        }
-        Ok(())
     }
 
     /// Reads one key in each range that the commit will need. Those of blind writes may never have been
@@ -455,8 +429,8 @@ impl Transaction {
         if keys.is_empty() {
             return Ok(());
         }
-        let places = locate_all(&self.shared, keys).await?.into_iter();
-        let at = self.shared.oracle.draw().await?;
+        let places = self.context.sender.locate_all(keys).await?.into_iter();
+        let at = self.context.oracle.draw().await?;
         let request = |keys| RangeRequest::Get { keys, at };
         self.ask_each_range(places.map(|(_, key)| key).collect(), |key| key, request).await
     }
@@ -464,45 +438,29 @@ impl Transaction {
     /// Where locks were asked for, by the ranges' keys alone.
     pub(crate) fn touched(&self) -> Leftover {
         let touched = self.state.lock().touched.values().cloned().collect();
-        Leftover { touched, locked: HashMap::new() }
-    }
-
-    /// Frees the locks at every leader that was asked for some.
-    pub(crate) async fn release(shared: &Shared, txn: TxnId, left: Leftover) {
-        shared.alive.lock().remove(&txn);
-        if let Err(error) = Self::release_everywhere(shared, txn, left).await {
-            tracing::debug!(%txn, %error, "locks left to expire");
-        }
-    }
-
-    async fn release_everywhere(shared: &Shared, txn: TxnId, left: Leftover) -> KvResult<()> {
-        let mut split = false;
-        let mut failed = Ok(());
-        for Touched { key, generation } in left.touched {
-            let now = shared.sender.locate(&key).await;
-            split |= now.is_ok_and(|now| now.generation != generation);
-            let released = shared.at_key(&key, RangeRequest::Release { txn }).await;
-            failed = failed.and(released.map(drop));
-        }
-        if split {
-            for (_, key) in locate_all(shared, left.locked.into_keys().collect()).await? {
-                shared.at_key(&key, RangeRequest::Release { txn }).await?;
-            }
-        }
-        failed
+        Leftover { touched, locked: Vec::new() }
     }
 }
 
-/// One of `keys` for each range that they are in.
-async fn locate_all(
-    shared: &Shared,
-    mut keys: Vec<Key>,
-) -> KvResult<Vec<(Arc<RangeDescriptor>, Key)>> {
-    let mut found = Vec::new();
-    while let Some(key) = keys.pop() {
-        let descriptor = shared.sender.locate(&key).await?;
-        keys.retain(|other| !descriptor.span.contains(other));
-        found.push((descriptor, key));
+impl Transaction {
+    /// A lock was lost and somebody wrote: finds out who.
+    pub(crate) async fn name_the_other(&self, error: KvError) -> KvError {
+        let KvError::Conflict { key, other: UNKNOWN } = &error else { return error };
+        let since = self.state.lock().locked.get(key).map(|held| held.seen).unwrap_or_default();
+        match self.writer_since(key, since).await {
+            Some(other) => KvError::Conflict { key: key.clone(), other },
+            None => error,
+        }
     }
-    Ok(found)
+
+    /// Who has written `key` after `since`; `None`: nobody, or its leader does not say.
+    pub(crate) async fn writer_since(&self, key: &Key, since: Timestamp) -> Option<TxnId> {
+        let at = self.context.oracle.draw().await.ok()?;
+        let reads = vec![ReadSpan { span: Span::point(key.clone()), since }];
+        let request = RangeRequest::Validate { txn: self.id(), at, reads, passed: Vec::new() };
+        match self.context.sender.at_key(key, request).await {
+            Err(KvError::Conflict { other, .. }) => Some(other),
+            Ok(_) | Err(_) => None,
+        }
+    }
 }

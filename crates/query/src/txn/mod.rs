@@ -1,31 +1,67 @@
-//! A running transaction, from its first read until it commits.
+//! A running transaction, from its first read until it hands its writes to a commit.
 //!
 //! ```text
-//! coordinator.rs    KvStore: begins transactions and sends their heartbeats
-//! transaction.rs    KvTransaction: snapshot, write buffer, savepoints
-//! reads.rs          committed rows, gathered from their ranges
-//! point_read.rs     one key read without a transaction
-//! export.rs         committed versions, for backups
-//! held_locks.rs     the locks that a transaction holds at leaders
+//! transaction.rs      the handle: identity, begin, rollback
+//! state.rs            what it has read, locked and buffered
+//! kv.rs               `KvTransaction`, by the files below
+//! statement.rs        the snapshot of each statement
+//! requests.rs         sends its requests, and waits for intents in their way
+//! reads.rs            committed rows, gathered from their ranges
+//! visible.rs          its own and provisional writes, over those rows
+//! writes.rs           the write buffer and savepoints
+//! at_once.rs          reads and locks at a local leader, without a request
+//! held_locks.rs       the locks that it holds at leaders
 //! duplicate_locks.rs  lock requests that may arrive again
-//! advisory.rs       renewing advisory locks, and proving that they are held
-//! intents.rs        resolving other transactions' intents
-//! orphans.rs        transactions whose node has died
-//! outcome.rs        the status of a transaction, for `txid_status`
-//! schema_change.rs  fences that keep writers out during a schema change
+//! advisory.rs         renews advisory locks, and proves that they are held
+//! heartbeat.rs        keeps its locks from expiring
+//! schema_change.rs    fences that keep writers out during a schema change
+//! large.rs            spills writes ahead of the commit
+//! provisional.rs      takes no locks, and commits a hint
+//! commit.rs           chooses the commit protocol
 //! ```
-//!
-//! May import every other folder of this crate.
 
-pub(crate) mod advisory;
-pub(crate) mod coordinator;
-pub(crate) mod duplicate_locks;
-pub(crate) mod export;
-pub(crate) mod held_locks;
-pub(crate) mod intents;
-pub(crate) mod orphans;
-pub(crate) mod outcome;
-pub(crate) mod point_read;
-pub(crate) mod reads;
-pub(crate) mod schema_change;
+mod advisory;
+mod at_once;
+mod commit;
+mod duplicate_locks;
+mod heartbeat;
+mod held_locks;
+mod kv;
+mod large;
+mod provisional;
+mod reads;
+mod requests;
+mod schema_change;
+mod state;
+mod statement;
 pub(crate) mod transaction;
+mod visible;
+mod writes;
+
+use crate::commit::CommitContext;
+use crate::handoff::log::HandOffSlot;
+use crate::intents::resolver::IntentResolver;
+use crate::reads::closing::ClosedTimestamps;
+use crate::reads::follower_reads::FollowerReads;
+use crate::reads::point_read::LeaderReads;
+use crate::registry::TxnRegistry;
+use crate::routing::sender::RangeSender;
+use crate::timestamp::oracle_client::OracleClient;
+use crate::waits::LockWaits;
+use placement::Snapshots;
+use std::sync::Arc;
+
+/// The parts of the node that a transaction uses. It is one allocation, so that beginning a transaction clones one pointer.
+pub(crate) struct TxnContext {
+    pub sender: Arc<RangeSender>,
+    pub oracle: Arc<OracleClient>,
+    pub resolver: Arc<IntentResolver>,
+    pub registry: Arc<TxnRegistry>,
+    pub waits: Arc<LockWaits>,
+    pub snapshots: Arc<Snapshots>,
+    pub closed: Arc<ClosedTimestamps>,
+    pub leader_reads: LeaderReads,
+    pub follower_reads: FollowerReads,
+    pub hand_off: HandOffSlot,
+    pub commit: Arc<CommitContext>,
+}

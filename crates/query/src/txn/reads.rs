@@ -5,15 +5,15 @@
 //! spans          ─▶ a page from the first range that has rows, and what is left of the spans
 //! ```
 
-use crate::routing::sender::{Served, kv_error};
-use crate::txn::transaction::{Transaction, surprise};
+use crate::routing::sender::{Served, surprise};
+use crate::txn::transaction::Transaction;
 use core_domain::{
     ConsistencyLevel, Key, KvError, KvResult, Pushdown, ReadWish, ScanOptions, Span, SpansPage,
     Timestamp, Value,
 };
 use replication::{Leadership, RangeDescriptor};
 use std::sync::Arc;
-use transactions::{RangeError, RangeRequest, RangeResponse, ScanRequest};
+use transactions::{RangeError, RangeRequest, RangeResponse, ScanRequest, kv_error};
 
 impl Transaction {
     /// As [`ask`](Self::ask), for a read at `at`.
@@ -31,16 +31,19 @@ impl Transaction {
             let found = match request {
                 // Only the leader knows what of that counts.
                 RangeRequest::OwnGet { .. } | RangeRequest::OwnScan { .. } => Ok(None),
-                _ => Box::pin(self.shared.read_near(descriptor, &request, at, &wish)).await,
+                _ => {
+                    Box::pin(self.context.follower_reads.read_near(descriptor, &request, at, &wish))
+                        .await
+                }
             };
             match found {
                 Ok(Some((response, node))) => {
                     self.served(Served { node, ..Served::default() });
                     return Ok(Some(response));
                 }
-                Ok(None) => self.shared.await_oracle(at).await?,
+                Ok(None) => self.context.oracle.await_oracle(at).await?,
                 Err(RangeError::WrongRange { actual }) => {
-                    self.shared.sender.correct(descriptor.range, actual.as_ref()).await;
+                    self.context.sender.correct(descriptor.range, actual.as_ref()).await;
                     return Ok(None);
                 }
                 Err(error) => return Err(kv_error(descriptor.range, error)),
@@ -57,7 +60,7 @@ impl Transaction {
         let mut values = vec![None; keys.len()];
         let mut left: Vec<usize> = (0..keys.len()).collect();
         while let Some(first) = left.first() {
-            let descriptor = self.shared.sender.locate(&keys[*first]).await?;
+            let descriptor = self.context.sender.locate(&keys[*first]).await?;
             let (here, elsewhere): (Vec<usize>, Vec<usize>) =
                 left.iter().partition(|i| descriptor.span.contains(&keys[**i]));
             let wanted = here.iter().map(|i| keys[*i].clone()).collect();
@@ -96,8 +99,8 @@ impl Transaction {
         while let Some((whole, later)) = spans[finished..].split_first() {
             let first = rest.as_ref().unwrap_or(whole);
             let descriptor = match reverse {
-                true => self.shared.sender.locate_before(&first.end).await?,
-                false => self.shared.sender.locate(&first.start).await?,
+                true => self.context.sender.locate_before(&first.end).await?,
+                false => self.context.sender.locate(&first.start).await?,
             };
             let clip = |span: &Span| span.intersect(&descriptor.span).filter(|own| !own.is_empty());
             let here: Arc<[Span]> = std::iter::once(first).chain(later).map_while(clip).collect();
@@ -136,7 +139,7 @@ impl Transaction {
 
     /// Whether another node will answer a read of that range.
     fn is_remote(&self, descriptor: &RangeDescriptor) -> bool {
-        let Some(replica) = self.shared.sender.store.group(descriptor.range) else { return true };
+        let Some(replica) = self.context.sender.store.group(descriptor.range) else { return true };
         let is_weak = |wish: ReadWish| wish.level != ConsistencyLevel::Strong;
         replica.leadership() == Leadership::Follower && !self.state.lock().near.is_some_and(is_weak)
     }

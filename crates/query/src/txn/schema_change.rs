@@ -13,12 +13,13 @@
 //! Whoever waits at a fence holds no row of that table. He may hold others that the transaction wants: the detector of
 //! deadlocks is told.
 
-use crate::txn::coordinator::Shared;
+use crate::intents::resolver::IntentResolver;
 use crate::txn::transaction::Transaction;
+use crate::waits::FenceWait;
 use core_domain::{
-    CommitReceipt, Cutoff, Key, KvError, KvResult, Span, TxnId, WaitLimit, WaitPolicy,
+    CommitReceipt, Key, KvError, KvResult, KvTransaction, LockMode, LockedValue, Span, TxnId,
+    WaitPolicy, next_node_key,
 };
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 use transactions::{ForeignIntent, Outcome, RangeRequest};
 
@@ -33,9 +34,30 @@ pub(crate) struct Fenced {
 }
 
 impl Transaction {
+    /// Whether no other node has ever joined. Then none does before this transaction ends. Gossip cannot tell: to a node
+    /// that has just started, the others are yet unknown.
+    pub(crate) async fn is_only_node(&self) -> KvResult<bool> {
+        if !self.context.sender.store.is_alone()
+            || !self.context.sender.liveness.others().is_empty()
+        {
+            return Ok(false);
+        }
+        Ok(self.nodes_ever().await? == Some(1))
+    }
+
+    /// How many nodes have ever joined; none does before this transaction ends.
+    pub(crate) async fn nodes_ever(&self) -> KvResult<Option<u64>> {
+        let next = self.lock(&[next_node_key()], LockMode::Share, WaitPolicy::Wait(None)).await?;
+        let Some(LockedValue::Locked { value: Some(next), .. }) = next.first() else {
+            return Ok(None);
+        };
+        let next: Result<u64, _> = postcard::from_bytes(next);
+        next.map(|next| Some(next - 1)).map_err(|error| KvError::Corruption(error.to_string()))
+    }
+
     pub(crate) async fn put_up_fence(&self, span: &Span, decided_by: &Key) -> KvResult<()> {
         self.ensure_id().await?;
-        if self.shared.is_only_node(self).await? {
+        if self.is_only_node().await? {
             return Ok(());
         }
         {
@@ -50,7 +72,7 @@ impl Transaction {
         }
         let (txn, primary) = (self.id(), decided_by.clone());
         let fence = |span| RangeRequest::Fence { txn, primary: primary.clone(), span };
-        self.shared.ask_along(span, fence).await
+        self.context.resolver.ask_along(span, fence).await
     }
 
     /// Whether what the fences are for has been written, and not taken back.
@@ -76,7 +98,7 @@ impl Transaction {
             Err(_) => Outcome::RolledBack,
         };
         if let Some(fenced) = self.take_fences() {
-            let settled = self.shared.settle_fences(self.id(), outcome, fenced);
+            let settled = settle_fences(&self.context.resolver, self.id(), outcome, fenced);
             let _ = tokio::time::timeout(SETTLE_WAIT_MAX, settled).await;
         }
         committed
@@ -92,7 +114,8 @@ impl Transaction {
             return Ok(());
         }
         let Some(fenced) = self.take_fences() else { return Ok(()) };
-        let settled = self.shared.settle_fences(self.id(), Outcome::RolledBack, fenced).await;
+        let settled =
+            settle_fences(&self.context.resolver, self.id(), Outcome::RolledBack, fenced).await;
         self.state.lock().ended |= settled.is_err();
         settled
     }
@@ -132,72 +155,25 @@ impl Transaction {
         {
             return Err(KvError::LockTimeout { key });
         }
-        FenceWait::begin(&self.shared, self.id(), met, self.fence_wait_limit.get(), since)
+        FenceWait::begin(&self.context.waits, self.id(), met, self.fence_wait_limit.get(), since)
     }
 }
 
-/// A transaction waits at the fence of another.
-pub(crate) struct FenceWait {
-    shared: Arc<Shared>,
-    edge: (TxnId, TxnId, Key),
-}
-
-impl FenceWait {
-    /// `None` if no fence is among what `txn` has `met`, whose request was first sent at `since`.
-    ///
-    /// # Errors
-    /// `LockTimeout`: `limit` is reached.
-    pub(crate) fn begin(
-        shared: &Arc<Shared>,
-        txn: TxnId,
-        met: &[ForeignIntent],
-        limit: Option<&Arc<dyn WaitLimit>>,
-        since: Instant,
-    ) -> KvResult<Option<Self>> {
-        let Some(fence) = met.iter().find(|met| met.is_fence) else { return Ok(None) };
-        if limit.is_some_and(|limit| limit.is_reached(since.elapsed())) {
-            return Err(KvError::LockTimeout { key: fence.key.clone() });
-        }
-        let edge = (txn, fence.txn, fence.key.clone());
-        shared.fence_waits.lock().push(edge.clone());
-        Ok(Some(Self { shared: shared.clone(), edge }))
-    }
-}
-
-impl Drop for FenceWait {
-    fn drop(&mut self) {
-        let mut waits = self.shared.fence_waits.lock();
-        if let Some(at) = waits.iter().position(|edge| *edge == self.edge) {
-            waits.swap_remove(at);
+/// # Errors
+/// The last one; all were tried.
+pub(crate) async fn settle_fences(
+    resolver: &IntentResolver,
+    txn: TxnId,
+    outcome: Outcome,
+    fenced: Box<Fenced>,
+) -> KvResult<()> {
+    let mut settled = Ok(());
+    for span in &fenced.spans {
+        let settle = |_| RangeRequest::SettleFence { txn, outcome };
+        if let Err(error) = resolver.ask_along(span, settle).await {
+            tracing::debug!(%txn, %error, "a fence left to whoever meets it");
+            settled = Err(error);
         }
     }
-}
-
-impl Shared {
-    pub(crate) async fn cut_off(&self, cutoff: &Cutoff) -> KvResult<()> {
-        for span in &cutoff.spans {
-            let request = |span| RangeRequest::CutOff { cutoff: Box::new(cutoff.clone()), span };
-            self.ask_along(span, request).await?;
-        }
-        Ok(())
-    }
-
-    /// # Errors
-    /// The last one; all were tried.
-    pub(crate) async fn settle_fences(
-        &self,
-        txn: TxnId,
-        outcome: Outcome,
-        fenced: Box<Fenced>,
-    ) -> KvResult<()> {
-        let mut settled = Ok(());
-        for span in &fenced.spans {
-            let settle = |_| RangeRequest::SettleFence { txn, outcome };
-            if let Err(error) = self.ask_along(span, settle).await {
-                tracing::debug!(%txn, %error, "a fence left to whoever meets it");
-                settled = Err(error);
-            }
-        }
-        settled
-    }
+    settled
 }

@@ -1,7 +1,7 @@
 //! Leaders follow those who ask.
 
 use crate::support::*;
-use query::Attraction;
+use placement::Attraction;
 use replication::SYSTEM_RANGE;
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ async fn the_leaders_come_to_the_node_that_asks_and_no_update_fails() {
     for node in cluster.nodes.values() {
         let interval = Duration::from_millis(100);
         let attraction = Attraction { interval, rounds: 3, requests_min: 10 };
-        node.kv.place_leaders(attraction, Vec::new());
+        node.kv.placement().leaders.place_leaders(attraction, Vec::new());
     }
     let kv = cluster.kv(2);
     let started = Instant::now();

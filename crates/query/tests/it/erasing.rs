@@ -4,7 +4,8 @@ use crate::garbage::{at, count, read, repeatable};
 use crate::support::{Cluster, DATA_RANGE, begin, get, key, put};
 use core_domain::dropped::dropped_rows;
 use core_domain::{KvStore, ScanOptions, Span, Timestamp, TxnOptions, next_node_key};
-use query::{GcTuning, TxnCoordinator};
+use placement::GcTuning;
+use query::TxnCoordinator;
 use replication::SYSTEM_RANGE;
 use std::time::{Duration, Instant};
 use storage::Cf;
@@ -53,7 +54,7 @@ async fn is_done(kv: &TxnCoordinator) -> bool {
 async fn collect(cluster: &Cluster, tuning: &GcTuning) {
     for node in cluster.nodes.values() {
         // Refused while leaders change.
-        let _ = node.kv.collect_garbage_once(tuning).await;
+        let _ = node.kv.placement().gc.collect_garbage_once(tuning).await;
     }
     tokio::time::sleep(PAUSE).await;
 }
@@ -121,7 +122,7 @@ async fn a_node_that_has_not_heard_refuses_old_snapshots_once_the_rows_are_gone(
     while left(&cluster).iter().any(|versions| *versions > 0) {
         assert!(started.elapsed() < PATIENCE, "{:?} versions are left", left(&cluster));
         // The others take no part.
-        let _ = kv.collect_garbage_once(&keeping(Duration::ZERO)).await;
+        let _ = kv.placement().gc.collect_garbage_once(&keeping(Duration::ZERO)).await;
         tokio::time::sleep(PAUSE).await;
     }
     for (id, node) in &cluster.nodes {

@@ -6,7 +6,8 @@ use core_domain::{
     IsolationLevel, Key, KvError, KvStore, KvTransaction, LockMode, ReadAt, ScanOptions, Span,
     Timestamp, TxnOptions, TxnStatus, WaitPolicy,
 };
-use query::{GcTuning, TxnCoordinator};
+use placement::GcTuning;
+use query::TxnCoordinator;
 use replication::SYSTEM_RANGE;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -64,13 +65,13 @@ async fn an_open_snapshot_keeps_what_it_sees_and_the_rest_goes() {
     put(&kv, &[("a", "1"), ("b", "1")]).await.unwrap();
     tokio::time::sleep(SILENCE_MAX).await;
     // The epoch that counts for the reader begins here.
-    kv.collect_garbage_once(&at_once()).await.unwrap();
+    kv.placement().gc.collect_garbage_once(&at_once()).await.unwrap();
     let reader = repeatable(&kv).await;
     let then = kv.now().await.unwrap();
     for n in 2..6 {
         put(&kv, &[("a", &n.to_string())]).await.unwrap();
     }
-    let marks = kv.collect_garbage_once(&at_once()).await.unwrap();
+    let marks = kv.placement().gc.collect_garbage_once(&at_once()).await.unwrap();
     assert!(marks.threshold < then, "{marks:?} is held back by the reader");
     compact(&*engine);
     assert_eq!(count(&*engine, Cf::Data, &key("a")), 5);
@@ -78,7 +79,7 @@ async fn an_open_snapshot_keeps_what_it_sees_and_the_rest_goes() {
     assert_eq!(at(&kv, then, "a").await.unwrap().as_deref(), Some("1"));
     reader.rollback().await;
     drop(reader);
-    let marks = kv.collect_garbage_once(&at_once()).await.unwrap();
+    let marks = kv.placement().gc.collect_garbage_once(&at_once()).await.unwrap();
     assert!(marks.threshold > then);
     compact(&*engine);
     assert_eq!(count(&*engine, Cf::Data, &key("a")), 1);
@@ -101,7 +102,7 @@ async fn the_marks_outlive_a_crash() {
     let mut cluster = Cluster::start(&[1]).await;
     put(&cluster.kv(1), &[("a", "1")]).await.unwrap();
     tokio::time::sleep(SILENCE_MAX).await;
-    let marks = cluster.kv(1).collect_garbage_once(&at_once()).await.unwrap();
+    let marks = cluster.kv(1).placement().gc.collect_garbage_once(&at_once()).await.unwrap();
     assert!(marks.threshold > Timestamp::ZERO && marks.records > Timestamp::ZERO, "{marks:?}");
     cluster.kill(1, 7).await;
     cluster.restart(1).await;
@@ -110,7 +111,7 @@ async fn the_marks_outlive_a_crash() {
     assert_eq!(at(&cluster.kv(1), old, "a").await, Err(KvError::SnapshotTooOld { at: old }));
     // A new leader waits until everybody has had the time to report.
     let patient = GcTuning { silence_max: Duration::from_secs(60), ..at_once() };
-    let fresh = cluster.kv(1).collect_garbage_once(&patient).await.unwrap();
+    let fresh = cluster.kv(1).placement().gc.collect_garbage_once(&patient).await.unwrap();
     assert_eq!(fresh, marks);
 }
 
@@ -121,12 +122,12 @@ async fn a_nearly_full_disk_keeps_no_past() {
     let patient = GcTuning { retention: Duration::from_secs(3600).into(), ..at_once() };
     tokio::time::sleep(SILENCE_MAX).await;
     let then = kv.now().await.unwrap();
-    let marks = kv.collect_garbage_once(&patient).await.unwrap();
+    let marks = kv.placement().gc.collect_garbage_once(&patient).await.unwrap();
     assert!(marks.threshold < then, "{marks:?}");
     cluster.engines[&1].set_nearly_full(true);
     // The disk is looked at now and then.
     for _ in 0..100 {
-        if kv.collect_garbage_once(&patient).await.unwrap().threshold > then {
+        if kv.placement().gc.collect_garbage_once(&patient).await.unwrap().threshold > then {
             return;
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -150,7 +151,7 @@ async fn collect_beyond(cluster: &Cluster, then: Timestamp, tuning: &GcTuning) {
         }
         for id in OTHERS {
             // Refused while leaders change.
-            let _ = cluster.kv(id).collect_garbage_once(tuning).await;
+            let _ = cluster.kv(id).placement().gc.collect_garbage_once(tuning).await;
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
@@ -169,7 +170,7 @@ async fn a_silent_node_is_refused_rather_than_answered_wrongly() {
     put(&cluster.kv(1), &[("a", "old")]).await.unwrap();
     tokio::time::sleep(silence_max).await;
     for id in &cluster.ids {
-        cluster.kv(*id).collect_garbage_once(&tuning).await.unwrap();
+        cluster.kv(*id).placement().gc.collect_garbage_once(&tuning).await.unwrap();
     }
     let (silent, other) = (cluster.kv(SILENT), cluster.kv(OTHERS[0]));
     let reader = repeatable(&silent).await;
@@ -178,8 +179,8 @@ async fn a_silent_node_is_refused_rather_than_answered_wrongly() {
     put(&other, &[("a", "new")]).await.unwrap();
     let then = other.now().await.unwrap();
     // While it is heard of, its reader holds the threshold back.
-    silent.collect_garbage_once(&tuning).await.unwrap();
-    let marks = other.collect_garbage_once(&tuning).await.unwrap();
+    silent.placement().gc.collect_garbage_once(&tuning).await.unwrap();
+    let marks = other.placement().gc.collect_garbage_once(&tuning).await.unwrap();
     assert!(marks.threshold < then, "{marks:?} is held back from elsewhere");
     assert_eq!(read(&reader, "a").await.unwrap().as_deref(), Some("old"));
     // Now it falls silent.
@@ -205,7 +206,7 @@ async fn an_advisory_lock_holds_nothing_back() {
     holder.lock(&lock, LockMode::Exclusive, WAIT).await.unwrap();
     let then = kv.now().await.unwrap();
     tokio::time::sleep(SILENCE_MAX).await;
-    let marks = kv.collect_garbage_once(&at_once()).await.unwrap();
+    let marks = kv.placement().gc.collect_garbage_once(&at_once()).await.unwrap();
     assert!(marks.threshold > then, "{marks:?}");
     let other = begin(&kv).await;
     let taken = other.lock(&lock, LockMode::Exclusive, WaitPolicy::NoWait).await;
@@ -266,7 +267,7 @@ async fn a_queue_is_polled_in_few_steps() {
     write_jobs(&kv, 7..8, false).await;
     // Once nobody needs them, they are gone.
     tokio::time::sleep(SILENCE_MAX).await;
-    kv.collect_garbage_once(&at_once()).await.unwrap();
+    kv.placement().gc.collect_garbage_once(&at_once()).await.unwrap();
     // The evaluator's own collector may be at it already.
     cluster.nodes[&1].evaluator.collect_garbage().await.unwrap();
     let mut left = u64::MAX;
@@ -324,12 +325,12 @@ async fn what_large_transactions_wrote_is_kept_and_hides_nothing_too_early() {
     let (kv, engine) = (cluster.kv(1), cluster.engines[&1].clone());
     write_all(&kv, "first").await.commit().await.unwrap();
     tokio::time::sleep(SILENCE_MAX).await;
-    kv.collect_garbage_once(&at_once()).await.unwrap();
+    kv.placement().gc.collect_garbage_once(&at_once()).await.unwrap();
     let second = write_all(&kv, "second").await;
     let dated = kv.now().await.unwrap();
     tokio::time::sleep(SILENCE_MAX).await;
     // The epoch that counts for the reader begins here: after what it must not see was dated.
-    kv.collect_garbage_once(&at_once()).await.unwrap();
+    kv.placement().gc.collect_garbage_once(&at_once()).await.unwrap();
     let reader = repeatable(&kv).await;
     assert_eq!(told(&reader).await, [all("first", 0)].into());
     second.commit().await.unwrap();
@@ -342,7 +343,7 @@ async fn what_large_transactions_wrote_is_kept_and_hides_nothing_too_early() {
     deleter.commit().await.unwrap();
     let newest: BTreeMap<_, _> = [all("second", 2), ("seven".to_owned(), 1)].into();
     let collect = async || {
-        let marks = kv.collect_garbage_once(&at_once()).await.unwrap();
+        let marks = kv.placement().gc.collect_garbage_once(&at_once()).await.unwrap();
         assert!(marks.threshold > dated, "{marks:?} is not beyond {dated}");
         compact(&*engine);
         cluster.nodes[&1].evaluator.collect_garbage().await.unwrap();

@@ -3,7 +3,8 @@
 use crate::support::*;
 use cluster::Probe;
 use core_domain::KvStore;
-use query::{Attraction, SendTuning};
+use placement::Attraction;
+use query::SendTuning;
 use replication::{Leadership, SYSTEM_RANGE};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -49,7 +50,10 @@ async fn until(what: &str, cluster: &Cluster, mut is_so: impl FnMut(&[usize]) ->
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn leaders_that_nobody_attracts_are_spread_and_then_stay() {
     let cluster = seven_ranges().await;
-    cluster.nodes.values().for_each(|node| node.kv.place_leaders(ATTRACTION, Vec::new()));
+    cluster
+        .nodes
+        .values()
+        .for_each(|node| node.kv.placement().leaders.place_leaders(ATTRACTION, Vec::new()));
     let is_even = |led: &[usize]| led.iter().sum::<usize>() == 7 && led.iter().all(|n| *n >= 2);
     until("each node leads two or three ranges", &cluster, is_even).await;
     let (mut before, mut since) = (led(&cluster), Instant::now());
@@ -100,7 +104,7 @@ async fn a_slow_node_gives_its_leaderships_away_and_gets_none_until_it_is_well()
             1 => vec![Box::new(Strained(strained.clone()))],
             _ => Vec::new(),
         };
-        node.kv.place_leaders(ATTRACTION, probes);
+        node.kv.placement().leaders.place_leaders(ATTRACTION, probes);
     }
     until("the slow node leads nothing", &cluster, |led| led[0] == 0).await;
 

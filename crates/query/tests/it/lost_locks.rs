@@ -33,7 +33,7 @@ enum Writes {
 async fn two_ranges(ids: &[u64]) -> Cluster {
     let heartbeat = Duration::from_millis(150);
     let cluster = Cluster::start_patient(ids, SendTuning::default(), heartbeat).await;
-    cluster.kv(1).split_until_merged(&key("m")).await.unwrap();
+    cluster.kv(1).placement().boundaries.split_until_merged(&key("m")).await.unwrap();
     put(&cluster.kv(1), &[("a", "1")]).await.unwrap();
     put(&cluster.kv(1), &[("z", "1")]).await.unwrap();
     cluster

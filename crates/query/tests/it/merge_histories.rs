@@ -58,14 +58,19 @@ async fn reshape(cluster: &mut Cluster, nodes: &Nodes, keys: [Key; 2]) -> Done {
         let kv = cluster.kv(*random.choose(&NODES));
         for key in &keys {
             // Without the split there is nothing to merge, and the count says so.
-            let _ = tokio::time::timeout(STEP_TIMEOUT, kv.split_until_merged(key)).await;
+            let _ = tokio::time::timeout(
+                STEP_TIMEOUT,
+                kv.placement().boundaries.split_until_merged(key),
+            )
+            .await;
         }
         done.moves += usize::from(move_a_replica(cluster, &mut random).await);
         let keys = keys.clone();
         let merging = tokio::spawn(async move {
             let mut merges = 0;
             for key in &keys {
-                let merged = tokio::time::timeout(STEP_TIMEOUT, kv.merge_at(key)).await;
+                let merged =
+                    tokio::time::timeout(STEP_TIMEOUT, kv.placement().merges.merge_at(key)).await;
                 merges += usize::from(merged == Ok(Ok(true)));
             }
             merges

@@ -14,7 +14,7 @@ use transactions::{RangeError, RangeRequest, RangeResponse, Write};
 /// Rows `a` and `z`, in two ranges that may merge at `m`. Returns the right range's id too.
 async fn two_ranges(ids: &[u64], tuning: SendTuning) -> (Cluster, RangeId) {
     let cluster = Cluster::start_patient(ids, tuning, Duration::from_millis(150)).await;
-    cluster.kv(1).split_until_merged(&key("m")).await.unwrap();
+    cluster.kv(1).placement().boundaries.split_until_merged(&key("m")).await.unwrap();
     put(&cluster.kv(1), &[("a", "1"), ("z", "2")]).await.unwrap();
     let is_split = |node: &Node| node.store.groups().len() == 3;
     until("every node has the split", || cluster.nodes.values().all(is_split)).await;
@@ -163,14 +163,22 @@ async fn a_boundary_stays_until_all_its_owners_are_unsplit() {
     let (before, after) = (Span::new(key("f"), key("m")), Span::new(key("m"), key("t")));
     kv.split_apart(&before).await.unwrap();
     kv.split_at(&key("m")).await.unwrap();
-    assert_eq!(kv.merge_at(&key("m")).await, Ok(false));
+    assert_eq!(kv.placement().merges.merge_at(&key("m")).await, Ok(false));
     kv.unsplit(&after).await.unwrap();
-    assert_eq!(kv.merge_at(&key("m")).await, Ok(false), "the span before it still needs it");
+    assert_eq!(
+        kv.placement().merges.merge_at(&key("m")).await,
+        Ok(false),
+        "the span before it still needs it"
+    );
     kv.unsplit(&before).await.unwrap();
     cluster.merge(1, &key("m")).await;
     cluster.merge(1, &key("f")).await;
     kv.unsplit(&Span::prefix(key(""))).await.unwrap();
-    assert_eq!(kv.merge_at(&key("")).await, Ok(false), "the system range never merges");
+    assert_eq!(
+        kv.placement().merges.merge_at(&key("")).await,
+        Ok(false),
+        "the system range never merges"
+    );
     assert_rows(&cluster, 1).await;
 }
 
@@ -307,7 +315,7 @@ async fn a_search_for_an_outcome_finds_a_range_that_split_off_unnoticed() {
     let (mut cluster, _) = two_ranges(&[1, 2, 3], SendTuning::default()).await;
     cluster.add(4).await;
     assert_rows(&cluster, 4).await;
-    cluster.kv(1).split_until_merged(&key("t")).await.unwrap();
+    cluster.kv(1).placement().boundaries.split_until_merged(&key("t")).await.unwrap();
     let txn = begin(&cluster.kv(1)).await;
     add(&txn, "y", 1).await.unwrap();
     let committed = txn.commit().await.unwrap().timestamp;

@@ -1,8 +1,7 @@
 //! Commits over several ranges of a node that is alone go through the log of one of them.
 
 use crate::support::*;
-use cluster::Peer;
-use core_domain::{KvStore, NodeId};
+use core_domain::KvStore;
 use query::TxnCoordinator;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -122,10 +121,11 @@ async fn nothing_is_missing_on_nodes_that_join_under_load() {
         cluster.ids.push(id);
         cluster.add(id).await;
     }
-    let live: Vec<Peer> = (1..=3).map(|id| Peer::new(NodeId(id), address(id))).collect();
     let store = cluster.nodes[&1].store.clone();
     while store.groups().iter().any(|replica| replica.descriptor().voters().count() < 3) {
-        store.reconcile(&live).await;
+        for leader in store.led_here() {
+            cluster.step_toward(&leader, &[1, 2, 3]).await;
+        }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     tokio::time::sleep(Duration::from_millis(100)).await;

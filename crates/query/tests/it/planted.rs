@@ -10,7 +10,7 @@ use core_domain::{
     IsolationLevel, Key, KvResult, KvStore, KvTransaction, LockMode, LockedValue,
     LogSequenceNumber, NodeId, RangeId, ReadAt, Timestamp, TxnId, TxnOptions, Value,
 };
-use query::GcTuning;
+use placement::GcTuning;
 use replication::{Applied, Command, Leadership, RangeDescriptor, ReplicaPlace, SYSTEM_RANGE};
 use std::future::Future;
 use std::sync::Arc;
@@ -418,7 +418,7 @@ async fn resurrection(bug: Option<PlantedBug>) -> Vec<register::NotLinearizable>
     let silence_max = Duration::from_millis(300);
     tokio::time::sleep(silence_max).await;
     let tuning = GcTuning { retention: Duration::ZERO.into(), silence_max, ..GcTuning::default() };
-    let marks = kv.collect_garbage_once(&tuning).await.unwrap();
+    let marks = kv.placement().gc.collect_garbage_once(&tuning).await.unwrap();
     assert!(marks.threshold > deleted, "{marks:?}");
     cluster.nodes[&1].evaluator.collect_garbage().await.unwrap();
     let invoked = recorder.time.tick();
@@ -470,7 +470,7 @@ async fn an_oracle_that_trusts_its_lease_serves_stale_reads() {
 /// A transaction has appended to both lists, and is committed at its primary. Its intent in the right range is left.
 async fn half_resolved(cluster: &Cluster, recorder: &Recorder) -> Running {
     let kv = cluster.kv(1);
-    kv.split_until_merged(&list(5)).await.unwrap();
+    kv.placement().boundaries.split_until_merged(&list(5)).await.unwrap();
     let (mut running, txn) = (recorder.invoke(1), TxnId(kv.now().await.unwrap().0));
     for number in [LEFT, RIGHT] {
         let element = recorder.element();

@@ -8,7 +8,6 @@
 //! replica.rs     proposals, leadership, leases, membership
 //! store.rs       opens, creates, finds and removes replicas
 //! observer.rs    leadership changes and splits, for the layer above
-//! allocator.rs   which nodes should hold a range
 //! placement.rs   the membership changes that bring it there
 //! rebuild.rs     replicas whose disk lost writes
 //! checksum.rs    the replicas of a range compare their contents
@@ -18,7 +17,6 @@
 //! probes.rs      whether the disk and the replicas keep up
 //! ```
 
-pub mod allocator;
 pub mod boundary;
 pub mod checksum;
 pub mod command;

@@ -15,14 +15,11 @@
 use crate::error::{ReplicationError, Result};
 use crate::raft::network::{Envelope, Message, Reply};
 use crate::raft::types::{Metrics, Place};
-use crate::range::allocator::{Allocator, NodeFacts, RangeFacts, Room, Status, Usage};
 use crate::range::command::{Body, Command};
 use crate::range::descriptor::{RangeDescriptor, ReplicaPlace, ReplicaRole};
 use crate::range::replica::{Leadership, Replica, has_nearly_all};
-use crate::range::store::Store;
 use cluster::Peer;
-use core_domain::placement::{REPLICAS_DEFAULT, Rule};
-use core_domain::{Generation, LogSequenceNumber, NodeId, NodeState, ReplicaId};
+use core_domain::{Generation, LogSequenceNumber, NodeId, ReplicaId};
 use openraft::{ChangeMembers, LogIdOptionExt, ServerState};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -101,35 +98,6 @@ pub fn plan(
             Step::Stop(Progress::TransferTo(newest.node))
         }
         _ => Step::SetVoters(voters),
-    }
-}
-
-impl Store {
-    /// One round of repairs for a store that runs without the layer above, which knows the rules and the nodes' usage.
-    /// Every range that is led here gets three voters among `peers`.
-    pub async fn reconcile(&self, peers: &[Peer]) {
-        self.hear_of(peers);
-        let facts = |peer: &Peer| NodeFacts {
-            node: peer.node,
-            locality: peer.locality.clone(),
-            status: Status::of(peer.state),
-            room: Room::Plenty,
-            usage: Usage::default(),
-        };
-        let allocator = Allocator::new(peers.iter().map(facts).collect());
-        let is_up = |node: NodeId| {
-            peers.iter().any(|peer| peer.node == node && peer.state != NodeState::Dead)
-        };
-        for replica in self.groups() {
-            if replica.leadership() == Leadership::Follower {
-                continue;
-            }
-            let range = RangeFacts::new(&replica.descriptor(), self.node(), Usage::default());
-            let target = allocator.repair(&range, &Rule::anywhere(REPLICAS_DEFAULT));
-            if let Err(error) = replica.reconcile(&target, peers, &is_up).await {
-                tracing::info!(range = %replica.range(), %error, "failed to place a range's replicas");
-            }
-        }
     }
 }
 

@@ -228,6 +228,22 @@ impl Store {
         self.groups.read().values().cloned().collect()
     }
 
+    /// The replicas here that lead their ranges, whether or not they serve yet.
+    pub fn led_here(&self) -> Vec<Arc<Replica>> {
+        let leads = |replica: &Arc<Replica>| replica.leadership() != Leadership::Follower;
+        self.groups().into_iter().filter(leads).collect()
+    }
+
+    /// Whether this node leads `range`.
+    pub fn leadership(&self, range: RangeId) -> Leadership {
+        self.group(range).map_or(Leadership::Follower, |replica| replica.leadership())
+    }
+
+    /// The replica here, unless it waits for its first snapshot and so knows nothing of its range.
+    pub fn filled_replica(&self, range: RangeId) -> Option<Arc<Replica>> {
+        self.group(range).filter(|replica| !replica.descriptor().span.is_empty())
+    }
+
     /// While this stays, every replica here that rested still does, and none has voted.
     pub fn unrest(&self) -> u64 {
         self.writer.unrest()

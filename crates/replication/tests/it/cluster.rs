@@ -1,7 +1,8 @@
 //! Several nodes: elections, catching up, membership, splits.
 
 use crate::support::{
-    Cluster, RANGE, address, contents, engine_key, eventually, get, open_at, peers, put, tuning,
+    Cluster, RANGE, address, contents, engine_key, eventually, get, open_at, peers, put, repair,
+    tuning,
 };
 use core_domain::{Generation, Key, NodeId, RangeId, Span};
 use replication::{Applied, Command, EngineOp, Leadership, ReplicationError, Tuning};
@@ -41,7 +42,7 @@ async fn one_replica_becomes_three_and_survives_the_loss_of_the_first() {
         cluster.put(RANGE, &format!("{n}"), "v").await;
     }
     let live = peers(&[1, 2, 3]);
-    cluster.stores[&1].reconcile(&live).await;
+    repair(&cluster.stores[&1], &live).await;
     let (_, leader) = cluster.leader(RANGE).await;
     let descriptor = leader.descriptor();
     assert_eq!(descriptor.voters().count(), 3, "{descriptor:?}");
@@ -60,7 +61,7 @@ async fn a_lost_node_is_replaced_and_its_replica_goes_when_it_comes_back() {
     let lost = if leader == 3 { 2 } else { 3 };
     let left = (1..=4).filter(|id| *id != lost).collect::<Vec<_>>();
     cluster.kill(lost, 1).await;
-    cluster.stores[&leader].reconcile(&peers(&left)).await;
+    repair(&cluster.stores[&leader], &peers(&left)).await;
     let (_, replica) = cluster.leader(RANGE).await;
     let holders = replica.descriptor().voters().map(|place| place.node.0).collect::<Vec<_>>();
     assert!(holders.contains(&4) && !holders.contains(&lost), "{holders:?}");
@@ -69,7 +70,7 @@ async fn a_lost_node_is_replaced_and_its_replica_goes_when_it_comes_back() {
     assert_eq!(cluster.leader(RANGE).await.0, 4);
     cluster.restart(lost).await;
     for store in cluster.stores.values() {
-        store.reconcile(&peers(&[1, 2, 3, 4])).await;
+        repair(store, &peers(&[1, 2, 3, 4])).await;
     }
     eventually("the old replica is removed", || cluster.stores[&lost].group(RANGE).is_none()).await;
     eventually("and its data", || contents(&*cluster.engines[&lost]).is_empty()).await;
@@ -93,7 +94,7 @@ async fn on_a_wiped_disk_no_former_replica_comes_back() {
     cluster.net.heal(&address(lost));
     let wiped = open_at(address(lost), &cluster.net, 4, engine, tuning).await;
     for _ in 0..3 {
-        cluster.stores[&leader].reconcile(&peers(&[1, 2, 3])).await;
+        repair(&cluster.stores[&leader], &peers(&[1, 2, 3])).await;
     }
     assert!(wiped.group(RANGE).is_none());
 }
@@ -273,7 +274,7 @@ async fn a_node_that_missed_a_split_gets_the_right_half_after_the_log_was_purged
     while contents(&*cluster.engines[&away]).len() < 203 {
         assert!(started.elapsed() < Duration::from_secs(20), "the right half does not come");
         for store in cluster.stores.values() {
-            store.reconcile(&live).await;
+            repair(store, &live).await;
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }

@@ -1,9 +1,7 @@
 //! Raft groups on a network in memory, and on disks that lose what was not synced.
 
-mod allocator;
 mod cluster;
 mod durability;
 mod membership;
 mod rebuild;
-mod simulation;
 mod support;

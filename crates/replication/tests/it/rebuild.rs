@@ -1,6 +1,8 @@
 //! A replica that has forgotten votes and entries never counts until it has them again.
 
-use crate::support::{Cluster, RANGE, address, contents, eventually, get, peers, put, tuning};
+use crate::support::{
+    Cluster, RANGE, address, contents, eventually, get, peers, put, repair, tuning,
+};
 use replication::range::rebuild;
 use replication::{Applied, Leadership};
 use std::sync::Arc;
@@ -105,7 +107,7 @@ async fn the_leader_restores_a_replica_that_vanished_from_its_node() {
     let mut cluster = Cluster::start(&[1, 2, 3], &[1], tuning()).await;
     cluster.put(RANGE, "early", "v").await;
     let (older, live) = (copy_of(&*cluster.engines[&3]), peers(&[1, 2, 3]));
-    cluster.stores[&1].reconcile(&live).await;
+    repair(&cluster.stores[&1], &live).await;
     cluster.put(RANGE, "late", "v").await;
     eventually("the third has it", || get(&*cluster.engines[&3], "late").is_some()).await;
     cluster.kill(3, 1).await;
@@ -116,7 +118,7 @@ async fn the_leader_restores_a_replica_that_vanished_from_its_node() {
     .await;
     cluster.stores[&3].hear_of(&live);
     for _ in 0..10 {
-        cluster.stores[&1].reconcile(&live).await;
+        repair(&cluster.stores[&1], &live).await;
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     is_rebuilt(&cluster, 3, "late").await;
@@ -134,7 +136,7 @@ async fn a_leader_elected_after_a_replica_vanished_restores_it() {
     let live = peers(&[1, 2, 3]);
     for _ in 0..300 {
         for store in cluster.stores.values() {
-            store.reconcile(&live).await;
+            repair(store, &live).await;
         }
         if cluster.stores[&emptied].group(RANGE).is_some() {
             break;

@@ -14,7 +14,8 @@ use cluster::{Handler, Membership, Transport};
 use core_domain::placement::REPLICAS_DEFAULT;
 use core_domain::token::Dot;
 use core_domain::{Feature, KvStore, NodeId, NodeState, record};
-use query::{Census, TxnCoordinator};
+use placement::{Census, NodePool};
+use query::TxnCoordinator;
 use replication::Store;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -74,7 +75,7 @@ impl Decommissions {
             (departures, ()) = departures::change(&*self.coordinator, import).await?;
         }
         self.set_leaving(departures.leaving.contains(&own))?;
-        self.coordinator.note_leaving(departures.leaving.clone());
+        self.coordinator.placement().pool.note_leaving(departures.leaving.clone());
         self.membership.note_removed(departures.removed.clone());
         Ok(departures)
     }
@@ -103,11 +104,11 @@ impl Decommissions {
     }
 
     async fn begin(&self, node: NodeId) -> Result<()> {
-        let coordinator = self.coordinator.clone();
-        let Some(census) = coordinator.census().await else {
+        let pool = self.coordinator.placement().pool.clone();
+        let Some(census) = self.coordinator.placement().census().await else {
             let ranges = self.store.descriptors().iter().map(|own| (**own).clone()).collect();
             let census = Census { ranges, ..Census::default() };
-            return match refusal(&coordinator, &census, &coordinator.leaving(), node) {
+            return match refusal(&pool, &census, &pool.leaving(), node) {
                 Some(reason) => bail!(reason),
                 None => self.set_leaving(true),
             };
@@ -117,8 +118,8 @@ impl Decommissions {
                 return None;
             }
             // Gossip also knows the orders from before cluster version 8.
-            let leaving = &record.leaving | &(&coordinator.leaving() - &record.cancelled);
-            let refusal = refusal(&coordinator, &census, &leaving, node);
+            let leaving = &record.leaving | &(&pool.leaving() - &record.cancelled);
+            let refusal = refusal(&pool, &census, &leaving, node);
             if refusal.is_none() {
                 record.set_leaving(node, true);
             }
@@ -163,8 +164,9 @@ impl Decommissions {
     fn own_progress(&self) -> Result<Progress> {
         let (is_leaving, ranges) = (self.is_leaving()?, self.store.descriptors());
         let writes = if is_leaving { self.writes_to_merge() } else { 0 };
-        let leaving = self.coordinator.leaving();
-        let shortages = self.coordinator.shortages(ranges.iter().map(Arc::as_ref), &leaving);
+        let pool = &self.coordinator.placement().pool;
+        let leaving = pool.leaving();
+        let shortages = pool.shortages(ranges.iter().map(Arc::as_ref), &leaving);
         let own = shortages.into_iter().find(|shortage| shortage.node == self.store.node());
         Ok(Progress {
             is_leaving,
@@ -183,12 +185,13 @@ impl Decommissions {
         {
             return Ok(progress);
         }
-        let census = self.coordinator.census().await.unwrap_or_default();
-        let shortages = self.coordinator.shortages(census.ranges.iter(), &departures.leaving);
+        let placement = self.coordinator.placement();
+        let census = placement.census().await.unwrap_or_default();
+        let shortages = placement.pool.shortages(census.ranges.iter(), &departures.leaving);
         let obstacle = match shortages.into_iter().find(|shortage| shortage.node == node) {
             Some(shortage) => Some(shortage.to_string()),
             None if is_up => Some(format!("node {} has not confirmed the order yet", node.0)),
-            None if self.coordinator.misses_nothing(&census).await? => None,
+            None if placement.gc.misses_nothing(&census).await? => None,
             None => Some(
                 "some ranges have no majority on the live nodes. Drop the tables that are lost, or run `shanghai recover`"
                     .to_owned(),
@@ -209,7 +212,7 @@ impl Decommissions {
 
 /// Why `node` cannot go, besides the nodes that are `leaving` already.
 fn refusal(
-    coordinator: &TxnCoordinator,
+    pool: &NodePool,
     census: &Census,
     leaving: &BTreeSet<NodeId>,
     node: NodeId,
@@ -220,27 +223,28 @@ fn refusal(
         .filter(|other| census.replicas_on(**other) > 0)
         .map(|other| format!(", while node {} is being decommissioned", other.0))
         .collect();
-    let (staying, busy) = (coordinator.staying(&all).len(), busy.concat());
+    let (staying, busy) = (pool.staying(&all).len(), busy.concat());
     if census.replicas_on(node) > 0 && staying < REPLICAS_DEFAULT {
         return Some(format!(
             "its replicas need {REPLICAS_DEFAULT} other nodes, and {staying} are live{busy}: start another one first"
         ));
     }
-    let before = coordinator.shortages(census.ranges.iter(), &others);
+    let before = pool.shortages(census.ranges.iter(), &others);
     let before: BTreeSet<_> = before.into_iter().map(|known| (known.node, known.range)).collect();
-    let mut after = coordinator.shortages(census.ranges.iter(), &all).into_iter();
+    let mut after = pool.shortages(census.ranges.iter(), &all).into_iter();
     let new = after.find(|shortage| !before.contains(&(shortage.node, shortage.range)))?;
     Some(format!("{new}{busy}: start another node, or change the rule"))
 }
 
 /// The causes for health: decommissions that cannot finish, as far as the replicas on `node` show.
 pub fn causes(node: &admin::Node) -> Vec<Cause> {
-    let leaving = node.coordinator.leaving();
+    let pool = &node.coordinator.placement().pool;
+    let leaving = pool.leaving();
     if leaving.is_empty() {
         return Vec::new();
     }
     let ranges = node.store.descriptors();
-    let shortages = node.coordinator.shortages(ranges.iter().map(Arc::as_ref), &leaving);
+    let shortages = pool.shortages(ranges.iter().map(Arc::as_ref), &leaving);
     let blocked: BTreeSet<u64> = shortages.iter().map(|shortage| shortage.node.0).collect();
     let cause = |id: u64| {
         let message = format!(

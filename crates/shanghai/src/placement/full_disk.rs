@@ -14,7 +14,7 @@ pub async fn watch(coordinator: Arc<TxnCoordinator>, data_dir: PathBuf) {
         tokio::time::sleep(INTERVAL).await;
         let is_exhausted = storage::space_of(&data_dir).is_some_and(|space| space.is_exhausted());
         if is_exhausted || was_exhausted {
-            coordinator.spare_disk(is_exhausted);
+            coordinator.placement().spare_disk(is_exhausted);
         }
         match (was_exhausted, is_exhausted) {
             (false, true) => tracing::warn!(

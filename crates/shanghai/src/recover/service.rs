@@ -106,7 +106,7 @@ impl RecoveryService {
             registry::departures::give_up_all_but(kv, |node| self.membership.is_up(node)).await?;
         }
         kv.advance_oracle(kv.now().await?.plus(SKIPPED_TIME)).await?;
-        kv.draw_range_id(last_range).await?;
+        kv.placement().boundaries.draw_range_id(last_range).await?;
         Ok(self.server.skip_ids().await?)
     }
 

@@ -109,7 +109,8 @@ impl Replacements {
         let (coordinator, membership) = (&self.node.coordinator, &self.node.membership);
         let timeout = self.server.system_settings().borrow().duration("dead_node_timeout");
         // With fewer, the ranges have lost copies that no node has made up for, as after a recovery.
-        let has_enough = coordinator.staying(&departures.leaving).len() >= REPLICAS_DEFAULT;
+        let has_enough =
+            coordinator.placement().pool.staying(&departures.leaving).len() >= REPLICAS_DEFAULT;
         let is_gone = |id: NodeId, since: Instant| {
             let has_taken_over = |(other, address): (&NodeId, &String)| {
                 *other > id && addresses.get(&id) == Some(address) && membership.is_up(*other)
@@ -126,8 +127,8 @@ impl Replacements {
             return Ok(gone);
         }
         // A range that has no replica left cannot tell which node had it.
-        match coordinator.census().await {
-            Some(census) if coordinator.misses_nothing(&census).await? => {
+        match coordinator.placement().census().await {
+            Some(census) if coordinator.placement().gc.misses_nothing(&census).await? => {
                 gone.retain(|id| census.replicas_on(*id) == 0);
             }
             Some(_) | None => gone.clear(),

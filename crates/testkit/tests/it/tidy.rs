@@ -208,11 +208,45 @@ fn exec_imports_only_the_modules_below_it() {
 
 /// The crates of the key-value core, from the top down. Each may depend only on those after it.
 const CORE_CRATES: &[&str] =
-    &["query", "transactions", "replication", "storage", "cluster", "core_domain"];
+    &["query", "placement", "transactions", "replication", "storage", "cluster", "core_domain"];
 
 /// All top-level modules of a crate, from the top down. Each may import only those after it, and must name them: an
 /// import of what `lib.rs` defines or re-exports could hide a cycle.
-const MODULE_ORDERS: &[(&str, &[&str])] = &[];
+const MODULE_ORDERS: &[(&str, &[&str])] = &[
+    (
+        "query",
+        &[
+            "coordinator",
+            "placement_client",
+            "outcome",
+            "txn",
+            "commit",
+            "reads",
+            "intents",
+            "waits",
+            "handoff",
+            "timestamp",
+            "routing",
+            "registry",
+        ],
+    ),
+    (
+        "placement",
+        &[
+            "gc",
+            "ranges",
+            "leaders",
+            "replicas",
+            "pool",
+            "boundaries",
+            "census",
+            "coordinator",
+            "node",
+            "liveness",
+            "allocator",
+        ],
+    ),
+];
 
 #[test]
 fn core_crates_depend_only_on_those_below() {

@@ -24,7 +24,7 @@ impl Cluster {
     /// Merges the range that begins at `key` into its left neighbor, asking through node `via`.
     pub async fn merge(&self, via: u64, key: &Key) {
         let started = Instant::now();
-        while self.kv(via).merge_at(key).await != Ok(true) {
+        while self.kv(via).placement().merges.merge_at(key).await != Ok(true) {
             assert!(started.elapsed() < PATIENCE, "no merge at {key}");
             tokio::time::sleep(PAUSE).await;
         }

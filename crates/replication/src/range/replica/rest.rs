@@ -5,7 +5,7 @@
 //! follower   named by its leader's node, and it is so here ─▶ still ──not named any more──▶ awake
 //! ```
 //!
-//! Who names whom, and why each interleaving ends well, is told in `query/src/quiescence.rs`. What is safe does
+//! Who names whom, and why each interleaving ends well, is told in `placement/src/leaders/quiescence.rs`. What is safe does
 //! not depend on it: a replica at rest grants no vote that it would refuse awake, and nothing but ticks is off.
 
 use super::{Leadership, Replica, Running};

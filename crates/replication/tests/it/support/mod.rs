@@ -48,6 +48,21 @@ pub fn peers(ids: &[u64]) -> Vec<Peer> {
     ids.iter().map(|id| Peer::new(NodeId(*id), address(*id))).collect()
 }
 
+/// Stands in for the allocator: every range that `store` leads gets three voters among `live`, and keeps those that it has there.
+pub async fn repair(store: &Store, live: &[Peer]) {
+    store.hear_of(live);
+    let is_up = |node: NodeId| live.iter().any(|peer| peer.node == node);
+    for replica in store.led_here() {
+        let descriptor = replica.descriptor();
+        let is_voter = |node: NodeId| descriptor.voters().any(|place| place.node == node);
+        let mut target: Vec<NodeId> = live.iter().map(|peer| peer.node).collect();
+        target.sort_by_key(|node| (!is_voter(*node), descriptor.replica_on(*node).is_none()));
+        target.truncate(3);
+        // The next call goes on after a step that has failed.
+        let _ = replica.reconcile(&target, live, &is_up).await;
+    }
+}
+
 pub fn tuning() -> Tuning {
     Tuning {
         heartbeat_interval: Duration::from_millis(50),

@@ -1,0 +1,4 @@
+//! The allocator alone. What needs running nodes is tested in `crates/query/tests/it`.
+
+mod allocator;
+mod simulation;

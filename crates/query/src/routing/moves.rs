@@ -1,0 +1,209 @@
+//! Ranges split, and leaderships handed over, at the node that leads.
+//!
+//! ```text
+//! split      ask the leader ─▶ an entry in the range's log
+//! transfer   ask the leader ─▶ its locks to the heir (`TakeOver`) ─▶ Raft's own transfer
+//!                              silence or refusal: nothing is given up
+//! ```
+
+use crate::routing::range_service::{Envelope, Reply, encode};
+use crate::routing::sender::{Miss, RangeSender, Target};
+use core_domain::{Key, KvResult, NodeId, RangeId};
+use replication::{Applied, Leadership, RangeDescriptor, ReplicaPlace};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use transactions::{Group, RangeError, kv_error};
+
+impl RangeSender {
+    /// Makes the replica on `node` the leader of `range`; false if no live node knows of one there
+    /// that votes.
+    pub(crate) async fn transfer(self: &Arc<Self>, range: RangeId, node: NodeId) -> KvResult<bool> {
+        let started = Instant::now();
+        let mut attempt = 0;
+        loop {
+            let Some(descriptor) = self.describe(range).await else { return Ok(false) };
+            let outcome = match self.target(&descriptor, None, attempt) {
+                Some(Target::Here(_)) => {
+                    // A task of its own: a caller that goes away must not leave it half done.
+                    let sender = self.clone();
+                    let transfer = async move { sender.transfer_here(range, node).await };
+                    let failed = |_| RangeError::NotLeader { range, leader: None };
+                    tokio::spawn(transfer).await.map_err(failed).and_then(|done| done)
+                }
+                Some(Target::There(place)) => self.transfer_there(&place, range, node).await,
+                None => Err(RangeError::NotLeader { range, leader: None }),
+            };
+            match outcome {
+                Ok(done) => return Ok(done),
+                // Whoever leads by now is asked again; it may be the one on `node`.
+                Err(error) if started.elapsed() >= self.tuning.unavailable_timeout.get() => {
+                    return Err(kv_error(range, error));
+                }
+                Err(RangeError::NotLeader { leader, .. }) => {
+                    self.cache.learn_leader(range, leader.as_ref());
+                }
+                Err(RangeError::NoQuorum { .. } | RangeError::OutcomeUnknown { .. }) => {}
+                Err(error) => return Err(kv_error(range, error)),
+            }
+            attempt += 1;
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+
+    async fn transfer_there(
+        &self,
+        place: &ReplicaPlace,
+        range: RangeId,
+        node: NodeId,
+    ) -> Result<bool, RangeError> {
+        let payload = encode(&Envelope::Transfer { range, node });
+        match self.call(&place.address, payload, self.tuning.outcome_timeout).await {
+            Ok(Reply::Transferred(outcome)) => outcome,
+            Ok(_) | Err(_) => Err(RangeError::NotLeader { range, leader: None }),
+        }
+    }
+
+    pub(crate) async fn transfer_here(
+        &self,
+        range: RangeId,
+        node: NodeId,
+    ) -> Result<bool, RangeError> {
+        let Some(replica) = self.store.group(range) else {
+            return Err(RangeError::NotLeader { range, leader: None });
+        };
+        let _turn = self.evaluator.transfer_turn(range).await;
+        let has_successor = replica.leader().is_some_and(|place| place.replica != replica.id());
+        if has_successor || replica.leadership() == Leadership::Follower {
+            return Err(replica.not_leader().into());
+        }
+        let descriptor = replica.descriptor();
+        let Some(heir) = descriptor.voters().find(|place| place.node == node).cloned() else {
+            return Ok(false);
+        };
+        if heir.replica == replica.id() {
+            return Ok(true);
+        }
+        let group: Arc<dyn Group> = replica.clone();
+        let held = self.evaluator.hand_over(&group).await?;
+        let handing = async {
+            let serial = self.evaluator.copy_serial(range);
+            let payload = encode(&match self.sends_epoch() {
+                true => Envelope::TakeOverInOrder { range, held, serial },
+                false => Envelope::TakeOver { range, held },
+            });
+            let address = self.liveness.where_now(heir).address;
+            match self.call(&address, payload, self.tuning.call_timeout).await {
+                Ok(Reply::TakenOver) => Ok(replica.transfer_to(node).await?),
+                // Nobody is there to lead: nothing is given up.
+                Ok(_) | Err(_) => {
+                    let reason = format!("{node} does not answer");
+                    Err(RangeError::NoQuorum { range, reason })
+                }
+            }
+        };
+        let outcome: Result<(), RangeError> = handing.await;
+        if outcome.is_err() {
+            self.evaluator.resume(range);
+        }
+        outcome.map(|()| true)
+    }
+
+    /// A range known by its number.
+    async fn describe(&self, range: RangeId) -> Option<Arc<RangeDescriptor>> {
+        if let Some(replica) = self.store.filled_replica(range) {
+            return Some(replica.descriptor());
+        }
+        self.look_up_range(range).await;
+        self.cache.get(range)
+    }
+
+    /// Splits `descriptor`'s range at its leader. Without `owners`, the boundary is owned by its own key.
+    pub(crate) async fn split(
+        &self,
+        descriptor: &RangeDescriptor,
+        at: &Key,
+        right: RangeId,
+        owners: Option<Vec<Key>>,
+    ) -> Result<(), RangeError> {
+        let range = descriptor.range;
+        let started = Instant::now();
+        let mut attempt = 0;
+        loop {
+            let outcome = match self.target(descriptor, None, attempt) {
+                Some(Target::Here(_)) => {
+                    self.split_here(range, at.clone(), right, owners.clone()).await
+                }
+                Some(Target::There(place)) => {
+                    let at = at.clone();
+                    let payload = encode(&match owners.clone() {
+                        None => Envelope::Split { range, at, right },
+                        Some(owners) => Envelope::SplitWithOwners { range, at, right, owners },
+                    });
+                    let timeout = self.tuning.outcome_timeout;
+                    match self.call(&place.address, payload, timeout).await {
+                        Ok(Reply::Split(outcome)) => outcome,
+                        Ok(_) | Err(Miss::Maybe(_) | Miss::Moved(_)) => {
+                            let reason = "no answer to a split".into();
+                            Err(RangeError::OutcomeUnknown { range, reason })
+                        }
+                        Err(Miss::Not(_)) => Err(RangeError::NotLeader { range, leader: None }),
+                    }
+                }
+                None => Err(RangeError::NotLeader { range, leader: None }),
+            };
+            match outcome {
+                Err(RangeError::NotLeader { leader, .. })
+                    if started.elapsed() < self.tuning.unavailable_timeout.get() =>
+                {
+                    self.cache.learn_leader(range, leader.as_ref());
+                    // It may have moved to other nodes, or have been merged.
+                    if leader.is_none()
+                        && let Some(found) = self.relocate(descriptor).await
+                    {
+                        self.correct(range, Some(&found)).await;
+                        return Err(RangeError::WrongRange { actual: Some((*found).clone()) });
+                    }
+                }
+                Err(RangeError::NoQuorum { .. })
+                    if started.elapsed() < self.tuning.unavailable_timeout.get() => {}
+                Err(RangeError::WrongRange { actual }) => {
+                    self.correct(range, actual.as_ref()).await;
+                    return Err(RangeError::WrongRange { actual });
+                }
+                Ok(()) => {
+                    self.correct(range, None).await;
+                    return Ok(());
+                }
+                Err(other) => return Err(other),
+            }
+            attempt += 1;
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+
+    pub(crate) async fn split_here(
+        &self,
+        range: RangeId,
+        at: Key,
+        right: RangeId,
+        owners: Option<Vec<Key>>,
+    ) -> Result<(), RangeError> {
+        let Some(replica) = self.store.group(range) else {
+            return Err(RangeError::NotLeader { range, leader: None });
+        };
+        let descriptor = replica.descriptor();
+        if !descriptor.span.contains(&at) || descriptor.span.start == at {
+            return Err(RangeError::WrongRange { actual: Some((*descriptor).clone()) });
+        }
+        let applied = match owners {
+            None => replica.split(at, right).await?,
+            Some(owners) => replica.split_with_owners(at, right, owners).await?,
+        };
+        match applied {
+            Applied::Ok => Ok(()),
+            Applied::StaleGeneration { .. } | Applied::StaleTerm => {
+                Err(RangeError::WrongRange { actual: Some((*replica.descriptor()).clone()) })
+            }
+        }
+    }
+}

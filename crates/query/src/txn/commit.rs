@@ -1,0 +1,299 @@
+//! Ends a transaction's statements, and chooses the protocol of its commit.
+//!
+//! ```text
+//! provisional writes        a hint                         provisional.rs
+//! no writes                 validate the reads, check the locks
+//! over 1 MiB, or spilled    one record                     large.rs
+//! one range                 one phase                      commit/phases.rs
+//! several, all only here    one entry for all of them      commit/phases.rs
+//! several                   asynchronous, or two phases    commit/async_commit.rs, commit/phases.rs
+//! ```
+//!
+//! When keys move between ranges meanwhile, the choice is made again, unless a prewrite was sent (rule 10).
+
+use crate::commit::checks::Checks;
+use crate::commit::phases::{Commit, Failure, Part};
+use crate::commit::release::release;
+use crate::txn::large::BULK_BYTES_MIN;
+use crate::txn::state::tracks_reads;
+use crate::txn::transaction::Transaction;
+use core_domain::{
+    CommitReceipt, Key, KvError, KvResult, KvTransaction, RangeId, ReadSpan, Span, Timestamp,
+    TxnStatus,
+};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+use transactions::{LockedKey, Write};
+
+impl Transaction {
+    /// The commit of every kind of transaction begins here.
+    pub(super) async fn commit_by_kind(&self) -> KvResult<CommitReceipt> {
+        if let Some(copies) = self.provisional.get() {
+            return Box::pin(self.commit_provisionally(*copies)).await;
+        }
+        let has_writes = self.has_writes();
+        if has_writes {
+            self.ensure_id().await?;
+        }
+        let (has_fences, has_checks) = {
+            let state = self.state.lock();
+            (state.fenced.is_some(), !state.checks.is_empty())
+        };
+        match (has_fences, has_checks && !has_writes) {
+            (true, _) => Box::pin(self.commit_schema_change()).await,
+            (false, true) => Box::pin(self.commit_without_writes()).await,
+            (false, false) => self.commit_buffer().await,
+        }
+    }
+
+    pub(crate) async fn commit_buffer(&self) -> KvResult<CommitReceipt> {
+        assert!(
+            !self.is_provisional(),
+            "rule 19: the provisional {} commits through Raft",
+            self.id()
+        );
+        let large = self.state.lock().buffer.bytes() > BULK_BYTES_MIN;
+        if large {
+            self.go_bulk();
+        }
+        if let Some(bulk) = self.bulk.get() {
+            return Box::pin(self.commit_bulk(bulk)).await;
+        }
+        let reads = self.take_reads();
+        let (writes, locked, snapshot) = self.take_writes()?;
+        let Some(primary) = self.primary_of(&writes) else {
+            let validated = match reads.is_empty() {
+                true => Ok(snapshot.unwrap_or_default()),
+                false => Box::pin(self.validate_alone(reads, locked)).await,
+            };
+            let validated = match validated {
+                Ok(at) => Box::pin(self.release_if_held()).await.map(|()| at),
+                failed => failed,
+            };
+            self.release_except(&[]).await;
+            let timestamp =
+                validated.inspect_err(|_| self.remember_rollback())?.max(self.newest_met());
+            self.remember_end(TxnStatus::Committed(timestamp));
+            return Ok(CommitReceipt { timestamp });
+        };
+        assert!(self.id.get().is_some(), "rule 4: {} writes without a start timestamp", self.id());
+        let mut commit = Commit {
+            context: self.context.commit.clone(),
+            txn: self.id(),
+            primary,
+            writes: Arc::new(writes),
+            locked: Arc::new(locked),
+            reads: reads.into(),
+            sent: Arc::default(),
+            asynchronous: Arc::default(),
+            prewritten: Arc::default(),
+            by_quorum: self.is_by_quorum(),
+            fence_wait_limit: self.fence_wait_limit.get().cloned(),
+            checks: self.take_checks(),
+        };
+        let started = Instant::now();
+        loop {
+            let mut parts = commit.parts().await;
+            if let Ok(parts) = &mut parts {
+                commit.place_primary(parts);
+            }
+            let outcome = match parts.as_deref() {
+                Err(error) => Err(commit.failure(error.clone())),
+                Ok(parts)
+                    if commit.prewritten.load(Ordering::Relaxed)
+                        || commit.checks.need_two_phases() =>
+                {
+                    self.two_phases(&commit, parts.to_vec(), started).await
+                }
+                Ok([part]) if commit.reads_within(part) => {
+                    let outcome = commit.one_phase(part, started).await;
+                    if let Ok(timestamp) = outcome {
+                        self.release_except(std::slice::from_ref(part)).await;
+                        return Ok(CommitReceipt { timestamp });
+                    }
+                    outcome
+                }
+                Ok(parts) => match Box::pin(commit.one_log(parts, started)).await {
+                    Some(Ok(timestamp)) => {
+                        self.release_except(parts).await;
+                        return Ok(CommitReceipt { timestamp });
+                    }
+                    Some(failed) => failed,
+                    None => self.two_phases(&commit, parts.to_vec(), started).await,
+                },
+            };
+            match outcome {
+                Ok(timestamp) if commit.asynchronous.load(Ordering::Relaxed) => {
+                    // The locks are freed when the intents are gone.
+                    self.end();
+                    return Ok(CommitReceipt { timestamp });
+                }
+                Ok(timestamp) => {
+                    self.release_except(&[]).await;
+                    return Ok(CommitReceipt { timestamp });
+                }
+                Err(Failure::Moved | Failure::Pushed { .. }) => {}
+                Err(Failure::No(error)) => {
+                    self.remember_rollback();
+                    self.release_except(&[]).await;
+                    return Err(error);
+                }
+                Err(Failure::Unknown) => {
+                    // Locks stay until they expire: the commit may yet be applied.
+                    self.end();
+                    self.context.registry.remember_unresolved(self.id(), commit.primary);
+                    self.context.registry.unregister(self.id());
+                    return Err(KvError::OutcomeUnknown { txn: self.id() });
+                }
+            }
+        }
+    }
+
+    /// Beside which key it is decided.
+    fn primary_of(&self, writes: &[Write]) -> Option<Key> {
+        let state = self.state.lock();
+        let told = state.fenced.as_ref().map(|fenced| &fenced.primary);
+        let told = told.filter(|key| writes.iter().any(|write| write.key == **key));
+        told.or(writes.first().map(|write| &write.key)).cloned()
+    }
+
+    /// Ends the statements; what there is to commit, in key order.
+    fn take_writes(&self) -> KvResult<(Vec<Write>, Vec<LockedKey>, Option<Timestamp>)> {
+        let mut state = self.state.lock();
+        if std::mem::replace(&mut state.ended, true) {
+            return Err(KvError::Aborted { txn: self.id() });
+        }
+        let buffer = std::mem::take(&mut state.buffer);
+        let mut locked = std::mem::take(&mut state.locked);
+        let mut writes = Vec::with_capacity(buffer.len());
+        for (key, value) in buffer.iter() {
+            let seen = locked.remove(key).map(|held| held.seen);
+            writes.push(Write { key: key.clone(), value: value.clone(), seen });
+        }
+        let mut listed = Vec::new();
+        if !writes.is_empty() || tracks_reads(self.options) {
+            // Advisory locks have a proof of their own.
+            let rows = locked.iter().filter(|(key, _)| !key.is_advisory());
+            listed.extend(rows.map(|(key, held)| LockedKey {
+                key: key.clone(),
+                mode: held.mode,
+                seen: held.seen,
+            }));
+        }
+        if writes.is_empty() {
+            // For `release_if_held`.
+            state.locked = locked;
+        }
+        Ok((writes, listed, state.snapshot))
+    }
+
+    /// Frees the locks in every range but those where the commit freed them.
+    pub(crate) async fn release_except(&self, done: &[Part]) {
+        let is_done = |range: &RangeId| done.iter().any(|part| part.descriptor.range == *range);
+        self.state.lock().touched.retain(|range, _| !is_done(range));
+        let left = self.end();
+        release(&self.context.commit, self.id(), left).await;
+    }
+
+    async fn two_phases(
+        &self,
+        commit: &Commit,
+        parts: Vec<Part>,
+        started: Instant,
+    ) -> Result<Timestamp, Failure> {
+        // From now on the primary's leader must know that the transaction lives.
+        let at_primary = parts.iter().find(|part| part.descriptor.span.contains(&commit.primary));
+        if let Some(part) = at_primary {
+            self.touch(&part.descriptor, &commit.primary);
+        }
+        let commit = commit.clone();
+        let touched = self.touched();
+        let task = tokio::spawn(telemetry::trace::inherit(async move {
+            let goes_async = commit.goes_async(&parts);
+            commit.prewritten.store(true, Ordering::Relaxed);
+            match goes_async {
+                true => commit.commit_async(parts, touched, started).await,
+                false => commit.two_phases(parts, started).await,
+            }
+        }));
+        task.await.unwrap_or(Err(Failure::Unknown))
+    }
+
+    pub(crate) fn take_checks(&self) -> Arc<Checks> {
+        Arc::new(std::mem::take(&mut self.state.lock().checks))
+    }
+
+    /// A transaction without writes has nothing to undo, so it releases its locks while its checks run.
+    pub(crate) async fn commit_without_writes(&self) -> KvResult<CommitReceipt> {
+        let checks = self.take_checks();
+        let verified =
+            async { checks.verify(self.context.oracle.draw_by(self.is_by_quorum()).await?).await };
+        let (verified, committed) = futures::join!(verified, self.commit_buffer());
+        if verified.is_err() {
+            self.remember_rollback();
+        }
+        verified.and(committed)
+    }
+
+    /// What the commit has to look at again.
+    pub(crate) fn take_reads(&self) -> Vec<ReadSpan> {
+        let mut reads = self.take_serializable_reads();
+        reads.append(&mut self.state.lock().unchanged);
+        reads
+    }
+
+    fn take_serializable_reads(&self) -> Vec<ReadSpan> {
+        if !tracks_reads(self.options) {
+            return Vec::new();
+        }
+        let mut state = self.state.lock();
+        let Some(reads) = state.reads.take() else { return Vec::new() };
+        let snapshot = state.snapshot.unwrap_or_default();
+        let newest_locked = state.locked.values().map(|held| held.seen).max().unwrap_or_default();
+        let only_snapshot = reads.latest() <= snapshot && newest_locked <= snapshot;
+        match state.buffer.is_empty() && !self.has_sent_ahead() && only_snapshot {
+            true => Vec::new(),
+            false => reads.into_spans(),
+        }
+    }
+
+    /// A transaction that wrote nothing, but has seen more than its snapshot.
+    pub(crate) async fn validate_alone(
+        &self,
+        mut reads: Vec<ReadSpan>,
+        locked: Vec<LockedKey>,
+    ) -> KvResult<Timestamp> {
+        self.ensure_id().await?;
+        // Who wrote such a key after it was locked committed above what was seen, and above the
+        // beginning: whoever was let past a lost lock did.
+        let since = |seen: Timestamp| seen.max(Timestamp(self.id().0));
+        reads.extend(
+            locked
+                .into_iter()
+                .map(|held| ReadSpan { span: Span::point(held.key), since: since(held.seen) }),
+        );
+        let commit = Commit {
+            context: self.context.commit.clone(),
+            txn: self.id(),
+            primary: Key::MIN,
+            writes: Arc::default(),
+            locked: Arc::default(),
+            reads: reads.into(),
+            sent: Arc::default(),
+            asynchronous: Arc::default(),
+            prewritten: Arc::default(),
+            by_quorum: self.is_by_quorum(),
+            fence_wait_limit: None,
+            checks: Arc::default(),
+        };
+        let at = commit.draw().await?;
+        match commit.validate(at, 0).await {
+            Ok(()) => Ok(at),
+            Err(Failure::No(error)) => Err(error),
+            Err(Failure::Moved | Failure::Pushed { .. } | Failure::Unknown) => {
+                Err(KvError::Internal("a validation moved".into()))
+            }
+        }
+    }
+}

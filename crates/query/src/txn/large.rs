@@ -1,0 +1,354 @@
+//! When a large transaction spills its writes to the leaders ahead of its commit, and how it then reads and commits.
+//!
+//! `commit/bulk.rs` has the protocol.
+
+use crate::commit::bulk::{Bulk, next_part, ranges_of, roll_back_bulk};
+use crate::commit::phases::{Commit, Failure};
+use crate::commit::primary::first_replicated;
+use crate::txn::state::TxnState;
+use crate::txn::transaction::Transaction;
+use core_domain::kv::insert_by_locks;
+use core_domain::{
+    CommitReceipt, Key, KvError, KvResult, LockMode, ReadAt, Span, Timestamp, TxnId, Value,
+    WaitPolicy,
+};
+use std::sync::Arc;
+use std::time::Instant;
+use transactions::{BulkPart, LockedKey, Write};
+
+/// From so many bytes on, a commit writes ahead: it fits into no single entry.
+pub(crate) const BULK_BYTES_MIN: u64 = 1 << 20;
+/// A statement that holds as much in buffer and locks goes on ahead: the disk works meanwhile.
+const EARLY_BYTES: u64 = 16 << 20;
+/// Once parts are sent, the buffer is sent whenever it holds as much.
+const SPILL_BYTES: u64 = 4 << 20;
+/// Beside its bytes, what a buffered write or a lock costs in memory.
+const ENTRY_BYTES: u64 = 160;
+
+impl Transaction {
+    /// From how many bytes on it writes ahead: not before it must, while somebody may want to go back to
+    /// a savepoint.
+    fn bulk_from(&self, bytes_min: u64) -> u64 {
+        let bytes_max = self.memory_bytes_max();
+        match self.state.lock().may_return_to {
+            Some(_) => bytes_max,
+            None => bytes_min.min(bytes_max),
+        }
+    }
+
+    /// Whether it writes ahead, and has no savepoint since the last part that somebody could still go back to.
+    fn is_sending(&self) -> bool {
+        let state = self.state.lock();
+        self.bulk.get().is_some() && state.may_return_to.is_none_or(|last| last.0 < state.sent_upto)
+    }
+
+    /// What was sent ahead is seen by every read, also by one that is to see what an earlier statement saw.
+    ///
+    /// # Errors
+    /// `Overwritten` if that may make a difference in one of the `spans`.
+    pub(crate) fn check_earlier<S: IntoIterator<Item = Span>>(
+        &self,
+        at: ReadAt,
+        spans: impl FnOnce() -> S,
+    ) -> KvResult<()> {
+        let ReadAt::Earlier { mark, .. } = at else { return Ok(()) };
+        let state = self.state.lock();
+        match spans().into_iter().any(|span| state.buffer.has_lost(&span, mark)) {
+            true => Err(KvError::Overwritten),
+            false => Ok(()),
+        }
+    }
+
+    /// What the buffer and the locks take.
+    pub(crate) fn memory(&self) -> u64 {
+        let state = self.state.lock();
+        let entries = (state.buffer.len() + state.locked.len()) as u64;
+        state.buffer.bytes() + ENTRY_BYTES * entries
+    }
+
+    /// Keeps the transaction within its memory.
+    pub(crate) async fn relieve_memory(&self) -> KvResult<()> {
+        let bytes_max = self.memory_bytes_max();
+        if self.is_sending() {
+            let bytes = self.state.lock().buffer.bytes();
+            if bytes >= SPILL_BYTES.min(bytes_max) {
+                self.spill().await?;
+            }
+            return Ok(());
+        }
+        match self.memory() <= self.bulk_from(EARLY_BYTES) {
+            true => Ok(()),
+            false => self.spill().await,
+        }
+    }
+
+    pub(crate) async fn insert_rows(
+        &self,
+        rows: Vec<(Key, Value)>,
+        wait: WaitPolicy,
+    ) -> KvResult<Option<Key>> {
+        let bytes: usize = rows.iter().map(|(key, value)| key.len() + value.len()).sum();
+        let buffered = self.state.lock().buffer.bytes();
+        if !self.is_sending() {
+            if rows.is_empty() {
+                return Ok(None);
+            }
+            let small = buffered + (bytes as u64) < self.bulk_from(BULK_BYTES_MIN);
+            if small {
+                return insert_by_locks(self, rows, wait).await;
+            }
+        }
+        let deleted_before = {
+            let keys = || rows.iter().map(|(key, _)| key);
+            let buffer = &self.state.lock().buffer;
+            keys().min().zip(keys().max()).is_some_and(|(first, last)| buffer.touches(first, last))
+                && keys().any(|key| buffer.get(key).is_some())
+        };
+        // The first rows have only locks so far, which a leader change during a long load would lose.
+        let flushes = deleted_before || rows.is_empty() || self.bulk.get().is_none();
+        if flushes {
+            self.spill().await?;
+        }
+        let bulk = self.go_bulk();
+        if rows.is_empty() {
+            self.send_open(&bulk).await?;
+        }
+        // New rows must not overtake the buffered writes to their keys.
+        if flushes {
+            bulk.drain().await?;
+        }
+        bulk.check()?;
+        {
+            let mut state = self.state.lock();
+            state.buffer.pass_by(rows.iter().map(|(key, _)| key));
+            state.mark_sent();
+        }
+        match bulk.add_new_rows(rows, bytes, wait) {
+            Ok(true) => self.send_open(&bulk).await?,
+            Ok(false) => {}
+            Err(present) => return Ok(Some(present)),
+        }
+        Ok(None)
+    }
+
+    /// From now on this is a transaction that writes ahead, though all of it is still here.
+    pub(crate) fn go_bulk(&self) -> Arc<Bulk> {
+        self.bulk.get_or_init(Bulk::new).clone()
+    }
+
+    /// Sends the rows that are not part of a full part yet.
+    async fn send_open(&self, bulk: &Arc<Bulk>) -> KvResult<()> {
+        let (mut writes, wait) = bulk.take_open();
+        if !writes.is_sorted_by(|a, b| a.key <= b.key) {
+            writes.sort_by(|a, b| a.key.cmp(&b.key));
+        }
+        self.mark_held(&mut writes);
+        let mut writes = writes.into_iter().peekable();
+        while writes.peek().is_some() {
+            let part = next_part(&mut writes);
+            self.send_part(bulk, part, |floor, sequence, writes| BulkPart {
+                txn: self.id(),
+                floor,
+                sequence,
+                absent: true,
+                mode: LockMode::Exclusive,
+                wait,
+                writes,
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Marks the new rows whose keys are locked already. A leader that waits for such a key must not restore a lost lock.
+    fn mark_held(&self, writes: &mut [Write]) {
+        let state = self.state.lock();
+        if !state.locked.is_empty() && self.context.sender.sends_epoch() {
+            for write in writes.iter_mut().filter(|write| state.locked.contains_key(&write.key)) {
+                write.seen = Some(Timestamp::ZERO);
+            }
+        }
+    }
+
+    /// Sends everything that is buffered; its locks stand for themselves from then on.
+    pub(crate) async fn spill(&self) -> KvResult<()> {
+        let (writes, mode) = {
+            let mut state = self.state.lock();
+            if state.ended {
+                return Err(KvError::Aborted { txn: self.id() });
+            }
+            if state.buffer.is_empty() {
+                return Ok(());
+            }
+            state.mark_sent();
+            let state = &mut *state;
+            let mut writes = Vec::with_capacity(state.buffer.len());
+            let mut mode = LockMode::NoKeyExclusive;
+            for (key, value) in state.buffer.take_writes() {
+                let held = state.locked.remove(&key);
+                mode = mode.and(held.map_or(mode, |held| held.mode));
+                writes.push(Write { key, value, seen: held.map(|held| held.seen) });
+            }
+            (writes, mode)
+        };
+        let bulk = self.go_bulk();
+        // What is overwritten must have arrived.
+        self.send_open(&bulk).await?;
+        bulk.drain().await?;
+        let mut writes = writes.into_iter().peekable();
+        while writes.peek().is_some() {
+            let part = next_part(&mut writes);
+            self.send_part(&bulk, part, |floor, sequence, writes| BulkPart {
+                txn: self.id(),
+                floor,
+                sequence,
+                absent: false,
+                mode,
+                wait: WaitPolicy::Wait(None),
+                writes,
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until one more part may be under way, and sets it off.
+    async fn send_part(
+        &self,
+        bulk: &Arc<Bulk>,
+        writes: Vec<Write>,
+        make: impl FnOnce(Timestamp, u32, Arc<[Write]>) -> BulkPart,
+    ) -> KvResult<()> {
+        let permit = bulk.reserve().await?;
+        let floor = self.context.oracle.draw_by(self.is_by_quorum()).await?;
+        // A copy: the span stays until the commit, and a key may share its allocation with a whole page of rows.
+        let first = Key::from(writes[0].key.as_slice());
+        let span = Span::new(first, writes[writes.len() - 1].key.next());
+        // The leaders must hear that the transaction lives, and of its end.
+        for descriptor in ranges_of(&self.context.commit, std::slice::from_ref(&span)).await? {
+            let here = span.intersect(&descriptor.span).map_or(span.start.clone(), |s| s.start);
+            self.touch(&descriptor, &here);
+        }
+        bulk.send(&self.context.commit, permit, span, |sequence| {
+            make(floor, sequence, writes.into())
+        });
+        Ok(())
+    }
+
+    /// Before a read or a lock: whether it may meet what was sent, which has arrived then.
+    pub(crate) async fn settle_for(&self, span: &Span) -> KvResult<bool> {
+        let Some(bulk) = self.bulk.get() else { return Ok(false) };
+        if !bulk.touches(span) {
+            return Ok(false);
+        }
+        self.send_open(bulk).await?;
+        bulk.drain().await?;
+        Ok(true)
+    }
+
+    pub(crate) async fn settle_keys(&self, keys: &[Key]) -> KvResult<bool> {
+        match (keys.iter().min(), keys.iter().max()) {
+            (Some(first), Some(last)) => {
+                self.settle_for(&Span::new(first.clone(), last.next())).await
+            }
+            _ => Ok(false),
+        }
+    }
+
+    pub(crate) async fn commit_bulk(&self, bulk: &Arc<Bulk>) -> KvResult<CommitReceipt> {
+        let mut primary = Key::MIN;
+        let outcome = self.decide_bulk(bulk, &mut primary).await;
+        match outcome {
+            Ok(timestamp) => {
+                self.release_except(&[]).await;
+                Ok(CommitReceipt { timestamp })
+            }
+            Err(Failure::Unknown) => {
+                self.end();
+                self.context.registry.remember_unresolved(self.id(), primary);
+                self.context.registry.unregister(self.id());
+                Err(KvError::OutcomeUnknown { txn: self.id() })
+            }
+            Err(Failure::Moved | Failure::Pushed { .. }) => {
+                Err(KvError::Internal("a commit gave up too early".into()))
+            }
+            Err(Failure::No(error)) => {
+                roll_back_bulk(&self.context.commit, self.id(), bulk).await;
+                self.release_except(&[]).await;
+                Err(error)
+            }
+        }
+    }
+
+    /// Beside which key it is decided, now that everything is sent: the one that fences name, if it was written.
+    async fn primary_of_bulk(&self, bulk: &Bulk) -> KvResult<Key> {
+        let told = self.state.lock().fenced.as_ref().map(|fenced| fenced.primary.clone());
+        let spans = bulk.spans();
+        if let Some(told) = told.filter(|key| spans.iter().any(|span| span.contains(key))) {
+            return Ok(told);
+        }
+        let ranges = ranges_of(&self.context.commit, &spans).await?;
+        Ok(first_replicated(&spans, |key| {
+            ranges.iter().any(|range| range.span.contains(key) && range.voters().nth(1).is_some())
+        }))
+    }
+
+    async fn decide_bulk(&self, bulk: &Arc<Bulk>, primary: &mut Key) -> Result<Timestamp, Failure> {
+        let started = Instant::now();
+        self.spill().await.map_err(Failure::No)?;
+        self.send_open(bulk).await.map_err(Failure::No)?;
+        bulk.drain().await.map_err(Failure::No)?;
+        if let Some(key) = bulk.take_present() {
+            return Err(Failure::No(KvError::Conflict { key, other: TxnId::default() }));
+        }
+        *primary = self.primary_of_bulk(bulk).await.map_err(Failure::No)?;
+        let locked: Vec<LockedKey> = {
+            let mut state = self.state.lock();
+            if std::mem::replace(&mut state.ended, true) {
+                return Err(Failure::No(KvError::Aborted { txn: self.id() }));
+            }
+            let locked = std::mem::take(&mut state.locked).into_iter();
+            locked
+                .filter(|(key, _)| !key.is_advisory())
+                .map(|(key, held)| LockedKey { key, mode: held.mode, seen: held.seen })
+                .collect()
+        };
+        let commit = Commit {
+            context: self.context.commit.clone(),
+            txn: self.id(),
+            primary: primary.clone(),
+            writes: Arc::default(),
+            locked: Arc::new(locked),
+            reads: self.take_reads().into(),
+            fence_wait_limit: self.fence_wait_limit.get().cloned(),
+            sent: Arc::default(),
+            asynchronous: Arc::default(),
+            prewritten: Arc::default(),
+            by_quorum: self.is_by_quorum(),
+            checks: self.take_checks(),
+        };
+        let bulk = bulk.clone();
+        // A client that goes away does not leave a commit half done.
+        let task =
+            tokio::spawn(telemetry::trace::inherit(
+                async move { commit.bulk(&bulk, started).await },
+            ));
+        task.await.unwrap_or(Err(Failure::Unknown))
+    }
+}
+
+impl TxnState {
+    /// What is written until now can no longer be taken back by itself.
+    fn mark_sent(&mut self) {
+        self.sent_upto = self.buffer.mark();
+        self.lock_steps.clear();
+    }
+}
+
+/// Refuses to go back behind what was sent.
+pub(crate) fn check_savepoint(sent_upto: u64, savepoint: u64) -> KvResult<()> {
+    match savepoint < sent_upto {
+        true => Err(KvError::Unsaved),
+        false => Ok(()),
+    }
+}

@@ -1,0 +1,103 @@
+//! What a transaction has read, locked and buffered. One mutex guards it, and is never held across a request.
+
+use crate::commit::checks::Checks;
+use crate::commit::release::Touched;
+use crate::txn::duplicate_locks::Duplicates;
+use crate::txn::held_locks::{HeldLock, LockStep};
+use crate::txn::schema_change::Fenced;
+use core_domain::token::Dot;
+use core_domain::{
+    ConsistencyLevel, Guarantee, IsolationLevel, Key, RangeId, ReadSet, ReadSpan, ReadWish,
+    SavepointId, Seen, Timestamp, TxnOptions, WriteBuffer,
+};
+use hashbrown::HashMap;
+use placement::Epoch;
+use std::sync::Arc;
+use std::time::Instant;
+
+pub(crate) struct TxnState {
+    pub snapshot: Option<Timestamp>,
+    /// See [`KvTransaction::pin_statement`].
+    pub pinned: Option<SavepointId>,
+    pub buffer: WriteBuffer,
+    pub locked: HashMap<Key, HeldLock>,
+    /// What was asked for since there have been savepoints, oldest first.
+    pub lock_steps: Vec<LockStep>,
+    /// How often locks were asked for.
+    pub lock_calls: u64,
+    pub duplicates: Option<Box<Duplicates>>,
+    /// Requests that other nodes have answered.
+    pub remote_calls: u64,
+    /// The newest version that they met.
+    pub newest_met: Timestamp,
+    /// What the buffer's writes up to here wrote is sent: no savepoint before it can be gone back to.
+    pub sent_upto: u64,
+    /// The latest savepoint that writes may be undone to.
+    pub may_return_to: Option<SavepointId>,
+    /// Every range where locks were asked for: where to release.
+    pub touched: HashMap<RangeId, Touched>,
+    /// What a SERIALIZABLE transaction that may write has read.
+    pub reads: Option<Box<ReadSet>>,
+    /// What the commit validates at any isolation level.
+    pub unchanged: Vec<ReadSpan>,
+    pub checks: Checks,
+    /// Keeps what its snapshots see from being dropped, until the end.
+    pub held: Option<Arc<Epoch>>,
+    /// Where it changes the schema.
+    pub fenced: Option<Box<Fenced>>,
+    /// No more statements.
+    pub ended: bool,
+    /// When the leaders last confirmed the advisory locks; `None`: there are none.
+    pub confirmed: Option<Instant>,
+    /// What `snapshot` gives.
+    pub level: ConsistencyLevel,
+    /// A majority has confirmed the oracle that gave it.
+    pub by_quorum: bool,
+    /// The statement's snapshot may be read at any replica.
+    pub near: Option<ReadWish>,
+    /// Provisional writes that this statement sees on top of its snapshot.
+    pub hints: Option<Arc<WriteBuffer>>,
+    /// What a provisional writer found under the keys that it would have locked.
+    pub looked: HashMap<Key, Seen>,
+    /// The latest hints that its node knew when its statements began.
+    pub known_hints: Vec<Dot>,
+    pub guarantee: Guarantee,
+}
+
+impl TxnState {
+    pub fn new(options: TxnOptions, held: Arc<Epoch>) -> Self {
+        Self {
+            snapshot: options.as_of,
+            pinned: None,
+            buffer: WriteBuffer::default(),
+            locked: HashMap::new(),
+            lock_steps: Vec::new(),
+            lock_calls: 0,
+            duplicates: None,
+            remote_calls: 0,
+            newest_met: Timestamp::ZERO,
+            touched: HashMap::new(),
+            sent_upto: 0,
+            may_return_to: None,
+            reads: tracks_reads(options).then(Box::default),
+            unchanged: Vec::new(),
+            checks: Checks::default(),
+            held: Some(held),
+            fenced: None,
+            ended: false,
+            confirmed: None,
+            level: ConsistencyLevel::Strong,
+            by_quorum: false,
+            near: None,
+            hints: None,
+            looked: HashMap::new(),
+            known_hints: Vec::new(),
+            guarantee: Guarantee::default(),
+        }
+    }
+}
+
+/// What is declared to be read-only is serialised at its snapshot.
+pub(crate) fn tracks_reads(options: TxnOptions) -> bool {
+    options.isolation == IsolationLevel::Serializable && !options.read_only
+}

@@ -1,0 +1,101 @@
+//! Buffers a transaction's writes within its memory budget, and returns to savepoints.
+
+use crate::commit::bulk::VALUE_BYTES_MAX;
+use crate::handoff::log::HINT_BYTES_MAX;
+use crate::txn::large::check_savepoint;
+use crate::txn::transaction::Transaction;
+use core_domain::kv::insert_by_locks;
+use core_domain::{Key, KvError, KvResult, KvTransaction, SavepointId, Value, WaitPolicy};
+
+const SYSTEM_SLACK_BYTES: u64 = 4096;
+/// No transaction has to be relieved of so little.
+const LIGHT_BYTES: u64 = 64 << 10;
+
+impl Transaction {
+    /// Buffers a write. `None` deletes the key.
+    pub(super) fn write(&self, key: Key, value: Option<Value>) -> KvResult<()> {
+        self.refuse_past("write")?;
+        let size = (key.len() + value.as_ref().map_or(0, |value| value.len())) as u64;
+        // Rows are kept under longer keys there, too.
+        let slack = if key.is_system() { SYSTEM_SLACK_BYTES } else { 0 };
+        check_size("a row", size, VALUE_BYTES_MAX + slack)?;
+        let mut state = self.state.lock();
+        if state.ended {
+            return Err(KvError::Aborted { txn: self.id() });
+        }
+        // It is relieved between two chunks of rows.
+        let bytes_max = self.memory_bytes_max().saturating_mul(2);
+        if state.buffer.bytes() + size > bytes_max {
+            return Err(KvError::OverBudget { bytes: state.buffer.bytes() + size, bytes_max });
+        }
+        match value {
+            Some(value) => state.buffer.put(key, value),
+            None => state.buffer.delete(key),
+        }
+        Ok(())
+    }
+
+    /// Inserts rows whose keys must hold nothing. Returns a key that holds something.
+    pub(super) async fn insert_new(
+        &self,
+        rows: Vec<(Key, Value)>,
+        wait: WaitPolicy,
+    ) -> KvResult<Option<Key>> {
+        self.running()?;
+        if self.is_provisional() {
+            return insert_by_locks(self, rows, wait).await;
+        }
+        self.ensure_id().await?;
+        self.insert_rows(rows, wait).await
+    }
+
+    /// Keeps the transaction within its memory budget.
+    pub(super) async fn spill_if_large(&self) -> KvResult<()> {
+        self.running()?;
+        if self.is_provisional() {
+            return check_size("a provisional transaction", self.buffered_bytes(), HINT_BYTES_MAX);
+        }
+        if self.bulk.get().is_none() && self.memory() <= self.memory_bytes_max().min(LIGHT_BYTES) {
+            return Ok(());
+        }
+        if self.has_writes() {
+            self.ensure_id().await?;
+        }
+        Box::pin(self.relieve_memory()).await
+    }
+
+    pub(super) fn undo_writes_since(&self, savepoint: SavepointId) -> KvResult<()> {
+        self.running()?;
+        let mut state = self.state.lock();
+        check_savepoint(state.sent_upto, savepoint.0)?;
+        state.buffer.rollback_to(savepoint);
+        state.may_return_to = Some(savepoint);
+        Ok(())
+    }
+
+    /// Releases or weakens the locks taken since `savepoint`, and removes the fences of schema changes that were undone.
+    pub(super) async fn undo_locks_since(&self, savepoint: SavepointId) -> KvResult<()> {
+        self.running()?;
+        let (freed, weakened) = self.state.lock().undo_locks(savepoint);
+        if !freed.is_empty() {
+            self.unlock_unwritten(&freed).await?;
+        }
+        self.weaken_keys(weakened).await?;
+        self.take_down_undone().await
+    }
+
+    /// SQL does not come so far: who reads the past only reads.
+    pub(crate) fn refuse_past(&self, what: &str) -> KvResult<()> {
+        match self.options.as_of {
+            None => Ok(()),
+            Some(at) => Err(KvError::Internal(format!("{what} in a transaction as of {at}"))),
+        }
+    }
+}
+
+pub(crate) fn check_size(what: &str, bytes: u64, bytes_max: u64) -> KvResult<()> {
+    match bytes <= bytes_max {
+        true => Ok(()),
+        false => Err(KvError::TooLarge { what: what.into(), bytes, bytes_max }),
+    }
+}
