@@ -68,12 +68,12 @@ impl Placement {
     /// Splits and merges ranges from now on. The other loops are started one by one, so that a test can leave them out.
     pub fn start(
         node: Arc<LocalNode>,
+        pool: Arc<NodePool>,
         coordinator: Arc<dyn Coordinator>,
         snapshots: Arc<Snapshots>,
     ) -> Self {
         let boundaries =
             Arc::new(Boundaries { node: node.clone(), coordinator: coordinator.clone() });
-        let pool = Arc::new(NodePool::new(node.clone()));
         let mover = ReplicaMover::start(node.clone(), coordinator.clone(), pool.clone());
         let leaders = Arc::new(LeaderBalancer::new(
             node.clone(),
@@ -121,5 +121,10 @@ impl Placement {
     /// While `is_exhausted`, pauses the replicas here that their ranges can do without. Call it several times a second.
     pub fn spare_disk(&self, is_exhausted: bool) {
         self.node.spare_disk(is_exhausted);
+    }
+
+    /// Has the leaders here refuse new rows if their ranges need another node whose disk is full. Call it several times a second.
+    pub fn watch_full_peers(&self) {
+        self.node.watch_full_peers();
     }
 }

@@ -28,7 +28,9 @@ use core_domain::{
     ConsistencyLevel, HandOff, Key, KvResult, KvStore, KvTransaction, LockWait, NodeId, OtherWaits,
     PointRead, RangeId, ReadWish, Span, Timestamp, TxnId, TxnOptions, TxnStatus,
 };
-use placement::{Liveness, LocalNode, PeerList, Placement, Quiescence, SendTuning, Snapshots};
+use placement::{
+    Liveness, LocalNode, NodePool, PeerList, Placement, Quiescence, SendTuning, Snapshots,
+};
 use replication::Store;
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,9 +56,10 @@ impl TxnCoordinator {
     ) -> Arc<Self> {
         let liveness = Liveness::new(transport.clone(), peers);
         let node = Arc::new(LocalNode { store, evaluator, transport, liveness, tuning });
-        let context = Arc::new(start_parts(&node));
+        let pool = Arc::new(NodePool::new(node.clone()));
+        let context = Arc::new(start_parts(&node, pool.clone()));
         let client = Arc::new(PlacementClient(context.clone()));
-        let placement = Placement::start(node, client, context.snapshots.clone());
+        let placement = Placement::start(node, pool, client, context.snapshots.clone());
         let outcomes = Outcomes::start(context.clone(), placement.gc.clone());
         Arc::new(Self { context, placement, outcomes })
     }
@@ -116,7 +119,7 @@ impl TxnCoordinator {
 }
 
 /// Starts the parts that transactions use. Each gets only parts that were made before it.
-fn start_parts(node: &Arc<LocalNode>) -> TxnContext {
+fn start_parts(node: &Arc<LocalNode>, pool: Arc<NodePool>) -> TxnContext {
     let registry = TxnRegistry::start();
     let sender = RangeSender::start(node, registry.clone());
     let oracle = OracleClient::new(sender.clone());
@@ -142,6 +145,7 @@ fn start_parts(node: &Arc<LocalNode>) -> TxnContext {
         resolver: resolver.clone(),
         registry: registry.clone(),
         waits: waits.clone(),
+        pool,
     });
     TxnContext {
         sender,

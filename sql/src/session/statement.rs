@@ -100,12 +100,16 @@ impl Session {
         let had_failed = self.has_failed();
         let shown = self.shown_text.take();
         self.note_activity("active", Some(shown.as_ref().unwrap_or(&prepared.public_text)));
+        let _timeout = self.start_timeout();
         let limits = self.limits();
         self.carry_out_setting_requests();
         let mut outcome = self.execute_prepared(prepared, params).await;
         self.carry_out_setting_requests();
         if let Err(error) = &mut outcome {
             Box::pin(self.name_the_winner(error, limits)).await;
+            if !had_failed {
+                Box::pin(self.blame_lost_table_lock(error)).await;
+            }
         }
         let mut outcome = outcome
             .map_err(|error| self.explain_unavailable(self.explain_conflict(error), prepared));

@@ -3,15 +3,16 @@
 //! A setting that would change what the server does, and does not yet, is not listed with values
 //! other than the one that is true: `SET` to anything else is an error, or a warning where scripts set it.
 //! Those that only tune
-//! PostgreSQL's own planner or memory are accepted and shown, as hints that we do not need.
+//! PostgreSQL's own planner are accepted and shown, as hints that we do not need.
 
 mod spec;
 
 pub use spec::{Domain, Scope, Spec, Unit};
-use spec::{NO_EFFECT, fixed, ignored, node, reported, user};
+use spec::{NO_EFFECT, fixed, ignored, node, reported, unused, user};
 
 const ONE_LOCALE: &str = "messages and formats are those of the C locale";
 const ONE_LOG: &str = "log_filter and log_min_duration_statement say what is logged";
+const ONE_BUDGET: &str = "query_memory and transaction_memory limit the memory of statements";
 
 const MS: Domain = Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::Milliseconds };
 const COUNT: Domain = Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::None };
@@ -226,12 +227,11 @@ pub static SPECS: &[Spec] = &[
     fixed("data_checksums", "on", "Shows whether data checksums are turned on."),
     fixed("wal_level", "replica", "Sets the level of information written to the log."),
     fixed("fsync", "on", "Forces synchronization of updates to disk."),
-    // More is given than asked for.
-    user(
+    unused(
         "synchronous_commit",
         "on",
         Domain::Enum(&["on", "remote_apply", "remote_write", "local", "off"]),
-        "Every commit waits for its quorum's disks, whatever is set.",
+        "every commit waits until a majority has synced it",
     ),
     user(
         "default_tablespace",
@@ -355,13 +355,8 @@ pub static SPECS: &[Spec] = &[
         "Treats expr=NULL as expr IS NULL.",
     ),
     user("synchronize_seqscans", "on", Domain::Bool, NO_EFFECT),
-    user("work_mem", "4096", MEMORY, "Sets the maximum memory to be used for query workspaces."),
-    user(
-        "maintenance_work_mem",
-        "65536",
-        MEMORY,
-        "Sets the maximum memory to be used for maintenance operations.",
-    ),
+    unused("work_mem", "4096", MEMORY, ONE_BUDGET),
+    unused("maintenance_work_mem", "65536", MEMORY, ONE_BUDGET),
     user("temp_buffers", "1024", COUNT, NO_EFFECT),
     user(
         "effective_cache_size",

@@ -61,7 +61,7 @@ pub struct NodePool {
 }
 
 impl NodePool {
-    pub(crate) fn new(node: Arc<LocalNode>) -> Self {
+    pub fn new(node: Arc<LocalNode>) -> Self {
         Self {
             node,
             tuning: OnceLock::new(),

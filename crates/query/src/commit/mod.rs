@@ -5,6 +5,7 @@
 //! async_commit.rs  several ranges in one round of consensus
 //! bulk.rs          large transactions, which write ahead of their commit
 //! checks.rs        what a transaction relies on outside its keys
+//! outcome_wait.rs  how long a request with an unknown outcome is repeated
 //! primary.rs       which range decides a transaction
 //! validate.rs      SERIALIZABLE's check that no read has changed
 //! release.rs       releases the locks of a transaction that has ended
@@ -16,6 +17,7 @@
 pub(crate) mod async_commit;
 pub(crate) mod bulk;
 pub(crate) mod checks;
+mod outcome_wait;
 pub(crate) mod phases;
 pub(crate) mod primary;
 pub(crate) mod release;
@@ -26,6 +28,7 @@ use crate::registry::TxnRegistry;
 use crate::routing::sender::RangeSender;
 use crate::timestamp::oracle_client::OracleClient;
 use crate::waits::LockWaits;
+use placement::NodePool;
 use std::sync::Arc;
 
 /// The parts of the node that a commit uses.
@@ -35,4 +38,6 @@ pub(crate) struct CommitContext {
     pub resolver: Arc<IntentResolver>,
     pub registry: Arc<TxnRegistry>,
     pub waits: Arc<LockWaits>,
+    /// Has the placement rules, by which the primary is chosen.
+    pub pool: Arc<NodePool>,
 }

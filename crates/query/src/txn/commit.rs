@@ -114,7 +114,7 @@ impl Transaction {
                     }
                     outcome
                 }
-                Ok(parts) => match Box::pin(commit.one_log(parts, started)).await {
+                Ok(parts) => match Box::pin(commit.one_log(parts)).await {
                     Some(Ok(timestamp)) => {
                         self.release_except(parts).await;
                         return Ok(CommitReceipt { timestamp });

@@ -4,7 +4,7 @@
 
 use crate::commit::bulk::{Bulk, next_part, ranges_of, roll_back_bulk};
 use crate::commit::phases::{Commit, Failure};
-use crate::commit::primary::first_replicated;
+use crate::commit::primary::{Redundancy, first_replicated};
 use crate::txn::state::TxnState;
 use crate::txn::transaction::Transaction;
 use core_domain::kv::insert_by_locks;
@@ -288,8 +288,10 @@ impl Transaction {
             return Ok(told);
         }
         let ranges = ranges_of(&self.context.commit, &spans).await?;
+        let rules = self.context.commit.pool.rules();
         Ok(first_replicated(&spans, |key| {
-            ranges.iter().any(|range| range.span.contains(key) && range.voters().nth(1).is_some())
+            let range = ranges.iter().find(|range| range.span.contains(key));
+            range.map(|range| Redundancy::of(key, range, rules.as_deref()))
         }))
     }
 
