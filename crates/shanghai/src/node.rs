@@ -47,7 +47,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use storage::Engine;
 use tokio::net::TcpListener;
 use transactions::Evaluator;
-use transactions::clock::ClusterClock;
 use wire::{Authentication, CancellationToken, Drain};
 
 /// Everything that is no system key, until databases split it.
@@ -259,8 +258,7 @@ impl Started {
         .await?;
         let (known_members, registered) = (Arc::new(OnceLock::new()), Arc::<AtomicBool>::default());
         let peers = peers(known_members.clone(), registered.clone(), &saved.identity, &join);
-        let cluster_clock =
-            ClusterClock::start(&store, &evaluator, transport.clone(), peers.clone());
+        let cluster_clock = evaluator.start_cluster_clock(&store, transport.clone(), peers.clone());
         let coordinator = TxnCoordinator::start(
             store.clone(),
             evaluator.clone(),

@@ -1,5 +1,6 @@
 //! What evaluation needs of a replica. The replica, and the fake log of evaluation's tests.
 
+use crate::request::RangeError;
 use async_trait::async_trait;
 use core_domain::{LogSequenceNumber, RangeId, Timestamp};
 use replication::{
@@ -121,4 +122,9 @@ impl Group for Replica {
     fn is_stopped(&self) -> bool {
         Replica::is_stopped(self)
     }
+}
+
+/// The refusal that sends the caller to `group`'s leader, if that is known.
+pub(crate) fn not_leader(group: &dyn Group) -> RangeError {
+    RangeError::NotLeader { range: group.range(), leader: group.leader() }
 }

@@ -1,15 +1,14 @@
 //! What can be asked of a range's leader, and what it answers. Sent between nodes by postcard, with
 //! the version of the service in its name.
 
-use crate::commit::bulk::{BulkPart, BulkScope};
-use crate::lock::deadlock::{Victim, WaitEdge, WaitReport};
-use crate::state::record::Outcome;
+use crate::lock_table::deadlock::{Victim, WaitEdge, WaitReport};
+use crate::record::Outcome;
 use core_domain::history::{Export, ExportPage};
 use core_domain::{
     Generation, Key, KvError, LockMode, LockedValue, NodeId, RangeId, ReadSpan, Span, SpansPage,
     Timestamp, TxnId, TxnStatus, Value, WaitPolicy,
 };
-use replication::{OwnerChange, RangeDescriptor, ReplicaPlace};
+use replication::{OwnerChange, RangeDescriptor, ReplicaPlace, ReplicationError};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
@@ -354,5 +353,82 @@ pub fn kv_error(range: RangeId, error: RangeError) -> KvError {
         | RangeError::OutcomeUnknown { .. } => {
             KvError::Unavailable { range, reason: error.to_string() }
         }
+    }
+}
+
+/// One part of a large transaction. Sent again as it is if no answer came.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BulkPart {
+    pub txn: TxnId,
+    /// An oracle timestamp drawn after the keys were locked.
+    pub floor: Timestamp,
+    pub sequence: u32,
+    /// The keys must hold nothing, and are not locked yet. Else they are, or need not be.
+    pub absent: bool,
+    /// The weakest lock that allows these writes.
+    pub mode: LockMode,
+    pub wait: WaitPolicy,
+    /// In ascending order of their keys.
+    pub writes: Arc<[Write]>,
+}
+
+/// What a commit decides about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BulkScope {
+    /// All parts lie in this range, as it is in this generation.
+    Only(Generation),
+    /// Every range was prepared, and this drawn afterwards.
+    Prepared(Timestamp),
+}
+
+impl Write {
+    /// The weakest mode in which its transaction holds the key; `None` if it took no lock.
+    pub(crate) fn held_mode(&self) -> Option<LockMode> {
+        // A new key that needs no lock may have been locked afterwards, in any mode.
+        self.seen.map(|seen| match seen {
+            Timestamp::ZERO => LockMode::KeyShare,
+            _ => LockMode::NoKeyExclusive,
+        })
+    }
+}
+
+impl From<ReplicationError> for RangeError {
+    fn from(error: ReplicationError) -> Self {
+        let reason = error.to_string();
+        match error {
+            ReplicationError::NotLeader { range, leader } => Self::NotLeader { range, leader },
+            ReplicationError::NoReplica { range } => Self::NotLeader { range, leader: None },
+            ReplicationError::NoQuorum { range, .. } => Self::NoQuorum { range, reason },
+            ReplicationError::OutcomeUnknown { range, .. }
+            | ReplicationError::Stopped { range, .. } => Self::OutcomeUnknown { range, reason },
+            ReplicationError::Refused(_) | ReplicationError::Storage(_) => {
+                Self::Kv(KvError::Internal(reason))
+            }
+            ReplicationError::Damaged(_) => Self::Kv(KvError::Corruption(reason)),
+        }
+    }
+}
+
+impl From<storage::StorageError> for RangeError {
+    fn from(error: storage::StorageError) -> Self {
+        Self::Kv(error.into())
+    }
+}
+
+/// Refuses keys that the range does not have (any more).
+pub(crate) fn check_keys<'k>(
+    descriptor: &RangeDescriptor,
+    mut keys: impl Iterator<Item = &'k Key>,
+) -> Result<(), RangeError> {
+    match keys.all(|key| descriptor.span.contains(key)) {
+        true => Ok(()),
+        false => Err(RangeError::WrongRange { actual: Some(descriptor.clone()) }),
+    }
+}
+
+pub(crate) fn check_span(descriptor: &RangeDescriptor, span: &Span) -> Result<(), RangeError> {
+    match descriptor.span.contains_span(span) {
+        true => Ok(()),
+        false => Err(RangeError::WrongRange { actual: Some(descriptor.clone()) }),
     }
 }

@@ -9,13 +9,29 @@ mod large;
 mod moves;
 mod validation;
 
-use super::*;
-use core_domain::{
-    Generation, LockMode, LockedValue, LogSequenceNumber, NodeId, SystemClock, TxnId, WaitPolicy,
+use crate::evaluator::Evaluator;
+use crate::group::Group;
+use crate::node_state::{NodeState, TimestampSource};
+use crate::propose::convoy::Convoys;
+use crate::record::Outcome;
+use crate::request::{
+    AsyncPrewrite, BulkPart, BulkScope, LockedKey, RangeError, RangeRequest, RangeResponse,
+    ScanRequest, ValidatedCommit, Write,
 };
-use replication::{Applied, Body, Command, Leadership, ReplicaPlace, SYSTEM_RANGE};
+use async_trait::async_trait;
+use core_domain::{
+    Clock, Generation, Key, KvError, KvResult, LockMode, LockedValue, LogSequenceNumber, NodeId,
+    RangeId, Span, SystemClock, Timestamp, TxnId, WaitPolicy,
+};
+use parking_lot::Mutex;
+use replication::{
+    Applied, Body, Command, Leadership, Observer, RangeDescriptor, ReplicaPlace, ReplicationError,
+    SYSTEM_RANGE,
+};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use storage::{CrashEngine, WriteBatch};
+use std::time::Duration;
+use storage::{CrashEngine, Engine, Marks, WriteBatch};
 use tokio::sync::Semaphore;
 
 /// One replica that leads when told to, and applies what is proposed when let.
@@ -160,8 +176,9 @@ impl Leader {
 
     fn with_patience(range: RangeId, of_convoys: Duration) -> Self {
         let engine = Arc::new(CrashEngine::new());
-        let mut evaluator = Evaluator::new(engine.clone(), Arc::new(SystemClock::default()));
-        Arc::get_mut(&mut evaluator).expect("new").convoys = Convoys::new(of_convoys);
+        let node = NodeState::new(engine.clone(), Arc::new(SystemClock::default()));
+        let evaluator =
+            Evaluator::with_state(NodeState { convoys: Convoys::new(of_convoys), ..node });
         let time = Arc::new(Counter(AtomicU64::new(1000)));
         evaluator.connect(time.clone());
         Self { evaluator, group: FakeGroup::new(range, engine), time }
@@ -472,7 +489,8 @@ async fn what_waits_while_an_entry_is_written_shares_the_next_one() {
 #[tokio::test]
 async fn intents_are_remembered_until_they_are_gone() {
     let leader = Leader::new(RANGE);
-    let none = || leader.evaluator.gate(RANGE).state.lock().intents.is_empty_in(&Span::all());
+    let none =
+        || leader.evaluator.node.gates.get(RANGE).state.lock().intents.is_empty_in(&Span::all());
     assert_eq!(leader.get("a", leader.now()).await, None);
     let Ok(RangeResponse::Prewritten { min_commit }) = leader.ask(prewrite(1)).await else {
         panic!("prewritten");

@@ -246,6 +246,30 @@ const MODULE_ORDERS: &[(&str, &[&str])] = &[
             "allocator",
         ],
     ),
+    (
+        "transactions",
+        &[
+            "tests",
+            "evaluator",
+            "system",
+            "commit",
+            "lock",
+            "read",
+            "context",
+            "node_state",
+            "state",
+            "propose",
+            "oracle",
+            "clock",
+            "oracle_record",
+            "disk_space",
+            "hints",
+            "group",
+            "request",
+            "record",
+            "lock_table",
+        ],
+    ),
 ];
 
 #[test]

@@ -12,7 +12,7 @@
 
 pub mod agreement;
 
-use crate::Evaluator;
+use crate::oracle_record::stored_time;
 use agreement::{Bounds, Reading};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -44,7 +44,6 @@ const CORRECTION_MIN_MICROS: i64 = 50;
 pub struct ClusterClock {
     node: NodeId,
     store: Weak<Store>,
-    evaluator: Weak<Evaluator>,
     transport: Arc<dyn Transport>,
     peers: Arc<dyn Fn() -> Vec<Peer> + Send + Sync>,
     state: Mutex<State>,
@@ -84,17 +83,15 @@ struct Answer {
 }
 
 impl ClusterClock {
-    /// Keeps cluster time for as long as `store` lives, and makes the oracle of `evaluator` follow it.
-    pub fn start(
+    /// Keeps cluster time for as long as `store` lives.
+    pub(crate) fn start(
         store: &Arc<Store>,
-        evaluator: &Arc<Evaluator>,
         transport: Arc<dyn Transport>,
         peers: Arc<dyn Fn() -> Vec<Peer> + Send + Sync>,
     ) -> Arc<Self> {
         let clock = Arc::new(Self {
             node: store.node(),
             store: Arc::downgrade(store),
-            evaluator: Arc::downgrade(evaluator),
             transport,
             peers,
             state: Mutex::default(),
@@ -103,7 +100,6 @@ impl ClusterClock {
             wants_round: Notify::new(),
         });
         clock.read_stored();
-        evaluator.follow(clock.clone());
         clock.transport.register(CLOCK_SERVICE, clock.clone());
         tokio::spawn(clock.clone().run());
         clock
@@ -215,7 +211,7 @@ impl ClusterClock {
     }
 
     fn read_stored(&self) {
-        match self.evaluator.upgrade().map(|evaluator| evaluator.stored_time()) {
+        match self.store.upgrade().map(|store| stored_time(&**store.engine())) {
             Some(Ok((timeline, passed))) => {
                 self.learn(timeline);
                 self.state.lock().passed = passed;

@@ -17,11 +17,13 @@
 //! prewrite is repeated; a push (validate.rs) can only be taken before the primary's intent is
 //! there, and raises its `min_commit`.
 
-use super::one_phase::{Evaluated, Frees, Obstacle};
-use super::two_phase::{Step, own_min_commit};
+use super::Committer;
+use super::two_phase::own_min_commit;
+use crate::context::proposal::{Evaluated, Frees, Obstacle, Step};
 use crate::propose::flight::Flight;
-use crate::state::record::{Intents, Outcome, Outcomes, outcome_op};
-use crate::{Admission, AsyncPrewrite, Place, RangeError, RangeResponse};
+use crate::record::{Intents, Outcome, Outcomes, outcome_op};
+use crate::request::{AsyncPrewrite, RangeError, RangeResponse};
+use crate::state::gate::Admission;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{Key, Timestamp, TxnId, TxnStatus};
 use std::sync::Arc;
@@ -35,7 +37,7 @@ pub(crate) struct AsyncPart {
     pub secondaries: Arc<[Key]>,
 }
 
-impl Place<'_> {
+impl Committer<'_> {
     pub(crate) async fn prewrite_async(
         &self,
         prewrite: AsyncPrewrite,

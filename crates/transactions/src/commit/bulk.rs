@@ -26,60 +26,28 @@
 //! - A leader that remembers nothing: versions lie at or below a timestamp that was drawn, and so
 //!   below every commit to come.
 
-use super::one_phase::{Evaluated, Frees, Obstacle};
+use super::Committer;
+use crate::context::decision::{Decision, remove_versions};
+use crate::context::proposal::{Evaluated, Frees, Obstacle};
 use crate::lock::acquire::Held;
-use crate::lock::lock_table::Standing;
+use crate::lock::large_writer::waiting_room;
+use crate::lock_table::Standing;
 use crate::propose::flight::Flight;
-use crate::state::concluded::Concluded;
-use crate::state::gate::GateState;
-use crate::state::hidden::{Hidden, Met, Stage, fates};
-use crate::state::record::{Outcome, outcome_beside, outcome_op};
-use crate::{
-    Admission, ForeignIntent, LockedKey, Place, RangeError, RangeResponse, TXN_EXPIRY, Write,
-    check_keys,
+use crate::record::{Outcome, outcome_beside, outcome_op};
+use crate::request::{
+    BulkPart, BulkScope, LockedKey, RangeError, RangeResponse, Write, check_keys,
 };
+use crate::state::concluded::Concluded;
+use crate::state::gate::Admission;
+use crate::state::hidden::{Hidden, Met, Stage, fates};
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{Generation, Key, KvError, LockMode, Span, Timestamp, TxnId, WaitPolicy};
-use replication::{Applied, Command, EngineOp};
-use serde::{Deserialize, Serialize};
+use replication::EngineOp;
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Duration;
 use storage::hidden::{Mark, decode_hidden, hidden_versions, is_hidden};
 use storage::mvcc::{PointReader, has_no_versions};
-use storage::{Cf, Engine, IterOptions, keyspace};
-
-/// How long somebody waits for a transaction whose end nobody will announce.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// How long somebody waits before looking again.
-const ROOM_WAIT_MAX: Duration = Duration::from_secs(1);
-/// Versions looked at for one entry that removes some.
-const REMOVED_AT_ONCE: usize = 8192;
-
-/// One part of a large transaction. Sent again as it is if no answer came.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BulkPart {
-    pub txn: TxnId,
-    /// An oracle timestamp drawn after the keys were locked.
-    pub floor: Timestamp,
-    pub sequence: u32,
-    /// The keys must hold nothing, and are not locked yet. Else they are, or need not be.
-    pub absent: bool,
-    /// The weakest lock that allows these writes.
-    pub mode: LockMode,
-    pub wait: WaitPolicy,
-    /// In ascending order of their keys.
-    pub writes: Arc<[Write]>,
-}
-
-/// What a commit decides about.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum BulkScope {
-    /// All parts lie in this range, as it is in this generation.
-    Only(Generation),
-    /// Every range was prepared, and this drawn afterwards.
-    Prepared(Timestamp),
-}
+use storage::{Cf, IterOptions, keyspace};
 
 enum Step {
     Propose(Evaluated, Frees),
@@ -89,7 +57,7 @@ enum Step {
     Meets(Key, Met),
 }
 
-impl Place<'_> {
+impl Committer<'_> {
     pub(crate) async fn bulk_write(&self, part: BulkPart) -> Result<RangeResponse, RangeError> {
         let keys: Arc<[Key]> = part.writes.iter().map(|write| write.key.clone()).collect();
         if let Some(pair) = keys.windows(2).find(|pair| pair[0] >= pair[1]) {
@@ -99,14 +67,14 @@ impl Place<'_> {
                 false => Err(KvError::Internal("the keys of a part do not ascend".into()).into()),
             };
         }
-        let deadline = self.deadline(part.wait);
+        let deadline = self.locker().deadline(part.wait);
         loop {
             let admission = self.admit_effects().await?;
             check_keys(&admission.descriptor, keys.iter())?;
-            self.evaluator.refuse_growth(self.group.range(), &part.writes)?;
+            self.node.disk.refuse_growth(self.group.range(), &part.writes)?;
             {
-                let mut locks = self.evaluator.locks.lock();
-                let expires = self.evaluator.expiry();
+                let mut locks = self.node.locks.lock();
+                let expires = self.node.expiry();
                 // Who waits for the whole transaction waits here. Taken by it already, as a rule.
                 locks.acquire(
                     part.txn,
@@ -148,10 +116,13 @@ impl Place<'_> {
                 Step::Locked(key) => {
                     let mode = LockMode::Exclusive;
                     let is_held = part.writes.iter().any(|w| w.key == key && w.seen.is_some());
-                    let acquired = self.request(part.txn, &key, mode, part.wait, is_held)?;
+                    let acquired =
+                        self.locker().request(part.txn, &key, mode, part.wait, is_held)?;
                     let wish = (None, part.wait);
-                    let held =
-                        self.await_grant(acquired, part.txn, &key, mode, wish, deadline).await?;
+                    let held = self
+                        .locker()
+                        .await_grant(acquired, part.txn, &key, mode, wish, deadline)
+                        .await?;
                     if let Held::Skipped = held {
                         return Err(KvError::LockNotAvailable { key }.into());
                     }
@@ -162,7 +133,7 @@ impl Place<'_> {
                     {
                         return Err(KvError::LockNotAvailable { key }.into());
                     }
-                    self.wait_for(met, part.txn, &key, part.wait, deadline).await?;
+                    self.locker().wait_for(met, part.txn, &key, part.wait, deadline).await?;
                 }
             }
         }
@@ -339,7 +310,7 @@ impl Place<'_> {
         if held.peek().is_none() {
             return HashSet::new();
         }
-        let locks = self.evaluator.locks.lock();
+        let locks = self.node.locks.lock();
         let is_lost = |write: &&Write| {
             write.held_mode().is_some_and(|mode| !locks.holds(part.txn, &write.key, mode))
         };
@@ -348,7 +319,7 @@ impl Place<'_> {
 
     /// Those of `keys` that others hold in the lock table: as a rule none.
     fn locked_by_others(&self, txn: TxnId, keys: &[Key]) -> Vec<Key> {
-        let locks = self.evaluator.locks.lock();
+        let locks = self.node.locks.lock();
         if !locks.others_hold(txn) {
             return Vec::new();
         }
@@ -470,288 +441,15 @@ impl Place<'_> {
         })
         .await?;
         if outcome == Outcome::RolledBack && !spans.is_empty() {
-            let engine = self.evaluator.engine.clone();
+            let engine = self.node.engine.clone();
             tokio::spawn(remove_versions(engine, self.group.clone(), txn, spans));
         }
         Ok(RangeResponse::Done)
     }
-
-    /// Rolls back what `txn` has written here, unless it has begun to commit.
-    pub(crate) async fn end_open(&self, txn: TxnId, span: Span) -> Result<(), RangeError> {
-        let is_open = std::sync::atomic::AtomicBool::new(false);
-        self.decision(txn, None, |state, start| {
-            let is_still = matches!(state.hidden_of(txn), Some(Hidden::Open));
-            is_open.store(is_still, std::sync::atomic::Ordering::Relaxed);
-            if !is_still {
-                return Ok(Decision::Was(Timestamp::MAX));
-            }
-            let (before, after) = (Hidden::Open, Hidden::RolledBack);
-            let ops = vec![after.op(start, txn)];
-            Ok(Decision::Propose { at: Timestamp::MAX, ops, before, after })
-        })
-        .await?;
-        if is_open.into_inner() {
-            let engine = self.evaluator.engine.clone();
-            tokio::spawn(remove_versions(engine, self.group.clone(), txn, vec![span]));
-        }
-        Ok(())
-    }
-
-    async fn decision(
-        &self,
-        txn: TxnId,
-        generation: Option<Generation>,
-        decide: impl Fn(&mut GateState, &Key) -> Result<Decision, Obstacle>,
-    ) -> Result<Decided, RangeError> {
-        self.step_decision(txn, &[], generation, decide).await
-    }
-
-    /// Writes the record that `decide` wants, once nothing of the transaction is in flight.
-    async fn step_decision(
-        &self,
-        txn: TxnId,
-        keys: &[Key],
-        generation: Option<Generation>,
-        decide: impl Fn(&mut GateState, &Key) -> Result<Decision, Obstacle>,
-    ) -> Result<Decided, RangeError> {
-        loop {
-            let admission = self.admit_effects().await?;
-            let descriptor = &admission.descriptor;
-            check_keys(descriptor, keys.iter())?;
-            if generation.is_some_and(|known| known != descriptor.generation) {
-                // What was asked for may be about more than this range has now.
-                return Err(RangeError::WrongRange { actual: Some((**descriptor).clone()) });
-            }
-            let start = &descriptor.span.start;
-            match self.evaluate_decision(&admission, txn, keys, |state| decide(state, start)) {
-                Ok(Evaluation::Known(decided)) => {
-                    if self.still(&admission).await? {
-                        return Ok(decided);
-                    }
-                }
-                Ok(Evaluation::Propose(evaluated, frees)) => {
-                    let at = evaluated.flight.min_commit;
-                    self.propose(&admission, evaluated, frees).await?;
-                    return Ok(Decided::At(at));
-                }
-                Err(obstacle) => self.pass(obstacle).await?,
-            }
-        }
-    }
-
-    fn evaluate_decision(
-        &self,
-        admission: &Admission,
-        txn: TxnId,
-        keys: &[Key],
-        decide: impl Fn(&mut GateState) -> Result<Decision, Obstacle>,
-    ) -> Result<Evaluation, Obstacle> {
-        let mut state = self.gate.state.lock();
-        if !state.serves(admission) {
-            return Err(Obstacle::Moved);
-        }
-        let flights = &state.flights;
-        let own = flights.deciding(txn).or_else(|| flights.many_of(txn));
-        if let Some(flight) = own.or_else(|| state.latched(keys.iter())) {
-            return Err(Obstacle::Flight(flight));
-        }
-        match decide(&mut state)? {
-            Decision::Was(at) => Ok(Evaluation::Known(Decided::At(at))),
-            Decision::Pushed(above) => Ok(Evaluation::Known(Decided::Pushed(above))),
-            Decision::Propose { at, ops, before, after } => {
-                let flight = Flight::new(txn, at);
-                if let Hidden::Committed(_) = after {
-                    state.set_hidden(txn, Hidden::Committing(flight.clone()));
-                }
-                let keys = keys.to_vec();
-                state.flights.take_off(&flight, keys.iter());
-                state.flights.take_off_decision(&flight);
-                let frees = match after.is_undecided() {
-                    true => Frees::Nothing,
-                    false => Frees::All(txn),
-                };
-                let decides = Some(Box::new(Decides { txn, before, after }));
-                let evaluated = Evaluated { decides, ..Evaluated::new(flight, keys, ops) };
-                Ok(Evaluation::Propose(evaluated, frees))
-            }
-        }
-    }
-
-    /// Waits until what was met is out of the way, or has changed.
-    pub(crate) async fn wait_for(
-        &self,
-        met: Met,
-        txn: TxnId,
-        key: &Key,
-        wait: WaitPolicy,
-        deadline: Option<Duration>,
-    ) -> Result<(), RangeError> {
-        let other = met.mark.start;
-        match met.stage {
-            Stage::Committing(flight) => {
-                return self.landed(&flight).await;
-            }
-            Stage::Prepared { primary, min_commit } => {
-                let key = key.clone();
-                let foreign =
-                    ForeignIntent { key, txn: other, primary, min_commit, is_fence: false };
-                return Err(RangeError::Intents(vec![foreign]));
-            }
-            Stage::Open => {}
-        }
-        let (alive, since) = {
-            let alive = self.evaluator.locks.lock().is_alive(other, self.now());
-            (alive, self.gate.state.lock().since)
-        };
-        if !alive && self.now() >= since + TXN_EXPIRY {
-            tracing::warn!(txn = %other, "rolling back an abandoned large transaction");
-            // Unless it lives, and has begun to commit since.
-            Box::pin(self.end_open(other, self.group.descriptor().span.clone())).await?;
-            return Ok(());
-        }
-        let room = waiting_room(other);
-        let mode = LockMode::KeyShare;
-        // Not for ever at this node: the range may be led elsewhere by now.
-        let acquired = self.acquire(txn, &room, mode, (None, wait), deadline);
-        let Ok(held) = tokio::time::timeout(ROOM_WAIT_MAX, acquired).await else { return Ok(()) };
-        let held = held.map_err(|error| about_key(error, key))?;
-        if let Held::Yes = held {
-            self.evaluator.locks.lock().release_keys(txn, [&room]);
-        }
-        let still_open = {
-            let state = self.gate.state.lock();
-            state.hidden_of(other).is_none_or(Hidden::is_undecided)
-        };
-        if still_open {
-            // After a change of leader nobody announces its end.
-            if deadline.is_some_and(|deadline| self.now() >= deadline) {
-                return Err(KvError::LockTimeout { key: key.clone() }.into());
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-        Ok(())
-    }
-}
-
-/// The same error, about the key that was asked for.
-fn about_key(error: RangeError, key: &Key) -> RangeError {
-    let key = key.clone();
-    let RangeError::Kv(error) = error else { return error };
-    RangeError::Kv(match error {
-        KvError::Deadlock { waiter, holder, .. } => KvError::Deadlock { key, waiter, holder },
-        KvError::LockTimeout { .. } => KvError::LockTimeout { key },
-        other => other,
-    })
 }
 
 enum Latched {
     By(Arc<Flight>),
     /// A late copy: its transaction is committed.
     Decided,
-}
-
-/// What a leader answers about a transaction.
-#[derive(Clone, Copy)]
-enum Decided {
-    At(Timestamp),
-    Pushed(Timestamp),
-}
-
-impl Decided {
-    fn answer(self, at: impl FnOnce(Timestamp) -> RangeResponse) -> RangeResponse {
-        match self {
-            Decided::At(timestamp) => at(timestamp),
-            Decided::Pushed(above) => RangeResponse::Pushed { above },
-        }
-    }
-}
-
-enum Evaluation {
-    Known(Decided),
-    Propose(Evaluated, Frees),
-}
-
-enum Decision {
-    Was(Timestamp),
-    /// It must commit above this.
-    Pushed(Timestamp),
-    Propose {
-        at: Timestamp,
-        ops: Vec<EngineOp>,
-        before: Hidden,
-        after: Hidden,
-    },
-}
-
-/// What the leader remembers of a large transaction once an entry is applied, or never will be.
-pub(crate) struct Decides {
-    pub txn: TxnId,
-    pub before: Hidden,
-    pub after: Hidden,
-}
-
-/// The key under which others wait for the end of a large transaction.
-fn waiting_room(txn: TxnId) -> Key {
-    Key::from([&[0xff; 2][..], &txn.0.to_be_bytes()].concat())
-}
-
-/// Takes away what a transaction that was rolled back has written: nobody sees it any more, but it
-/// takes room. What is left if this node stops leading stays unseen.
-async fn remove_versions(
-    engine: Arc<dyn Engine>,
-    group: Arc<dyn crate::Group>,
-    txn: TxnId,
-    spans: Vec<Span>,
-) {
-    for span in spans {
-        let mut from = Some(span.start.clone());
-        while let Some(start) = from.take() {
-            let rest = Span::new(start, span.end.clone());
-            let (ops, next) = match versions_of(&*engine, txn, &rest) {
-                Ok(found) => found,
-                Err(error) => {
-                    tracing::warn!(%txn, %error, "failed to remove a rolled-back transaction's versions");
-                    return;
-                }
-            };
-            from = next;
-            if ops.is_empty() {
-                continue;
-            }
-            let generation = group.descriptor().generation;
-            // Bound to no term: it is true under every leader.
-            let command = Command::write(group.range(), generation, 0, ops);
-            match group.propose(command).await {
-                Ok(Applied::Ok) => {}
-                Ok(Applied::StaleGeneration { .. } | Applied::StaleTerm) | Err(_) => return,
-            }
-        }
-    }
-}
-
-/// The removal of some versions of `txn` in `span`, and where to go on.
-fn versions_of(
-    engine: &dyn Engine,
-    txn: TxnId,
-    span: &Span,
-) -> Result<(Vec<EngineOp>, Option<Key>), storage::StorageError> {
-    let (lower, upper) = keyspace::span_bounds(span);
-    let options = IterOptions { lower: Some(lower), upper, bulk: true, ..IterOptions::default() };
-    let mut cursor = engine.iter(Cf::Data, options);
-    let mut ops = Vec::new();
-    let mut visited = 0;
-    cursor.seek_to_first();
-    while cursor.valid() {
-        if visited >= REMOVED_AT_ONCE {
-            let (key, _) = keyspace::decode_version_key(cursor.key())?;
-            return Ok((ops, Some(key)));
-        }
-        visited += 1;
-        if is_hidden(cursor.value()) && decode_hidden(cursor.value())?.0.start == txn {
-            ops.push(EngineOp::delete(Cf::Data, cursor.key().to_vec()));
-        }
-        cursor.next();
-    }
-    cursor.status()?;
-    Ok((ops, None))
 }

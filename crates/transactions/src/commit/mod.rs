@@ -8,12 +8,31 @@
 //! bulk.rs          large transactions, which write ahead of their commit
 //! validate.rs      CommitValidated, Validate, PushTxn (rule 5)
 //! ```
-//!
-//! Imports `state`, `lock` and `propose`.
 
-pub(super) mod async_commit;
-pub(super) mod bulk;
-pub(super) mod one_log;
-pub(super) mod one_phase;
-pub(super) mod two_phase;
-pub(super) mod validate;
+mod async_commit;
+mod bulk;
+pub(crate) mod one_log;
+mod one_phase;
+mod two_phase;
+mod validate;
+
+use crate::context::RangeContext;
+use crate::lock::Locker;
+use std::ops::Deref;
+
+/// Evaluates the requests of all commit protocols.
+pub(crate) struct Committer<'a>(pub &'a RangeContext<'a>);
+
+impl<'a> Deref for Committer<'a> {
+    type Target = RangeContext<'a>;
+
+    fn deref(&self) -> &Self::Target {
+        self.0
+    }
+}
+
+impl<'a> Committer<'a> {
+    fn locker(&self) -> Locker<'a> {
+        Locker(self.0)
+    }
+}

@@ -15,11 +15,16 @@
 //! - After a crash every log is applied before any range is served (`store.rs`): an entry that was evaluated later
 //!   lies behind what the guest has written.
 
-use super::one_phase::{Checked, Evaluated, Frees, Obstacle, holds_rows, version_op};
+use super::Committer;
+use super::one_phase::{Checked, holds_rows, version_op};
+use crate::context::RangeContext;
+use crate::context::proposal::{Elsewhere, Evaluated, Frees, Obstacle};
+use crate::group::Group;
+use crate::node_state::NodeState;
 use crate::propose::flight::Flight;
-use crate::state::gate::Gate;
-use crate::state::record::{Outcome, outcome_op};
-use crate::{Admission, Evaluator, Group, LockedKey, Place, RangeError, Write, check_keys};
+use crate::record::{Outcome, outcome_op};
+use crate::request::{LockedKey, RangeError, Write, check_keys};
+use crate::state::gate::Admission;
 use core_domain::{Key, Timestamp, TxnId};
 use replication::Guest;
 use std::sync::Arc;
@@ -37,79 +42,56 @@ impl Share {
     }
 }
 
-/// What an entry writes in ranges whose logs do not have it.
-#[derive(Default)]
-pub(crate) struct Elsewhere {
-    flights: Vec<(Arc<Gate>, Arc<Flight>, Vec<Key>)>,
-    /// One for each range, that of the log included.
-    guests: Vec<Guest>,
-}
-
-impl Elsewhere {
-    pub fn is_empty(&self) -> bool {
-        self.guests.is_empty()
+/// Commits `shares`, in the order of their ranges; one of them writes `primary`. `None`: a range has other replicas or
+/// is about to change, or something is prewritten already; nothing was done.
+///
+/// # Errors
+/// As of a commit in one range.
+pub(crate) async fn commit_in_one_log(
+    node: &Arc<NodeState>,
+    txn: TxnId,
+    primary: &Key,
+    floor: Timestamp,
+    shares: &[Share],
+) -> Result<Option<Timestamp>, RangeError> {
+    // Their memories are locked in this order.
+    assert!(shares.is_sorted_by_key(|share| share.group.range()));
+    let writes_primary = |share: &Share| share.writes.iter().any(|write| write.key == *primary);
+    let Some(log) = shares.iter().position(writes_primary) else { return Ok(None) };
+    let gates: Vec<_> = shares.iter().map(|share| node.gates.get(share.group.range())).collect();
+    let mut places = Vec::with_capacity(shares.len());
+    for (share, gate) in shares.iter().zip(&gates) {
+        places.push(RangeContext::new(node, &share.group, gate));
     }
-
-    /// The entry is applied, or never will be.
-    pub fn land(self) {
-        for (gate, flight, keys) in self.flights {
-            gate.state.lock().flights.land(&flight, keys.iter());
+    loop {
+        let mut admissions = Vec::with_capacity(shares.len());
+        for (place, share) in places.iter().zip(shares) {
+            let admission = place.admit_effects().await?;
+            check_keys(&admission.descriptor, share.keys())?;
+            admissions.push(admission);
         }
-    }
-}
-
-impl Evaluator {
-    /// Commits `shares`, in the order of their ranges; one of them writes `primary`. `None`: a range has other replicas or
-    /// is about to change, or something is prewritten already; nothing was done.
-    ///
-    /// # Errors
-    /// As of a commit in one range.
-    pub async fn commit_in_one_log(
-        self: &Arc<Self>,
-        txn: TxnId,
-        primary: &Key,
-        floor: Timestamp,
-        shares: &[Share],
-    ) -> Result<Option<Timestamp>, RangeError> {
-        // Their memories are locked in this order.
-        assert!(shares.is_sorted_by_key(|share| share.group.range()));
-        let writes_primary = |share: &Share| share.writes.iter().any(|write| write.key == *primary);
-        let Some(log) = shares.iter().position(writes_primary) else { return Ok(None) };
-        let gates: Vec<_> = shares.iter().map(|share| self.gate(share.group.range())).collect();
-        let mut places = Vec::with_capacity(shares.len());
-        for (share, gate) in shares.iter().zip(&gates) {
-            places.push(Place::new(self, &share.group, gate));
+        let guests: Option<Vec<Guest>> =
+            shares.iter().map(|share| share.group.admit_guest()).collect();
+        let Some(guests) = guests else { return Ok(None) };
+        let is_as_admitted = |(share, admission): (&Share, &Admission)| {
+            share.group.descriptor().generation == admission.descriptor.generation
+        };
+        if !shares.iter().zip(&admissions).all(is_as_admitted) {
+            continue;
         }
-        loop {
-            let mut admissions = Vec::with_capacity(shares.len());
-            for (place, share) in places.iter().zip(shares) {
-                let admission = place.admit_effects().await?;
-                check_keys(&admission.descriptor, share.keys())?;
-                admissions.push(admission);
+        let together = Together { txn, primary, floor, places: &places, shares, log };
+        match together.evaluate(&admissions, guests) {
+            Ok(Evaluation::Already(commit)) => {
+                node.locks.lock().release(txn);
+                return Ok(Some(commit));
             }
-            let guests: Option<Vec<Guest>> =
-                shares.iter().map(|share| share.group.admit_guest()).collect();
-            let Some(guests) = guests else { return Ok(None) };
-            let is_as_admitted = |(share, admission): (&Share, &Admission)| {
-                share.group.descriptor().generation == admission.descriptor.generation
-            };
-            if !shares.iter().zip(&admissions).all(is_as_admitted) {
-                continue;
+            Ok(Evaluation::Prewritten) => return Ok(None),
+            Ok(Evaluation::Now(evaluated)) => {
+                let commit = evaluated.flight.min_commit;
+                places[log].propose(&admissions[log], evaluated, Frees::All(txn)).await?;
+                return Ok(Some(commit));
             }
-            let together = Together { txn, primary, floor, places: &places, shares, log };
-            match together.evaluate(&admissions, guests) {
-                Ok(Evaluation::Already(commit)) => {
-                    self.locks.lock().release(txn);
-                    return Ok(Some(commit));
-                }
-                Ok(Evaluation::Prewritten) => return Ok(None),
-                Ok(Evaluation::Now(evaluated)) => {
-                    let commit = evaluated.flight.min_commit;
-                    places[log].propose(&admissions[log], evaluated, Frees::All(txn)).await?;
-                    return Ok(Some(commit));
-                }
-                Err((at, obstacle)) => Box::pin(places[at].pass(obstacle)).await?,
-            }
+            Err((at, obstacle)) => Box::pin(places[at].pass(obstacle)).await?,
         }
     }
 }
@@ -118,7 +100,7 @@ struct Together<'a> {
     txn: TxnId,
     primary: &'a Key,
     floor: Timestamp,
-    places: &'a [Place<'a>],
+    places: &'a [RangeContext<'a>],
     shares: &'a [Share],
     /// Which of them has the primary.
     log: usize,
@@ -149,8 +131,8 @@ impl Together<'_> {
             let (place, admission) = (&self.places[at], &admissions[at]);
             let state = &states[at];
             let (txn, floor) = (self.txn, self.floor);
-            let checked =
-                place.check_commit(state, admission, txn, primary, floor, writes, locked, holds);
+            let checked = Committer(place)
+                .check_commit(state, admission, txn, primary, floor, writes, locked, holds);
             match checked.map_err(|obstacle| (at, obstacle))? {
                 Checked::Already(commit) => return Ok(Evaluation::Already(commit)),
                 Checked::From(lowest) => commit = commit.max(lowest),

@@ -12,18 +12,20 @@
 //! Who meets an intent asks the primary (`QueryTxn`). A transaction that was not heard of for
 //! [`TXN_EXPIRY`] is rolled back there; markers refuse what of it arrives later (rule 4).
 
+use super::Committer;
 use super::async_commit::AsyncPart;
-use super::one_phase::{Evaluated, Frees, Obstacle, version_op};
+use super::one_phase::version_op;
+use crate::context::proposal::{Evaluated, Frees, Obstacle, Step};
+use crate::lock_table::TXN_EXPIRY;
 use crate::propose::flight::Flight;
 use crate::propose::pipeline::Leaves;
-use crate::state::concluded::Concluded;
-use crate::state::hidden::Hidden;
-use crate::state::record::{
+use crate::record::{
     Intents, LockIntent, Outcome, Outcomes, WriteIntent, outcome_beside, outcome_op,
 };
-use crate::{
-    Admission, LockedKey, Place, RangeError, RangeResponse, TXN_EXPIRY, Write, check_keys,
-};
+use crate::request::{LockedKey, RangeError, RangeResponse, Write};
+use crate::state::concluded::Concluded;
+use crate::state::gate::Admission;
+use crate::state::hidden::Hidden;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{Key, KvError, Timestamp, TxnId, TxnStatus};
 use std::collections::BTreeSet;
@@ -31,25 +33,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use storage::{Cf, IterOptions, keyspace};
 
-impl From<Outcome> for TxnStatus {
-    fn from(outcome: Outcome) -> Self {
-        match outcome {
-            Outcome::Committed(at) => TxnStatus::Committed(at),
-            Outcome::RolledBack => TxnStatus::RolledBack,
-        }
-    }
-}
-
 /// What one entry carries that finishes intents.
 const RESOLVE_BYTES_MAX: usize = 1 << 20;
 
-/// What an evaluation leads to.
-pub(crate) enum Step {
-    Answer(RangeResponse),
-    Propose(Evaluated, Frees, RangeResponse),
-}
-
-impl Place<'_> {
+impl Committer<'_> {
     pub(crate) async fn prewrite(
         &self,
         txn: TxnId,
@@ -70,35 +57,11 @@ impl Place<'_> {
     ) -> Result<RangeResponse, RangeError> {
         let keys: Vec<Key> =
             writes.iter().map(|w| &w.key).chain(locked.iter().map(|l| &l.key)).cloned().collect();
-        self.evaluator.locks.lock().touch(txn, self.evaluator.expiry());
+        self.node.locks.lock().touch(txn, self.node.expiry());
         self.step(&keys, |admission| {
             self.evaluate_prewrite(admission, txn, &primary, &writes, &locked, &keys, of_async)
         })
         .await
-    }
-
-    /// Evaluates until nothing is in the way, then proposes if there is something to.
-    pub(crate) async fn step(
-        &self,
-        keys: &[Key],
-        evaluate: impl Fn(&Admission) -> Result<Step, Obstacle>,
-    ) -> Result<RangeResponse, RangeError> {
-        loop {
-            let admission = self.admit_effects().await?;
-            check_keys(&admission.descriptor, keys.iter())?;
-            match evaluate(&admission) {
-                Ok(Step::Answer(response)) => {
-                    if self.still(&admission).await? {
-                        return Ok(response);
-                    }
-                }
-                Ok(Step::Propose(evaluated, frees, response)) => {
-                    self.propose(&admission, evaluated, frees).await?;
-                    return Ok(response);
-                }
-                Err(obstacle) => self.pass(obstacle).await?,
-            }
-        }
     }
 
     #[allow(clippy::too_many_arguments)]
@@ -370,7 +333,7 @@ impl Place<'_> {
         outcome: Outcome,
         keys: Vec<Key>,
     ) -> Result<RangeResponse, RangeError> {
-        self.settle_fence(txn, outcome).await?;
+        self.locker().settle_fence(txn, outcome).await?;
         let is_bulk = {
             let state = self.gate.state.lock();
             state.hidden_of(txn).is_some_and(Hidden::is_undecided)
@@ -388,7 +351,7 @@ impl Place<'_> {
                 taken.store(evaluated.keys.len(), Ordering::Relaxed);
                 if evaluated.ops.is_empty() && evaluated.intents.is_empty() {
                     self.gate.state.lock().flights.land(&evaluated.flight, evaluated.keys.iter());
-                    self.evaluator.locks.lock().release_keys(txn, &evaluated.keys);
+                    self.node.locks.lock().release_keys(txn, &evaluated.keys);
                     return Ok(Step::Answer(RangeResponse::Done));
                 }
                 let frees = Frees::Keys(txn, evaluated.keys.clone());
@@ -457,14 +420,14 @@ impl Place<'_> {
         now: Timestamp,
     ) -> bool {
         if seen == Timestamp::ZERO {
-            return self.evaluator.locks.lock().is_alive(txn, self.evaluator.quiet_since());
+            return self.node.locks.lock().is_alive(txn, self.node.quiet_since());
         }
-        if self.evaluator.locks.lock().is_alive(txn, self.now()) {
+        if self.node.locks.lock().is_alive(txn, self.now()) {
             return true;
         }
         // Whoever is alone and was started again had run it itself.
         let is_alone = self.group.descriptor().replicas.len() == 1;
-        if is_alone && Timestamp(txn.0) < self.evaluator.oracle.issued_before_start() {
+        if is_alone && Timestamp(txn.0) < self.node.oracle.issued_before_start() {
             return false;
         }
         self.now() < since + TXN_EXPIRY || now < seen.plus(TXN_EXPIRY)
@@ -526,7 +489,7 @@ impl Place<'_> {
                 let status = match found {
                     Some(Outcome::RolledBack) if forgotten => TxnStatus::Unknown,
                     Some(outcome) => outcome.into(),
-                    None if self.evaluator.locks.lock().is_alive(txn, self.now()) => {
+                    None if self.node.locks.lock().is_alive(txn, self.now()) => {
                         TxnStatus::InProgress
                     }
                     None => TxnStatus::Unknown,

@@ -20,53 +20,20 @@
 //! Pushes are memory of the primary's leader. A new leader refuses every commit below the
 //! timestamp with which it began: no push was ever granted above that.
 
-use super::one_phase::{Committing, Frees, Obstacle};
-use super::two_phase::Step;
+use super::Committer;
+use super::one_phase::Committing;
+use crate::context::proposal::{Frees, Obstacle, Step};
 use crate::propose::flight::Flight;
-use crate::state::gate::Gate;
+use crate::record::{WriteIntent, outcome_beside};
+use crate::request::{RangeError, RangeResponse, ValidatedCommit, check_keys, check_span};
+use crate::state::gate::{Admission, Gate};
 use crate::state::hidden::{View, fates};
 use crate::state::intents::refuse;
-use crate::state::record::{WriteIntent, outcome_beside};
-use crate::{Admission, Place, RangeError, RangeResponse, ValidatedCommit, check_keys, check_span};
 use core_domain::{Key, KvError, ReadSpan, Timestamp, TxnId, TxnStatus};
-use std::collections::HashMap;
 use std::sync::Arc;
 use storage::EngineReader;
 use storage::hidden::Fates;
 use storage::mvcc::{PointReader, Scan};
-
-/// Pushes that a leader remembers one by one.
-const PUSHES_MAX: usize = 1024;
-
-/// Which transactions must commit above what.
-#[derive(Default)]
-pub(crate) struct Pushes {
-    /// For everybody.
-    floor: Timestamp,
-    of: HashMap<TxnId, Timestamp>,
-}
-
-impl Pushes {
-    /// Everything pushed so far was pushed below `floor`.
-    pub fn start_above(&mut self, floor: Timestamp) {
-        self.floor = self.floor.max(floor);
-        self.of.clear();
-    }
-
-    fn push(&mut self, txn: TxnId, above: Timestamp) {
-        if self.of.len() >= PUSHES_MAX {
-            let highest = self.of.values().copied().max().unwrap_or_default();
-            self.start_above(highest);
-        }
-        let pushed = self.of.entry(txn).or_default();
-        *pushed = above.max(*pushed);
-    }
-
-    /// `txn` must not commit at this or below.
-    pub fn against(&self, txn: TxnId) -> Timestamp {
-        self.of.get(&txn).copied().unwrap_or_default().max(self.floor)
-    }
-}
 
 /// A flight that no entry has followed yet: it lands if the evaluation ends before.
 struct Latched<'a> {
@@ -83,7 +50,7 @@ impl Drop for Latched<'_> {
     }
 }
 
-impl Place<'_> {
+impl Committer<'_> {
     pub(crate) async fn commit_validated(
         &self,
         commit: ValidatedCommit,
@@ -100,7 +67,7 @@ impl Place<'_> {
                 .evaluate_commit(&admission, txn, &primary, floor, &writes, &locked, true)
             {
                 Ok(Committing::Already(commit)) => {
-                    self.evaluator.locks.lock().release(txn);
+                    self.node.locks.lock().release(txn);
                     return Ok(RangeResponse::Committed(commit));
                 }
                 Ok(Committing::Now(evaluated)) => evaluated,
@@ -122,29 +89,6 @@ impl Place<'_> {
             self.propose(&admission, evaluated, Frees::All(txn)).await?;
             return Ok(RangeResponse::Committed(commit));
         }
-    }
-
-    /// Waits for what is in the way of an evaluation, if it can be waited for.
-    pub(crate) async fn pass(&self, obstacle: Obstacle) -> Result<(), RangeError> {
-        match obstacle {
-            Obstacle::Flight(flight) => self.landed(&flight).await?,
-            Obstacle::Moved => {}
-            Obstacle::AheadOfOracle => self.catch_up().await?,
-            Obstacle::Error(error) => return Err(error),
-        }
-        Ok(())
-    }
-
-    /// Draws until the oracle has reached `max_ts`: a commit above a timestamp that was never
-    /// drawn could be above the next reader's.
-    async fn catch_up(&self) -> Result<(), RangeError> {
-        let drawn = self.evaluator.source()?.draw().await?;
-        let mut state = self.gate.state.lock();
-        if drawn >= state.max_ts {
-            state.max_ts = drawn;
-            state.undrawn = Timestamp::ZERO;
-        }
-        Ok(())
     }
 
     pub(crate) async fn validate(
@@ -299,25 +243,4 @@ fn change(
         }
     }
     Ok(None)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn pushes_are_never_forgotten_however_many() {
-        let mut pushes = Pushes::default();
-        assert_eq!(pushes.against(TxnId(1)), Timestamp::ZERO);
-        pushes.push(TxnId(1), Timestamp(50));
-        pushes.push(TxnId(1), Timestamp(40));
-        assert_eq!(pushes.against(TxnId(1)), Timestamp(50));
-        for txn in 0..3 * PUSHES_MAX as u64 {
-            pushes.push(TxnId(100 + txn), Timestamp(60 + txn));
-        }
-        assert!(pushes.of.len() <= PUSHES_MAX);
-        for txn in 0..3 * PUSHES_MAX as u64 {
-            assert!(pushes.against(TxnId(100 + txn)) >= Timestamp(60 + txn));
-        }
-    }
 }

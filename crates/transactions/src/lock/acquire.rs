@@ -1,13 +1,15 @@
 //! Taking locks: the newest value of a key that nobody else can change until the end.
 
-use super::deadlock::{Victim, WaitReport};
-use super::lock_table::{Acquired, Standing, Ticket, Wake};
+use super::Locker;
+use crate::lock_table::{Acquired, Standing, Ticket, Wake};
+use crate::node_state::NodeState;
+use crate::request::{RangeError, RangeResponse, check_keys};
 use crate::state::concluded::Concluded;
-use crate::state::hidden::{Met, Reading, Stage, View, fates};
+use crate::state::gate::Admission;
+use crate::state::hidden::{Met, Reading, Stage, View, fates, in_the_way};
 use crate::state::intents::refuse;
-use crate::{Admission, Evaluator, Place, RangeError, RangeResponse, check_keys};
 use core_domain::{
-    Key, KvError, KvResult, LockMode, LockedValue, Timestamp, TxnId, Value, WaitPolicy,
+    Generation, Key, KvError, KvResult, LockMode, LockedValue, Timestamp, TxnId, Value, WaitPolicy,
 };
 use replication::Leadership;
 use std::time::Duration;
@@ -17,7 +19,7 @@ use tokio::sync::oneshot;
 /// How often a waiter with a snapshot of its own looks whether its row has gone to another waiter, changed.
 const LOOK_INTERVAL: Duration = Duration::from_millis(25);
 
-impl Place<'_> {
+impl Locker<'_> {
     pub(crate) async fn lock(
         &self,
         txn: TxnId,
@@ -30,7 +32,7 @@ impl Place<'_> {
         if keys.first().is_some_and(Key::is_advisory) {
             return Box::pin(self.lock_advisory(txn, keys, held_before, mode, wait)).await;
         }
-        let _asking = (mode == LockMode::Unchanged).then(|| Asking { place: self, txn, keys });
+        let _asking = (mode == LockMode::Unchanged).then(|| Asking { node: self.node, txn, keys });
         if mode != LockMode::Unchanged || !matches!(wait, WaitPolicy::Wait(_)) {
             let locked = self.lock_all(txn, keys, held_before, mode, wait, snapshot).await;
             return locked.map(RangeResponse::Locked);
@@ -39,7 +41,7 @@ impl Place<'_> {
         for key in keys.chunks(1) {
             values.extend(self.lock_all(txn, key, held_before, mode, wait, snapshot).await?);
             // Who waits for the next one keeps nobody from changing this one.
-            self.evaluator.locks.lock().answered(txn, key);
+            self.node.locks.lock().answered(txn, key);
         }
         Ok(RangeResponse::Locked(values))
     }
@@ -100,7 +102,7 @@ impl Place<'_> {
                 state.raise(Timestamp(txn.0));
                 if let Err(refused) = state.fences.admit(txn, taken()) {
                     // It waits without the rows: whoever changes their schema may want them.
-                    self.evaluator.locks.lock().release_keys(txn, taken());
+                    self.node.locks.lock().release_keys(txn, taken());
                     return Err(refused);
                 }
                 let concluded = state.concluded(taken());
@@ -146,7 +148,7 @@ impl Place<'_> {
     }
 
     fn is_busy(&self, txn: TxnId, key: &Key, mode: LockMode) -> bool {
-        matches!(self.evaluator.locks.lock().standing(txn, key, mode), Standing::Behind(_))
+        matches!(self.node.locks.lock().standing(txn, key, mode), Standing::Behind(_))
     }
 
     /// Asks the lock table for `key`. If the transaction takes it for held, it must be: a new grant would hide the gap
@@ -159,13 +161,13 @@ impl Place<'_> {
         wait: WaitPolicy,
         is_held: bool,
     ) -> KvResult<Acquired> {
-        let expires = self.evaluator.expiry();
-        let mut locks = self.evaluator.locks.lock();
+        let expires = self.node.expiry();
+        let mut locks = self.node.locks.lock();
         if is_held && !locks.holds(txn, key, LockMode::KeyShare) {
             return Err(KvError::LockLost { key: key.clone() });
         }
         if key.is_advisory() {
-            locks.note_epoch(txn, self.evaluator.catalog_changed(), expires);
+            locks.note_epoch(txn, self.node.oracle.catalog_changed(), expires);
         }
         Ok(locks.acquire(txn, key, mode, matches!(wait, WaitPolicy::Wait(_)), expires))
     }
@@ -174,6 +176,36 @@ impl Place<'_> {
         match wait {
             WaitPolicy::Wait(Some(limit)) => Some(self.now() + limit),
             WaitPolicy::Wait(None) | WaitPolicy::NoWait | WaitPolicy::SkipLocked => None,
+        }
+    }
+
+    /// Frees every lock of `txn` on this node.
+    pub(crate) fn release(&self, txn: TxnId) -> Result<RangeResponse, RangeError> {
+        self.refuse_if_led_elsewhere()?;
+        self.gate.free(&self.node.locks, |locks| locks.release(txn))
+    }
+
+    pub(crate) fn heartbeat(
+        &self,
+        txn: TxnId,
+        generation: Generation,
+    ) -> Result<RangeResponse, RangeError> {
+        self.refuse_if_led_elsewhere()?;
+        self.node.locks.lock().touch(txn, self.node.expiry());
+        // Some of its locks may be in another range by now.
+        let actual = self.group.descriptor();
+        match actual.generation == generation {
+            true => Ok(RangeResponse::Done),
+            false => Err(RangeError::WrongRange { actual: Some((*actual).clone()) }),
+        }
+    }
+
+    /// Where the locks went. While nobody leads they are void, or about to come along: not worth a wait.
+    fn refuse_if_led_elsewhere(&self) -> Result<(), RangeError> {
+        let is_elsewhere = self.group.leadership() == Leadership::Follower;
+        match is_elsewhere && self.group.leader().is_some() {
+            true => Err(self.not_leader()),
+            false => Ok(()),
         }
     }
 
@@ -187,7 +219,7 @@ impl Place<'_> {
             return Err(self.not_leader());
         }
         check_keys(&self.group.descriptor(), keys.iter())?;
-        self.gate.free(&self.evaluator.locks, |locks| locks.release_keys(txn, keys))
+        self.gate.free(&self.node.locks, |locks| locks.release_keys(txn, keys))
     }
 
     pub(crate) fn weaken_keys(
@@ -199,14 +231,14 @@ impl Place<'_> {
             return Err(self.not_leader());
         }
         check_keys(&self.group.descriptor(), weaker.iter().map(|(key, _)| key))?;
-        self.gate.free(&self.evaluator.locks, |locks| {
+        self.gate.free(&self.node.locks, |locks| {
             weaker.iter().for_each(|(key, mode)| locks.weaken(txn, key, *mode));
         })
     }
 
     /// Gives up what was just taken of a key that a large transaction has written.
     fn let_go(&self, txn: TxnId, key: &Key, mode: LockMode, held_before: &[Key]) {
-        let mut locks = self.evaluator.locks.lock();
+        let mut locks = self.node.locks.lock();
         match mode {
             LockMode::Unchanged => locks.answered(txn, std::slice::from_ref(key)),
             // No other mode can be held beside a writer.
@@ -241,7 +273,7 @@ impl Place<'_> {
             && let Err(changed) = self.refuse_changed(key, mode, snapshot)
         {
             if let Acquired::Queued { ticket, .. } = acquired {
-                self.evaluator.locks.lock().cancel(txn, key, ticket);
+                self.node.locks.lock().cancel(txn, key, ticket);
             }
             return Err(changed);
         }
@@ -253,9 +285,9 @@ impl Place<'_> {
                 Err(KvError::Deadlock { key: key.clone(), waiter: txn, holder }.into())
             }
             Acquired::Queued { ticket, wake, holder } => {
-                let waiting = Waiting { evaluator: self.evaluator, txn, key, ticket };
+                let waiting = Waiting { node: self.node, txn, key, ticket };
                 let _span = telemetry::trace::span("lock wait").with("shanghai.holder", holder.0);
-                let _timer = self.evaluator.lock_wait_seconds.start_timer();
+                let _timer = self.node.lock_wait_seconds.start_timer();
                 let woken = tokio::select! {
                     biased;
                     woken = self.while_led(self.wait(wake, deadline)) => woken,
@@ -286,7 +318,7 @@ impl Place<'_> {
         let Some(snapshot) = snapshot else { return std::future::pending().await };
         loop {
             tokio::time::sleep(LOOK_INTERVAL).await;
-            let is_held = self.evaluator.locks.lock().holds(holder, key, LockMode::KeyShare);
+            let is_held = self.node.locks.lock().holds(holder, key, LockMode::KeyShare);
             if !is_held && let Err(changed) = self.refuse_changed(key, mode, snapshot) {
                 return changed;
             }
@@ -344,7 +376,7 @@ impl Place<'_> {
                 continue;
             }
             let newest = reader.newest(key)?;
-            let met = Self::in_the_way(reading.as_ref().and_then(Reading::take_met), txn, mode);
+            let met = in_the_way(reading.as_ref().and_then(Reading::take_met), txn, mode);
             match met {
                 None => {}
                 Some(Met { mark, stage: Stage::Open }) if mark.start == txn => {
@@ -398,27 +430,6 @@ impl Place<'_> {
     }
 }
 
-impl Place<'_> {
-    /// Only the leader of the system range knows all waits.
-    pub(crate) async fn report_waits(
-        &self,
-        report: WaitReport,
-    ) -> Result<RangeResponse, RangeError> {
-        let admission = self.admit().await?;
-        let victims = self.evaluator.graph.lock().report(self.now(), admission.term, report);
-        for victim in &victims {
-            let Victim { waiter, key, holder, .. } = victim;
-            tracing::info!(%waiter, %key, %holder, "deadlock detected: aborting the waiting transaction");
-        }
-        Ok(RangeResponse::Victims(victims))
-    }
-
-    pub(crate) async fn list_waits(&self) -> Result<RangeResponse, RangeError> {
-        self.admit().await?;
-        Ok(RangeResponse::Waits(self.evaluator.graph.lock().waits(self.now())))
-    }
-}
-
 /// A version that the snapshot of who locks `key` does not show is a conflict.
 fn refuse_newer(
     key: &Key,
@@ -444,20 +455,20 @@ pub(crate) enum Held {
 
 /// Whoever asks whether rows change holds them until it is answered, or gives up.
 struct Asking<'a> {
-    place: &'a Place<'a>,
+    node: &'a NodeState,
     txn: TxnId,
     keys: &'a [Key],
 }
 
 impl Drop for Asking<'_> {
     fn drop(&mut self) {
-        self.place.evaluator.locks.lock().answered(self.txn, self.keys);
+        self.node.locks.lock().answered(self.txn, self.keys);
     }
 }
 
 /// Leaves the queue, also when the waiter's future is dropped.
 struct Waiting<'a> {
-    evaluator: &'a Evaluator,
+    node: &'a NodeState,
     txn: TxnId,
     key: &'a Key,
     ticket: Ticket,
@@ -465,6 +476,6 @@ struct Waiting<'a> {
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        self.evaluator.locks.lock().cancel(self.txn, self.key, self.ticket);
+        self.node.locks.lock().cancel(self.txn, self.key, self.ticket);
     }
 }

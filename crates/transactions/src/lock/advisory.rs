@@ -11,30 +11,18 @@
 //! A new leader restores a lock that its holder renews, unless the horizon is above the holder's epoch: then another
 //! session may have had the lock in between. It delays new grants for [`TXN_EXPIRY`], so that live holders come first.
 //! Safety does not depend on that delay. A range with one replica has none.
-//!
-//! The horizon is stored in the txn family under `/system/advisory`, transaction 0, from cluster version 8 on:
-//! `byte 0: format version, 1; bytes 1..9: horizon, BE`.
 
-use super::lock_table::Acquired;
-use crate::{Admission, Place, RangeError, RangeResponse, TXN_EXPIRY, check_keys};
-use core_domain::{Key, KvError, KvResult, LockMode, LockedValue, Timestamp, TxnId, WaitPolicy};
-use replication::{Applied, Command, EngineOp};
-use std::sync::atomic::{AtomicU64, Ordering};
+use super::Locker;
+use crate::lock_table::{Acquired, TXN_EXPIRY};
+use crate::request::{RangeError, RangeResponse, check_keys};
+use crate::state::gate::Admission;
+use crate::state::horizon::{put_horizon, read_horizon};
+use core_domain::{Key, KvError, LockMode, LockedValue, Timestamp, TxnId, WaitPolicy};
+use replication::{Applied, Command};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
-use storage::{Cf, EngineReader, keyspace};
 
-const FORMAT: u8 = 1;
-
-/// What the leader knows of the horizon besides the stored value.
-#[derive(Default)]
-pub(crate) struct Horizon {
-    /// Set before it is stored.
-    newest: AtomicU64,
-    /// The term, and the lock table's count of lapses, that the stored value covers.
-    covered: tokio::sync::Mutex<(u64, u64)>,
-}
-
-impl Place<'_> {
+impl Locker<'_> {
     /// As `lock_all`. Nothing is stored under these keys, so `there_since` carries the epoch of each grant.
     pub(crate) async fn lock_advisory(
         &self,
@@ -54,12 +42,12 @@ impl Place<'_> {
                 continue;
             }
             // First, so that a later lapse leads to a higher one.
-            let epoch = self.evaluator.catalog_changed();
+            let epoch = self.node.oracle.catalog_changed();
             let mut is_held = true;
             for (key, value) in keys.iter().zip(&mut values) {
                 if let LockedValue::Locked { there_since, .. } = value {
                     *there_since = epoch;
-                    is_held &= self.evaluator.locks.lock().holds(txn, key, mode);
+                    is_held &= self.node.locks.lock().holds(txn, key, mode);
                 }
             }
             if is_held && self.still(&admission).await? {
@@ -70,22 +58,21 @@ impl Place<'_> {
 
     /// Makes the horizon cover this term and every lapse so far. False if the range has changed meanwhile.
     async fn advance_horizon(&self, admission: &Admission) -> Result<bool, RangeError> {
-        let horizon = &self.evaluator.horizon;
-        let needed = (admission.term, self.evaluator.locks.lock().advisory_lapses());
+        let horizon = &self.node.horizon;
+        let needed = (admission.term, self.node.locks.lock().advisory_lapses());
         let mut covered = self.while_led(horizon.covered.lock()).await?;
         if *covered >= needed {
             return Ok(true);
         }
-        let before = self.evaluator.catalog_changed();
+        let before = self.node.oracle.catalog_changed();
         let mut epoch = before;
         // A commit may lie one above the last timestamp that was allocated.
         while epoch <= before {
             epoch = self.draw(1, true).await?;
         }
         horizon.newest.fetch_max(epoch.0, Ordering::AcqRel);
-        if self.evaluator.source()?.checks_commits() {
-            let stored = [&[FORMAT][..], &epoch.0.to_be_bytes()].concat();
-            let ops = vec![EngineOp::put(Cf::Txn, horizon_key(), stored)];
+        if self.node.source()?.checks_commits() {
+            let ops = vec![put_horizon(epoch)];
             let generation = admission.descriptor.generation;
             let command = Command::write(self.group.range(), generation, admission.term, ops);
             if self.while_led(self.group.propose(command)).await?? != Applied::Ok {
@@ -112,11 +99,11 @@ impl Place<'_> {
             // Not at all times: a late request would bring back a lock that its holder has released.
             let may_restore = self.takes_over(&admission) > Duration::ZERO
                 && read_horizon(self.engine())? <= held_in;
-            let (epoch, expires) = (self.evaluator.catalog_changed(), self.evaluator.expiry());
+            let (epoch, expires) = (self.node.oracle.catalog_changed(), self.node.expiry());
             let kept = {
-                let mut locks = self.evaluator.locks.lock();
+                let mut locks = self.node.locks.lock();
                 // Under the table's lock: a rival is in the table until after this has risen.
-                let newest = Timestamp(self.evaluator.horizon.newest.load(Ordering::Acquire));
+                let newest = Timestamp(self.node.horizon.newest.load(Ordering::Acquire));
                 // Otherwise the locks have lapsed, and a late duplicate of a request has taken them again.
                 let kept = !locks.began_after(txn, held_in)
                     && renewed.iter().all(|(key, mode)| {
@@ -159,15 +146,4 @@ impl Place<'_> {
         tokio::time::sleep(patience).await;
         patience == left
     }
-}
-
-fn horizon_key() -> Vec<u8> {
-    keyspace::txn_key(Key::system("advisory").as_ref(), TxnId(0))
-}
-
-fn read_horizon(reader: &dyn EngineReader) -> KvResult<Timestamp> {
-    let Some(stored) = reader.get(Cf::Txn, &horizon_key())? else { return Ok(Timestamp::ZERO) };
-    let raw = stored.strip_prefix(&[FORMAT]).and_then(|raw| raw.try_into().ok());
-    raw.map(|raw| Timestamp(u64::from_be_bytes(raw)))
-        .ok_or_else(|| KvError::Corruption(format!("unknown advisory lock horizon {stored:?}")))
 }

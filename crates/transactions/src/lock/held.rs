@@ -5,24 +5,14 @@
 //! row at all. So only two things count as held: an entry in the lock table, which a second request never restores
 //! (`acquire.rs`), and the transaction's own intent.
 
-use super::lock_table::Standing;
+use super::Locker;
+use crate::lock_table::Standing;
+use crate::request::{LockedKey, RangeError, RangeResponse, Write, check_keys};
 use crate::state::gate::GateState;
-use crate::{LockedKey, Place, RangeError, RangeResponse, Write, check_keys};
 use core_domain::planted::{PlantedBug, is_planted};
-use core_domain::{Key, KvError, KvResult, LockMode, Span, Timestamp, TxnId};
+use core_domain::{Key, KvError, KvResult, LockMode, Span, TxnId};
 
-impl Write {
-    /// The weakest mode in which its transaction holds the key; `None` if it took no lock.
-    pub(crate) fn held_mode(&self) -> Option<LockMode> {
-        // A new key that needs no lock may have been locked afterwards, in any mode.
-        self.seen.map(|seen| match seen {
-            Timestamp::ZERO => LockMode::KeyShare,
-            _ => LockMode::NoKeyExclusive,
-        })
-    }
-}
-
-impl Place<'_> {
+impl Locker<'_> {
     /// One of the keys that `txn` has locked and no longer holds.
     ///
     /// # Errors
@@ -36,7 +26,7 @@ impl Place<'_> {
     ) -> KvResult<Option<&'k Key>> {
         let written = writes.iter().map(|w| (&w.key, LockMode::NoKeyExclusive, w.held_mode()));
         let only_locked = locked.iter().map(|l| (&l.key, l.mode, Some(l.mode)));
-        let locks = self.evaluator.locks.lock();
+        let locks = self.node.locks.lock();
         let mut lost = None;
         for (key, needed, held) in written.chain(only_locked) {
             match locks.standing(txn, key, needed) {
@@ -70,7 +60,7 @@ impl Place<'_> {
                 if !state.serves(&admission) {
                     continue;
                 }
-                let table = self.evaluator.locks.lock();
+                let table = self.node.locks.lock();
                 locks.iter().find(|(key, mode)| !table.holds(txn, key, *mode))
             };
             // A deposed leader's table proves nothing.
@@ -80,7 +70,7 @@ impl Place<'_> {
             return match (lost, &release) {
                 (Some((key, _)), _) => Err(KvError::LockLost { key: key.clone() }.into()),
                 (None, Some(span)) => {
-                    self.gate.free(&self.evaluator.locks, |table| table.release_within(txn, span))
+                    self.gate.free(&self.node.locks, |table| table.release_within(txn, span))
                 }
                 (None, None) => Ok(RangeResponse::Done),
             };

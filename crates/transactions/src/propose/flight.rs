@@ -10,8 +10,8 @@
 //! A record leaves when its entry is applied, certainly never will be, or leadership is lost;
 //! never on a timeout.
 
+use super::dead_runs::DeadRuns;
 use super::pipeline::Hurry;
-use crate::read::dead_runs::DeadRuns;
 use core_domain::{Key, Span, Timestamp, TxnId};
 use std::collections::BTreeMap;
 use std::ops::Bound;

@@ -1,12 +1,13 @@
 //! Exports of committed versions, for backups. An export is a read at its upper timestamp, under rule 1.
 
+use super::Reader;
+use crate::request::{RangeError, RangeResponse, check_span};
 use crate::state::hidden::fates;
 use crate::state::intents::refuse;
-use crate::{Place, RangeError, RangeResponse, check_span};
 use core_domain::KvError;
 use core_domain::history::Export;
 
-impl Place<'_> {
+impl Reader<'_> {
     pub(crate) async fn export(&self, export: Export) -> Result<RangeResponse, RangeError> {
         let (span, at) = (&export.span, export.upto);
         loop {
@@ -26,7 +27,7 @@ impl Place<'_> {
                 continue;
             }
             refuse(met)?;
-            let (engine, export) = (self.evaluator.engine.clone(), export.clone());
+            let (engine, export) = (self.node.engine.clone(), export.clone());
             let oldest = export.after.unwrap_or(at);
             let read = tokio::task::spawn_blocking(move || {
                 let index = engine.change_index().zip(export.after);

@@ -1,16 +1,16 @@
 //! Reads of keys at a timestamp, under rule 1.
 
+use super::Reader;
 use crate::propose::flight::Flight;
+use crate::request::{RangeError, RangeResponse, check_keys};
 use crate::state::concluded::Concluded;
 use crate::state::hidden::{View, fates};
-use crate::state::intents::refuse;
-use crate::state::record::WriteIntent;
-use crate::{ForeignIntent, Place, RangeError, RangeResponse, check_keys};
+use crate::state::intents::{foreign_write, refuse};
 use core_domain::{Key, Timestamp, TxnId};
 use std::sync::Arc;
 use storage::mvcc::{PointReader, Version};
 
-impl Place<'_> {
+impl Reader<'_> {
     pub(crate) async fn get(
         &self,
         keys: &[Key],
@@ -31,13 +31,13 @@ impl Place<'_> {
             None => {
                 // Else a follower would ask the oracle for nothing.
                 self.admit().await?;
-                self.evaluator.source()?.draw().await?
+                self.node.source()?.draw().await?
             }
         };
         let found = |version: Option<Version>| version.map(|found| (found.commit, found.value));
         let mut versions = self.read_keys(std::slice::from_ref(&key), at, None, found).await?;
-        let catalog = self.evaluator.source()?.catalog_changed();
-        let deleted = self.evaluator.tombstones_removed_until().min(at);
+        let catalog = self.node.source()?.catalog_changed();
+        let deleted = self.engine().garbage().threshold().min(at);
         let version =
             versions.pop().flatten().or((deleted > Timestamp::ZERO).then_some((deleted, None)));
         Ok(RangeResponse::Version { at, version, catalog })
@@ -113,15 +113,5 @@ impl Place<'_> {
         let checked = reading.as_ref().zip(keys.first()).map(|(reading, key)| reading.check(key));
         let met = checked.transpose()?.flatten();
         Ok(met.map_or(Ok(found), Err))
-    }
-}
-
-pub(crate) fn foreign_write(key: &Key, intent: &WriteIntent) -> ForeignIntent {
-    ForeignIntent {
-        key: key.clone(),
-        txn: intent.txn,
-        primary: intent.primary.clone(),
-        min_commit: intent.min_commit,
-        is_fence: false,
     }
 }

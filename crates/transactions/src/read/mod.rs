@@ -1,21 +1,29 @@
 //! Reads at a timestamp.
 //!
 //! ```text
-//! leader.rs        Get and GetVersion at the leader (rule 1)
-//! scan.rs          Scan
-//! export.rs        Export: committed versions, for backups
-//! try_read.rs      the synchronous path for one key
-//! closed.rs        reads below a closed timestamp, at any replica (rule 18)
-//! closing_disk.rs  closed timestamps, kept over restarts
-//! dead_runs.rs     runs of deleted keys that scans skip
+//! leader.rs    Get and GetVersion at the leader (rule 1)
+//! scan.rs      Scan
+//! export.rs    Export: committed versions, for backups
+//! try_read.rs  the synchronous path for one key
+//! closed.rs    closes timestamps, and reads below them at any replica (rule 18)
 //! ```
-//!
-//! Imports `state`, and `propose` to wait for in-flight proposals.
 
-pub(super) mod closed;
-pub(super) mod closing_disk;
-pub(super) mod dead_runs;
-pub(super) mod export;
-pub(super) mod leader;
-pub(super) mod scan;
-pub(super) mod try_read;
+pub(crate) mod closed;
+mod export;
+mod leader;
+mod scan;
+pub(crate) mod try_read;
+
+use crate::context::RangeContext;
+use std::ops::Deref;
+
+/// Evaluates reads at a timestamp.
+pub(crate) struct Reader<'a>(pub &'a RangeContext<'a>);
+
+impl<'a> Deref for Reader<'a> {
+    type Target = RangeContext<'a>;
+
+    fn deref(&self) -> &Self::Target {
+        self.0
+    }
+}

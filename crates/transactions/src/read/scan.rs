@@ -1,10 +1,12 @@
 //! Scans at a timestamp: one page over several spans of a range.
 
-use super::dead_runs::DEAD_KEYS_MIN;
+use super::Reader;
+use crate::propose::dead_runs::DEAD_KEYS_MIN;
+use crate::request::{RangeError, RangeResponse, ScanRequest, check_span};
+use crate::state::gate::Admission;
 use crate::state::hidden::fates;
 use crate::state::intents::refuse;
-use crate::{Admission, Evaluator, Place, RangeError, RangeResponse, ScanRequest, check_span};
-use core_domain::{PageBuilder, PushdownDecoder, Span, SpansPage, TxnId};
+use core_domain::{PageBuilder, Span, SpansPage, TxnId};
 use storage::SpanReader;
 use storage::gc::Run;
 use storage::hidden::Fates;
@@ -20,14 +22,7 @@ pub(super) struct Stepped {
     run: Option<Run>,
 }
 
-impl Evaluator {
-    /// Until this is called, scans ignore their pushdowns.
-    pub fn decode_pushdowns_with(&self, decoder: PushdownDecoder) {
-        self.pushdown_decoder.get_or_init(|| decoder);
-    }
-}
-
-impl Place<'_> {
+impl Reader<'_> {
     /// At the leader, under rule 1. `own`: the transaction whose hidden versions are visible.
     pub(crate) async fn scan(
         &self,
@@ -95,7 +90,7 @@ impl Place<'_> {
     ) -> Result<(SpansPage, Stepped), RangeError> {
         let ScanRequest { spans, at, reverse, rows_max, bytes_max, pushdown } = request;
         let mut reader = SpanReader::new(self.engine(), spans, *at, *reverse, leaps, fates);
-        let decoder = self.evaluator.pushdown_decoder.get();
+        let decoder = self.node.pushdown_decoder.get();
         let pushdown = pushdown.as_ref().zip(decoder).and_then(|(bytes, decode)| decode(bytes));
         let mut page = PageBuilder::new(*rows_max, *bytes_max, pushdown.as_deref());
         let page = 'full: {

@@ -10,9 +10,9 @@
 //! evaluated on top of it is not proposed then (pipeline.rs).
 
 use super::gate::GateState;
-use super::record::Intents;
-use crate::ForeignIntent;
 use crate::propose::flight::Flight;
+use crate::record::Intents;
+use crate::request::ForeignIntent;
 use core_domain::{Key, Timestamp, TxnId};
 use std::collections::HashMap;
 use std::sync::Arc;

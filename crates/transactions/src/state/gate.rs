@@ -14,25 +14,23 @@
 //! The right half of a split begins as a new leader does; only the locks stay, if they were kept here. So does
 //! a range that has absorbed its neighbor, or was frozen for a merge that came to nothing.
 
-use super::hidden::{self, HiddenMap};
+use super::closed::{Closed, Closing};
+use super::fences::Fences;
+use super::hidden::HiddenMap;
 use super::intents::IntentTable;
 use super::load::Load;
+use super::pushes::Pushes;
 use super::sample::Sampler;
-use crate::commit::validate::Pushes;
-use crate::lock::fence::Fences;
+use crate::lock_table::LockTable;
 use crate::propose::flight::{Flight, Flights};
 use crate::propose::pipeline::Pipeline;
-use crate::read::closed::{Closed, Closing};
-use crate::{LockTable, Place, RangeError, RangeResponse};
+use crate::request::{RangeError, RangeResponse};
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{Generation, RangeId, Span, Timestamp};
 use parking_lot::Mutex;
-use replication::{Leadership, RangeDescriptor, ReplicationError, SYSTEM_RANGE};
+use replication::RangeDescriptor;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// How long a leader waits for a quorum to say that it still is one, and how often it asks while somebody waits.
-const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The locks of a right half count in whatever term its first leader wins.
 const ANY_TERM: u64 = u64::MAX;
@@ -47,7 +45,7 @@ pub(crate) struct Gate {
     /// Held during a leader transfer.
     pub transferring: Arc<tokio::sync::Mutex<()>>,
     /// One initialisation at a time.
-    starting: tokio::sync::Mutex<()>,
+    pub starting: tokio::sync::Mutex<()>,
 }
 
 pub(crate) struct GateState {
@@ -292,187 +290,59 @@ impl Gate {
     }
 }
 
-impl Place<'_> {
-    /// Lets a request in: this node leads, and what it remembers belongs to the present term.
-    pub(crate) async fn admit(&self) -> Result<Admission, RangeError> {
-        loop {
-            let Some(term) = self.group.leadership().term() else { return Err(self.not_leader()) };
-            let admission = Admission { term, descriptor: self.group.descriptor() };
-            let is_started = {
-                let state = self.gate.state.lock();
-                if state.serves(&admission) {
-                    return Ok(admission);
-                }
-                state.term == term
-            };
-            match is_started {
-                // A split is being applied at this moment.
-                true => tokio::task::yield_now().await,
-                false => self.start(term).await?,
-            }
-        }
-    }
-
-    /// As `admit`, for what will be proposed: without a quorum it is refused now, while it is
-    /// certain that nothing was done.
-    pub(crate) async fn admit_effects(&self) -> Result<Admission, RangeError> {
-        let admission = self.admit().await?;
-        if let Leadership::Unconfirmed { .. } = self.group.leadership() {
-            self.confirm().await?;
-        }
-        Ok(admission)
-    }
-
-    async fn confirm(&self) -> Result<(), RangeError> {
-        let confirmed = self.group.confirm_leadership();
-        match tokio::time::timeout(CONFIRM_TIMEOUT, confirmed).await {
-            Ok(confirmed) => Ok(confirmed?),
-            Err(_) => Err(RangeError::NoQuorum {
-                range: self.gate.range,
-                reason: format!("no quorum answered within {CONFIRM_TIMEOUT:?}"),
-            }),
-        }
-    }
-
-    /// Waits until `flight` has landed.
-    ///
-    /// # Errors
-    /// As `while_led`.
-    pub(crate) async fn landed(&self, flight: &Flight) -> Result<(), RangeError> {
-        self.while_led(flight.landed()).await
-    }
-
-    /// Waits for something that may never come to a leader whom no majority answers: one that is cut off does not
-    /// hear of its successor. Whoever waited for a lock and asks again is the last in its queue.
-    ///
-    /// # Errors
-    /// `NoQuorum` then.
-    pub(crate) async fn while_led<T>(
-        &self,
-        awaited: impl Future<Output = T>,
-    ) -> Result<T, RangeError> {
-        let mut awaited = std::pin::pin!(awaited);
-        loop {
-            if let Ok(come) = tokio::time::timeout(CONFIRM_TIMEOUT, &mut awaited).await {
-                return Ok(come);
-            }
-            if let Leadership::Unconfirmed { .. } = self.group.leadership() {
-                self.confirm().await?;
-            }
-        }
-    }
-
-    /// Rule 2: serves only after an entry of the term is applied and `max_ts` comes from an oracle
-    /// timestamp drawn after that.
-    async fn start(&self, term: u64) -> Result<(), RangeError> {
-        let _one = self.gate.starting.lock().await;
-        {
-            let state = self.gate.state.lock();
-            if state.term == term {
-                return Ok(());
-            }
-            if state.handed_over == term {
-                return Err(RangeError::NotLeader { range: self.gate.range, leader: None });
-            }
-        }
-        // First, so that whatever may have been closed at rest stays below.
-        self.group.rouse();
-        // What is on its way from another range's log is in flight in the term before.
-        self.group.guests_gone().await;
-        if self.gate.state.lock().reopen(term) {
-            return Ok(());
-        }
-        self.refuse_frozen()?;
-        let halved = self.drain_interrupted().await?;
-        if self.group.leadership() != (Leadership::Serving { term }) {
-            self.confirm().await?;
-        }
-        let drawn = if self.group.range() == SYSTEM_RANGE {
-            self.start_oracle(term).await?
-        } else {
-            // Not above what readers were given elsewhere if it came from an oracle that is none any more.
-            self.evaluator.source()?.draw_confirmed().await?
-        };
-        let descriptor = self.group.descriptor();
-        self.refuse_frozen()?;
-        let span = descriptor.span.clone();
-        let intents = IntentTable::load(self.engine(), &span)?;
-        let hidden = hidden::load(self.engine(), &span.start)?;
-        let fences = Fences::load(self.engine(), &span.start)?;
-        if !self.leads(term).await? {
-            return Ok(());
-        }
-        let mut state = self.gate.state.lock();
-        if state.handed_over == term {
-            return Err(RangeError::NotLeader { range: self.gate.range, leader: None });
-        }
-        // A merge since `drawn` would have brought keys that were read above it.
-        if descriptor.generation < state.halved || halved != state.halved {
-            return Ok(());
-        }
-        if std::mem::take(&mut state.inherited) < term {
-            self.evaluator.locks.lock().leave(&span);
-        }
-        if std::mem::take(&mut state.is_interrupted) || state.flights_of != term {
-            state.flights.clear();
-            state.flights_of = term;
-            // Else what is remembered is of this term, and what is in flight is about to change it.
-            state.hidden = (!hidden.is_empty()).then(|| Arc::new(hidden));
-            state.fences = fences;
-            state.intents = intents;
-        }
-        state.max_ts = state.max_ts.max(drawn);
-        state.pushes.start_above(drawn);
-        state.since = self.now();
-        state.locked = Some(span);
-        state.offered = None;
-        state.term = term;
-        tracing::debug!(range = %self.gate.range, term, max_ts = %state.max_ts, "serving");
-        Ok(())
-    }
-
-    fn refuse_frozen(&self) -> Result<(), RangeError> {
-        match self.group.is_frozen() {
-            true => Err(ReplicationError::frozen(self.gate.range).into()),
-            false => Ok(()),
-        }
-    }
-
-    /// Waits for the entries that were in flight when the term was interrupted: they would change what is about to be
-    /// read again. Answers the generation that this holds for.
-    async fn drain_interrupted(&self) -> Result<Generation, RangeError> {
-        loop {
-            let (flight, halved) = {
-                let state = self.gate.state.lock();
-                (state.is_interrupted.then(|| state.flights.all().pop()).flatten(), state.halved)
-            };
-            match flight {
-                Some(flight) => self.landed(&flight).await?,
-                None => return Ok(halved),
-            }
-        }
-    }
-
-    /// Whether this node leads in `term` now; asks a quorum if the lease does not say, or must not.
-    async fn leads(&self, term: u64) -> Result<bool, RangeError> {
-        let leadership = self.group.leadership();
-        let leads = leadership.term() == Some(term);
-        let is_certain = matches!(leadership, Leadership::Serving { .. }) && !self.by_quorum;
-        if !leads || is_certain {
-            return Ok(leads);
-        }
-        self.confirm().await?;
-        Ok(self.group.leadership().term() == Some(term))
-    }
-
-    /// Asked after the data were read: was the admission valid all the while?
-    pub(crate) async fn still(&self, admission: &Admission) -> Result<bool, RangeError> {
-        Ok(self.leads(admission.term).await?
-            && self.group.descriptor().generation == admission.descriptor.generation)
-    }
+/// What a leader reads from disk when it starts to serve.
+pub(crate) struct StoredState {
+    pub intents: IntentTable,
+    pub hidden: HiddenMap,
+    pub fences: Fences,
 }
 
 impl GateState {
+    /// Rule 2: starts to serve `span` in `term`, above `drawn`, a timestamp that was allocated in that term.
+    pub fn begin_term(
+        &mut self,
+        term: u64,
+        span: Span,
+        stored: StoredState,
+        drawn: Timestamp,
+        now: Duration,
+        locks: &Mutex<LockTable>,
+    ) {
+        let StoredState { intents, hidden, fences } = stored;
+        if std::mem::take(&mut self.inherited) < term {
+            locks.lock().leave(&span);
+        }
+        if std::mem::take(&mut self.is_interrupted) || self.flights_of != term {
+            self.flights.clear();
+            self.flights_of = term;
+            // Else what is remembered is of this term, and what is in flight is about to change it.
+            self.hidden = (!hidden.is_empty()).then(|| Arc::new(hidden));
+            self.fences = fences;
+            self.intents = intents;
+        }
+        self.max_ts = self.max_ts.max(drawn);
+        self.pushes.start_above(drawn);
+        self.since = now;
+        self.locked = Some(span);
+        self.offered = None;
+        self.term = term;
+    }
+
+    /// Whether the leader has stopped serving in `term` in order to transfer its leadership.
+    pub fn is_handed_over(&self, term: u64) -> bool {
+        self.handed_over == term
+    }
+
+    /// The generation of the last split, freeze or merge.
+    pub fn reshaped_at(&self) -> Generation {
+        self.halved
+    }
+
+    /// A proposal that was in flight when a freeze or a merge interrupted the term.
+    pub fn interrupted_flight(&self) -> Option<Arc<Flight>> {
+        self.is_interrupted.then(|| self.flights.all().pop()).flatten()
+    }
+
     /// Whether all is here that a request has to know that was let in with `admission`. When a split is applied, the right
     /// half's part leaves this memory a moment before the range has its new descriptor.
     pub fn serves(&self, admission: &Admission) -> bool {
@@ -498,7 +368,7 @@ impl GateState {
     }
 
     /// Whether it was shut in `term`.
-    fn reopen(&mut self, term: u64) -> bool {
+    pub fn reopen(&mut self, term: u64) -> bool {
         let reopens = self.shut_in == term;
         if reopens {
             (self.term, self.shut_in) = (term, 0);

@@ -24,10 +24,11 @@
 //! Why readers need not wait for an open transaction: a read at R raises `max_ts` under the same
 //! lock under which it takes its view, and whatever is open then commits above `max_ts`.
 
+use super::fences;
 use super::gate::GateState;
-use crate::lock::fence;
 use crate::propose::flight::Flight;
-use crate::{ForeignIntent, Outcome, Place, RangeError};
+use crate::record::Outcome;
+use crate::request::{ForeignIntent, RangeError};
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{Key, KvError, LockMode, Span, Timestamp, TxnId};
 use hashbrown::HashMap;
@@ -165,7 +166,7 @@ pub(crate) fn copy_records(
     if is_planted(PlantedBug::SplitForgetsRecords) {
         return Ok(());
     }
-    for (from, to) in [(left.next(), right.next()), (fence::place(left), fence::place(right))] {
+    for (from, to) in [(left.next(), right.next()), (fences::place(left), fences::place(right))] {
         let mut cursor = reader.iter(Cf::Txn, records(from));
         cursor.seek_to_first();
         while cursor.valid() {
@@ -367,12 +368,10 @@ pub(crate) fn fates<'r>(reading: &'r Option<Reading<'_>>) -> Option<&'r dyn Fate
     reading.as_ref().map(|reading| reading as &dyn Fates)
 }
 
-impl Place<'_> {
-    /// What `txn` meets when it asks for `mode` on a key, if it matters: nothing keeps a foreign key's
-    /// KeyShare from a row of others whose key columns stay.
-    pub(crate) fn in_the_way(met: Option<Met>, txn: TxnId, mode: LockMode) -> Option<Met> {
-        met.filter(|Met { mark, .. }| mark.start == txn || mark.mode.conflicts_with(mode))
-    }
+/// What `txn` meets when it asks for `mode` on a key, if it matters: nothing keeps a foreign key's
+/// KeyShare from a row of others whose key columns stay.
+pub(crate) fn in_the_way(met: Option<Met>, txn: TxnId, mode: LockMode) -> Option<Met> {
+    met.filter(|Met { mark, .. }| mark.start == txn || mark.mode.conflicts_with(mode))
 }
 
 #[cfg(test)]
@@ -398,6 +397,6 @@ mod tests {
             assert!(is_record(&bytes));
         }
         assert!(Hidden::decode(&[1, 2, 0]).is_none());
-        assert!(!is_record(&crate::Outcome::RolledBack.encode()));
+        assert!(!is_record(&Outcome::RolledBack.encode()));
     }
 }

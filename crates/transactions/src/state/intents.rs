@@ -6,9 +6,8 @@
 //!
 //! Whoever evaluates a key waits for its flight first. Whoever reads below the flight sees the key as it was before.
 
-use super::record::{Intents, LockIntent, WriteIntent};
-use crate::read::leader::foreign_write;
-use crate::{ForeignIntent, RangeError};
+use crate::record::{Intents, LockIntent, WriteIntent};
+use crate::request::{ForeignIntent, RangeError};
 use core_domain::{Key, KvError, LockMode, Span, Timestamp, TxnId};
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -162,6 +161,16 @@ fn foreign_lock(key: &Key, lock: &LockIntent) -> ForeignIntent {
         txn: lock.txn,
         primary: lock.primary.clone(),
         min_commit: lock.min_commit,
+        is_fence: false,
+    }
+}
+
+pub(crate) fn foreign_write(key: &Key, intent: &WriteIntent) -> ForeignIntent {
+    ForeignIntent {
+        key: key.clone(),
+        txn: intent.txn,
+        primary: intent.primary.clone(),
+        min_commit: intent.min_commit,
         is_fence: false,
     }
 }

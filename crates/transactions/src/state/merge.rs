@@ -9,12 +9,10 @@
 //! | Closed timestamp | The lower of the two, on every replica |
 //! | Garbage collection thresholds | Kept per node, so they stay |
 
+use super::fences::Fences;
 use super::hidden::{self, Hidden};
-use crate::Evaluator;
-use crate::lock::fence::Fences;
-use core_domain::planted::{PlantedBug, is_planted};
-use core_domain::{Key, KvResult, LogSequenceNumber, RangeId, Timestamp};
-use replication::{EngineOp, RangeDescriptor};
+use core_domain::{Key, KvResult};
+use replication::EngineOp;
 use storage::{EngineReader, WriteBatch};
 
 /// Moves the records of the range that begins at `right` to the one that begins at `left`. Part of apply, so it looks
@@ -55,40 +53,10 @@ fn combine(left: Hidden, right: Hidden) -> Hidden {
     std::cmp::max_by_key(left, right, progress)
 }
 
-impl Evaluator {
-    /// See [`replication::Observer::merging`].
-    pub(crate) fn merge_gates(
-        &self,
-        merged: &RangeDescriptor,
-        right: &RangeDescriptor,
-        index: LogSequenceNumber,
-        led_in: Option<u64>,
-    ) {
-        let (left_gate, right_gate) = (self.gate(merged.range), self.gate(right.range));
-        let closed_right = right_gate.closed.lock().upto_generation(right.generation);
-        let closed_left = left_gate.closed.lock().upto_generation(merged.generation);
-        let closed = match is_planted(PlantedBug::MergeKeepsLeftClosed) {
-            false => closed_left.min(closed_right),
-            true => closed_left,
-        };
-        self.reset_closed(merged.range, index, closed);
-        left_gate.absorb(&right_gate, merged, &right.span, led_in, &self.locks);
-    }
-
-    /// From the entry `index` on, `range` has keys that its earlier closed timestamps say nothing about. All its keys are
-    /// closed up to `upto`.
-    pub(crate) fn reset_closed(&self, range: RangeId, index: LogSequenceNumber, upto: Timestamp) {
-        self.gate(range).closed.lock().reset(index, Some(upto));
-        if let Err(error) = self.closings.lower(range, upto) {
-            tracing::warn!(%range, %error, "failed to persist closed timestamps");
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use core_domain::TxnId;
+    use core_domain::{Timestamp, TxnId};
     use storage::{CrashEngine, Engine};
 
     #[test]

@@ -1,9 +1,9 @@
 //! A uniform sample of the keys that a busy range is asked for, from which a split by load picks its key.
 //!
-//! Sampling is off until [`Evaluator::start_sampling`], and costs a request one atomic load until then.
+//! Sampling is off until [`Sampler::start`], and costs a request one atomic load until then.
 
-use crate::{Evaluator, LockedKey, RangeRequest, Write};
-use core_domain::{Key, RangeId, Span};
+use crate::request::{LockedKey, RangeRequest, Write};
+use core_domain::{Key, Span};
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -24,6 +24,18 @@ struct Reservoir {
 }
 
 impl Sampler {
+    /// Starts a new sample.
+    pub fn start(&self) {
+        *self.reservoir.lock() = Reservoir::default();
+        self.is_on.store(true, Ordering::Relaxed);
+    }
+
+    /// Ends the sample, and returns it.
+    pub fn stop(&self) -> Vec<Span> {
+        self.is_on.store(false, Ordering::Relaxed);
+        std::mem::take(&mut *self.reservoir.lock()).samples
+    }
+
     pub fn note_key(&self, key: &Key) {
         self.note(|| covering([key].into_iter()));
     }
@@ -47,22 +59,6 @@ impl Sampler {
                 *replaced = span;
             }
         }
-    }
-}
-
-impl Evaluator {
-    /// Starts a new sample of the requests to `range`.
-    pub fn start_sampling(&self, range: RangeId) {
-        let gate = self.gate(range);
-        *gate.sampler.reservoir.lock() = Reservoir::default();
-        gate.sampler.is_on.store(true, Ordering::Relaxed);
-    }
-
-    /// Ends the sample. Each span covers the keys of one request.
-    pub fn stop_sampling(&self, range: RangeId) -> Vec<Span> {
-        let Some(gate) = self.gates.read().get(&range).cloned() else { return Vec::new() };
-        gate.sampler.is_on.store(false, Ordering::Relaxed);
-        std::mem::take(&mut *gate.sampler.reservoir.lock()).samples
     }
 }
 

@@ -1,10 +1,11 @@
 //! Changes the owners of the boundary at the start of a range (`range/boundary.rs`).
 
-use crate::{Place, RangeError, RangeResponse};
+use super::Maintainer;
+use crate::request::{RangeError, RangeResponse};
 use core_domain::Generation;
 use replication::{Applied, Body, Boundary, BoundaryCommand, Command, OwnerChange};
 
-impl Place<'_> {
+impl Maintainer<'_> {
     /// `generation` makes sure that the range has no boundary within it that the caller does not know of.
     pub(crate) async fn change_owners(
         &self,

@@ -1,10 +1,11 @@
 //! Dropping all versions of a span at once.
 
-use crate::{Place, RangeError, RangeResponse, check_span};
+use super::Maintainer;
+use crate::request::{RangeError, RangeResponse, check_span};
 use core_domain::{Span, Timestamp};
 use replication::{Applied, Body, Command};
 
-impl Place<'_> {
+impl Maintainer<'_> {
     /// Whoever asks knows that nobody reads the span at or above `threshold`, or writes it (a dropped index or
     /// table, whose number is never used again): neither latches nor `max_ts` are looked at.
     pub(crate) async fn erase(

@@ -19,9 +19,11 @@
 //! `storage::gc::Marks`. A node raises its own engine's marks when it hears of them; what a node reads
 //! and drops by are these, so it does not matter that nodes hear at different times.
 
+use super::Maintainer;
+use crate::request::{RangeError, RangeResponse};
 use crate::state::intents::refuse;
-use crate::{Place, RangeError, RangeResponse};
-use core_domain::{Key, KvError, NodeId, Timestamp, TxnId};
+use core_domain::{Key, NodeId, Timestamp, TxnId};
+use parking_lot::Mutex;
 use replication::{Applied, Command, EngineOp};
 use std::collections::HashMap;
 use std::time::Duration;
@@ -68,34 +70,7 @@ fn marks_key() -> Vec<u8> {
     keyspace::txn_key(Key::system("gc").as_ref(), TxnId(0))
 }
 
-impl Place<'_> {
-    /// Refuses a read below the threshold. To be asked after its cursor was pinned.
-    pub(crate) fn refuse_old(&self, at: Timestamp) -> Result<(), RangeError> {
-        match at >= self.engine().garbage().threshold() {
-            true => Ok(()),
-            false => Err(KvError::SnapshotTooOld { at }.into()),
-        }
-    }
-
-    /// Refuses writes of a transaction that nobody protects any more. Its status record may have
-    /// expired; and as every commit is above its transaction's beginning, none is ever below the
-    /// threshold, where tombstones that it would have to be above are gone. To be asked after the
-    /// record was looked for.
-    pub(crate) fn refuse_forgotten(&self, txn: TxnId) -> Result<(), KvError> {
-        let began = Timestamp(txn.0);
-        match began >= self.engine().garbage().threshold() {
-            true => Ok(()),
-            false => Err(KvError::SnapshotTooOld { at: began }),
-        }
-    }
-
-    /// Whether a key that was at `seen` when `txn` locked it, and has no version now, lost only its
-    /// tombstone since. Whatever else was written after `txn` began is above the threshold.
-    pub(crate) fn was_collected(&self, txn: TxnId, seen: Timestamp) -> bool {
-        let threshold = self.engine().garbage().threshold();
-        seen <= threshold && Timestamp(txn.0) >= threshold
-    }
-
+impl Maintainer<'_> {
     fn applied_marks(&self) -> Result<Marks, RangeError> {
         let stored = self.engine().get(Cf::Txn, &marks_key())?;
         Ok(stored.map(|stored| Marks::decode(&stored)).transpose()?.unwrap_or_default())
@@ -103,13 +78,14 @@ impl Place<'_> {
 
     pub(crate) async fn report(
         &self,
+        reports: &Mutex<Reports>,
         node: NodeId,
         oldest: Timestamp,
     ) -> Result<RangeResponse, RangeError> {
         loop {
             let admission = self.admit().await?;
             let now = self.now();
-            self.evaluator.reports.lock().note(admission.term, node, oldest, now);
+            reports.lock().note(admission.term, node, oldest, now);
             let marks = self.applied_marks()?;
             if self.still(&admission).await? {
                 return Ok(RangeResponse::Marks(marks));
@@ -121,6 +97,7 @@ impl Place<'_> {
     /// long a node's last report counts.
     pub(crate) async fn move_marks(
         &self,
+        reports: &Mutex<Reports>,
         wanted: Marks,
         silence_max: Duration,
     ) -> Result<RangeResponse, RangeError> {
@@ -131,7 +108,7 @@ impl Place<'_> {
             return Ok(RangeResponse::Marks(current));
         }
         let since = self.now() - silence_max;
-        let Some(oldest) = self.evaluator.reports.lock().oldest(admission.term, since) else {
+        let Some(oldest) = reports.lock().oldest(admission.term, since) else {
             return Ok(RangeResponse::Marks(current));
         };
         let threshold = wanted.threshold.min(oldest);

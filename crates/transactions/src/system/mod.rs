@@ -1,15 +1,27 @@
-//! Timestamp allocation and garbage collection, which the system range directs.
+//! Requests of background work, which belong to no transaction.
 //!
 //! ```text
-//! oracle.rs   Draw: allocates timestamps (rule 12)
-//! garbage.rs  Report, MoveMarks, FindIntents: the thresholds
-//! erase.rs    Erase: drops all versions of a span
-//! boundary.rs ChangeOwners: keeps a boundary, or lets it merge
+//! garbage.rs   Report, MoveMarks, FindIntents: garbage collection's thresholds (rule 16)
+//! erase.rs     Erase: drops all versions of a span
+//! deadlock.rs  ReportWaits, ListWaits: the deadlock detector (rule 23)
+//! boundary.rs  ChangeOwners: keeps a boundary, or lets it merge
 //! ```
-//!
-//! Imports `state` and `commit`.
 
-pub(super) mod boundary;
-pub(super) mod erase;
-pub(super) mod garbage;
-pub(super) mod oracle;
+mod boundary;
+mod deadlock;
+mod erase;
+pub(crate) mod garbage;
+
+use crate::context::RangeContext;
+use std::ops::Deref;
+
+/// Evaluates the requests of background work.
+pub(crate) struct Maintainer<'a>(pub &'a RangeContext<'a>);
+
+impl<'a> Deref for Maintainer<'a> {
+    type Target = RangeContext<'a>;
+
+    fn deref(&self) -> &Self::Target {
+        self.0
+    }
+}

@@ -1,7 +1,7 @@
 //! Rule 18: below a closed timestamp nothing appears.
 
 use super::*;
-use crate::Closing;
+use crate::state::closed::Closing;
 use storage::{Cf, EngineReader};
 
 impl Leader {

@@ -1,6 +1,7 @@
 //! Who may write where a transaction changes the schema, and what it waits for first.
 
 use super::*;
+use crate::state::hidden::copy_records;
 use core_domain::planted::{PlantedBug, plant};
 
 const DDL: TxnId = TxnId(50);

@@ -2,6 +2,7 @@
 //! who waits, what a copy does, what a leader forgets.
 
 use super::*;
+use crate::lock_table::TXN_EXPIRY;
 use core_domain::planted::{PlantedBug, plant};
 use core_domain::{ReadSpan, TxnStatus};
 

@@ -1,7 +1,7 @@
 //! Rules 2 and 9: what the leader remembers, through a split and on its way to another leader.
 
 use super::*;
-use crate::{HeldLocks, Holder};
+use crate::lock_table::hand_over::{HeldLocks, Holder};
 
 const RIGHT: RangeId = RangeId(8);
 

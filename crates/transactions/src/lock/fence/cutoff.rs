@@ -13,30 +13,15 @@
 //!
 //! The record is filed under the cutoff's timestamp, and is the same in every range.
 
-use super::{Fence, Fences, record_key};
+use crate::lock::Locker;
+use crate::request::{RangeError, RangeResponse, check_span};
+use crate::state::fences::{Fence, record_key};
 use crate::state::intents::refuse;
-use crate::{Place, RangeError, RangeResponse, check_span};
-use core_domain::{Cutoff, Key, KvError, ReadSpan, Span, Timestamp, TxnId};
+use core_domain::{Cutoff, Span, Timestamp, TxnId};
 use replication::EngineOp;
 use storage::Cf;
 
-impl Fences {
-    /// # Errors
-    /// `Conflict` if one of `reads` was of an index that may not show later writes to its table.
-    pub fn refuse_abandoned(&self, reads: &[ReadSpan]) -> Result<(), KvError> {
-        for (other, fence) in &self.0 {
-            let Some((index, before)) = fence.abandoned.as_ref().zip(fence.changed) else {
-                continue;
-            };
-            if reads.iter().any(|read| read.since < before && read.span.overlaps(index)) {
-                return Err(KvError::Conflict { key: index.start.clone(), other: *other });
-            }
-        }
-        Ok(())
-    }
-}
-
-impl Place<'_> {
+impl Locker<'_> {
     /// `span` is the part of one of the cutoff's spans that lies in this range.
     ///
     /// # Errors
@@ -49,14 +34,7 @@ impl Place<'_> {
         let id = TxnId(cutoff.before.0);
         let is_refused =
             |txn: TxnId| Timestamp(txn.0) < cutoff.before && !cutoff.exempt.contains(&txn);
-        let fence = Fence {
-            primary: Key::MIN,
-            changed: Some(cutoff.before),
-            spans: cutoff.spans.clone(),
-            exempt: Some(cutoff.exempt.clone()),
-            abandoned: cutoff.abandoned.clone(),
-            passed: Vec::new(),
-        };
+        let fence = Fence::of_cutoff(cutoff);
         loop {
             let admission = self.admit_effects().await?;
             check_span(&admission.descriptor, &span)?;
@@ -67,7 +45,7 @@ impl Place<'_> {
                     continue;
                 }
                 let void = state.fences.forget(self.engine().garbage().threshold());
-                state.fences.0.insert(id, fence.clone());
+                state.fences.set(id, Some(fence.clone()));
                 let void =
                     void.iter().map(|old| EngineOp::delete(Cf::Txn, record_key(start, *old)));
                 void.chain([fence.op(start, id)]).collect()

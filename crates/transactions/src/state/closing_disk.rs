@@ -11,7 +11,7 @@
 //! survives. Nothing depends on that: recalled, a closing counts once its entry is applied, as one does that a
 //! leader sends.
 
-use crate::Closing;
+use super::closed::Closing;
 use core_domain::{KvResult, RangeId, Timestamp};
 use parking_lot::Mutex;
 use replication::Result;

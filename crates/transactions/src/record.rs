@@ -19,12 +19,11 @@
 //! anywhere (garbage.rs). What such a transaction would still ask is refused. A transaction that began
 //! before, but commits after the search for leftovers, keeps its record until the next search.
 
-use core_domain::{Key, KvError, LockMode, Timestamp, TxnId, Value};
+use core_domain::{Key, KvError, LockMode, Timestamp, TxnId, TxnStatus, Value};
+use replication::EngineOp;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use storage::{Cf, EngineReader, Lookup, keyspace};
-
-use replication::EngineOp;
 
 const FORMAT: u8 = 1;
 /// Intents whose write names the other keys of its transaction.
@@ -167,6 +166,15 @@ impl Intents {
         match self.is_empty() {
             true => EngineOp::delete(Cf::Lock, key),
             false => EngineOp::put(Cf::Lock, key, self.encode()),
+        }
+    }
+}
+
+impl From<Outcome> for TxnStatus {
+    fn from(outcome: Outcome) -> Self {
+        match outcome {
+            Outcome::Committed(at) => TxnStatus::Committed(at),
+            Outcome::RolledBack => TxnStatus::RolledBack,
         }
     }
 }

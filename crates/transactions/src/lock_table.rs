@@ -17,16 +17,24 @@
 //! Locks are memory only. A commit fails if one of its locks was lost (`held.rs`).
 //! Circles through several nodes are not seen here but in `deadlock.rs`.
 
+pub(crate) mod deadlock;
 #[cfg(test)]
 mod golden;
-mod hand_over;
+pub(crate) mod hand_over;
 
-use super::deadlock::{Victim, WaitEdge};
 use core_domain::{Key, LockMode, Span, Timestamp, TxnId};
+use deadlock::{Victim, WaitEdge};
 use hashbrown::{HashMap, HashSet};
 use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::sync::oneshot;
+
+/// A transaction that was not heard of for so long is taken for dead: its locks are freed, and its
+/// intents rolled back by whoever meets them.
+pub const TXN_EXPIRY: Duration = Duration::from_secs(5);
+
+/// Who lives is mostly heard of within that.
+pub const TXN_QUIET: Duration = Duration::from_millis(1500);
 
 /// The place of one waiter in one queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -15,30 +15,23 @@
 //! Each timestamp comes with the *schema epoch*: the time of the last commit that changed the catalog or recorded a table
 //! lock. The epoch advances in the same step in which that commit's timestamp is allocated. Nodes pass it on with every
 //! request, so a node that has seen a timestamp knows of every such commit below it (rule 22).
-//!
-//! The window is stored in the txn family under `/system/oracle`, transaction 0:
-//! `byte 0: format version, 1; bytes 1..9: window end, BE`. The timeline is a [`record`] beside it, under
-//! `/system/timeline`.
 
 use crate::clock::ClusterClock;
-use crate::commit::one_phase::Obstacle;
-use crate::state::gate::Admission;
-use crate::{Evaluator, Group, Place, RangeError};
+use crate::group::{Group, not_leader};
+use crate::oracle_record::{WINDOW_MAX, put_timeline, put_window, read_timeline, read_window};
+use crate::request::RangeError;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::timeline::Anchor;
-use core_domain::{CLOCK_OFFSET_MAX, Clock, Key, KvError, Timeline, Timestamp, TxnId, record};
+use core_domain::{CLOCK_OFFSET_MAX, Clock, Timeline, Timestamp};
 use parking_lot::Mutex;
-use replication::{Applied, Command, EngineOp, Leadership, SYSTEM_RANGE};
+use replication::{Applied, Command, Leadership, SYSTEM_RANGE};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use storage::{Cf, EngineReader, keyspace};
+use storage::Engine;
 
-const FORMAT: u8 = 1;
 /// How much is reserved at once. A new leader starts at the window's end, which an election mostly outlasts.
 const WINDOW: Duration = Duration::from_millis(1500);
-/// The same for the range's only voter, which has no successor and would write more often while idle. No release reserves more.
-const WINDOW_MAX: Duration = Duration::from_secs(3);
 /// What must be left of a window before the next one is reserved in the background.
 const RESERVE_AT: Duration = Duration::from_secs(1);
 /// How far the next timestamp may be above its anchor's line.
@@ -49,6 +42,7 @@ const SKIP_MIN: Duration = Duration::from_secs(5);
 const RELEASE_TIMEOUT: Duration = Duration::from_millis(300);
 
 pub(crate) struct Oracle {
+    engine: Arc<dyn Engine>,
     clock: Arc<dyn Clock>,
     /// Without it, `clock` is trusted and no timeline is stored.
     cluster_clock: OnceLock<Arc<ClusterClock>>,
@@ -78,7 +72,7 @@ struct Serving {
     drawn_here: u64,
 }
 
-enum Drawn {
+pub(crate) enum Drawn {
     Now {
         first: Timestamp,
         running_low: bool,
@@ -89,10 +83,18 @@ enum Drawn {
 }
 
 impl Oracle {
-    pub fn new(clock: Arc<dyn Clock>) -> Self {
+    pub fn new(engine: Arc<dyn Engine>, clock: Arc<dyn Clock>) -> Self {
         let (cluster_clock, serving, reserving) = Default::default();
         let (catalog_changed, issued_before_start) = Default::default();
-        Self { clock, cluster_clock, serving, reserving, catalog_changed, issued_before_start }
+        Self {
+            engine,
+            clock,
+            cluster_clock,
+            serving,
+            reserving,
+            catalog_changed,
+            issued_before_start,
+        }
     }
 
     fn stores_timeline(&self, serving: &Serving) -> bool {
@@ -122,7 +124,7 @@ impl Oracle {
     }
 
     /// `changes`: the catalog will, at the first one. Whoever draws from then on is told so.
-    fn draw(&self, term: u64, count: u64, changes: bool) -> Drawn {
+    pub fn draw(&self, term: u64, count: u64, changes: bool) -> Drawn {
         let mut serving = self.serving.lock();
         let Some(serving) = serving.as_mut().filter(|serving| serving.term == term) else {
             return Drawn::Elsewhere;
@@ -187,14 +189,18 @@ impl Serving {
     }
 }
 
-impl Evaluator {
+fn span(duration: Duration) -> u64 {
+    Timestamp::ZERO.plus(duration).0
+}
+
+impl Oracle {
     /// Makes the oracle wait for cluster time before it serves, and store the timeline.
-    pub(crate) fn follow(&self, clock: Arc<ClusterClock>) {
-        self.oracle.cluster_clock.get_or_init(|| clock);
+    pub fn follow(&self, clock: Arc<ClusterClock>) {
+        self.cluster_clock.get_or_init(|| clock);
     }
 
     pub fn cluster_clock(&self) -> Option<&Arc<ClusterClock>> {
-        self.oracle.cluster_clock.get()
+        self.cluster_clock.get()
     }
 
     /// This node's copy of the timeline. It is empty until the cluster version allows one.
@@ -204,19 +210,11 @@ impl Evaluator {
 
     /// A timestamp that is at least `age` older than `now`, which was just allocated on this node.
     pub fn rewind(&self, now: Timestamp, age: Duration) -> Timestamp {
-        let (timeline, time) = (self.timeline(), self.oracle.clock.wall_micros());
+        let (timeline, time) = (self.timeline(), self.clock.wall_micros());
         match timeline.last() {
             Some(_) => timeline.rewind(now, age),
             None => Timeline::observed(now, time, time).rewind(now, age),
         }
-    }
-
-    /// What the replica of the system range here has stored: the timeline, and a time that has certainly passed.
-    pub(crate) fn stored_time(&self) -> Result<(Timeline, i64), RangeError> {
-        let timeline = read_timeline(&*self.engine)?;
-        let reached = Timestamp(read_window(&*self.engine)?).minus(WINDOW_MAX);
-        let passed = timeline.last().unwrap_or_default().time_of(reached);
-        Ok((timeline, passed))
     }
 
     /// Gives back the unused part of the window if `group` is the system range, so that its next leader need not skip it.
@@ -226,9 +224,9 @@ impl Evaluator {
             return;
         }
         let release = async {
-            let one = self.oracle.reserving.clone().lock_owned().await;
+            let one = self.reserving.clone().lock_owned().await;
             let (term, end) = {
-                let mut serving = self.oracle.serving.lock();
+                let mut serving = self.serving.lock();
                 let serving = serving.as_mut()?;
                 // A commit may lie just above the last timestamp that was allocated before it.
                 let end = serving.next + span(Duration::from_millis(1));
@@ -253,125 +251,17 @@ impl Evaluator {
             tracing::debug!("the oracle's window was not released in time");
         }
     }
-}
 
-fn span(duration: Duration) -> u64 {
-    Timestamp::ZERO.plus(duration).0
-}
-
-fn window_key() -> Vec<u8> {
-    keyspace::txn_key(Key::system("oracle").as_ref(), TxnId(0))
-}
-
-fn timeline_key() -> Vec<u8> {
-    keyspace::txn_key(Key::system("timeline").as_ref(), TxnId(0))
-}
-
-fn read_timeline(reader: &dyn EngineReader) -> Result<Timeline, RangeError> {
-    let Some(stored) = reader.get(Cf::Txn, &timeline_key())? else {
-        return Ok(Timeline::default());
-    };
-    record::decode("the oracle's timeline", &stored)
-        .map_err(|error| KvError::Corruption(error.to_string()).into())
-}
-
-fn put_window(end: u64) -> EngineOp {
-    let mut stored = vec![FORMAT];
-    stored.extend_from_slice(&end.to_be_bytes());
-    EngineOp::put(Cf::Txn, window_key(), stored)
-}
-
-fn read_window(reader: &dyn EngineReader) -> Result<u64, RangeError> {
-    let Some(stored) = reader.get(Cf::Txn, &window_key())? else { return Ok(0) };
-    match stored.split_first() {
-        Some((&FORMAT, raw)) if raw.len() == 8 => {
-            Ok(u64::from_be_bytes(raw.try_into().expect("eight bytes")))
-        }
-        _ => Err(KvError::Corruption(format!("unknown oracle window {stored:?}")).into()),
-    }
-}
-
-impl Place<'_> {
-    /// Where what is decided beside `primary` commits, if not below `lowest`. A change of the schema: above all that
-    /// was drawn, since who has drawn does not hear of it any more.
-    pub(crate) fn commit_at(
-        &self,
-        term: u64,
-        primary: &Key,
-        lowest: Timestamp,
-    ) -> Result<Timestamp, Obstacle> {
-        if !primary.advances_epoch() {
-            return Ok(lowest);
-        }
-        match self.evaluator.oracle.draw(term, 1, true) {
-            Drawn::Now { first, running_low } => {
-                if running_low {
-                    self.reserve_in_background(term);
-                }
-                Ok(first.max(lowest))
-            }
-            Drawn::Exhausted => Err(Obstacle::AheadOfOracle),
-            Drawn::Elsewhere => Err(Obstacle::Moved),
-        }
-    }
-
-    /// The coordinator has verified a commit's checks up to `floor`, but the leader picks its timestamp above `max_ts`.
-    /// That is as good, unless the epoch has advanced in between. The caller holds the lock on `max_ts`.
-    pub(crate) fn refuse_advanced_epoch(&self, floor: Timestamp) -> Result<(), RangeError> {
-        match self.evaluator.catalog_changed() > floor && self.evaluator.source()?.checks_commits()
-        {
-            true => Err(RangeError::EpochAdvanced),
-            false => Ok(()),
-        }
-    }
-
-    /// The first of `count` consecutive timestamps. `changes`: the catalog will at that.
-    pub(crate) async fn draw(&self, count: u32, changes: bool) -> Result<Timestamp, RangeError> {
-        loop {
-            let admission = self.admit().await?;
-            let oracle = &self.evaluator.oracle;
-            match oracle.draw(admission.term, u64::from(count.max(1)), changes) {
-                Drawn::Now { first, running_low } => {
-                    if running_low {
-                        self.reserve_in_background(admission.term);
-                    }
-                    if self.still(&Admission { ..admission }).await? {
-                        return Ok(first);
-                    }
-                }
-                Drawn::Exhausted => self.reserve(admission.term).await?,
-                Drawn::Elsewhere => {
-                    // The gate is of a term that the oracle was not started in: start again.
-                    self.gate.lose(&self.evaluator.locks);
-                }
-            }
-        }
-    }
-
-    /// Returns once a timestamp above `above` has been allocated.
-    pub(crate) async fn advance_oracle(&self, above: Timestamp) -> Result<(), RangeError> {
-        while self.draw(1, false).await? <= above {
-            if let Some(serving) = self.evaluator.oracle.serving.lock().as_mut() {
-                serving.next = serving.next.max(above.next().0);
-            }
-        }
-        Ok(())
-    }
-
-    /// The system range begins to be led here: above everything the leaders before could issue.
-    pub(crate) async fn start_oracle(&self, term: u64) -> Result<Timestamp, RangeError> {
-        let oracle = &self.evaluator.oracle;
-        if let Some(clock) = oracle.cluster_clock.get().filter(|_| self.has_other_voters()) {
-            self.while_led(clock.wait_for_agreement()).await?;
-        }
-        let window_end = read_window(self.engine())?;
-        let anchor = read_timeline(self.engine())?.last();
+    /// Begins to serve in `term`, above every timestamp that earlier leaders could have issued.
+    pub fn begin_term(&self, term: u64) -> Result<(), RangeError> {
+        let window_end = read_window(&*self.engine)?;
+        let anchor = read_timeline(&*self.engine)?.last();
         // Nobody here knows when it was: everybody looks once.
-        oracle.catalog_changes(Timestamp(window_end));
+        self.catalog_changes(Timestamp(window_end));
         // In the first life of all, nothing was: that counts as known, too.
-        let (before, known) = (&oracle.issued_before_start, window_end.max(1));
+        let (before, known) = (&self.issued_before_start, window_end.max(1));
         let _ = before.compare_exchange(0, known, Ordering::AcqRel, Ordering::Acquire);
-        *oracle.serving.lock() = Some(Serving {
+        *self.serving.lock() = Some(Serving {
             term,
             next: window_end,
             window_end,
@@ -382,54 +272,40 @@ impl Place<'_> {
             reserving: false,
             drawn_here: 0,
         });
-        loop {
-            match oracle.draw(term, 1, false) {
-                Drawn::Now { first, .. } => return Ok(first),
-                Drawn::Exhausted => self.while_led(self.reserve(term)).await??,
-                Drawn::Elsewhere => return Err(self.not_leader()),
-            }
+        Ok(())
+    }
+
+    /// Makes the next timestamp greater than `above`.
+    pub fn skip_past(&self, above: Timestamp) {
+        if let Some(serving) = self.serving.lock().as_mut() {
+            serving.next = serving.next.max(above.next().0);
         }
     }
 
-    /// A transaction decided beside `primary` commits at `commit`. To be told before anybody can see it.
-    pub(crate) fn note_commit(&self, primary: &Key, commit: Timestamp) {
-        // Whoever changes the schema is decided beside a key of the catalog (query's commit.rs).
-        if primary.advances_epoch() {
-            self.evaluator.oracle.catalog_changes(commit);
-        }
-    }
-
-    fn reserve_in_background(&self, term: u64) {
-        let (evaluator, group, gate) =
-            (self.evaluator.clone(), self.group.clone(), self.gate.clone());
+    pub fn reserve_in_background(self: &Arc<Self>, group: &Arc<dyn Group>, term: u64) {
+        let (oracle, group) = (self.clone(), group.clone());
         tokio::spawn(async move {
-            let place = Place::new(&evaluator, &group, &gate);
-            if let Err(error) = place.reserve(term).await {
+            if let Err(error) = oracle.reserve(&*group, term).await {
                 tracing::warn!(%error, "failed to reserve more timestamps for the oracle");
             }
-            if let Some(serving) = evaluator.oracle.serving.lock().as_mut() {
+            if let Some(serving) = oracle.serving.lock().as_mut() {
                 serving.reserving = false;
             }
         });
     }
 
-    fn has_other_voters(&self) -> bool {
-        self.group.descriptor().voters().count() > 1
-    }
-
     /// Extends the window, and begins a new segment of the timeline if the next timestamp needs one.
-    async fn reserve(&self, term: u64) -> Result<(), RangeError> {
-        let oracle = &self.evaluator.oracle;
-        let _one = oracle.reserving.lock().await;
+    pub async fn reserve(&self, group: &dyn Group, term: u64) -> Result<(), RangeError> {
+        let _one = self.reserving.lock().await;
         let (began, window) =
-            (self.now(), if self.has_other_voters() { WINDOW } else { WINDOW_MAX });
+            (self.clock.monotonic(), if has_other_voters(group) { WINDOW } else { WINDOW_MAX });
         let (end, anchor, stores_timeline) = {
-            let serving = oracle.serving.lock();
+            let serving = self.serving.lock();
             let Some(serving) = serving.as_ref().filter(|serving| serving.term == term) else {
-                return Err(self.not_leader());
+                return Err(not_leader(group));
             };
-            let time = oracle.clock.wall_micros();
-            let (next, anchor) = match oracle.upcoming(serving, time) {
+            let time = self.clock.wall_micros();
+            let (next, anchor) = match self.upcoming(serving, time) {
                 // Another task has just reserved.
                 Some(next) if serving.window_end >= next + span(RESERVE_AT) => return Ok(()),
                 Some(next) => (next, None),
@@ -440,23 +316,23 @@ impl Place<'_> {
             };
             let window = WINDOW_MAX.min(window + 2 * serving.latency);
             let end = serving.window_end.max(next + span(window));
-            (end, anchor, oracle.stores_timeline(serving))
+            (end, anchor, self.stores_timeline(serving))
         };
         let (mut ops, mut timeline) = (vec![put_window(end)], None);
         if let Some(anchor) = anchor.filter(|_| stores_timeline) {
-            let timeline = timeline.insert(read_timeline(self.engine())?);
+            let timeline = timeline.insert(read_timeline(&*self.engine)?);
             timeline.push(anchor);
-            ops.push(EngineOp::put(Cf::Txn, timeline_key(), record::encode(&*timeline)));
+            ops.push(put_timeline(timeline));
         }
-        let generation = self.group.descriptor().generation;
-        let command = Command::write(self.group.range(), generation, term, ops);
-        match self.group.propose(command).await? {
+        let generation = group.descriptor().generation;
+        let command = Command::write(group.range(), generation, term, ops);
+        match group.propose(command).await? {
             Applied::Ok => {}
             // A change of membership came in between: the caller looks again.
             Applied::StaleGeneration { .. } => return Ok(()),
-            Applied::StaleTerm => return Err(self.not_leader()),
+            Applied::StaleTerm => return Err(not_leader(group)),
         }
-        if let Some((clock, timeline)) = oracle.cluster_clock.get().zip(timeline) {
+        if let Some((clock, timeline)) = self.cluster_clock.get().zip(timeline) {
             clock.learn(timeline);
         }
         if let Some(lead) = anchor.map(Anchor::lead).filter(|lead| *lead > 2 * WINDOW_MAX) {
@@ -465,14 +341,17 @@ impl Place<'_> {
                 "timestamps are ahead of cluster time, and advance at half speed until it has caught up"
             );
         }
-        if let Some(serving) = oracle.serving.lock().as_mut().filter(|serving| serving.term == term)
-        {
+        if let Some(serving) = self.serving.lock().as_mut().filter(|serving| serving.term == term) {
             serving.window_end = serving.window_end.max(end);
-            serving.latency = self.now().saturating_sub(began);
+            serving.latency = self.clock.monotonic().saturating_sub(began);
             if let Some(anchor) = anchor {
                 (serving.anchor, serving.is_anchor_stored) = (anchor, stores_timeline);
             }
         }
         Ok(())
     }
+}
+
+pub(crate) fn has_other_voters(group: &dyn Group) -> bool {
+    group.descriptor().voters().count() > 1
 }

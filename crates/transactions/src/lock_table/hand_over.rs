@@ -5,13 +5,29 @@
 //! (protocol.md, rule 3).
 
 use super::LockTable;
-use crate::lock::hand_over::Holder;
 use core_domain::{Key, LockMode, Span, TxnId};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// More are not handed over: the message must fit into one.
 const LOCKS_MAX: usize = 50_000;
+
+/// What goes along with a range's leadership.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HeldLocks {
+    /// The term that ends.
+    pub term: u64,
+    pub holders: Vec<Holder>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Holder {
+    pub txn: TxnId,
+    /// How much longer it counts as alive, unless it is heard of.
+    pub left: Duration,
+    pub locks: Vec<(Key, LockMode)>,
+}
 
 impl LockTable {
     /// Whether [`held_in`](Self::held_in) would leave locks out.
@@ -52,7 +68,7 @@ impl LockTable {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Acquired, Wake};
+    use crate::lock_table::{Acquired, Wake};
 
     const SOON: Duration = Duration::from_secs(5);
 

@@ -1,0 +1,215 @@
+//! Changes the record of a large transaction (`state/hidden.rs`). Its own commit does that, and so does a lock request or
+//! a schema fence that rolls it back.
+
+use super::RangeContext;
+use super::proposal::{Decides, Evaluated, Frees, Obstacle};
+use crate::group::Group;
+use crate::propose::flight::Flight;
+use crate::request::{RangeError, RangeResponse, check_keys};
+use crate::state::gate::{Admission, GateState};
+use crate::state::hidden::Hidden;
+use core_domain::{Generation, Key, Span, Timestamp, TxnId};
+use replication::{Applied, Command, EngineOp};
+use std::sync::Arc;
+use storage::hidden::{decode_hidden, is_hidden};
+use storage::{Cf, Engine, IterOptions, keyspace};
+
+/// Versions looked at for one entry that removes some.
+const REMOVED_AT_ONCE: usize = 8192;
+
+impl RangeContext<'_> {
+    /// Rolls back what `txn` has written here, unless it has begun to commit.
+    pub(crate) async fn end_open(&self, txn: TxnId, span: Span) -> Result<(), RangeError> {
+        let is_open = std::sync::atomic::AtomicBool::new(false);
+        self.decision(txn, None, |state, start| {
+            let is_still = matches!(state.hidden_of(txn), Some(Hidden::Open));
+            is_open.store(is_still, std::sync::atomic::Ordering::Relaxed);
+            if !is_still {
+                return Ok(Decision::Was(Timestamp::MAX));
+            }
+            let (before, after) = (Hidden::Open, Hidden::RolledBack);
+            let ops = vec![after.op(start, txn)];
+            Ok(Decision::Propose { at: Timestamp::MAX, ops, before, after })
+        })
+        .await?;
+        if is_open.into_inner() {
+            let engine = self.node.engine.clone();
+            tokio::spawn(remove_versions(engine, self.group.clone(), txn, vec![span]));
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn decision(
+        &self,
+        txn: TxnId,
+        generation: Option<Generation>,
+        decide: impl Fn(&mut GateState, &Key) -> Result<Decision, Obstacle>,
+    ) -> Result<Decided, RangeError> {
+        self.step_decision(txn, &[], generation, decide).await
+    }
+
+    /// Writes the record that `decide` wants, once nothing of the transaction is in flight.
+    pub(crate) async fn step_decision(
+        &self,
+        txn: TxnId,
+        keys: &[Key],
+        generation: Option<Generation>,
+        decide: impl Fn(&mut GateState, &Key) -> Result<Decision, Obstacle>,
+    ) -> Result<Decided, RangeError> {
+        loop {
+            let admission = self.admit_effects().await?;
+            let descriptor = &admission.descriptor;
+            check_keys(descriptor, keys.iter())?;
+            if generation.is_some_and(|known| known != descriptor.generation) {
+                // What was asked for may be about more than this range has now.
+                return Err(RangeError::WrongRange { actual: Some((**descriptor).clone()) });
+            }
+            let start = &descriptor.span.start;
+            match self.evaluate_decision(&admission, txn, keys, |state| decide(state, start)) {
+                Ok(Evaluation::Known(decided)) => {
+                    if self.still(&admission).await? {
+                        return Ok(decided);
+                    }
+                }
+                Ok(Evaluation::Propose(evaluated, frees)) => {
+                    let at = evaluated.flight.min_commit;
+                    self.propose(&admission, evaluated, frees).await?;
+                    return Ok(Decided::At(at));
+                }
+                Err(obstacle) => self.pass(obstacle).await?,
+            }
+        }
+    }
+
+    fn evaluate_decision(
+        &self,
+        admission: &Admission,
+        txn: TxnId,
+        keys: &[Key],
+        decide: impl Fn(&mut GateState) -> Result<Decision, Obstacle>,
+    ) -> Result<Evaluation, Obstacle> {
+        let mut state = self.gate.state.lock();
+        if !state.serves(admission) {
+            return Err(Obstacle::Moved);
+        }
+        let flights = &state.flights;
+        let own = flights.deciding(txn).or_else(|| flights.many_of(txn));
+        if let Some(flight) = own.or_else(|| state.latched(keys.iter())) {
+            return Err(Obstacle::Flight(flight));
+        }
+        match decide(&mut state)? {
+            Decision::Was(at) => Ok(Evaluation::Known(Decided::At(at))),
+            Decision::Pushed(above) => Ok(Evaluation::Known(Decided::Pushed(above))),
+            Decision::Propose { at, ops, before, after } => {
+                let flight = Flight::new(txn, at);
+                if let Hidden::Committed(_) = after {
+                    state.set_hidden(txn, Hidden::Committing(flight.clone()));
+                }
+                let keys = keys.to_vec();
+                state.flights.take_off(&flight, keys.iter());
+                state.flights.take_off_decision(&flight);
+                let frees = match after.is_undecided() {
+                    true => Frees::Nothing,
+                    false => Frees::All(txn),
+                };
+                let decides = Some(Box::new(Decides { txn, before, after }));
+                let evaluated = Evaluated { decides, ..Evaluated::new(flight, keys, ops) };
+                Ok(Evaluation::Propose(evaluated, frees))
+            }
+        }
+    }
+}
+
+/// What a leader answers about a transaction.
+#[derive(Clone, Copy)]
+pub(crate) enum Decided {
+    At(Timestamp),
+    Pushed(Timestamp),
+}
+
+impl Decided {
+    pub(crate) fn answer(self, at: impl FnOnce(Timestamp) -> RangeResponse) -> RangeResponse {
+        match self {
+            Decided::At(timestamp) => at(timestamp),
+            Decided::Pushed(above) => RangeResponse::Pushed { above },
+        }
+    }
+}
+
+enum Evaluation {
+    Known(Decided),
+    Propose(Evaluated, Frees),
+}
+
+pub(crate) enum Decision {
+    Was(Timestamp),
+    /// It must commit above this.
+    Pushed(Timestamp),
+    Propose {
+        at: Timestamp,
+        ops: Vec<EngineOp>,
+        before: Hidden,
+        after: Hidden,
+    },
+}
+
+/// Takes away what a transaction that was rolled back has written: nobody sees it any more, but it
+/// takes room. What is left if this node stops leading stays unseen.
+pub(crate) async fn remove_versions(
+    engine: Arc<dyn Engine>,
+    group: Arc<dyn Group>,
+    txn: TxnId,
+    spans: Vec<Span>,
+) {
+    for span in spans {
+        let mut from = Some(span.start.clone());
+        while let Some(start) = from.take() {
+            let rest = Span::new(start, span.end.clone());
+            let (ops, next) = match versions_of(&*engine, txn, &rest) {
+                Ok(found) => found,
+                Err(error) => {
+                    tracing::warn!(%txn, %error, "failed to remove a rolled-back transaction's versions");
+                    return;
+                }
+            };
+            from = next;
+            if ops.is_empty() {
+                continue;
+            }
+            let generation = group.descriptor().generation;
+            // Bound to no term: it is true under every leader.
+            let command = Command::write(group.range(), generation, 0, ops);
+            match group.propose(command).await {
+                Ok(Applied::Ok) => {}
+                Ok(Applied::StaleGeneration { .. } | Applied::StaleTerm) | Err(_) => return,
+            }
+        }
+    }
+}
+
+/// The removal of some versions of `txn` in `span`, and where to go on.
+fn versions_of(
+    engine: &dyn Engine,
+    txn: TxnId,
+    span: &Span,
+) -> Result<(Vec<EngineOp>, Option<Key>), storage::StorageError> {
+    let (lower, upper) = keyspace::span_bounds(span);
+    let options = IterOptions { lower: Some(lower), upper, bulk: true, ..IterOptions::default() };
+    let mut cursor = engine.iter(Cf::Data, options);
+    let mut ops = Vec::new();
+    let mut visited = 0;
+    cursor.seek_to_first();
+    while cursor.valid() {
+        if visited >= REMOVED_AT_ONCE {
+            let (key, _) = keyspace::decode_version_key(cursor.key())?;
+            return Ok((ops, Some(key)));
+        }
+        visited += 1;
+        if is_hidden(cursor.value()) && decode_hidden(cursor.value())?.0.start == txn {
+            ops.push(EngineOp::delete(Cf::Data, cursor.key().to_vec()));
+        }
+        cursor.next();
+    }
+    cursor.status()?;
+    Ok((ops, None))
+}

@@ -1,0 +1,54 @@
+//! What the evaluation of every request needs from its range.
+//!
+//! ```text
+//! leadership.rs  does this replica lead, before and after the evaluation?
+//! proposal.rs    from an evaluation to an applied log entry
+//! decision.rs    changes the record of a large transaction
+//! timestamps.rs  timestamp allocation, and the schema epoch
+//! thresholds.rs  refuses what is older than garbage collection allows
+//! ```
+//!
+//! Each kind of request has a handler type in a module above, which dereferences to [`RangeContext`].
+
+pub(crate) mod decision;
+mod leadership;
+pub(crate) mod proposal;
+mod thresholds;
+mod timestamps;
+
+use crate::group::{Group, not_leader};
+use crate::node_state::NodeState;
+use crate::request::RangeError;
+use crate::state::gate::Gate;
+use std::sync::Arc;
+use std::time::Duration;
+use storage::Engine;
+
+/// One request's view of a range and its node.
+#[derive(Clone, Copy)]
+pub(crate) struct RangeContext<'a> {
+    pub node: &'a Arc<NodeState>,
+    pub group: &'a Arc<dyn Group>,
+    pub gate: &'a Arc<Gate>,
+    /// Leadership is confirmed by a majority, even while the lease holds.
+    pub by_quorum: bool,
+}
+
+impl<'a> RangeContext<'a> {
+    pub fn new(node: &'a Arc<NodeState>, group: &'a Arc<dyn Group>, gate: &'a Arc<Gate>) -> Self {
+        Self { node, group, gate, by_quorum: false }
+    }
+
+    pub fn engine(&self) -> &dyn Engine {
+        &*self.node.engine
+    }
+
+    /// Monotonic time.
+    pub fn now(&self) -> Duration {
+        self.node.clock.monotonic()
+    }
+
+    pub fn not_leader(&self) -> RangeError {
+        not_leader(&**self.group)
+    }
+}

@@ -1,0 +1,209 @@
+//! Hands each request to its handler.
+
+use super::Evaluator;
+use crate::commit::Committer;
+use crate::commit::one_log::{Share, commit_in_one_log};
+use crate::context::RangeContext;
+use crate::group::Group;
+use crate::lock::Locker;
+use crate::lock::try_lock::try_lock;
+use crate::read::Reader;
+use crate::read::try_read::try_get;
+use crate::request::{RangeError, RangeRequest, RangeResponse};
+use crate::system::Maintainer;
+use core_domain::{Generation, Key, KvError, LockMode, LockedValue, Timestamp, TxnId};
+use std::sync::Arc;
+use storage::mvcc::Version;
+
+impl Evaluator {
+    /// Answers one request at `group`'s leader, which must be this node.
+    ///
+    /// # Errors
+    /// [`RangeError`] says what the sender does next. Dropping the future abandons a wait; a
+    /// command that was proposed takes its course.
+    pub async fn execute(
+        &self,
+        group: &Arc<dyn Group>,
+        request: RangeRequest,
+    ) -> Result<RangeResponse, RangeError> {
+        let gate = self.node.gates.get(group.range());
+        let (request, by_quorum) = match request {
+            RangeRequest::Confirmed(request) => (*request, true),
+            request => (request, false),
+        };
+        gate.sampler.note_request(&request);
+        let range = RangeContext { node: &self.node, group, gate: &gate, by_quorum };
+        let (reader, locker) = (Reader(&range), Locker(&range));
+        let (committer, maintainer) = (Committer(&range), Maintainer(&range));
+        // Rare requests are boxed: this future is as large as the largest of them, and its callers move it.
+        match request {
+            RangeRequest::Get { keys, at } => reader.get(&keys, at, None).await,
+            RangeRequest::GetVersion { key, at } => reader.get_version(key, at).await,
+            RangeRequest::Scan(scan) => reader.scan(&scan, None).await,
+            RangeRequest::Lock { txn, keys, held, mode, wait, snapshot } => {
+                locker.lock(txn, &keys, &held, mode, wait, snapshot).await
+            }
+            RangeRequest::Commit { txn, primary, floor, writes, locked } => {
+                committer.commit(txn, primary, floor, writes, locked).await
+            }
+            RangeRequest::Prewrite { txn, primary, writes, locked } => {
+                Box::pin(committer.prewrite(txn, primary, writes, locked)).await
+            }
+            RangeRequest::CommitPrimary { txn, primary, commit, keys } => {
+                Box::pin(committer.commit_primary(txn, primary, commit, keys)).await
+            }
+            RangeRequest::Resolve { txn, outcome, keys } => {
+                Box::pin(committer.resolve(txn, outcome, keys)).await
+            }
+            RangeRequest::Rollback { txn, primary } => {
+                Box::pin(committer.rollback(txn, primary)).await
+            }
+            RangeRequest::QueryTxn { txn, primary, seen, now } => {
+                Box::pin(committer.query_txn(txn, primary, seen, now)).await
+            }
+            RangeRequest::FindTxn { txn } => Box::pin(committer.find_txn(txn)).await,
+            RangeRequest::Release { txn } => locker.release(txn),
+            RangeRequest::ReleaseKeys { txn, keys } => locker.release_keys(txn, &keys),
+            RangeRequest::ReportWaits(report) => {
+                Box::pin(maintainer.report_waits(&self.wait_graph, report)).await
+            }
+            RangeRequest::ListWaits => Box::pin(maintainer.list_waits(&self.wait_graph)).await,
+            RangeRequest::CheckLocks { txn, locks, release } => {
+                Box::pin(locker.check_locks(txn, &locks, release)).await
+            }
+            // Its sender knows no epochs, and ends by itself when its lease does.
+            RangeRequest::Reassert { txn, locks } => {
+                Box::pin(locker.renew(txn, &locks, Timestamp::MAX))
+                    .await
+                    .map(|_| RangeResponse::Done)
+            }
+            RangeRequest::Renew { txn, locks, held_in } => {
+                let epoch = Box::pin(locker.renew(txn, &locks, held_in)).await?;
+                Ok(RangeResponse::Renewed { epoch })
+            }
+            RangeRequest::WeakenKeys { txn, locks } => locker.weaken_keys(txn, &locks),
+            RangeRequest::Heartbeat { txn, generation } => locker.heartbeat(txn, generation),
+            RangeRequest::BulkWrite(part) => Box::pin(committer.bulk_write(part)).await,
+            RangeRequest::BulkPrepare { txn, primary, generation } => {
+                Box::pin(committer.bulk_prepare(txn, primary, generation)).await
+            }
+            RangeRequest::BulkCommit { txn, primary, floor, scope, locked } => {
+                Box::pin(committer.bulk_commit(txn, primary, floor, scope, locked)).await
+            }
+            RangeRequest::BulkDecide { txn, outcome, spans, generation } => {
+                Box::pin(committer.bulk_decide(txn, outcome, spans, Some(generation))).await
+            }
+            RangeRequest::OwnGet { txn, keys, at } => {
+                Box::pin(reader.get(&keys, at, Some(txn))).await
+            }
+            RangeRequest::OwnScan { txn, scan } => Box::pin(reader.scan(&scan, Some(txn))).await,
+            RangeRequest::Fence { txn, primary, span } => {
+                Box::pin(locker.fence(txn, primary, span)).await
+            }
+            RangeRequest::CutOff { cutoff, span } => Box::pin(locker.cut_off(&cutoff, span)).await,
+            RangeRequest::PassFences { txn, span, schema_at } => {
+                Box::pin(locker.pass_fences(txn, span, schema_at)).await
+            }
+            RangeRequest::SettleFence { txn, outcome } => {
+                Box::pin(locker.settle_fence(txn, outcome)).await.map(|()| RangeResponse::Done)
+            }
+            RangeRequest::Erase { span, threshold } => {
+                Box::pin(maintainer.erase(span, threshold)).await
+            }
+            RangeRequest::Report { node, oldest } => {
+                Box::pin(maintainer.report(&self.reports, node, oldest)).await
+            }
+            RangeRequest::MoveMarks { wanted, silence_max } => {
+                Box::pin(maintainer.move_marks(&self.reports, wanted, silence_max)).await
+            }
+            RangeRequest::FindIntents { before } => Box::pin(maintainer.find_intents(before)).await,
+            RangeRequest::Draw { count, changes } => {
+                let first = Box::pin(range.draw(count, changes)).await?;
+                Ok(RangeResponse::Drawn { first, catalog: self.node.oracle.catalog_changed() })
+            }
+            RangeRequest::CommitValidated(commit) => {
+                Box::pin(committer.commit_validated(*commit)).await
+            }
+            RangeRequest::Validate { txn, at, reads, passed } => {
+                Box::pin(committer.validate(txn, at, &reads, &passed)).await
+            }
+            RangeRequest::PrewriteAsync(prewrite) => {
+                Box::pin(committer.prewrite_async(*prewrite)).await
+            }
+            RangeRequest::ConcludeAsync { txn, commit, keys } => {
+                Box::pin(committer.conclude_async(txn, commit, keys)).await
+            }
+            RangeRequest::SettleSecondaries { txn, keys } => {
+                Box::pin(committer.settle_secondaries(txn, keys)).await
+            }
+            RangeRequest::PushTxn { txn, primary, seen, now, above } => {
+                Box::pin(committer.push_txn(txn, primary, seen, now, above)).await
+            }
+            RangeRequest::Export(export) => Box::pin(reader.export(*export)).await,
+            RangeRequest::AdvanceOracle { above } => {
+                Box::pin(range.advance_oracle(above)).await.map(|()| RangeResponse::Done)
+            }
+            RangeRequest::ChangeOwners { generation, change } => {
+                Box::pin(maintainer.change_owners(generation, change)).await
+            }
+            RangeRequest::InGeneration { generation, search } => {
+                Box::pin(search_in(&range, generation, *search)).await
+            }
+            RangeRequest::Confirmed(_) => {
+                Err(KvError::Internal("a request to confirm what is confirmed".into()).into())
+            }
+        }
+    }
+
+    /// The version of `key` at `at`, without waiting. `None`: send an ordinary request.
+    pub fn try_get(&self, group: &dyn Group, key: &Key, at: Timestamp) -> Option<Option<Version>> {
+        try_get(&self.node, group, key, at)
+    }
+
+    /// Locks `key` in the first of `modes`, without waiting, if its newest version is `acceptable`. The second is the mode
+    /// in which `txn` holds it already. `None`: send an ordinary request.
+    pub fn try_lock(
+        &self,
+        group: &dyn Group,
+        txn: TxnId,
+        key: &Key,
+        modes: (LockMode, Option<LockMode>),
+        acceptable: impl FnOnce(&LockedValue) -> bool,
+    ) -> Option<LockedValue> {
+        try_lock(&self.node, group, txn, key, modes, acceptable)
+    }
+
+    /// Commits `shares`, which are in the order of their ranges, by one log entry. `None`: nothing was done, and the
+    /// transaction needs another protocol.
+    ///
+    /// # Errors
+    /// As for a commit in one range.
+    pub async fn commit_in_one_log(
+        &self,
+        txn: TxnId,
+        primary: &Key,
+        floor: Timestamp,
+        shares: &[Share],
+    ) -> Result<Option<Timestamp>, RangeError> {
+        commit_in_one_log(&self.node, txn, primary, floor, shares).await
+    }
+}
+
+/// The caller takes the answer for that of the span which the range had in `generation`.
+async fn search_in(
+    range: &RangeContext<'_>,
+    generation: Generation,
+    search: RangeRequest,
+) -> Result<RangeResponse, RangeError> {
+    let before = range.admit().await?.descriptor.generation;
+    let answer = match search {
+        RangeRequest::FindTxn { txn } => Committer(range).find_txn(txn).await?,
+        RangeRequest::FindIntents { before } => Maintainer(range).find_intents(before).await?,
+        other => return Err(KvError::Internal(format!("{} is no search", other.name())).into()),
+    };
+    let actual = range.group.descriptor();
+    match before == generation && actual.generation == generation {
+        true => Ok(answer),
+        false => Err(RangeError::WrongRange { actual: Some((*actual).clone()) }),
+    }
+}

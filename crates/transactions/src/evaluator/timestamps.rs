@@ -1,0 +1,63 @@
+//! The local oracle, the schema epoch and the timeline.
+
+use super::Evaluator;
+use crate::clock::ClusterClock;
+use crate::group::Group;
+use cluster::{Peer, Transport};
+use core_domain::{Timeline, Timestamp};
+use replication::Store;
+use std::sync::Arc;
+use std::time::Duration;
+
+impl Evaluator {
+    /// Keeps cluster time for as long as `store` lives, and makes the oracle follow it.
+    pub fn start_cluster_clock(
+        &self,
+        store: &Arc<Store>,
+        transport: Arc<dyn Transport>,
+        peers: Arc<dyn Fn() -> Vec<Peer> + Send + Sync>,
+    ) -> Arc<ClusterClock> {
+        let clock = ClusterClock::start(store, transport, peers);
+        self.node.oracle.follow(clock.clone());
+        clock
+    }
+
+    pub fn cluster_clock(&self) -> Option<&Arc<ClusterClock>> {
+        self.node.oracle.cluster_clock()
+    }
+
+    /// This node's copy of the timeline. It is empty until the cluster version allows one.
+    pub fn timeline(&self) -> Arc<Timeline> {
+        self.node.oracle.timeline()
+    }
+
+    /// A timestamp that is at least `age` older than `now`, which was just allocated on this node.
+    pub fn rewind(&self, now: Timestamp, age: Duration) -> Timestamp {
+        self.node.oracle.rewind(now, age)
+    }
+
+    /// Allocates a timestamp without waiting, if this node serves the oracle and its window has room.
+    pub fn try_draw(&self, system: &dyn Group) -> Option<Timestamp> {
+        self.node.oracle.try_draw(system, 1)
+    }
+
+    /// Gives back the unused part of the oracle's window if `group` is the system range.
+    pub async fn release_window(&self, group: &Arc<dyn Group>) {
+        self.node.oracle.release_window(group).await;
+    }
+
+    /// If this node serves the oracle, every timestamp below this was issued before the node started.
+    pub fn issued_before_start(&self) -> Timestamp {
+        self.node.oracle.issued_before_start()
+    }
+
+    /// The newest schema epoch that this node knows.
+    pub fn catalog_changed(&self) -> Timestamp {
+        self.node.oracle.catalog_changed()
+    }
+
+    /// Call it before this node uses a timestamp that came with `epoch`.
+    pub fn hear_of_epoch(&self, epoch: Timestamp) {
+        self.node.oracle.catalog_changes(epoch);
+    }
+}
