@@ -1,6 +1,6 @@
 //! What can go wrong in replication, named by what the caller can do about it.
 
-use crate::range::descriptor::ReplicaPlace;
+use crate::descriptor::ReplicaPlace;
 use core_domain::{KvError, RangeId};
 use thiserror::Error;
 

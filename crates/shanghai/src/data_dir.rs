@@ -12,7 +12,7 @@ use crate::config::Config;
 use crate::{format, identity};
 use anyhow::{Context, Result, bail};
 use core_domain::{ClusterVersion, NodeId};
-use replication::range::rebuild;
+use replication::rebuild;
 use std::fs::{self, DirBuilder, Permissions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};

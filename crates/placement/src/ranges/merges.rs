@@ -6,7 +6,7 @@
 //! empty, or small and cold ──────── Offer ─────▶ no placement rule changes between them, and the right range is
 //!                                                empty, or the two are small and cold together
 //!                                                moves the right range's replicas and leadership to its own
-//!                                                merges (replication's range/merge.rs)
+//!                                                merges (replication's store/merge.rs)
 //! ```
 //!
 //! A range is cold once it has had less than a tenth of the load at which it would split, for the whole merge delay.

@@ -20,7 +20,7 @@ use crate::replicas::pins::{PLACEMENT_SERVICE, Pins, PlacementService, Request};
 use cluster::Peer;
 use core_domain::{Feature, NodeId, NodeState};
 use replication::Replica;
-use replication::range::placement::Progress;
+use replication::membership::Progress;
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 use transactions::RangeError;

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use cluster::Handler;
 use core_domain::{Feature, NodeId, RangeId, record};
 use parking_lot::Mutex;
-use replication::range::placement::Progress;
+use replication::membership::Progress;
 use replication::{Leadership, RangeDescriptor, Replica};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};

@@ -5,7 +5,7 @@ use crate::support::reshaping::{PATIENCE, until};
 use crate::support::*;
 use core_domain::{Generation, KvStore, LockMode, RangeId, Span, TxnId, TxnStatus, WaitPolicy};
 use query::SendTuning;
-use replication::range::boundary::{BoundaryCommand, Freeze};
+use replication::boundary::{BoundaryCommand, Freeze};
 use replication::{Applied, Body, Command, RangeDescriptor, Replica, SYSTEM_RANGE};
 use std::time::{Duration, Instant};
 use storage::Cf;

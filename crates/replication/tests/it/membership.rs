@@ -1,7 +1,7 @@
 //! The steps from a range's replicas to a target.
 
 use core_domain::{NodeId, RangeId, ReplicaId, Span};
-use replication::range::placement::{Progress, Step, plan};
+use replication::membership::{Progress, Step, plan};
 use replication::{RangeDescriptor, ReplicaRole};
 
 /// At the first voter. Replica ids are positions, counted from one.

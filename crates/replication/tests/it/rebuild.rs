@@ -3,7 +3,7 @@
 use crate::support::{
     Cluster, RANGE, address, contents, eventually, get, peers, put, repair, tuning,
 };
-use replication::range::rebuild;
+use replication::rebuild;
 use replication::{Applied, Leadership};
 use std::sync::Arc;
 use std::time::Duration;

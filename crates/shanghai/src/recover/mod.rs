@@ -1,4 +1,4 @@
-//! `shanghai recover`: makes the survivors a cluster when a majority is gone for good (`replication::range::recovery`).
+//! `shanghai recover`: makes the survivors a cluster when a majority is gone for good (`replication::recovery`).
 //!
 //! ```text
 //! survey the survivors ─▶ print the plan ─▶ ask ─▶ Begin ─▶ promote, discard, create ─▶ survey again ─▶ ... ─▶ Finish
@@ -17,7 +17,7 @@ use clap::Args;
 use cluster::{GrpcTransport, Transport};
 use core_domain::{NodeId, RangeId, Span, record};
 use replication::SYSTEM_RANGE;
-use replication::range::recovery::{self, RecoveryPlan, Survivor};
+use replication::recovery::{self, RecoveryPlan, Survivor};
 use service::{Request, Survey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;

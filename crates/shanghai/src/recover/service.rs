@@ -8,7 +8,7 @@ use cluster::{GrpcTransport, Handler, Membership, Transport};
 use core_domain::{ClusterId, Feature, KvStore, NodeId, RangeId, Span, record};
 use query::TxnCoordinator;
 use replication::Store;
-use replication::range::recovery::Survivor;
+use replication::recovery::Survivor;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;

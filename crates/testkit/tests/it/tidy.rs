@@ -270,6 +270,25 @@ const MODULE_ORDERS: &[(&str, &[&str])] = &[
             "lock_table",
         ],
     ),
+    (
+        "replication",
+        &[
+            "store",
+            "replica",
+            "tuning",
+            "network",
+            "machine",
+            "snapshot",
+            "observer",
+            "records",
+            "log",
+            "raft_types",
+            "command",
+            "boundary",
+            "error",
+            "descriptor",
+        ],
+    ),
 ];
 
 #[test]

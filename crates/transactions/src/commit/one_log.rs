@@ -11,7 +11,7 @@
 //!
 //! - The others have the entry for a guest (`replica.rs`). Until it is applied they do not split, get no replicas,
 //!   and serve in no new term, which would not know of it.
-//! - A newcomer begins with a snapshot, never with entries from before (`placement.rs`).
+//! - A newcomer begins with a snapshot, never with entries from before (`membership.rs`).
 //! - After a crash every log is applied before any range is served (`store.rs`): an entry that was evaluated later
 //!   lies behind what the guest has written.
 

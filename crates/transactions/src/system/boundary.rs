@@ -1,4 +1,4 @@
-//! Changes the owners of the boundary at the start of a range (`range/boundary.rs`).
+//! Changes the owners of the boundary at the start of a range (replication's `boundary.rs`).
 
 use super::Maintainer;
 use crate::request::{RangeError, RangeResponse};

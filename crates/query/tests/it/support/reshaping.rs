@@ -3,7 +3,7 @@
 use super::{Cluster, address};
 use cluster::Peer;
 use core_domain::{Key, NodeId, RangeId};
-use replication::range::placement::Progress;
+use replication::membership::Progress;
 use replication::{Leadership, Replica};
 use std::sync::Arc;
 use std::time::{Duration, Instant};

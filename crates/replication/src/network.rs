@@ -1,0 +1,575 @@
+//! Raft messages between replicas, over the node's transport.
+//!
+//! Appends of all groups to one node pass through one outbox: what gathers while its frames are on
+//! their way leaves in one frame. Everything else (votes, snapshots, orders, large appends) goes
+//! alone, so that an election or a small append never waits behind data.
+//!
+//! ```text
+//! frame     u8 version 1, postcard list of envelopes
+//! envelope  postcard (range, receiving replica, message)
+//! answer    u8 version 1, postcard list of replies, in the order of the envelopes
+//! ```
+//!
+//! A message to a replica that is not there (yet) is answered `Absent`, which openraft sees as
+//! unreachable.
+
+pub mod message;
+pub mod pacer;
+pub mod pulse;
+
+use crate::raft_types::{LogId, Place, SnapshotMeta, TypeConfig, Vote, VoteRequest};
+use crate::snapshot::{LiveSnapshot, SnapshotData};
+use bytes::{BufMut, Bytes, BytesMut};
+use cluster::{Peer, Transport, TransportError};
+use core_domain::{NodeId, RangeId, ReplicaId};
+use futures::{Stream, StreamExt};
+use message::{Envelope, Message, Reply};
+use openraft::base::{BoxFuture, BoxStream};
+use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{RPCOption, stream_append_sequential};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
+    TransferLeaderRequest, TransferLeaderResponse, VoteResponse,
+};
+use openraft::type_config::alias::SnapshotOf;
+use openraft::{LogIdOptionExt, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
+use pacer::SnapshotPacer;
+use parking_lot::{Mutex, RwLock};
+use pulse::Pulse;
+use serde::{Deserialize, Serialize};
+use std::collections::{HashMap, HashSet};
+use std::future::Future;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::time::Instant;
+
+/// The transport service that carries this.
+pub const RAFT_SERVICE: &str = "raft";
+const VERSION: u8 = 5;
+/// A frame is sent when it holds this much.
+const FRAME_BYTES_MAX: usize = 2 << 20;
+/// A larger envelope is sent alone: on a slow link it would hold up the others in its frame.
+const SHARED_ENVELOPE_BYTES_MAX: usize = 128 << 10;
+/// Frames of one outbox that may be on their way at once.
+const FRAMES_IN_FLIGHT_MAX: usize = 8;
+/// Before a frame leaves, other tasks have so many turns to add to it.
+const TURNS: usize = 2;
+/// A node that answers has created its replica of a new range by then, unless it has lost it.
+const MISSING_TIMEOUT: Duration = Duration::from_secs(3);
+const SNAPSHOT_CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
+/// So long a follower may wait to hear that entries are committed: later ones tell it along with themselves.
+const COMMIT_PATIENCE: Duration = Duration::from_millis(20);
+/// Installing rewrites a whole range.
+const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// How to reach the other nodes.
+pub struct Peers {
+    transport: Arc<dyn Transport>,
+    /// Where nodes are known to listen now, over what a membership says.
+    addresses: RwLock<HashMap<NodeId, String>>,
+    /// By address; heartbeats have their own, or they would wait for the disk that appends wait for.
+    outboxes: Mutex<HashMap<(String, bool), mpsc::UnboundedSender<Outgoing>>>,
+    /// Followers that have acknowledged entries and are gone from their nodes.
+    vanished: Mutex<HashSet<(RangeId, ReplicaId)>>,
+    /// How often a leader here was the first to notice that another node has lost writes.
+    reversions: AtomicU64,
+    pacer: SnapshotPacer,
+}
+
+struct Outgoing {
+    envelope: Bytes,
+    timeout: Duration,
+    reply: oneshot::Sender<Result<Reply, TransportError>>,
+}
+
+impl Peers {
+    pub fn new(transport: Arc<dyn Transport>, pacer: SnapshotPacer) -> Arc<Self> {
+        let (addresses, outboxes, vanished, reversions) = Default::default();
+        Arc::new(Self { transport, addresses, outboxes, vanished, reversions, pacer })
+    }
+
+    pub fn cluster_version(&self) -> &core_domain::ClusterVersion {
+        self.transport.cluster_version()
+    }
+
+    pub fn reversions(&self) -> u64 {
+        self.reversions.load(Ordering::Relaxed)
+    }
+
+    pub fn has_vanished(&self, range: RangeId, replica: ReplicaId) -> bool {
+        self.vanished.lock().contains(&(range, replica))
+    }
+
+    pub fn forget_vanished(&self, range: RangeId, replica: ReplicaId) {
+        self.vanished.lock().remove(&(range, replica));
+    }
+
+    pub fn set_addresses(&self, peers: &[Peer]) {
+        let mut addresses = self.addresses.write();
+        for peer in peers {
+            addresses.insert(peer.node, peer.address.clone());
+        }
+    }
+
+    pub fn address_of(&self, place: &Place) -> String {
+        self.addresses.read().get(&place.node).cloned().unwrap_or_else(|| place.address.clone())
+    }
+
+    pub fn known_places(&self) -> Vec<Place> {
+        let addresses = self.addresses.read();
+        let places = addresses.iter().map(|(node, address)| (*node, address.clone()));
+        places.map(|(node, address)| Place { node, address }).collect()
+    }
+
+    /// Sends one message alone.
+    pub async fn send(
+        &self,
+        address: &str,
+        envelope: &Envelope,
+        timeout: Duration,
+    ) -> Result<Reply, TransportError> {
+        self.send_encoded(address, encode_one(envelope), timeout).await
+    }
+
+    async fn send_encoded(
+        &self,
+        address: &str,
+        envelope: Bytes,
+        timeout: Duration,
+    ) -> Result<Reply, TransportError> {
+        let mut replies = send_frame(&*self.transport, address, &[envelope], timeout).await?;
+        replies.pop().ok_or_else(|| refused(address, "an empty answer"))
+    }
+
+    /// Sends one message together with others to the same node.
+    pub async fn send_batched(
+        self: &Arc<Self>,
+        address: &str,
+        envelope: &Envelope,
+        is_heartbeat: bool,
+        timeout: Duration,
+    ) -> Result<Reply, TransportError> {
+        let envelope = encode_one(envelope);
+        if envelope.len() > SHARED_ENVELOPE_BYTES_MAX {
+            return self.send_encoded(address, envelope, timeout).await;
+        }
+        let (reply, answer) = oneshot::channel();
+        let outgoing = Outgoing { envelope, timeout, reply };
+        let outbox = self.outbox(address, is_heartbeat);
+        outbox.send(outgoing).map_err(|_| refused(address, "shutting down"))?;
+        answer.await.unwrap_or_else(|_| Err(refused(address, "shutting down")))
+    }
+
+    fn outbox(&self, address: &str, is_heartbeat: bool) -> mpsc::UnboundedSender<Outgoing> {
+        let mut outboxes = self.outboxes.lock();
+        let key = (address.to_owned(), is_heartbeat);
+        if let Some(outbox) = outboxes.get(&key) {
+            return outbox.clone();
+        }
+        let (sender, receiver) = mpsc::unbounded_channel();
+        tokio::spawn(run_outbox(self.transport.clone(), address.to_owned(), receiver));
+        outboxes.insert(key, sender.clone());
+        sender
+    }
+}
+
+/// Ends when the [`Peers`] are dropped.
+async fn run_outbox(
+    transport: Arc<dyn Transport>,
+    address: String,
+    mut waiting: mpsc::UnboundedReceiver<Outgoing>,
+) {
+    let in_flight = Arc::new(Semaphore::new(FRAMES_IN_FLIGHT_MAX));
+    while let Some(first) = waiting.recv().await {
+        let Ok(permit) = in_flight.clone().acquire_owned().await else { return };
+        // Who commits over several ranges writes to all of them at once: their leaders are about to send, too.
+        for _ in 0..TURNS {
+            tokio::task::yield_now().await;
+        }
+        let mut bytes = first.envelope.len();
+        let mut frame = vec![first];
+        while bytes < FRAME_BYTES_MAX
+            && let Ok(next) = waiting.try_recv()
+        {
+            bytes += next.envelope.len();
+            frame.push(next);
+        }
+        let transport = transport.clone();
+        let address = address.clone();
+        tokio::spawn(async move {
+            deliver(&*transport, &address, frame).await;
+            drop(permit);
+        });
+    }
+}
+
+async fn deliver(transport: &dyn Transport, address: &str, frame: Vec<Outgoing>) {
+    let envelopes = frame.iter().map(|one| one.envelope.clone()).collect::<Vec<_>>();
+    let timeout = frame.iter().map(|one| one.timeout).max().unwrap_or_default();
+    match send_frame(transport, address, &envelopes, timeout).await {
+        Ok(replies) => {
+            for (one, reply) in frame.into_iter().zip(replies) {
+                let _ = one.reply.send(Ok(reply)); // Whoever asked may be gone.
+            }
+        }
+        Err(error) => {
+            for one in frame {
+                let _ = one.reply.send(Err(error.clone()));
+            }
+        }
+    }
+}
+
+async fn send_frame(
+    transport: &dyn Transport,
+    address: &str,
+    envelopes: &[Bytes],
+    timeout: Duration,
+) -> Result<Vec<Reply>, TransportError> {
+    let answer = transport.call(address, RAFT_SERVICE, encode(&envelopes), timeout).await?;
+    let replies: Vec<Reply> = decode(&answer).map_err(|error| refused(address, &error))?;
+    if replies.len() == envelopes.len() {
+        Ok(replies)
+    } else {
+        Err(refused(address, "another number of answers"))
+    }
+}
+
+fn refused(address: &str, reason: &str) -> TransportError {
+    TransportError::Refused { address: address.to_owned(), reason: reason.to_owned() }
+}
+
+fn encode_one(envelope: &Envelope) -> Bytes {
+    postcard::to_stdvec(envelope).expect("plain data encodes into memory").into()
+}
+
+pub fn decode_one(bytes: &[u8]) -> Result<Envelope, String> {
+    postcard::from_bytes(bytes).map_err(|error| error.to_string())
+}
+
+pub fn encode<T: Serialize>(value: &T) -> Bytes {
+    let mut out = BytesMut::new().writer();
+    out.get_mut().put_u8(VERSION);
+    postcard::to_io(value, &mut out).expect("plain data encodes into memory");
+    out.into_inner().freeze()
+}
+
+pub fn decode<T: for<'a> Deserialize<'a>>(bytes: &[u8]) -> Result<T, String> {
+    match bytes {
+        [VERSION, content @ ..] => postcard::from_bytes(content).map_err(|e| e.to_string()),
+        [version, ..] => Err(format!("raft frame of version {version}")),
+        [] => Err("empty raft frame".into()),
+    }
+}
+
+/// Makes links from one replica.
+pub struct Network {
+    pub peers: Arc<Peers>,
+    pub range: RangeId,
+    /// How long an append may take, its fsync on the other side included.
+    pub append_timeout: Duration,
+    pub pulse: Arc<Pulse>,
+    /// Somebody waits for followers to apply the log up to here.
+    pub wanted: watch::Receiver<u64>,
+}
+
+/// From one replica to another.
+pub struct Link {
+    peers: Arc<Peers>,
+    range: RangeId,
+    target: ReplicaId,
+    place: Place,
+    append_timeout: Duration,
+    wanted: watch::Receiver<u64>,
+    /// Of a link for heartbeats.
+    pulse: Option<Arc<Pulse>>,
+    /// The last entry that the follower has acknowledged over this link, and to which leader.
+    acknowledged: Option<(Vote, LogId)>,
+    /// Since when the follower's node has had no trace of it.
+    missing_since: Option<Instant>,
+}
+
+impl RaftNetworkFactory<TypeConfig> for Network {
+    type Network = Link;
+
+    async fn new_client(&mut self, target: ReplicaId, place: &Place) -> Link {
+        Link {
+            peers: self.peers.clone(),
+            range: self.range,
+            target,
+            place: place.clone(),
+            append_timeout: self.append_timeout,
+            wanted: self.wanted.clone(),
+            pulse: None,
+            acknowledged: None,
+            missing_since: None,
+        }
+    }
+
+    async fn new_heartbeat_client(&mut self, target: ReplicaId, place: &Place) -> Link {
+        Link { pulse: Some(self.pulse.clone()), ..self.new_client(target, place).await }
+    }
+}
+
+impl Link {
+    fn envelope(&self, message: Message) -> Envelope {
+        Envelope { node: self.place.node, range: self.range, to: self.target, message }
+    }
+
+    async fn send(
+        &self,
+        message: Message,
+        timeout: Duration,
+    ) -> Result<Reply, RPCError<TypeConfig>> {
+        let address = self.peers.address_of(&self.place);
+        let sent = self.peers.send(&address, &self.envelope(message), timeout).await;
+        judge(sent)
+    }
+
+    /// Whether the follower has told this leader that it holds the entry before `append`'s.
+    fn had_previous(&self, append: &AppendEntriesRequest<TypeConfig>) -> bool {
+        let Some(previous) = append.prev_log_id else { return false };
+        // A heartbeat names the last entry that the follower is known to have.
+        self.pulse.is_some()
+            || self.acknowledged.is_some_and(|(to, last)| to == append.vote && previous <= last)
+    }
+
+    /// Tells the follower's node that it has lost writes. It must know before it is sent entries
+    /// again: these may create replicas that have voted before.
+    async fn report_reversion(&mut self) -> Result<(), RPCError<TypeConfig>> {
+        let Reply::Noted { is_news } = self.send(Message::Reverted, self.append_timeout).await?
+        else {
+            return Err(unexpected());
+        };
+        if is_news {
+            self.peers.reversions.fetch_add(1, Ordering::Relaxed);
+            tracing::warn!(
+                range = %self.range, node = %self.place.node,
+                "a follower has lost entries that it acknowledged: its node rebuilds its replicas"
+            );
+        }
+        self.acknowledged = None;
+        Ok(())
+    }
+
+    async fn send_snapshot(
+        &self,
+        vote: Vote,
+        meta: SnapshotMeta,
+        live: &LiveSnapshot,
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        let id = rand::random();
+        let mut chunks = 0;
+        for (chunk, sequence) in live.chunks().zip(0u32..) {
+            let chunk = chunk.map_err(|error| NetworkError::new(&error))?;
+            self.peers.pacer.admit(chunk.len()).await;
+            let message = Message::SnapshotChunk { id, sequence, chunk };
+            expect_done(self.send(message, SNAPSHOT_CHUNK_TIMEOUT).await?)?;
+            chunks = sequence + 1;
+        }
+        let descriptor = live.descriptor.clone();
+        let end = Message::SnapshotEnd { vote, meta, descriptor, id, chunks };
+        match self.send(end, SNAPSHOT_INSTALL_TIMEOUT).await? {
+            Reply::Snapshot(response) => Ok(response),
+            _ => Err(unexpected().into()),
+        }
+    }
+}
+
+/// What the other side could not do becomes an error that openraft retries.
+fn judge(sent: Result<Reply, TransportError>) -> Result<Reply, RPCError<TypeConfig>> {
+    match sent {
+        Ok(Reply::Absent) => {
+            Err(RPCError::Unreachable(Unreachable::from_string("no such replica there")))
+        }
+        Ok(Reply::Failed(reason)) => Err(RPCError::Network(NetworkError::from_string(reason))),
+        Ok(reply) => Ok(reply),
+        Err(error @ (TransportError::Unreachable { .. } | TransportError::Refused { .. })) => {
+            Err(RPCError::Unreachable(Unreachable::new(&error)))
+        }
+        Err(error @ TransportError::TimedOut { .. }) => {
+            Err(RPCError::Network(NetworkError::new(&error)))
+        }
+    }
+}
+
+fn unexpected() -> RPCError<TypeConfig> {
+    RPCError::Network(NetworkError::from_string("an unexpected response"))
+}
+
+fn expect_done(reply: Reply) -> Result<(), StreamingError<TypeConfig>> {
+    match reply {
+        Reply::Done => Ok(()),
+        _ => Err(unexpected().into()),
+    }
+}
+
+type Answers<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
+
+/// Tells how far the log is committed no more often than every [`COMMIT_PATIENCE`], unless somebody waits for it: the
+/// follower then applies several entries at once, and requests that say nothing else are left out if the next one comes
+/// soon. Nothing is asked of `requests` while an answer is awaited: openraft dates leases by that.
+fn gather_commits(
+    requests: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin,
+    wanted: watch::Receiver<u64>,
+) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> {
+    let told = Told { committed: None, stands_until: Instant::now() };
+    futures::stream::unfold(Some((requests, wanted, told)), |state| async move {
+        let (mut requests, mut wanted, mut told) = state?;
+        let mut next = requests.next().await?;
+        let patience = tokio::time::sleep(COMMIT_PATIENCE);
+        let mut patience = std::pin::pin!(patience);
+        while next.entries.is_empty() {
+            let is_wanted = async {
+                let _ = wanted.wait_for(|wanted| told.lacks(*wanted)).await;
+            };
+            next = tokio::select! {
+                later = requests.next() => match later {
+                    Some(later) => later,
+                    None => return Some((next, None)),
+                },
+                () = &mut patience => break,
+                () = is_wanted => break,
+            };
+        }
+        let now = Instant::now();
+        // What is held back comes at the latest when the last of these entries is committed. If it is already, as for
+        // the slower follower, openraft has no more to say.
+        let more_comes =
+            next.entries.last().is_some_and(|last| next.leader_commit < Some(last.log_id));
+        if !more_comes || now >= told.stands_until || told.lacks(*wanted.borrow()) {
+            told = Told { committed: next.leader_commit, stands_until: now + COMMIT_PATIENCE };
+        }
+        next.leader_commit = told.committed;
+        Some((next, Some((requests, wanted, told))))
+    })
+}
+
+/// How far a follower has heard that the log is committed.
+struct Told {
+    committed: Option<LogId>,
+    stands_until: Instant,
+}
+
+impl Told {
+    fn lacks(&self, index: u64) -> bool {
+        index > self.committed.index().unwrap_or(0)
+    }
+}
+
+impl RaftNetworkV2<TypeConfig> for Link {
+    type SnapshotData = SnapshotData;
+
+    async fn append_entries(
+        &mut self,
+        rpc: AppendEntriesRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+        if self.pulse.as_ref().is_some_and(|pulse| !pulse.beats()) {
+            let reason = "replication is paused: no quorum answers, or the disk hangs";
+            return Err(RPCError::Unreachable(Unreachable::from_string(reason)));
+        }
+        let timeout = option.soft_ttl().max(self.append_timeout);
+        let address = self.peers.address_of(&self.place);
+        let is_heartbeat = rpc.entries.is_empty();
+        let (vote, had_previous) = (rpc.vote, self.had_previous(&rpc));
+        let last = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
+        let envelope = self.envelope(Message::Append(rpc));
+        match judge(self.peers.send_batched(&address, &envelope, is_heartbeat, timeout).await)? {
+            Reply::Append(response) => {
+                self.missing_since = None;
+                match response {
+                    AppendEntriesResponse::Success => {
+                        self.acknowledged = last.map(|last| (vote, last));
+                    }
+                    AppendEntriesResponse::Conflict if had_previous => {
+                        self.report_reversion().await?;
+                    }
+                    _ => {}
+                }
+                Ok(response)
+            }
+            Reply::NeedsSnapshot => {
+                // The leader then purges the start of its log.
+                self.peers.vanished.lock().insert((self.range, self.target));
+                Err(RPCError::Unreachable(Unreachable::from_string("the replica needs a snapshot")))
+            }
+            Reply::Missing => {
+                if had_previous {
+                    self.report_reversion().await?;
+                }
+                // A leader that was elected after the loss has no acknowledgement to go by.
+                let missing_for = self.missing_since.get_or_insert_with(Instant::now).elapsed();
+                if had_previous || missing_for >= MISSING_TIMEOUT {
+                    self.peers.vanished.lock().insert((self.range, self.target));
+                }
+                Err(RPCError::Unreachable(Unreachable::from_string("no such replica there")))
+            }
+            _ => Err(unexpected()),
+        }
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<Answers<'s>, RPCError<TypeConfig>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
+    {
+        let gathered = Box::pin(gather_commits(input, self.wanted.clone()));
+        stream_append_sequential(self, gathered, option)
+    }
+
+    async fn vote(
+        &mut self,
+        rpc: VoteRequest,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        match self.send(Message::Vote(rpc), option.soft_ttl()).await? {
+            Reply::Vote(response) => Ok(response),
+            _ => Err(unexpected()),
+        }
+    }
+
+    async fn pre_vote(
+        &mut self,
+        rpc: VoteRequest,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        match self.send(Message::PreVote(rpc), option.soft_ttl()).await? {
+            Reply::Vote(response) => Ok(response),
+            _ => Err(unexpected()),
+        }
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        rpc: TransferLeaderRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
+        match self.send(Message::Transfer(rpc), option.soft_ttl()).await? {
+            Reply::Transfer(response) => Ok(response),
+            _ => Err(unexpected()),
+        }
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: SnapshotOf<TypeConfig, SnapshotData>,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        _option: RPCOption,
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        let SnapshotData::Live(live) = snapshot.snapshot else {
+            let refusal = NetworkError::from_string("only a replica's own state is sent");
+            return Err(refusal.into());
+        };
+        tokio::select! {
+            sent = self.send_snapshot(vote, snapshot.meta, &live) => sent,
+            closed = cancel => Err(closed.into()),
+        }
+    }
+}
