@@ -321,9 +321,14 @@ impl MachineState {
         let id = entry.log_id;
         assert!(
             staged.state.applied.is_none_or(|applied| applied.index < id.index),
-            "{} applied again after {:?}",
+            "rule 7: {} applied again after {:?}",
             id,
             staged.state.applied
+        );
+        assert!(
+            staged.right.is_none() && staged.merge.is_none() && staged.checksum.is_none(),
+            "rules 9, 10 and 17: entry {id} of {} follows a split, a merge or a checksum in one batch",
+            self.range
         );
         staged.state.applied = Some(id);
         match entry.payload {
@@ -381,6 +386,12 @@ impl MachineState {
                 // And for the applied position.
                 staged.batch.reserve(ops.len() + 1);
                 for op in ops {
+                    if !Cf::REPLICATED.contains(&op.cf) {
+                        return Err(ReplicationError::Damaged(format!(
+                            "{}: entry {id} writes to the family {:?}, which is not replicated",
+                            self.range, op.cf
+                        )));
+                    }
                     staged.committed.extend(self.records.committed_by(&op));
                     match op.cf {
                         Cf::Lock => drop(staged.intents.insert(op.key.clone(), op)),
@@ -425,6 +436,7 @@ impl MachineState {
             staged.batch.put(Cf::Raft, key(Tag::Membership), record);
         }
         if staged.descriptor_changed {
+            assert_successor(&self.state.read().descriptor, &staged.state.descriptor);
             let record = format::seal(&*staged.state.descriptor);
             staged.batch.put(Cf::Raft, key(Tag::Descriptor), record);
         }
@@ -541,6 +553,7 @@ impl MachineState {
             SnapshotData::Staged(staged) => staged,
             SnapshotData::Live(live) => self.stage_live(&live)?,
         };
+        assert_eq!(staged.descriptor.range, self.range, "rule 13: a snapshot of another range");
         let before = self.state.read().descriptor.span.clone();
         {
             let mut slots = self.registry.lock();
@@ -582,6 +595,17 @@ impl MachineState {
         }
         Ok(StagedSnapshot { id, descriptor: live.descriptor.clone(), chunks })
     }
+}
+
+/// Rule 8 rejects stale commands only if every change of a range's span or replicas raises its generation. A range also
+/// keeps its first key, by which its records are found (rules 9 and 10).
+fn assert_successor(old: &RangeDescriptor, new: &RangeDescriptor) {
+    let is_same =
+        (&old.span, &old.replicas, old.generation) == (&new.span, &new.replicas, new.generation);
+    assert!(
+        (is_same || new.generation > old.generation) && new.span.start == old.span.start,
+        "rule 8: {old:?} would become {new:?}"
+    );
 }
 
 /// The descriptor under a new membership; `None` if it stays as it is.

@@ -264,7 +264,12 @@ impl Replica {
         {
             return Err(ReplicationError::Refused(format!("family {:?} is not replicated", op.cf)));
         }
+        assert_eq!(command.range, self.range, "rule 8: a command for another range");
         let bytes = command.encode();
+        debug_assert!(
+            Command::decode(bytes.clone()).as_ref() == Ok(command),
+            "rule 7: followers would not decode {command:?} as it was evaluated"
+        );
         if bytes.len() > COMMAND_BYTES_MAX {
             return Err(ReplicationError::Refused(format!(
                 "a command of {} bytes, at most {COMMAND_BYTES_MAX} are allowed",

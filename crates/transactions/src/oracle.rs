@@ -133,7 +133,7 @@ impl Oracle {
         let Some(first) = upcoming.filter(|first| first + count <= serving.window_end) else {
             return Drawn::Exhausted;
         };
-        (serving.next, serving.reached) = (first + count, first);
+        serving.allocate(first, count);
         let left = serving.window_end - serving.next;
         let running_low = left < span(RESERVE_AT) && !serving.reserving;
         serving.reserving |= running_low;
@@ -154,7 +154,7 @@ impl Oracle {
             if low || first + count > serving.window_end {
                 return None;
             }
-            (serving.next, serving.reached) = (first + count, first);
+            serving.allocate(first, count);
             serving.drawn_here += count;
             may_draw(system, serving.term).then_some(Timestamp(first))
         }
@@ -173,6 +173,15 @@ fn may_draw(system: &dyn Group, term: u64) -> bool {
 }
 
 impl Serving {
+    fn allocate(&mut self, first: u64, count: u64) {
+        let (next, window_end) = (self.next, self.window_end);
+        assert!(
+            next <= first && first + count <= window_end,
+            "rule 12: {count} timestamps from {first} are outside the reserved {next}..{window_end}"
+        );
+        (self.next, self.reached) = (first + count, first);
+    }
+
     /// The anchor from which the oracle continues at `time`.
     fn new_anchor(&self, time: i64) -> Anchor {
         let time_of = |at: u64| self.anchor.time_of(Timestamp(at));

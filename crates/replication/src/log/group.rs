@@ -273,7 +273,7 @@ impl Tail {
         }
         assert!(
             self.last.is_none() || entry.index() == self.last.next_index(),
-            "hole in the log: {} appended after {:?}",
+            "rule 13: hole in the log: {} appended after {:?}",
             entry.log_id,
             self.last
         );
@@ -442,6 +442,13 @@ impl RaftLogStorage<TypeConfig> for Arc<GroupLog> {
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let log = self.clone();
         let vote = *vote;
+        let (term, saved) =
+            (vote.leader_id.term, self.vote().map_or(0, |saved| saved.leader_id.term));
+        assert!(
+            term >= saved,
+            "rule 13: {} would vote in term {term} after term {saved}",
+            self.range
+        );
         self.tail.lock().is_voting = !vote.committed;
         let written = self.writer.carry_out(|done| Request::Vote { log, vote, done }).await;
         let mut tail = self.tail.lock();

@@ -268,7 +268,9 @@ impl Worker {
         let written = self.write(&requests);
         self.queue.pace.lock().end();
         match written {
-            Ok(()) => requests.into_iter().for_each(|request| self.acknowledge(request)),
+            Ok(is_synced) => {
+                requests.into_iter().for_each(|request| self.acknowledge(request, is_synced))
+            }
             Err(error) => {
                 self.trace.disk_failed(&error);
                 return false; // Dropping the requests tells those who wait that nothing is known.
@@ -277,8 +279,8 @@ impl Worker {
         stop.is_none()
     }
 
-    /// One batch for all, then one sync if any of them needs it.
-    fn write(&self, requests: &[Request]) -> Result<(), StorageError> {
+    /// One batch for all, then one sync if any of them needs it. Returns whether it has synced.
+    fn write(&self, requests: &[Request]) -> Result<bool, StorageError> {
         let mut batch = WriteBatch::new();
         let mut sync = false;
         for request in requests {
@@ -303,8 +305,9 @@ impl Worker {
                 }
             }
             self.trace.synced();
+            return Ok(true);
         }
-        Ok(())
+        Ok(false)
     }
 
     fn mark_written(&self, request: &Request) {
@@ -323,7 +326,14 @@ impl Worker {
         }
     }
 
-    fn acknowledge(&self, request: Request) {
+    fn acknowledge(&self, request: Request, is_synced: bool) {
+        if let Request::Append { log, .. } | Request::Vote { log, .. } = &request {
+            assert!(
+                is_synced || is_planted(PlantedBug::AcknowledgedUnsynced),
+                "rule 13: {} would acknowledge a write before its sync",
+                log.range()
+            );
+        }
         match request {
             Request::Append { log, entries, done } => {
                 if let Some(last) = entries.last() {

@@ -75,6 +75,11 @@ impl Replica {
         };
         let mirror = &self.mirror;
         let before = mirror.term.load(Ordering::Acquire);
+        assert!(
+            term == 0 || term >= before,
+            "rule 11: {} is led in term {term} after term {before}",
+            self.range
+        );
         if before != term && mirror.lose() {
             self.around.observer.leadership_lost(self.range);
         }

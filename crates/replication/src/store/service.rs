@@ -141,6 +141,9 @@ pub(crate) async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
         Message::SnapshotChunk { id, sequence, chunk } => {
             done(store.receive_chunk(range, id, sequence, chunk))
         }
+        Message::SnapshotEnd { descriptor, .. } if descriptor.range != range => {
+            Reply::Failed(format!("a snapshot of {} was sent to {range}", descriptor.range))
+        }
         Message::SnapshotEnd { vote, meta, descriptor, id, chunks } => {
             let staged = StagedSnapshot { id, descriptor, chunks };
             let store = store.clone();

@@ -404,7 +404,9 @@ impl Committer<'_> {
                 None => {
                     self.refuse_advanced_epoch(floor)?;
                     let lowest = newest.max(state.max_ts).next().max(floor);
-                    self.commit_at(state.term, &primary, lowest)?
+                    let at = self.commit_at(state.term, &primary, lowest)?;
+                    state.assert_above_reads(txn, at);
+                    at
                 }
             };
             self.note_commit(&primary, at);

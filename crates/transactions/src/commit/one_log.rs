@@ -145,6 +145,7 @@ impl Together<'_> {
         let mut flights = Vec::with_capacity(self.shares.len());
         for ((share, place), state) in self.shares.iter().zip(self.places).zip(&mut states) {
             let keys: Vec<Key> = share.writes.iter().map(|write| write.key.clone()).collect();
+            state.assert_above_reads(self.txn, commit);
             let flight = Flight::new(self.txn, commit);
             state.flights.take_off(&flight, keys.iter());
             flights.push((place.gate.clone(), flight, keys));

@@ -72,6 +72,7 @@ impl Committer<'_> {
             Checked::Already(commit) => return Ok(Committing::Already(commit)),
             Checked::From(lowest) => self.commit_at(state.term, primary, lowest)?,
         };
+        state.assert_above_reads(txn, commit);
         if validates {
             state.raise(commit);
             state.undrawn = if commit > floor { commit } else { Timestamp::ZERO };

@@ -122,6 +122,7 @@ impl Committer<'_> {
                 min_commit = min_commit.max(state.pushes.against(txn).next());
             }
         }
+        state.assert_above_reads(txn, min_commit);
         let ground = concluded.flights();
         // What these write has yet to land, too.
         let visible_from = ground.iter().map(|flight| flight.min_commit).fold(min_commit, Ord::min);
@@ -137,6 +138,12 @@ impl Committer<'_> {
                 continue;
             }
             let mut intents = before.clone();
+            let owner = before.write.as_ref().map_or(txn, |intent| intent.txn);
+            assert!(
+                owner == txn,
+                "rule 3: {txn} would replace the intent of {owner} on {}",
+                write.key
+            );
             intents.write = Some(WriteIntent {
                 txn,
                 primary: primary.clone(),

@@ -101,6 +101,11 @@ impl RangeContext<'_> {
             Decision::Was(at) => Ok(Evaluation::Known(Decided::At(at))),
             Decision::Pushed(above) => Ok(Evaluation::Known(Decided::Pushed(above))),
             Decision::Propose { at, ops, before, after } => {
+                let current = state.hidden_of(txn);
+                assert!(
+                    current.is_none_or(Hidden::is_undecided),
+                    "rule 4: the outcome of {txn} would change to {after:?} from {current:?}"
+                );
                 let flight = Flight::new(txn, at);
                 if let Hidden::Committed(_) = after {
                     state.set_hidden(txn, Hidden::Committing(flight.clone()));

@@ -179,6 +179,13 @@ impl RangeContext<'_> {
         let (answer, answered) = oneshot::channel();
         let Evaluated { flight, keys, mut ops, intents, decides, elsewhere, ground, leaves } =
             evaluated;
+        let descriptor = &admission.descriptor;
+        debug_assert_eq!(
+            keys.iter().find(|key| !descriptor.span.contains(key)),
+            None,
+            "rule 8: {} writes outside {descriptor:?}",
+            flight.txn
+        );
         ops.extend(intents.iter().map(|(key, intents)| intents.op(key)));
         let frees = match flight.lingers() {
             // Whoever takes the locks next finds the flight on the keys, and what it will write.

@@ -35,6 +35,12 @@ pub(crate) struct Flight {
     pub applied: OnceLock<bool>,
 }
 
+impl std::fmt::Debug for Flight {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "a proposal of {} at {}", self.txn, self.min_commit)
+    }
+}
+
 impl Flight {
     pub fn new(txn: TxnId, min_commit: Timestamp) -> Arc<Self> {
         Self::with(txn, min_commit, None)
@@ -220,7 +226,7 @@ impl Flights {
             let other = self.by_key.insert(key.clone(), flight.clone());
             if let Some(other) = other.filter(|other| !Arc::ptr_eq(other, flight)) {
                 let (txn, of) = (flight.txn, other.txn);
-                assert!(other.lingers(), "{key} is in flight for {of} and {txn}");
+                assert!(other.lingers(), "rule 1: {key} is in flight for {of} and {txn}");
                 self.covered.push(Covered { key: key.clone(), flight: other, by: flight.clone() });
             }
         }

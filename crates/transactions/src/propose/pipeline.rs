@@ -338,6 +338,16 @@ fn op_bytes(op: &EngineOp) -> usize {
 
 async fn propose(group: &dyn Group, mut batch: Vec<Submission>) {
     let (term, generation) = (batch[0].term, batch[0].generation);
+    for one in &batch {
+        // Apply accepts a command of term 0 in any term.
+        assert!(
+            one.term != 0 && (one.term, one.generation) == (term, generation),
+            "rule 8: {} was evaluated in term {} at {:?}, and is proposed in term {term} at {generation:?}",
+            one.flight.txn,
+            one.term,
+            one.generation
+        );
+    }
     let ops = match batch.as_mut_slice() {
         [one] => std::mem::take(&mut one.ops),
         many => many.iter_mut().flat_map(|one| std::mem::take(&mut one.ops)).collect(),

@@ -57,10 +57,16 @@ impl Reader<'_> {
             let prepared = state.lowest_prepared();
             let undecided = state.intents.lowest_in(&admission.descriptor.span);
             let possible = [in_flight, prepared, undecided].into_iter().flatten().min();
-            match possible.filter(|_| !is_planted(PlantedBug::ClosesOverFlights)) {
+            let at = match possible.filter(|_| !is_planted(PlantedBug::ClosesOverFlights)) {
                 Some(lowest) => drawn.min(lowest.prev()),
                 None => drawn,
-            }
+            };
+            assert!(
+                at <= state.max_ts || is_planted(PlantedBug::ReadsRaiseNothing),
+                "rule 18: {at} would be closed, and commits may follow right above {}",
+                state.max_ts
+            );
+            at
         };
         // Read after: what was neither in flight nor an intent any more is among these.
         let index = self.group.applied_index();

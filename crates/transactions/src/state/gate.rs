@@ -26,7 +26,7 @@ use crate::propose::flight::{Flight, Flights};
 use crate::propose::pipeline::Pipeline;
 use crate::request::{RangeError, RangeResponse};
 use core_domain::planted::{PlantedBug, is_planted};
-use core_domain::{Generation, RangeId, Span, Timestamp};
+use core_domain::{Generation, RangeId, Span, Timestamp, TxnId};
 use parking_lot::Mutex;
 use replication::RangeDescriptor;
 use std::sync::Arc;
@@ -308,6 +308,8 @@ impl GateState {
         now: Duration,
         locks: &Mutex<LockTable>,
     ) {
+        let previous = self.flights_of;
+        assert!(term > 0 && term >= previous, "rule 2: term {term} begins after term {previous}");
         let StoredState { intents, hidden, fences } = stored;
         if std::mem::take(&mut self.inherited) < term {
             locks.lock().leave(&span);
@@ -382,6 +384,16 @@ impl GateState {
         if !is_planted(PlantedBug::ReadsRaiseNothing) {
             self.max_ts = self.max_ts.max(at);
         }
+    }
+
+    /// Rule 1, for a timestamp that this leader has just chosen for `txn`, under the same lock.
+    #[track_caller]
+    pub fn assert_above_reads(&self, txn: TxnId, commit: Timestamp) {
+        let max_ts = self.max_ts;
+        assert!(
+            commit > max_ts,
+            "rule 1: {txn} would commit at {commit}, after a read at {max_ts}"
+        );
     }
 
     /// A version lies at `at` whose transaction is to commit above it; `drawn` was drawn.

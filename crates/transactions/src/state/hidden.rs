@@ -40,7 +40,7 @@ use storage::{Cf, EngineReader, IterOptions, WriteBatch, keyspace};
 
 const FORMAT: u8 = 1;
 
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub(crate) enum Hidden {
     Open,
     /// All of it lies in this range; the entry that decides is in flight.

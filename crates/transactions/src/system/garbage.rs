@@ -113,6 +113,10 @@ impl Maintainer<'_> {
         };
         let threshold = wanted.threshold.min(oldest);
         let moved = current.max(Marks { threshold, records: wanted.records.min(threshold) });
+        assert!(
+            (current.threshold..=oldest.max(current.threshold)).contains(&moved.threshold),
+            "rule 16: {current:?} would move to {moved:?}, and a node reads at {oldest}"
+        );
         if moved == current {
             return Ok(RangeResponse::Marks(current));
         }
