@@ -36,6 +36,11 @@ impl NodePool {
         *self.leaving.lock() = nodes;
     }
 
+    /// The same for the nodes that the registry records as lost.
+    pub fn note_lost(&self, nodes: BTreeSet<NodeId>) {
+        *self.lost.lock() = nodes;
+    }
+
     /// The nodes that are decommissioned, by the registry or by gossip.
     pub fn leaving(&self) -> BTreeSet<NodeId> {
         let mut leaving = self.leaving.lock().clone();

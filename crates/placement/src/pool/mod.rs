@@ -54,6 +54,8 @@ pub struct NodePool {
     pub(crate) is_repairing: AtomicBool,
     /// The nodes that the registry records as decommissioned.
     leaving: Mutex<BTreeSet<NodeId>>,
+    /// Those that it records as lost.
+    lost: Mutex<BTreeSet<NodeId>>,
     /// The nodes that are down, and when this one noticed.
     down_since: Mutex<HashMap<NodeId, Instant>>,
     /// The same for those that are silent or suspect.
@@ -70,6 +72,7 @@ impl NodePool {
             reports: Mutex::default(),
             is_repairing: AtomicBool::new(false),
             leaving: Mutex::default(),
+            lost: Mutex::default(),
             down_since: Mutex::default(),
             late_since: Mutex::default(),
         }
@@ -142,7 +145,8 @@ impl NodePool {
                 && other.state == NodeState::Live
         };
         let is_leaving = self.leaving.lock().contains(&peer.node);
-        if is_overdue || is_leaving || peers.iter().any(has_replaced) {
+        let is_lost = self.lost.lock().contains(&peer.node);
+        if is_overdue || is_leaving || is_lost || peers.iter().any(has_replaced) {
             Status::Dead
         } else {
             Status::Unavailable

@@ -75,7 +75,9 @@ impl Decommissions {
             (departures, ()) = departures::change(&*self.coordinator, import).await?;
         }
         self.set_leaving(departures.leaving.contains(&own))?;
-        self.coordinator.placement().pool.note_leaving(departures.leaving.clone());
+        let pool = &self.coordinator.placement().pool;
+        pool.note_leaving(departures.leaving.clone());
+        pool.note_lost(departures.lost.clone());
         self.membership.note_removed(departures.removed.clone());
         Ok(departures)
     }
