@@ -11,7 +11,7 @@ use replication::{NoTrace, SYSTEM_RANGE, Store, Tuning};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
-use storage::{RocksEngine, RocksOptions};
+use storage::{CachedEngine, RocksEngine, RocksOptions};
 use transactions::Evaluator;
 
 const ADDRESS: &str = "alone:1";
@@ -23,8 +23,8 @@ async fn main() {
     };
     let (tasks, seconds) = (argument(1, 16), argument(2, 5));
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let engine =
-        Arc::new(RocksEngine::open(dir.path(), &RocksOptions::default()).expect("a store"));
+    let engine = RocksEngine::open(dir.path(), &RocksOptions::default()).expect("a store");
+    let engine = Arc::new(CachedEngine::new(engine));
     let evaluator = Evaluator::new(engine.clone(), Arc::new(SystemClock::default()));
     let transport = Arc::<MemoryNetwork>::default().node(ADDRESS);
     let store = Store::open(

@@ -8,7 +8,7 @@ use replication::{Command, Deaf, EngineOp, Leadership, LogTrace, Store, Tuning};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use storage::{Cf, RocksEngine, RocksOptions};
+use storage::{CachedEngine, Cf, RocksEngine, RocksOptions};
 
 const RUN: Duration = Duration::from_secs(3);
 const ADDRESS: &str = "alone:1";
@@ -57,7 +57,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 }
 
 async fn measure(dir: &Path, tasks: usize) -> Result<(), Box<dyn std::error::Error>> {
-    let engine = Arc::new(RocksEngine::open(dir, &RocksOptions::default())?);
+    let engine = Arc::new(CachedEngine::new(RocksEngine::open(dir, &RocksOptions::default())?));
     let syncs = Arc::new(Syncs::default());
     let (node, range) = (NodeId(1), RangeId(1));
     let store = Store::open(

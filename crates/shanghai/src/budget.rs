@@ -87,7 +87,6 @@ impl Budget {
     pub fn engine_options(&self) -> RocksOptions {
         RocksOptions {
             block_cache_bytes: self.memory.block_cache,
-            row_cache_bytes: self.memory.row_cache,
             memtable_bytes_max: self.memory.memtables,
             open_files_max: self.descriptors.table_files as i32,
             ..RocksOptions::default()
@@ -103,7 +102,7 @@ impl Memory {
         let engine = RocksOptions::default();
         Self {
             block_cache: share(engine.block_cache_bytes) + (spare / BLOCK_CACHE_SHARE) as usize,
-            row_cache: share(engine.row_cache_bytes),
+            row_cache: share(storage::ROW_CACHE_BYTES_DEFAULT),
             memtables: share(engine.memtable_bytes_max),
             queries: share(QUERY_BYTES_MAX),
             transaction: share(TRANSACTION_BYTES_MAX),

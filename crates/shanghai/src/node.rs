@@ -62,9 +62,9 @@ pub async fn run(config: Config, log_filter: LogFilter) -> Result<()> {
     let budget = Budget::of_this_process()?;
     let (engine, version) =
         data_dir::open(&config, &budget.engine_options()).map_err(data_dir::advise)?;
-    let engine = Arc::new(engine);
+    let engine = Arc::new(storage::CachedEngine::with_row_cache(engine, budget.memory.row_cache));
     serve(&config, &budget, engine.clone(), version, log_filter).await.map_err(data_dir::advise)?;
-    engine.close();
+    engine.inner().close();
     tracing::info!("stopped");
     Ok(())
 }

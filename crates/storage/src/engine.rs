@@ -230,6 +230,11 @@ pub trait Engine: EngineReader + 'static {
     /// Applies all of `batch` atomically; with `sync`, returns after it is durable.
     fn write(&self, batch: WriteBatch, sync: bool) -> StorageResult<()>;
 
+    /// As [`write`](Self::write), for a caller that needs the batch afterwards.
+    fn write_borrowed(&self, batch: &WriteBatch, sync: bool) -> StorageResult<()> {
+        self.write(batch.clone(), sync)
+    }
+
     /// Makes every batch written so far durable.
     fn sync_wal(&self) -> StorageResult<()>;
 

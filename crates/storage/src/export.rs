@@ -124,7 +124,7 @@ mod tests {
     use super::*;
     use crate::hidden::{Fate, Mark, encode_hidden};
     use crate::mvcc::encode_version;
-    use crate::{Engine, RocksEngine, RocksOptions, WriteBatch};
+    use crate::{CachedEngine, Engine, RocksEngine, WriteBatch};
     use core_domain::history::Versions;
     use core_domain::{LockMode, TxnId};
 
@@ -141,14 +141,14 @@ mod tests {
         }
     }
 
-    fn engine() -> (RocksEngine, tempfile::TempDir) {
+    fn engine() -> (CachedEngine<RocksEngine>, tempfile::TempDir) {
         let dir = tempfile::tempdir().unwrap();
-        let engine = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
+        let engine = CachedEngine::open(dir.path());
         engine.change_index().unwrap().start(Timestamp(0));
         (engine, dir)
     }
 
-    fn put(engine: &RocksEngine, key: &str, at: u64, stored: Vec<u8>) {
+    fn put(engine: &CachedEngine<RocksEngine>, key: &str, at: u64, stored: Vec<u8>) {
         let mut batch = WriteBatch::new();
         batch.put(Cf::Data, version_key(key.as_bytes(), Timestamp(at)), stored);
         engine.write(batch, false).unwrap();
@@ -156,7 +156,7 @@ mod tests {
 
     /// All pages, and their steps. `listed_after` turns the change index on.
     fn exported(
-        engine: &RocksEngine,
+        engine: &CachedEngine<RocksEngine>,
         after: Option<u64>,
         upto: u64,
         listed_after: Option<u64>,

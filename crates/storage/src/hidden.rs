@@ -166,7 +166,7 @@ mod tests {
     use crate::engine::{Cf, Engine, WriteBatch};
     use crate::keyspace::version_key;
     use crate::mvcc::{PointReader, Scan, encode_version};
-    use crate::{CrashEngine, RocksEngine, RocksOptions};
+    use crate::{CachedEngine, CrashEngine};
     use core_domain::{Key, Span};
 
     struct Told(Fate);
@@ -207,7 +207,7 @@ mod tests {
     #[test]
     fn a_hidden_version_shows_from_its_commit_on() {
         let dir = tempfile::tempdir().unwrap();
-        let rocks = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
+        let rocks = CachedEngine::open(dir.path());
         for engine in [&rocks as &dyn Engine, &CrashEngine::new()] {
             for older in [1u64, 30] {
                 let name = format!("a{older}");
@@ -267,7 +267,7 @@ mod tests {
     #[test]
     fn the_cache_of_rows_keeps_only_what_is_decided() {
         let dir = tempfile::tempdir().unwrap();
-        let engine = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
+        let engine = CachedEngine::open(dir.path());
         assert!(crate::EngineReader::row_cache(&engine).is_some());
         let key = Key::from(&b"k"[..]);
         let write = |at: u64, stored: Option<Vec<u8>>| {

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! ballast.rs       room that is given back to a store whose disk is full when it starts
+//! cached_engine.rs the caches and the change index, in front of any engine
 //! change_index.rs  which keys were written lately
 //! export.rs        committed versions, for backups and checksums
 //! fail_stop.rs     ends the process when a write, sync or rename fails
@@ -27,6 +28,7 @@
 //! is returned to a caller.
 
 mod ballast;
+mod cached_engine;
 mod change_index;
 pub mod crash_engine;
 pub mod engine;
@@ -46,6 +48,7 @@ mod space;
 mod span_reader;
 mod sync_mark;
 
+pub use cached_engine::{CachedEngine, ROW_CACHE_BYTES_DEFAULT};
 pub use change_index::{ChangeIndex, Changed};
 pub use crash_engine::CrashEngine;
 pub use engine::{
@@ -60,6 +63,6 @@ pub use key_cache::KeyCache;
 pub use lookup::Lookup;
 pub use rocks_engine::{RocksEngine, RocksOptions};
 pub use row_cache::RowCache;
-pub use space::space_of;
+pub use space::{Space, space_of};
 pub use span_reader::SpanReader;
 pub use sync_mark::{LogLoss, LossKind};

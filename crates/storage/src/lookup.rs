@@ -109,12 +109,12 @@ pub(crate) fn is_many(count: usize) -> bool {
 mod tests {
     use super::*;
     use crate::engine::{Engine, WriteBatch};
-    use crate::{CrashEngine, RocksEngine, RocksOptions};
+    use crate::{CachedEngine, CrashEngine};
 
     #[test]
     fn a_cursor_answers_as_single_reads_do_in_any_order() {
         let dir = tempfile::tempdir().unwrap();
-        let rocks = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
+        let rocks = CachedEngine::open(dir.path());
         for engine in [&rocks as &dyn Engine, &CrashEngine::new()] {
             let mut batch = WriteBatch::new();
             for n in (0..100u8).filter(|n| n % 7 == 0 || n % 11 == 0) {
@@ -137,7 +137,7 @@ mod tests {
     #[test]
     fn a_long_run_of_deleted_keys_is_not_walked_for_each_key() {
         let dir = tempfile::tempdir().unwrap();
-        let engine = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
+        let engine = CachedEngine::open(dir.path());
         let key = |n: u32| crate::keyspace::txn_key(&n.to_be_bytes(), core_domain::TxnId(1));
         let mut batch = WriteBatch::new();
         batch.put(Cf::Txn, key(0), vec![1]);

@@ -451,7 +451,7 @@ mod tests {
     use super::*;
     use crate::engine::{Engine, WriteBatch};
     use crate::keyspace::version_key;
-    use crate::{CrashEngine, RocksEngine, RocksOptions};
+    use crate::{CachedEngine, CrashEngine};
     use std::collections::BTreeMap;
 
     fn key(text: &str) -> Key {
@@ -467,8 +467,9 @@ mod tests {
 
     fn both(test: impl Fn(&dyn Engine)) {
         test(&CrashEngine::new());
+        test(&CachedEngine::new(CrashEngine::new()));
         let dir = tempfile::tempdir().unwrap();
-        test(&RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap());
+        test(&CachedEngine::open(dir.path()));
     }
 
     fn rows(engine: &dyn Engine, span: &Span, at: u64, reverse: bool) -> Vec<(Vec<u8>, Vec<u8>)> {

@@ -18,16 +18,13 @@ mod metrics;
 mod writes;
 
 use crate::ballast::Ballast;
-use crate::change_index::ChangeIndex;
 use crate::engine::{
     BatchOp, Cf, DamagedFile, Engine, EngineIterator, EngineReader, IterOptions, WriteBatch,
 };
 use crate::error::{StorageError, StorageResult};
 use crate::fail_stop::OrStop;
 use crate::gc::{Filter, Garbage};
-use crate::key_cache::KeyCache;
 use crate::keyspace;
-use crate::row_cache::RowCache;
 use crate::space::{Space, space_of};
 use crate::sync_mark::{LogLoss, LossKind, MarkFile, Replayed, Synced, set_logs_aside};
 use bytes::Bytes;
@@ -64,8 +61,6 @@ const COMPACTED_BYTES_MAX: u64 = 1 << 30;
 pub struct RocksOptions {
     /// Blocks, indexes and filters that stay in memory.
     pub block_cache_bytes: usize,
-    /// Rows that are read one by one.
-    pub row_cache_bytes: usize,
     /// All memory tables together, which are flushed when they reach this.
     pub memtable_bytes_max: usize,
     /// The write-ahead log is cut (by flushing what holds it) above this: bounds restart time.
@@ -80,7 +75,6 @@ impl Default for RocksOptions {
     fn default() -> Self {
         Self {
             block_cache_bytes: 128 << 20,
-            row_cache_bytes: 256 << 20,
             memtable_bytes_max: 96 << 20,
             wal_bytes_max: 256 << 20,
             recycled_logs: 2,
@@ -96,9 +90,6 @@ pub struct RocksEngine {
     db: RwLock<Option<Arc<Db>>>,
     opener: Opener,
     writes: Writes,
-    rows: RowCache,
-    keys: KeyCache,
-    changes: ChangeIndex,
     findings: Arc<Findings>,
     named: NamedRecords,
     dir: PathBuf,
@@ -228,11 +219,8 @@ impl RocksEngine {
         let engine = Self {
             named: NamedRecords::load(&db)?,
             db: RwLock::new(Some(Arc::new(db))),
-            rows: RowCache::new(opener.limits.row_cache_bytes),
             opener,
             writes: Writes::default(),
-            keys: KeyCache::default(),
-            changes: ChangeIndex::default(),
             findings,
             dir: dir.to_owned(),
             measure: space_of,
@@ -561,30 +549,22 @@ impl EngineReader for RocksEngine {
         };
         Box::new(RocksIterator(cursor, &self.findings, Some(db)))
     }
-
-    fn row_cache(&self) -> Option<&RowCache> {
-        Some(&self.rows)
-    }
-
-    fn key_cache(&self) -> Option<&KeyCache> {
-        Some(&self.keys)
-    }
 }
 
 impl Engine for RocksEngine {
     fn write(&self, batch: WriteBatch, sync: bool) -> StorageResult<()> {
+        self.write_borrowed(&batch, sync)
+    }
+
+    fn write_borrowed(&self, batch: &WriteBatch, sync: bool) -> StorageResult<()> {
         let db = self.db();
-        let rocks = translate(&db, &batch);
-        self.changes.note(batch.ops());
-        self.named.follow(&batch);
+        let rocks = translate(&db, batch);
+        self.named.follow(batch);
         self.unsynced_bytes.fetch_add(batch.bytes() as u64, Ordering::Relaxed);
-        let _adding = self.keys.begin(batch.ops().iter().filter_map(BatchOp::row_key));
-        let writing = self.rows.begin(batch.ops());
         match sync {
             true => self.write_synced(&db, rocks),
             false => self.writes.write(&db, rocks, false),
         }
-        self.rows.end(writing, batch.ops());
         Ok(())
     }
 
@@ -653,10 +633,6 @@ impl Engine for RocksEngine {
     fn resize_block_cache(&self, bytes: usize) {
         // A clone is a handle of the same cache.
         self.opener.cache.clone().set_capacity(bytes);
-    }
-
-    fn change_index(&self) -> Option<&ChangeIndex> {
-        Some(&self.changes)
     }
 
     fn is_damaged(&self) -> bool {

@@ -83,6 +83,13 @@ pub(crate) struct Writing {
     everywhere: bool,
 }
 
+impl Writing {
+    /// The engine has refused the batch, so its rows must not enter the cache.
+    pub(crate) fn cancel_refill(&mut self) {
+        self.replaced.clear();
+    }
+}
+
 struct Replaced {
     commit: Timestamp,
     there_since: Timestamp,
@@ -344,10 +351,10 @@ impl Shard {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::CachedEngine;
     use crate::engine::{Engine, EngineReader, WriteBatch};
     use crate::keyspace::{encode_key, version_key};
     use crate::mvcc::{encode_version, newest, read_at};
-    use crate::{RocksEngine, RocksOptions};
     use core_domain::Key;
 
     fn put(batch: &mut WriteBatch, key: &str, commit: u64, value: Option<&str>) {
@@ -363,7 +370,7 @@ mod tests {
     #[test]
     fn reads_through_the_cache_are_those_of_the_engine() {
         let dir = tempfile::tempdir().unwrap();
-        let engine = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
+        let engine = CachedEngine::open(dir.path());
         let key = Key::from(&b"a"[..]);
         let read = |at| read_at(&engine, &key, Timestamp(at)).unwrap().map(|found| found.value);
         let write = |ops: &[(u64, Option<&str>)]| {
@@ -396,7 +403,7 @@ mod tests {
         // A small batch closes its rows' shards, and a large one all shards.
         for others in [0, LARGE_BATCH_OPS] {
             let dir = tempfile::tempdir().unwrap();
-            let engine = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
+            let engine = CachedEngine::open(dir.path());
             let key = Key::from(&b"a"[..]);
             let cached = || engine.row_cache().unwrap().get(&encode_key(b"a")).map(|hit| hit.0);
             for _ in 0..2 {
@@ -431,7 +438,7 @@ mod tests {
     #[test]
     fn a_deleted_range_takes_its_own_rows_only() {
         let dir = tempfile::tempdir().unwrap();
-        let engine = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
+        let engine = CachedEngine::open(dir.path());
         let names = ["a", "b", "c", "d"];
         let mut batch = WriteBatch::new();
         names.iter().for_each(|name| put(&mut batch, name, 10, Some("x")));
@@ -451,7 +458,7 @@ mod tests {
     #[test]
     fn neighbours_come_along_while_there_is_room_each_in_its_newest_version() {
         let dir = tempfile::tempdir().unwrap();
-        let engine = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
+        let engine = CachedEngine::open(dir.path());
         let mut batch = WriteBatch::new();
         for name in ["a", "b", "c", "d"] {
             put(&mut batch, name, 10, Some("old"));

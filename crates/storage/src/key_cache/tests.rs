@@ -3,7 +3,7 @@ use crate::engine::{Engine, WriteBatch};
 use crate::keyspace::{encode_key, version_key};
 use crate::mvcc::{Scan, encode_version, newest};
 use crate::span_reader::SpanReader;
-use crate::{RocksEngine, RocksOptions};
+use crate::{CachedEngine, RocksEngine};
 use core_domain::{Key, Span, Timestamp, TxnId};
 
 fn key(n: u32) -> Key {
@@ -14,7 +14,7 @@ fn groups(n: u32) -> Vec<u8> {
     encode_key(key(n).as_ref())
 }
 
-fn write(engine: &RocksEngine, n: u32, commit: u64, is_there: bool) {
+fn write(engine: &CachedEngine<RocksEngine>, n: u32, commit: u64, is_there: bool) {
     let mut batch = WriteBatch::new();
     let value = commit.to_be_bytes();
     let stored = encode_version(TxnId(commit), is_there.then_some(&value[..]));
@@ -22,8 +22,8 @@ fn write(engine: &RocksEngine, n: u32, commit: u64, is_there: bool) {
     engine.write(batch, false).unwrap();
 }
 
-fn open(dir: &tempfile::TempDir) -> RocksEngine {
-    RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap()
+fn open(dir: &tempfile::TempDir) -> CachedEngine<RocksEngine> {
+    CachedEngine::open(dir.path())
 }
 
 type Rows = Vec<(Vec<u8>, Vec<u8>)>;

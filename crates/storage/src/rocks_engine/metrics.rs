@@ -7,19 +7,7 @@ use rocksdb::statistics::Ticker;
 pub(super) fn of(engine: &RocksEngine) -> Vec<EngineMetric> {
     let property = |name| engine.of_all(name) as f64;
     let ticker = |ticker| engine.opener.options.get_ticker_count(ticker) as f64;
-    let (row_cache_bytes, row_cache_hits) = engine.rows.metrics();
     let metrics = [
-        ("shanghai_storage_row_cache_bytes", "Bytes in the cache of rows.", row_cache_bytes as f64),
-        (
-            "shanghai_storage_row_cache_hits",
-            "Reads that the cache of rows has answered.",
-            row_cache_hits as f64,
-        ),
-        (
-            "shanghai_storage_key_cache_bytes",
-            "Bytes in the cache of keys.",
-            engine.keys.bytes() as f64,
-        ),
         (
             "shanghai_storage_block_cache_bytes",
             "Bytes in RocksDB's block cache.",

@@ -5,13 +5,15 @@ use core_domain::{Key, Span, Timestamp, TxnId};
 use std::collections::BTreeMap;
 use storage::gc::{self, Marks, Run};
 use storage::mvcc::{Scan, encode_version, read_at};
-use storage::{Cf, CrashEngine, Engine, IterOptions, RocksEngine, RocksOptions, WriteBatch};
+use storage::{
+    CachedEngine, Cf, CrashEngine, Engine, IterOptions, RocksEngine, RocksOptions, WriteBatch,
+};
 use storage::{keyspace, keyspace::version_key};
 
 fn both(test: impl Fn(&dyn Engine)) {
     test(&CrashEngine::new());
     let dir = tempfile::tempdir().unwrap();
-    test(&RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap());
+    test(&CachedEngine::new(RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap()));
 }
 
 fn put(engine: &dyn Engine, key: &[u8], commit: u64, value: Option<&[u8]>) {

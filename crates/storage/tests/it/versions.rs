@@ -14,13 +14,15 @@ use core_domain::{Key, Span, Timestamp, TxnId};
 use goldenscript::{Command, Context};
 use std::error::Error;
 use storage::mvcc::{PointReader, Scan, encode_version};
-use storage::{Cf, CrashEngine, Engine, RocksEngine, RocksOptions, WriteBatch, keyspace};
+use storage::{
+    CachedEngine, Cf, CrashEngine, Engine, RocksEngine, RocksOptions, WriteBatch, keyspace,
+};
 
 #[test]
 fn versions() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let rocks = RocksEngine::open(dir.path(), &RocksOptions::default()).expect("an empty store");
-    let mut both = Both([Box::new(rocks), Box::new(CrashEngine::new())]);
+    let mut both = Both([Box::new(CachedEngine::new(rocks)), Box::new(CrashEngine::new())]);
     goldenscript::run(&mut both, "tests/scripts/versions").expect("the script passes");
 }
 
