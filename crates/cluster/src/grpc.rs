@@ -142,31 +142,6 @@ impl GrpcTransport {
         self.register(TRACED_SERVICE, Arc::new(TracedService { handlers, node }));
     }
 
-    /// From now on calls between this node and those of other clusters are refused, as far as its own is known.
-    pub fn belongs_to(&self, identity: &Identity) {
-        self.identities.own.write().assume(identity);
-        self.identities.remember(&self.local_address, Some(identity.node));
-        self.serve_traced_calls(identity.node.0);
-        // Streams that are open do not say so.
-        self.peers.read().values().for_each(|peer| peer.streams.write().clear());
-    }
-
-    /// Names the node that was at an address when this node last ran, until [`Transport::expect`] has newer knowledge. `node` is
-    /// `None` for a member whose id is not known.
-    pub fn remember(&self, address: &str, node: Option<NodeId>) {
-        self.identities.remember(address, node);
-    }
-
-    /// These founders have been members. A node that founds a cluster under one of their ids is refused.
-    pub fn set_joined_founders(&self, founders: BTreeSet<NodeId>) {
-        self.identities.own.write().joined = founders;
-    }
-
-    /// The contacts of the last seconds that were calls of `service`.
-    pub fn foreign_contacts(&self, service: &str) -> Vec<ForeignContact> {
-        self.identities.contacts(service)
-    }
-
     /// Answers calls until `shutdown` completes.
     ///
     /// # Errors
@@ -348,6 +323,26 @@ impl Transport for GrpcTransport {
 
     fn register(&self, service: &'static str, handler: Arc<dyn Handler>) {
         self.handlers.write().insert(service, handler);
+    }
+
+    fn belongs_to(&self, identity: &Identity) {
+        self.identities.own.write().assume(identity);
+        self.identities.remember(&self.local_address, Some(identity.node));
+        self.serve_traced_calls(identity.node.0);
+        // Streams that are open do not say so.
+        self.peers.read().values().for_each(|peer| peer.streams.write().clear());
+    }
+
+    fn remember(&self, address: &str, node: Option<NodeId>) {
+        self.identities.remember(address, node);
+    }
+
+    fn set_joined_founders(&self, founders: BTreeSet<NodeId>) {
+        self.identities.own.write().joined = founders;
+    }
+
+    fn foreign_contacts(&self, service: &str) -> Vec<ForeignContact> {
+        self.identities.contacts(service)
     }
 
     fn expect(&self, node: NodeId, address: &str) {

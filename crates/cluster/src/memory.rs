@@ -18,6 +18,8 @@ use parking_lot::{Mutex, RwLock};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio_util::task::AbortOnDropHandle;
 
 type Services = HashMap<&'static str, Arc<dyn Handler>>;
 
@@ -25,6 +27,8 @@ type Services = HashMap<&'static str, Arc<dyn Handler>>;
 #[derive(Default)]
 pub struct MemoryNetwork {
     nodes: RwLock<HashMap<String, Services>>,
+    /// Where the handlers of these nodes run. Those of any other node run in the caller's task.
+    runtimes: RwLock<HashMap<String, Handle>>,
     cut_off: Mutex<HashSet<String>>,
     /// Pairs, both ways round.
     cut_links: Mutex<HashSet<(String, String)>>,
@@ -39,6 +43,25 @@ impl MemoryNetwork {
     /// What the node at `address` reaches the others by.
     pub fn node(self: &Arc<Self>, address: impl Into<String>) -> Arc<MemoryTransport> {
         Arc::new(MemoryTransport { network: self.clone(), address: address.into() })
+    }
+
+    /// As [`node`](Self::node), for a node with a runtime of its own. Its handlers run there, so the tasks that they spawn
+    /// are its own, and it is unreachable once that runtime is gone. An earlier runtime at `address` must have been dropped.
+    pub fn node_on(self: &Arc<Self>, address: &str, runtime: &Handle) -> Arc<MemoryTransport> {
+        self.unregister(address);
+        self.runtimes.write().insert(address.to_owned(), runtime.clone());
+        let listening = Listening { network: self.clone(), address: address.to_owned() };
+        runtime.spawn(async move {
+            let _listening = listening;
+            std::future::pending::<()>().await;
+        });
+        self.node(address)
+    }
+
+    fn unregister(&self, address: &str) {
+        let services = self.nodes.write().remove(address);
+        // Outside the lock: this may drop a whole node.
+        drop(services);
     }
 
     /// Nothing reaches or leaves this node any more.
@@ -90,6 +113,18 @@ impl MemoryNetwork {
     }
 }
 
+/// Removes a node's services when its runtime drops the task that holds this.
+struct Listening {
+    network: Arc<MemoryNetwork>,
+    address: String,
+}
+
+impl Drop for Listening {
+    fn drop(&mut self) {
+        self.network.unregister(&self.address);
+    }
+}
+
 /// One node's end of a [`MemoryNetwork`].
 pub struct MemoryTransport {
     network: Arc<MemoryNetwork>,
@@ -123,20 +158,23 @@ impl Transport for MemoryTransport {
         let delay_of =
             |service| self.network.delays.lock().get(&(address.clone(), service)).copied();
         let delay = delay_of(Some(service)).or_else(|| delay_of(None));
+        let runtime = self.network.runtimes.read().get(&address).cloned();
         let answering = async {
             if let Some(delay) = delay {
                 tokio::time::sleep(delay).await;
             }
-            handler.handle(payload).await
+            let Some(runtime) = runtime else { return Some(handler.handle(payload).await) };
+            let task = runtime.spawn(async move { handler.handle(payload).await });
+            AbortOnDropHandle::new(task).await.ok()
         };
         let answered = tokio::time::timeout(timeout, answering).await;
         if cut() {
             return Err(TransportError::TimedOut { address, after: timeout });
         }
         match answered {
-            Ok(Ok(answer)) => Ok(answer),
-            Ok(Err(reason)) => Err(TransportError::Refused { address, reason }),
-            Err(_) => Err(TransportError::TimedOut { address, after: timeout }),
+            Ok(Some(Ok(answer))) => Ok(answer),
+            Ok(Some(Err(reason))) => Err(TransportError::Refused { address, reason }),
+            Ok(None) | Err(_) => Err(TransportError::TimedOut { address, after: timeout }),
         }
     }
 

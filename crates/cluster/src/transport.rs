@@ -1,8 +1,11 @@
 //! Bytes from one node's service to another's.
 
+use crate::formation::Identity;
+use crate::grpc::ForeignContact;
 use async_trait::async_trait;
 use bytes::Bytes;
 use core_domain::{ClusterVersion, NodeId};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use thiserror::Error;
@@ -62,6 +65,22 @@ pub trait Transport: Send + Sync + 'static {
 
     /// Serves `service` from now on. A second registration replaces the first.
     fn register(&self, service: &'static str, handler: Arc<dyn Handler>);
+
+    /// From now on calls between this node and those of other clusters are refused, as far as its own is known. This method and
+    /// the following ones do nothing in a network that has only one cluster.
+    fn belongs_to(&self, _identity: &Identity) {}
+
+    /// Names the node that was at an address when this node last ran, until [`Transport::expect`] has newer knowledge. `node` is
+    /// `None` for a member whose id is not known.
+    fn remember(&self, _address: &str, _node: Option<NodeId>) {}
+
+    /// These founders have been members. A node that founds a cluster under one of their ids is refused.
+    fn set_joined_founders(&self, _founders: BTreeSet<NodeId>) {}
+
+    /// The contacts with other clusters in the last seconds that were calls of `service`.
+    fn foreign_contacts(&self, _service: &str) -> Vec<ForeignContact> {
+        Vec::new()
+    }
 
     /// `node` advertises `address` now. Any other node that gets a call for that address refuses it. The default is for a
     /// network in which an address always leads to its node.
