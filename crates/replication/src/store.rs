@@ -291,6 +291,15 @@ impl Store {
         }
     }
 
+    /// Ends the threads that run outside the runtime, for a store whose tasks are being dropped. It waits for the log writer. A
+    /// checksum's thread only reads, and ends at its next check.
+    pub fn stop_threads(&self) {
+        for replica in self.groups() {
+            replica.running().machine.checksums().stop();
+        }
+        self.writer.stop();
+    }
+
     pub(crate) fn writer(&self) -> &LogWriter {
         &self.writer
     }

@@ -241,6 +241,13 @@ impl LogWriter {
     }
 }
 
+impl Drop for LogWriter {
+    /// Does not wait for the thread, which may be the one that drops the writer.
+    fn drop(&mut self) {
+        self.submit(Request::Stop);
+    }
+}
+
 struct Worker {
     queue: Arc<Queue>,
     engine: Arc<dyn Engine>,
