@@ -26,10 +26,21 @@ pub use meter::Meter;
 pub use queue::Priority;
 pub use writes::WriteThrottle;
 
+use std::cell::Cell;
 use std::sync::LazyLock;
 
-/// The controller of this process, whose layers all share its processors. It admits everything until [`Controller::run`] runs.
+thread_local! {
+    static CURRENT: Cell<Option<&'static Controller>> = const { Cell::new(None) };
+}
+
+/// The controller of the runtime that the calling thread belongs to. It admits everything until [`Controller::run`] runs.
 pub fn controller() -> &'static Controller {
-    static CONTROLLER: LazyLock<Controller> = LazyLock::new(Controller::default);
-    &CONTROLLER
+    /// For threads outside any node's runtime. It never runs.
+    static IDLE: LazyLock<Controller> = LazyLock::new(Controller::default);
+    CURRENT.get().unwrap_or_else(|| &IDLE)
+}
+
+/// Sets what [`controller`] returns on the calling thread, and returns the previous choice.
+pub fn bind_thread(controller: Option<&'static Controller>) -> Option<&'static Controller> {
+    CURRENT.replace(controller)
 }

@@ -84,7 +84,7 @@ impl Events {
             transport,
             others,
             outboxes: Mutex::default(),
-            life: rand::random(),
+            life: core_domain::random(),
             sent: AtomicU64::new(0),
             heard: Mutex::default(),
         });

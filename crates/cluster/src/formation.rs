@@ -148,7 +148,7 @@ pub struct Greeter {
 impl Greeter {
     pub fn new(join: Vec<String>, identity: Option<Identity>) -> Arc<Self> {
         Arc::new(Self {
-            nonce: rand::random(),
+            nonce: core_domain::random(),
             started: Instant::now(),
             join: join.into(),
             identity: identity.into(),

@@ -337,8 +337,12 @@ impl Membership {
         config.remove_down_after = Some(Duration::from_secs(600));
         // Members are few and each must hear from every other: a packet is one RPC.
         config.max_packet_size = 16_384.try_into().expect("not zero");
-        let mut foca: Foca<Member, _, _, NoCustomBroadcast> =
-            Foca::new(self.me.clone(), config, StdRng::from_rng(&mut rand::rng()), PostcardCodec);
+        let mut foca: Foca<Member, _, _, NoCustomBroadcast> = Foca::new(
+            self.me.clone(),
+            config,
+            StdRng::from_seed(core_domain::random()),
+            PostcardCodec,
+        );
         let mut has_left = false;
         while let Some(event) = inbox.recv().await {
             let mut driver =

@@ -3,6 +3,7 @@
 //! ```text
 //! key.rs          Key, Span, the keyspace's top-level layout
 //! time.rs         Timestamp (oracle time), Clock, cluster time
+//! scope.rs        NodeScope: the cluster time and the random numbers of one node
 //! timeline.rs     Timeline: which timestamp belongs to which time, pure
 //! id.rs           NodeId, RangeId, ReplicaId, TxnId, LogSequenceNumber, ...
 //! consistency.rs  ConsistencyLevel, IsolationLevel, Guarantee (the receipt)
@@ -44,6 +45,7 @@ pub mod planted;
 pub mod read_set;
 pub mod record;
 pub mod scan;
+pub mod scope;
 pub mod time;
 pub mod timeline;
 pub mod token;
@@ -67,6 +69,7 @@ pub use live::Live;
 pub use node::{Locality, NodeState, ReplicationMode, next_node_key};
 pub use read_set::{ReadSet, ReadSpan};
 pub use scan::{PackedRows, PageBuilder, Pushdown, PushdownDecoder, SpansPage};
+pub use scope::{NodeScope, Randomness, random, random_range};
 pub use time::{Clock, SystemClock, Timestamp};
 pub use timeline::{CLOCK_OFFSET_MAX, Moment, Timeline};
 pub use token::{CausalToken, TokenError, TokenKey};

@@ -5,12 +5,13 @@
 //! on clocks agreeing.
 //!
 //! A process knows two wall clocks: its machine's, and *cluster time*, on which the nodes agree. Cluster time is the monotonic
-//! clock plus a base that the node sets. Like the machine's clock that it replaces, it belongs to the whole process.
+//! clock plus a base that each node sets for itself (`scope.rs`).
 
+use crate::scope::NodeScope;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::LazyLock;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Bits of a timestamp that count within one millisecond.
@@ -19,8 +20,6 @@ pub const LOGICAL_BITS: u32 = 18;
 const MICROSECOND_BITS: u32 = 8;
 
 static PROCESS_START: LazyLock<Instant> = LazyLock::new(Instant::now);
-/// Cluster time minus monotonic time. Zero until it is set.
-static CLUSTER_BASE: AtomicI64 = AtomicI64::new(0);
 
 /// A point in oracle time.
 #[derive(
@@ -118,7 +117,7 @@ impl Clock for SystemClock {
 
 /// Cluster time in microseconds since 1970. It is the machine's clock until [`set_cluster_base`] is called.
 pub fn cluster_micros() -> i64 {
-    match CLUSTER_BASE.load(Ordering::Relaxed) {
+    match NodeScope::current().cluster_base.load(Ordering::Relaxed) {
         0 => machine_micros(),
         base => (base + monotonic_micros()).max(0),
     }
@@ -126,7 +125,7 @@ pub fn cluster_micros() -> i64 {
 
 /// From now on, cluster time is `base` plus [`monotonic_micros`].
 pub fn set_cluster_base(base: i64) {
-    CLUSTER_BASE.store(base, Ordering::Relaxed);
+    NodeScope::current().cluster_base.store(base, Ordering::Relaxed);
 }
 
 /// The machine's wall clock in microseconds since 1970. A clock before 1970 reads as zero.

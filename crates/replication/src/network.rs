@@ -360,7 +360,7 @@ impl Link {
         meta: SnapshotMeta,
         live: &LiveSnapshot,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let id = rand::random();
+        let id = core_domain::random();
         let mut chunks = 0;
         for (chunk, sequence) in live.chunks().zip(0u32..) {
             let chunk = chunk.map_err(|error| NetworkError::new(&error))?;

@@ -48,7 +48,7 @@ pub(crate) struct Readers {
 
 impl Readers {
     pub fn new(kv: Arc<dyn KvStore>, version: ClusterVersion, node: NodeId) -> Self {
-        let own = Key::system(&format!("{READERS}{:016x}", rand::random::<u64>()));
+        let own = Key::system(&format!("{READERS}{:016x}", core_domain::random::<u64>()));
         Self { kv, version, node, own }
     }
 

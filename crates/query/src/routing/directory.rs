@@ -58,7 +58,7 @@ pub(crate) struct Directory {
 
 impl Default for Directory {
     fn default() -> Self {
-        Self { epoch: rand::random(), ranges: RwLock::default() }
+        Self { epoch: core_domain::random(), ranges: RwLock::default() }
     }
 }
 
@@ -167,8 +167,8 @@ impl RangeSender {
             let is_holder = |node| system.as_ref().is_some_and(|s| s.replica_on(node).is_some());
             // This node's own directory first, then any other, then a node that may know of one.
             let rank = |node: NodeId| (is_holder(node), is_holder(node) == (node == self.node()));
-            let best =
-                (0..nodes.len()).max_by_key(|at| (rank(nodes[*at].0), rand::random::<u32>()))?;
+            let best = (0..nodes.len())
+                .max_by_key(|at| (rank(nodes[*at].0), core_domain::random::<u32>()))?;
             let (node, address) = nodes.swap_remove(best);
             let request = Request::Find { key: key.clone(), before };
             let Some(answer) = self.ask_directory(node, &address, request).await else { continue };

@@ -93,7 +93,7 @@ impl Store {
         is_paced: bool,
     ) -> Result<RangeCheck> {
         let (range, descriptor) = (replica.range(), replica.descriptor());
-        let request = ChecksumRequest { id: rand::random(), at, is_paced };
+        let request = ChecksumRequest { id: core_domain::random(), at, is_paced };
         let command = Command {
             range,
             generation: descriptor.generation,

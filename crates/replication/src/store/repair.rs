@@ -365,7 +365,7 @@ async fn run(store: Weak<Store>) {
     let mut since = None;
     loop {
         // At random, so that two nodes do not keep yielding to each other.
-        tokio::time::sleep(CHECK_INTERVAL.mul_f64(rand::random_range(0.5..1.5))).await;
+        tokio::time::sleep(CHECK_INTERVAL.mul_f64(core_domain::random_range(0.5..1.5))).await;
         let Some(store) = store.upgrade() else { return };
         let obstacle = store.repair(&mut since).await.err().map(|error| match error {
             ReplicationError::Refused(reason) => reason,

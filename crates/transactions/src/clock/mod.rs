@@ -40,7 +40,7 @@ const DRIFT_DIVISOR: i64 = 5_000;
 /// A smaller correction is noise of the measurement.
 const CORRECTION_MIN_MICROS: i64 = 50;
 
-/// Keeps this process's cluster time, and this node's copy of the timeline.
+/// Keeps this node's cluster time, and its copy of the timeline.
 pub struct ClusterClock {
     node: NodeId,
     store: Weak<Store>,

@@ -54,7 +54,7 @@ impl Sampler {
         if reservoir.samples.len() < SAMPLES_MAX {
             reservoir.samples.push(span);
         } else {
-            let slot = rand::random_range(0..reservoir.seen);
+            let slot = core_domain::random_range(0..reservoir.seen);
             if let Some(replaced) = reservoir.samples.get_mut(slot) {
                 *replaced = span;
             }
