@@ -4,7 +4,7 @@
 use anyhow::{Context, Result, ensure};
 use std::io;
 use std::path::Path;
-use storage::RocksOptions;
+use storage::{ROW_CACHE_BYTES_DEFAULT, RocksOptions};
 use wire::config::SOCKETS_BEYOND_LIMIT;
 
 /// With this much memory every budget has its full size. With less, all shrink in proportion.
@@ -14,8 +14,6 @@ const SCARCE_MEMORY_BYTES: u64 = 128 << 20;
 /// Of the memory beyond the ample amount, the block cache gets one part in so many. A read that misses it decompresses
 /// a whole block, even if the operating system has cached the file.
 const BLOCK_CACHE_SHARE: u64 = 8;
-const QUERY_BYTES_MAX: usize = 1 << 30;
-const TRANSACTION_BYTES_MAX: usize = 256 << 20;
 
 /// Standard streams, listeners, the runtimes, RocksDB's logs and the files that it is writing.
 const OWN_DESCRIPTORS: usize = 48;
@@ -102,10 +100,10 @@ impl Memory {
         let engine = RocksOptions::default();
         Self {
             block_cache: share(engine.block_cache_bytes) + (spare / BLOCK_CACHE_SHARE) as usize,
-            row_cache: share(storage::ROW_CACHE_BYTES_DEFAULT),
+            row_cache: share(ROW_CACHE_BYTES_DEFAULT),
             memtables: share(engine.memtable_bytes_max),
-            queries: share(QUERY_BYTES_MAX),
-            transaction: share(TRANSACTION_BYTES_MAX),
+            queries: share(node::QUERY_BYTES_DEFAULT),
+            transaction: share(node::TRANSACTION_BYTES_DEFAULT),
         }
     }
 }

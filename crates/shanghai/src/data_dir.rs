@@ -9,9 +9,10 @@
 //! ```
 
 use crate::config::Config;
-use crate::{format, identity};
+use crate::format;
 use anyhow::{Context, Result, bail};
 use core_domain::{ClusterVersion, NodeId};
+use node::identity;
 use replication::rebuild;
 use std::fs::{self, DirBuilder, Permissions};
 use std::io;

@@ -1,20 +1,4 @@
-//! Taking a node out of its cluster for good.
-//!
-//! ```text
-//! shanghai decommission ─▶ the registry records that the node leaves, if the others can take its replicas
-//!                       ─▶ it gives its leaderships away; leaders elsewhere replace its replicas
-//!                       ─▶ provisional writes, which may be on its disk alone, come into their tables
-//!                       ─▶ it has none left: stop it
-//! ```
-//!
-//! From the order on, the node acknowledges a provisional write only once it is in its tables, and keeps no copies
-//! for other nodes. So only the writes from before are waited for, however many clients go on writing.
-//!
-//! This file is the command, and `service.rs` the nodes' side. Any node takes the order for one that is down.
-
-mod service;
-
-pub use service::{Decommissions, causes};
+//! `shanghai decommission`: gives a node the order to leave, and reports the progress (`node::decommission`).
 
 use crate::operator::Access;
 use anyhow::{Context, Result, ensure};
@@ -22,14 +6,9 @@ use bytes::Bytes;
 use clap::Args;
 use cluster::{Transport, TransportError};
 use core_domain::{NodeId, record};
-use serde::{Deserialize, Serialize};
+use node::decommission::{Action, FORMAT_7_SERVICE, GO, Held, Progress, Request, SERVICE};
 use std::time::{Duration, Instant};
 
-/// A call is the [`record`] of a [`Request`], and its answer that of a [`Progress`].
-const SERVICE: &str = "departure";
-/// The previous release has only this one. A call is one byte, [`GO`] or zero, and its answer is [`Held::encode`].
-const FORMAT_7_SERVICE: &str = "decommission";
-const GO: u8 = 1;
 const ORDER_TIMEOUT: Duration = Duration::from_secs(60);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// Until then, a leader that has not heard of the order may still send the node a replica.
@@ -39,50 +18,6 @@ const STALL_NOTICE_INTERVAL: Duration = Duration::from_secs(30);
 /// A node that seems down may only be cut off, and go on acknowledging provisional writes.
 const ADVICE_IF_DOWN: &str = "it does not answer, and may hold the only copy of provisional writes. \
     If its disk still exists, start or reconnect the node and run this command again before you erase it";
-
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-struct Request {
-    /// `None`: the node that is asked.
-    node: Option<NodeId>,
-    action: Action,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-enum Action {
-    Begin,
-    Cancel,
-    Watch,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Progress {
-    is_leaving: bool,
-    held: Held,
-    is_down: bool,
-    /// Why the decommission cannot finish now.
-    obstacle: Option<String>,
-}
-
-/// What the node still holds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Held {
-    replicas: u64,
-    /// Provisional transactions from before the order that are not in their tables yet.
-    writes: u64,
-}
-
-impl Held {
-    /// Both numbers, eight bytes each.
-    fn encode(self) -> Bytes {
-        [self.replicas.to_be_bytes(), self.writes.to_be_bytes()].concat().into()
-    }
-
-    fn decode(answer: &[u8]) -> Option<Self> {
-        let (replicas, writes) = answer.split_first_chunk()?;
-        let writes = u64::from_be_bytes(writes.try_into().ok()?);
-        Some(Self { replicas: u64::from_be_bytes(*replicas), writes })
-    }
-}
 
 #[derive(Args)]
 pub struct Order {
@@ -160,17 +95,5 @@ impl Order {
             }
             answer => Ok(record::decode("the node's answer", &answer.with_context(place)?)?),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_answer_for_the_previous_release_has_both_numbers() {
-        let held = Held { replicas: 7, writes: 1 };
-        assert_eq!(Held::decode(&held.encode()), Some(held));
-        assert_eq!(Held::decode(&[0; 8]), None);
     }
 }

@@ -1,12 +1,13 @@
-//! What the cluster's health is told by the components of this crate.
+//! What the cluster's health is told by the node and its registry.
 
 use crate::config::Config;
-use crate::registry;
 use admin::status::{Cause, Roster, RosterReader, Status};
 use anyhow::{Context, Result};
-use cluster::rivals::{Clash, Criteria, History, HistoryReader, Rivals};
+use cluster::rivals::{Clash, Criteria, Rivals};
 use cluster::{GrpcTransport, Identity};
 use core_domain::{CLOCK_OFFSET_MAX, ClusterVersion, Feature, KvStore, NodeId};
+use node::identity::{self, history_reader};
+use node::registry;
 use replication::RAFT_SERVICE;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ pub fn causes(node: &admin::Node) -> Vec<Cause> {
     let mut causes = Vec::new();
     causes.extend(node.rivals.clashes().iter().map(clash_cause));
     causes.extend(clock_cause(node));
-    causes.extend(crate::decommission::causes(node));
+    causes.extend(decommission_causes(node));
     causes
 }
 
@@ -32,6 +33,27 @@ fn clock_cause(node: &admin::Node) -> Option<Cause> {
         format!("node {} has a clock that is {:.1} s {side} cluster time", node.id(), offset.abs());
     let advice = "Check the time synchronization of its machine, and compare now() with a clock that you trust.";
     Some(Cause { node: Some(node.id()), ..Cause::new("clock_offset", message, advice) })
+}
+
+/// The causes for health: decommissions that cannot finish, as far as the replicas on `node` show.
+fn decommission_causes(node: &admin::Node) -> Vec<Cause> {
+    let pool = &node.coordinator.placement().pool;
+    let leaving = pool.leaving();
+    if leaving.is_empty() {
+        return Vec::new();
+    }
+    let ranges = node.store.descriptors();
+    let shortages = pool.shortages(ranges.iter().map(Arc::as_ref), &leaving);
+    let blocked: BTreeSet<u64> = shortages.iter().map(|shortage| shortage.node.0).collect();
+    let cause = |id: u64| {
+        let message = format!(
+            "the decommission of node {id} cannot finish: no live node can take its replicas"
+        );
+        let advice =
+            "Start another node, lower the placement rule, or run shanghai decommission --cancel.";
+        Cause { node: Some(id), ..Cause::new("decommission_blocked", message, advice) }
+    };
+    blocked.into_iter().map(cause).collect()
 }
 
 fn clash_cause(clash: &Clash) -> Cause {
@@ -60,15 +82,6 @@ pub fn rivals(
     )
 }
 
-/// The reader does not keep the engine open.
-pub fn history_reader(engine: &Arc<dyn Engine>) -> HistoryReader {
-    let engine = Arc::downgrade(engine);
-    Box::new(move || {
-        let others = crate::identity::load_others(&*engine.upgrade()?).ok()?;
-        Some(History { addresses: others.addresses, joined_founders: others.joined_founders })
-    })
-}
-
 pub fn roster_reader(
     kv: Arc<dyn KvStore>,
     engine: Arc<dyn Engine>,
@@ -92,7 +105,7 @@ async fn read_roster(
 ) -> Result<Roster> {
     let registered = registry::addresses(kv).await?;
     let members = registry::departures::members(kv).await?;
-    let identity = crate::identity::load(engine)?.context("this node has no identity")?.identity;
+    let identity = identity::load(engine)?.context("this node has no identity")?.identity;
     // A node that takes over an address is not one more.
     let counted = if identity.recovery > 0 { &registered } else { &members };
     let size = counted.values().collect::<BTreeSet<_>>().len();

@@ -2,36 +2,25 @@
 //!
 //! ```text
 //! config.rs     flags, environment, file → Config
-//! node.rs       one node: from an empty directory to SQL and back to a clean end
+//! serve.rs      runs a node on a data directory and its ports
+//! host.rs       this process and its machine, as the node sees them
 //! budget.rs     memory and file descriptors, divided between their users
 //! credentials.rs  secrets and certificates
 //! demo.rs       three nodes with sample data
 //! data_dir.rs   the directory's permissions; what follows from lost writes
 //! format.rs     the directory's format number
-//! identity.rs   who this node is, on disk
-//! joining.rs    how an empty node founds or joins a cluster
-//! others.rs     what this node remembers of the others between starts
-//! twins.rs      only one copy of a data directory runs
-//! health_sources.rs  the registry and this crate's causes, for the cluster's health
+//! health_sources.rs  the registry and the node's causes, for the cluster's health
 //! decommission.rs  a node leaves for good
-//! recover/      the survivors of a lost majority become a cluster
+//! recover.rs    the survivors of a lost majority become a cluster
 //! operator.rs   what those two commands share
 //! backups.rs    checks backups without a cluster
-//! range_checks.rs  replicas compare their contents
-//! registry.rs   the cluster's register of nodes, and how empty nodes get an identity
-//! overload.rs   starts admission control
-//! settings.rs   brings live settings to the components that obey them
 //! shutdown.rs   the drain after SIGTERM or SIGINT
 //! spill.rs      the directory for queries' temporary files
 //! status.rs     prints the cluster's health
-//! version1.rs   how format 1 stored the identity and the registry
-//! view.rs       what the node tells of its cluster: virtual tables
-//! watch.rs      what the node sees happen, for shanghai.events
 //! ```
 
 mod backups;
 mod budget;
-mod catalog_copy;
 mod config;
 mod credentials;
 mod data_dir;
@@ -39,25 +28,13 @@ mod decommission;
 mod demo;
 mod format;
 mod health_sources;
-mod identity;
-mod joining;
-mod node;
+mod host;
 mod operator;
-mod others;
-mod overload;
-mod placement;
-mod range_checks;
 mod recover;
-mod registry;
-mod settings;
+mod serve;
 mod shutdown;
 mod spill;
 mod status;
-mod twins;
-mod upgrade;
-mod version1;
-mod view;
-mod watch;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use std::io::Write as _;
@@ -138,16 +115,10 @@ fn start(options: config::Options) -> anyhow::Result<()> {
     let format = config.log_format.parse().map_err(anyhow::Error::msg)?;
     let log_filter =
         admin::logging::start(&config.log_filter(), format).map_err(anyhow::Error::msg)?;
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        // Binding and evaluating recurse; depth is bounded, the frames are large.
-        .thread_stack_size(32 << 20)
-        // A session that waits within an expression, for an advisory lock or asleep, keeps one.
-        .max_blocking_threads(4096)
-        .on_thread_park(|| admission::controller().worker_is_idle())
-        .build()?;
-    watch_sockets(&runtime)?;
-    let outcome = runtime.block_on(node::run(config, log_filter.clone()));
+    let mut workers = tokio::runtime::Builder::new_multi_thread();
+    let runtime = node::Runtime::new(&mut workers, core_domain::Randomness::System)?;
+    watch_sockets(runtime.handle().clone())?;
+    let outcome = runtime.block_on(serve::run(config, log_filter.clone()));
     // Dropping the runtime cancels background work, and the tasks that await it would log that as a failure.
     log_filter.set("off").map_err(anyhow::Error::msg)?;
     outcome
@@ -155,8 +126,7 @@ fn start(options: config::Options) -> anyhow::Result<()> {
 
 /// A worker that computes for seconds may be the one that would have looked at the sockets and clocks, while the
 /// others sleep. Whoever is woken takes that over, or everybody would wait for one heavy query.
-fn watch_sockets(runtime: &tokio::runtime::Runtime) -> std::io::Result<()> {
-    let handle = runtime.handle().clone();
+fn watch_sockets(handle: tokio::runtime::Handle) -> std::io::Result<()> {
     let watch = move || {
         let metrics = handle.metrics();
         let mut before = vec![0; metrics.num_workers()];

@@ -10,14 +10,12 @@
 //! statements, and a second signal waits for nothing.
 
 use anyhow::Result;
-use cluster::Membership;
-use core_domain::{NodeId, NodeState};
-use query::TxnCoordinator;
+use core_domain::NodeState;
+use node::Components;
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
-use transactions::Evaluator;
 use wire::{Drain, Stage};
 
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -57,22 +55,13 @@ impl Signals {
     }
 }
 
-/// The parts of a node that its drain needs.
-pub struct Node<'a> {
-    pub id: NodeId,
-    pub server: &'a sql::Server,
-    pub coordinator: &'a TxnCoordinator,
-    pub evaluator: &'a Evaluator,
-    pub membership: &'a Membership,
-}
-
 /// Returns when `listener`, the task that serves clients and follows `drain`, has ended, and the other nodes have this
 /// node's leaderships if they can take them.
 ///
 /// # Errors
 /// The listener's.
 pub async fn drain_node(
-    node: &Node<'_>,
+    node: &Components,
     mode: Mode,
     mut signals: Signals,
     drain: &Drain,
@@ -110,7 +99,7 @@ pub async fn drain_node(
 }
 
 /// False if it has timed out.
-async fn transfer_leaderships(node: &Node<'_>, drain: &Drain) -> bool {
+async fn transfer_leaderships(node: &Components, drain: &Drain) -> bool {
     let is_late = async {
         drain.reached(Stage::Terminate).await;
         sleep(LAST_TRANSFER_TIMEOUT).await;
@@ -131,14 +120,15 @@ struct Periods {
 
 impl Periods {
     /// A period that was set applies to every SIGTERM. A default applies only if it can help a client.
-    fn of(node: &Node<'_>, mode: Mode) -> Self {
+    fn of(node: &Components, mode: Mode) -> Self {
         let settings = node.server.system_settings().borrow().clone();
         let period = |name, helps: bool| match mode {
             Mode::Graceful if helps || settings.is_set(name) => settings.duration(name),
             Mode::Graceful | Mode::Fast => Duration::ZERO,
         };
         let has_peers = node.membership.peers().iter().any(|peer| {
-            peer.node != node.id && matches!(peer.state, NodeState::Live | NodeState::Suspect)
+            peer.node != node.identity.node
+                && matches!(peer.state, NodeState::Live | NodeState::Suspect)
         });
         let has_clients = node.server.session_count() > 0;
         Self {

@@ -81,7 +81,8 @@ pub(super) fn host_of(address: &str) -> Option<String> {
 impl Config {
     /// Beyond loopback, every port must authenticate its callers.
     pub(super) fn refuse_unsafe_listeners(&self) -> Result<()> {
-        let has_passwords = self.authentication(false) == Authentication::Scram;
+        let has_passwords =
+            self.auth.map_or(self.initial_password.is_some(), |auth| auth == Authentication::Scram);
         if !has_passwords && !is_loopback(self.sql_addr) {
             bail!(
                 "--sql-addr {} is reachable from other machines and asks for no passwords; use \
@@ -104,16 +105,6 @@ impl Config {
             );
         }
         Ok(())
-    }
-
-    /// Without `--auth`, passwords are asked for if this node has an initial password, or the cluster was founded with one.
-    pub fn authentication(&self, was_founded_with_password: bool) -> Authentication {
-        let has_password = self.initial_password.is_some() || was_founded_with_password;
-        self.auth.unwrap_or(if has_password {
-            Authentication::Scram
-        } else {
-            Authentication::Trust
-        })
     }
 
     /// Where others reach a listener of this node. A wildcard is replaced by the advertised host.

@@ -4,7 +4,7 @@ use crate::{identity, registry};
 use anyhow::{Context, Result};
 use async_trait::async_trait;
 use bytes::Bytes;
-use cluster::{GrpcTransport, Handler, Membership, Transport};
+use cluster::{Handler, Membership, Transport};
 use core_domain::{ClusterId, Feature, KvStore, NodeId, RangeId, Span, record};
 use query::TxnCoordinator;
 use replication::Store;
@@ -20,7 +20,7 @@ pub const RECOVERY_SERVICE: &str = "recover";
 const SKIPPED_TIME: Duration = Duration::from_secs(3);
 
 #[derive(Serialize, Deserialize)]
-pub(super) enum Request {
+pub enum Request {
     /// The only one with an answer.
     Survey,
     Begin {
@@ -40,7 +40,7 @@ pub(super) enum Request {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct Survey {
+pub struct Survey {
     pub node: NodeId,
     pub cluster: Option<ClusterId>,
     pub recovery: u64,
@@ -52,11 +52,11 @@ pub(super) struct Survey {
     pub tables: Vec<(Span, String)>,
 }
 
-pub struct RecoveryService {
+pub(crate) struct RecoveryService {
     pub store: Arc<Store>,
     pub coordinator: Arc<TxnCoordinator>,
     pub membership: Arc<Membership>,
-    pub transport: Arc<GrpcTransport>,
+    pub transport: Arc<dyn Transport>,
     pub server: Arc<sql::Server>,
     /// This node's recovery number, as the other services see it.
     pub recovery: Arc<AtomicU64>,

@@ -69,7 +69,7 @@ impl RangeChecker {
             }
             led.sort();
             let next = last.map_or_else(
-                || rand::random_range(0..led.len()),
+                || core_domain::random_range(0..led.len()),
                 |last| led.partition_point(|range| *range <= last),
             );
             let range = led[next % led.len()];

@@ -5,7 +5,7 @@
 
 use crate::identity::{self, Others};
 use anyhow::Result;
-use cluster::{GrpcTransport, Identity, Member, Membership};
+use cluster::{Identity, Member, Membership, Transport};
 use core_domain::{NodeId, NodeState};
 use replication::Store;
 use std::collections::BTreeSet;
@@ -16,7 +16,7 @@ use storage::Engine;
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Tells the transport where the nodes were when this one last ran.
-pub fn recall(transport: &GrpcTransport, identity: &Identity, saved: &Others) {
+pub fn recall(transport: &dyn Transport, identity: &Identity, saved: &Others) {
     transport.set_joined_founders(saved.joined_founders.clone());
     if saved.addresses.is_empty() {
         return;
@@ -35,7 +35,7 @@ pub fn recall(transport: &GrpcTransport, identity: &Identity, saved: &Others) {
 pub async fn follow(
     store: Arc<Store>,
     membership: Arc<Membership>,
-    transport: Arc<GrpcTransport>,
+    transport: Arc<dyn Transport>,
     founders: usize,
     mut saved: Others,
 ) {
@@ -51,7 +51,7 @@ pub async fn follow(
         match identity::save_others(&*engine, &others) {
             Ok(()) => {
                 if saved.addresses.len() <= 1 && others.addresses.len() > 1 {
-                    crate::node::flush_identity(&engine).await;
+                    identity::flush(&engine).await;
                 }
                 saved = others;
             }

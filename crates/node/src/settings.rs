@@ -1,15 +1,11 @@
 //! Brings the node's settings to the components that obey them, and keeps the cluster's on this node's disk.
 
-use crate::budget::Budget;
-use crate::config::Config;
+use crate::config::Host;
 use crate::identity;
-use admin::logging::LogFilter;
-use anyhow::Result;
 use core_domain::Live;
 use placement::{GcTuning, PlacementTuning};
 use query::SendTuning;
 use sql::settings::system::{NodeSettings, SystemSettings};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::Engine;
@@ -28,29 +24,14 @@ pub struct Knobs {
     pub memory_free_min: Live<f64>,
     pub stalled_share_max: Live<f64>,
     pub write_throttle_threshold: Live<f64>,
-    log_filter: LogFilter,
-}
-
-/// With the cluster's settings as they were last seen, so that a node which starts cut off has them.
-///
-/// # Errors
-/// Of the disk.
-pub fn at_start(config: &Config, budget: &Budget, engine: &dyn Engine) -> Result<NodeSettings> {
-    Ok(NodeSettings {
-        flags: config.settings.clone(),
-        defaults: vec![
-            ("max_connections", budget.descriptors.clients.to_string()),
-            ("cache_memory", (budget.memory.block_cache >> 10).to_string()),
-        ],
-        limits: vec![("max_connections", budget.descriptors.clients_max as u64)],
-        saved: identity::load_settings(engine)?,
-    })
+    host: Arc<dyn Host>,
 }
 
 impl Knobs {
-    pub fn new(node: &NodeSettings, log_filter: LogFilter, data_dir: PathBuf) -> Self {
+    pub fn new(node: &NodeSettings, host: Arc<dyn Host>) -> Self {
+        let disk = host.clone();
         let disk_free = move || {
-            let space = storage::space_of(&data_dir)?;
+            let space = disk.disk_space()?;
             Some(space.available as f64 / (space.used + space.available).max(1) as f64)
         };
         let knobs = Self {
@@ -70,7 +51,7 @@ impl Knobs {
             memory_free_min: Live::default(),
             stalled_share_max: Live::default(),
             write_throttle_threshold: Live::default(),
-            log_filter,
+            host,
         };
         knobs.set(&SystemSettings::new(node, node.saved.clone()));
         knobs
@@ -114,7 +95,7 @@ impl Knobs {
         self.apply_backlog_max.set(settings.number("probe_apply_backlog_max"));
         self.memory_free_min.set(settings.number("probe_memory_free_min"));
         self.stalled_share_max.set(settings.number("probe_stalled_share_max"));
-        if let Err(error) = self.log_filter.set(settings.text("log_filter")) {
+        if let Err(error) = self.host.set_log_filter(settings.text("log_filter")) {
             tracing::warn!(error, "failed to change the log filter");
         }
     }

@@ -13,11 +13,13 @@ use crate::registry::ClusterRecord;
 use crate::version1;
 use anyhow::Result;
 use cluster::Identity;
+use cluster::rivals::{History, HistoryReader};
 use core_domain::{NodeId, record};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sql::settings::system::ClusterSettings;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use storage::{Cf, Engine, EngineReader, WriteBatch};
 
 const KEY: &str = "identity";
@@ -92,6 +94,23 @@ pub fn load_cluster(engine: &dyn Engine) -> Result<Option<ClusterRecord>> {
 /// Durable when it returns.
 pub fn save_cluster(engine: &dyn Engine, record: &ClusterRecord) -> Result<()> {
     write(engine, CLUSTER_KEY, record)
+}
+
+/// A node that has lost its write-ahead log must still know its identity, and that it is not alone.
+pub async fn flush(engine: &Arc<dyn Engine>) {
+    let engine = engine.clone();
+    if let Ok(Err(error)) = tokio::task::spawn_blocking(move || engine.flush()).await {
+        tracing::warn!(%error, "failed to flush this node's identity");
+    }
+}
+
+/// The reader does not keep the engine open.
+pub fn history_reader(engine: &Arc<dyn Engine>) -> HistoryReader {
+    let engine = Arc::downgrade(engine);
+    Box::new(move || {
+        let others = load_others(&*engine.upgrade()?).ok()?;
+        Some(History { addresses: others.addresses, joined_founders: others.joined_founders })
+    })
 }
 
 /// `V1` is the layout that `T` had in version 1.

@@ -15,7 +15,7 @@
 //! bare postcard `u64`, which the transaction coordinator also reads.
 
 pub mod departures;
-pub mod replacements;
+pub(crate) mod replacements;
 
 use crate::version1;
 use anyhow::{Result, anyhow};
@@ -134,8 +134,8 @@ pub async fn cluster_record(
     version: u32,
 ) -> Result<ClusterRecord> {
     let drawn = ClusterRecord {
-        cluster: own.cluster.unwrap_or_else(|| ClusterId(rand::random())),
-        token_key: rand::random(),
+        cluster: own.cluster.unwrap_or_else(|| ClusterId(core_domain::random())),
+        token_key: core_domain::random(),
         founders: own.founders.clone(),
         founding,
         version,

@@ -7,7 +7,7 @@ use anyhow::Result;
 use cluster::discovery::{self, Resolved};
 use cluster::formation::HELLO_SERVICE;
 use cluster::grpc::ForeignContact;
-use cluster::{Greeter, GrpcTransport, Identity, Step, Transport};
+use cluster::{Greeter, Identity, Step, Transport};
 use core_domain::{ClusterId, NodeId};
 use replication::RAFT_SERVICE;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ const ABSENT_FOUNDER_TIMEOUT: Duration = Duration::from_secs(3);
 pub async fn take_identity(
     config: &Config,
     engine: &dyn Engine,
-    transport: &GrpcTransport,
+    transport: &dyn Transport,
     greeter: &Arc<Greeter>,
 ) -> Result<(Saved, Vec<String>)> {
     greeter.set_has_password(config.initial_password.is_some());
@@ -44,7 +44,7 @@ pub async fn take_identity(
         let founders = vec![transport.local_address().to_owned()];
         let identity = Identity {
             node: NodeId(1),
-            cluster: Some(ClusterId(rand::random())),
+            cluster: Some(ClusterId(core_domain::random())),
             founders,
             recovery: 0,
         };
@@ -97,7 +97,7 @@ pub async fn take_identity(
 }
 
 /// Why the cluster of `founder` must not be founded: it exists already, and one of its members has called.
-fn earlier_cluster(transport: &GrpcTransport, founder: &Identity) -> Option<String> {
+fn earlier_cluster(transport: &dyn Transport, founder: &Identity) -> Option<String> {
     transport.foreign_contacts(RAFT_SERVICE).into_iter().find_map(|contact| match contact {
         ForeignContact::Call { from, cluster, founders, .. } if founders == founder.founders.join(",") => Some(format!(
             "these addresses have founded cluster {cluster} before, and its member at {from} is running. Add that member to --join"

@@ -6,7 +6,6 @@
 use super::{Action, GO, Held, Progress, Request};
 use crate::registry::departures::{self, Departures};
 use crate::{identity, registry};
-use admin::status::Cause;
 use anyhow::{Result, bail, ensure};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -236,27 +235,6 @@ fn refusal(
     let mut after = pool.shortages(census.ranges.iter(), &all).into_iter();
     let new = after.find(|shortage| !before.contains(&(shortage.node, shortage.range)))?;
     Some(format!("{new}{busy}: start another node, or change the rule"))
-}
-
-/// The causes for health: decommissions that cannot finish, as far as the replicas on `node` show.
-pub fn causes(node: &admin::Node) -> Vec<Cause> {
-    let pool = &node.coordinator.placement().pool;
-    let leaving = pool.leaving();
-    if leaving.is_empty() {
-        return Vec::new();
-    }
-    let ranges = node.store.descriptors();
-    let shortages = pool.shortages(ranges.iter().map(Arc::as_ref), &leaving);
-    let blocked: BTreeSet<u64> = shortages.iter().map(|shortage| shortage.node.0).collect();
-    let cause = |id: u64| {
-        let message = format!(
-            "the decommission of node {id} cannot finish: no live node can take its replicas"
-        );
-        let advice =
-            "Start another node, lower the placement rule, or run shanghai decommission --cancel.";
-        Cause { node: Some(id), ..Cause::new("decommission_blocked", message, advice) }
-    };
-    blocked.into_iter().map(cause).collect()
 }
 
 #[async_trait]

@@ -4,6 +4,7 @@
 //! taken part in the latest writes, so the other one ends: at its start if it knows where to look, and otherwise as soon as
 //! gossip shows it its own id at another address.
 
+use crate::config::Host;
 use crate::identity::Others;
 use anyhow::{Result, bail};
 use cluster::formation::greet;
@@ -42,11 +43,12 @@ pub async fn refuse_second(
     }
 }
 
-/// Ends the process if an older twin appears. A clean stop would tell the other nodes that this id has left.
+/// Kills this node if an older twin appears. A clean stop would tell the other nodes that this id has left.
 pub async fn watch(
     transport: Arc<dyn Transport>,
     greeter: Arc<Greeter>,
     membership: Arc<Membership>,
+    host: Arc<dyn Host>,
 ) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
@@ -54,7 +56,7 @@ pub async fn watch(
         for (address, twin) in twins(&*transport, &own, addresses.iter().collect()).await {
             if let Some(identity) = own.identity.as_ref().filter(|_| yields_to(&own, &twin)) {
                 tracing::error!("{}", refusal(identity, &address));
-                std::process::exit(1);
+                return host.kill_node();
             }
         }
     }

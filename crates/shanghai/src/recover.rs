@@ -7,18 +7,14 @@
 //! `Begin` gives the survivors a new recovery number, by which they refuse all other nodes. An interrupted recovery is finished by
 //! running the command again.
 
-mod service;
-
-pub use service::{RECOVERY_SERVICE, RecoveryService};
-
 use crate::operator::Access;
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use cluster::{GrpcTransport, Transport};
 use core_domain::{NodeId, RangeId, Span, record};
+use node::recovery::{RECOVERY_SERVICE, Request, Survey};
 use replication::SYSTEM_RANGE;
 use replication::recovery::{self, RecoveryPlan, Survivor};
-use service::{Request, Survey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
 use std::sync::Arc;

@@ -1,0 +1,66 @@
+//! The layers of a node that has started, and what it tells the cluster on its way to a clean stop.
+//!
+//! ```text
+//! start ─▶ declare_ready ─▶ ... ─▶ declare_draining ─▶ the caller ends sessions and moves leaders ─▶ stop
+//! ```
+
+use crate::{identity, others};
+use anyhow::Result;
+use cluster::{Identity, Membership};
+use core_domain::NodeState;
+use query::TxnCoordinator;
+use replication::Store;
+use std::sync::Arc;
+use transactions::Evaluator;
+
+/// Their tasks run until the node's [`Runtime`](crate::Runtime) is dropped.
+pub struct Components {
+    pub identity: Identity,
+    pub store: Arc<Store>,
+    pub evaluator: Arc<Evaluator>,
+    pub coordinator: Arc<TxnCoordinator>,
+    pub membership: Arc<Membership>,
+    pub server: Arc<sql::Server>,
+    /// Whether clients must give passwords.
+    pub requires_passwords: bool,
+}
+
+impl Components {
+    /// Tells the other nodes that this one serves clients.
+    ///
+    /// # Errors
+    /// Of the disk.
+    pub fn declare_ready(&self) -> Result<()> {
+        self.membership.declare(match self.is_decommissioned()? {
+            true => NodeState::Decommissioned,
+            false => NodeState::Live,
+        });
+        Ok(())
+    }
+
+    /// Tells the other nodes that this one is about to stop.
+    ///
+    /// # Errors
+    /// Of the disk.
+    pub fn declare_draining(&self) -> Result<()> {
+        if !self.is_decommissioned()? {
+            self.membership.declare(NodeState::Draining);
+        }
+        Ok(())
+    }
+
+    /// Leaves gossip and stops the replicas. A node that skips this loses nothing that it has acknowledged.
+    ///
+    /// # Errors
+    /// Of the disk.
+    pub async fn stop(&self) -> Result<()> {
+        self.membership.leave().await;
+        others::save(&**self.store.engine(), &self.membership, &self.identity)?;
+        self.store.shutdown().await;
+        Ok(())
+    }
+
+    fn is_decommissioned(&self) -> Result<bool> {
+        identity::is_decommissioned(&**self.store.engine())
+    }
+}

@@ -1,0 +1,97 @@
+//! One node, from an empty engine to SQL sessions, built from parts that the caller supplies.
+//!
+//! ```text
+//! config.rs        Parts, Host and Config: what a node is built from
+//! runtime.rs       Runtime: owns the node's tasks, and ends them
+//! start.rs         the steps of a start
+//! components.rs    Components: the running layers, and their clean stop
+//! identity.rs      the node's own records in its engine
+//! joining.rs       how an empty node founds or joins a cluster
+//! others.rs        what this node remembers of the others between starts
+//! twins.rs         only one copy of a node runs
+//! registry.rs      the cluster's register of nodes, and how empty nodes get an identity
+//! decommission.rs  a node leaves for good
+//! recovery.rs      a survivor's part after a majority was lost
+//! upgrade.rs       raises the cluster version
+//! settings.rs      brings live settings to the components that obey them
+//! overload.rs      starts admission control
+//! placement.rs     brings the placement rules to the leaders
+//! catalog_copy.rs  the catalog on a node without the system range
+//! range_checks.rs  replicas compare their contents
+//! view.rs          what the node tells of its cluster: virtual tables
+//! watch.rs         what the node sees happen, for shanghai.events
+//! version1.rs      how format 1 stored the identity and the registry
+//! ```
+//!
+//! A [`Node`] is a [`Runtime`] with the [`Components`] that run on it. A caller that drives the runtime itself, or has tasks to
+//! run there while the node starts, uses the two separately. The binary does so for its listeners.
+//!
+//! Invariants, as absences: this crate opens no file, listens on no port, handles no signal and never ends the process. It knows
+//! neither PostgreSQL's protocol nor the HTTP port.
+
+mod catalog_copy;
+mod components;
+mod config;
+pub mod decommission;
+pub mod identity;
+mod joining;
+mod others;
+mod overload;
+mod placement;
+mod range_checks;
+pub mod recovery;
+pub mod registry;
+mod runtime;
+mod settings;
+mod start;
+mod twins;
+mod upgrade;
+mod version1;
+mod view;
+mod watch;
+
+pub use components::Components;
+pub use config::{Config, Host, NoHost, Parts, QUERY_BYTES_DEFAULT, TRANSACTION_BYTES_DEFAULT};
+pub use runtime::Runtime;
+
+/// A running node. Dropping it kills it, as a crash of its process would: every task ends, and no other node is told.
+pub struct Node {
+    runtime: Runtime,
+    /// `None` only during the drop.
+    components: Option<Components>,
+}
+
+impl Node {
+    /// Returns when the node serves SQL. An empty node waits for a majority of its cluster first. `runtime` must have worker
+    /// threads, because nothing else drives it.
+    ///
+    /// # Errors
+    /// Those of [`Components::start`].
+    pub async fn start(runtime: Runtime, parts: Parts, config: Config) -> anyhow::Result<Self> {
+        let starting = runtime.run(async move {
+            let components = Components::start(parts, config).await?;
+            components.declare_ready()?;
+            anyhow::Ok(components)
+        });
+        let components = Some(starting.await?);
+        Ok(Self { runtime, components })
+    }
+
+    /// Call their asynchronous methods through [`Runtime::run`]. Otherwise the tasks that those spawn belong to the caller.
+    pub fn components(&self) -> &Components {
+        self.components.as_ref().expect("they are taken only by the drop")
+    }
+
+    pub fn runtime(&self) -> &Runtime {
+        &self.runtime
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.runtime.shut_down();
+        // Destructors spawn clean-up tasks. They must go to the stopped runtime, which discards them, and not to the caller's.
+        let _entered = self.runtime.handle().enter();
+        self.components = None;
+    }
+}
