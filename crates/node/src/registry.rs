@@ -410,6 +410,7 @@ mod tests {
             kv,
             record,
             recovery: Arc::default(),
+            version: ClusterVersion::default(),
             admits_new_nodes: true,
             refused: Mutex::default(),
         }

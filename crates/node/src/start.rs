@@ -120,7 +120,7 @@ impl Startup {
         let saved_record = identity::load_cluster(engine)?;
         let password = match config.initial_password.clone() {
             // A member needs it no more, so its file may be gone.
-            password if saved_record.is_some() => password.and_then(Result::ok),
+            password if saved_record.is_some() => password.and_then(std::result::Result::ok),
             password => password.transpose().map_err(anyhow::Error::msg)?,
         };
 
