@@ -193,16 +193,6 @@ impl IndexKeys {
         Ok(IndexEntry { key: buf.into(), value: Bytes::new(), exclusive })
     }
 
-    /// Whether two rows have the same entry: then an UPDATE leaves it alone.
-    pub fn same_columns(&self, old: &[Datum], new: &[Datum]) -> Result<bool> {
-        let (mut a, mut b) = (Vec::new(), Vec::new());
-        for column in &self.columns {
-            column.encode(&old[column.ordinal], &mut a)?;
-            column.encode(&new[column.ordinal], &mut b)?;
-        }
-        Ok(a == b)
-    }
-
     /// The key of the row that an entry stands for.
     ///
     /// # Errors

@@ -24,7 +24,6 @@
 //! keeps its version until DDL changes its object. Every DDL transaction locks and writes `version` when it
 //! commits; a node reloads when the value has moved.
 
-mod format7;
 mod records;
 mod version1;
 

@@ -83,11 +83,4 @@ impl Catalog {
         }
         rules
     }
-
-    /// Whether any database or table names a part of a rule.
-    pub fn has_placement_rules(&self) -> bool {
-        let mut settings = self.settings().flat_map(|(_, list)| list);
-        self.referrers(Reference::Placement).next().is_some()
-            || settings.any(|(name, _)| is_placement(name))
-    }
 }

@@ -114,14 +114,6 @@ pub struct CatalogUpdate {
     pub dropped_spans: Vec<Span>,
     /// Table groups that want a range of their own: `KvStore::split_at(Key::group_start(group))`.
     pub new_groups: Vec<u32>,
-    needs_format_7: bool,
-}
-
-impl CatalogUpdate {
-    /// Whether it stores something that a binary of format 6 would misread.
-    pub fn needs_format_7(&self) -> bool {
-        self.needs_format_7
-    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -227,7 +219,6 @@ impl CatalogChange {
             | Validation::Domain { table, .. }
             | Validation::Partition { table, .. } => has_rows(table),
         });
-        update.needs_format_7 = self.touched.iter().any(|key| key.needs_format_7(&self.catalog));
         update.writes = writes;
         update.catalog = Arc::new(self.catalog);
         update

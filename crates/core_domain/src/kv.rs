@@ -637,8 +637,7 @@ pub trait KvStore: Send + Sync {
     /// From now on every timestamp is above `timestamp`.
     async fn advance_oracle(&self, timestamp: Timestamp) -> KvResult<()>;
 
-    /// Once this returns, each transaction that `cutoff` refuses has committed in its spans, or never will. It needs
-    /// [`Feature::OnlineIndexes`](crate::Feature::OnlineIndexes).
+    /// Once this returns, each transaction that `cutoff` refuses has committed in its spans, or never will.
     ///
     /// # Errors
     /// `Unavailable`: a range has no leader.

@@ -4,13 +4,15 @@
 //! before, which is what lets an operator upgrade one node at a time:
 //!
 //! ```text
-//! binaries   5 5 5 ─▶ 6 5 5 ─▶ 6 6 5 ─▶ 6 6 6 ─▶ 6 6 6
-//! cluster      5        5        5        5        6
-//!            ◀──── a node can return to 5 ────▶  no way back
+//! binaries   7 7 7 ─▶ 8 7 7 ─▶ 8 8 7 ─▶ 8 8 8 ─▶ 8 8 8
+//! cluster      7        7        7        7        8
+//!            ◀──── a node can return to 7 ────▶  no way back
 //! ```
 //!
 //! A node sends no message and stores no record of a [`Feature`] before [`ClusterVersion::allows`] it.
 //! It accepts them at any time, because nodes learn of a rise at slightly different moments.
+//!
+//! No node is ever below [`PREVIOUS`], whatever format its directory had. What that version has needs no `Feature`.
 
 use crate::record::FORMAT;
 use std::fmt;
@@ -18,21 +20,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use thiserror::Error;
 
-/// Something that needs messages or records which earlier releases do not know.
+/// Something that needs messages or records which the previous release does not know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feature {
-    /// Rebalancing, replication factors and locality rules.
-    Placement,
-    /// Merges, and boundaries that are marked as made by hand.
-    Merges,
-    /// Table locks that hold on all nodes.
-    ClusterTableLocks,
-    /// Indexes that are built and dropped while their table is written.
-    OnlineIndexes,
-    /// The list of all ranges in the system range.
-    RangeDirectory,
-    /// Routines, triggers, policies, partitions, inverted indexes, and the types of text search and hstore.
-    Applications,
     /// Hash partitions that route arrays, jsonb and other composite values as PostgreSQL does.
     CompositeHashes,
     /// Every node with listeners records how far it has read the notification queue, so the rest can be deleted early.
@@ -53,12 +43,6 @@ impl Feature {
     /// The first version that has it.
     pub fn since(self) -> u32 {
         match self {
-            Self::Placement
-            | Self::Merges
-            | Self::ClusterTableLocks
-            | Self::OnlineIndexes
-            | Self::RangeDirectory => 6,
-            Self::Applications => 7,
             Self::CompositeHashes
             | Self::NotifyReaders
             | Self::CommitChecks
@@ -73,14 +57,6 @@ impl Feature {
 impl fmt::Display for Feature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Placement => "placement rules",
-            Self::Merges => "merges of ranges",
-            Self::ClusterTableLocks => "table locks across the cluster",
-            Self::OnlineIndexes => "concurrent index builds",
-            Self::RangeDirectory => "range directories",
-            Self::Applications => {
-                "functions, triggers, policies, partitions, and the types and indexes for search"
-            }
             Self::CompositeHashes => "hash partitions on composite values",
             Self::NotifyReaders => "records of the nodes that read notifications",
             Self::CommitChecks => "checks of locks and schemas at commit",

@@ -7,12 +7,12 @@
 //! UNSPLIT, an erased span      the owners within the span are removed
 //! ```
 //!
-//! Before cluster version 6 no owners are recorded, and every boundary counts as owned by its own key.
+//! A boundary without a record, such as one from before format 6, is owned by its own key.
 
 use crate::coordinator::Coordinator;
 use crate::node::LocalNode;
 use core_domain::{
-    Feature, Key, KvError, KvResult, LockMode, LockedValue, RangeId, Span, TxnOptions, WaitPolicy,
+    Key, KvError, KvResult, LockMode, LockedValue, RangeId, Span, TxnOptions, WaitPolicy,
 };
 use replication::{OwnerChange, RangeDescriptor};
 use std::sync::Arc;
@@ -40,14 +40,13 @@ impl Boundaries {
     /// Makes sure that a range begins at `key`, and that the boundary has `owner`.
     pub async fn make_boundary(&self, key: &Key, owner: Option<&Key>) -> KvResult<()> {
         // A plain split leaves the boundary owned by its own key.
-        let owners = (self.allows_merges() && owner != Some(key))
-            .then(|| owner.into_iter().cloned().collect::<Vec<_>>());
+        let owners = (owner != Some(key)).then(|| owner.into_iter().cloned().collect::<Vec<_>>());
         let mut unused_id = None;
         let started = Instant::now();
         loop {
             let descriptor = self.coordinator.locate(key).await?;
             let outcome = if descriptor.span.start == *key {
-                let Some(owner) = owner.filter(|_| self.allows_merges()) else { return Ok(()) };
+                let Some(owner) = owner else { return Ok(()) };
                 self.change_owners(&descriptor, OwnerChange::Add(owner.clone())).await
             } else {
                 let right = match unused_id {
@@ -98,13 +97,9 @@ impl Boundaries {
         Ok(RangeId(next))
     }
 
-    pub(crate) fn allows_merges(&self) -> bool {
-        self.node.allows(Feature::Merges)
-    }
-
     /// Removes the owners within `span` from the boundaries in it and at its end.
     pub async fn release_boundaries(&self, span: &Span) -> KvResult<()> {
-        if !self.allows_merges() || span.start.is_system() {
+        if span.start.is_system() {
             return Ok(());
         }
         let mut key = span.start.clone();

@@ -67,7 +67,6 @@ pub enum Body {
     },
     /// Each replica computes a checksum of what it has at this entry.
     Checksum(ChecksumRequest),
-    /// Needs cluster version 6.
     Boundary(Box<BoundaryCommand>),
 }
 

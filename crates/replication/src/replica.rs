@@ -332,7 +332,7 @@ impl Replica {
         self.propose_split(Body::Split { at, right }).await
     }
 
-    /// As [`split`](Self::split), and the new boundary has `owners` (`boundary.rs`). Needs cluster version 6.
+    /// As [`split`](Self::split), and the new boundary has `owners` (`boundary.rs`).
     pub async fn split_with_owners(
         &self,
         at: core_domain::Key,

@@ -153,10 +153,10 @@ pub enum RangeRequest {
     CutOff { cutoff: Box<core_domain::Cutoff>, span: Span },
     /// `txn` follows the schema of `schema_at` in `span`: fences of earlier changes let it write → `Done`.
     PassFences { txn: TxnId, span: Span, schema_at: Timestamp },
-    /// Of the boundary at the range's start → `Done`. Needs cluster version 6.
+    /// Of the boundary at the range's start → `Done`.
     ChangeOwners { generation: Generation, change: OwnerChange },
     /// As `search`, a `FindTxn` or `FindIntents`, which name no keys; `WrongRange` unless the range had `generation` all
-    /// the while. Needs cluster version 6.
+    /// the while.
     InGeneration { generation: Generation, search: Box<RangeRequest> },
     /// The commit of a transaction without writes → `Done`, or `LockLost` unless it holds `locks`, which must lie in the
     /// range. Then frees all that it holds in `release`. Needs cluster version 8.

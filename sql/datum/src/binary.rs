@@ -28,8 +28,7 @@ use crate::defined::inline;
 use crate::numeric::pow10;
 use crate::{
     ArrayDim, ArrayValue, BitString, ColumnType, Datum, DatumError, Hstore, Inet, Interval,
-    JsonPath, Numeric, Range, Result, SqlType, TsQuery, TsVector, TypeContext, json, sqlstate,
-    typmod,
+    JsonPath, Numeric, Range, Result, SqlType, TsQuery, TsVector, json, sqlstate, typmod,
 };
 
 /// Days from 1970-01-01 to 2000-01-01.
@@ -535,29 +534,12 @@ fn read_record(r: &mut Reader<'_>) -> Result<Datum> {
     Ok(Datum::record(types, fields))
 }
 
-/// One value from either format of a parameter: 0 text, 1 binary.
-pub fn decode_parameter(
-    ty: &ColumnType,
-    format: i16,
-    input: &[u8],
-    ctx: &TypeContext,
-) -> Result<Datum> {
-    match format {
-        0 => crate::text::parse(ty, text_of(input)?, ctx),
-        1 => decode(ty, input),
-        other => Err(DatumError::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("unsupported format code: {other}"),
-        )),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn round_trip(ty: SqlType, text: &str) -> Vec<u8> {
-        let ctx = TypeContext::default();
+        let ctx = crate::TypeContext::default();
         let column = ColumnType::plain(ty.clone());
         let datum = crate::text::parse(&column, text, &ctx).unwrap();
         let mut bytes = Vec::new();

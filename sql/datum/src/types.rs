@@ -186,15 +186,6 @@ impl SqlType {
         }
     }
 
-    /// The array type over this one; an array's is itself. `None` where PostgreSQL has none (void, unknown).
-    pub fn array_type(&self) -> Option<SqlType> {
-        match self {
-            SqlType::Array(_) => Some(self.clone()),
-            SqlType::Void | SqlType::Unknown => None,
-            other => Some(SqlType::Array(Box::new(other.clone()))),
-        }
-    }
-
     /// What subscripting yields. `int2vector` and `oidvector` subscript too.
     pub fn element_type(&self) -> Option<SqlType> {
         match self {

@@ -38,11 +38,6 @@ impl<'a> EvalContext<'a> {
         self
     }
 
-    pub fn with_outer(mut self, outer: &'a [&'a [Datum]]) -> Self {
-        self.outer = outer;
-        self
-    }
-
     pub fn with_subqueries(mut self, subqueries: &'a [Datum]) -> Self {
         self.subqueries = subqueries;
         self

@@ -128,9 +128,6 @@ impl RestoreTask {
         // What would fail at the end fails now, before any row is read.
         let trial = Publication { task: self, run, snapshot, source, reservation: &reservation };
         let (trial, _) = trial.change(change.catalog())?;
-        if trial.needs_format_7() {
-            run.server.require_feature(core_domain::Feature::Applications)?;
-        }
         if trial.catalog.tables().any(|table| table.hash_version() == HashVersion::Composites) {
             run.server.require_feature(core_domain::Feature::CompositeHashes)?;
         }

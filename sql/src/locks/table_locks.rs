@@ -408,10 +408,7 @@ impl TableGuards {
         let is_shared = || {
             self.server.catalog.peek().is_none_or(|known| known.relation_by_oid(table).is_some())
         };
-        mode.is_strong()
-            && !is_temporary(table)
-            && self.server.has_cluster_table_locks()
-            && is_shared()
+        mode.is_strong() && !is_temporary(table) && is_shared()
     }
 
     /// Returns false if `may_wait` is false and another transaction is in the way.

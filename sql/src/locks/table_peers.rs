@@ -146,7 +146,7 @@ impl Server {
     pub fn learn_table_locks(self: &Arc<Self>) {
         // Every other node has joined an earlier one.
         let is_alone = self.config.node == NodeId(1) && self.nodes_to_greet().is_empty();
-        if is_alone || !self.has_cluster_table_locks() {
+        if is_alone {
             return;
         }
         self.table_locks.peers.learning_since.get_or_init(Instant::now);
@@ -167,10 +167,6 @@ impl Server {
             let has_news = self.table_locks.peers.has_news.clone();
             runtime.spawn(maintain(Arc::downgrade(self), has_news));
         }
-    }
-
-    pub(crate) fn has_cluster_table_locks(&self) -> bool {
-        self.config.cluster_view.cluster_version().allows(Feature::ClusterTableLocks)
     }
 
     pub(crate) fn records_table_locks(&self) -> bool {
@@ -229,11 +225,8 @@ impl Server {
         self.table_locks.own.lock().announcement(self.config.node.0, self.started_at)
     }
 
-    /// The other nodes, and whether each is waited for. None before the cluster version allows these calls.
+    /// The other nodes, and whether each is waited for.
     fn lock_peers(&self) -> BTreeMap<u64, bool> {
-        if !self.has_cluster_table_locks() {
-            return BTreeMap::new();
-        }
         let gone = [NodeState::Dead, NodeState::Decommissioned].map(|state| state.to_string());
         let members = self.other_nodes().into_iter();
         let mut peers: BTreeMap<u64, bool> =

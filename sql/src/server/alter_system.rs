@@ -28,9 +28,6 @@ impl Server {
         let value =
             setting.zip(value).map(|(at, value)| system::normalise(at, value)).transpose()?;
         let name = setting.map(|at| SPECS[at].name);
-        if name == Some(catalog::placement::REPLICATION_FACTOR) && value.is_some() {
-            self.require_placement()?;
-        }
         let changed = self.settings.change(|values| match (name, &value) {
             (Some(name), Some(value)) => drop(values.insert(name.to_owned(), value.clone())),
             (Some(name), None) => drop(values.remove(name)),

@@ -47,7 +47,10 @@ pub(crate) enum Question {
     /// Answered by a [`Report`].
     Report,
     /// Answered by whether there is such a session.
-    Signal { pid: i32, signal: Signal },
+    Signal {
+        pid: i32,
+        signal: Signal,
+    },
     /// Answered by a list of [`RangeInfo`].
     Ranges,
     /// These sequences have begun anew: numbers that are still in memory are void. Answered by true.
@@ -68,10 +71,11 @@ pub(crate) enum Question {
     Provisional(usize),
     /// Answered by the number of statements since the node's start.
     StatementCount,
-    /// Sent from cluster version 6 on.
     TableLocks(LockQuestion),
     /// Answered by `OpenTransactions` of `online_index/older_writers.rs`.
-    OpenTransactions { table: Oid },
+    OpenTransactions {
+        table: Oid,
+    },
 }
 
 /// The nodes that did not answer, and why.

@@ -36,12 +36,6 @@ impl Server {
     }
 
     /// # Errors
-    /// 55000 while some node may not understand placement rules.
-    pub(crate) fn require_placement(&self) -> SqlResult<()> {
-        self.require_feature(Feature::Placement)
-    }
-
-    /// # Errors
     /// 55000 while some node may not understand `feature`.
     pub(crate) fn require_feature(&self, feature: Feature) -> SqlResult<()> {
         let version = self.config.cluster_view.cluster_version();

@@ -26,7 +26,7 @@ impl Session {
     /// It begins no statement: a snapshot that is taken afterwards has what was waited for.
     ///
     /// # Errors
-    /// 25P01 outside a transaction block; 0A000 on several nodes of an earlier cluster version; 55P03, and
+    /// 25P01 outside a transaction block; 0A000 for a strong mode with provisional writes; 55P03, and
     /// what else ends a wait.
     pub(super) async fn lock_tables(
         &mut self,
@@ -42,12 +42,6 @@ impl Session {
         self.txn.has_locked_tables = true;
         let kv = self.open_transaction(plan).await?;
         let (core, server, limits) = (self.core.clone(), self.server.clone(), self.limits());
-        let is_cluster_wide = server.has_cluster_table_locks();
-        if mode.is_strong() && !is_cluster_wide && !kv.is_alone().await? {
-            let what = "LOCK TABLE in this mode in a cluster of several nodes";
-            let hint = "Finish the upgrade of the cluster, or use pg_advisory_xact_lock().";
-            return Err(SqlError::unsupported(what).with_hint(hint));
-        }
         if mode.is_strong() && self.txn.replication == Some(ReplicationMode::Provisional) {
             let what = "LOCK TABLE in this mode in a transaction whose writes are provisional";
             return Err(SqlError::unsupported(what));
@@ -79,7 +73,7 @@ impl Session {
             return Err(refuse(tables.first()));
         }
         self.follow_changed_tables(true).await?;
-        let locked_at = match mode.is_strong() && is_cluster_wide && is_shared {
+        let locked_at = match mode.is_strong() && is_shared {
             true => Some(self.reload_catalog().await?),
             false => None,
         };

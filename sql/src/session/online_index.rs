@@ -11,7 +11,6 @@ use crate::jobs::{Task, store};
 use crate::online_index::{Goal, IndexTask};
 use crate::session::prepared::{Prepared, VersionedPlan};
 use catalog::Catalog;
-use core_domain::Feature;
 use datum::Datum;
 use planner::DdlPlan;
 use std::sync::Arc;
@@ -54,13 +53,6 @@ impl Session {
         else {
             return Ok(None);
         };
-        if let Err(not_yet) =
-            self.server.config.cluster_view.cluster_version().require(Feature::OnlineIndexes)
-        {
-            let why = format!("the statement blocks writers, because {not_yet}");
-            self.core.warn_once(&planner::ignored_text("CONCURRENTLY", &why));
-            return Ok(None);
-        }
         // Its errors count only once the table is locked.
         if let Ok(change) = SchemaChange::first_step(plan, ctx.catalog.next_oid(), ctx)
             && let Some((table, index)) =

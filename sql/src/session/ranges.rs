@@ -4,7 +4,7 @@ use super::Session;
 use super::transaction::Block;
 use crate::error::{SqlError, SqlResult};
 use crate::exec::outcome::Outcome;
-use core_domain::{Feature, KvStore};
+use core_domain::KvStore;
 use planner::{RangesPlan, Tag};
 
 impl Session {
@@ -24,11 +24,6 @@ impl Session {
             };
             let message = format!("{what} cannot run inside a transaction block");
             return Err(SqlError::new("25001", message));
-        }
-        if matches!(plan, RangesPlan::Unsplit(_)) {
-            let allowed =
-                self.server.config.cluster_view.cluster_version().require(Feature::Merges);
-            allowed.map_err(|error| SqlError::new("55000", error.to_string()))?;
         }
         let kv = self.server.kv.clone();
         let (core, limits) = (self.core.clone(), self.limits());

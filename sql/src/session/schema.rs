@@ -15,7 +15,7 @@ use crate::session::prepared::Prepared;
 use crate::settings::{Effective, Restriction, UNPRIVILEGED};
 use catalog::trigger::TriggerTiming;
 use catalog::{Catalog, TableDescriptor, persistence};
-use core_domain::{Feature, Key, Value};
+use core_domain::{Key, Value};
 use planner::{DdlPlan, Plan, TableLockMode};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -46,14 +46,6 @@ pub(super) async fn execute(
     let (changed, created_table) = (change.catalog().clone(), change.created_table());
     if changed.temporary_version() != ctx.catalog.temporary_version() {
         ctx.refuse_if_restricted(Restriction::AllowsDeferral, "create temporary table")?;
-    }
-    if let Err(too_early) = session.server.require_placement()
-        && changed.has_placement_rules()
-    {
-        return Err(too_early);
-    }
-    if !plan.is_local() && change.needs_format_7() {
-        session.server.require_feature(Feature::Applications)?;
     }
     refuse_pending_events(planned.tag.0, &changed, ctx)?;
     let truncated = truncated_tables(plan, &named, &changed, ctx);

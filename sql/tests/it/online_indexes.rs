@@ -1,10 +1,7 @@
 //! CREATE and DROP INDEX CONCURRENTLY on one node. The binary's tests have three.
 
 use crate::harness::{Client, Database};
-use catalog::virtual_tables::{NodeInfo, RangeInfo};
-use core_domain::{ClusterVersion, Key, KvStore, ScanOptions, Span, TxnOptions};
-use sql::ClusterView;
-use std::sync::Arc;
+use core_domain::{Key, KvStore, ScanOptions, Span, TxnOptions};
 use std::time::Duration;
 
 const TABLE: &str = "create table t (id int primary key, a int); insert into t select i, i from generate_series(1, 500) i";
@@ -102,40 +99,4 @@ async fn nothing_can_depend_on_an_index_that_is_being_built() {
     writer.run("delete from t where a > 20; commit").await;
     assert_eq!([build.await.unwrap(), plain.await.unwrap()], ["CREATE INDEX"; 2]);
     assert_eq!(stored_entries(&database).await, 2 * 19);
-}
-
-/// A cluster in which some node may still have the previous release.
-struct Upgrading;
-
-impl ClusterView for Upgrading {
-    fn nodes(&self) -> Vec<NodeInfo> {
-        Vec::new()
-    }
-
-    fn ranges(&self) -> Vec<RangeInfo> {
-        Vec::new()
-    }
-
-    fn cluster_version(&self) -> ClusterVersion {
-        ClusterVersion::new(6, 5)
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn before_cluster_version_six_concurrently_warns_and_starts_no_job() {
-    let mut c = Database::with(|config| config.cluster_view = Arc::new(Upgrading)).connect().await;
-    c.run(TABLE).await;
-    for (sql, tag) in [
-        ("create index concurrently i on t (a)", "CREATE INDEX"),
-        ("drop index concurrently i", "DROP INDEX"),
-    ] {
-        let answer = c.run(sql).await;
-        assert!(
-            answer.starts_with(&format!(
-                "{tag}\nWARNING: CONCURRENTLY is ignored: the statement blocks writers"
-            )),
-            "{answer}"
-        );
-    }
-    c.expect(&[("select count(*) from shanghai.jobs", "0\nSELECT 1")]).await;
 }

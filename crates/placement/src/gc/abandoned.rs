@@ -7,7 +7,7 @@
 use crate::census::{Census, uncovered};
 use crate::gc::collector::GarbageCollector;
 use core_domain::dropped::{dropped_rows, dropped_span};
-use core_domain::{Feature, Key, KvError, KvResult, ScanOptions, Span, TxnOptions};
+use core_domain::{Key, KvError, KvResult, ScanOptions, Span, TxnOptions};
 use replication::RangeDescriptor;
 use std::sync::Arc;
 use transactions::{RangeError, RangeRequest, RangeResponse};
@@ -50,13 +50,8 @@ impl GarbageCollector {
         descriptor: &RangeDescriptor,
         search: RangeRequest,
     ) -> Result<RangeResponse, RangeError> {
-        let request = match self.node.allows(Feature::Merges) {
-            true => RangeRequest::InGeneration {
-                generation: descriptor.generation,
-                search: Box::new(search),
-            },
-            false => search,
-        };
+        let (generation, search) = (descriptor.generation, Box::new(search));
+        let request = RangeRequest::InGeneration { generation, search };
         self.coordinator.send(descriptor, request).await
     }
 }

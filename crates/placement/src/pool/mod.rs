@@ -15,7 +15,7 @@ use crate::node::LocalNode;
 use crate::pool::usage::{Report, Sample};
 use cluster::Peer;
 use core_domain::placement::{Rule, Rules};
-use core_domain::{Feature, Key, Live, NodeId, NodeState, RangeId};
+use core_domain::{Key, Live, NodeId, NodeState, RangeId};
 use parking_lot::Mutex;
 use replication::{RangeDescriptor, SYSTEM_RANGE};
 use std::collections::{BTreeSet, HashMap};
@@ -85,10 +85,9 @@ impl NodePool {
         tuning.is_some_and(|tuning| tuning.rules.get().is_none_or(|rules| rules.is_boundary(key)))
     }
 
-    /// `None` until this node has read them, and while the cluster version has none.
+    /// `None` until this node has read them.
     pub fn rules(&self) -> Option<Arc<Rules>> {
-        let rules = self.tuning.get()?.rules.get();
-        rules.filter(|_| self.node.allows(Feature::Placement))
+        self.tuning.get()?.rules.get()
     }
 
     /// Whether `node` answers now.

@@ -52,10 +52,7 @@ pub(crate) async fn watch(boundaries: Weak<Boundaries>, pool: Weak<NodePool>) {
             let rate = before.get(&range).map_or(0, |before| count.saturating_sub(*before)) as f64
                 / seconds;
             let is_hot = hot > 0 && rate > hot as f64 && range != SYSTEM_RANGE;
-            if !is_hot
-                || !boundaries.allows_merges()
-                || !could_share(node, &pool, &descriptor, rate)
-            {
+            if !is_hot || !could_share(node, &pool, &descriptor, rate) {
                 continue;
             }
             let search = match sampled.remove(&range) {

@@ -21,7 +21,7 @@ use crate::replicas::ReplicaMover;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
-use core_domain::{Feature, Key, KvResult, NodeId, RangeId, Timestamp, record};
+use core_domain::{Key, KvResult, NodeId, RangeId, Timestamp, record};
 use parking_lot::Mutex;
 use replication::{Leadership, RangeDescriptor, Replica, ReplicationError, SYSTEM_RANGE};
 use serde::{Deserialize, Serialize};
@@ -156,10 +156,7 @@ impl Merges {
     /// No node knows the ranges.
     pub async fn merge_at(self: &Arc<Self>, key: &Key) -> KvResult<bool> {
         let right = self.coordinator.locate(key).await?;
-        match right.span.start == *key && self.node.allows(Feature::Merges) {
-            true => self.offer(&right, None).await,
-            false => Ok(false),
-        }
+        if right.span.start == *key { self.offer(&right, None).await } else { Ok(false) }
     }
 }
 
@@ -174,7 +171,7 @@ async fn watch(merges: Weak<Merges>) {
         let Some(merges) = merges.upgrade() else { return };
         let led = merges.node.store.led_here();
         merges.note_loads(&led);
-        if tuning.merge_delay.get().is_zero() || !merges.node.allows(Feature::Merges) {
+        if tuning.merge_delay.get().is_zero() {
             continue;
         }
         let measuring = merges.clone();

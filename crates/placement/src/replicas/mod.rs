@@ -18,7 +18,7 @@ use crate::pool::NodePool;
 use crate::pool::usage::SURVEY_INTERVAL;
 use crate::replicas::pins::{PLACEMENT_SERVICE, Pins, PlacementService, Request};
 use cluster::Peer;
-use core_domain::{Feature, NodeId, NodeState};
+use core_domain::{NodeId, NodeState};
 use replication::Replica;
 use replication::membership::Progress;
 use std::sync::{Arc, Weak};
@@ -70,7 +70,7 @@ pub(crate) async fn survey(mover: Weak<ReplicaMover>) {
         let Some(mover) = mover.upgrade() else { return };
         let mut others = mover.node.peers();
         others.retain(|peer| peer.node != mover.node.id() && peer.state == NodeState::Live);
-        if others.is_empty() || !mover.node.allows(Feature::Placement) {
+        if others.is_empty() {
             continue;
         }
         let seconds = std::mem::replace(&mut sampled, Instant::now()).elapsed().as_secs_f64();

@@ -14,7 +14,7 @@ use crate::replicas::ReplicaMover;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
-use core_domain::{Feature, NodeId, RangeId, record};
+use core_domain::{NodeId, RangeId, record};
 use parking_lot::Mutex;
 use replication::membership::Progress;
 use replication::{Leadership, RangeDescriptor, Replica};
@@ -119,9 +119,6 @@ impl ReplicaMover {
     /// From any node: has the range's replicas moved to `nodes`, and kept there for [`PIN_DURATION`]. It does not wait:
     /// call it again until the range's descriptor names them. With its own nodes, it holds a range in place.
     pub(crate) async fn line_up(self: &Arc<Self>, descriptor: &RangeDescriptor, nodes: &[NodeId]) {
-        if !self.node.allows(Feature::Placement) {
-            return;
-        }
         let mut voters = nodes.to_vec();
         voters.sort_unstable();
         let request = Request::Pin { range: descriptor.range, voters };

@@ -12,8 +12,8 @@ use crate::boundaries::Boundaries;
 use crate::pool::rule_of;
 use crate::replicas::ReplicaMover;
 use cluster::Peer;
+use core_domain::NodeId;
 use core_domain::placement::{REPLICAS_DEFAULT, Rules};
-use core_domain::{Feature, NodeId};
 use futures::StreamExt;
 use parking_lot::Mutex;
 use replication::{RangeDescriptor, Replica};
@@ -72,7 +72,7 @@ impl Round<'_> {
         let range = descriptor.range;
         let rules = mover.pool.tuning.get().and_then(|tuning| tuning.rules.get());
         let Some(rules) = rules.filter(|_| !mover.pins.contains(range)) else { return };
-        let mut may_shrink = mover.node.allows(Feature::Placement);
+        let mut may_shrink = true;
         if let Some(boundary) = rules.boundary_within(&descriptor.span) {
             match self.boundaries.split_until_merged(boundary).await {
                 Ok(()) => return,

@@ -15,7 +15,7 @@ use crate::routing::sender::RangeSender;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
-use core_domain::{Feature, Generation, Key, NodeId, RangeId};
+use core_domain::{Generation, Key, NodeId, RangeId};
 use futures::future::join_all;
 use parking_lot::RwLock;
 use replication::{RangeDescriptor, SYSTEM_RANGE};
@@ -122,7 +122,7 @@ pub(crate) async fn report(sender: Weak<RangeSender>) {
     loop {
         tokio::time::sleep(REPORT_INTERVAL).await;
         let Some(sender) = sender.upgrade() else { return };
-        if !sender.uses_directory() {
+        if !sender.has_many_peers() {
             continue;
         }
         let Some(system) = sender.system_descriptor() else {
@@ -151,13 +151,9 @@ impl RangeSender {
         known.max_by_key(|descriptor| descriptor.generation)
     }
 
-    fn uses_directory(&self) -> bool {
-        self.transport.cluster_version().allows(Feature::RangeDirectory) && self.has_many_peers()
-    }
-
     /// A descriptor whose nodes probably have the range of `key`.
     pub(crate) async fn hint(&self, key: &Key, before: bool) -> Option<RangeDescriptor> {
-        if !self.uses_directory() {
+        if !self.has_many_peers() {
             return None;
         }
         let mut nodes = self.liveness.reachable();

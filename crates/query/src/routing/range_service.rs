@@ -70,7 +70,7 @@ pub(crate) enum Envelope {
     Runs {
         txn: TxnId,
     },
-    /// As `Split`, and the new boundary has these owners. Needs cluster version 6.
+    /// As `Split`, and the new boundary has these owners.
     SplitWithOwners {
         range: RangeId,
         at: Key,

@@ -27,7 +27,7 @@ use crate::raft_types::Place;
 use crate::replica::{Leadership, Replica};
 use crate::snapshot;
 use crate::store::Store;
-use core_domain::{Feature, LogSequenceNumber, RangeId};
+use core_domain::{LogSequenceNumber, RangeId};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use std::collections::{BTreeMap, HashMap};
@@ -74,7 +74,7 @@ impl Store {
     /// Finds out whether the range of `replica` was merged away, and deletes or thaws the replica accordingly.
     async fn resolve_merge(self: &Arc<Self>, replica: &Replica) {
         let range = replica.range();
-        if !self.may_be_merged(range) {
+        if range == SYSTEM_RANGE {
             return;
         }
         // In this order: a thaw under this generation cannot end a later freeze.
@@ -103,7 +103,7 @@ impl Store {
     async fn resolve_damaged(&self, range: RangeId) -> Result<()> {
         let engine = &**self.engine();
         let stored: Option<RangeDescriptor> = read_record(engine, range, Tag::Descriptor)?;
-        let Some(descriptor) = stored.filter(|_| self.may_be_merged(range)) else { return Ok(()) };
+        let Some(descriptor) = stored.filter(|_| range != SYSTEM_RANGE) else { return Ok(()) };
         let freeze = Boundary::read(engine, &descriptor.span.start)?.freeze;
         let question = MergeQuestion { descriptor, freeze, abandons: false };
         if self.ask_merge_outcome(&question).await != Some(MergeOutcome::Merged)
@@ -121,10 +121,6 @@ impl Store {
             self.forget_replica(range);
         }
         Ok(())
-    }
-
-    fn may_be_merged(&self, range: RangeId) -> bool {
-        range != SYSTEM_RANGE && self.peers().cluster_version().allows(Feature::Merges)
     }
 
     fn is_awaited(&self, freeze: Option<&Freeze>) -> bool {

@@ -150,10 +150,6 @@ impl SchemaChange {
         self.more.created_routine
     }
 
-    pub fn needs_format_7(&self) -> bool {
-        self.update.needs_format_7()
-    }
-
     /// The table locks that it needs besides those of the `named` tables.
     pub fn tables_reached(
         &self,
