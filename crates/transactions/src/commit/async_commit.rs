@@ -82,12 +82,7 @@ impl Committer<'_> {
         keys: &[Key],
     ) -> Result<Step, Obstacle> {
         let mut state = self.gate.state.lock();
-        if !state.serves(admission) {
-            return Err(Obstacle::Moved);
-        }
-        if let Some(flight) = state.latched(keys.iter()) {
-            return Err(Obstacle::Flight(flight));
-        }
+        state.check_latches(admission, keys.iter())?;
         let mut outcomes = Outcomes::new(self.engine(), keys.len());
         let mut versions = PointReader::new(self.engine(), keys.len());
         let mut found: Vec<Intents> = Vec::with_capacity(keys.len());

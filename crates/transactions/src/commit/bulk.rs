@@ -27,6 +27,7 @@
 //!   below every commit to come.
 
 use super::Committer;
+use super::checks::recorded_commit;
 use crate::context::decision::{Decision, remove_versions};
 use crate::context::proposal::{Evaluated, Frees, Obstacle};
 use crate::lock::acquire::Held;
@@ -148,9 +149,7 @@ impl Committer<'_> {
         keys: &Arc<[Key]>,
     ) -> Result<Latched, Obstacle> {
         let mut state = self.gate.state.lock();
-        if !state.serves(admission) {
-            return Err(Obstacle::Moved);
-        }
+        state.check_admission(admission)?;
         if let Some(flight) = state.flights.deciding(part.txn) {
             return Err(Obstacle::Flight(flight));
         }
@@ -185,9 +184,7 @@ impl Committer<'_> {
         let unguarded = self.written_without_lock(part);
         let view = {
             let state = self.gate.state.lock();
-            if !state.serves(admission) {
-                return Err(Obstacle::Moved);
-            }
+            state.check_admission(admission)?;
             state.intents.refuse_foreign(txn, keys.iter().map(|key| (key, part.mode)))?;
             state.view(None)
         };
@@ -257,10 +254,11 @@ impl Committer<'_> {
             if part.absent && newest.as_ref().is_some_and(|version| version.value.is_some()) {
                 return Ok(Step::Answer(RangeResponse::Present { key: write.key.clone() }));
             }
-            let collected = newest.is_none();
+            let has_changed =
+                |seen| self.has_changed(txn, seen, LockMode::Exclusive, newest.as_ref());
+            let changed = !part.absent && write.seen.is_some_and(has_changed);
             let (commit, start) = newest.map_or_else(Default::default, |v| (v.commit, v.start));
-            let lost = |seen| seen != commit && !(collected && self.was_collected(txn, seen));
-            if !part.absent && write.seen.is_some_and(lost) {
+            if changed {
                 return Err(KvError::Conflict { key: write.key.clone(), other: start }.into());
             }
             at = at.max(commit.next());
@@ -341,7 +339,7 @@ impl Committer<'_> {
                 Some(Hidden::RolledBack) => return Err(KvError::Aborted { txn }.into()),
                 Some(Hidden::Committing(flight)) => return Err(Obstacle::Flight(flight.clone())),
                 Some(Hidden::Prepared { min_commit, .. }) => return Ok(Decision::Was(*min_commit)),
-                Some(Hidden::Open) | None => state.max_ts.next(),
+                Some(Hidden::Open) | None => state.min_commit(Timestamp::ZERO),
             };
             let after = Hidden::Prepared { primary: primary.clone(), min_commit };
             // From now on readers at or above `min_commit` ask the primary first.
@@ -370,10 +368,8 @@ impl Committer<'_> {
         let keys: Vec<Key> =
             locked.iter().map(|l| l.key.clone()).chain([primary.clone()]).collect();
         self.step_decision(txn, &keys, generation, |state, start| {
-            match outcome_beside(self.engine(), &primary, txn)? {
-                Some(Outcome::Committed(at)) => return Ok(Decision::Was(at)),
-                Some(Outcome::RolledBack) => return Err(KvError::Aborted { txn }.into()),
-                None => {}
+            if let Some(at) = recorded_commit(outcome_beside(self.engine(), &primary, txn)?, txn)? {
+                return Ok(Decision::Was(at));
             }
             let before = match state.hidden_of(txn) {
                 Some(Hidden::Committed(at)) => return Ok(Decision::Was(*at)),
@@ -390,23 +386,16 @@ impl Committer<'_> {
                 }
             };
             // Rule 5: somebody has read that it would not.
-            let above = state.pushes.against(txn);
-            if commit.is_some_and(|commit| commit <= above) {
+            if let Some(above) = commit.and_then(|commit| state.pushes.refusal(txn, commit)) {
                 return Ok(Decision::Pushed(above));
             }
             state.fences.admit_or_refuse(txn, locked.iter().map(|locked| &locked.key))?;
             let newest = self.check_writes(state, txn, &[], &locked, &Concluded::default())?;
-            if commit.is_none() && state.is_ahead_of_oracle(newest, floor) {
-                return Err(Obstacle::AheadOfOracle);
-            }
             let at = match commit {
                 Some(at) => at,
                 None => {
-                    self.refuse_advanced_epoch(floor)?;
-                    let lowest = newest.max(state.max_ts).next().max(floor);
-                    let at = self.commit_at(state.term, &primary, lowest)?;
-                    state.assert_above_reads(txn, at);
-                    at
+                    let lowest = self.lowest_commit(state, newest, floor)?;
+                    self.pick_commit(state, txn, &primary, lowest)?
                 }
             };
             self.note_commit(&primary, at);

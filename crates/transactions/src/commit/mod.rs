@@ -1,7 +1,8 @@
 //! The commit protocols, on the side of the leader.
 //!
 //! ```text
-//! one_phase.rs     Commit within one range (rules 1, 3 and 4)
+//! checks.rs        the checks that all protocols share (rules 1, 3, 4 and 22)
+//! one_phase.rs     Commit within one range
 //! two_phase.rs     Prewrite, CommitPrimary, Resolve, Rollback, QueryTxn
 //! async_commit.rs  PrewriteAsync, ConcludeAsync, SettleSecondaries
 //! one_log.rs       commits over several ranges of a lone node
@@ -11,6 +12,7 @@
 
 mod async_commit;
 mod bulk;
+mod checks;
 pub(crate) mod one_log;
 mod one_phase;
 mod two_phase;

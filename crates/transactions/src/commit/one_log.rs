@@ -16,7 +16,8 @@
 //!   lies behind what the guest has written.
 
 use super::Committer;
-use super::one_phase::{Checked, holds_rows, version_op};
+use super::checks::{Checked, holds_rows};
+use super::one_phase::version_op;
 use crate::context::RangeContext;
 use crate::context::proposal::{Elsewhere, Evaluated, Frees, Obstacle};
 use crate::group::Group;
@@ -142,6 +143,10 @@ impl Together<'_> {
                 return Ok(Evaluation::Prewritten);
             }
         }
+        let decider = Committer(&self.places[self.log]);
+        let commit = decider.pick_commit(&states[self.log], self.txn, self.primary, commit);
+        let commit = commit.map_err(|obstacle| (self.log, obstacle))?;
+        decider.note_commit(self.primary, commit);
         let mut flights = Vec::with_capacity(self.shares.len());
         for ((share, place), state) in self.shares.iter().zip(self.places).zip(&mut states) {
             let keys: Vec<Key> = share.writes.iter().map(|write| write.key.clone()).collect();

@@ -14,6 +14,7 @@
 
 use super::Committer;
 use super::async_commit::AsyncPart;
+use super::checks::recorded_commit;
 use super::one_phase::version_op;
 use crate::context::proposal::{Evaluated, Frees, Obstacle, Step};
 use crate::lock_table::TXN_EXPIRY;
@@ -76,27 +77,18 @@ impl Committer<'_> {
         of_async: Option<&AsyncPart>,
     ) -> Result<Step, Obstacle> {
         let mut state = self.gate.state.lock();
-        if !state.serves(admission) {
-            return Err(Obstacle::Moved);
-        }
         let concluded = match of_async {
             Some(_) => state.concluded(keys.iter()).but_of(txn),
             None => Concluded::default(),
         };
-        if let Some(flight) = state.latched(keys.iter().filter(|key| !concluded.covers(key))) {
-            return Err(Obstacle::Flight(flight));
-        }
+        state.check_latches(admission, keys.iter().filter(|key| !concluded.covers(key)))?;
         let mut intents_before = Vec::with_capacity(keys.len());
         let mut own_before = 0;
         let mut outcomes = Outcomes::new(self.engine(), keys.len());
         for key in keys {
-            match outcomes.beside(key, txn)? {
-                Some(Outcome::RolledBack) => return Err(KvError::Aborted { txn }.into()),
-                // A late copy of a prewrite whose transaction is long committed.
-                Some(Outcome::Committed(at)) => {
-                    return Ok(Step::Answer(RangeResponse::Prewritten { min_commit: at }));
-                }
-                None => {}
+            // A late copy of a prewrite whose transaction is long committed.
+            if let Some(at) = recorded_commit(outcomes.beside(key, txn)?, txn)? {
+                return Ok(Step::Answer(RangeResponse::Prewritten { min_commit: at }));
             }
             let mut intents = state.intents.on(key).cloned().unwrap_or_default();
             concluded.leave(key, &mut intents);
@@ -111,16 +103,12 @@ impl Committer<'_> {
         // Not waited for: whoever changes the schema may wait for what is prewritten elsewhere.
         state.fences.admit_or_refuse(txn, keys.iter())?;
         let newest = self.check_writes(&state, txn, writes, locked, &concluded)?;
-        let mut min_commit = newest.max(state.max_ts).next();
-        if let Some(part) = of_async {
-            if state.is_ahead_of_oracle(newest, part.floor) {
-                return Err(Obstacle::AheadOfOracle);
-            }
-            self.refuse_advanced_epoch(part.floor)?;
-            min_commit = min_commit.max(part.floor);
-            if keys.contains(primary) {
-                min_commit = min_commit.max(state.pushes.against(txn).next());
-            }
+        let mut min_commit = match of_async {
+            Some(part) => self.lowest_commit(&state, newest, part.floor)?,
+            None => state.min_commit(newest),
+        };
+        if of_async.is_some() && keys.contains(primary) {
+            min_commit = min_commit.max(state.pushes.against(txn).next());
         }
         state.assert_above_reads(txn, min_commit);
         let ground = concluded.flights();
@@ -186,12 +174,8 @@ impl Committer<'_> {
         let all: BTreeSet<Key> = keys.into_iter().chain([primary.clone()]).collect();
         let all: Vec<Key> = all.into_iter().collect();
         self.step(&all, |admission| {
-            match self.decided(admission, &all, &primary, txn)? {
-                Some(Outcome::Committed(at)) => {
-                    return Ok(Step::Answer(RangeResponse::Committed(at)));
-                }
-                Some(Outcome::RolledBack) => return Err(KvError::Aborted { txn }.into()),
-                None => {}
+            if let Some(at) = recorded_commit(self.decided(admission, &all, &primary, txn)?, txn)? {
+                return Ok(Step::Answer(RangeResponse::Committed(at)));
             }
             let Some(own) = self.write_of(admission, txn, &primary)? else {
                 // Somebody else may have committed it since the look at the record.
@@ -226,10 +210,7 @@ impl Committer<'_> {
     /// then.
     fn pushed(&self, evaluated: &Evaluated, txn: TxnId, commit: Timestamp) -> Option<Timestamp> {
         let mut state = self.gate.state.lock();
-        let above = state.pushes.against(txn);
-        if commit > above {
-            return None;
-        }
+        let above = state.pushes.refusal(txn, commit)?;
         state.flights.land(&evaluated.flight, evaluated.keys.iter());
         Some(above)
     }
@@ -259,15 +240,7 @@ impl Committer<'_> {
         primary: &Key,
         txn: TxnId,
     ) -> Result<Option<Outcome>, Obstacle> {
-        {
-            let state = self.gate.state.lock();
-            if !state.serves(admission) {
-                return Err(Obstacle::Moved);
-            }
-            if let Some(flight) = state.latched(keys.iter().chain([primary])) {
-                return Err(Obstacle::Flight(flight));
-            }
-        }
+        self.gate.state.lock().check_latches(admission, keys.iter().chain([primary]))?;
         Ok(outcome_beside(self.engine(), primary, txn)?)
     }
 
@@ -284,12 +257,7 @@ impl Committer<'_> {
         lingers: bool,
     ) -> Result<Evaluated, Obstacle> {
         let mut state = self.gate.state.lock();
-        if !state.serves(admission) {
-            return Err(Obstacle::Moved);
-        }
-        if let Some(flight) = state.latched(keys.iter()) {
-            return Err(Obstacle::Flight(flight));
-        }
+        state.check_latches(admission, keys.iter())?;
         let threshold = self.engine().garbage().threshold();
         let mut ops = Vec::with_capacity(keys.len());
         let mut intents_after = Vec::with_capacity(keys.len());
@@ -464,9 +432,7 @@ impl Committer<'_> {
         key: &Key,
     ) -> Result<Option<WriteIntent>, Obstacle> {
         let state = self.gate.state.lock();
-        if !state.serves(admission) {
-            return Err(Obstacle::Moved);
-        }
+        state.check_admission(admission)?;
         Ok(state.intents.write_on(key).filter(|write| write.txn == txn).cloned())
     }
 

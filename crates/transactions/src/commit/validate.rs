@@ -21,11 +21,10 @@
 //! timestamp with which it began: no push was ever granted above that.
 
 use super::Committer;
-use super::one_phase::Committing;
-use crate::context::proposal::{Frees, Obstacle, Step};
+use crate::context::proposal::Step;
 use crate::propose::flight::Flight;
 use crate::record::{WriteIntent, outcome_beside};
-use crate::request::{RangeError, RangeResponse, ValidatedCommit, check_keys, check_span};
+use crate::request::{RangeError, RangeResponse, ValidatedCommit, check_span};
 use crate::state::gate::{Admission, Gate};
 use crate::state::hidden::{View, fates};
 use crate::state::intents::refuse;
@@ -56,39 +55,25 @@ impl Committer<'_> {
         commit: ValidatedCommit,
     ) -> Result<RangeResponse, RangeError> {
         let ValidatedCommit { txn, primary, floor, writes, locked, reads } = commit;
-        loop {
-            let admission = self.admit_effects().await?;
-            let keys = writes.iter().map(|w| &w.key).chain(locked.iter().map(|l| &l.key));
-            check_keys(&admission.descriptor, keys.chain([&primary]))?;
-            for read in &reads {
-                check_span(&admission.descriptor, &read.span)?;
-            }
-            let evaluated = match self
-                .evaluate_commit(&admission, txn, &primary, floor, &writes, &locked, true)
-            {
-                Ok(Committing::Already(commit)) => {
-                    self.node.locks.lock().release(txn);
-                    return Ok(RangeResponse::Committed(commit));
-                }
-                Ok(Committing::Now(evaluated)) => evaluated,
-                Err(obstacle) => {
-                    self.pass(obstacle).await?;
-                    continue;
-                }
-            };
-            let commit = evaluated.flight.min_commit;
-            let mut latched = Latched {
-                gate: self.gate,
-                flight: Some(evaluated.flight.clone()),
-                keys: evaluated.keys.clone(),
-            };
-            if !self.is_unchanged(&admission, txn, commit, &reads, &[]).await? {
-                continue;
-            }
+        self.commit(txn, primary, floor, writes, locked, Some(&reads)).await
+    }
+
+    /// Validates `reads` for a one-phase commit that has latched `keys` as `flight`. The latches stay only if it returns
+    /// true. False: the admission did not last.
+    pub(super) async fn validate_latched(
+        &self,
+        admission: &Admission,
+        flight: Arc<Flight>,
+        keys: Vec<Key>,
+        reads: &[ReadSpan],
+    ) -> Result<bool, RangeError> {
+        let (txn, commit) = (flight.txn, flight.min_commit);
+        let mut latched = Latched { gate: self.gate, flight: Some(flight), keys };
+        let is_valid = self.is_unchanged(admission, txn, commit, reads, &[]).await?;
+        if is_valid {
             latched.flight = None;
-            self.propose(&admission, evaluated, Frees::All(txn)).await?;
-            return Ok(RangeResponse::Committed(commit));
         }
+        Ok(is_valid)
     }
 
     pub(crate) async fn validate(
@@ -197,12 +182,7 @@ impl Committer<'_> {
         let keys = [primary];
         self.step(&keys, |admission| {
             let mut state = self.gate.state.lock();
-            if !state.serves(admission) {
-                return Err(Obstacle::Moved);
-            }
-            if let Some(flight) = state.latched(keys.iter()) {
-                return Err(Obstacle::Flight(flight));
-            }
+            state.check_latches(admission, keys.iter())?;
             if let Some(outcome) = outcome_beside(self.engine(), &keys[0], txn)? {
                 return Ok(Step::Answer(RangeResponse::Status(outcome.into())));
             }

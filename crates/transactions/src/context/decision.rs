@@ -89,9 +89,7 @@ impl RangeContext<'_> {
         decide: impl Fn(&mut GateState) -> Result<Decision, Obstacle>,
     ) -> Result<Evaluation, Obstacle> {
         let mut state = self.gate.state.lock();
-        if !state.serves(admission) {
-            return Err(Obstacle::Moved);
-        }
+        state.check_admission(admission)?;
         let flights = &state.flights;
         let own = flights.deciding(txn).or_else(|| flights.many_of(txn));
         if let Some(flight) = own.or_else(|| state.latched(keys.iter())) {

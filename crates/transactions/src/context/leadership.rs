@@ -1,6 +1,7 @@
 //! Checks that this replica leads before and after it evaluates a request (rule 1), and starts a new term (rule 2).
 
 use super::RangeContext;
+use super::checks::keeps_generation;
 use crate::propose::flight::Flight;
 use crate::request::RangeError;
 use crate::state::fences::Fences;
@@ -174,7 +175,6 @@ impl RangeContext<'_> {
 
     /// Asked after the data were read: was the admission valid all the while?
     pub(crate) async fn still(&self, admission: &Admission) -> Result<bool, RangeError> {
-        Ok(self.leads(admission.term).await?
-            && self.group.descriptor().generation == admission.descriptor.generation)
+        Ok(self.leads(admission.term).await? && keeps_generation(&**self.group, admission))
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! leadership.rs  does this replica lead, before and after the evaluation?
+//! checks.rs      the checks that need no waiting: admission, latches, the lease
 //! proposal.rs    from an evaluation to an applied log entry
 //! decision.rs    changes the record of a large transaction
 //! timestamps.rs  timestamp allocation, and the schema epoch
@@ -10,6 +11,7 @@
 //!
 //! Each kind of request has a handler type in a module above, which dereferences to [`RangeContext`].
 
+pub(crate) mod checks;
 pub(crate) mod decision;
 mod leadership;
 pub(crate) mod proposal;

@@ -1,16 +1,14 @@
 //! Checks against the garbage collection threshold (rule 16).
 
 use super::RangeContext;
+use super::checks::check_threshold;
 use crate::request::RangeError;
 use core_domain::{KvError, Timestamp, TxnId};
 
 impl RangeContext<'_> {
     /// Refuses a read below the threshold. To be asked after its cursor was pinned.
     pub(crate) fn refuse_old(&self, at: Timestamp) -> Result<(), RangeError> {
-        match at >= self.engine().garbage().threshold() {
-            true => Ok(()),
-            false => Err(KvError::SnapshotTooOld { at }.into()),
-        }
+        check_threshold(self.engine(), at)
     }
 
     /// Refuses writes of a transaction that nobody protects any more. Its status record may have

@@ -44,7 +44,7 @@ impl Evaluator {
                 locker.lock(txn, &keys, &held, mode, wait, snapshot).await
             }
             RangeRequest::Commit { txn, primary, floor, writes, locked } => {
-                committer.commit(txn, primary, floor, writes, locked).await
+                committer.commit(txn, primary, floor, writes, locked, None).await
             }
             RangeRequest::Prewrite { txn, primary, writes, locked } => {
                 Box::pin(committer.prewrite(txn, primary, writes, locked)).await

@@ -1,13 +1,13 @@
 //! Taking locks: the newest value of a key that nobody else can change until the end.
 
 use super::Locker;
+use super::checks::check_lockable;
 use crate::lock_table::{Acquired, Standing, Ticket, Wake};
 use crate::node_state::NodeState;
 use crate::request::{RangeError, RangeResponse, check_keys};
 use crate::state::concluded::Concluded;
 use crate::state::gate::Admission;
 use crate::state::hidden::{Met, Reading, Stage, View, fates, in_the_way};
-use crate::state::intents::refuse;
 use core_domain::{
     Generation, Key, KvError, KvResult, LockMode, LockedValue, Timestamp, TxnId, Value, WaitPolicy,
 };
@@ -95,31 +95,16 @@ impl Locker<'_> {
             let taken = || keys.iter().zip(&held).filter(|(_, held)| **held).map(|(key, _)| key);
             let looked = {
                 let mut state = self.gate.state.lock();
-                if !state.serves(&admission) {
-                    continue;
-                }
-                // Whoever gets past a lock that was lost commits above: `was_collected` counts on it.
-                state.raise(Timestamp(txn.0));
-                if let Err(refused) = state.fences.admit(txn, taken()) {
-                    // It waits without the rows: whoever changes their schema may want them.
-                    self.node.locks.lock().release_keys(txn, taken());
-                    return Err(refused);
-                }
                 let concluded = state.concluded(taken());
-                match state.latched(taken().filter(|key| !concluded.covers(key))) {
-                    Some(flight) => Err(flight),
-                    None => {
-                        let mut met = state.intents.foreign(txn, taken().map(|key| (key, mode)));
-                        concluded.forgive(&mut met);
-                        refuse(met)?;
-                        Ok((concluded, state.view(None)))
-                    }
-                }
+                // It waits at a fence without the rows, because the schema change may need them.
+                let release = || self.node.locks.lock().release_keys(txn, taken());
+                check_lockable(&mut state, &admission, txn, taken(), mode, &concluded, release)
+                    .map(|()| (concluded, state.view(None)))
             };
             let (concluded, view) = match looked {
                 Ok(looked) => looked,
-                Err(flight) => {
-                    self.landed(&flight).await?;
+                Err(obstacle) => {
+                    Box::pin(self.pass(obstacle)).await?;
                     continue;
                 }
             };

@@ -3,6 +3,7 @@
 //! ```text
 //! acquire.rs       Lock, Release, ReleaseKeys, WeakenKeys, Heartbeat
 //! try_lock.rs      the synchronous path for one row
+//! checks.rs        the checks that those two share
 //! large_writer.rs  waits for a large transaction
 //! held.rs          CheckLocks, and a commit's check that its locks are held (rule 3)
 //! advisory.rs      Renew: locks that no commit request carries
@@ -11,6 +12,7 @@
 
 pub(crate) mod acquire;
 mod advisory;
+mod checks;
 mod fence;
 mod held;
 pub(crate) mod large_writer;

@@ -1,15 +1,16 @@
-//! A row lock that nobody is in the way of: no future, no request.
+//! Locks one row synchronously, without a future or a request.
 //!
-//! The same steps as in `lock.rs`. Whatever would make that one wait, look twice or refuse makes this one give up,
-//! without the lock.
+//! It makes the checks of an ordinary lock request (`checks.rs`), and gives up without the lock where that would wait,
+//! retry or fail.
 
+use super::checks::check_lockable;
+use crate::context::checks::{admit_by_lease, holds_lease};
 use crate::group::Group;
 use crate::lock_table::Acquired;
 use crate::node_state::NodeState;
-use crate::state::gate::Admission;
+use crate::state::concluded::Concluded;
 use crate::state::hidden::fates;
 use core_domain::{Key, LockMode, LockedValue, Timestamp, TxnId};
-use replication::Leadership;
 use storage::mvcc::PointReader;
 
 /// Locks `key`, which `txn` holds in the mode `held` or not at all, if its newest version is `acceptable`.
@@ -21,25 +22,17 @@ pub(crate) fn try_lock(
     (mode, held): (LockMode, Option<LockMode>),
     acceptable: impl FnOnce(&LockedValue) -> bool,
 ) -> Option<LockedValue> {
-    let leadership = group.leadership();
-    let Leadership::Serving { term } = leadership else { return None };
-    let admission = Admission { term, descriptor: group.descriptor() };
-    if key.is_advisory() || mode == LockMode::Unchanged || !admission.descriptor.span.contains(key)
-    {
+    if key.is_advisory() || mode == LockMode::Unchanged {
         return None;
     }
+    let admission = admit_by_lease(group, key)?;
     let _span = telemetry::trace::span("lock").with("shanghai.range", group.range().0);
     let gate = node.gates.get(group.range());
     gate.sampler.note_key(key);
     let view = {
         let mut state = gate.state.lock();
-        let is_taken = state.flights.on(key).is_some() || state.intents.on(key).is_some();
-        if !state.serves(&admission)
-            || is_taken
-            || state.fences.admit(txn, [key].into_iter()).is_err()
-        {
-            return None;
-        }
+        let (keys, concluded) = (std::iter::once(key), Concluded::default());
+        check_lockable(&mut state, &admission, txn, keys, mode, &concluded, || ()).ok()?;
         let mut locks = node.locks.lock();
         // Otherwise the lock was lost, or an abandoned request has taken it.
         let is_as_expected =
@@ -49,7 +42,6 @@ pub(crate) fn try_lock(
         {
             return None;
         }
-        state.raise(Timestamp(txn.0));
         state.load.own += 1;
         state.view(None)
     };
@@ -58,9 +50,10 @@ pub(crate) fn try_lock(
     let newest = reader.newest(key);
     let there_since = reader.there_since();
     let is_undecided = reading.as_ref().is_some_and(|reading| reading.take_met().is_some());
-    let still = group.leadership() == leadership
-        && group.descriptor().generation == admission.descriptor.generation;
-    if let (Ok(newest), true, false) = (newest, still, is_undecided) {
+    if let Ok(newest) = newest
+        && !is_undecided
+        && holds_lease(group, &admission)
+    {
         let committed_at = newest.as_ref().map_or(Timestamp::ZERO, |version| version.commit);
         let value = newest.and_then(|version| version.value);
         let there_since = there_since.filter(|_| value.is_some()).unwrap_or(committed_at);
@@ -69,7 +62,7 @@ pub(crate) fn try_lock(
             return Some(locked);
         }
     }
-    // If it has gone along to another leader, it goes with its transaction.
+    // If a leader transfer has copied the lock, it stays held until its transaction ends.
     let _ = gate.free(&node.locks, |locks| match held {
         Some(held) => locks.weaken(txn, key, held),
         None => locks.release_keys(txn, [key]),

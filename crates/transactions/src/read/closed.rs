@@ -20,6 +20,7 @@
 //! evaluating, and goes on above whatever may have been closed meanwhile.
 
 use super::Reader;
+use crate::context::checks::{check_threshold, holds_lease};
 use crate::group::Group;
 use crate::node_state::NodeState;
 use crate::request::{
@@ -45,7 +46,6 @@ impl Reader<'_> {
             return Ok(None);
         }
         let admission = self.admit().await?;
-        let leadership = Leadership::Serving { term: admission.term };
         let generation = admission.descriptor.generation;
         let at = {
             let mut state = self.gate.state.lock();
@@ -70,8 +70,7 @@ impl Reader<'_> {
         };
         // Read after: what was neither in flight nor an intent any more is among these.
         let index = self.group.applied_index();
-        let leads = self.group.leadership() == leadership
-            && self.group.descriptor().generation == generation;
+        let leads = holds_lease(&**self.group, &admission);
         Ok(leads.then_some(Closing { range: self.group.range(), generation, index, at }))
     }
 
@@ -152,7 +151,7 @@ pub(crate) fn try_get_closed(
     let records = Records::new(&*node.engine, &descriptor.span.start);
     let version = PointReader::new(&*node.engine, 1).with(Some(&records)).at(key, at).ok()?;
     records.check().ok()?;
-    let kept = at >= node.engine.garbage().threshold();
+    let kept = check_threshold(&*node.engine, at).is_ok();
     let same = group.contents() == Some(contents)
         && group.descriptor().generation == descriptor.generation;
     (kept && same).then_some((at, version))

@@ -1,13 +1,12 @@
 //! Reads of keys at a timestamp, under rule 1.
 
 use super::Reader;
-use crate::propose::flight::Flight;
+use super::checks::{check_after_read, check_before_read};
+use crate::context::proposal::Obstacle;
 use crate::request::{RangeError, RangeResponse, check_keys};
-use crate::state::concluded::Concluded;
-use crate::state::hidden::{View, fates};
-use crate::state::intents::{foreign_write, refuse};
+use crate::state::gate::Admission;
+use crate::state::hidden::fates;
 use core_domain::{Key, Timestamp, TxnId};
-use std::sync::Arc;
 use storage::mvcc::{PointReader, Version};
 
 impl Reader<'_> {
@@ -54,37 +53,10 @@ impl Reader<'_> {
         loop {
             let admission = self.admit().await?;
             check_keys(&admission.descriptor, keys.iter())?;
-            let (flight, concluded, mut met, view) = {
-                let mut state = self.gate.state.lock();
-                if !state.serves(&admission) {
-                    continue;
-                }
-                state.raise(at);
-                let concluded = state.concluded(keys.iter());
-                let flight = keys
-                    .iter()
-                    .filter(|key| !concluded.covers(key))
-                    .filter_map(|key| state.flights.on(key))
-                    .find(|flight| flight.min_commit <= at)
-                    .cloned();
-                let written =
-                    keys.iter().filter_map(|key| Some((key, state.intents.write_on(key)?)));
-                let met = written.filter(|(_, write)| write.min_commit <= at);
-                let met: Vec<_> = met.map(|(key, write)| foreign_write(key, write)).collect();
-                (flight, concluded, met, state.view(own))
-            };
-            if let Some(flight) = flight {
-                self.landed(&flight).await?;
-                continue;
-            }
-            concluded.forgive(&mut met);
-            refuse(met)?;
-            let found = self.read_versions(keys, at, &view, &concluded, &take)?;
-            self.refuse_old(at)?;
-            let found = match found {
+            let found = match self.read_versions(&admission, keys, at, own, &take) {
                 Ok(found) => found,
-                Err(flight) => {
-                    self.landed(&flight).await?;
+                Err(obstacle) => {
+                    Box::pin(self.pass(obstacle)).await?;
                     continue;
                 }
             };
@@ -94,15 +66,21 @@ impl Reader<'_> {
         }
     }
 
-    /// The error inside: a decision to wait for.
+    /// One attempt of `read_keys`.
     fn read_versions<T>(
         &self,
+        admission: &Admission,
         keys: &[Key],
         at: Timestamp,
-        view: &View,
-        concluded: &Concluded,
+        own: Option<TxnId>,
         take: impl Fn(Option<Version>) -> T,
-    ) -> Result<Result<Vec<T>, Arc<Flight>>, RangeError> {
+    ) -> Result<Vec<T>, Obstacle> {
+        let (concluded, view) = {
+            let mut state = self.gate.state.lock();
+            let concluded = state.concluded(keys.iter());
+            check_before_read(&mut state, admission, keys, at, &concluded)?;
+            (concluded, state.view(own))
+        };
         let reading = view.reading(at);
         let mut reader = PointReader::new(self.engine(), keys.len()).cached().with(fates(&reading));
         let mut found = Vec::with_capacity(keys.len());
@@ -110,8 +88,7 @@ impl Reader<'_> {
             let version = reader.at(key, at)?;
             found.push(take(concluded.newer(key, at, version.as_ref()).or(version)));
         }
-        let checked = reading.as_ref().zip(keys.first()).map(|(reading, key)| reading.check(key));
-        let met = checked.transpose()?.flatten();
-        Ok(met.map_or(Ok(found), Err))
+        check_after_read(self.engine(), reading.as_ref(), keys, at)?;
+        Ok(found)
     }
 }

@@ -5,9 +5,11 @@
 //! scan.rs      Scan
 //! export.rs    Export: committed versions, for backups
 //! try_read.rs  the synchronous path for one key
+//! checks.rs    the checks that leader.rs and try_read.rs share
 //! closed.rs    closes timestamps, and reads below them at any replica (rule 18)
 //! ```
 
+mod checks;
 pub(crate) mod closed;
 mod export;
 mod leader;

@@ -386,6 +386,11 @@ impl GateState {
         }
     }
 
+    /// Rule 1: the lowest commit timestamp above every read served here, and above the version `newest`.
+    pub fn min_commit(&self, newest: Timestamp) -> Timestamp {
+        newest.max(self.max_ts).next()
+    }
+
     /// Rule 1, for a timestamp that this leader has just chosen for `txn`, under the same lock.
     #[track_caller]
     pub fn assert_above_reads(&self, txn: TxnId, commit: Timestamp) {

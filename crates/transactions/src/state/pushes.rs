@@ -34,6 +34,12 @@ impl Pushes {
     pub fn against(&self, txn: TxnId) -> Timestamp {
         self.of.get(&txn).copied().unwrap_or_default().max(self.floor)
     }
+
+    /// If `txn` must not commit at `commit`, the timestamp that it has to exceed.
+    pub fn refusal(&self, txn: TxnId, commit: Timestamp) -> Option<Timestamp> {
+        let above = self.against(txn);
+        (commit <= above).then_some(above)
+    }
 }
 
 #[cfg(test)]

@@ -1,0 +1,189 @@
+//! The checks of a commit at a leader. Each is written once, here or in what this module calls.
+//!
+//! ```text
+//!                                  one phase,  one   prewrite  async     large:  large:
+//!                                  validated   log             prewrite  part    commit
+//! term and latches (1, 2)              x        x       x         x        x       x
+//! recorded outcome (4)                 x        x       x         x        a       x
+//! fences (22)                          x        x       x         x        x       x
+//! check_writes (3, 16)                 x        x       x         x        b       x
+//! lowest_commit (1, 22)                x        x       c         x                d
+//! ```
+//!
+//! - a: the range's record of the large transaction refuses a late part.
+//! - b: a part may wait for locks, so it has its own loop over the keys. It shares `has_changed`.
+//! - c: only `min_commit`. The coordinator picks the timestamp, and verifies the schema epoch for it.
+//! - d: over several ranges as c.
+//!
+//! Only a timestamp that the coordinator picks can be refused because of a push (rule 5, `state/pushes.rs`).
+
+use super::Committer;
+use crate::context::proposal::Obstacle;
+use crate::record::{Outcome, outcome_beside};
+use crate::request::{LockedKey, Write};
+use crate::state::concluded::Concluded;
+use crate::state::gate::{Admission, GateState};
+use crate::state::hidden::{self, Met, Stage, fates, in_the_way};
+use crate::state::intents;
+use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::{Key, KvError, KvResult, LockMode, Timestamp, TxnId};
+use storage::mvcc::{PointReader, Version};
+
+/// The result of [`Committer::check_commit`].
+pub(super) enum Checked {
+    /// The request is a retry, and the transaction has committed at this timestamp.
+    Already(Timestamp),
+    /// The transaction may commit at this timestamp or above.
+    From(Timestamp),
+}
+
+impl Committer<'_> {
+    /// All checks of a commit without intents, for the keys in this range. `primary` is `None` if it is in another range.
+    /// `holds_rows`: the transaction has row locks in any range.
+    pub(super) fn check_commit(
+        &self,
+        state: &GateState,
+        admission: &Admission,
+        txn: TxnId,
+        primary: Option<&Key>,
+        floor: Timestamp,
+        writes: &[Write],
+        locked: &[LockedKey],
+        holds_rows: bool,
+    ) -> Result<Checked, Obstacle> {
+        let keys = || writes.iter().map(|w| &w.key).chain(locked.iter().map(|l| &l.key));
+        state.check_latches(admission, keys().chain(primary))?;
+        if let Some(primary) = primary
+            && let Some(commit) =
+                recorded_commit(outcome_beside(self.engine(), primary, txn)?, txn)?
+        {
+            return Ok(Checked::Already(commit));
+        }
+        if holds_rows {
+            // The schema change may wait for those rows, so waiting for it could deadlock.
+            state.fences.admit_or_refuse(txn, keys())?;
+        } else {
+            state.fences.admit(txn, keys())?;
+        }
+        let newest = self.check_writes(state, txn, writes, locked, &Concluded::default())?;
+        Ok(Checked::From(self.lowest_commit(state, newest, floor)?))
+    }
+
+    /// Rule 3: `txn` still holds its locks, no other transaction has a conflicting lock or intent, and each locked key is
+    /// unchanged. The disk must have room, too. Returns the timestamp of the newest version of all the keys.
+    ///
+    /// An unchanged version does not prove a lock, which also guards other rows, such as the children of a parent.
+    pub(super) fn check_writes(
+        &self,
+        state: &GateState,
+        txn: TxnId,
+        writes: &[Write],
+        locked: &[LockedKey],
+        concluded: &Concluded,
+    ) -> Result<Timestamp, Obstacle> {
+        self.refuse_forgotten(txn)?;
+        self.node.disk.refuse_growth(self.group.range(), writes)?;
+        let lost_lock = self.locker().find_lost(state, txn, writes, locked)?;
+        let written = writes.iter().map(|write| (&write.key, LockMode::NoKeyExclusive));
+        let keys = written.chain(locked.iter().map(|l| (&l.key, l.mode)));
+        let mut foreign = state.intents.foreign(txn, keys);
+        concluded.forgive(&mut foreign);
+        intents::refuse(foreign)?;
+        let view = state.view(None);
+        let reading = view.reading(Timestamp::MAX);
+        let mut reader = PointReader::for_reread(self.engine()).with(fates(&reading));
+        let mut newest_of_all = Timestamp::ZERO;
+        let seen = writes.iter().map(|w| (&w.key, w.seen, LockMode::Exclusive));
+        let locked = locked.iter().map(|l| (&l.key, Some(l.seen), l.mode));
+        for (key, seen, mode) in seen.chain(locked) {
+            let newest = reader.newest(key)?;
+            newest_of_all = newest_of_all.max(reader.top());
+            let met = reading.as_ref().and_then(hidden::Reading::take_met);
+            if let Some(Met { mark, stage }) = in_the_way(met, txn, mode) {
+                match stage {
+                    Stage::Committing(flight) => return Err(Obstacle::Flight(flight)),
+                    Stage::Open | Stage::Prepared { .. } if mark.start == txn => {}
+                    // The lock was lost, and a large transaction took the key.
+                    Stage::Open | Stage::Prepared { .. } => {
+                        let key = key.clone();
+                        return Err(KvError::Conflict { key, other: mark.start }.into());
+                    }
+                }
+            }
+            let newest = concluded.newer(key, Timestamp::MAX, newest.as_ref()).or(newest);
+            let changed =
+                seen.is_some_and(|seen| self.has_changed(txn, seen, mode, newest.as_ref()));
+            let (commit, start) = newest.map_or_else(Default::default, |v| (v.commit, v.start));
+            if changed && !is_planted(PlantedBug::CommitTrustsLocks) {
+                return Err(KvError::Conflict { key: key.clone(), other: start }.into());
+            }
+            newest_of_all = newest_of_all.max(commit);
+        }
+        // Last, because a newer version names the other transaction.
+        match lost_lock {
+            Some(key) => Err(KvError::LockLost { key: key.clone() }.into()),
+            None => Ok(newest_of_all),
+        }
+    }
+
+    /// Rule 3: whether a key that `txn` locked in `mode`, at the version `seen`, has changed in a way that the lock forbids.
+    pub(super) fn has_changed(
+        &self,
+        txn: TxnId,
+        seen: Timestamp,
+        mode: LockMode,
+        newest: Option<&Version>,
+    ) -> bool {
+        match newest {
+            // FOR KEY SHARE lets other transactions update the row, but not delete it.
+            Some(version) if mode == LockMode::KeyShare && version.value.is_some() => false,
+            Some(version) => version.commit != seen,
+            None => seen != Timestamp::ZERO && !self.was_collected(txn, seen),
+        }
+    }
+
+    /// The lowest timestamp that this leader may pick for a commit (rules 1 and 22). `newest` is the result of
+    /// `check_writes`. The coordinator has allocated `floor`, and verified the schema epoch up to it.
+    pub(super) fn lowest_commit(
+        &self,
+        state: &GateState,
+        newest: Timestamp,
+        floor: Timestamp,
+    ) -> Result<Timestamp, Obstacle> {
+        if state.is_ahead_of_oracle(newest, floor) {
+            return Err(Obstacle::AheadOfOracle);
+        }
+        self.refuse_advanced_epoch(floor)?;
+        Ok(state.min_commit(newest).max(floor))
+    }
+
+    /// The commit timestamp, `lowest` or above, of a transaction that this leader decides without intents.
+    pub(super) fn pick_commit(
+        &self,
+        state: &GateState,
+        txn: TxnId,
+        primary: &Key,
+        lowest: Timestamp,
+    ) -> Result<Timestamp, Obstacle> {
+        let commit = self.commit_at(state.term, primary, lowest)?;
+        state.assert_above_reads(txn, commit);
+        Ok(commit)
+    }
+}
+
+/// Rule 4: the timestamp with which a repeated request is answered, if the status record has one.
+///
+/// # Errors
+/// `Aborted` if the record is a rollback marker.
+pub(super) fn recorded_commit(record: Option<Outcome>, txn: TxnId) -> KvResult<Option<Timestamp>> {
+    match record {
+        Some(Outcome::Committed(commit)) => Ok(Some(commit)),
+        Some(Outcome::RolledBack) => Err(KvError::Aborted { txn }),
+        None => Ok(None),
+    }
+}
+
+/// Whether a transaction with these keys has locked any of them.
+pub(super) fn holds_rows(writes: &[Write], locked: &[LockedKey]) -> bool {
+    !locked.is_empty() || writes.iter().any(|write| write.seen.is_some())
+}
