@@ -38,6 +38,7 @@ mod postponed;
 pub(crate) mod provisional;
 mod referential;
 mod routing;
+mod row_identity;
 pub(crate) mod single_row;
 pub(crate) mod targets;
 mod triggers;

@@ -3,7 +3,7 @@
 //! It has no errors: whatever would be one makes it give up before its first write, and the statement then runs in the
 //! ordinary way. The locks that it has taken by then are the first that the ordinary way takes.
 
-use super::Rules;
+use super::{Rules, row_identity};
 use crate::exec::oltp::project;
 use crate::exec::outcome::Row;
 use crate::exec::point::{PointKey, is_self_contained_or_generated};
@@ -241,10 +241,7 @@ impl Execution<'_> {
             writes.extend(before.map(|entry| (entry.key, None)));
             writes.extend(after.map(|entry| (entry.key, Some(entry.value))));
         }
-        let mut lineage = Lineage::of(&stored).ok()?;
-        if self.txn.holds_for_update(&key) {
-            lineage.rekeyed = self.txn.id();
-        }
+        let lineage = row_identity::updated(self.txn, &key, Lineage::of(&stored).ok()?, false);
         let view = self.code.view(&stored).ok()?;
         writes.push((
             key,
@@ -277,10 +274,8 @@ impl Execution<'_> {
         let new = project(values, &[], self.eval).ok()?;
         Rules { checks, generated: &[] }.verify(&new, 0..new.len(), self.code, self.eval).ok()?;
         let row_keys = &self.code.row_keys;
-        let key = match row_keys.is_hidden() {
-            true => row_keys.hidden((self.row_id)()?),
-            false => row_keys.of_row(&new).ok()?,
-        };
+        let row_id = if row_keys.is_hidden() { Some((self.row_id)()?) } else { None };
+        let key = row_identity::new_key(self.code, &new, row_id).ok()?;
         let entries = self.entries(&new, &key)?;
         let was_used = !row_keys.is_hidden() && self.txn.try_claim(&key)? != Timestamp::ZERO;
         for entry in entries {
@@ -289,7 +284,7 @@ impl Execution<'_> {
             }
             writes.push((entry.key, Some(entry.value)));
         }
-        let lineage = if was_used { Lineage::born_in(self.txn.id()) } else { Lineage::default() };
+        let lineage = row_identity::inserted(self.txn, was_used);
         writes.push((key, Some(self.code.encoder.encode_with(&new, lineage))));
         Some(new)
     }

@@ -4,7 +4,7 @@ use super::lines::KeyLines;
 use super::postponed::Postponed;
 use super::referential::Effects;
 use super::unique::Occupied;
-use super::{exclusion, routing, violation};
+use super::{exclusion, routing, row_identity, violation};
 use crate::error::{SqlError, SqlResult};
 use crate::exec::context::ExecContext;
 use crate::exec::outcome::Row;
@@ -398,12 +398,8 @@ impl<'a> Writer<'a> {
 
     /// The lineage of a row's new version.
     fn handed_on(&self, change: &Change, moves_to: Option<&Key>, changes_key: bool) -> Lineage {
-        let mut lineage =
-            moves_to.map_or(change.lineage, |to| change.lineage.moved(&change.key, to));
-        if changes_key || self.ctx.txn.holds_for_update(&change.key) {
-            lineage.rekeyed = self.ctx.txn.id();
-        }
-        lineage
+        let lineage = moves_to.map_or(change.lineage, |to| change.lineage.moved(&change.key, to));
+        row_identity::updated(&*self.ctx.txn, &change.key, lineage, changes_key)
     }
 
     /// Removes rows whose keys are locked.
@@ -522,10 +518,7 @@ impl<'a> Writer<'a> {
 
     fn place_row(&self, mut row: Row, id: Option<i64>, rules: &Rules<'_>) -> SqlResult<Placed> {
         self.complete(&mut row, rules)?;
-        let key = match id {
-            Some(id) => self.code.row_keys.hidden(id),
-            None => self.code.row_keys.of_row(&row)?,
-        };
+        let key = row_identity::new_key(&self.code, &row, id)?;
         let mut entries = Vec::with_capacity(self.code.indexes.len());
         for index in &self.code.indexes {
             entries.push(self.entry(index, &row, &key)?);
@@ -544,8 +537,8 @@ impl<'a> Writer<'a> {
 
     /// Writes a row at its place, which is free.
     pub(super) fn put(&self, place: Placed, occupied: &mut Occupied) -> SqlResult<Row> {
-        let born = || occupied.was_used(&place.key).then(|| Lineage::born_in(self.ctx.txn.id()));
-        let lineage = place.heritage.or_else(born).unwrap_or_default();
+        let born = || row_identity::inserted(&*self.ctx.txn, occupied.was_used(&place.key));
+        let lineage = place.heritage.unwrap_or_else(born);
         let value = self.code.encoder.encode_with(&place.row, lineage);
         if !self.code.row_keys.is_hidden() {
             occupied.set(place.key.clone(), Some(value.clone()));
