@@ -3,9 +3,6 @@
 //!
 //! Nodes of format 7 do not read those records. Below cluster version 8 a schema change therefore fences its tables. After
 //! LOCK TABLE, the commit asks the other nodes whether they have upheld the lock, and scans the table for other writes.
-//!
-//! Before the cluster version allows such locks, strong modes are refused unless this node is the only one,
-//! which it then stays until the transaction ends.
 
 use super::Session;
 use super::transaction::Block;
